@@ -2,6 +2,7 @@
 //!
 //! With a thousand groups, a member's data has left the processor's caches between two of its writes. A step then waits for
 //! one piece after another, which takes longer than all its instructions. Pieces that are requested beforehand arrive together.
+//! `node/member/prefetch.rs` in `raft-actor` has the measured gain.
 
 use std::collections::VecDeque;
 

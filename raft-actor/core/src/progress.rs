@@ -128,8 +128,8 @@ const APPENDS_UNPACED: usize = 2;
 /// A message may be lost if it has been in flight for longer than this many round trips (and a heartbeat).
 const LOSS_ROUND_TRIPS: u32 = 4;
 
-/// Maximum time that counts as a round trip. Otherwise one pause of a process or a disk would make the leader wait
-/// several times as long before it asks for a lost message.
+/// Maximum time that counts as a round trip. Otherwise one pause of a process or a disk would slow the pace of
+/// many later messages.
 const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
 
 impl Progress {
@@ -453,8 +453,12 @@ impl Progress {
 
     /// Returns whether the leader should ask if the entries in flight have arrived, because the reply takes unusually
     /// long.
+    ///
+    /// The round trip may stem from a stall that is over, and commits may wait for this peer. So the leader asks after
+    /// one election timeout at the latest. That does not harm a slow peer, because the question follows the entries.
     pub(crate) fn should_probe(&self, settings: &Settings, now: Time) -> bool {
-        let patience = settings.heartbeat().max(self.round_trip * LOSS_ROUND_TRIPS);
+        let patience =
+            (self.round_trip * LOSS_ROUND_TRIPS).min(settings.election_timeout_min()).max(settings.heartbeat());
         self.inflight.front().is_some_and(|oldest| now.since(oldest.sent_at) >= patience)
             && self.asked.is_none_or(|(_, asked_at)| now.since(asked_at) >= patience)
     }

@@ -96,10 +96,15 @@ pub(crate) struct PeerStream {
 }
 
 impl PeerStream {
+    /// Returns whether entries that the core takes for sent still wait for the disk.
+    pub(crate) fn waits_for_disk(&self) -> bool {
+        self.actor.as_ref().is_some_and(|(actor, pending_orders)| actor.connected() && pending_orders.get() > 0)
+    }
+
     /// Sends the entries that the core has ordered, or passes the order to the stream's actor.
     pub(crate) fn execute_order(&mut self, context: &StreamContext, order: SendEntriesOrder) {
         if let Some((actor, pending_orders)) = &self.actor {
-            if actor.connected() && pending_orders.get() > 0 {
+            if self.waits_for_disk() {
                 pending_orders.update(|orders| orders + 1);
                 return actor.do_send(Replicate(order));
             }

@@ -238,9 +238,11 @@ async fn cached_entries_are_sent_inline_and_in_order() {
     peer.execute_order(&fixture.context, order(position(3, 1), position(3, 5), 2).0);
     peer.execute_order(&fixture.context, order(position(3, 5), position(3, 9), 3).0);
     assert!(fixture.outcomes.try_recv().is_err(), "it waits for the disk");
+    assert!(peer.waits_for_disk());
     fixture.disk.send(Ok(entries(3, 1..=9))).expect("the disk is there");
     assert_eq!(fixture.outcomes.recv().await.map(StreamOutcome::of), sent(2, position(3, 2), position(3, 5)));
     assert_eq!(fixture.outcomes.recv().await.map(StreamOutcome::of), sent(3, position(3, 6), position(3, 9)));
+    assert!(!peer.waits_for_disk(), "the leader may ask again whether entries have arrived");
     peer.execute_order(&fixture.context, order(position(3, 7), position(3, 9), 4).0);
     let outcome = fixture.outcomes.try_recv().ok().map(StreamOutcome::of);
     assert_eq!(outcome, sent(4, position(3, 8), position(3, 9)), "nothing is left to wait for");

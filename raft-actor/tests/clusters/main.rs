@@ -27,6 +27,7 @@ mod restart;
 mod rolling_upgrades;
 mod sessions;
 mod shutdown;
+mod slow_log_reads;
 mod snapshot_turns;
 mod snapshots;
 mod state_checks;

@@ -176,7 +176,7 @@ fn overdue_entries_are_probed_once_per_heartbeat() {
 }
 
 #[test]
-fn long_pause_delays_the_next_probe_by_four_seconds_at_most() {
+fn long_pause_delays_the_next_probe_by_one_election_timeout() {
     let mut peer = Peer::streaming(&[1]);
     peer.append(1);
     peer.send();
@@ -184,7 +184,9 @@ fn long_pause_delays_the_next_probe_by_four_seconds_at_most() {
     peer.acknowledge(3, 2);
     peer.append(1);
     peer.send();
-    assert!(peer.progress.should_probe(&peer.settings, peer.now.after(4_000 * MS)));
+    let timeout = peer.settings.election_timeout_min();
+    assert!(!peer.progress.should_probe(&peer.settings, peer.now.after(timeout - MS)));
+    assert!(peer.progress.should_probe(&peer.settings, peer.now.after(timeout)));
 }
 
 #[test]

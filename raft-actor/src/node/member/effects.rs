@@ -11,6 +11,7 @@ use crate::node::context::Order;
 use crate::node::parts::RoleChange;
 use crate::node::requests::proposals::{OwnEntry, Proposer};
 use crate::node::requests::reads;
+use crate::replication::PeerStream;
 
 impl Member {
     #[inline(always)]
@@ -34,8 +35,12 @@ impl Member {
                 } else if cx.raft.must_confirm_vote(&message) {
                     self.parts.introductions().answer(cx, to);
                 }
-                // Ignore a failure: the core sends lost messages again.
-                cx.send_body(to, cx.raft.is_urgent(to, &message), Body::Raft(message));
+                // A question about entries must not overtake them, or they would be read and sent again. The core repeats
+                // it, like any message that is lost.
+                let is_urgent = cx.raft.is_urgent(to, &message);
+                if is_urgent || !self.streams.get(&to).is_some_and(PeerStream::waits_for_disk) {
+                    cx.send_body(to, is_urgent, Body::Raft(message));
+                }
             }
             Effect::Replicate(order) => {
                 self.streams.entry(order.peer).or_default().execute_order(&self.links.streams, order)
