@@ -267,8 +267,10 @@ impl<'a> Planner<'a> {
         }
         // Without a replacement, a dead host stays, because it may return. A leaving one stays only if a replacement may return.
         let awaits_host = || self.members.keys().any(|host| !target.contains(host) && is_lasting(host));
-        let kept = unwanted.into_iter().filter(|host| !self.is_leaving(*host) || awaits_host());
-        target.extend(kept.take(replicas - target.len()).collect::<Vec<_>>());
+        let mut kept = Vec::from_iter(unwanted.into_iter().filter(|host| !self.is_leaving(*host) || awaits_host()));
+        kept.sort_by_key(|host| (self.health(*host), self.is_leaving(*host)));
+        kept.truncate(replicas - target.len());
+        target.extend(kept);
         if target != *members && self.has_majority(members, lost) && self.has_majority(&target, lost) {
             self.set_target(shard, target);
         }

@@ -273,6 +273,67 @@ fn directory_does_not_shrink_to_four_voters_of_which_one_is_down() {
 }
 
 #[test]
+fn drained_host_keeps_its_vote_until_a_learner_can_take_it() {
+    let mut cluster = Cluster::of(4, &[None; 4]);
+    cluster.settle();
+    cluster.apply(DirectoryCommand::SetDraining(3.into(), true));
+    cluster.settle();
+    for (health, voters) in [
+        (Health::Late, &[1, 2, 3][..]),
+        (Health::Silent, &[1, 2, 3]),
+        (Health::Alive, &[1, 2, 4]),
+        (Health::Dead, &[1, 2]),
+    ] {
+        cluster.set_health(4, health);
+        assert_eq!(
+            Vec::from_iter(cluster.voters_after(&[1, 2, 3]).iter().map(|host| host.get())),
+            voters,
+            "{health:?}"
+        );
+    }
+}
+
+#[test]
+fn only_spare_host_replaces_a_dead_member_before_a_leaving_one() {
+    let mut cluster = Cluster::of(1, &[None; 5]);
+    cluster.settle();
+    cluster.set_health(2, Health::Dead);
+    cluster.set_health(5, Health::Silent);
+    cluster.apply(DirectoryCommand::SetDraining(3.into(), true));
+    cluster.settle();
+    assert_eq!(cluster.count(Placement::names), [1, 0, 1, 1, 0]);
+}
+
+/// Tries every combination of drained and absent hosts.
+#[test]
+fn directory_keeps_three_voters_while_three_hosts_last() {
+    for drained in 0..1 << 5 {
+        let mut cluster = Cluster::of(2, &[None; 5]);
+        cluster.settle();
+        let (leaving, staying): (Vec<u64>, _) = (1..=5).partition(|host| drained >> (host - 1) & 1 == 1);
+        leaving.iter().for_each(|host| cluster.apply(DirectoryCommand::SetDraining((*host).into(), true)));
+        cluster.settle();
+        for healths in 0..1 << 8 {
+            // Host 1 leads, so it is alive.
+            let health =
+                |host: u64| [Health::Alive, Health::Late, Health::Silent, Health::Dead][healths >> (10 - 2 * host) & 3];
+            (1..=5).for_each(|host| cluster.set_health(host, health(host)));
+            let lasting = staying.iter().filter(|host| health(**host) != Health::Dead).count();
+            for last_voter in 3..=5 {
+                let voters = cluster.voters_after(&Vec::from_iter(1..=last_voter));
+                let living = voters.iter().filter(|host| health(host.get()) != Health::Dead).count();
+                let living_before = (1..=last_voter).filter(|host| health(*host) != Health::Dead).count();
+                assert!(
+                    voters.len() >= lasting.min(3) && living >= lasting.min(living_before).min(3),
+                    "{voters:?} without {leaving:?} of {:?}",
+                    cluster.members
+                );
+            }
+        }
+    }
+}
+
+#[test]
 fn shard_is_not_founded_alone_while_another_host_may_come() {
     let mut cluster = Cluster::of(1, &[None]);
     cluster.set_health(2, Health::Silent);

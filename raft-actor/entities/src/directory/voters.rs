@@ -2,7 +2,7 @@
 //!
 //! **The directory survives every failure that all shards survive.** So each set of hosts whose loss costs the directory its majority
 //! must also cost some shard its own. [`Planner::outlives_shards`] tries all such sets. The members of any one shard pass that test, so
-//! there always is a choice.
+//! there always is a choice while all hosts answer. A learner that is absent cannot get a vote, so the best choice may have to wait.
 
 use std::collections::BTreeSet;
 
@@ -46,7 +46,22 @@ impl Planner<'_> {
         let others = [&present, &three].into_iter().chain(of_shards).filter(can_vote);
         let mut choices = kept.into_iter().chain([preferred]).chain(others);
         let chosen = choices.find(|voters| Self::outlives_shards(voters, &shards)).unwrap_or(preferred);
-        (chosen.clone(), &hosts - chosen)
+        let may_return = |host: &NodeId| !self.is_leaving(*host) && self.health(*host) != Health::Dead;
+        let voters = if chosen.len() <= VOTERS_MIN && hosts.difference(chosen).any(may_return) {
+            self.with_drained_voters(chosen, &(&present - &hosts))
+        } else {
+            chosen.clone()
+        };
+        let learners = &hosts - &voters;
+        (voters, learners)
+    }
+
+    /// Two living voters survive no failure, and one lost disk would end the directory for good. So a drained host keeps its vote as long
+    /// as a learner may return to take it, like a member of a shard.
+    fn with_drained_voters(&self, chosen: &Hosts, drained: &Hosts) -> Hosts {
+        let mut voters = Vec::from_iter(chosen | drained);
+        voters.sort_by_key(|host| (self.health(*host) == Health::Dead, drained.contains(host), self.health(*host)));
+        voters.into_iter().take(VOTERS_MIN).collect()
     }
 
     /// Returns the best candidates, the best first. They spread over the zones, and change as few voters as possible.

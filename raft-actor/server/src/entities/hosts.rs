@@ -45,7 +45,7 @@ pub(super) async fn membership(http: HttpRequest, body: Payload) -> Result<HttpR
     )?;
     match timeout_at(deadline, change_hosts(&admin, &wanted.addresses, &removed, is_forced)).await {
         Ok(Err(AdminError::StillMoving { .. })) | Err(_) => {
-            return Err(timed_out(describe_rest(&admin, &wanted.addresses)));
+            return Err(timed_out(describe_rest(&admin, &wanted.addresses, &removed)));
         }
         Ok(outcome) => outcome.map_err(|error| http_error(&admin, error))?,
     }
@@ -85,7 +85,7 @@ async fn change_hosts(
 }
 
 /// Says what a change still waits for.
-fn describe_rest(admin: &EntityAdmin, added: &BTreeMap<NodeId, String>) -> String {
+fn describe_rest(admin: &EntityAdmin, added: &BTreeMap<NodeId, String>, removed: &[NodeId]) -> String {
     let (shards, status) = (admin.shards(), admin.directory().status());
     let is_unused = |host: &&NodeId| shards.iter().all(|shard| !shard.members.contains(host));
     let reason = match (
@@ -96,6 +96,10 @@ fn describe_rest(admin: &EntityAdmin, added: &BTreeMap<NodeId, String>) -> Strin
             "host {host} holds no shard. Check that it runs with --join, and that {} is its --listen address; or remove it",
             status.addresses[host]
         ),
+        (0, None) if removed.iter().any(|host| is_unused(&host) && status.voters.contains(host)) => {
+            "a drained host keeps its vote in the directory until another host can take it. raftctl groups shows which hosts are silent; \
+             start them, or add a host".to_owned()
+        }
         (0, None) => "no shard can move now. raftctl groups shows which hosts are silent or lack room".to_owned(),
         (moving, _) => format!("{moving} shards are moving, as raftctl groups shows"),
     };
