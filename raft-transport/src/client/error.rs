@@ -50,8 +50,8 @@ pub enum RemoteError {
         /// Whether the command may have been applied before. That is possible if it was sent more than once.
         maybe_applied: bool,
     },
-    /// The leader was lost while a command without a session was in progress, or a request made leaders fail
-    /// repeatedly.
+    /// The leader was lost while a command without a session was in progress, a request made leaders fail
+    /// repeatedly, or the next leader cannot decode the retry.
     #[error("the leader was lost before it answered; if it is a command, it may have been applied, or may still be")]
     #[non_exhaustive]
     Unknown {
