@@ -1,7 +1,8 @@
 //! The types of jobs, and their workers.
 
+use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use actix::Message;
@@ -147,18 +148,28 @@ fn run_workers(
         let (outbox, worker) =
             (ShardPart::<JobOutbox>::new(reader.clone(), shard, Part::Jobs, name), Arc::clone(&worker));
         let (timeout, options) = (reader.timeout, options.clone());
+        let results = Arc::new(Mutex::new(WaitingResults::default()));
         async move {
             router.leading.wait_until(shard, true).await;
             outbox
                 .deliver_to(options, move |Delivery::<DueJob> { attempt, message: job, .. }| {
-                    let (router, id, entity) = (Arc::clone(&router), JobId(shard, job.number), EntityId::of(&job.entity_type, &job.key));
-                    let running = worker(id, attempt, job);
+                    let (router, id, entity) =
+                        (Arc::clone(&router), JobId(shard, job.number), EntityId::of(&job.entity_type, &job.key));
+                    let results = Arc::clone(&results);
+                    let known = lock(&results).batches.get(&id).cloned();
+                    let known = known.ok_or_else(|| worker(id, attempt, job));
                     async move {
-                        let result = running.await?.transpose().map_err(EntityError::from);
-                        write_result(&router, (id, entity), result, timeout).await.map_err(|error| {
-                            tracing::error!(job = name, %id, %error, "the result of a job cannot be stored, so the job will run again");
-                            Retry
-                        })
+                        let retry = |error| report_unstored(name, id, &error);
+                        let batch = match known {
+                            Ok(batch) => batch,
+                            Err(running) => {
+                                let batch = batch_of(running.await?).map_err(retry)?;
+                                lock(&results).keep(id, batch)
+                            }
+                        };
+                        let outcome = write_result(&router, (id, entity), batch, timeout).await;
+                        lock(&results).forget(id);
+                        outcome.map_err(retry)
                     }
                 })
                 .await
@@ -167,15 +178,61 @@ fn run_workers(
     })
 }
 
+/// The results that a shard has not taken yet. A full queue can hold one up beyond its claim. The next attempt then writes the same
+/// result, because another run would repeat the work, or give up on a job that has succeeded.
+#[derive(Default)]
+struct WaitingResults {
+    batches: BTreeMap<JobId, Bytes>,
+    bytes: usize,
+}
+
+impl WaitingResults {
+    /// Beyond this, the oldest results are forgotten. Their jobs may have ended at another leader, and otherwise run again.
+    const BYTES_MAX: usize = 16 << 20;
+    const OVERHEAD_BYTES: usize = 128;
+
+    /// Returns the result to write, which is the first one of its job.
+    fn keep(&mut self, id: JobId, batch: Bytes) -> Bytes {
+        while self.bytes > Self::BYTES_MAX
+            && let Some(oldest) = self.batches.keys().next()
+        {
+            self.forget(*oldest);
+        }
+        let kept = self.batches.entry(id).or_insert_with(|| {
+            self.bytes += batch.len() + Self::OVERHEAD_BYTES;
+            batch
+        });
+        kept.clone()
+    }
+
+    fn forget(&mut self, id: JobId) {
+        self.bytes -= self.batches.remove(&id).map_or(0, |batch| batch.len() + Self::OVERHEAD_BYTES);
+    }
+}
+
+fn lock(results: &Mutex<WaitingResults>) -> MutexGuard<'_, WaitingResults> {
+    results.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Returns a batch with the message for the job's entity, if that takes one.
+fn batch_of(result: Option<Result<Bytes, Refusal>>) -> Result<Bytes, EntityError> {
+    let batch = join(result.transpose()?.iter());
+    check_size(batch.len())?;
+    Ok(batch)
+}
+
+fn report_unstored(job: &str, id: JobId, error: &EntityError) -> Retry {
+    tracing::error!(job, %id, %error, "the result of a job cannot be stored, so the job will run again");
+    Retry
+}
+
 /// Ends a job. This outlasts failovers and full queues, so that the job need not run again.
 async fn write_result(
     router: &Router,
     (JobId(shard, number), entity): (JobId, EntityId),
-    result: Result<Option<Bytes>, EntityError>,
+    batch: Bytes,
     timeout: Duration,
 ) -> Result<(), EntityError> {
-    let batch = join(result?.iter());
-    check_size(batch.len())?;
     let mut failures = 0_u32;
     loop {
         let error = match router.write(shard, ShardCommand::FinishJob(entity, number, batch.clone()), timeout).await {

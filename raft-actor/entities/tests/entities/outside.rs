@@ -18,6 +18,8 @@ use serde::{Deserialize, Serialize};
 use crate::backups::back_up;
 use crate::office::{Outcome, PATIENCE, in_time};
 
+const SENDS_TWO_MAILS: u64 = u64::MAX;
+
 static QUERIES: AtomicU64 = AtomicU64::new(0);
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -76,8 +78,10 @@ impl Update<Act> for Cart {
 
 impl Update<Done<Square>> for Cart {
     fn update(&mut self, done: Done<Square>, ctx: &mut ApplyContext<'_>) {
-        if done.result == 0 {
-            ctx.start(Square(0));
+        match done.result {
+            0 => _ = ctx.start(Square(0)),
+            SENDS_TWO_MAILS => (0..2).for_each(|_| _ = ctx.start(Mail)),
+            _ => {}
         }
         self.results.push(done.result);
     }
@@ -221,6 +225,33 @@ async fn results_that_replace_their_jobs_pass_the_ceiling() -> Outcome {
     );
     run_squares(&shop);
     in_time(shop.entity::<Cart>("a").ask_until(Show(false), |(_, results)| results.len() > 20)).await?;
+    Ok(())
+}
+
+#[actix_rt::test]
+async fn job_does_not_run_again_while_its_result_waits() -> Outcome {
+    let (cluster, shop) = start(1).await?;
+    // The first few results may pass the ceiling. The others are more than a worker keeps overdue attempts.
+    for cart in 0..50 {
+        shop.entity::<Cart>(cart.to_string()).call(Act::Square(1)).await?;
+    }
+    shop.entity::<Cart>("bulk").call(Act::Mail(4 * 65_536)).await?;
+    let ((record, runs), moment) = (std::sync::mpsc::channel(), Duration::from_millis(20));
+    let options = DeliveryOptions::default().claim_for(moment).retry_delays(moment, moment);
+    actix_rt::spawn(shop.work(options, move |job: Job<Square>| {
+        std::future::ready(record.send(job.attempt).map(|()| SENDS_TWO_MAILS).map_err(|_| Retry))
+    }));
+    in_time(async {
+        loop {
+            let mut failing = cluster.admin(1).jobs(0).await?.into_iter().flat_map(|kind| kind.oldest_failing);
+            if failing.any(|job| job.attempts >= 3) {
+                return Outcome::Ok(());
+            }
+            tokio::time::sleep(moment).await;
+        }
+    })
+    .await?;
+    assert_eq!(Vec::from_iter(runs.try_iter()), [1; 50], "only first attempts reach the worker");
     Ok(())
 }
 
