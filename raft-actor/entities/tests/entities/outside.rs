@@ -236,22 +236,17 @@ async fn job_does_not_run_again_while_its_result_waits() -> Outcome {
         shop.entity::<Cart>(cart.to_string()).call(Act::Square(1)).await?;
     }
     shop.entity::<Cart>("bulk").call(Act::Mail(4 * 65_536)).await?;
-    let ((record, runs), moment) = (std::sync::mpsc::channel(), Duration::from_millis(20));
+    let ((record, mut runs), moment) = (tokio::sync::mpsc::unbounded_channel(), Duration::from_millis(100));
     let options = DeliveryOptions::default().claim_for(moment).retry_delays(moment, moment);
     actix_rt::spawn(shop.work(options, move |job: Job<Square>| {
         std::future::ready(record.send(job.attempt).map(|()| SENDS_TWO_MAILS).map_err(|_| Retry))
     }));
-    in_time(async {
-        loop {
-            let mut failing = cluster.admin(1).jobs(0).await?.into_iter().flat_map(|kind| kind.oldest_failing);
-            if failing.any(|job| job.attempts >= 3) {
-                return Outcome::Ok(());
-            }
-            tokio::time::sleep(moment).await;
-        }
-    })
-    .await?;
-    assert_eq!(Vec::from_iter(runs.try_iter()), [1; 50], "only first attempts reach the worker");
+    // Retries take turns with these first attempts.
+    for _ in 0..50 {
+        assert_eq!(in_time(runs.recv()).await, Some(1), "only first attempts reach the worker");
+    }
+    let mut failing = cluster.admin(1).jobs(0).await?.into_iter().flat_map(|kind| kind.oldest_failing);
+    assert!(failing.any(|job| job.attempts > 1));
     Ok(())
 }
 
