@@ -2,12 +2,14 @@
 
 use std::fs;
 use std::process::Output;
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::thread;
 
 use raft_test_clusters::{Client, NoResponse, Process, ProcessCluster, Program, Response, eventually, spawn};
 use raft_tests::length::scaled;
 use serde_json::{Value, json};
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::examples::example_path;
 use crate::raftctl;
@@ -15,6 +17,20 @@ use crate::raftctl;
 pub(super) const ACCOUNTS: usize = 40;
 const OPENING_BALANCE: u64 = 1_000_000;
 const HOSTS_MAX: usize = 5;
+
+/// Waits until few enough tests run banks. An unoptimised bank with a dead host needs most of a core, and loses its leaders without that.
+/// The turn lasts until the test's thread ends, so one test can have several banks.
+fn wait_for_turn() {
+    static TURNS: LazyLock<Semaphore> =
+        LazyLock::new(|| Semaphore::new(1 + std::thread::available_parallelism().map_or(1, usize::from)));
+    thread_local! {
+        static TURN: SemaphorePermit<'static> = {
+            let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
+            runtime.block_on(TURNS.acquire()).expect("it is never closed")
+        };
+    }
+    TURN.with(|_| ());
+}
 
 /// Hosts are named by their ids. All commands run in the cluster's directory.
 pub(super) struct Site {
@@ -56,6 +72,7 @@ impl Site {
     }
 
     pub(super) fn of(example: &str, options: &[&str]) -> Self {
+        wait_for_turn();
         let mut cluster = ProcessCluster::new(Program::server(example_path(example)), 1_000);
         let (seeds, options) = ([0, 1, 2].map(|at| cluster.ports.raft(at)).join(","), options.join(" "));
         for at in 0..HOSTS_MAX {
