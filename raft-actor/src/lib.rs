@@ -181,6 +181,7 @@ pub mod recovery;
 mod registry;
 pub mod remote;
 mod replication;
+pub mod revision;
 pub mod state_machine;
 mod tasks;
 #[cfg(any(test, feature = "sim"))]

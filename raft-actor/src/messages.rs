@@ -374,6 +374,7 @@ macro_rules! replicated_actor {
 /// What the expansion of [`replicated_actor!`](crate::replicated_actor) uses.
 #[doc(hidden)]
 pub mod support {
+    use crate::revision;
     use std::time::Duration;
 
     pub use actix::Message;
@@ -411,12 +412,12 @@ pub mod support {
     ) -> Option<Vec<F>> {
         let mut fields: Vec<_> = listed.filter(|(_, field)| has_timers(*field)).collect();
         fields.sort_unstable_by_key(|(name, _)| *name);
-        (ctx.revision() >= 1).then(|| fields.into_iter().map(|(_, field)| field).collect())
+        (ctx.revision() >= revision::TIMERS_AND_OUTBOXES).then(|| fields.into_iter().map(|(_, field)| field).collect())
     }
 
     /// Returns the fields of an alarm that names none. In revision 0, these are the listed ones. Later, such an entry can
     /// only have crossed the start of the revision, and the leader writes another one for its timers.
     pub fn unnamed_fields<F>(listed: impl Iterator<Item = (&'static str, F)>, ctx: &ApplyContext<'_>) -> Vec<F> {
-        listed.map(|(_, field)| field).filter(|_| !ctx.uses_revision(1)).collect()
+        listed.map(|(_, field)| field).filter(|_| !ctx.uses_revision(revision::TIMERS_AND_OUTBOXES)).collect()
     }
 }

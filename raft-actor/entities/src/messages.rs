@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
+use raft_actor::revision;
 
 use crate::routing::{UNEXPECTED, decode, encode};
-use crate::shard::REVISION;
 use crate::shard::protocol::{ShardAnswer, ShardCommand, ShardQuery, ShardResponse};
 use crate::shard::set_aside::Order;
 use crate::{AdminError, EntityAdmin, MessageFilter, MessageReport, shard_of};
@@ -76,7 +76,7 @@ impl EntityAdmin {
 
     async fn check_revision(&self, shard: u32) -> Result<(), AdminError> {
         let (_, summary) = self.router.summary(shard, self.timeout).await?;
-        if summary.revision < REVISION { Err(AdminError::OldRevision {}) } else { Ok(()) }
+        if summary.revision < revision::STABLE_SIZES { Err(AdminError::OldRevision {}) } else { Ok(()) }
     }
 
     async fn order(&self, order: Order, filter: MessageFilter) -> Result<u64, AdminError> {

@@ -8,13 +8,13 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use raft_actor::envelope::ForwardKind;
 use raft_actor::remote::{self, LastSeenAnswer, ObservedAnswer};
+use raft_actor::revision;
 use raft_actor::{GroupId, LogIndex, RaftClient};
 use raft_transport::RemoteClient;
 
 use crate::EntityError;
 use crate::directory::{Directory, DirectoryMachine};
 use crate::routing::{NOT_YET_PAUSE, Router, UNEXPECTED, decode, encode};
-use crate::shard::keyed_calls::REVISION_WITH_KEYS;
 use crate::shard::protocol::{Life, Refusal, ShardAnswer, ShardQuery};
 use crate::types::{Key, KeyHash};
 
@@ -129,7 +129,7 @@ impl ShardReader {
     /// Fails unless all hosts know idempotency keys.
     pub(crate) async fn check_keys_are_known(&self, key: KeyHash) -> Result<(), EntityError> {
         match self.read(key.shard(self.shard_count().await?), ShardQuery::Summary).await? {
-            ShardAnswer::Summary(summary) if summary.revision >= REVISION_WITH_KEYS => Ok(()),
+            ShardAnswer::Summary(summary) if summary.revision >= revision::ENTITY_KEYS => Ok(()),
             _ => Err(EntityError::KeysNeedUpgrade {}),
         }
     }

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use raft_actor::revision;
 use raft_actor::state_machine::{DamageReporter, Preamble, PreambleOutcome, Reader};
 use raft_actor::{ApplyContext, Digest, OnDisk, Records, Snapshot, StateMachine};
 use rusqlite::{Connection, OpenFlags, OptionalExtension, Result, ffi};
@@ -27,8 +28,6 @@ pub(crate) const FILE: &str = "state.db";
 pub(crate) const WAL_FILE: &str = "state.db-wal";
 /// The directory for the copies of the database that snapshots are made from and loaded from.
 pub(crate) const COPIES: &str = "copies";
-/// The revision of the framework from which commands take the date and random numbers from the log.
-const REVISION: u32 = 3;
 /// Minimum for the limit of steps. A tenth of it must be far above what the caches of a connection can save.
 const STEPS_MIN: u64 = 1_000_000;
 /// Number of commits between two looks at the size of SQLite's log.
@@ -192,7 +191,7 @@ impl Sqlite {
     }
 
     fn run_command(&mut self, ctx: &ApplyContext<'_>, statements: Vec<Statement>) -> Result<Vec<Rows>, Failure> {
-        let (has_old_rules, of_tests) = (ctx.revision() < REVISION, Settings::default());
+        let (has_old_rules, of_tests) = (ctx.revision() < revision::PREAMBLES, Settings::default());
         let settings = self.settings.as_ref().unwrap_or(&of_tests);
         let plan = Plan {
             moment: settings.moment(ctx.index().get(), millis(ctx.time())),

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::small::SmallQueue;
 use crate::clock::millis;
 use crate::encoding::{content_size, encoded_size};
+use crate::revision;
 use crate::state_machine::ApplyContext;
 
 mod reserve;
@@ -206,7 +207,7 @@ impl<E: Clone + Serialize> Feed<E> {
     /// Its size must be the same in every build, so it is not quite the encoded one. A struct counts as 32 bytes, plus the items of its
     /// lists and maps, and its texts of more than 32 bytes. So a new field with an ordinary default changes nothing.
     pub fn push(&mut self, event: E, ctx: &ApplyContext<'_>) {
-        let of_struct = content_size(&event).filter(|_| ctx.uses_revision(2));
+        let of_struct = content_size(&event).filter(|_| ctx.uses_revision(revision::STABLE_SIZES));
         let bytes = of_struct.unwrap_or_else(|| encoded_size(&event));
         self.push_sized(event, bytes, ctx);
     }

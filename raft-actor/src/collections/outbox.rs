@@ -18,6 +18,7 @@ use super::Timers;
 use super::small::{SmallMap, SmallSet};
 use crate::clock::millis;
 use crate::history::first_index_of;
+use crate::revision;
 use crate::state_machine::ApplyContext;
 
 mod retries;
@@ -206,7 +207,11 @@ impl<M: Clone> Outbox<M> {
     /// If the outbox is full. Return the error to the caller, and leave the rest of the state as it is.
     pub fn push(&mut self, message: M, ctx: &ApplyContext<'_>) -> Result<u64, OutboxFull> {
         // Asking also lets the leader raise the revision, so that the first claim already follows the new rules.
-        let lowest_id = if ctx.uses_revision(1) { ctx.index().max(first_index_of(ctx.term())) } else { ctx.index() };
+        let lowest_id = if ctx.uses_revision(revision::TIMERS_AND_OUTBOXES) {
+            ctx.index().max(first_index_of(ctx.term()))
+        } else {
+            ctx.index()
+        };
         if self.messages.len() as u64 >= self.capacity {
             return Err(OutboxFull { capacity: self.capacity });
         }
@@ -241,7 +246,7 @@ impl<M: Clone> Outbox<M> {
 
     /// Applies the command of a worker. Returns the message that it has claimed or dropped.
     pub fn step(&mut self, step: OutboxStep<M>, ctx: &ApplyContext<'_>) -> Option<Delivery<M>> {
-        self.step_by_rules(step, ctx.uses_revision(1), ctx)
+        self.step_by_rules(step, ctx.uses_revision(revision::TIMERS_AND_OUTBOXES), ctx)
     }
 
     /// `has_retries`: whether the rules of revision 1 hold.

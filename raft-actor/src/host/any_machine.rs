@@ -10,11 +10,11 @@ use raft_actor_core::{Entries, LogIndex, SnapshotMeta};
 use super::StartError;
 use crate::clock::Clock;
 use crate::handle::{ClientQueue, HandleParts, NodeChannels, QueueLimits, RaftHandle, RequestQueue, SessionState};
-use crate::state_machine::on_disk::preamble::REVISION_WITH_PREAMBLES;
+use crate::revision;
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::{
-    InitialState, LoadedMachineProgress, MachineActorSetup, OnDisk, REVISION, Replay, Sessions, SnapshotError,
-    StateMachine, StateMachineActor, check_stored, freeze, load, save,
+    InitialState, LoadedMachineProgress, MachineActorSetup, OnDisk, Replay, Sessions, SnapshotError, StateMachine,
+    StateMachineActor, check_stored, freeze, load, save,
 };
 
 /// A state machine of any type, whose group does not run yet.
@@ -144,10 +144,11 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
         }
         let preamble_note = machine.on_disk().and_then(|disk| disk.preamble_note()).map(Bytes::from);
         if preamble_note.is_some() {
-            initial = InitialState { needed_revision: REVISION_WITH_PREAMBLES, ..InitialState::default() };
+            initial = InitialState { needed_revision: revision::PREAMBLES, ..InitialState::default() };
         }
         // A machine that is durable without the framework's records would forget the revision at its next start.
-        let revision = if machine.on_disk().is_none() && machine.durable_through().is_some() { 0 } else { REVISION };
+        let revision =
+            if machine.on_disk().is_none() && machine.durable_through().is_some() { 0 } else { revision::NEWEST };
         let into_actor = Box::new(|parts| StateMachineActor::new(machine, views, parts));
         (MachineToStart { version, revision, initial, preamble_note, queue: node_queue, into_actor }, queue)
     }

@@ -41,7 +41,7 @@ use super::requests::reads::ReadIndexRequests;
 use super::status::StatusPublisher;
 use super::time::log_time::LogTime;
 use crate::envelope::{Carried, PeerAnswer, PeerQuestion};
-use crate::state_machine::on_disk::preamble::REVISION_WITH_PREAMBLES;
+use crate::revision;
 use crate::state_machine::{Applied, Versions};
 
 /// How long the leader waits before it asks a member again that has not answered.
@@ -167,7 +167,7 @@ impl CommandVersions {
             lowest = lowest.lowest(*version);
         }
         let present = self.in_use.highest(self.appended);
-        let can_migrate = !self.has_preambles || lowest.highest(present).revision >= REVISION_WITH_PREAMBLES;
+        let can_migrate = !self.has_preambles || lowest.highest(present).revision >= revision::PREAMBLES;
         (lowest.exceeds(present) && can_migrate).then(|| lowest.highest(present))
     }
 
@@ -223,7 +223,8 @@ impl CommandVersions {
                 "all members understand version {version} of the commands, and the group uses it from now on");
         }
         if revision > self.in_use.revision {
-            let rules = if revision == 1 { "timers and outboxes" } else { "the library's rules" };
+            let rules =
+                if revision == revision::TIMERS_AND_OUTBOXES { "timers and outboxes" } else { "the library's rules" };
             tracing::info!(%node, %group, revision,
                 "all members understand revision {revision} of {rules}, and the group uses it from now on");
         }
@@ -306,7 +307,9 @@ impl CommandVersions {
 
     /// Returns whether these entries end a part of the log that a build with other types may apply in another way.
     pub(super) fn ends_rules_by_bytes(&self, applied: &Applied) -> bool {
-        applied.had_commands_at_raise && self.in_use.revision < 2 && applied.version.revision >= 2
+        applied.had_commands_at_raise
+            && self.in_use.revision < revision::STABLE_SIZES
+            && applied.version.revision >= revision::STABLE_SIZES
     }
 
     /// The group that this one follows uses these versions.

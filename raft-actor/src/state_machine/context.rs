@@ -5,8 +5,8 @@ use std::time::Duration;
 use raft_actor_core::LogIndex;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::REVISION;
 use crate::clock::millis;
+use crate::revision;
 
 /// How far the log was applied to the state that a query sees.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -24,7 +24,7 @@ impl QueryContext {
     }
 
     pub(crate) const fn new(index: LogIndex, time: Duration, version: u32) -> Self {
-        Self { index, time, version, revision: REVISION }
+        Self { index, time, version, revision: revision::NEWEST }
     }
 
     /// Returns the same context with another [`version`](Self::version).

@@ -75,7 +75,7 @@ pub use snapshot::Snapshot;
 pub use snapshots::{SnapshotError, SnapshotId};
 pub(crate) use streaming::StreamedSnapshot;
 pub use topics::ChangedTopics;
-pub(crate) use versions::{REVISION, Versions};
+pub(crate) use versions::Versions;
 pub use view::View;
 
 /// A deterministic state machine that the cluster keeps identical on all members.
@@ -390,7 +390,7 @@ impl ApplyContext<'_> {
             position,
             time,
             version,
-            revision: REVISION,
+            revision: crate::revision::NEWEST,
             wanted_revision: AtomicU32::new(0),
             failed: None,
             extension: None,

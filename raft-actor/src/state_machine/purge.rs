@@ -16,8 +16,6 @@ use super::on_disk::{MachineError, OnDisk, catch_panic};
 use super::runner::MachineRunner;
 use super::{StateMachine, StateMachineActor};
 
-/// The revision that all members must understand. The group need not use it, because older builds can load a purged state.
-pub(crate) const REVISION_WITH_PURGES: u32 = 4;
 /// The first byte of a purge entry.
 const PURGE: u8 = 5;
 

@@ -21,6 +21,7 @@ use super::versions::Versions;
 use crate::encoding::encode_to_vec;
 use crate::encoding::{accounted_answer_size, decode_record};
 use crate::history::IndexGaps;
+use crate::revision;
 
 mod erase;
 mod evicted;
@@ -259,7 +260,7 @@ impl Sessions {
         if let Some(oldest) = oldest {
             self.forget_through(client, oldest);
         }
-        if self.revision >= 2 {
+        if self.revision >= revision::STABLE_SIZES {
             return self.fit_without_deciding_by_bytes(client, sequence);
         }
         while self.bytes > BYTES_MAX && self.clients.len() > 1 {

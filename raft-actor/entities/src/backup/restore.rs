@@ -14,10 +14,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{join_all, try_join_all};
+use raft_actor::revision;
 
 use crate::directory::DirectoryCommand;
 use crate::routing::{Router, UNEXPECTED};
-use crate::shard::REVISION;
 use crate::shard::batch::{BYTES_MAX, Piece};
 use crate::shard::protocol::{RestoreStep, ShardCommand, ShardResponse, Stage};
 use crate::{AdminError, EntityAdmin, EntityError};
@@ -106,7 +106,7 @@ impl Import {
         }
         let mut import = Self { backup, ..Self::default() };
         for (shard, (_, summary)) in (0..).zip(summaries) {
-            import.has_old_rules |= summary.revision < REVISION;
+            import.has_old_rules |= summary.revision < revision::STABLE_SIZES;
             match summary.stage {
                 Stage::Loaded { .. } if first == done => steps.decide_without_operator(shard).await?,
                 Stage::Unused | Stage::Reserved { .. } | Stage::Restoring { .. } | Stage::Loaded { .. } => {

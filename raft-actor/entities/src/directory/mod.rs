@@ -256,8 +256,9 @@ impl StateMachine for DirectoryMachine {
         self.version
     }
 
+    /// The last revision that changes how shards behave. An existing cluster rises to it.
     fn first_revision() -> Option<u32> {
-        Some(crate::shard::NEWEST_REVISION)
+        Some(raft_actor::revision::JOB_SIZES)
     }
 
     fn query(&self, (): ()) -> Directory {

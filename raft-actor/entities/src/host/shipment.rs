@@ -8,11 +8,11 @@
 use std::time::Duration;
 
 use raft_actor::consensus::Time;
+use raft_actor::revision;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::EntityError;
 use crate::routing::{Router, UNEXPECTED};
-use crate::shard::REVISION;
 use crate::shard::batch::{BYTES_MAX, Piece, join};
 use crate::shard::protocol::{
     Delivery, DeliveryContent, InboxStatus, Receipt, ShardAnswer, ShardCommand, ShardQuery, ShardResponse,
@@ -96,7 +96,7 @@ impl Shipment<'_> {
             return Err(Delay::OldVersion);
         }
         let cycle = self.find_cycle().await?;
-        if receiver.revision < REVISION {
+        if receiver.revision < revision::STABLE_SIZES {
             return self.send_by_old_rules((!cycle.is_empty(), None)).await?.ok_or(Delay::Blocked);
         }
         if cycle.is_empty() {

@@ -14,13 +14,13 @@ use futures_util::stream::FuturesUnordered;
 use raft_actor::client::engine::ClientSession;
 use raft_actor::consensus::Time;
 use raft_actor::remote;
+use raft_actor::revision;
 use serde::de::DeserializeOwned;
 use tokio::sync::{mpsc, oneshot};
 
 use super::{NOT_YET_PAUSE, Router, encode};
 use crate::EntityError;
 use crate::shard::batch::{BYTES_MAX, MESSAGES_MAX, batch_length, join};
-use crate::shard::keyed_calls::REVISION_WITH_KEYS;
 use crate::shard::protocol::{Refusal, ShardCommand, ShardResponse};
 use crate::types::{Key, KeyHash};
 
@@ -226,7 +226,7 @@ impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
         let mut woken = Vec::new();
         for mut call in calls.drain(..) {
             // A member of an earlier build would stop at the entry.
-            if call.once.is_some() && self.router.directory.raft.status().revision < REVISION_WITH_KEYS {
+            if call.once.is_some() && self.router.directory.raft.status().revision < revision::ENTITY_KEYS {
                 call.fail(self.router, EntityError::KeysNeedUpgrade {});
                 continue;
             }

@@ -10,8 +10,6 @@ use raft_actor::QueryContext;
 use super::table::{AnyTable, SharedEntity};
 use crate::types::Key;
 
-pub(super) const REVISION_WITHOUT_BLANKS: u32 = 4;
-
 /// The hash takes `0` and `false` in an untagged enum for equal, and the bytes do not.
 fn sorted_bytes(entity: SharedEntity) -> Option<Vec<u8>> {
     let mut bytes = Vec::from(entity.encode(Key::default()).ok()?);

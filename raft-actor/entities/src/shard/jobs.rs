@@ -14,6 +14,7 @@ use bytes::Bytes;
 use imbl::OrdMap;
 use raft_actor::collections::{AskOutbox, Delivery, Outbox, OutboxStatus, OutboxStep};
 use raft_actor::messages::{Answer, Update};
+use raft_actor::revision;
 use raft_actor::state_machine::ChangedTopics;
 use raft_actor::{ApplyContext, QueryContext, StateMachine, remote, replicated_actor};
 use serde::{Deserialize, Serialize};
@@ -30,9 +31,8 @@ use crate::types::{EntityId, Key};
 
 /// Number of jobs of one kind from which a shard refuses calls that start another. It is the capacity of an outbox.
 const JOBS_MAX: u64 = 65_536;
-/// The same for the size of their messages, and the revision from which that holds.
+/// The same for the size of their messages, from [`revision::JOB_SIZES`] on.
 const BYTES_MAX: u64 = 256 << 20;
-const REVISION_WITH_SIZES: u32 = 4;
 /// Maximum number of failing jobs of one kind in a report.
 const REPORTED_MAX: usize = 10;
 /// A handler can wait for a full kind of jobs as it does for a full queue. The kinds have the numbers from here on, above all shards.
@@ -144,7 +144,7 @@ impl Jobs {
             return None;
         }
         let stops_all =
-            |kind: &Kind| revision >= REVISION_WITH_SIZES && cause != Cause::Result && kind.is_full(Cause::Result);
+            |kind: &Kind| revision >= revision::JOB_SIZES && cause != Cause::Result && kind.is_full(Cause::Result);
         let full = started.find_map(|name| {
             self.kinds.iter().position(|kind| (kind.name == name && kind.is_full(cause)) || stops_all(kind))
         });
@@ -236,7 +236,7 @@ impl Jobs {
     /// Returns the fills that this member would correct as the leader.
     pub(super) fn better_fills(&self, revision: u32) -> impl Iterator<Item = (usize, u64)> {
         let fills = self.kinds.iter().map(|kind| kind.bytes / BYTES_MAX).enumerate();
-        fills.filter(move |(at, fill)| revision >= REVISION_WITH_SIZES && self.kinds[*at].fill != *fill)
+        fills.filter(move |(at, fill)| revision >= revision::JOB_SIZES && self.kinds[*at].fill != *fill)
     }
 
     pub(super) fn set_fills(&mut self, fills: &[(usize, u64)]) {

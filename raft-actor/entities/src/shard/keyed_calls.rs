@@ -17,8 +17,6 @@ use super::protocol::Refusal;
 use super::turn::{Messages, Turn};
 use crate::types::{EntityId, Key};
 
-/// The revision from which all hosts know calls with keys.
-pub(crate) const REVISION_WITH_KEYS: u32 = 3;
 /// For how long a key is remembered, and how much longer it may be, so that one entry forgets many.
 const KEPT_FOR: Duration = Duration::from_secs(86_400);
 const SLACK: Duration = Duration::from_secs(10);

@@ -2,8 +2,9 @@
 //!
 //! [`typed`] and [`table`] are the shell that is compiled for each application. All rules are in plain code.
 //!
-//! A shard applies its log by the *old rules* of version 0.1.2 until its group uses [`REVISION`]. Those decide by the bytes that the
-//! running build encodes. They stay, so that such logs replay as their callers saw them, and so that a rolling upgrade works.
+//! A shard applies its log by the *old rules* of version 0.1.2 until its group uses [`raft_actor::revision::STABLE_SIZES`].
+//! Those decide by the bytes that the running build encodes. They stay, so that such logs replay as their callers saw them,
+//! and so that a rolling upgrade works.
 
 pub(crate) mod batch;
 mod blank;
@@ -66,10 +67,6 @@ use timeline::{Progress, Timeline};
 use turn::{Messages, Turn};
 use upkeep::InitialEntities;
 
-/// The revision of the library's rules that shards need.
-pub(crate) const REVISION: u32 = 2;
-/// The revision to which a cluster of entities rises.
-pub(crate) const NEWEST_REVISION: u32 = 4;
 /// Under the old rules, each outbox counted its ids for itself, and may be ahead of the index. The shard's count begins this far ahead.
 const OLD_JOBS_AHEAD_MAX: u64 = 1 << 28;
 

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use raft_actor::revision;
 use raft_actor::{ApplyContext, LogIndex, LogPosition, QueryContext, Term};
 use serde::{Deserialize, Serialize};
 
@@ -35,7 +36,7 @@ impl Progress {
 
     /// Returns whether the rules of version 0.1.2 still hold.
     pub(crate) fn has_old_rules(self) -> bool {
-        self.revision < super::REVISION
+        self.revision < revision::STABLE_SIZES
     }
 }
 
@@ -78,13 +79,13 @@ impl Timeline {
         );
         ApplyContext::at_time(position, self.time(entry.time()))
             .with_version(entry.version())
-            .with_revision(entry.revision().max(1))
+            .with_revision(entry.revision().max(revision::TIMERS_AND_OUTBOXES))
     }
 
     pub(crate) fn query_context(&self, entry: Progress) -> QueryContext {
         QueryContext::for_test(self.index_after(entry.index).get(), self.time(entry.time))
             .with_version(entry.version)
-            .with_revision(entry.revision.max(1))
+            .with_revision(entry.revision.max(revision::TIMERS_AND_OUTBOXES))
     }
 
     /// Returns the timeline of a backup that is taken before this entry: a new log would go on from there.

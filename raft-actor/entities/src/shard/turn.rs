@@ -11,9 +11,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use raft_actor::revision;
 use raft_actor::{ApplyContext, QueryContext};
 
-use super::blank::{REVISION_WITHOUT_BLANKS, is_blank};
+use super::blank::is_blank;
 use super::jobs::DueJob;
 use super::lives::{Deletion, bucket_topic};
 use super::protocol::{Part, Refusal};
@@ -102,7 +103,7 @@ impl<'a, 'b> Turn<'a, 'b> {
         let can_undo = has_full && (found.is_none() || limit.has_old_rules || state.senders.needs_clone(name, id()));
         let before = found.filter(|_| can_undo).map(|position| table.share(position));
         let position = found.unwrap_or_else(|| table.push(key.into(), table.new_entity()));
-        let may_stay_blank = found.is_none() && state.progress.revision >= REVISION_WITHOUT_BLANKS;
+        let may_stay_blank = found.is_none() && state.progress.revision >= revision::NO_BLANK_ENTITIES;
         let blank_hash = may_stay_blank.then(|| table.get(position).state_hash()).flatten();
         catch_unwind(AssertUnwindSafe(|| handler(table.get_mut(position), &mut ctx)))
             .unwrap_or_else(|panic| resume_with_name(&*panic, (name, key), self.cause, &self.shard.signals));

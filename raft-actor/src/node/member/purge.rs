@@ -5,7 +5,8 @@ use crate::handle::{MemberForPurge, MemberPurgeRequest};
 use crate::node::Turn;
 use crate::node::context::Order;
 use crate::node::requests::proposals::{self, OwnEntry};
-use crate::state_machine::purge::{EraseDeleted, REVISION_WITH_PURGES};
+use crate::revision;
+use crate::state_machine::purge::EraseDeleted;
 
 impl Member {
     pub(super) fn on_purge_request(&mut self, request: MemberPurgeRequest, turn: &mut Turn) {
@@ -16,7 +17,7 @@ impl Member {
                 commit: cx.raft.commit(),
                 applied: cx.raft.applied(),
                 base: cx.raft.log().base().index,
-                is_held_back: self.versions.revision_max() < REVISION_WITH_PURGES,
+                is_held_back: self.versions.revision_max() < revision::PURGES,
                 snapshots: self.links.streams.snapshots.clone(),
             })),
             MemberPurgeRequest::Propose(through, answer) => {

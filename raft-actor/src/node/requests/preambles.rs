@@ -11,8 +11,9 @@ use raft_actor_core::Time;
 use crate::clock::Clock;
 use crate::node::context::PartContext;
 use crate::node::time::log_time::LogTime;
+use crate::revision;
 use crate::state_machine::Versions;
-use crate::state_machine::on_disk::preamble::{PreambleEntry, REVISION_WITH_PREAMBLES};
+use crate::state_machine::on_disk::preamble::PreambleEntry;
 
 /// Maximum difference between the leader's clock and the date of its commands, in milliseconds.
 const DRIFT_MS_MAX: u64 = 100;
@@ -33,7 +34,7 @@ pub(super) struct Preambles {
 
 impl Preambles {
     pub(super) fn new(note: Bytes, clock: Clock, in_use: Versions) -> Self {
-        Self { note, clock, is_in_use: in_use.revision >= REVISION_WITH_PREAMBLES, has_appended: false, last: None }
+        Self { note, clock, is_in_use: in_use.revision >= revision::PREAMBLES, has_appended: false, last: None }
     }
 
     /// Returns the preamble that must precede the next commands, if they need one.
@@ -49,7 +50,7 @@ impl Preambles {
         if self.last.is_some_and(is_valid) {
             return None;
         }
-        Some(self.write(cx, log_time, Versions { commands: 0, revision: REVISION_WITH_PREAMBLES }, self.last.is_none()))
+        Some(self.write(cx, log_time, Versions { commands: 0, revision: revision::PREAMBLES }, self.last.is_none()))
     }
 
     /// Returns the preamble that raises the versions, if the revision allows one.
@@ -59,7 +60,7 @@ impl Preambles {
         log_time: &mut LogTime,
         versions: Versions,
     ) -> Option<Vec<u8>> {
-        (versions.revision >= REVISION_WITH_PREAMBLES).then(|| self.write(cx, log_time, versions, true))
+        (versions.revision >= revision::PREAMBLES).then(|| self.write(cx, log_time, versions, true))
     }
 
     fn write(&mut self, cx: &PartContext<'_>, log_time: &mut LogTime, versions: Versions, has_note: bool) -> Vec<u8> {
@@ -76,7 +77,7 @@ impl Preambles {
     }
 
     pub(super) fn on_applied(&mut self, in_use: Versions) {
-        self.is_in_use = in_use.revision >= REVISION_WITH_PREAMBLES;
+        self.is_in_use = in_use.revision >= revision::PREAMBLES;
     }
 
     pub(super) fn on_role_change(&mut self) {

@@ -9,8 +9,6 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::{FLAGS_AT, FramedCommand, KEEP_ALIVE, SESSION_HEAD_BYTES, keep_alive};
 
-/// The revision from which commands with keys are applied.
-pub(crate) const REVISION_WITH_KEYS: u32 = 4;
 /// The client's name in the entry.
 const CLIENT: &str = "\0key";
 /// Offset of the byte that the leader sets if it has capacity for another key.

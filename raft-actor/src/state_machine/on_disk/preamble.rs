@@ -12,8 +12,6 @@ use crate::state_machine::Versions;
 
 /// The first byte of the entry. The lower values belong to [commands](crate::state_machine::command).
 const PREAMBLE: u8 = 3;
-/// The revision from which a group has preambles.
-pub(crate) const REVISION_WITH_PREAMBLES: u32 = 3;
 /// Size of everything before the note.
 pub(crate) const PREAMBLE_HEAD_BYTES: usize = 1 + 4 + 4 + 8 + 8 + 32;
 

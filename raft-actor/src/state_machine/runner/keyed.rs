@@ -4,8 +4,9 @@ use raft_actor_core::LogPosition;
 
 use super::{HaltReason, MachineRunner};
 use crate::callers::{Failure, KeyRefusal};
+use crate::revision;
 use crate::state_machine::StateMachine;
-use crate::state_machine::command::keyed::{KeyedCommand, REVISION_WITH_KEYS};
+use crate::state_machine::command::keyed::KeyedCommand;
 use crate::state_machine::replies::{CommandOutcome, encode_response};
 
 impl<S: StateMachine> MachineRunner<S> {
@@ -15,9 +16,9 @@ impl<S: StateMachine> MachineRunner<S> {
         position: LogPosition,
         keyed: &KeyedCommand<'_>,
     ) -> Result<CommandOutcome<S>, HaltReason> {
-        if self.version.revision < REVISION_WITH_KEYS {
+        if self.version.revision < revision::IDEMPOTENCY_KEYS {
             // A member of an earlier build applies nothing either, and gives the same answer.
-            self.wanted_revision = self.wanted_revision.max(REVISION_WITH_KEYS);
+            self.wanted_revision = self.wanted_revision.max(revision::IDEMPOTENCY_KEYS);
             return Ok(CommandOutcome::Failed(Failure::SessionExpired));
         }
         let first = self.sessions.lock().look_up_key(keyed);

@@ -1,0 +1,50 @@
+//! The revisions of the library's rules.
+//!
+//! Members with different versions of this library must compute the same state. So a change in how the library applies the log
+//! gets a number, its *revision*. The leader announces a revision in the log once all members understand it, and each member keeps
+//! the earlier rules until it applies that entry. [`ApplyContext::revision`] returns the revision of an entry.
+//!
+//! Each constant is the first revision with a rule. Revision 0 has the rules of version 0.1.1.
+//!
+//! ```
+//! use raft_actor::{ApplyContext, revision};
+//!
+//! fn takes_idempotency_keys(ctx: &ApplyContext) -> bool {
+//!     ctx.revision() >= revision::IDEMPOTENCY_KEYS
+//! }
+//! ```
+//!
+//! [`ApplyContext::revision`]: crate::state_machine::ApplyContext::revision
+
+/// Since 0.1.2. An alarm names its timers, and timers with equal deadlines fire in the order in which they were set. An outbox
+/// counts an ended claim as a failed attempt.
+pub const TIMERS_AND_OUTBOXES: u32 = 1;
+
+/// Since 0.1.3. Nothing depends on the bytes that a build encodes: not the limit of a feed, the eviction of a session, or a queue of
+/// entities.
+pub const STABLE_SIZES: u32 = 2;
+
+/// Since 0.1.3. A database gets [preambles](crate::state_machine::Preamble), and SQLite takes the date and random numbers from them.
+pub const PREAMBLES: u32 = 3;
+
+/// Since 0.1.3. Entities take idempotency keys.
+pub const ENTITY_KEYS: u32 = 3;
+
+/// Since 0.1.3. Any state machine takes idempotency keys.
+pub const IDEMPOTENCY_KEYS: u32 = 4;
+
+/// Since 0.1.3. Members can erase deleted data. All of them must understand this revision, but the group need not use it, because
+/// older builds can load a purged state.
+pub const PURGES: u32 = 4;
+
+/// Since 0.1.3. A shard keeps no entity that its first command leaves unchanged.
+pub const NO_BLANK_ENTITIES: u32 = 4;
+
+/// Since 0.1.3. A shard limits the jobs of a kind by their size, and not only by their number.
+pub const JOB_SIZES: u32 = 4;
+
+/// Since 0.1.4. The log can hold the entries of a repair (`raftctl repair`), and of a state check that all members take part in.
+pub const REPAIRS: u32 = 5;
+
+/// The newest revision that this version of the library understands. It rises with later versions.
+pub const NEWEST: u32 = 5;
