@@ -19,6 +19,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 mod content_size;
+mod field_hashes;
 mod fingerprint;
 mod head;
 mod large_stack;
@@ -29,18 +30,21 @@ mod state_hash;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod text;
 mod tokens;
 pub(crate) mod walk;
 mod writer;
 
 pub(crate) use content_size::content_size;
+pub(crate) use field_hashes::{Comparison, StateHash};
 use fingerprint::Fingerprint;
 use head::is_nested_less_than;
 pub(crate) use head::value_length;
 use large_stack::on_large_stack;
 use reader::Reader;
-pub(crate) use state_hash::{hash_command, hash_in_order, hash_state};
+pub(crate) use state_hash::{hash_command, hash_in_order, hash_state, hash_value};
 pub(crate) use stream::{check, read_state, write_state};
+pub(crate) use text::to_text;
 use tokens::{Dialect, Tokens};
 use writer::{EncodingForm, LossyConstructs, Writable, write, write_stream};
 
@@ -176,8 +180,7 @@ pub(crate) fn encoded_size(value: &dyn Writable) -> u64 {
 
 /// Returns whether a value can be written in plain MessagePack with at most this many bytes. It stops at that size.
 pub(crate) fn is_encoded_size_at_most(value: &dyn Writable, bytes_max: usize) -> bool {
-    let mut buffer = vec![0_u8; bytes_max];
-    let (notes, written) = write_stream(value, EncodingForm::Plain, SHALLOW, &mut &mut buffer[..]);
+    let (notes, written) = write_stream(value, EncodingForm::Plain, SHALLOW, &mut LimitedSink(bytes_max));
     written.is_ok() && !notes.is_too_deep()
 }
 
@@ -366,6 +369,20 @@ struct ByteCounter(u64);
 impl Write for ByteCounter {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
         self.0 += bytes.len() as u64;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Drops what is written to it, and fails after this many bytes.
+struct LimitedSink(usize);
+
+impl Write for LimitedSink {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        self.0 = self.0.checked_sub(bytes.len()).ok_or(std::io::ErrorKind::WriteZero)?;
         Ok(bytes.len())
     }
 

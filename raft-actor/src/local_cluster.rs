@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use raft_actor_core::{GroupId, NodeId, Settings};
 
-use crate::handle::RaftHandle;
+use crate::handle::{RaftAdmin, RaftHandle};
 use crate::host::{
     GROUP, GroupError, GroupOptions, HostBuilder, MemberOptions, NodeThread, Placement, RaftHost, StartError,
     member_option_setters,
@@ -69,6 +69,9 @@ pub struct LocalCluster<S: StateMachine> {
     starts: u64,
     directory: Option<tempfile::TempDir>,
 }
+
+/// How long a test waits for a comparison of the states.
+const CHECK_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(60);
 
 /// Size of the log's files in bytes. It is small, so that the clusters of tests do not fill the disk.
 const LOG_SEGMENT_BYTES: u64 = 4 << 20;
@@ -151,6 +154,22 @@ impl LocalClusterBuilder {
         }
         Ok(cluster)
     }
+}
+
+/// See [`LocalCluster::assert_same_state`].
+fn compare_states(members: Vec<RaftAdmin>) -> impl Future<Output = ()> + Send {
+    Box::pin(async move {
+        let first = members.first().expect("a node of the cluster runs");
+        // A member that replays its log would miss the check.
+        for member in members.iter().filter(|member| member.status().members().contains(&member.status().node_id)) {
+            member.with_timeout(CHECK_TIMEOUT).read_barrier().await.unwrap_or_else(|error| panic!("{error}"));
+        }
+        let check = first.with_timeout(CHECK_TIMEOUT).check_state().await.unwrap_or_else(|error| panic!("{error}"));
+        assert!(check.diverged.is_empty(), "{}", check.advice.unwrap_or_default());
+        let missed = members.iter().filter_map(|member| check.not_compared.get_key_value(&member.status().node_id));
+        let missed = Vec::from_iter(missed);
+        assert!(missed.is_empty(), "these nodes were not compared: {missed:?}");
+    })
 }
 
 fn temp_directory_error(source: std::io::Error) -> StartError {
@@ -285,6 +304,19 @@ impl<S: StateMachine> LocalCluster<S> {
             })
         });
         futures_util::future::select_all(leading).await.0
+    }
+
+    /// Fails a test if the nodes that run have different states, in any group. With
+    /// [`compare_each_command`](LocalClusterBuilder::compare_each_command), the message names the first command that they apply
+    /// differently.
+    ///
+    /// # Panics
+    /// Panics if the states differ or cannot be compared, or if a node cannot apply its log.
+    pub async fn assert_same_state(&self) {
+        for group in (1..=self.builder.groups).map(GroupId::new) {
+            let members = Vec::from_iter(self.members_of(group).map(RaftHandle::admin));
+            compare_states(members).await;
+        }
     }
 
     /// Returns the network between the nodes. You can cut its links.

@@ -82,7 +82,7 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Malformed> {
 /// # Errors
 /// If the `Serialize` implementation fails.
 pub fn fingerprint<T: Serialize + Send>(value: &mut T) -> Result<u64, Malformed> {
-    encoding::hash_state(value, &|| true).map_err(|_| Malformed)
+    encoding::hash_value(value).map_err(|_| Malformed)
 }
 
 /// Like [`fingerprint`], but the order counts in all collections except hash tables. So it shows whether a value was changed.

@@ -9,8 +9,8 @@ use crate::{ChangeOrigin, DirectoryId, DiskSpace, FollowerNotice, NodeId, Succes
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum LocalChange {
-    /// The state machine cannot apply a committed entry, because this build does not understand it. It applies nothing
-    /// more until a snapshot from the leader is [installed](crate::Input::SnapshotInstalled). The member votes, stores
+    /// The state machine cannot apply a committed entry, or its state is wrong. That lasts until [`CanApply`](Self::CanApply),
+    /// or until a snapshot from the leader is [installed](crate::Input::SnapshotInstalled). The member votes, stores
     /// and acknowledges as before, but it does not lead; see the rules in `leader_eligibility`.
     CannotApply,
     /// The host first met `peer` with this disk. The peer counts with that disk as long as it is a voter whose disk no
@@ -83,4 +83,6 @@ pub enum LocalChange {
         /// What the follower says.
         notice: FollowerNotice,
     },
+    /// The state machine has the right state again, and applies the log. This ends [`CannotApply`](Self::CannotApply).
+    CanApply,
 }

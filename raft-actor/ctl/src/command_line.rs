@@ -13,6 +13,7 @@ use super::entities::EntitiesOptions;
 use super::jobs::JobsOptions;
 use super::messages::MessagesOptions;
 use super::node_client::NodeClient;
+use super::repair::RepairOptions;
 use super::restore::{StartIndexOptions, with_optional_directory};
 use super::shards::MoveOptions;
 use super::{Failure, Printer, RaftCtl, groups, init, purge, shards};
@@ -37,6 +38,7 @@ pub(super) struct CommandExtras {
     /// The key of a `locate`.
     pub(super) locate: Option<String>,
     pub(super) moving: Option<MoveOptions>,
+    pub(super) repair: Option<RepairOptions>,
     pub(super) group: Option<u64>,
     /// The backup of a `restore` without `--data-dir`.
     pub(super) upload: Option<PathBuf>,
@@ -70,6 +72,7 @@ impl CommandLine {
         let command = command.subcommand(EntitiesOptions::augment_args(clap::Command::new("entities")));
         let command = command.subcommand(shards::locate_command()).subcommand(purge::command());
         let command = command.subcommand(MoveOptions::augment_args(clap::Command::new("move")));
+        let command = command.subcommand(RepairOptions::augment_args(clap::Command::new("repair")));
         let group = Arg::new("group").long("group").global(true).value_name("N").value_parser(clap::value_parser!(u64));
         let command = command.arg(group.help("The Raft group to act on, if the node has several"));
         let mut matches = raft_actor_server::input::with_path_parsers(command).get_matches();
@@ -98,12 +101,14 @@ impl CommandLine {
         let locate =
             matches.subcommand_matches("locate").and_then(|locate| locate.get_one::<String>("entity").cloned());
         let moving = matches.subcommand_matches("move").map(|_| added_options(&matches, "move"));
+        let repair = matches.subcommand_matches("repair").map(|_| added_options(&matches, "repair"));
         let options = if added_command.is_some()
             || messages.is_some()
             || jobs.is_some()
             || entities.is_some()
             || locate.is_some()
             || moving.is_some()
+            || repair.is_some()
             || upload.is_some()
             || majority.can_stop.is_some()
         {
@@ -129,6 +134,7 @@ impl CommandLine {
                 entities,
                 locate,
                 moving,
+                repair,
                 group,
                 upload,
                 indexes,

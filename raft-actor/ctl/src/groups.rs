@@ -53,13 +53,24 @@ fn format_table(listing: &Value) -> String {
     table.trim_fmt()
 }
 
-/// Lets the members of a group compare their states. A shard may be on other hosts than `node`.
-fn check_group(node: &NodeClient, group: &Value) -> Result<Value, Failure> {
+/// Returns a client for a member of this group. A shard may be on other hosts than `node`.
+fn member_of(node: &NodeClient, group: &Value) -> Result<NodeClient, Failure> {
     let member = match group["voters"].as_array().filter(|_| group["shard"].is_u64()) {
         Some(hosts) => shards::client_of(node, hosts)?,
         None => node.clone(),
     };
-    member.for_group(group["group"].as_u64()).post("/raft/check", &Value::Null)
+    Ok(member.for_group(group["group"].as_u64()))
+}
+
+/// Returns a client for a member of the group that `--group` names, or `node` without that option.
+pub(super) fn member_of_chosen_group(node: &NodeClient) -> Result<NodeClient, Failure> {
+    let Some(chosen) = node.credentials().group else { return Ok(node.clone()) };
+    let groups = rows(&node.get("/raft/groups")?);
+    groups.iter().find(|row| row["group"] == chosen).map_or_else(|| Ok(node.clone()), |row| member_of(node, row))
+}
+
+fn check_group(node: &NodeClient, group: &Value) -> Result<Value, Failure> {
+    member_of(node, group)?.post("/raft/check", &Value::Null)
 }
 
 /// Checks one group after another, so that no node holds copies of all their states at once. Once a member has not answered,
@@ -115,7 +126,7 @@ pub(super) fn check(node: &NodeClient, out: Printer) -> Result<(), Failure> {
         problems.extend(left_out.map(|(id, _)| format!("{prefix}node {id} was not compared")));
         problems.extend(
             format_ids(&result["diverged"])
-                .map(|ids| format!("{prefix}{}", advice(&ids, &result, shards::are_in(&listing)))),
+                .map(|ids| format!("{prefix}{}", advice(&ids, &result, has_several.then_some(group)))),
         );
         // Ignore a closed output, because the exit code has to report a difference in any case.
         let _ = out.print(|| format!("{prefix}{}", describe(&result)), [result.clone()]);
@@ -153,17 +164,14 @@ fn describe(result: &Value) -> String {
     lines.join("\n")
 }
 
-fn advice(diverged: &str, result: &Value, has_shards: bool) -> String {
-    let has_majority = result["diverged"].as_array().map(Vec::len) < result["digests"].as_object().map(|all| all.len());
-    let way_out = match has_majority {
-        true => "take a snapshot on the other nodes, and let each of these join again with an empty directory",
-        false if has_shards => {
-            "let the host whose state you want to keep lead the shard (raftctl transfer ID --group N), make a backup, and restore it"
-        }
-        false => "make a backup of the node whose state you want to keep, and restore it",
-    };
-    format!(
-        "the state has diverged on node {diverged}: apply is not deterministic, or data was changed on the disk. Correct that, \
-         {way_out}; see docs/operate/RECOVERY.md#a-diverged-member"
-    )
+/// `group`: the group that a repair has to name, if the node has several.
+fn advice(diverged: &str, result: &Value, group: Option<&Value>) -> String {
+    match (result["advice"].as_str(), group) {
+        (Some(advice), Some(group)) => format!("{advice}. Give that command --group {group}"),
+        (Some(advice), None) => advice.to_owned(),
+        (None, _) => format!(
+            "the state has diverged on node {diverged}: apply is not deterministic, or data was changed on the disk. Correct that, \
+             upgrade all nodes, and run raftctl repair; see docs/operate/RECOVERY.md#a-diverged-member"
+        ),
+    }
 }

@@ -8,7 +8,7 @@
 //! - `members` computes the next membership from the present one.
 //! - `groups` lists the groups of a host, and compares the states of their members.
 //! - `can_stop` asks whether a node can be stopped.
-//! - `purge` erases deleted data.
+//! - `purge` erases deleted data, and `repair` gives all members the state of one.
 //! - [`cert`] creates certificates for TLS.
 //! - `backup` and `restore` save the state of a cluster to a file, and begin a new cluster with it. `backup_series`
 //!   keeps the newest of several.
@@ -55,6 +55,7 @@ mod progress;
 mod purge;
 mod record_events;
 pub mod recover;
+mod repair;
 mod restore;
 mod shard_table;
 mod shards;
@@ -108,7 +109,20 @@ fn run_command(options: &RaftCtl, extras: &CommandExtras) -> Result<(), Failure>
 /// Runs a command that needs a node.
 fn ask_node(
     options: &RaftCtl,
-    CommandExtras { backup, majority, added_command, group, upload, messages, jobs, entities, locate, moving, .. }: &CommandExtras,
+    CommandExtras {
+        backup,
+        majority,
+        added_command,
+        group,
+        upload,
+        messages,
+        jobs,
+        entities,
+        locate,
+        moving,
+        repair,
+        ..
+    }: &CommandExtras,
     out: Printer,
 ) -> Result<(), Failure> {
     let node = NodeClient::new(&options.node, options.timeout, Credentials::from_options(options)?)?.for_group(*group);
@@ -129,6 +143,9 @@ fn ask_node(
     }
     if let Some(options) = moving {
         return shards::move_shard(&node, out, options);
+    }
+    if let Some(options) = repair {
+        return repair::run(&node, out, options);
     }
     if let Some(file) = upload {
         return entity_backup::upload(&node, out, file);

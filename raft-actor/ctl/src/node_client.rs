@@ -142,7 +142,9 @@ impl NodeClient {
                 "this node does not have that command, because its program is older or does that by itself. A program without \
                  raft-actor-server founds its cluster with HostBuilder::found, and sets up its own logging"
             }
-            _ if path == "/raft/groups" || path.starts_with("/raft/purge") => {
+            _ if path == "/raft/groups"
+                || ["/raft/purge", "/raft/repair"].iter().any(|route| path.starts_with(route)) =>
+            {
                 "the build of this node does not have that command; ask a node that is upgraded"
             }
             _ => return answer,

@@ -6,12 +6,13 @@ use std::io;
 use std::path::Path;
 
 /// The words with which the library advises a setting, and the options for it. An embedded node has no options.
-const OPTIONS: [(&str, &str); 8] = [
+const OPTIONS: [(&str, &str); 9] = [
     ("with an empty directory", "--join"),
     ("check the data directory", "--data-dir"),
     ("the id of the node", "--id"),
     ("a number of its own", "--id"),
     ("one of the nodes was started with", "--id"),
+    ("the option accept_replay", "--accept-replay"),
     ("the name of the cluster", "--cluster"),
     ("side with a certificate", "--tls-ca, --tls-cert, --tls-key"),
     ("node with a certificate", "--tls-ca, --tls-cert, --tls-key"),

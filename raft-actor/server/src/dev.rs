@@ -26,6 +26,9 @@ use super::service::{ApplicationPort, NodePlace};
 use super::status_output::StatusPrinter;
 use crate::output::{LineSender, Output};
 
+/// How long each node may spend on the digests of single commands between two state checks.
+const COMPARISON_TIME_MAX: std::time::Duration = std::time::Duration::from_millis(100);
+
 /// Checks the options, and loads the files that they name.
 fn load_files(application: &Application, options: &Dev) -> Result<Option<Arc<ReloadableAccessList>>, Failure> {
     options.check()?;
@@ -140,6 +143,7 @@ fn host_builder(application: &Application, id: u64, options: &Dev, more: &MoreOp
         .settings(options.timing.settings())
         .lease_reads(options.timing.lease_reads)
         .snapshot_every(options.snapshot_every)
+        .compare_each_command(COMPARISON_TIME_MAX)
         .session_lifetime(options.timing.session_ttl);
     application.configure(more.apply_to(host, application.service.has_entities()))
 }

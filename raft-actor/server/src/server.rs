@@ -194,6 +194,11 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
         self
     }
 
+    /// Makes the program [strict](HostBuilder::strict): a node whose state is proven wrong serves nothing.
+    pub fn strict(self) -> Self {
+        self.host(|host, _| host.strict())
+    }
+
     /// Changes the settings of each node, after the options have been applied. Leave its id, directory and transport as they are.
     pub fn host(mut self, adjust: impl Fn(HostBuilder, &O) -> HostBuilder + Send + Sync + 'static) -> Self {
         self.adjust_host.push(Box::new(adjust));

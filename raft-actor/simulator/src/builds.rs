@@ -25,6 +25,8 @@ pub(super) struct InstalledBuild {
     pub(super) machine: Option<Box<dyn Any>>,
     /// Whether the build keeps the group at its revision, as version 0.1.1 of the library does.
     pub(super) holds_revision: bool,
+    /// Stands for the hash of the executable. Zero for the cluster's own build.
+    pub(super) number: u64,
 }
 
 impl InstalledBuild {
@@ -35,6 +37,14 @@ impl InstalledBuild {
 }
 
 impl Engine {
+    /// Numbers the builds in the order in which they are first installed, because the address of their code differs from run to run.
+    pub(super) fn number_of_build(&mut self, address: usize) -> u64 {
+        if !self.known_builds.contains(&address) {
+            self.known_builds.push(address);
+        }
+        self.known_builds.iter().take_while(|known| **known != address).count() as u64 + 1
+    }
+
     pub(crate) fn hold_revision(&mut self, node: impl Into<NodeId>, holds: bool) {
         self.node_mut(node.into()).build.holds_revision = holds;
     }

@@ -101,6 +101,7 @@ pub(crate) struct Engine {
     pub(super) recovered: Option<RecoveredCluster>,
     pub(super) life: ClusterLifecycleState,
     pub(super) program: Option<Program>,
+    pub(super) known_builds: Vec<usize>,
     /// Whether the workload has made its last checks. Its clients may still send requests.
     pub(super) workload_is_over: bool,
 }
@@ -273,6 +274,7 @@ impl Engine {
             outage: None,
             recovered: None,
             program: None,
+            known_builds: Vec::new(),
             life: ClusterLifecycleState::new(setup.seed),
             workload_is_over: false,
             setup,

@@ -114,6 +114,7 @@ impl Engine {
             .spread_leaders(self.setup.spreads_leaders)
             .check_state_every(std::time::Duration::from_secs(if self.setup.runs_program { 4 } else { 1 }))
             .placement(Placement::current_thread().group_threads(self.setup.group_threads))
+            .executable(node.build.number)
             .index_after_recovery(Some(self.checks.history_begins_after(GROUP)).filter(|index| index.get() > 0))
             .seed(seed);
         let builder = if node.build.holds_revision { builder.commands_version_max(u32::MAX - 1) } else { builder };

@@ -6,10 +6,6 @@ use raft_actor_core::{LogIndex, NodeId, Term};
 
 use super::{Failure, KeyRefusal, StopReason};
 
-/// Advice for a node that cannot decode a committed command.
-pub(crate) const CANNOT_APPLY_ADVICE: &str = "If its build is older than the command, run the newer one on it. If its \
-    build is newer and cannot read what an older one wrote, give the fields that it adds #[serde(default)]";
-
 /// The reason why a write has no response. Check [`maybe_applied`](WriteError::maybe_applied) before you write the
 /// command again.
 ///
@@ -110,15 +106,17 @@ pub enum WriteError {
         /// The limit in bytes.
         bytes_max: u64,
     },
-    /// This node cannot apply an earlier command, so it does not know the response. Other members may have applied the
-    /// command.
-    #[error(
-        "this node cannot decode entry {index} and applies nothing any more; use another one. {CANNOT_APPLY_ADVICE}"
-    )]
+    /// This node [cannot apply the log](crate::Status::cannot_apply), so it does not know the response. Other members may have
+    /// applied the command.
+    #[error("{}{reason}", if *maybe_applied { "" } else { "no member that can apply the log leads, and " })]
     #[non_exhaustive]
     CannotApply {
-        /// The index of the entry that cannot be decoded.
+        /// The index of the entry at which this node has stopped serving.
         index: LogIndex,
+        /// What has happened, and what to do.
+        reason: Arc<str>,
+        /// False if the command has waited for a leader in vain.
+        maybe_applied: bool,
     },
     /// The cluster no longer remembers the session, or the answer to this command. The session was idle for longer than
     /// its lifetime, or had too many commands in progress. The command was not applied now, but it may have been
@@ -191,9 +189,10 @@ impl WriteError {
     /// apply it twice.
     pub fn maybe_applied(&self) -> bool {
         match self {
-            Self::TimedOut { maybe_applied } | Self::NodeStopped { maybe_applied, .. } => *maybe_applied,
-            Self::CannotApply { .. }
-            | Self::SessionExpired {}
+            Self::TimedOut { maybe_applied }
+            | Self::NodeStopped { maybe_applied, .. }
+            | Self::CannotApply { maybe_applied, .. } => *maybe_applied,
+            Self::SessionExpired {}
             | Self::Unknown {}
             | Self::BadResponse {}
             | Self::ResultErased {} => true,
@@ -241,8 +240,8 @@ impl WriteError {
         match self {
             Self::TimedOut { maybe_applied: _ } => Self::TimedOut { maybe_applied: true },
             Self::NodeStopped { reason, maybe_applied: _ } => Self::NodeStopped { reason, maybe_applied: true },
-            known @ (Self::CannotApply { .. }
-            | Self::SessionExpired {}
+            Self::CannotApply { index, reason, .. } => Self::CannotApply { index, reason, maybe_applied: true },
+            known @ (Self::SessionExpired {}
             | Self::Unknown {}
             | Self::BadResponse {}
             | Self::KeyReused {}
@@ -326,14 +325,14 @@ pub enum ReadError {
     #[error("the query cannot be encoded and decoded again; check its serde attributes and the members' builds")]
     #[non_exhaustive]
     BadRequest {},
-    /// This node cannot apply a committed command, so its state stays out of date.
-    #[error(
-        "this node cannot decode entry {index} and applies nothing any more; use another one. {CANNOT_APPLY_ADVICE}"
-    )]
+    /// This node [cannot apply the log](crate::Status::cannot_apply), so its state is out of date or wrong.
+    #[error("{reason}")]
     #[non_exhaustive]
     CannotApply {
-        /// The index of the entry that cannot be decoded.
+        /// The index of the entry at which this node has stopped serving.
         index: LogIndex,
+        /// What has happened, and what to do.
+        reason: Arc<str>,
     },
     /// The state machine's `query` panicked on this query. The state is not affected.
     #[error("the state machine panicked on this query; see the log")]
@@ -418,7 +417,7 @@ impl From<Failure> for WriteError {
             Failure::NotEncodable { reason } => Self::BadRequest { reason: Some(reason) },
             Failure::UnknownToLeader => Self::UnknownToLeader {},
             Failure::TooLarge { bytes, bytes_max } => Self::TooLarge { bytes, bytes_max },
-            Failure::CannotApply { index } => Self::CannotApply { index },
+            Failure::CannotApply { index, reason, maybe_applied } => Self::CannotApply { index, reason, maybe_applied },
             Failure::SessionExpired => Self::SessionExpired {},
             Failure::Key(KeyRefusal::Reused) => Self::KeyReused {},
             Failure::Key(KeyRefusal::TooMany) => Self::TooManyKeys {},
@@ -448,7 +447,7 @@ impl From<Failure> for ReadError {
             Failure::ShuttingDown => Self::ShuttingDown {},
             Failure::NodeStopped { reason, .. } => Self::NodeStopped { reason },
             Failure::BadRequest | Failure::NotEncodable { .. } => Self::BadRequest {},
-            Failure::CannotApply { index } => Self::CannotApply { index },
+            Failure::CannotApply { index, reason, .. } => Self::CannotApply { index, reason },
             Failure::QueryPanicked => Self::QueryPanicked {},
         }
     }

@@ -62,10 +62,11 @@ pub(crate) enum Failure {
         /// The limit in bytes.
         bytes_max: u64,
     },
-    /// This build cannot decode an earlier entry, so this node applies nothing any more.
+    /// This node serves nothing; see [`UndecodableEntry`](super::UndecodableEntry).
     CannotApply {
-        /// The index of the entry that cannot be decoded.
         index: LogIndex,
+        reason: std::sync::Arc<str>,
+        maybe_applied: bool,
     },
     /// The state machine's `query` panicked on this query.
     QueryPanicked,
@@ -103,6 +104,7 @@ impl Failure {
             Self::ShuttingDown => ForwardError::ShuttingDown,
             Self::BadRequest | Self::NotEncodable { .. } | Self::UnknownToLeader => ForwardError::BadRequest,
             Self::SessionExpired => ForwardError::SessionExpired,
+            Self::CannotApply { maybe_applied: false, .. } => ForwardError::NotLeader { leader: None },
             Self::CannotApply { .. } | Self::QueryPanicked | Self::Key(_) | Self::Unknown => ForwardError::Unknown,
         }
     }

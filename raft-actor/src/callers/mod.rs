@@ -7,6 +7,7 @@
 
 mod answers;
 mod barrier;
+mod cannot_apply;
 mod error;
 mod failure;
 pub(crate) mod incoming_callers;
@@ -23,6 +24,7 @@ mod stop_reason;
 mod transfer_error;
 mod waiting;
 
+pub use cannot_apply::{CannotApplyCause, UndecodableEntry};
 pub use error::{ReadError, WriteError};
 pub use membership_error::MembershipError;
 pub use permits::QueueLimits;
@@ -33,7 +35,6 @@ pub use transfer_error::TransferError;
 
 pub(crate) use answers::{AnswerSink, SingleCaller};
 pub(crate) use barrier::ReadBarrier;
-pub(crate) use error::CANNOT_APPLY_ADVICE;
 pub(crate) use failure::{DEFAULT_TIMEOUT, Failure};
 pub(crate) use key_refusal::KeyRefusal;
 pub(crate) use request::RequestKind;

@@ -11,14 +11,25 @@ use serde::de::value::Error;
 use serde::ser::{self, Error as _, Serialize, Serializer};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
+use super::field_hashes::{FieldHashes, Spot, StateHash};
 use super::{DEPTH_MAX, on_large_stack};
 
 /// Number of items of a list or a map after which the hasher asks whether its result is still needed.
 const ASK_EVERY: u64 = 4096;
 
-/// Returns the hash of a value. Fails early once `is_needed` returns false.
-pub(crate) fn hash_state(value: impl Serialize + Send, is_needed: &(dyn Fn() -> bool + Sync)) -> io::Result<u64> {
-    on_large_stack(move || value.serialize(ValueHasher::new(Purpose::State, is_needed)))?.map_err(io::Error::other)
+/// Returns the hash of a value.
+pub(crate) fn hash_value(value: impl Serialize + Send) -> io::Result<u64> {
+    on_large_stack(move || value.serialize(ValueHasher::new(Purpose::State, &|| true)))?.map_err(io::Error::other)
+}
+
+/// Like [`hash_value`], with the hashes of the fields. Fails early once `is_needed` returns false.
+pub(crate) fn hash_state(value: impl Serialize + Send, is_needed: &(dyn Fn() -> bool + Sync)) -> io::Result<StateHash> {
+    let hash = move || {
+        let fields = FieldHashes::default();
+        let whole = value.serialize(ValueHasher::new(Purpose::State, is_needed).at(fields.root()));
+        whole.map(|whole| fields.finish(whole))
+    };
+    on_large_stack(hash)?.map_err(io::Error::other)
 }
 
 /// Returns the hash by which commands with the same idempotency key are compared. It is stored, so it must never change.
@@ -74,6 +85,7 @@ struct ValueHasher<'a> {
     /// Whether the order counts even if the next value is a collection of an unknown type.
     presumes_order: bool,
     is_needed: &'a dyn Fn() -> bool,
+    spot: Spot<'a>,
 }
 
 /// Hashes the items of a list, a map or a struct.
@@ -86,11 +98,18 @@ struct ItemHasher<'a> {
     key: u64,
     /// What the next field would add to the sum if it had a value that does not count.
     skipped: Option<u64>,
+    /// Where the next item is, and where the items after it are.
+    next: Spot<'a>,
+    inner: Spot<'a>,
 }
 
 impl<'a> ValueHasher<'a> {
     fn new(purpose: Purpose, is_needed: &'a dyn Fn() -> bool) -> Self {
-        Self { depth: 0, purpose, presumes_order: false, is_needed }
+        Self { depth: 0, purpose, presumes_order: false, is_needed, spot: Spot::default() }
+    }
+
+    fn at(self, spot: Spot<'a>) -> Self {
+        Self { spot, ..self }
     }
 
     fn for_type(self, name: &str) -> Self {
@@ -106,18 +125,61 @@ impl<'a> ValueHasher<'a> {
     }
 
     fn items(self, name: &str, is_ordered: bool) -> Result<ItemHasher<'a>, Error> {
-        Ok(ItemHasher { outer: self, is_ordered, count: 0, sum: xxh3_64(name.as_bytes()), key: 0, skipped: None })
+        let (sum, spot) = (xxh3_64(name.as_bytes()), self.spot);
+        spot.add(0);
+        Ok(ItemHasher { outer: self, is_ordered, count: 0, sum, key: 0, skipped: None, next: spot, inner: spot })
+    }
+
+    /// The length is part of the path, because a digest that gains a part in its middle has other values at the later positions.
+    fn tuple(self, name: &str, length: usize) -> Result<ItemHasher<'a>, Error> {
+        self.spot.add(1);
+        self.at(self.spot.part(length as u64)).items(name, true)
+    }
+
+    fn fields(self, name: &str) -> Result<ItemHasher<'a>, Error> {
+        self.spot.add(1);
+        self.items(name, false)
     }
 }
 
 impl ItemHasher<'_> {
-    fn add(&mut self, value: &(impl Serialize + ?Sized)) -> Result<(), Error> {
+    /// Adds an item, and returns its own hash.
+    fn add(&mut self, value: &(impl Serialize + ?Sized)) -> Result<u64, Error> {
         self.count += 1;
         if self.count.is_multiple_of(ASK_EVERY) && !(self.outer.is_needed)() {
             return Err(Error::custom("the group has stopped"));
         }
         let place = if self.is_ordered { self.count ^ self.key } else { self.key };
-        self.add_hash(self.outer.nested(value, place)?);
+        let hash = self.outer.at(self.next).nested(value, place)?;
+        self.add_hash(hash);
+        Ok(hash)
+    }
+
+    fn add_to_list(&mut self, value: &(impl Serialize + ?Sized)) -> Result<(), Error> {
+        self.inner.add(1);
+        self.next = self.inner.part(0).at(if self.is_ordered { self.count } else { 0 });
+        self.add(value).map(drop)
+    }
+
+    /// The first element counts as the key of the others, because a list of pairs often stands for a map.
+    fn add_to_tuple(&mut self, value: &(impl Serialize + ?Sized)) -> Result<(), Error> {
+        self.next = self.inner.part(self.count);
+        if self.count > 0 {
+            return self.add(value).map(drop);
+        }
+        let before;
+        (self.next, before) = self.next.begin_key();
+        self.add(value)?;
+        self.inner = self.inner.at(self.inner.end_key(before));
+        Ok(())
+    }
+
+    /// Adds the value of a field or a key. The other fields of a tagged enum belong to its variant, so their paths get the tag.
+    fn add_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
+        let hash = self.add(value)?;
+        if self.count == 1 && is_name(type_name::<T>()) {
+            self.inner = self.inner.part(hash);
+        }
         Ok(())
     }
 
@@ -129,10 +191,16 @@ impl ItemHasher<'_> {
 
     fn begin_field(&mut self, name: &str, type_name: &str) {
         self.key = xxh3_64(name.as_bytes());
+        self.next = self.inner.field(self.key);
         if self.outer.purpose == Purpose::Command {
             self.skipped = hash_of_default(type_name).map(|hash| xxh3_64_with_seed(&hash.to_le_bytes(), self.key));
         }
     }
+}
+
+/// Returns whether a value of this type is a name from the source, which serde writes for a flattened field or a tagged enum.
+fn is_name(type_name: &str) -> bool {
+    type_name == "str" || type_name.ends_with("AdjacentlyTaggedEnumVariant")
 }
 
 /// Returns whether `I` is a reference to a collection of the standard library that keeps its order.
@@ -142,9 +210,14 @@ fn keeps_order<I>() -> bool {
     ordered.map(without_items).contains(&without_items(type_name::<I>()))
 }
 
+fn float_bits(value: impl Into<f64>) -> i128 {
+    value.into().to_bits().into()
+}
+
 macro_rules! hash_numbers {
-    ($($method:ident: $number:ty),*) => {$(
+    ($widen:expr; $($method:ident: $number:ty),*) => {$(
         fn $method(self, value: $number) -> Result<u64, Error> {
+            self.spot.add_number($widen(value));
             Ok(xxh3_64(&value.to_le_bytes()))
         }
     )*};
@@ -161,9 +234,10 @@ impl<'a> Serializer for ValueHasher<'a> {
     type SerializeStruct = ItemHasher<'a>;
     type SerializeStructVariant = ItemHasher<'a>;
 
-    hash_numbers!(serialize_i8: i8, serialize_i16: i16, serialize_i32: i32, serialize_i64: i64, serialize_i128: i128);
-    hash_numbers!(serialize_u8: u8, serialize_u16: u16, serialize_u32: u32, serialize_u64: u64, serialize_u128: u128);
-    hash_numbers!(serialize_f32: f32, serialize_f64: f64);
+    hash_numbers!(i128::from; serialize_i8: i8, serialize_i16: i16, serialize_i32: i32, serialize_i64: i64, serialize_i128: i128);
+    hash_numbers!(i128::from; serialize_u8: u8, serialize_u16: u16, serialize_u32: u32, serialize_u64: u64);
+    hash_numbers!(u128::cast_signed; serialize_u128: u128);
+    hash_numbers!(float_bits; serialize_f32: f32, serialize_f64: f64);
 
     fn serialize_bool(self, value: bool) -> Result<u64, Error> {
         self.serialize_u8(value.into())
@@ -178,10 +252,13 @@ impl<'a> Serializer for ValueHasher<'a> {
     }
 
     fn serialize_bytes(self, value: &[u8]) -> Result<u64, Error> {
-        Ok(xxh3_64(value))
+        let hash = xxh3_64(value);
+        self.spot.add(if value.is_empty() { 0 } else { hash });
+        Ok(hash)
     }
 
     fn serialize_none(self) -> Result<u64, Error> {
+        self.spot.add(0);
         Ok(0)
     }
 
@@ -212,7 +289,7 @@ impl<'a> Serializer for ValueHasher<'a> {
         variant: &str,
         value: &T,
     ) -> Result<u64, Error> {
-        self.nested(value, xxh3_64(variant.as_bytes()))
+        self.at(self.spot.variant(variant)).nested(value, xxh3_64(variant.as_bytes()))
     }
 
     fn serialize_seq(self, _: Option<usize>) -> Result<ItemHasher<'a>, Error> {
@@ -221,20 +298,20 @@ impl<'a> Serializer for ValueHasher<'a> {
 
     fn collect_seq<I: IntoIterator<Item: Serialize>>(self, list: I) -> Result<u64, Error> {
         let mut items = self.items("[", keeps_order::<I>() || self.for_type(type_name::<I>()).presumes_order)?;
-        list.into_iter().try_for_each(|item| items.add(&item))?;
+        list.into_iter().try_for_each(|item| items.add_to_list(&item))?;
         Ok(items.sum)
     }
 
-    fn serialize_tuple(self, _: usize) -> Result<ItemHasher<'a>, Error> {
-        self.items("(", true)
+    fn serialize_tuple(self, length: usize) -> Result<ItemHasher<'a>, Error> {
+        self.tuple("(", length)
     }
 
-    fn serialize_tuple_struct(self, _: &str, _: usize) -> Result<ItemHasher<'a>, Error> {
-        self.items("(", true)
+    fn serialize_tuple_struct(self, _: &str, length: usize) -> Result<ItemHasher<'a>, Error> {
+        self.tuple("(", length)
     }
 
-    fn serialize_tuple_variant(self, _: &str, _: u32, variant: &str, _: usize) -> Result<ItemHasher<'a>, Error> {
-        self.items(variant, true)
+    fn serialize_tuple_variant(self, _: &str, _: u32, variant: &str, length: usize) -> Result<ItemHasher<'a>, Error> {
+        self.at(self.spot.variant(variant)).tuple(variant, length)
     }
 
     fn serialize_map(self, _: Option<usize>) -> Result<ItemHasher<'a>, Error> {
@@ -248,11 +325,11 @@ impl<'a> Serializer for ValueHasher<'a> {
     }
 
     fn serialize_struct(self, _: &str, _: usize) -> Result<ItemHasher<'a>, Error> {
-        self.items("{", false)
+        self.fields("{")
     }
 
     fn serialize_struct_variant(self, _: &str, _: u32, variant: &str, _: usize) -> Result<ItemHasher<'a>, Error> {
-        self.items(variant, false)
+        self.at(self.spot.variant(variant)).fields(variant)
     }
 
     fn is_human_readable(&self) -> bool {
@@ -261,15 +338,20 @@ impl<'a> Serializer for ValueHasher<'a> {
 }
 
 macro_rules! hash_items {
-    ($($kind:ident::$method:ident($($field:ident)?)),*) => {$(
+    ($add:ident: $($kind:ident::$method:ident($($field:ident)?)),*) => {$(
         impl ser::$kind for ItemHasher<'_> {
             type Ok = u64;
             type Error = Error;
 
             fn $method<T: Serialize + ?Sized>(&mut self, $($field: &'static str,)? value: &T) -> Result<(), Error> {
                 $(self.begin_field($field, type_name::<T>());)?
-                self.add(value)
+                self.$add(value)
             }
+
+            $(fn skip_field(&mut self, $field: &'static str) -> Result<(), Error> {
+                self.inner.field(xxh3_64($field.as_bytes())).add(0);
+                Ok(())
+            })?
 
             fn end(self) -> Result<u64, Error> {
                 Ok(self.sum)
@@ -278,20 +360,32 @@ macro_rules! hash_items {
     )*};
 }
 
-hash_items!(SerializeSeq::serialize_element(), SerializeTuple::serialize_element());
-hash_items!(SerializeTupleStruct::serialize_field(), SerializeTupleVariant::serialize_field());
-hash_items!(SerializeStruct::serialize_field(field), SerializeStructVariant::serialize_field(field));
+hash_items!(add_to_list: SerializeSeq::serialize_element());
+hash_items!(add_to_tuple: SerializeTuple::serialize_element(), SerializeTupleStruct::serialize_field());
+hash_items!(add_to_tuple: SerializeTupleVariant::serialize_field());
+hash_items!(add_value: SerializeStruct::serialize_field(field), SerializeStructVariant::serialize_field(field));
 
 impl ser::SerializeMap for ItemHasher<'_> {
     type Ok = u64;
     type Error = Error;
 
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Error> {
-        self.outer.nested(key, 0).map(|hash| self.key = hash)
+        if is_name(type_name::<T>()) {
+            // This is a struct with a flattened field.
+            self.inner.add((self.count == 0).into());
+            let name = key.serialize(self.outer.at(Spot::default()))?;
+            (self.key, self.next) = (self.outer.at(Spot::default()).nested(key, 0)?, self.inner.field(name));
+            return Ok(());
+        }
+        self.inner.add(1);
+        let (spot, before) = self.inner.part(0).begin_key();
+        self.key = self.outer.at(spot).nested(key, 0)?;
+        self.next = self.inner.part(1).at(self.inner.end_key(before));
+        Ok(())
     }
 
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
-        self.add(value)
+        self.add_value(value)
     }
 
     fn end(self) -> Result<u64, Error> {
@@ -307,7 +401,7 @@ mod tests {
     use super::*;
 
     fn hash(value: impl Serialize + Send) -> u64 {
-        hash_state(value, &|| true).expect("it is needed")
+        hash_state(value, &|| true).expect("it is needed").whole
     }
 
     #[test]

@@ -83,6 +83,9 @@ pub(crate) enum Carried {
     ClientReply(#[serde(with = "ReplyHead")] ForwardReply),
     /// A step of a purge, or the reply.
     Purge(Box<super::purge::PurgeMessage>),
+    /// The sender's digests after single commands before the check at this index. They precede its answer for that check.
+    CommandDigests(LogIndex, Vec<CommandDigest>),
+    Repair(Box<super::repair::RepairMessage>),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -166,6 +169,21 @@ pub(crate) enum MemberDigest {
     Missing,
     /// Only hashes of the same build can be compared, because another build may have other fields.
     Ready { build: u64, hash: u64 },
+}
+
+impl MemberDigest {
+    /// Returns the build and the hash.
+    pub(crate) fn ready(self) -> Option<(u64, u64)> {
+        if let Self::Ready { build, hash } = self { Some((build, hash)) } else { None }
+    }
+}
+
+/// The digest of a member's state after the command at `index`. No other command lies between `previous` and that one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CommandDigest {
+    pub(crate) index: LogIndex,
+    pub(crate) previous: LogIndex,
+    pub(crate) hash: u64,
 }
 
 impl Carried {
@@ -258,6 +276,7 @@ mod tests {
     use super::*;
     use crate::envelope::PeerMessage;
     use crate::envelope::purge::{PurgeMessage, PurgeProgress, PurgeReport, PurgeStep};
+    use crate::envelope::repair::{RepairMessage, RepairStep};
 
     fn carrier(head: &[u8]) -> Body {
         let outcomes = vec![Ok(Bytes::copy_from_slice(head))];
@@ -294,6 +313,12 @@ mod tests {
                 groups: [(1.into(), (term, index))].into(), proposed: [].into(), progress: PurgeProgress::Done(4) } })),
                 b"\x81\xa5Purge\x81\xa5Reply\x82\xa2id\x07\xa6report\
                   \x84\xa5peers\x90\xa6groups\x81\x01\x92\x03\x09\xa8proposed\x80\xa8progress\x81\xa4Done\x04"),
+            (Carried::CommandDigests(index, vec![CommandDigest { index, previous: LogIndex::ZERO, hash: 2 }]),
+                b"\x81\xaeCommandDigests\x92\x09\x91\x83\xa5index\x09\xa8previous\x00\xa4hash\x02"),
+            (Carried::Repair(Box::new(RepairMessage::Request { id: 7, step: RepairStep::Await { index } })),
+                b"\x81\xa6Repair\x81\xa7Request\x82\xa2id\x07\xa4step\x81\xa5Await\x81\xa5index\x09"),
+            (Carried::Repair(Box::new(RepairMessage::WantsState { from: index, through: index })),
+                b"\x81\xa6Repair\x81\xaaWantsState\x82\xa4from\x09\xa7through\x09"),
             (client_request(Vec::new()),
                 b"\x81\xadClientRequest\x84\xa2id\x07\xaatimeout_ms\x05\xa4kind\xa5Write\xa4term\xc0"),
             (Carried::ClientReply(ForwardReply { id: 7, first: 2, outcomes: Vec::new() }),

@@ -15,9 +15,10 @@ mod keep_alive;
 mod peer_message;
 pub(crate) mod purge;
 pub(crate) mod released_forms;
+pub(crate) mod repair;
 mod snapshot;
 
-pub(crate) use carrier::{Carried, CarrierReaders, MemberDigest, PeerAnswer, PeerQuestion, SpeedReport};
+pub(crate) use carrier::{Carried, CarrierReaders, CommandDigest, MemberDigest, PeerAnswer, PeerQuestion, SpeedReport};
 pub use keep_alive::Pulse;
 pub(crate) use peer_message::{CompactMessage, PeerMessage};
 pub(crate) use released_forms::ID_COUNTER_BITS;

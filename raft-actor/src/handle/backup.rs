@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use super::admin::{RaftAdmin, wait_for_answer};
-use super::{RequestSnapshotFile, RequestSnapshotStream, TakeSnapshotError};
+use super::{ReadError, RequestSnapshotFile, RequestSnapshotStream, TakeSnapshotError};
 use crate::backup::{Backup, BackupStream, TakeBackupError};
 use crate::state_machine::SnapshotError;
 use crate::state_machine::snapshots::SnapshotFile;
@@ -85,7 +85,9 @@ impl RaftAdmin {
     /// Takes the right to make the next backup, and waits until the state is recent enough for it.
     async fn prepare_backup(&self, may_be_old: bool) -> Result<OwnedSemaphorePermit, TakeBackupError> {
         let turn = Arc::clone(&self.node.backups).try_acquire_owned().map_err(|_| TakeBackupError::InProgress {})?;
-        if !may_be_old {
+        if let Some(entry) = self.status().divergence() {
+            return Err(ReadError::from(entry.failure(false)).into());
+        } else if !may_be_old {
             self.read_barrier().await?;
         } else if self.status().last_applied.get() == 0 {
             return Err(TakeBackupError::NothingApplied {});

@@ -23,6 +23,7 @@ pub(crate) enum DirectRequest {
     Read(WaitingCallers),
     Wait(Waiter),
     Purge(super::MemberPurgeRequest),
+    Repair(super::RepairCall),
     /// Write the command only if this node leads in this term.
     WriteAsLeader(Term, WriteBatch),
     /// Compare the states of all members.

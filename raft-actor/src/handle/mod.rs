@@ -26,6 +26,7 @@ mod metrics;
 mod purge;
 pub(crate) mod queue;
 mod raft_handle;
+mod repair;
 mod responder;
 mod session;
 mod shared_status;
@@ -45,7 +46,7 @@ pub(crate) use web::NeedsWriteOnce;
 mod tests;
 
 pub use crate::callers::{
-    MembershipError, QueueLimits, ReadError, StopReason, TakeSnapshotError, TransferError, WriteError,
+    CannotApplyCause, MembershipError, QueueLimits, ReadError, StopReason, TakeSnapshotError, TransferError, UndecodableEntry, WriteError,
 };
 pub use crate::latency::{Latencies, Latency};
 pub use crate::metrics::Metrics;
@@ -57,11 +58,12 @@ pub use keyed::KeyedHandle;
 pub use majority::CanStopError;
 pub use purge::{PurgeError, Purged};
 pub use raft_handle::{PendingRead, PendingWrite, PendingWrites, RaftHandle};
+pub use repair::{RepairError, RepairOptions, Repaired};
 pub use session::{Session, SessionWrite};
 pub use slowness::{SlowPart, Slowness};
-pub use state_check::{NotCompared, StateCheck, StateCheckError};
+pub use state_check::{FirstDifference, NotCompared, StateCheck, StateCheckError};
 pub use status::{
-    JoiningNode, MembershipStatus, PeerStatus, Status, UncountedMember, UncountedReason, UndecodableEntry,
+    JoiningNode, MembershipStatus, PeerStatus, Status, UncountedMember, UncountedReason,
 };
 pub use status_report::StatusReport;
 pub use status_watch::StatusWatch;
@@ -82,6 +84,7 @@ pub(crate) use membership::{
 pub(crate) use purge::{MemberForPurge, MemberPurgeRequest, PurgeCaller};
 pub(crate) use queue::RequestQueue;
 pub(crate) use raft_handle::HandleParts;
+pub(crate) use repair::RepairCall;
 pub(crate) use responder::Responder;
 pub(crate) use session::SessionState;
 pub(crate) use shared_status::{StatusReader, StatusWriter, shared_status};

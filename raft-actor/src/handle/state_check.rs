@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raft_actor_core::{LogIndex, NodeId};
+use raft_actor_core::{Configuration, LogIndex, NodeId};
 use serde::Serialize;
 use tokio::sync::oneshot;
 
@@ -24,6 +24,26 @@ pub struct StateCheck {
     pub diverged: BTreeSet<NodeId>,
     /// The members of which the check says nothing.
     pub not_compared: BTreeMap<NodeId, NotCompared>,
+    /// The members with the state that more than half of all voters have. Empty if no state has so many.
+    pub majority: BTreeSet<NodeId>,
+    /// Where this node's state began to differ from that of another member.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first_difference: Option<FirstDifference>,
+    /// What has happened and what to do, if members have diverged.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub advice: Option<String>,
+}
+
+/// The entries between which two states began to differ.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct FirstDifference {
+    /// The last entry after which the states are known to have been equal.
+    pub after: LogIndex,
+    /// The first entry after which they are known to differ.
+    pub index: LogIndex,
+    /// The command at `index`, if it is [known to be the cause](crate::HostBuilder::compare_each_command).
+    pub command: Option<String>,
 }
 
 /// Why a check says nothing of a member.
@@ -43,7 +63,7 @@ pub enum NotCompared {
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum StateCheckError {
-    /// The state machine gives no [digest](crate::StateMachine::digest).
+    /// The state machine gives no [digest](crate::StateMachine::digest), and serde does not save its state.
     #[error("this state machine gives no digest; see docs/guide/STATE_MACHINES.md#finding-members-that-diverge")]
     #[non_exhaustive]
     NoDigest {},
@@ -60,14 +80,21 @@ pub enum StateCheckError {
 
 impl StateCheck {
     /// Judges the digests. Only members with the same build can diverge, so an upgrade that adds a field is no false alarm.
-    pub(crate) fn of(index: LogIndex, members: &BTreeMap<NodeId, MemberDigest>) -> Self {
+    pub(crate) fn of(index: LogIndex, members: &BTreeMap<NodeId, MemberDigest>, configuration: &Configuration) -> Self {
         let count = |wanted: &dyn Fn(u64, u64) -> bool| {
             members
                 .values()
                 .filter(|digest| matches!(digest, MemberDigest::Ready { build, hash } if wanted(*build, *hash)))
                 .count()
         };
-        let mut check = Self { index, ..Self::default() };
+        let with_hash = |wanted: u64| {
+            let has_it = move |digest: &MemberDigest| matches!(digest, MemberDigest::Ready { hash, .. } if *hash == wanted);
+            BTreeSet::from_iter(members.iter().filter(|(_, digest)| has_it(digest)).map(|(id, _)| *id))
+        };
+        let states = members.values().filter_map(|digest| digest.ready()).map(|(_, hash)| with_hash(hash));
+        let majority = states.into_iter().find(|ids| is_majority(configuration, ids)).unwrap_or_default();
+        let builds_of_majority = Vec::from_iter(majority.iter().filter_map(|id| members[id].ready()).map(|(build, _)| build));
+        let mut check = Self { index, majority, ..Self::default() };
         for (&id, &digest) in members {
             let MemberDigest::Ready { build, hash } = digest else {
                 let reason =
@@ -77,7 +104,8 @@ impl StateCheck {
             };
             check.digests.insert(id, format!("{hash:016x}"));
             let of_build = count(&|its_build, _| its_build == build);
-            if 2 * count(&|its_build, its_hash| (its_build, its_hash) == (build, hash)) <= of_build {
+            let is_minority = 2 * count(&|its_build, its_hash| (its_build, its_hash) == (build, hash)) <= of_build;
+            if !check.majority.contains(&id) && (is_minority || builds_of_majority.contains(&build)) {
                 check.diverged.insert(id);
             } else if members.len() > 1 && count(&|_, its_hash| its_hash == hash) == 1 {
                 check.not_compared.insert(id, NotCompared::OtherBuild);
@@ -85,6 +113,43 @@ impl StateCheck {
         }
         Self { agree: check.diverged.is_empty() && check.not_compared.is_empty(), ..check }
     }
+
+    /// Adds where the states began to differ, and the advice. That never gives up the state of a majority.
+    pub(crate) fn explained(self, first_difference: Option<FirstDifference>) -> Self {
+        if self.diverged.is_empty() {
+            return self;
+        }
+        let nodes = Vec::from_iter(self.diverged.iter().map(|id| id.get()));
+        let place = match &first_difference {
+            Some(FirstDifference { index, command: Some(command), .. }) => {
+                format!(" The first command that they apply differently is entry {index}: {command}.")
+            }
+            Some(FirstDifference { after, index, .. }) => format!(" The difference arose in entries {} to {index}.", after.next()),
+            None => String::new(),
+        };
+        let remedy = match self.majority.first() {
+            Some(member) => format!("give all members the state of the majority: raftctl repair --from {member}"),
+            None => "choose the state to keep, because none has a majority: raftctl repair --from ID".to_owned(),
+        };
+        let advice = format!(
+            "the state has diverged on the nodes {nodes:?}.{place} Probably apply is not deterministic: it reads a clock, a random \
+             number, a file or a setting, or depends on the order of a HashMap or HashSet. Or it was changed without a new version, \
+             or another program has changed the data. Correct that, and then {remedy}; see docs/operate/RECOVERY.md#a-diverged-member"
+        );
+        Self { first_difference, advice: Some(advice), ..self }
+    }
+
+    /// Returns whether more than half of all voters have one state that differs from this member's, all with its build.
+    pub(crate) fn outvotes(&self, member: NodeId, digests: &BTreeMap<NodeId, MemberDigest>, configuration: &Configuration) -> bool {
+        let build_of = |id: &NodeId| digests.get(id).and_then(|digest| digest.ready()).map(|(build, _)| build);
+        let alike = self.majority.iter().filter(|id| build_of(id) == build_of(&member)).copied().collect();
+        !self.majority.contains(&member) && is_majority(configuration, &alike)
+    }
+}
+
+/// Returns whether these members are more than half of all voters, in both sets of a joint configuration.
+fn is_majority(configuration: &Configuration, members: &BTreeSet<NodeId>) -> bool {
+    configuration.voter_sets().all(|voters| 2 * voters.intersection(members).count() > voters.len())
 }
 
 impl RaftAdmin {
@@ -96,7 +161,10 @@ impl RaftAdmin {
     pub fn check_state(&self) -> impl Future<Output = Result<StateCheck, StateCheckError>> + Send + use<> {
         let admin = self.clone();
         async move {
-            admin.read_barrier().await?;
+            // A member that has diverged answers no read, but still takes part.
+            if admin.status().divergence().is_none() {
+                admin.read_barrier().await?;
+            }
             let (answer, answered) = oneshot::channel();
             admin.node.requests.do_send(DirectRequest::CheckState { timeout: admin.timeout, answer });
             let outcome = wait_for_answer(answered, &mut admin.node.stopped.clone()).await;
@@ -109,11 +177,36 @@ impl RaftAdmin {
 mod tests {
     use super::*;
 
+    /// Judges a group with this many voters. Further members are learners.
+    fn check(voters: u64, builds_and_hashes: &[(u64, u64)]) -> (StateCheck, Vec<u64>) {
+        let digests = builds_and_hashes.iter().map(|&(build, hash)| MemberDigest::Ready { build, hash });
+        let digests: BTreeMap<_, _> = (1..).map(NodeId::new).zip(digests).collect();
+        let configuration = Configuration::of_voters((1..=voters).map(|id| (NodeId::new(id), "")));
+        let check = StateCheck::of(LogIndex::new(1), &digests, &configuration).explained(None);
+        let outvoted = digests.keys().filter(|id| check.outvotes(**id, &digests, &configuration)).map(|id| id.get()).collect();
+        (check, outvoted)
+    }
+
     /// Returns the members that have diverged, and those that were not compared.
     fn judge(builds_and_hashes: &[(u64, u64)]) -> (Vec<u64>, Vec<u64>) {
-        let digests = builds_and_hashes.iter().map(|&(build, hash)| MemberDigest::Ready { build, hash });
-        let check = StateCheck::of(LogIndex::new(1), &(1..).map(NodeId::new).zip(digests).collect());
+        let (check, _) = check(builds_and_hashes.len() as u64, builds_and_hashes);
         (check.diverged.iter().map(|id| id.get()).collect(), check.not_compared.keys().map(|id| id.get()).collect())
+    }
+
+    #[test]
+    fn only_most_of_all_voters_with_its_build_outvote_a_member() {
+        assert_eq!(check(3, &[(1, 7), (1, 8), (1, 7)]).1, [2]);
+        assert_eq!(check(5, &[(1, 7), (1, 8), (1, 7)]).1, [0; 0], "two voters are silent");
+        assert_eq!(check(4, &[(1, 7), (1, 8), (1, 7), (1, 8)]).1, [0; 0]);
+        assert_eq!(check(3, &[(1, 7), (1, 8), (2, 7)]).1, [0; 0], "another build has given one of the two digests");
+        assert_eq!(check(3, &[(1, 7), (2, 8), (1, 7)]).1, [0; 0]);
+    }
+
+    #[test]
+    fn advice_keeps_the_state_of_the_voters_against_more_learners() {
+        let (check, outvoted) = check(3, &[(1, 8), (1, 7), (1, 7), (1, 8), (1, 8)]);
+        assert_eq!((Vec::from_iter(check.diverged.iter().map(|id| id.get())), outvoted), (vec![1, 4, 5], vec![1, 4, 5]));
+        assert!(check.advice.unwrap().contains("raftctl repair --from 2"));
     }
 
     #[test]

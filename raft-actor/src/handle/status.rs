@@ -8,6 +8,7 @@ use raft_actor_core::{Configuration, DiskSpace, Log, LogIndex, LogPosition, Node
 use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
 
+use super::UndecodableEntry;
 use super::Slowness;
 use crate::clock::millis;
 
@@ -41,9 +42,8 @@ pub struct Status {
     /// vote, and its copies of entries do not count towards a majority. See
     /// [RECOVERY](crate::manual::operate::recovery).
     pub damaged: bool,
-    /// The committed entry that this node's build cannot decode, if there is one. The node's state machine then applies
-    /// nothing any more. Such a node still votes and stores the log, but it does not lead. See
-    /// [UPGRADING](crate::manual::operate::upgrading).
+    /// Why this node serves nothing, if it does not: its build cannot decode an entry, or its state is wrong. Such a node still
+    /// votes and stores the log, but it does not lead. See [RECOVERY](crate::manual::operate::recovery).
     pub cannot_apply: Option<UndecodableEntry>,
     /// Whether this node was removed from the group, as far as it knows. A node that was away learns this from other members
     /// within a few seconds.
@@ -162,22 +162,6 @@ impl JoiningNode {
     }
 }
 
-/// A committed entry that this node's build cannot decode.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
-pub struct UndecodableEntry {
-    /// The index of the entry.
-    pub index: LogIndex,
-    /// The error of the decoder.
-    pub reason: Arc<str>,
-}
-
-impl UndecodableEntry {
-    pub(crate) fn new(index: LogIndex, reason: Arc<str>) -> Self {
-        Self { index, reason }
-    }
-}
-
 /// The state of another member, as the leader sees it.
 ///
 /// The JSON has the fields `match_index`, `state` and `last_contact_ms`. For a [`damaged`](Self::damaged) member,
@@ -208,6 +192,17 @@ impl Serialize for PeerStatus {
 }
 
 impl Status {
+    /// Returns the voters, old and new, and the learners.
+    pub(crate) fn members(&self) -> std::collections::BTreeSet<NodeId> {
+        let (voters, learners) = self.members_after_change();
+        self.voters.iter().chain(&self.learners).chain(voters).chain(learners).copied().collect()
+    }
+
+    /// Returns why this node serves nothing, if that is because its state differs from that of most voters.
+    pub(crate) fn divergence(&self) -> Option<&UndecodableEntry> {
+        self.cannot_apply.as_ref().filter(|entry| entry.cause == super::CannotApplyCause::Diverged)
+    }
+
     /// Returns the voters and the learners that the cluster has when the change in progress is complete. Without such a change,
     /// these are the present ones.
     pub fn members_after_change(&self) -> (&[NodeId], &[NodeId]) {

@@ -72,6 +72,9 @@ pub(super) struct SharedHostResources {
     pub(super) snapshot_message_bytes_max: u64,
     pub(super) address_rule: Option<AddressRule>,
     pub(super) disk_check: Option<DiskCheck>,
+    pub(super) data_dir: Option<(Arc<dyn crate::log_storage::disk::Disk>, std::path::PathBuf)>,
+    /// The hash of the executable, unless that cannot be read.
+    pub(super) executable: Option<u64>,
     pub(super) groups: Arc<GroupTable>,
 }
 

@@ -13,7 +13,7 @@ use crate::handle::{ClientQueue, HandleParts, NodeChannels, QueueLimits, RaftHan
 use crate::revision;
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::{
-    InitialState, LoadedMachineProgress, MachineActorSetup, OnDisk, Replay, Sessions, SnapshotError, StateMachine,
+    Digest, InitialState, LoadedMachineProgress, MachineActorSetup, OnDisk, Replay, Sessions, SnapshotError, StateMachine,
     StateMachineActor, check_stored, freeze, load, save,
 };
 
@@ -27,7 +27,8 @@ type NextEntries<'a> = dyn FnMut() -> Result<Option<Entries>, StartError> + 'a;
 pub(super) trait UnstartedMachine: Send {
     fn on_disk(&mut self) -> Option<&mut dyn OnDisk>;
     fn durable_through(&self) -> Option<LogIndex>;
-    fn has_digest(&self) -> bool;
+    /// Call this before a state is loaded, because the machine's answer may be a copy of it.
+    fn describe(&mut self) -> MachineTraits;
     /// See [`check_stored`].
     fn check_stored(&self, sessions: &mut Sessions) -> io::Result<()>;
     /// See [`load`].
@@ -50,6 +51,14 @@ pub(super) trait UnstartedMachine: Send {
     fn prepare(self: Box<Self>, limits: QueueLimits, clock: Clock, is_new: bool) -> (MachineToStart, AnyQueue);
 }
 
+/// What the guard of a state has to know of its machine.
+pub(super) struct MachineTraits {
+    pub(super) type_name: &'static str,
+    pub(super) has_digest: bool,
+    pub(super) is_strict: bool,
+    pub(super) is_in_memory: bool,
+}
+
 /// The [`RequestQueue`] of any state machine.
 type AnyQueue = Arc<dyn Any + Send + Sync>;
 
@@ -61,6 +70,8 @@ pub(super) struct MachineToStart {
     pub(super) revision: u32,
     /// What a state machine that has applied nothing contains.
     pub(super) initial: InitialState,
+    /// The machine's own digest of that.
+    pub(super) initial_digest: Option<Digest>,
     pub(super) preamble_note: Option<Bytes>,
     pub(super) queue: ClientQueue,
     pub(super) into_actor: Box<dyn FnOnce(MachineActorSetup) -> StateMachineActor + Send>,
@@ -95,8 +106,14 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
         self.0.durable_through()
     }
 
-    fn has_digest(&self) -> bool {
-        self.0.digest().is_some()
+    fn describe(&mut self) -> MachineTraits {
+        let (own, is_in_memory) = (self.0.digest(), self.0.on_disk().is_none() && self.0.durable_through().is_none());
+        MachineTraits {
+            type_name: std::any::type_name::<S>(),
+            has_digest: own.is_some() || (is_in_memory && S::loader_of_new_state().is_some()),
+            is_strict: own.is_some_and(|digest| digest.makes_strict()),
+            is_in_memory,
+        }
     }
 
     fn check_stored(&self, sessions: &mut Sessions) -> io::Result<()> {
@@ -142,6 +159,10 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
         if let Some(revision) = S::first_revision() {
             (initial.needed_revision, initial.revision_of_new_group) = (revision, revision);
         }
+        if machine.on_disk().is_some() || machine.durable_through().is_some() {
+            initial.plain = None;
+        }
+        let initial_digest = initial.plain.as_ref().and_then(|_| machine.digest());
         let preamble_note = machine.on_disk().and_then(|disk| disk.preamble_note()).map(Bytes::from);
         if preamble_note.is_some() {
             initial = InitialState { needed_revision: revision::PREAMBLES, ..InitialState::default() };
@@ -150,6 +171,6 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
         let revision =
             if machine.on_disk().is_none() && machine.durable_through().is_some() { 0 } else { revision::NEWEST };
         let into_actor = Box::new(|parts| StateMachineActor::new(machine, views, parts));
-        (MachineToStart { version, revision, initial, preamble_note, queue: node_queue, into_actor }, queue)
+        (MachineToStart { version, revision, initial, initial_digest, preamble_note, queue: node_queue, into_actor }, queue)
     }
 }

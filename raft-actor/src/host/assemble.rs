@@ -26,6 +26,7 @@ use super::start_group::GroupLifetime;
 use super::threads::{OwnedThreads, spawn_arbiter};
 use super::{NodeThread, StartError};
 use crate::clock::Clock;
+use crate::executable::executable_hash;
 use crate::log_storage::{LogStorage, LogStorageActor, LogWriter, SharedLogState, tombstone};
 use crate::member_recipient::MemberRecipient;
 use crate::node::{MembersChanged, Timer};
@@ -82,6 +83,8 @@ pub(super) fn assemble(
         transport_metrics: transport.metrics(),
         program_name: builder.program_name,
         disk_check: opened.home.disk_check(),
+        data_dir: opened.home.path.clone().map(|path| (Arc::clone(&opened.home.disk), path)),
+        executable: builder.executable.or_else(executable_hash),
         groups,
     };
     let mut handle = None;

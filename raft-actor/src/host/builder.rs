@@ -52,6 +52,7 @@ pub struct HostBuilder {
     pub(super) disk: Arc<dyn Disk>,
     pub(super) observer: Option<Arc<dyn Observer>>,
     pub(super) index_after_recovery: Option<LogIndex>,
+    pub(super) executable: Option<u64>,
 }
 
 impl Default for HostBuilder {
@@ -77,6 +78,7 @@ impl Default for HostBuilder {
             disk: Arc::new(HostDisk::default()),
             observer: None,
             index_after_recovery: None,
+            executable: None,
         }
     }
 }
@@ -87,6 +89,13 @@ impl HostBuilder {
     #[cfg(feature = "sim")]
     pub fn index_after_recovery(mut self, index: Option<LogIndex>) -> Self {
         self.index_after_recovery = index;
+        self
+    }
+
+    /// Gives the host this number in place of the hash of its executable, so that a simulation can have several builds.
+    #[cfg(feature = "sim")]
+    pub fn executable(mut self, number: u64) -> Self {
+        self.executable = Some(number);
         self
     }
 

@@ -12,7 +12,7 @@ use raft_actor_core::{GroupId, HardState, IntroductionRules, LogPosition, NodeId
 use tokio::sync::{Semaphore, oneshot, watch};
 
 use super::actor::{HostActor, HostLifetimeGuard, RunningGroup, SharedHostResources};
-use super::any_machine::{AnyMachine, MachineToStart, StartedGroup};
+use super::any_machine::{AnyMachine, MachineToStart, MachineTraits, StartedGroup};
 use super::cluster_conflicts::ClusterConflicts;
 use super::group_threads::MemberPlace;
 use super::member_options::MemberConfig;
@@ -30,11 +30,13 @@ use crate::latency::GroupLatencies;
 use crate::log_storage::{LogCache, LogReplyRecipients};
 use crate::node::{HandleChannels, MachineAddresses, MemberAddress, MemberLinks, MemberSetup, StartMember, StopMember};
 use crate::replication::{SnapshotSendLimits, StreamContext};
+use crate::executable::Build;
+use crate::state_machine::guard::{GuardSetup, RecentDigests, RecordFile, StateGuard};
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::waiters::WaiterLimit;
 use crate::state_machine::{
-    ApplyLimit, InitialState, LoadedMachineProgress, MachineActorSetup, MachineReportRecipients, RecentDigests,
-    SharedSessions, StateMachineActor, command,
+    ApplyLimit, InitialState, LoadedMachineProgress, MachineActorSetup, MachineReportRecipients,
+    SharedSessions, StateMachineActor,
 };
 use crate::transport::Outbound;
 
@@ -45,7 +47,8 @@ pub(super) struct GroupToStart<S> {
     pub(super) loaded: LoadedMachineProgress,
     pub(super) apply_limit: Option<Box<ApplyLimit>>,
     pub(super) config: MemberConfig,
-    pub(super) has_digest: bool,
+    pub(super) traits: MachineTraits,
+    pub(super) record: Option<RecordFile>,
     /// Seeds the group's random numbers, and distinguishes this run of the group from all others.
     pub(super) seed: u64,
     pub(super) lifetime: GroupLifetime,
@@ -68,13 +71,13 @@ struct StartedNode {
 impl HostActor {
     /// Starts a group, and returns its handle.
     pub(super) fn add_group(&mut self, host: &Addr<Self>, new: GroupToStart<AnyMachine>) -> StartedGroup {
-        let GroupToStart { group, opened, loaded, apply_limit, config, has_digest, seed, lifetime, hold } = new;
+        let GroupToStart { group, opened, loaded, apply_limit, config, traits, record, seed, lifetime, hold } = new;
         let OpenedGroup { machine, owner, recovered, snapshots } = opened;
         let is_new = loaded.covered.position == LogPosition::ZERO;
         let (machine, queue) = machine.prepare(config.queue_limits, self.resources.clock.clone(), is_new);
         let opened = OpenedGroup { machine, owner, recovered, snapshots };
         let session = SessionState::shared(seed, config.session_lifetime);
-        let new = GroupToStart { group, opened, loaded, apply_limit, config, has_digest, seed, lifetime, hold };
+        let new = GroupToStart { group, opened, loaded, apply_limit, config, traits, record, seed, lifetime, hold };
         StartedGroup { queue, node: self.run_group(host, new), session }
     }
 
@@ -145,7 +148,7 @@ impl HostActor {
 
     /// Starts a group's member on one of the host's nodes, and the actor of its state machine.
     fn start_node(&mut self, host: &Addr<Self>, new: GroupToStart<MachineToStart>) -> StartedNode {
-        let GroupToStart { group, opened, loaded, apply_limit, config, has_digest, seed, lifetime, .. } = new;
+        let GroupToStart { group, opened, loaded, apply_limit, config, traits, record, seed, lifetime, .. } = new;
         let OpenedGroup { machine, owner, recovered, snapshots } = opened;
         let (resources, gate) = (Arc::clone(&self.resources), &self.inbound.gate);
         let clock = resources.clock.clone();
@@ -170,6 +173,25 @@ impl HostActor {
         let cluster = Arc::clone(&resources.cluster);
         let mut status = Status::new(Arc::clone(&cluster), &raft.status(), versions, clock.now());
         status.revision = loaded.sessions.versions().revision;
+        let MemberPlace { thread, address, machines } = self.group_threads.place_member();
+        let build = resources.executable.map(|executable| Build::new(executable, traits.type_name, machine.version));
+        let digests = traits.has_digest.then(|| Arc::new(RecentDigests::new(config.command_comparison_time)));
+        let guard = GuardSetup {
+            node: Some(resources.node),
+            build,
+            is_strict: config.is_strict || traits.is_strict,
+            accepts_replay_of: config.accepts_replay_of.clone(),
+            replays_through: raft.log().last().index,
+            digests: digests.clone(),
+            file: record,
+            is_in_memory: traits.is_in_memory,
+            may_start_threads: !resources.is_on_one_thread,
+            notices: address.recipient(),
+            clock: clock.clone(),
+        };
+        let guard = StateGuard::new(guard, raft.applied());
+        let (divergence, unproven_before) = (guard.divergence(), guard.unproven_before());
+        status.cannot_apply.clone_from(&divergence);
         let (publisher, status) = shared_status(status);
         let (subscriptions, events) = (Subscriptions::default(), EventPublisher::new(resources.node, group));
         let handles =
@@ -179,13 +201,11 @@ impl HostActor {
         let (exists, machine_exists) = watch::channel(());
         snapshots.set_log_on_same_disk(self.storage.downgrade().recipient(), Arc::clone(&resources.log.counters));
 
-        let MemberPlace { thread, address, machines } = self.group_threads.place_member();
         let relay = (thread > 0).then(|| self.relay.clone());
         let (node, host, storage) = (address.clone(), host.clone(), self.storage.clone());
         let (inbound, configured) = (Arc::clone(&self.inbound), gate.configuration_index(group));
         let (apply_times, commit_times) = (Arc::clone(&latencies.apply), Arc::clone(&latencies.commit));
         let limit = waiter_limit.clone();
-        let digests = has_digest.then(|| Arc::new(RecentDigests::new(raft.log().last().index, node.recipient())));
         let start = move |local: Option<Rc<dyn Outbound>>| {
             let outbound = relay.map(|relay| Rc::new(relay) as Rc<dyn Outbound>).or(local)?;
             let observer = resources.observer.clone();
@@ -201,13 +221,15 @@ impl HostActor {
                 feedback: MachineReportRecipients { applied, stopped, snapshots: node.recipient() },
                 snapshots,
                 saves_here: resources.is_on_one_thread,
-                digests: digests.clone(),
+                guard,
                 budget: Arc::clone(&resources.budget),
                 clock,
                 apply_times,
                 exists,
             };
-            let InitialState { saved, needed_revision, revision_of_new_group } = machine.initial;
+            let InitialState { needed_revision, revision_of_new_group, .. } = machine.initial;
+            let initial_digest = machine.initial_digest.and_then(|digest| digest.compute(&|| true).ok());
+            let initial_state_entry = machine.initial.into_entry(build, initial_digest.map(|hash| hash.whole));
             let preamble_note = machine.preamble_note;
             let machine = start_machine(Box::new(|| (machine.into_actor)(parts)), machines.as_ref());
             storage.do_send(LogReplyRecipients { group, failed: node.recipient(), space_notices: node.recipient() });
@@ -241,7 +263,7 @@ impl HostActor {
                 revision_of_new_group,
                 follows_versions: config.follows_versions,
                 budget: Arc::clone(&resources.budget),
-                initial_state_entry: saved.map(|saved| command::initial_state_entry(&saved).into()),
+                initial_state_entry: initial_state_entry.map(Into::into),
                 preamble_note,
                 sessions,
                 waiter_limit: limit,
@@ -251,6 +273,9 @@ impl HostActor {
                 spreads_leaders: config.spreads_leaders,
                 digests,
                 check_state_every: config.check_state_every,
+                divergence,
+                unproven_before,
+                data_dir: resources.data_dir.clone(),
                 run: seed,
             })
         };
@@ -372,6 +397,7 @@ fn start_machine(
         alarm: addr.clone().recipient(),
         take_snapshot: addr.clone().recipient(),
         record_limit: addr.clone().recipient(),
+        guard: addr.clone().recipient(),
         erase: addr.clone().recipient(),
         restore: addr.recipient(),
     }

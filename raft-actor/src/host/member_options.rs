@@ -4,6 +4,7 @@
 //! [`GroupOptions`](super::GroupOptions) takes them for one of several groups, and
 //! [`LocalClusterBuilder`](crate::LocalClusterBuilder) for every node of a cluster.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use raft_actor_core::{AutopilotRules, Configuration, LeaseReadSettings, Settings};
@@ -25,8 +26,9 @@ const MESSAGE_OVERHEAD_BYTES: u64 = 1 << 20;
 /// Default size from which members take turns with their snapshots. A smaller one takes less time than a heartbeat.
 const STAGGERED_BYTES_MIN: u64 = 4 << 20;
 
-/// Default time between two automatic comparisons of the members' states.
-const CHECK_STATE_EVERY: Duration = Duration::from_secs(300);
+/// When a strict member takes snapshots by default: after this many entries if they are this many times as large as the last
+/// snapshot (dissertation 5.1.3), and after this many bytes at the latest.
+const STRICT_SNAPSHOTS: (u64, u32, u64) = (100_000, 4, 1 << 30);
 
 /// Options of this host's member of a group. An option that was not set has a default that depends on the builder.
 #[derive(Debug, Clone, Default)]
@@ -39,6 +41,9 @@ pub(crate) struct MemberOptions {
     pub(crate) staggers_snapshots_from_bytes: Option<u64>,
     pub(crate) spreads_leaders: Option<bool>,
     pub(crate) check_state_every: Option<Duration>,
+    pub(crate) is_strict: bool,
+    pub(crate) accepts_replay_of: Option<Arc<str>>,
+    pub(crate) command_comparison_time: Option<Duration>,
     pub(crate) log_tail_entries: Option<u64>,
     pub(crate) quiesce_after: Option<Duration>,
     /// Maximum drift of clocks for lease reads, in percent. `Some(None)`: the group has no lease reads.
@@ -71,7 +76,10 @@ pub(super) struct MemberConfig {
     pub(super) snapshot_expansion: u32,
     pub(super) staggers_snapshots_from_bytes: u64,
     pub(super) spreads_leaders: bool,
-    pub(super) check_state_every: Duration,
+    pub(super) check_state_every: Option<Duration>,
+    pub(super) is_strict: bool,
+    pub(super) accepts_replay_of: Option<Arc<str>>,
+    pub(super) command_comparison_time: Duration,
     pub(super) queue_limits: QueueLimits,
     pub(super) commands_version_max: u32,
     pub(super) follows_versions: bool,
@@ -103,6 +111,10 @@ impl MemberOptions {
             staggers_snapshots_from_bytes: self.staggers_snapshots_from_bytes.or(host.staggers_snapshots_from_bytes),
             spreads_leaders: self.spreads_leaders.or(host.spreads_leaders),
             check_state_every: self.check_state_every.or(host.check_state_every),
+            is_strict: self.is_strict || host.is_strict,
+            accepts_replay_of: self.accepts_replay_of.clone().or_else(|| host.accepts_replay_of.clone()),
+            command_comparison_time: self.command_comparison_time.or(host.command_comparison_time),
+            snapshot_entries: self.snapshot_entries.or(host.snapshot_entries),
             commands_version_max: self.commands_version_max.or(host.commands_version_max),
             waiters_max: self.waiters_max.or(host.waiters_max),
             adds_nodes: self.adds_nodes.or(host.adds_nodes),
@@ -126,6 +138,10 @@ impl MemberOptions {
     fn with_defaults(&self, mut settings: Settings, quiesce_after: Duration, log_cache_bytes: u64) -> MemberConfig {
         let quiesce_after = self.quiesce_after.unwrap_or(quiesce_after);
         settings.rest_after_ms = u64::try_from(quiesce_after.as_millis()).unwrap_or(u64::MAX);
+        let mut expansion = 0;
+        if self.is_strict && self.snapshot_entries.is_none() && (settings.snapshot_entries, settings.snapshot_bytes) == (0, 0) {
+            (settings.snapshot_entries, expansion, settings.snapshot_bytes) = STRICT_SNAPSHOTS;
+        }
         let election_timeout_ms_min = settings.election_timeout_ms_min;
         let lease_reads = |drift_percent_max| LeaseReadSettings { election_timeout_ms_min, drift_percent_max };
         MemberConfig {
@@ -134,10 +150,13 @@ impl MemberOptions {
             settings,
             lease_reads: self.lease_drift_percent_max.flatten().map(lease_reads),
             log_cache_bytes: self.log_cache_bytes.unwrap_or(log_cache_bytes),
-            snapshot_expansion: self.snapshot_expansion.unwrap_or(0),
+            snapshot_expansion: self.snapshot_expansion.unwrap_or(expansion),
             staggers_snapshots_from_bytes: self.staggers_snapshots_from_bytes.unwrap_or(STAGGERED_BYTES_MIN),
             spreads_leaders: self.spreads_leaders.unwrap_or(false),
-            check_state_every: self.check_state_every.unwrap_or(CHECK_STATE_EVERY),
+            check_state_every: self.check_state_every,
+            is_strict: self.is_strict,
+            accepts_replay_of: self.accepts_replay_of.clone(),
+            command_comparison_time: self.command_comparison_time.unwrap_or_default(),
             queue_limits: self.queue_limits,
             commands_version_max: self.commands_version_max.unwrap_or(u32::MAX),
             follows_versions: self.follows_versions,
@@ -262,11 +281,38 @@ macro_rules! member_option_setters {
             self
         }
 
-        /// Sets how often a leader lets the members compare the [digests](crate::StateMachine::digest) of their states. Default:
-        /// five minutes. Zero means only [on request](crate::RaftAdmin::check_state).
+        /// Makes the program *strict*: a member whose state is proven wrong serves nothing, and not only reports it. So `apply` must
+        /// be deterministic in everything that serde saves. A state machine with its own [digest](crate::StateMachine::digest) is strict
+        /// anyway. See [STATE_MACHINES](crate::manual::guide::state_machines#what-the-library-catches).
         ///
-        /// An idle group that has agreed is not checked again. A large state is checked less often, so that its digests take
-        /// about a hundredth of one processor at most.
+        /// Unless you say when to take snapshots, the member also takes them as a `Server` does. Loading one resets the fields that
+        /// serde skips.
+        pub fn strict(mut self) -> Self {
+            self.member.is_strict = true;
+            self
+        }
+
+        /// Lets the member go on if its replay of the log gives another state than the build with this name had. **The results of past
+        /// commands then change.** The member's refusal has the name, so the option accepts no later change of another build.
+        pub fn accept_replay(mut self, build: &str) -> Self {
+            self.member.accepts_replay_of = Some(build.into());
+            self
+        }
+
+        /// Takes a digest after each command, so that a [state check](crate::StateCheck::first_difference) can name the first command
+        /// that members apply differently. That is slow, so the member spends at most this time on it between two checks. It is meant
+        /// for development and tests, and its messages contain the command.
+        pub fn compare_each_command(mut self, time_max: std::time::Duration) -> Self {
+            self.member.command_comparison_time = Some(time_max);
+            self
+        }
+
+        /// Sets how often a leader lets the members compare the [digests](crate::StateMachine::digest) of their states. Zero means
+        /// only [on request](crate::RaftAdmin::check_state). A replay is checked up to the last comparison before a crash.
+        ///
+        /// By default they compare a second after a write, or every five minutes without a data directory. An idle group that has
+        /// agreed is not checked again. A large state is checked less often, so that its digests take about a hundredth of one
+        /// processor at most.
         pub fn check_state_every(mut self, interval: std::time::Duration) -> Self {
             self.member.check_state_every = Some(interval);
             self

@@ -19,6 +19,7 @@ use super::threads::run_on_new_thread;
 use super::{GroupError, StartError};
 use crate::log_storage::RecoveredGroup;
 use crate::state_machine::MachineError;
+use crate::state_machine::guard::RecordFile;
 use crate::state_machine::on_disk::preamble::PREAMBLE_HEAD_BYTES;
 use crate::state_machine::snapshots::SnapshotStore;
 
@@ -44,8 +45,7 @@ impl RaftHost {
     ) -> Result<StartedGroup, GroupError> {
         let home = &self.shared.home;
         let may_block = !home.is_memory() || machine.on_disk().is_some();
-        // Ask before the state is loaded, because the answer may be a copy of it.
-        let has_digest = machine.has_digest();
+        let traits = machine.describe();
         let snapshots = {
             let home = home.clone();
             self.run_blocking(may_block, move || home.snapshots(group)).await?.map_err(StartError::from)?
@@ -85,11 +85,19 @@ impl RaftHost {
         } else {
             (opened, claim, None)
         };
+        let (opened, claim, record) = if home.is_memory() {
+            (opened, claim, None)
+        } else {
+            let directory = home.directory;
+            let open = move || (Some(RecordFile::open(&opened.snapshots, directory)), opened, claim);
+            let (record, opened, claim) = self.run_blocking(true, open).await?;
+            (opened, claim, record)
+        };
         // Give every start another seed. An odd factor maps different counts to different numbers.
         let starts = self.shared.starts.fetch_add(1, Ordering::Relaxed);
         let seed = self.shared.defaults.seed.wrapping_add(starts.wrapping_mul(0x9e37_79b9_7f4a_7c15));
         let hold = Arc::clone(&self.shared.hold);
-        let new = GroupToStart { group, opened, loaded, apply_limit, config, has_digest, seed, lifetime, hold };
+        let new = GroupToStart { group, opened, loaded, apply_limit, config, traits, record, seed, lifetime, hold };
         let run = move |host: &mut HostActor, ctx: &mut Context<HostActor>| {
             // A host with only one group connects to others here, when that group is ready to run.
             host.connect()?;

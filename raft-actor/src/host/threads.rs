@@ -11,6 +11,7 @@ use actix_rt::ArbiterHandle;
 use tokio::sync::oneshot;
 
 use super::StartError;
+use crate::tasks::spawn_detached;
 
 /// Stack size of a thread that may run state machines. Deeply nested commands are applied, cloned and dropped there,
 /// and a debug build needs about a kilobyte for each level of nesting. Only the part that is used takes memory.
@@ -160,12 +161,4 @@ pub(super) async fn run_on_new_thread<T: Send + 'static>(
     let (done, result) = oneshot::channel();
     spawn_detached(name, Box::new(move || drop(done.send(work())))).map_err(StartError::Thread)?;
     result.await.map_err(|_| StartError::Crashed)
-}
-
-/// Starts a thread that uses the caller's tracing subscriber. The work is boxed, because the code that starts a thread
-/// is large, and would be compiled several times for each type of state machine.
-fn spawn_detached(name: &str, work: Box<dyn FnOnce() + Send>) -> io::Result<()> {
-    let dispatch = tracing::dispatcher::get_default(Clone::clone);
-    let thread = std::thread::Builder::new().name(name.to_owned());
-    thread.spawn(move || tracing::dispatcher::with_default(&dispatch, work)).map(drop)
 }

@@ -47,6 +47,9 @@ pub struct DataDirectory {
     _lock: Box<dyn Lock>,
 }
 
+/// How the name of a file with a state begins that a repair has replaced.
+pub(crate) const BEFORE_REPAIR: &str = "before-repair-";
+
 impl DataDirectory {
     /// Opens the directory and locks it. Creates it if needed.
     ///

@@ -6,16 +6,16 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use actix::Recipient;
-use raft_actor_core::{Entries, LocalChange, LogIndex};
+use raft_actor_core::{Entries, LogIndex};
 
 use super::MemberSetup;
 use super::context::{Order, PartContext};
 use super::requests::pending::PendingRequests;
 use super::time::log_time::LogTime;
-use crate::callers::{CANNOT_APPLY_ADVICE, WaitingCallers};
-use crate::events::{EventKind, EventPublisher};
-use crate::handle::{StopReason, UndecodableEntry};
+use crate::callers::WaitingCallers;
+use crate::handle::StopReason;
 use crate::log_storage::{LogCache, LogError, LogReader};
+use crate::state_machine::guard::GuardOrder;
 use crate::state_machine::purge::EraseDeleted;
 use crate::state_machine::{Apply, InlineMachine, Query, RecordApplyLimit};
 use crate::tasks::start_blocking;
@@ -43,6 +43,8 @@ pub(super) struct ApplyProgress {
     held: bool,
     /// Whether the state machine has stopped applying, at a command that this build does not understand.
     halted: bool,
+    /// The entries after the first and before the second index give a state that may yet turn out wrong.
+    unproven: (LogIndex, LogIndex),
 }
 
 /// The next entries to give to the state machine.
@@ -69,6 +71,7 @@ impl ApplyProgress {
             reading: false,
             held: false,
             halted: false,
+            unproven: (applied, LogIndex::ZERO),
         }
     }
 
@@ -85,6 +88,17 @@ impl ApplyProgress {
     /// Returns the last entry that the state machine has to apply, unless it has stopped or loads a snapshot.
     pub(super) fn target(&self) -> Option<LogIndex> {
         (!self.is_halted() && !self.held).then_some(self.target)
+    }
+
+    /// Returns the last entry that is committed, and durable on this member.
+    pub(super) fn allowed(&self) -> LogIndex {
+        self.target
+    }
+
+    /// Returns the entry that proves the replay right or wrong, if the state machine is on its way to it.
+    pub(super) fn awaited_proof(&self) -> Option<LogIndex> {
+        let (began_after, proof) = self.unproven;
+        (began_after < self.sent && self.sent < proof && !self.halted).then_some(proof)
     }
 
     /// Allows all entries through `target` to be applied.
@@ -128,7 +142,8 @@ impl ApplyProgress {
     pub(super) fn record_snapshot_installed(&mut self, through: LogIndex) {
         self.held = false;
         self.halted = false;
-        self.sent = self.sent.max(through);
+        // A state machine that had stopped was given later entries, and has applied none of them.
+        (self.sent, self.unproven.1) = (through, LogIndex::ZERO);
         self.target = self.target.max(through);
     }
 
@@ -180,13 +195,24 @@ pub(super) struct MachineFeed {
     query: Recipient<Query>,
     record_limit: Recipient<RecordApplyLimit>,
     pub(super) erase: Recipient<EraseDeleted>,
+    pub(super) guard: Recipient<GuardOrder>,
+    /// What the state machine has last [reported](crate::state_machine::Applied::is_unchecked).
+    pub(super) is_unchecked: bool,
+    /// The applied entry from which on the length of the log is looked at again.
+    pub(super) measures_log_at: LogIndex,
 }
 
 impl MachineFeed {
     pub(super) fn new(setup: &MemberSetup) -> Self {
         let (streams, machine) = (&setup.links.streams, &setup.machine);
         Self {
-            progress: ApplyProgress::new(setup.raft.applied()),
+            progress: ApplyProgress {
+                unproven: (setup.raft.applied(), setup.unproven_before),
+                ..ApplyProgress::new(setup.raft.applied())
+            },
+            guard: machine.guard.clone(),
+            is_unchecked: false,
+            measures_log_at: LogIndex::ZERO,
             cache: Rc::clone(&streams.cache),
             reader: Arc::clone(&streams.reader),
             reader_is_fast: streams.reader_is_fast,
@@ -317,26 +343,11 @@ impl MachineFeed {
         }
     }
 
-    /// This build does not understand a committed entry. The member continues as a follower, because its log and its vote
-    /// are still useful.
-    pub(super) fn halt(
-        &mut self,
-        cx: &mut PartContext<'_>,
-        log_time: &mut LogTime,
-        events: &EventPublisher,
-        pending: &mut PendingRequests,
-        entry: UndecodableEntry,
-    ) {
-        let UndecodableEntry { index, reason } = entry;
-        tracing::error!(node = %cx.node(), group = %cx.group(), %index, %reason,
-            "this node cannot decode entry {index} and applies nothing any more. It leaves leading to the others. \
-             {CANNOT_APPLY_ADVICE}. If no build can decode it, the entry can be dropped: raftctl recover --fatal-entry");
-        let kind = EventKind::CannotApply { index, reason: reason.to_string() };
-        events.publish(cx.raft.term(), cx.now, vec![kind]);
+    /// The state machine has stopped applying.
+    pub(super) fn halt(&mut self, cx: &mut PartContext<'_>, log_time: &mut LogTime, pending: &mut PendingRequests) {
         self.progress.halt();
         pending.applied(self.progress.sent());
         self.send_entries(cx, log_time, pending);
-        cx.change(LocalChange::CannotApply);
     }
 
     /// Sends reads to the state machine once it has been given all entries that the reads must see. It handles its

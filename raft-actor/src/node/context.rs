@@ -21,7 +21,7 @@ use super::requests::proposals::OwnEntry;
 use super::{MemberAddress, MemberLinks};
 use crate::callers::WaitingCallers;
 use crate::envelope::{Body, CompactMessage, Envelope, PeerMessage};
-use crate::handle::{StopReason, UndecodableEntry, WriteBatch};
+use crate::handle::{CannotApplyCause, StopReason, UndecodableEntry, WriteBatch};
 use crate::state_machine::Applied;
 
 /// The view that a part has of its member. It can read the core, queue work, and send messages.
@@ -38,7 +38,7 @@ pub(super) struct PartContext<'a> {
 /// What keeps a member from working as usual. Parts can only read it, and all of them run when it changes.
 #[derive(Default)]
 pub(super) struct Condition {
-    /// The committed command that this build does not understand.
+    /// Why the member serves nothing.
     pub(super) cannot_apply: Option<UndecodableEntry>,
     /// Whether a committed configuration has removed this member, in this run.
     pub(super) has_left: bool,
@@ -48,7 +48,12 @@ pub(super) struct Condition {
 impl Condition {
     /// Returns whether the state machine has stopped applying.
     pub(super) fn is_halted(&self) -> bool {
-        self.cannot_apply.is_some()
+        self.cannot_apply.is_some() && !self.has_diverged()
+    }
+
+    /// Returns whether the state machine applies the log, but has another state than the majority.
+    pub(super) fn has_diverged(&self) -> bool {
+        self.cannot_apply.as_ref().is_some_and(|entry| entry.cause == CannotApplyCause::Diverged)
     }
 }
 
@@ -110,6 +115,8 @@ pub(super) enum Order {
     SpreadTo(NodeId),
     /// The core has decided whether to take the snapshot that callers have requested.
     SnapshotRequested,
+    /// Replace the log through this entry by a snapshot.
+    CompactThrough(LogIndex),
 }
 
 impl<'a> PartContext<'a> {

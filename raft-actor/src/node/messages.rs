@@ -18,7 +18,10 @@ use crate::handle::{
 };
 use crate::log_storage::{DiskSpaceNotice, StorageFailed};
 use crate::replication::{DataForPeerUnreadable, PeerUnreachable, SnapshotReceived};
-use crate::state_machine::{Applied, CheckReached, SnapshotDone, StateMachineStopped};
+use crate::state_machine::guard::GuardNotice;
+use crate::envelope::repair::RepairMessage;
+use super::repairs::RepairNotice;
+use crate::state_machine::{Applied, SnapshotDone, StateMachineStopped};
 use crate::transport::{ClientRequest, DirectoryId, FlowControlCredit, Outbound};
 
 /// Defines `MemberMessage` with a variant for each type. The rare large ones are boxed, to keep the inbox small.
@@ -50,12 +53,12 @@ member_messages! {
         PeerMessageReceived, RemoteClientRequest, ForwardNotSent, PeerUnreachable, PeerExited, HostSilent, PeerIntroduced,
         PeerMoved, VotingPermission, StartMember, StopMember,
         // From the log, the state machine and the replication streams.
-        StorageFailed, DiskSpaceNotice, Applied, StateMachineStopped, SnapshotDone, CheckReached, DataForPeerUnreadable,
+        StorageFailed, DiskSpaceNotice, Applied, StateMachineStopped, SnapshotDone, GuardNotice, DataForPeerUnreadable,
         // From the handles.
         DirectRequest, TransferLeadership, RequestSnapshot, RequestSnapshotFile, RequestSnapshotStream, SubscribeWithStatus,
         // From work that the member has started on other threads.
         SendReply, EntriesRead, AlarmAnswered, SnapshotCopied, SnapshotDamaged;
-    boxed: ChangeMembership, SnapshotReceived;
+    boxed: ChangeMembership, SnapshotReceived, RepairMessage, RepairNotice;
 }
 
 /// Another member of the group has sent a message.

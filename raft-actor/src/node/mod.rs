@@ -49,6 +49,7 @@ mod member;
 mod membership;
 mod messages;
 mod parts;
+mod repairs;
 mod requests;
 mod setup;
 mod shutdown;

@@ -11,7 +11,7 @@ use raft_actor_core::{LogIndex, NodeId, Role, Term, Time};
 
 use super::context::PartContext;
 use super::status::StatusPublisher;
-use super::{MemberSetup, MembersChanged, membership, requests, shutdown, snapshots, speed, state_checks, time};
+use super::{MemberSetup, MembersChanged, membership, repairs, requests, shutdown, snapshots, speed, state_checks, time};
 use crate::handle::{ClientQueue, StopReason};
 use crate::transport::Outbound;
 
@@ -60,6 +60,7 @@ pub(super) struct Lent<'a> {
     pub(super) queue: &'a ClientQueue,
     pub(super) outbound: &'a dyn Outbound,
     pub(super) leader_has: LogIndex,
+    pub(super) apply: &'a super::apply::ApplyProgress,
 }
 
 /// A set of parts, with one bit for each.
@@ -188,7 +189,7 @@ macro_rules! parts {
 // The parts run in this order. It decides which message leaves first, so changing it changes the hashes of simulations.
 parts! {
     snapshot_transfers: snapshots::transfers::SnapshotTransfers,
-    snapshots: snapshots::Snapshots => run(),
+    snapshots: snapshots::Snapshots => run(apply),
     forwarding: requests::forwarding::Forwarding => run(),
     changes: membership::changes::Changes => run(status),
     leadership: membership::leadership::LeadershipTransfers => run(),
@@ -202,5 +203,6 @@ parts! {
     speeds: speed::Speeds => run(own_speed, status),
     leader_spread: membership::leader_spread::LeaderSpread => run(),
     state_checks: state_checks::StateChecks => run(queue, status),
+    repairs: repairs::Repairs => run(apply),
     shutdown: shutdown::Shutdown,
 }

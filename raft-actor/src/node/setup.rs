@@ -17,9 +17,10 @@ use crate::latency::Histogram;
 use crate::log_storage::LogCounters;
 use crate::observer::Observer;
 use crate::replication::StreamContext;
+use crate::state_machine::guard::{GuardOrder, RecentDigests};
 use crate::state_machine::waiters::{WaiterLimit, WaitingReadsNotice};
 use crate::state_machine::{
-    Apply, GetDueAlarm, InlineMachine, Query, RecentDigests, RecordApplyLimit, RestoreSnapshot, SharedSessions,
+    Apply, GetDueAlarm, InlineMachine, Query, RecordApplyLimit, RestoreSnapshot, SharedSessions,
     TakeSnapshot,
 };
 
@@ -35,6 +36,7 @@ pub(crate) struct MachineAddresses {
     pub(crate) take_snapshot: Recipient<TakeSnapshot>,
     pub(crate) restore: Recipient<RestoreSnapshot>,
     pub(crate) record_limit: Recipient<RecordApplyLimit>,
+    pub(crate) guard: Recipient<GuardOrder>,
     pub(crate) erase: Recipient<crate::state_machine::purge::EraseDeleted>,
 }
 
@@ -123,7 +125,12 @@ pub(crate) struct MemberSetup {
     /// The digests of the state machine, if it gives any.
     pub(crate) digests: Option<Arc<RecentDigests>>,
     /// See [`HostBuilder::check_state_every`](crate::HostBuilder::check_state_every).
-    pub(crate) check_state_every: Duration,
+    pub(crate) check_state_every: Option<Duration>,
+    /// Why the member must not serve from its start.
+    pub(crate) divergence: Option<crate::handle::UndecodableEntry>,
+    /// The entry before which the replayed state must be neither shown nor saved.
+    pub(crate) unproven_before: LogIndex,
+    pub(crate) data_dir: Option<(Arc<dyn crate::log_storage::disk::Disk>, std::path::PathBuf)>,
     /// A number that differs each time the node starts.
     pub(crate) run: u64,
 }

@@ -1,13 +1,14 @@
 //! Compares the states of the members.
 //!
 //! A check begins with an entry in the log, which any member may write like a command. Each state machine takes a digest when
-//! it reaches that entry. Each member then asks the others for theirs, so all of them learn the result. A check changes no
-//! state and stops no member: only an operator can tell which state is right.
+//! it reaches that entry. Each member then asks the others for theirs, so all of them learn the result. Each passes the
+//! [verdict](Verdict) on itself to its state machine, as soon as a majority has answered.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use actix::Recipient;
 use raft_actor_core::{LogIndex, NodeId, Time};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
@@ -15,12 +16,20 @@ use super::context::PartContext;
 use super::parts::{Part, RoleChange};
 use super::status::StatusPublisher;
 use super::{MemberSetup, MembersChanged};
-use crate::envelope::{Carried, ID_COUNTER_BITS, MemberDigest, PeerQuestion};
+use crate::envelope::{Carried, CommandDigest, ID_COUNTER_BITS, MemberDigest, PeerQuestion};
 use crate::handle::{ClientQueue, ReadError, StateCheck, StateCheckError, StopReason};
 use crate::latency::Histogram;
 use crate::state_machine::snapshots::SnapshotStore;
-use crate::state_machine::{HostBudget, RecentDigests, command};
+use crate::state_machine::guard::{GuardOrder, RecentDigests, Verdict};
+use crate::state_machine::{HostBudget, command};
 
+mod first_difference;
+mod prompt;
+
+use prompt::PromptChecks;
+
+/// Default time between two checks of a leader whose members have not all agreed, or that has no data directory.
+const DEFAULT_INTERVAL: Duration = Duration::from_secs(300);
 /// Maximum number of checks in progress, and of callers that wait for them.
 const CHECKS_MAX: usize = 16;
 /// Minimum and maximum time between two questions to a member. In between, it is a quarter of the check's age.
@@ -58,6 +67,10 @@ pub(crate) struct StateChecks {
     last_index: LogIndex,
     /// A member stays here until a check finds it in agreement, or it leaves the group.
     diverged: BTreeSet<NodeId>,
+    /// The last check at which each member had the state of this one.
+    equal_at: BTreeMap<NodeId, LogIndex>,
+    prompt: PromptChecks,
+    guard: Recipient<GuardOrder>,
 }
 
 struct RunningCheck {
@@ -69,6 +82,9 @@ struct RunningCheck {
     /// The count of commits, if no entry has followed the check's own.
     commits: Option<u64>,
     digests: BTreeMap<NodeId, MemberDigest>,
+    command_digests: BTreeMap<NodeId, Vec<CommandDigest>>,
+    /// Whether the state machine has got its verdict.
+    is_judged: bool,
 }
 
 impl StateChecks {
@@ -112,13 +128,37 @@ impl StateChecks {
         let digests =
             cx.raft.log().configuration().members().into_iter().map(|id| (id, MemberDigest::Pending)).collect();
         let commits = (cx.raft.commit() == index).then(|| self.commits.read().count);
-        self.running.push(RunningCheck { index, began: cx.now, ask_at: cx.now, heard_at: cx.now, commits, digests });
+        self.running.push(RunningCheck { index, began: cx.now, ask_at: cx.now, heard_at: cx.now, commits, digests, command_digests: BTreeMap::new(), is_judged: false });
+        self.prompt.on_check(cx.now);
     }
 
-    /// Returns this member's answer to the question with this id.
-    pub(in crate::node) fn own_digest(&self, cx: &PartContext<'_>, id: u64) -> MemberDigest {
+    pub(in crate::node) fn set_unchecked(&mut self, is_unchecked: bool, now: Time) {
+        self.prompt.set_unchecked(is_unchecked, now);
+    }
+
+    /// This member has loaded a snapshot, so the checks before its end are about another state.
+    pub(in crate::node) fn on_state_replaced(&mut self, index: LogIndex) {
+        self.last_index = self.last_index.max(index);
+    }
+
+    /// Returns this member's answer to the question with this id. The digests of single commands go ahead of it.
+    pub(in crate::node) fn answer(&self, cx: &PartContext<'_>, asker: NodeId, id: u64) -> MemberDigest {
+        let digest = self.own_digest(cx, id);
+        let traced = self.own.as_ref().filter(|_| digest.ready().is_some()).map(|own| own.traced_before(index_in(id)));
+        if let Some(traced) = traced.filter(|traced| !traced.is_empty()) {
+            cx.send(asker, Carried::CommandDigests(index_in(id), traced.iter().map(|command| command.digest).collect()));
+        }
+        digest
+    }
+
+    pub(in crate::node) fn on_command_digests(&mut self, member: NodeId, index: LogIndex, digests: Vec<CommandDigest>) {
+        let check = self.running.iter_mut().find(|check| check.index == index && check.digests.contains_key(&member));
+        check.into_iter().for_each(|check| drop(check.command_digests.insert(member, digests.clone())));
+    }
+
+    fn own_digest(&self, cx: &PartContext<'_>, id: u64) -> MemberDigest {
         let (Some(own), index) = (&self.own, index_in(id)) else { return MemberDigest::Missing };
-        let may_come = cx.raft.can_apply() && cx.raft.applied() < index;
+        let may_come = !cx.condition.is_halted() && cx.raft.applied() < index;
         own.at(index).unwrap_or(if may_come { MemberDigest::Pending } else { MemberDigest::Missing })
     }
 
@@ -152,15 +192,43 @@ impl StateChecks {
             || age > AGE_MAX
     }
 
+    fn result(&self, cx: &PartContext<'_>, check: &RunningCheck) -> StateCheck {
+        let result = StateCheck::of(check.index, &check.digests, cx.raft.log().configuration());
+        let own = self.own.as_ref().filter(|_| !result.diverged.is_empty());
+        let first = own.and_then(|own| first_difference::find(cx.node(), check, &own.traced_before(check.index), &self.equal_at));
+        result.explained(first)
+    }
+
+    /// Tells the state machine what the check says of this member, once no further answer can change that.
+    fn judge(&self, cx: &PartContext<'_>, check: &mut RunningCheck, has_ended: bool) {
+        if check.is_judged || check.digests.get(&cx.node()).and_then(|own| own.ready()).is_none() {
+            return;
+        }
+        let result = self.result(cx, check);
+        let verdict = if result.majority.contains(&cx.node()) {
+            Verdict::Agreed
+        } else if result.outvotes(cx.node(), &check.digests, cx.raft.log().configuration()) {
+            let advice = result.advice.unwrap_or_default();
+            Verdict::Outvoted(format!("this node serves nothing, because most voters have another state: {advice}"))
+        } else if has_ended && result.diverged.contains(&cx.node()) {
+            Verdict::Disputed
+        } else {
+            return;
+        };
+        check.is_judged = true;
+        self.guard.do_send(GuardOrder::Judged(check.index, verdict));
+    }
+
     fn finish(&mut self, cx: &PartContext<'_>, status: &mut StatusPublisher, check: &RunningCheck) {
-        let result = StateCheck::of(check.index, &check.digests);
+        let result = self.result(cx, check);
         if check.index > self.last_index {
-            if !result.diverged.is_subset(&self.diverged) {
-                let nodes: Vec<u64> = result.diverged.iter().map(|id| id.get()).collect();
-                tracing::error!(node = %cx.node(), group = %cx.group(), index = %check.index,
-                    "the state has diverged on the nodes {nodes:?}: apply is not deterministic, or their data was changed. Correct \
-                     that, and let them join again with empty directories; see docs/operate/RECOVERY.md#a-diverged-member");
+            if let Some(advice) = result.advice.as_ref().filter(|_| !result.diverged.is_subset(&self.diverged)) {
+                tracing::error!(node = %cx.node(), group = %cx.group(), index = %check.index, "{advice}");
             }
+            let own = result.digests.get(&cx.node());
+            let equal = result.digests.iter().filter(|(_, digest)| Some(*digest) == own);
+            self.equal_at.extend(equal.map(|(member, _)| (*member, check.index)));
+            self.own.iter().filter(|_| result.diverged.is_empty()).for_each(|own| own.note_agreement(check.index));
             self.diverged.retain(|id| result.not_compared.contains_key(id));
             self.diverged.extend(result.diverged.iter().filter(|id| cx.raft.log().configuration().is_member(**id)));
             self.agreed_at_commits = check.commits.filter(|_| result.agree);
@@ -179,18 +247,24 @@ impl StateChecks {
     pub(in crate::node) fn run(&mut self, cx: &PartContext<'_>, queue: &ClientQueue, status: &mut StatusPublisher) {
         status.set_diverged(&self.diverged);
         for mut check in std::mem::take(&mut self.running) {
-            if self.collect(cx, &mut check) { self.finish(cx, status, &check) } else { self.running.push(check) }
+            let has_ended = self.collect(cx, &mut check);
+            self.judge(cx, &mut check, has_ended);
+            if has_ended { self.finish(cx, status, &check) } else { self.running.push(check) }
         }
-        for (after, _, answer) in self.callers.extract_if(.., |(_, deadline, _)| *deadline <= cx.now) {
+        for (after, _, answer) in Vec::from_iter(self.callers.extract_if(.., |(_, deadline, _)| *deadline <= cx.now)) {
             let check = self.running.iter().find(|check| check.index > after);
             let so_far = check
-                .map(|check| StateCheck::of(check.index, &check.digests))
+                .map(|check| self.result(cx, check))
                 .filter(|result| result.digests.len() > 1);
             drop(answer.send(so_far.ok_or(StateCheckError::TimedOut {})));
         }
         self.permit.take_if(|(_, until)| *until <= cx.now);
         if let Some((_, until)) = self.wanted.filter(|(at, _)| *at <= cx.now) {
             self.request(cx, queue, until);
+        }
+        let is_computing = self.running.iter().any(|check| check.digests.get(&cx.node()) == Some(&MemberDigest::Pending));
+        if self.prompt.is_due(cx, &self.budget, is_computing || self.wanted.is_some()) {
+            self.request(cx, queue, cx.now.after(cx.raft.settings().election_timeout_min()));
         }
         if self.automatic_check_at(cx) <= cx.now {
             self.due_at = cx.now.after(self.interval);
@@ -207,7 +281,7 @@ fn index_in(id: u64) -> LogIndex {
 
 impl Part for StateChecks {
     fn from_setup(setup: &MemberSetup) -> Self {
-        let interval = setup.check_state_every;
+        let interval = setup.check_state_every.unwrap_or(DEFAULT_INTERVAL);
         Self {
             own: setup.digests.clone(),
             interval,
@@ -223,6 +297,9 @@ impl Part for StateChecks {
             permit: None,
             last_index: LogIndex::ZERO,
             diverged: BTreeSet::new(),
+            equal_at: BTreeMap::new(),
+            prompt: PromptChecks::new(setup),
+            guard: setup.machine.guard.clone(),
         }
     }
 
@@ -234,6 +311,7 @@ impl Part for StateChecks {
             .map(|check| check.ask_at)
             .chain(callers)
             .chain(budget)
+            .chain([self.prompt.next_deadline(cx)])
             .fold(self.automatic_check_at(cx), Time::min)
     }
 
@@ -247,6 +325,7 @@ impl Part for StateChecks {
 
     fn on_members_change(&mut self, change: &MembersChanged) {
         self.diverged.retain(|id| !change.left.contains(id));
+        self.equal_at.retain(|id, _| !change.left.contains(id));
         self.agreed_at_commits = None;
     }
 }

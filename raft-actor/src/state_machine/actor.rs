@@ -10,6 +10,7 @@ use raft_actor_core::{Entries, LogIndex, LogPosition, SnapshotMeta, Time};
 use smallvec::SmallVec;
 use tokio::sync::{oneshot, watch};
 
+use super::guard::{SaveAtStop, StateGuard, Verdict};
 use super::on_disk::{StateOwner, StoredRecordTracker};
 use super::runner::MachineRunner;
 use super::saving::SnapshotFuture;
@@ -17,8 +18,8 @@ use super::sessions::SharedSessions;
 use super::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore};
 use super::streaming::StreamedSnapshot;
 use super::waiters::Waiters;
-use super::{ApplyLimit, DueAlarm, HostBudget, RecentDigests, StateMachine, Versions};
-use crate::callers::{AnswerSink, Failure, StopReason};
+use super::{ApplyLimit, DueAlarm, HostBudget, StateMachine, Versions};
+use crate::callers::{AnswerSink, Failure, StopReason, UndecodableEntry};
 use crate::clock::{Clock, SimulatedWork};
 use crate::latency::Histogram;
 use crate::member_recipient::MemberRecipient;
@@ -62,6 +63,8 @@ pub(crate) struct Applied {
     pub(crate) had_commands_at_raise: bool,
     /// Whether a [preamble](super::PreambleOutcome::ends_replay) among these entries asks for a snapshot.
     pub(crate) ends_replay: bool,
+    /// Whether the state has changed since the last check.
+    pub(crate) is_unchecked: bool,
     /// The deadline of the state machine's alarm after that entry, in milliseconds of log time.
     pub(crate) alarm_ms: Option<u64>,
 }
@@ -72,14 +75,9 @@ pub(crate) struct Applied {
 pub(crate) enum StateMachineStopped {
     /// The state machine has failed, or its thread has ended. This node has to stop the group.
     Failed(StopReason),
-    /// This build cannot decode a committed command. The node continues to replicate and vote, but its `applied` index
-    /// does not advance any more.
-    Poisoned {
-        /// The index of the entry whose command cannot be decoded.
-        index: LogIndex,
-        /// Why the command cannot be decoded.
-        error: Arc<str>,
-    },
+    /// The state machine cannot go past an entry. The node continues to replicate and vote, but its `applied` index does not
+    /// advance any more.
+    Poisoned(UndecodableEntry),
 }
 
 /// Takes a snapshot of the current state, after every `Apply` that was sent before. Applying continues while the
@@ -142,8 +140,7 @@ pub(crate) struct MachineActorSetup {
     /// Whether snapshots are written on this actor's thread, because no other thread may be started.
     pub(crate) saves_here: bool,
     pub(crate) budget: Arc<HostBudget>,
-    /// Where the digests of the state go, if the state machine gives any.
-    pub(crate) digests: Option<Arc<RecentDigests>>,
+    pub(crate) guard: Box<StateGuard>,
     pub(crate) feedback: MachineReportRecipients,
     pub(crate) clock: Clock,
     /// Where the actor records how long the entries of each [`Apply`] take.
@@ -226,8 +223,16 @@ pub(super) trait TypeErasedMachine: Send {
     /// See [`OnDisk::erase_deleted`](super::OnDisk::erase_deleted).
     fn erase_deleted(&mut self) -> std::io::Result<()>;
 
-    /// Why the state machine must not be used any more. Every later caller gets this error.
+    /// Why the state machine applies nothing any more.
     fn halt_reason(&self) -> Option<&Failure>;
+
+    /// Why the state machine must not serve. Every caller gets this error.
+    fn refusal(&self) -> Option<&Failure>;
+
+    /// See [`GuardOrder`](super::guard::GuardOrder) for these three.
+    fn on_verdict(&mut self, index: LogIndex, verdict: Verdict);
+    fn resume(&mut self, index: LogIndex);
+    fn freeze_at_stop(&mut self) -> Option<SaveAtStop>;
 }
 
 /// A state machine on the node's own thread, if `apply` was declared cheap. The node applies committed entries with a
@@ -325,7 +330,7 @@ impl Handler<Query> for StateMachineActor {
         let mut place = self.owned.borrow_mut();
         let Some(owned) = &mut *place else { return };
         for mut callers in answers {
-            match owned.halt_reason() {
+            match owned.refusal() {
                 None => owned.answer_queries(&mut callers),
                 Some(failure) => callers.fail(failure),
             }

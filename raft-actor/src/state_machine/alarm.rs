@@ -80,7 +80,7 @@ impl Handler<GetDueAlarm> for StateMachineActor {
     fn handle(&mut self, GetDueAlarm { time, answer }: GetDueAlarm, _: &mut Self::Context) {
         let slot = self.owned.borrow();
         if let Some(due) =
-            slot.as_ref().filter(|machine| machine.halt_reason().is_none()).and_then(|machine| machine.due_alarm(time))
+            slot.as_ref().filter(|machine| machine.refusal().is_none()).and_then(|machine| machine.due_alarm(time))
         {
             // The node may have stopped. Ignore the error.
             let _ = answer.send(due);

@@ -6,9 +6,11 @@
 
 use std::panic::resume_unwind;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::{Builder, scope};
 use std::time::Duration;
 
+use raft_actor_core::Time;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
@@ -19,16 +21,30 @@ pub(crate) struct HostBudget {
     pub(crate) snapshots: Arc<Semaphore>,
     /// A digest cannot wait, because all members take it at the same entry. So it is the entry that needs a permit.
     pub(crate) checks: Arc<Semaphore>,
+    /// Limits the states of a stop that are frozen. Their fsyncs take longest, so several at a time are faster.
+    pub(crate) stops: Arc<Semaphore>,
+    /// When the next automatic check may begin, in microseconds.
+    next_check_us: AtomicU64,
 }
 
 impl HostBudget {
     /// How long any work keeps its permit, so that a `save` that hangs does not let the logs of other groups fill the disk.
     pub(crate) const HOLD_MAX: Duration = Duration::from_secs(300);
+    /// Minimum time between two automatic checks that a host begins, because each costs every member an entry and a small file.
+    const CHECK_SPACING: Duration = Duration::from_millis(200);
+
+    /// Returns when the caller may begin an automatic check.
+    pub(crate) fn reserve_check(&self, now: Time) -> Time {
+        let after = |next_us| Some(now.max(Time::from_micros(next_us)).after(Self::CHECK_SPACING).as_micros());
+        let next_us = self.next_check_us.fetch_update(Ordering::Relaxed, Ordering::Relaxed, after).unwrap_or_default();
+        now.max(Time::from_micros(next_us))
+    }
 }
 
 impl Default for HostBudget {
     fn default() -> Self {
-        Self { snapshots: Arc::new(Semaphore::new(2)), checks: Arc::new(Semaphore::new(1)) }
+        let [snapshots, checks, stops] = [2, 1, 8].map(|permits| Arc::new(Semaphore::new(permits)));
+        Self { snapshots, checks, stops, next_check_us: AtomicU64::new(0) }
     }
 }
 

@@ -8,6 +8,7 @@
 //! | 2 | a version (u32), a revision (u32) unless it is 0, and no command |
 //! | 3 | a [preamble](super::on_disk::preamble), and no command |
 //! | 5 | the index of a [purge](super::purge) (u64), and no command |
+//! | 6 | the source of a [repair](super::guard::repair) (u64), and no command |
 //!
 //! Flags: 1 means that the client may be new. 2 means that no command follows, because the client only extends its
 //! session. The other six bits say how far the leader had committed; see [`note_commit_lag`].
@@ -15,7 +16,8 @@
 //! Commands outside of sessions have no time stamp. When enough time has passed since the last stamp, the leader
 //! inserts a *tick* before them. A tick has the form of a session extension by a client that does not exist, so that
 //! members of all builds take the time from it. The tick before a group's first command can end with the
-//! [initial state](super::InitialState), which builds up to version 0.1.1 skip.
+//! [initial state](super::InitialState), which builds up to version 0.1.1 skip. One without an outbox or a feed follows
+//! another name, so that builds up to 0.1.3 skip it, too.
 //!
 //! The entry of a *check* has the same form with another name. All members take a [digest](super::Digest) of their state there.
 //! A command with an [idempotency key](keyed) follows such an entry with a third name.
@@ -123,6 +125,21 @@ pub(crate) fn check_entry() -> Vec<u8> {
 /// Creates a tick with the state machine's initial state. The leader has to stamp it.
 pub(crate) fn initial_state_entry(saved: &[u8]) -> Vec<u8> {
     [&tick(LeaderStamp::default())[..], saved].concat()
+}
+
+/// The client's name in the entry with a [`FirstState`](super::initial_state::FirstState).
+const FIRST: &str = "\0first";
+
+/// Creates the entry with an encoded first state. The leader has to stamp it.
+pub(crate) fn first_state_entry(encoded: &[u8]) -> Vec<u8> {
+    let mut framed = Vec::new();
+    keep_alive(FIRST, 0, &mut framed).expect("the name is short");
+    [&framed, encoded].concat()
+}
+
+pub(crate) fn first_state_in_entry(framed: &[u8]) -> Option<&[u8]> {
+    let FramedCommand { once: Some((once, _)), command: None } = parse(framed)? else { return None };
+    framed.get(SESSION_HEAD_BYTES + FIRST.len()..).filter(|encoded| once.client == FIRST && !encoded.is_empty())
 }
 
 /// Returns the state machine's initial state, if the entry contains it.

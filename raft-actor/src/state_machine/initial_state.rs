@@ -1,28 +1,35 @@
-//! The state before the first command, if it has limits that the log must preserve.
+//! The state before the first command, which the log preserves.
 //!
-//! The capacity of an outbox and the limits of a feed are given in the source, where a new build can change them. A
-//! member that applied the log from its beginning would then use other limits than one that loaded a snapshot. So the
-//! leader writes its initial state into the log [before the first command](crate::node), and every member continues from
-//! that state, as it would from a snapshot.
+//! That state is given in the source, where a new build can change it. A member that applied the log from its beginning would then
+//! get other results than before. So the leader writes its initial state into the log [before the first command](crate::node), and
+//! every member whose own one differs continues from that state, as it would from a snapshot.
+//!
+//! A state with an outbox or a feed has the entry that version 0.1.2 reads. Any other is a [`FirstState`].
 
 use std::any::type_name;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
-use super::Snapshot;
+use super::{Digest, Snapshot, command};
 use crate::encoding::walk::{Visitor, walk};
-use crate::encoding::{Encodable, is_encoded_size_at_most, write_state};
+use crate::encoding::{Encodable, StateHash, decode_record, encode_to_vec, is_encoded_size_at_most, write_state};
+use crate::executable::Build;
 
-/// Maximum size of an initial state that is written into the log, in bytes.
+/// Maximum size of an initial state that is searched for collections, in bytes.
 const BYTES_MAX: usize = 64 << 10;
+/// Maximum size of an initial state that is written into the log, in bytes.
+const LOGGED_BYTES_MAX: usize = 4 << 20;
 
 /// What the library needs to know of a state that has applied nothing.
 #[derive(Debug, Default)]
 pub struct InitialState {
     /// The saved state, if it contains an outbox or a feed.
     pub(crate) saved: Option<Vec<u8>>,
+    /// The saved state, if it contains neither.
+    pub(crate) plain: Option<Vec<u8>>,
+    pub(crate) hash: Option<StateHash>,
     /// The revision that its timers and outboxes need.
     pub(crate) needed_revision: u32,
     /// The revision that its feeds probably need. A group that has commands waits until a feed asks for it.
@@ -40,15 +47,44 @@ impl InitialState {
         catch_unwind(AssertUnwindSafe(|| machine.describe_initial_state())).unwrap_or_default()
     }
 
-    pub(super) fn describe<T: Encodable + Serialize + Clone>(state: &T) -> Self {
+    /// Returns the entry with this state, which the leader has to stamp. `digest`: the state machine's own digest of it.
+    pub(crate) fn into_entry(self, build: Option<Build>, digest: Option<u64>) -> Option<Vec<u8>> {
+        if let Some(saved) = self.saved {
+            return Some(command::initial_state_entry(&saved));
+        }
+        let head = encode_to_vec(&FirstState { build: build?, hash: self.hash?, digest }).ok()?;
+        Some(command::first_state_entry(&[&u32::try_from(head.len()).ok()?.to_le_bytes()[..], &head[..], &self.plain?[..]].concat()))
+    }
+
+    pub(super) fn describe<T: Encodable + Serialize + Clone + 'static>(state: &T) -> Self {
         let found = Collections::within(state);
         let mut saved = Vec::new();
-        let is_saved = found.has_limits && write_state(&mut state.clone(), &mut saved).is_ok();
+        let is_saved = is_encoded_size_at_most(state, LOGGED_BYTES_MAX) && write_state(&mut state.clone(), &mut saved).is_ok();
+        let mut plain = is_saved.then_some(saved);
         Self {
-            saved: is_saved.then_some(saved),
+            saved: plain.take_if(|_| found.has_limits),
+            plain,
+            hash: is_saved.then(|| Digest::of(state.clone()).compute(&|| true).ok()).flatten(),
             needed_revision: found.needs_revision.into(),
             revision_of_new_group: if found.has_feed_of_structs { 2 } else { 0 },
         }
+    }
+}
+
+/// What a member needs to compare its own initial state with the one in the log, without loading that.
+#[derive(Serialize, Deserialize)]
+pub(super) struct FirstState {
+    pub(super) build: Build,
+    pub(super) hash: StateHash,
+    pub(super) digest: Option<u64>,
+}
+
+impl FirstState {
+    /// Reads the length of this value (u32) and the value, and also returns the saved state after them.
+    pub(super) fn decode(encoded: &[u8]) -> Option<(Self, &[u8])> {
+        let (length, rest) = encoded.split_first_chunk()?;
+        let (head, saved) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;
+        Some((decode_record(head).ok()?, saved))
     }
 }
 

@@ -23,6 +23,7 @@ mod blocking_runtime;
 pub(crate) mod command;
 mod context;
 mod digest;
+pub(crate) mod guard;
 mod initial_state;
 mod nesting;
 pub(crate) mod on_disk;
@@ -60,7 +61,6 @@ pub(crate) use background::HostBudget;
 pub use blocking_runtime::BlockingRuntime;
 pub use context::{QueryContext, Stamped};
 pub use digest::Digest;
-pub(crate) use digest::{CheckReached, RecentDigests};
 pub use initial_state::InitialState;
 pub use on_disk::{
     DamageReporter, MachineError, OnDisk, Preamble, PreambleOutcome, Records, StateOwner, check_on_disk,
@@ -81,7 +81,7 @@ pub use view::View;
 /// A deterministic state machine that the cluster keeps identical on all members.
 ///
 /// `apply` must depend on the state and the command alone: no clock, no random numbers, no iteration over a `HashMap`,
-/// no I/O. Otherwise the states of the members diverge, which only a [digest](StateMachine::digest) shows.
+/// no I/O. Otherwise the states of the members diverge, which their [digests](StateMachine::digest) show.
 ///
 /// Commands, responses, queries and answers travel between nodes as MessagePack with named fields, so a field with
 /// `#[serde(default)]` can be added later. Every value that serde can read back is restored exactly, including
@@ -328,12 +328,14 @@ pub trait StateMachine: Snapshot + Send + 'static {
     }
 
     /// Returns the present state for a comparison with the other members, which finds an `apply` that is not deterministic.
-    /// For a state that is `Clone + Serialize`, write `Some(Digest::of(self.clone()))`. A database begins a read transaction,
-    /// and passes it to [`Digest::of_bytes`].
+    /// A state that serde saves needs no code for that. Implement this to leave out parts that may differ, or for another kind of
+    /// state: a database begins a read transaction, and passes it to [`Digest::of_bytes`]. A digest of your own makes the program
+    /// [strict](crate::HostBuilder::strict).
     ///
     /// No command is applied during this call, as during [`freeze`](Snapshot::freeze). The hash is computed on another thread.
     /// The members compare their digests [from time to time](crate::HostBuilder::check_state_every), and
-    /// [on request](crate::RaftAdmin::check_state). If this returns `None` at the start, which is the default, they never do.
+    /// [on request](crate::RaftAdmin::check_state). If this returns `None` at the start and serde does not save the state, they
+    /// never do.
     fn digest(&self) -> Option<Digest> {
         None
     }

@@ -31,6 +31,7 @@ pub(super) fn index_in_entry(framed: &[u8]) -> Option<LogIndex> {
 impl<S: StateMachine> MachineRunner<S> {
     pub(super) fn apply_purge(&mut self, through: LogIndex) -> Result<(), MachineError> {
         self.machine.erase_history(through);
+        self.is_unchecked = true;
         self.waiters.wake_topics(None);
         if through > LogIndex::ZERO {
             self.sessions.lock().erase_answers();

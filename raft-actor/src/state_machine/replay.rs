@@ -7,6 +7,7 @@ use raft_actor_core::{Entries, SnapshotMeta};
 use tokio::sync::watch;
 
 use super::actor::{Apply, MachineActorSetup, MachineReportRecipients, TypeErasedMachine};
+use super::guard::{GuardSetup, StateGuard};
 use super::on_disk::StoredRecordTracker;
 use super::runner::MachineRunner;
 use super::snapshots::SnapshotStore;
@@ -40,6 +41,7 @@ impl LoadedMachineProgress {
             stopped: MemberRecipient::absent(),
             snapshots: MemberRecipient::absent(),
         };
+        let guard = StateGuard::new(GuardSetup::without_member(clock.clone()), covered.position.index);
         MachineActorSetup {
             owner,
             covered,
@@ -48,7 +50,7 @@ impl LoadedMachineProgress {
             limit: None,
             snapshots,
             saves_here: true,
-            digests: None,
+            guard,
             budget: Arc::default(),
             feedback,
             clock,

@@ -98,7 +98,7 @@ impl<S: StateMachine> BatchReplies<S> {
     }
 
     /// Fails the callers that have no answer.
-    pub(super) fn fail_rest(self, failure: &Failure) {
-        self.callers.into_iter().rev().for_each(|(_, callers)| callers.fail(failure));
+    pub(super) fn fail_rest(&mut self, failure: &Failure) {
+        self.callers.drain(..).rev().for_each(|(_, callers)| callers.fail(failure));
     }
 }

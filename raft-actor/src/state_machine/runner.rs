@@ -1,6 +1,5 @@
 //! A state machine with its sessions, snapshots and views: applies entries and answers queries.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,10 +9,11 @@ use super::actor::{
     Applied, Apply, MachineActorSetup, MachineReportRecipients, StateMachineStopped, TypeErasedMachine,
 };
 use super::command::{self, LeaderStamp, SessionHeader};
+use super::guard::{SaveAtStop, StateGuard, Verdict, repair};
 use super::nesting::UnknownInnerCommand;
 use super::on_disk::preamble::PreambleEntry;
 use super::on_disk::{self, DamageReporter, MachineError, StateOwner, StoredRecordTracker};
-use super::queries::{panic_message, run_encoded_query, run_query, topic_of};
+use super::queries::{run_encoded_query, run_query, topic_of};
 use super::reader::ReadThreads;
 use super::replies::{BatchReplies, CommandOutcome, encode_response};
 use super::saving::{self, SnapshotFuture};
@@ -23,19 +23,18 @@ use super::streaming::StreamedSnapshot;
 use super::variants::{ProbeDecoder, VariantRecorder};
 use super::waiters::Waiters;
 use super::{
-    ApplyContext, ApplyLimit, DueAlarm, QueryContext, ReadRequests, RecentDigests, StateMachine, Versions, alarm,
+    ApplyContext, ApplyLimit, DueAlarm, QueryContext, ReadRequests, StateMachine, Versions, alarm,
 };
-use crate::callers::{AnswerSink, Failure, StopReason};
+use crate::callers::{AnswerSink, CannotApplyCause, Failure, StopReason, UndecodableEntry};
 use crate::clock::Clock;
 use crate::encoding::bytes_to_remember;
 use crate::history::IndexGaps;
 use crate::latency::Histogram;
 use crate::state_machine::views::{ViewPublisher, Views};
 
+mod batch;
+mod guarded;
 mod keyed;
-
-/// How long the state machine may take for the entries of one [`Apply`] before a warning is logged.
-const SLOW: Duration = Duration::from_secs(1);
 
 /// The user's state machine, with its sessions, snapshots and views.
 pub(super) struct MachineRunner<S: StateMachine> {
@@ -65,7 +64,14 @@ pub(super) struct MachineRunner<S: StateMachine> {
     gaps: IndexGaps,
     pub(super) snapshots: SnapshotStore,
     pub(super) saves_here: bool,
-    pub(super) digests: Option<Arc<RecentDigests>>,
+    /// `None` only while it works on this runner.
+    guard: Option<Box<StateGuard>>,
+    /// What a write needs of the guard.
+    watch: guarded::Watch,
+    /// See [`Applied::is_unchecked`].
+    pub(super) is_unchecked: bool,
+    /// Set while the state differs from that of the majority. The state machine applies entries, but callers get this error.
+    diverged: Option<Failure>,
     commits_each_command: bool,
     /// Responses of a state machine on disk wait for the end of their batch, because its commit may fail on every member.
     is_on_disk: bool,
@@ -108,7 +114,10 @@ impl<S: StateMachine> MachineRunner<S> {
             had_commands_at_raise: false,
             ends_replay: false,
             undecodable: None,
-            digests: parts.digests,
+            watch: guarded::Watch::of(&parts.guard),
+            diverged: parts.guard.divergence().map(|entry| entry.failure(true)),
+            guard: Some(parts.guard),
+            is_unchecked: false,
             commits_each_command: machine.on_disk().is_some_and(|disk| disk.commits_each_command()),
             is_on_disk: machine.on_disk().is_some(),
             has_deferred_commit: false,
@@ -186,25 +195,20 @@ impl<S: StateMachine> MachineRunner<S> {
         command: &[u8],
         replies: &mut BatchReplies<S>,
     ) -> Result<(), HaltReason> {
-        let poison = |error: String| HaltReason::Poison { index: position.index, error };
+        let poison = |error: String| HaltReason::undecodable(position.index, error);
         if let Some(version) = command::version_in_entry(command) {
             return self.raise_versions(version).map_err(poison);
         }
         let Some(framed) = command::parse(command) else {
-            return match super::purge::index_in_entry(command) {
-                Some(through) => self.apply_purge(through).map_err(HaltReason::Failed),
-                None => self.apply_preamble(position.index, command),
+            return match (super::purge::index_in_entry(command), repair::source_in_entry(command)) {
+                (Some(through), _) => self.apply_purge(through).map_err(HaltReason::Failed),
+                (None, Some(source)) => self.apply_repair(position.index, source),
+                (None, None) => self.apply_preamble(position.index, command),
             };
         };
         // Log time is 0 before the first entry with a time stamp. Later, an initial state would undo commands.
-        if self.time_ms == 0
-            && let Some(saved) = command::initial_state_in_entry(command)
-        {
-            self.machine.adopt_initial_state(saved).map_err(|error| {
-                poison(format!(
-                    "the group's initial state cannot be loaded ({error}); new fields need #[serde(default)]"
-                ))
-            })?;
+        if self.time_ms == 0 {
+            self.adopt_initial_state(command).map_err(poison)?;
         }
         // Decode the command from the log's bytes even on the node that encoded it. If the encoding loses something,
         // all members then still apply the same command.
@@ -223,8 +227,8 @@ impl<S: StateMachine> MachineRunner<S> {
                 (_, Some(keyed)) => self.apply_keyed(position, &keyed)?,
                 (true, None) => CommandOutcome::KeptAlive(stamp),
                 (false, None) => {
-                    if self.digests.is_some() && once.client == command::CHECK {
-                        self.begin_digest(position.index).map_err(HaltReason::Failed)?;
+                    if once.client == command::CHECK {
+                        self.begin_check()?;
                     }
                     CommandOutcome::Failed(Failure::SessionExpired)
                 }
@@ -233,6 +237,9 @@ impl<S: StateMachine> MachineRunner<S> {
         };
         if self.commits_each_command && framed.command.is_some() {
             self.commit_or_defer().map_err(HaltReason::Failed)?;
+        }
+        if self.watch.traces_commands {
+            self.trace_command(entry)?;
         }
         replies.reply_to(position.index, outcome);
         Ok(())
@@ -251,7 +258,7 @@ impl<S: StateMachine> MachineRunner<S> {
     }
 
     fn apply_preamble(&mut self, index: LogIndex, framed: &[u8]) -> Result<(), HaltReason> {
-        let poison = |error: String| HaltReason::Poison { index, error };
+        let poison = |error: String| HaltReason::undecodable(index, error);
         let (Some(entry), Some(disk)) = (PreambleEntry::decode(framed), self.machine.on_disk()) else {
             return Err(poison("it is no command, or one of a newer build".to_owned()));
         };
@@ -290,7 +297,10 @@ impl<S: StateMachine> MachineRunner<S> {
         self.variants.record(&command);
         let mut ctx = ApplyContext::new(position, Duration::from_millis(self.time_ms), self.version.commands);
         (ctx.revision, ctx.variants) = (self.version.revision, Some(&mut self.variants));
+        self.is_unchecked = true;
+        let span = self.watch.enter_span(self.owner.group, position.index);
         let response = self.machine.apply(&mut ctx, command);
+        drop(span);
         self.wanted_revision = self.wanted_revision.max(*ctx.wanted_revision.get_mut());
         match ctx.failed {
             None => Ok(response),
@@ -362,6 +372,7 @@ impl<S: StateMachine> MachineRunner<S> {
             wanted_revision: self.wanted_revision,
             had_commands_at_raise: self.had_commands_at_raise,
             ends_replay: std::mem::take(&mut self.ends_replay),
+            is_unchecked: self.is_unchecked,
             alarm_ms: alarm::deadline_ms(&self.machine, &self.query_context()),
         }
     }
@@ -388,6 +399,9 @@ impl<S: StateMachine> MachineRunner<S> {
 
 impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
     fn publish_view(&mut self) {
+        if self.diverged.is_some() || self.is_unproven() {
+            return self.publisher.withdraw();
+        }
         let ctx = self.query_context();
         self.publisher.publish(&self.machine, ctx);
     }
@@ -411,6 +425,9 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
     }
 
     fn check_waiters(&mut self) -> Time {
+        if self.is_unproven() {
+            return Time::NEVER;
+        }
         let (ctx, has_topics) = (self.query_context(), self.machine.changed_topics().is_some());
         let observe = |query: &[u8], seen| run_encoded_query(&self.machine, (&ctx, &self.gaps), query, seen);
         self.waiters.check(ctx.index(), &self.clock, &observe, &|query| {
@@ -428,80 +445,8 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
         }
     }
 
-    fn apply_and_answer(&mut self, Apply { entries, answers }: Apply) -> Option<Applied> {
-        let holds_back = self.is_on_disk || self.limit.as_ref().is_some_and(|limit| limit.holds_responses());
-        let mut replies = BatchReplies::new(answers, holds_back || self.publisher.has_view());
-        if self.halted.is_none() {
-            let (began, before) = (self.clock.now(), self.covered.position);
-            let applied = catch_unwind(AssertUnwindSafe(|| self.apply(&entries, &mut replies)));
-            // Never commit a batch that failed in part, because it is unknown which part took effect.
-            let committed = match &applied {
-                Ok(Ok(()) | Err(HaltReason::Poison { .. })) => self.commit(),
-                Ok(Err(HaltReason::Failed(_))) | Err(_) => Ok(()),
-            };
-            let took = self.clock.now().since(began);
-            self.apply_times.record(took, 1);
-            warn_if_slow(self.applied(), entries.len(), took);
-            let mut visible = self.covered.position;
-            if applied.is_err() {
-                // The entry that has panicked is not applied.
-                visible.index = visible.index.prev();
-            } else if committed.is_err() && (self.has_deferred_commit || !self.commits_each_command) {
-                replies.discard_deferred_replies();
-                visible = before;
-            }
-            if !self.advance_limit(visible) {
-                replies.fail_rest(self.halted.as_ref()?);
-                return None;
-            }
-            match (&applied, &committed) {
-                (Ok(Ok(())), Ok(())) => self.publish_view(),
-                _ => self.publisher.withdraw(),
-            }
-            replies.send_deferred_replies();
-            match (applied, committed) {
-                (_, Err(error)) => {
-                    self.record_stop(self.applied(), &error.to_string());
-                    self.fail(error);
-                }
-                (Ok(Err(HaltReason::Failed(error))), Ok(())) => {
-                    self.record_stop(self.applied().next(), &error.to_string());
-                    self.fail(error);
-                }
-                // Every caller waits for one of these entries, so all callers have been answered. If any were left,
-                // dropping `replies` would send them an error.
-                (Ok(Ok(())), Ok(())) => {
-                    if let Some(changed) = self.machine.changed_topics() {
-                        self.waiters.wake_topics(changed.listed());
-                        changed.clear();
-                    }
-                    if self.waiters.state_changed() {
-                        let next = self.check_waiters();
-                        self.waiters.schedule_check(next);
-                    }
-                    return Some(self.report());
-                }
-                (Ok(Err(HaltReason::Poison { index, error })), Ok(())) => {
-                    tracing::error!(%index, %error, "this build cannot decode a committed command, which another build has written; this node applies nothing any more until it is updated");
-                    self.record_stop(index, &format!("the command cannot be decoded: {error}"));
-                    let report = self.report();
-                    self.feedback.applied.do_send(report);
-                    self.undecodable = Some(error.clone());
-                    let news = StateMachineStopped::Poisoned { index, error: error.into() };
-                    self.halt(Failure::CannotApply { index }, news);
-                }
-                (Err(panic), Ok(())) => {
-                    let (index, message) = (self.applied(), Arc::from(panic_message(&*panic)));
-                    tracing::error!(%index, %message, "the state machine panicked in apply; this group stops");
-                    self.record_stop(index, &format!("the state machine panicked: {message}"));
-                    self.stop(StopReason::ApplyPanicked { index, message });
-                }
-            }
-        }
-        if let Some(failure) = &self.halted {
-            replies.fail_rest(failure);
-        }
-        None
+    fn apply_and_answer(&mut self, apply: Apply) -> Option<Applied> {
+        self.apply_batch(apply)
     }
 
     fn answer_queries(&mut self, callers: &mut AnswerSink) {
@@ -544,6 +489,7 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
             Ok(position) if !self.advance_limit(position) => {}
             Ok(position) => {
                 (self.halted, self.undecodable) = (None, None);
+                self.on_state_replaced();
                 self.variants.reset();
                 (self.time_ms, self.version) = self.sessions.time_and_version();
                 self.gaps = self.sessions.lock().gaps.clone();
@@ -562,6 +508,22 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
     fn halt_reason(&self) -> Option<&Failure> {
         self.halted.as_ref()
     }
+
+    fn refusal(&self) -> Option<&Failure> {
+        self.halted.as_ref().or(self.diverged.as_ref())
+    }
+
+    fn on_verdict(&mut self, index: LogIndex, verdict: Verdict) {
+        self.follow_verdict(index, verdict);
+    }
+
+    fn resume(&mut self, index: LogIndex) {
+        self.pass_repair(index);
+    }
+
+    fn freeze_at_stop(&mut self) -> Option<SaveAtStop> {
+        self.halted.is_none().then(|| self.with_guard(|guard, machine| guard.freeze_at_stop(machine)))?
+    }
 }
 
 fn damage_reporter(feedback: &MachineReportRecipients) -> DamageReporter {
@@ -573,24 +535,21 @@ fn damage_reporter(feedback: &MachineReportRecipients) -> DamageReporter {
 
 /// Why the state machine applies no more entries.
 enum HaltReason {
-    /// This build cannot decode a committed command.
-    Poison { index: LogIndex, error: String },
+    /// It cannot go past an entry, but its member goes on.
+    Poison(Box<UndecodableEntry>),
     /// The state machine's own storage failed.
     Failed(MachineError),
 }
 
 impl HaltReason {
+    fn undecodable(index: LogIndex, error: String) -> Self {
+        Self::Poison(Box::new(UndecodableEntry::new(CannotApplyCause::Undecodable, index, error)))
+    }
+
     fn of_apply(index: LogIndex, error: std::io::Error) -> Self {
         match error.downcast::<UnknownInnerCommand>() {
-            Ok(unknown) => Self::Poison { index, error: unknown.to_string() },
+            Ok(unknown) => Self::undecodable(index, unknown.to_string()),
             Err(source) => Self::Failed(MachineError::Apply { index, source }),
         }
-    }
-}
-
-fn warn_if_slow(through: LogIndex, entries: usize, took: Duration) {
-    if took >= SLOW {
-        tracing::warn!(%through, entries, ?took, "the state machine is slow: all later commands and queries wait for it. \
-            Let apply do less at a time, and nothing that waits");
     }
 }

@@ -51,6 +51,9 @@ impl<S: StateMachine> MachineRunner<S> {
         if self.halted.is_some() {
             return Err(SnapshotError::Over { reason: "the state machine applies nothing any more" });
         }
+        if self.is_unproven() {
+            return Err(SnapshotError::Over { reason: "the replay of the log has not been checked yet" });
+        }
         freeze(&self.machine)
     }
 

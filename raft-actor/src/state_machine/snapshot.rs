@@ -5,6 +5,7 @@ use std::io::{self, Read, Write};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::Digest;
 use super::initial_state::{self, InitialState};
 use crate::encoding;
 
@@ -86,7 +87,13 @@ pub trait Snapshot: Sized {
         None
     }
 
-    /// Looks for collections in a state that has applied nothing. Only the automatic implementation can see them.
+    /// Returns the digest of a state machine that has none of its own. Only the automatic implementation has one.
+    #[doc(hidden)]
+    fn digest_by_serde(&self) -> Option<Digest> {
+        None
+    }
+
+    /// Saves a state that has applied nothing, and looks for collections in it. Only the automatic implementation can do that.
     fn describe_initial_state(&self) -> InitialState {
         InitialState::default()
     }
@@ -122,6 +129,10 @@ where
 
     fn loader_of_new_state() -> Option<LoadNew<T>> {
         Some(|input| encoding::read_state(input))
+    }
+
+    fn digest_by_serde(&self) -> Option<Digest> {
+        Some(Digest::of(self.clone()).lenient())
     }
 
     fn describe_initial_state(&self) -> InitialState {

@@ -8,6 +8,7 @@ use raft_actor_core::{GroupId, SnapshotMeta};
 
 use super::StateMachine;
 use super::background::start_in_background;
+use super::guard::Guarded;
 use super::runner::MachineRunner;
 use super::saving::{check, panicked};
 use super::snapshots::{PipeReader, SnapshotError, SnapshotStore, pipe, write_snapshot};
@@ -30,9 +31,7 @@ impl<S: StateMachine> MachineRunner<S> {
     /// Freezes the state, and begins to write it on another thread. That thread drops `guard` when it has dropped the
     /// state.
     pub(super) fn start_streaming(&mut self, guard: Box<dyn Send>) -> Result<StreamedSnapshot, SnapshotError> {
-        let (frozen, sessions) = (self.freeze_unless_halted()?, self.sessions.frozen());
-        let format = sessions.snapshot_format();
-        let write = Box::new(move |out: &mut dyn Write| sessions.save(out).and_then(|()| S::save(frozen, out)));
+        let (format, write) = Guarded::freeze(self)?;
         let check = S::checks_snapshots().then_some(check::<S> as CheckState);
         // A frozen state may keep a database open that the next state machine needs.
         let guard = Box::new((guard, self.existence_guard()));

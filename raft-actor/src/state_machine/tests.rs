@@ -222,7 +222,7 @@ fn parts(node: &Addr<FakeNode>, applied: LogIndex, snapshots: SnapshotStore) -> 
         configured_at: LogPosition::ZERO,
     };
     MachineActorSetup {
-        digests: None,
+        guard: guard::StateGuard::new(guard::GuardSetup::without_member(Clock::start()), applied),
         budget: Arc::default(),
         apply_times: Arc::default(),
         owner: StateOwner { cluster: "tests".into(), group: GroupId::new(1) },
@@ -418,7 +418,7 @@ async fn undecodable_committed_command_is_never_skipped() {
     bench.apply(4, &["d"]);
     let (applied, stopped) = bench.take_messages().await;
     assert_eq!(applied, [1]);
-    let [StateMachineStopped::Poisoned { index, error }] = &stopped[..] else { panic!("{stopped:?}") };
+    let [StateMachineStopped::Poisoned(crate::callers::UndecodableEntry { index, reason: error, .. })] = &stopped[..] else { panic!("{stopped:?}") };
     assert_eq!(index.get(), 2);
     assert!(!error.is_empty());
 }

@@ -359,7 +359,7 @@ impl Handler<WaitingReadsNotice> for StateMachineActor {
 
     fn handle(&mut self, order: WaitingReadsNotice, _: &mut Self::Context) {
         let mut slot = self.owned.borrow_mut();
-        let Some(machine) = slot.as_mut().filter(|machine| machine.halt_reason().is_none()) else { return };
+        let Some(machine) = slot.as_mut().filter(|machine| machine.refusal().is_none()) else { return };
         let WaitingReadsNotice::Add(added) = order else { return machine.waiters().interrupt() };
         added.into_iter().for_each(|waiter| machine.waiters().add(waiter));
         if !std::mem::replace(&mut self.has_waiter_task, true) {

@@ -47,6 +47,7 @@ mod membership;
 mod not_ready;
 mod page;
 mod purge;
+mod repair;
 mod request_checks;
 mod route_table;
 mod snapshot;

@@ -10,7 +10,7 @@ use actix_web::{HttpRequest, HttpResponse, ResponseError, Result};
 use futures_util::future::LocalBoxFuture;
 
 use super::{
-    BadRequest, Target, allow_cross_origin, backup, events, groups, health, membership, purge, snapshot, status,
+    BadRequest, Target, allow_cross_origin, backup, events, groups, health, membership, purge, repair, snapshot, status,
     transfer,
 };
 
@@ -100,6 +100,8 @@ pub enum AdminRoute {
     Transfer,
     /// `POST /raft/purge`
     Purge,
+    /// `POST /raft/repair`
+    Repair,
 }
 
 impl AdminRoute {
@@ -118,6 +120,7 @@ impl AdminRoute {
         Self::Snapshot,
         Self::Transfer,
         Self::Purge,
+        Self::Repair,
     ];
 
     /// Returns the path, without a slash at its end.
@@ -136,6 +139,7 @@ impl AdminRoute {
             Self::Snapshot => "/raft/snapshot",
             Self::Transfer => "/raft/transfer",
             Self::Purge => "/raft/purge",
+            Self::Repair => "/raft/repair",
         }
     }
 
@@ -146,7 +150,7 @@ impl AdminRoute {
                 Methods::SharedGet
             }
             Self::Backup => Methods::Get,
-            Self::Membership | Self::Check | Self::Snapshot | Self::Transfer | Self::Purge => Methods::Post,
+            Self::Membership | Self::Check | Self::Snapshot | Self::Transfer | Self::Purge | Self::Repair => Methods::Post,
         }
     }
 
@@ -171,6 +175,7 @@ impl AdminRoute {
                 Self::Snapshot => snapshot::snapshot(http, target).await,
                 Self::Transfer => transfer::transfer(http, target, body).await,
                 Self::Purge => purge::purge(http, target).await,
+                Self::Repair => repair::repair(http, target, body).await,
             }
         })
     }

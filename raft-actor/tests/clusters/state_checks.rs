@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, RwLock};
 use std::time::Duration;
 
-use raft_actor::handle::{NotCompared, StateCheckError};
+use raft_actor::handle::NotCompared;
 use raft_actor::test_counter::Counter;
 use raft_actor::{ApplyContext, BlockingRuntime, DesiredMembership, Digest, LocalCluster, NodeId, StateMachine};
 use serde::{Deserialize, Serialize};
@@ -102,7 +102,9 @@ async fn writes_go_on_while_digests_are_computed() {
 }
 
 #[actix_rt::test]
-async fn state_machine_without_digest_is_told_so() {
-    let cluster = LocalCluster::<Counter>::start(1).await.expect("starts");
-    assert!(matches!(cluster.leader().await.admin().check_state().await, Err(StateCheckError::NoDigest { .. })));
+async fn state_that_serde_saves_needs_no_digest() {
+    let cluster = LocalCluster::<Counter>::start(3).await.expect("starts");
+    cluster.node(1).with_timeout(PATIENCE).apply_once(5).await.expect("served");
+    let check = cluster.leader().await.admin().with_timeout(PATIENCE).check_state().await.expect("served");
+    assert_eq!((check.agree, check.majority.len()), (true, 3));
 }

@@ -34,6 +34,7 @@ impl Raft {
         let common = &mut self.common;
         match change {
             LocalChange::CannotApply => common.can_apply = false,
+            LocalChange::CanApply => common.can_apply = true,
             LocalChange::DiskBound { peer, directory } => {
                 if peer != common.id {
                     common.identities.bind(peer, directory);

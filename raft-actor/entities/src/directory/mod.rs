@@ -271,6 +271,6 @@ impl StateMachine for DirectoryMachine {
     }
 
     fn digest(&self) -> Option<Digest> {
-        Some(Digest::of(self.directory.clone()))
+        Some(Digest::of(self.directory.clone()).lenient())
     }
 }

@@ -124,6 +124,8 @@ pub trait AnyTable: Any + Send + Sync {
     fn name(&self) -> &'static str;
     /// Returns the latest version of commands that the type knows.
     fn version(&self) -> u32;
+    /// Returns whether the type has a digest of its own, which makes the program strict.
+    fn has_digest(&self) -> bool;
     /// Returns the keys with their positions.
     fn keys(&self) -> &Keys;
     /// Returns a clone.
@@ -161,6 +163,10 @@ impl<E: Entity> AnyTable for Table<E> {
 
     fn version(&self) -> u32 {
         E::default().version()
+    }
+
+    fn has_digest(&self) -> bool {
+        E::default().digest().is_some()
     }
 
     fn keys(&self) -> &Keys {

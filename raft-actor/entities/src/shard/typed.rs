@@ -231,7 +231,9 @@ impl<T: EntityTypes> StateMachine for Shard<T> {
     }
 
     fn digest(&self) -> Option<Digest> {
-        Some(Digest::of((Self::typed(self.0.state.contents.tables.clone()), self.0.state.numbers_to_compare())))
+        let tables = &self.0.state.contents.tables;
+        let digest = Digest::of((Self::typed(tables.clone()), self.0.state.numbers_to_compare()));
+        Some(if tables.iter().any(|table| table.has_digest()) { digest } else { digest.lenient() })
     }
 }
 

@@ -34,6 +34,7 @@ pub(crate) struct MoreOptions {
     snapshots: SnapshotPolicy,
     commands_version: Option<u32>,
     check_state_every: Option<Duration>,
+    accept_replay: Option<String>,
     /// The number of threads of each node for HTTP, and for shards.
     pub(crate) threads: usize,
     /// The value of `--http`, which may have a host name.
@@ -53,6 +54,7 @@ impl MoreOptions {
             if has_entities { host.placement(Placement::own_threads().group_threads(self.threads)) } else { host };
         let host =
             self.commands_version.into_iter().fold(self.snapshots.apply_to(host), HostBuilder::commands_version_max);
+        let host = self.accept_replay.as_deref().into_iter().fold(host, HostBuilder::accept_replay);
         self.check_state_every.into_iter().fold(host, HostBuilder::check_state_every)
     }
 }
@@ -138,7 +140,8 @@ impl ValidatedConfig {
             snapshots: self.snapshot_policy(),
             commands_version: typed(options::COMMANDS_VERSION).and_then(|version| version.parse().ok()),
             check_state_every: typed(options::CHECK_STATE_EVERY)
-                .and_then(|time| options::parse_check_interval(time).ok()),
+                .and_then(|time| options::parse_check_interval(time).ok()?),
+            accept_replay: typed(options::ACCEPT_REPLAY).map(str::to_owned),
             http_as_typed: typed("http").map(str::to_owned),
             app: typed(options::APP).map(options::parse_listen_address).transpose().map_err(std::io::Error::other)?,
             app_base: typed(options::APP_BASE).and_then(|port| port.parse().ok()),

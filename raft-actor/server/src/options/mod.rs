@@ -52,6 +52,7 @@ pub enum Command {
 // These options are no fields of `Node` and `Dev`, because programs construct those with all their fields.
 pub(crate) const COMMANDS_VERSION: &str = "commands-version";
 pub(crate) const CHECK_STATE_EVERY: &str = "check-state-every";
+pub(crate) const ACCEPT_REPLAY: &str = "accept-replay";
 pub(crate) const HOST_THREADS: &str = "host-threads";
 pub(crate) const APP: &str = "app";
 pub(crate) const APP_BASE: &str = "app-base";
@@ -66,12 +67,15 @@ pub fn commands_version() -> Arg {
     option(COMMANDS_VERSION, "VERSION", help).value_parser(value_parser!(u32))
 }
 
-/// Parses `--check-state-every`. Zero means never.
-pub(crate) fn parse_check_interval(text: &str) -> Result<std::time::Duration, String> {
-    if text.trim().eq_ignore_ascii_case("off") {
-        return Ok(std::time::Duration::ZERO);
+/// Parses `--check-state-every`. Zero means never, and `None` soon after each change.
+pub(crate) fn parse_check_interval(text: &str) -> Result<Option<std::time::Duration>, String> {
+    match text.trim().to_ascii_lowercase().as_str() {
+        "auto" => Ok(None),
+        "off" => Ok(Some(std::time::Duration::ZERO)),
+        _ => crate::input::parse_time_within(text, "1s", "365d")
+            .map(Some)
+            .map_err(|why| format!("{why}; or auto, or off")),
     }
-    crate::input::parse_time_within(text, "1s", "365d").map_err(|why| format!("{why}; or off"))
 }
 
 /// Returns the parser of a program. `adapt` changes the common options, and `add_own` adds the application's.
@@ -80,9 +84,10 @@ pub(crate) fn command_line(
     adapt: &dyn Fn(Arg) -> Arg,
     add_own: fn(clap::Command) -> clap::Command,
 ) -> clap::Command {
-    let help =
-        "How often the members compare their states, if the state machine gives a digest; off: only for raftctl check";
-    let check = option(CHECK_STATE_EVERY, "TIME", help).default_value("5m").value_parser(parse_check_interval);
+    let help = "How often the members compare their states; auto: soon after each change; off: only for raftctl check";
+    let check = option(CHECK_STATE_EVERY, "TIME", help).default_value("auto").value_parser(parse_check_interval);
+    let help = "Go on although the replay of the log gives other results than this build got; the node's refusal names the build";
+    let accept = option(ACCEPT_REPLAY, "BUILD", help);
     let help = "Threads for HTTP, and as many for the shards of entities [default: half of the cores, shared by the nodes of dev]";
     let threads = option(HOST_THREADS, "N", help).value_parser(value_parser!(u16).range(1..=256));
     let app = option(APP, "HOST:PORT", "Address on which this node serves the application's clients");
@@ -92,7 +97,8 @@ pub(crate) fn command_line(
     let complete = |command: clap::Command, port: &Arg, example: String| {
         // The description of a struct with options would replace that of the command.
         let about = command.get_about().cloned().unwrap_or_default();
-        let command = command.arg(commands_version()).args([&check, &threads]).args(program.port.map(|_| port));
+        let command =
+            command.arg(commands_version()).args([&check, &accept, &threads]).args(program.port.map(|_| port));
         add_own(command.mut_args(adapt)).about(about).long_about(None).after_help(example)
     };
     let command = CommandLine::command().name(program.name).about(program.about);

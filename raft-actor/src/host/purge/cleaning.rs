@@ -16,12 +16,13 @@ use crate::envelope::purge::GroupIndexes;
 use crate::envelope::purge::PurgeProgress::{self, Done, Failed, Waiting};
 use crate::handle::{MemberForPurge, MemberPurgeRequest};
 use crate::host::open_storage::StorageLocation;
+use crate::log_storage::directory::BEFORE_REPAIR;
 use crate::log_storage::{DataDirectory, Erasure, LogError, LogStorage, RunOnLog};
 use crate::replication::run_blocking;
 
-/// How the names of the copies and the evidence of a recovery begin. A copy may be the only place that has the writes which the
+/// How the names of the copies and the evidence of a recovery or a repair begin. A copy may be the only place that has the writes which the
 /// recovery gave up, so only the operator removes it.
-const LEFT_BY_RECOVERY: [&str; 2] = ["before-recovery-", "evidence-"];
+const LEFT_BY_RECOVERY: [&str; 3] = ["before-recovery-", "evidence-", BEFORE_REPAIR];
 /// Maximum number of purges that a host remembers. One that it forgets begins again.
 const CLEANINGS_MAX: usize = 16;
 
@@ -83,7 +84,7 @@ impl PurgingHost {
                 home.disk.list(&path).map_err(|error| Failed(format!("cannot list {}: {error}", path.display())))?;
             let left = names.iter().filter(|name| LEFT_BY_RECOVERY.iter().any(|prefix| name.starts_with(prefix)));
             let left = Vec::from_iter(left.map(|name| path.join(name).display().to_string())).join(" and ");
-            if left.is_empty() { Ok(()) } else { Err(Failed(format!("a recovery has left old data; remove {left}"))) }
+            if left.is_empty() { Ok(()) } else { Err(Failed(format!("a recovery or a repair has left old data; remove {left}"))) }
         })
         .await?
     }

@@ -50,7 +50,9 @@ impl Member {
                 // The state machine gets the entries in the second half of the turn.
                 self.machine.progress.allow_through(through);
             }
-            Effect::TakeSnapshot => self.parts.snapshots().take(cx),
+            Effect::TakeSnapshot => self.parts.snapshots().take(cx, &self.machine.progress),
+            // A member that has diverged leads only to pass on its log, and must not pass on its state.
+            Effect::SendSnapshot(order) if cx.condition.has_diverged() => self.links.streams.cannot_send_to(order.peer),
             Effect::SendSnapshot(order) => self.parts.snapshot_transfers().send(&self.links.streams, order),
             Effect::InstallSnapshot(meta) => {
                 self.parts.snapshots().install(cx, &mut self.machine.progress, meta.position)
@@ -86,6 +88,7 @@ impl Member {
             (Proposer::Own(OwnEntry::Version(version)), first) => self.versions.on_proposed(version, first.is_ok()),
             (Proposer::Own(OwnEntry::Time), Ok(_)) => self.log_time.on_recorded(cx.now),
             (Proposer::Own(OwnEntry::Purge(_, answer)), Ok(position)) => drop(answer.send(position)),
+            (Proposer::Own(OwnEntry::Repair(_)), first) => self.parts.repairs().on_proposed(first.ok()),
             (Proposer::Own(OwnEntry::Time | OwnEntry::Purge(..)), Err(_)) => {}
             (Proposer::Own(OwnEntry::Alarm(due)), first) => {
                 self.parts.machine_alarm().on_proposed(cx, &self.log_time, due, first.is_ok())

@@ -7,7 +7,7 @@ use raft_actor_core::{Input, InstallSnapshot, LocalChange, Message as RaftMessag
 use super::Member;
 use crate::envelope::{Carried, CompactMessage, Forward, ForwardKind, PeerAnswer, PeerMessage, PeerQuestion};
 use crate::handle::{
-    ChangeMembership, DirectRequest, StopReason, TakeSnapshotError, TransferLeadership, UndecodableEntry,
+    ChangeMembership, DirectRequest, StopReason, TakeSnapshotError, TransferLeadership,
 };
 use crate::log_storage::DiskSpaceNotice;
 use crate::node::context::Order;
@@ -21,7 +21,7 @@ use crate::node::{
     commit_notices,
 };
 use crate::replication::{DataForPeerUnreadable, PeerUnreachable, SnapshotReceived};
-use crate::state_machine::{CheckReached, SnapshotDone, StateMachineStopped};
+use crate::state_machine::{SnapshotDone, StateMachineStopped};
 use crate::transport::ClientRequest;
 
 impl Member {
@@ -76,10 +76,10 @@ impl Member {
             MemberMessage::DiskSpaceNotice(notice) => self.on_disk_space_notice(notice, turn),
             MemberMessage::Applied(applied) => self.on_applied(&applied, turn),
             MemberMessage::StateMachineStopped(StateMachineStopped::Failed(reason)) => cx.stop(reason),
-            MemberMessage::StateMachineStopped(StateMachineStopped::Poisoned { index, error }) => {
-                self.on_undecodable_entry(UndecodableEntry::new(index, error), turn);
-            }
-            MemberMessage::CheckReached(CheckReached(index)) => self.parts.state_checks().begin(cx, index),
+            MemberMessage::StateMachineStopped(StateMachineStopped::Poisoned(entry)) => self.stop_serving(entry, turn),
+            MemberMessage::GuardNotice(notice) => self.on_guard_notice(notice, turn),
+            MemberMessage::RepairMessage(own) => self.parts.repairs().receive(cx, &mut self.machine.progress, cx.node(), *own),
+            MemberMessage::RepairNotice(notice) => self.parts.repairs().on_notice(cx, &mut self.machine.progress, *notice),
             MemberMessage::SnapshotDone(done) => self.on_snapshot_done(done, turn),
             MemberMessage::SnapshotReceived(received) => self.on_snapshot_received(*received, turn),
             // Reading the damaged data again would fail again, and the peer that needs it would wait for ever. So stop,
@@ -134,6 +134,11 @@ impl Member {
             PeerMessage::Raft(message) => self.receive_raft_message(from, message.into(), turn),
             PeerMessage::Forward(forward) => self.serve_forward(from, forward, turn),
             PeerMessage::ForwardReply(reply) => self.parts.forwarding().on_reply(cx, from, reply),
+            PeerMessage::SnapshotChunk(chunk)
+                if cx.condition.is_halted() && self.parts.repairs().wants(&self.machine.progress, chunk.id.position) =>
+            {
+                self.parts.repairs().receive_chunk(cx, from, chunk, credit)
+            }
             PeerMessage::SnapshotChunk(chunk) => {
                 if cx.raft.log().last().index.get() <= 1 {
                     self.parts.introductions().on_leader_found(cx, true);
@@ -145,6 +150,7 @@ impl Member {
             }
             PeerMessage::SnapshotReply(reply) => {
                 let received = reply.received;
+                self.parts.repairs().accept_reply(from, reply);
                 if self.parts.snapshot_transfers().accept_reply(from, reply) {
                     self.parts.autopilot().record_snapshot_progress(from, received);
                 }
@@ -166,7 +172,7 @@ impl Member {
                         PeerAnswer::SnapshotTurn { may_write: Some(may_write) }
                     }
                     PeerQuestion::CanApply => PeerAnswer::CanApply(cx.raft.can_apply()),
-                    PeerQuestion::Digest => PeerAnswer::Digest(self.parts.state_checks().own_digest(cx, id)),
+                    PeerQuestion::Digest => PeerAnswer::Digest(self.parts.state_checks().answer(cx, from, id)),
                 };
                 cx.send(from, Carried::Answer { id, answer });
             }
@@ -202,6 +208,8 @@ impl Member {
             Carried::NoSuchGroup => self.parts.introductions().on_host_without_group(from),
             // The host handles these itself.
             Carried::WaitsToBeAdded | Carried::Ping | Carried::Pong | Carried::Purge(_) => {}
+            Carried::CommandDigests(check, digests) => self.parts.state_checks().on_command_digests(from, check, digests),
+            Carried::Repair(message) => self.parts.repairs().receive(cx, &mut self.machine.progress, from, *message),
             Carried::HasWaiters => self.commit_notices.record_follower_waiters(cx, from),
             Carried::Speed(report) => self.parts.speeds().on_report(cx, from, report),
         }
@@ -320,6 +328,7 @@ impl Member {
             }
             DirectRequest::Read(waiting) => cx.order(read(waiting)),
             DirectRequest::Purge(request) => self.on_purge_request(request, turn),
+            DirectRequest::Repair(call) => self.parts.repairs().add_call(cx, call),
             DirectRequest::Wait(waiter) => self.parts.waiting_reads().add(vec![waiter]),
             DirectRequest::WriteAsLeader(term, batch) => self.parts.leader_only().push(term, batch),
             DirectRequest::CheckState { timeout, answer } => {
@@ -354,15 +363,6 @@ impl Member {
         self.parts.forwarding().peer_unreachable(cx, peer);
     }
 
-    fn on_undecodable_entry(&mut self, entry: UndecodableEntry, turn: &mut Turn) {
-        self.change_condition().cannot_apply = Some(entry.clone());
-        let cx = context!(self, turn);
-        self.machine.halt(cx, &mut self.log_time, &self.links.handles.events, &mut self.pending, entry);
-        self.status.mark_urgent();
-        // If no other member can lead, requests that wait for a leader must fail.
-        self.parts.forwarding().retry_soon(cx.now);
-    }
-
     fn on_disk_space_notice(&mut self, notice: DiskSpaceNotice, turn: &mut Turn) {
         let frees_log = matches!(notice, DiskSpaceNotice::FreeLog { .. });
         self.parts.snapshots().on_disk_space_notice(
@@ -395,16 +395,7 @@ impl Member {
                 (Input::SnapshotTaken(*meta), Ok(through))
             }
             SnapshotDone::Failed(error) => (Input::SnapshotFailed, Err(TakeSnapshotError::Failed(error))),
-            SnapshotDone::Restored(position) => {
-                let applied = self.parts.snapshots().report_of_installed(position);
-                cx.input(Input::SnapshotInstalled(position));
-                self.machine.progress.record_snapshot_installed(position.index);
-                self.log_time.on_snapshot_loaded(position.index, applied.time_ms, cx.now);
-                self.status.mark_urgent();
-                self.pending.on_snapshot_installed(position.index);
-                self.change_condition().cannot_apply = None;
-                return self.resume_after_apply(&applied, turn);
-            }
+            SnapshotDone::Restored(position) => return self.on_restored(position, turn),
         };
         self.parts.snapshots().end_taking();
         cx.input(input);

@@ -51,6 +51,7 @@ macro_rules! context {
     };
 }
 
+mod condition;
 mod effects;
 mod messages;
 mod orders;
@@ -98,7 +99,7 @@ impl Member {
         let (_, in_use) = setup.sessions.time_and_version();
         Self {
             key: setup.links.address.key(),
-            condition: Condition::default(),
+            condition: Condition { cannot_apply: setup.divergence.clone(), ..Condition::default() },
             ids: RequestIds::new(setup.run),
             speed: OwnSpeed::new(&setup.raft, Arc::clone(&setup.log_counters)),
             log_time: LogTime::from_setup(&setup),
@@ -130,6 +131,9 @@ impl Member {
         cx.change(LocalChange::CheckPresenceBeforePromotions);
         self.parts.snapshots().report_size(cx, &self.space_usage);
         self.requests_waker.wake_by_ref();
+        if let Some(entry) = self.condition.cannot_apply.clone() {
+            self.stop_serving(entry, turn);
+        }
     }
 
     pub(super) fn key(&self) -> MemberKey {
@@ -241,6 +245,7 @@ impl Member {
                     queue: &self.links.handles.queue,
                     outbound: &*self.links.streams.outbound,
                     leader_has: self.leader_has,
+                    apply: &self.machine.progress,
                 };
                 self.parts.run(number, context!(self, turn), lent);
                 self.work(turn);

@@ -53,6 +53,7 @@ impl Member {
                 }
             }
             Order::SnapshotRequested => self.parts.snapshots().answer_covered_callers(cx),
+            Order::CompactThrough(index) => self.parts.snapshots().purge_with_tail(cx, index),
         }
     }
 
@@ -61,7 +62,10 @@ impl Member {
         let ClientBatch { writes, reads, lease_reads, local_reads } = batch;
         let cx = context!(self, turn);
         if let Some(waiting) = local_reads {
-            self.machine.query(&mut self.pending, vec![waiting]);
+            match self.machine.progress.awaited_proof() {
+                Some(index) => self.pending.wait_for_index(index, waiting),
+                None => self.machine.query(&mut self.pending, vec![waiting]),
+            }
         }
         if let Some(writes) = writes {
             cx.order(Order::Dispatch(LeaderRequest::Write(writes)));
@@ -79,7 +83,10 @@ impl Member {
     fn dispatch(&mut self, request: LeaderRequest, turn: &mut Turn) {
         let cx = context!(self, turn);
         cx.wake_group();
-        if cx.raft.role() == Role::Leader {
+        if let Some(entry) = cx.condition.cannot_apply.as_ref().filter(|_| request.is_read() && !request.is_remote()) {
+            // No leader can help, because this member would have to answer the read.
+            return request.fail(entry.failure(false));
+        } else if cx.raft.role() == Role::Leader {
             return self.serve(request, turn);
         }
         let forwarding = self.parts.forwarding();
@@ -134,6 +141,9 @@ impl Member {
         if applied.ends_replay || self.versions.ends_rules_by_bytes(applied) {
             self.parts.snapshots().purge_through(applied.through);
         }
+        if applied.through >= self.machine.measures_log_at {
+            self.machine.measures_log_at = self.parts.snapshots().warn_of_long_log(cx, applied.through);
+        }
         self.proposals.applied(applied.through);
         self.pending.applied(applied.through);
         self.resume_after_apply(applied, turn);
@@ -144,6 +154,9 @@ impl Member {
         let cx = context!(self, turn);
         self.versions.on_applied(applied, &mut self.status);
         self.proposals.on_versions(applied.version);
+        if std::mem::replace(&mut self.machine.is_unchecked, applied.is_unchecked) != applied.is_unchecked {
+            self.parts.state_checks().set_unchecked(applied.is_unchecked, cx.now);
+        }
         if self.proposals.announce_leadership(&self.links.handles.subscriptions, applied.through) {
             // Commands and alarms have waited for the no-op.
             cx.order(Order::RetryParked);

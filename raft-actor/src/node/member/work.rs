@@ -13,6 +13,7 @@ use crate::handle::StopReason;
 use crate::node::Turn;
 use crate::node::context::{CoreInput, Order};
 use crate::node::membership::peer_addresses::ConfigurationMark;
+use crate::state_machine::guard::GuardOrder;
 
 impl Member {
     /// The loop: steps the queued inputs and carries out the queued orders, until there are no more.
@@ -133,6 +134,9 @@ impl Member {
             let cx = context!(self, turn);
             self.status.publish(cx);
             self.machine.record_limit(cx);
+            if matches!(reason, StopReason::ShutDown) {
+                self.machine.guard.do_send(GuardOrder::SaveAtStop);
+            }
             self.stopped = Some(reason);
         }
         let Some(reason) = &self.stopped else { return };
@@ -154,6 +158,7 @@ impl Member {
                 | Order::ChangeAutomatically(_)
                 | Order::HandOver(..)
                 | Order::SpreadTo(_)
+                | Order::CompactThrough(_)
                 | Order::SnapshotRequested => {}
             }
         }

@@ -33,7 +33,7 @@ use super::reply_timeouts::{ReplyTimeouts, transfer_time};
 use crate::callers::{Failure, WaitingCallers};
 use crate::envelope::{Carried, Forward, ForwardError, ForwardReply, PeerMessage};
 use crate::handle::{
-    ChangePurpose, Leadership, StopReason, UndecodableEntry, WriteBatch, change_from_wire, transfer_from_wire,
+    ChangePurpose, Leadership, StopReason, WriteBatch, change_from_wire, transfer_from_wire,
 };
 use crate::log_storage::LogCounters;
 use crate::node::MemberSetup;
@@ -156,18 +156,18 @@ impl Forwarding {
         }
     }
 
-    /// Fails the callers whose deadlines have passed. `leader` and `latest` are the leader and the configuration that
+    /// Fails the callers whose deadlines have passed. Those without a leader get `no_leader`. `latest` is the configuration that
     /// this node knows. Returns the forwarded requests whose answers are overdue, by their ids.
     fn fail_expired(
         &mut self,
         now: Time,
-        leader: Option<NodeId>,
+        no_leader: &Failure,
         latest: &Configuration,
     ) -> Vec<(u64, ForwardedRequest)> {
         let mut overdue = Vec::new();
         self.earliest_deadline = Time::NEVER;
         for request in std::mem::take(&mut self.parked) {
-            if let Some(request) = request.expire_parked(now, leader) {
+            if let Some(request) = request.expire_parked(now, no_leader.clone()) {
                 self.keep_parked(request);
             }
         }
@@ -248,12 +248,11 @@ impl Forwarding {
 
     /// Keeps a request until this node leads or hears of a leader. Refuses it if neither can happen.
     pub(in crate::node) fn park(&mut self, cx: &PartContext<'_>, request: LeaderRequest) {
-        if let Some(UndecodableEntry { index, .. }) = cx.condition.cannot_apply
+        if let Some(entry) = &cx.condition.cannot_apply
             && cx.raft.log().members_from(cx.raft.commit()).iter().eq([&cx.node()])
         {
-            // This node is the only member, and it cannot lead until it runs a build that understands the entry at
-            // `index`.
-            request.fail(Failure::CannotApply { index });
+            // This node is the only member, and it cannot lead until it runs a build that applies the log.
+            request.fail(entry.failure(false));
         } else if cx.is_leader() || self.will_learn_of_leader(cx) {
             self.keep_parked(request);
         } else {
@@ -464,7 +463,9 @@ impl Forwarding {
     /// Fails the callers whose deadlines have passed, and handles the requests whose answers are overdue.
     fn expire_requests(&mut self, cx: &mut PartContext<'_>) {
         let now = cx.now;
-        let overdue = self.fail_expired(now, cx.raft.leader(), cx.raft.log().configuration());
+        let cannot_apply = cx.condition.cannot_apply.as_ref().map(|entry| entry.failure(false));
+        let no_leader = cannot_apply.unwrap_or(Failure::NoLeader { leader: cx.raft.leader() });
+        let overdue = self.fail_expired(now, &no_leader, cx.raft.log().configuration());
         let (mut has_reads, mut has_writes) = (false, false);
         for (id, mut forwarded) in overdue {
             let is_abandoned = forwarded.is_abandoned(now);

@@ -1,7 +1,7 @@
 //! Requests that only a leader can serve.
 
 use bytes::Bytes;
-use raft_actor_core::{Configuration, NodeId, Time};
+use raft_actor_core::{Configuration, Time};
 
 use crate::callers::{Failure, WaitingCallers};
 use crate::envelope::ForwardKind;
@@ -92,11 +92,10 @@ impl LeaderRequest {
     }
 
     /// Fails the callers of a parked request whose deadlines have passed. Returns the request if others still wait.
-    pub(crate) fn expire_parked(self, now: Time, leader: Option<NodeId>) -> Option<Self> {
+    pub(crate) fn expire_parked(self, now: Time, failure: Failure) -> Option<Self> {
         if now < self.earliest_deadline() {
             return Some(self);
         }
-        let failure = Failure::NoLeader { leader };
         match self {
             // These callers learn that nothing was applied, so their commands must not be applied later.
             Self::Write(batch) => batch.remove_expired(now, &failure).map(Self::Write),

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use raft_actor_core::{Commands, Input, LogIndex, LogPosition, ProposalId, ProposalOutcome, Role, Term, Time};
+use raft_actor_core::{Commands, Input, LogIndex, LogPosition, NodeId, ProposalId, ProposalOutcome, Role, Term, Time};
 
 use super::commit_times::CommitLatencyTracker;
 use super::new_sessions::UnappliedSessionStarts;
@@ -20,6 +20,7 @@ use crate::node::context::PartContext;
 use crate::node::parts::RoleChange;
 use crate::node::snapshots::disk_space;
 use crate::node::time::log_time::LogTime;
+use crate::state_machine::guard::repair;
 use crate::state_machine::{DueAlarm, Versions, command, purge};
 
 /// What a leader remembers of the commands that it proposes. Their callers wait in [`pending`](super::pending).
@@ -47,6 +48,8 @@ pub(in crate::node) enum OwnEntry {
     Alarm(DueAlarm),
     /// A purge entry with this index, and where its position goes.
     Purge(LogIndex, tokio::sync::oneshot::Sender<LogPosition>),
+    /// The entry of a repair from this member.
+    Repair(NodeId),
 }
 
 /// Who has to learn whether commands were appended.
@@ -137,6 +140,10 @@ impl Proposals {
             }
             OwnEntry::Purge(through, _) => {
                 let commands = Commands::from(vec![purge::entry(*through).into()]);
+                self.queue_input(cx, commands, Proposer::Own(entry), false);
+            }
+            OwnEntry::Repair(source) => {
+                let commands = Commands::from(vec![repair::entry(*source).into()]);
                 self.queue_input(cx, commands, Proposer::Own(entry), false);
             }
             OwnEntry::Time => {
@@ -236,7 +243,7 @@ impl Proposals {
                 self.has_appended = true;
             }
             (Proposer::Own(OwnEntry::Time | OwnEntry::Alarm(_)), Ok(_)) => self.has_appended = true,
-            (Proposer::Own(OwnEntry::Version(_) | OwnEntry::Purge(..)), Ok(_)) => {}
+            (Proposer::Own(OwnEntry::Version(_) | OwnEntry::Purge(..) | OwnEntry::Repair(_)), Ok(_)) => {}
             (_, Err(_)) => {
                 self.new_sessions.proposed(None);
                 log_time.forget_last_stamp();

@@ -27,6 +27,9 @@ mod turns;
 use disk_space::SpaceRecovery;
 use turns::SnapshotTurns;
 
+/// The entries and bytes after the newest snapshot from which a member without a policy for snapshots warns.
+const LONG_LOG: (u64, u64) = (100_000, 1 << 30);
+
 type SnapshotFileReplySender = oneshot::Sender<Result<SnapshotFile, Arc<SnapshotError>>>;
 
 /// A caller that has requested a snapshot.
@@ -50,6 +53,10 @@ pub(crate) struct Snapshots {
     expansion: u32,
     /// Whether the state machine is taking a snapshot.
     is_taking: bool,
+    /// Whether that snapshot waits until the replay of the log is proven right, because it would replace the log.
+    awaits_proof: bool,
+    /// How many times as long as [`LONG_LOG`] the log may be without a further warning.
+    long_log_factor: u64,
     /// Whether the state machine is writing a snapshot into memory, for a backup.
     is_copying: bool,
     callers: Vec<SnapshotCaller>,
@@ -105,6 +112,8 @@ impl Part for Snapshots {
         Self {
             expansion: setup.snapshot_expansion,
             is_taking: false,
+            awaits_proof: false,
+            long_log_factor: 1,
             is_copying: false,
             callers: Vec::new(),
             requested_through: LogIndex::ZERO,
@@ -125,7 +134,7 @@ impl Part for Snapshots {
     }
 
     fn watches(&self, _: &PartContext<'_>) -> bool {
-        !self.callers.is_empty() || self.turns.is_waiting()
+        !self.callers.is_empty() || self.turns.is_waiting() || self.awaits_proof
     }
 
     fn on_role_change(&mut self, _: &RoleChange) {
@@ -156,9 +165,27 @@ impl Snapshots {
 
     /// Asks the state machine for a snapshot, when it is this member's turn. The state machine first applies the entries
     /// that it has been given.
-    pub(super) fn take(&mut self, cx: &mut PartContext<'_>) {
-        self.is_taking = true;
-        self.turns.take_in_turn(cx, &self.store);
+    pub(super) fn take(&mut self, cx: &mut PartContext<'_>, apply: &ApplyProgress) {
+        (self.is_taking, self.awaits_proof) = (true, apply.awaited_proof().is_some());
+        if !self.awaits_proof {
+            self.turns.take_in_turn(cx, &self.store);
+        }
+    }
+
+    /// Warns each time that the log has doubled, if no setting ever shortens it. Returns after which entry to look again.
+    pub(super) fn warn_of_long_log(&mut self, cx: &PartContext<'_>, applied: LogIndex) -> LogIndex {
+        let settings = cx.raft.settings();
+        if settings.snapshot_entries > 0 || settings.snapshot_bytes > 0 {
+            return LogIndex::new(u64::MAX);
+        }
+        let (entries, bytes) = (applied.since(cx.raft.log().base().index), cx.raft.applied_log_bytes());
+        if entries / self.long_log_factor >= LONG_LOG.0 || bytes / self.long_log_factor >= LONG_LOG.1 {
+            self.long_log_factor *= 2;
+            tracing::warn!(node = %cx.node(), group = %cx.group(), entries, bytes,
+                "the log is long, because this node takes no snapshots by itself. It fills the disk, and each start replays it. \
+                 Make the program strict, or set snapshot_every; see docs/guide/STATE_MACHINES.md#snapshots");
+        }
+        applied.plus(1_000)
     }
 
     pub(super) fn end_taking(&mut self) {
@@ -282,7 +309,10 @@ impl Snapshots {
         }
     }
 
-    pub(in crate::node) fn run(&mut self, cx: &mut PartContext<'_>) {
+    pub(in crate::node) fn run(&mut self, cx: &mut PartContext<'_>, apply: &ApplyProgress) {
+        if self.awaits_proof {
+            self.take(cx, apply);
+        }
         for caller in self.callers.extract_if(.., |caller| caller.deadline <= cx.now) {
             caller.answer(Err(TakeSnapshotError::TimedOut {}));
         }
@@ -387,6 +417,7 @@ impl Snapshots {
             wanted_revision: 0,
             had_commands_at_raise: false,
             ends_replay: false,
+            is_unchecked: false,
             alarm_ms: None,
         }
     }

@@ -65,16 +65,18 @@ impl SnapshotTransfers {
         credit: FlowControlCredit,
     ) {
         let SnapshotChunk { term, round, id, .. } = chunk;
-        // The core checks the term of complete snapshots (Figure 13, rule 1). Until then, this check keeps nodes that
-        // do not lead from filling the disk. The leader is known from its heartbeats, which do not wait for snapshots.
-        if (cx.raft.leader(), cx.raft.term()) != (Some(from), term) {
-            return tracing::debug!(%from, %term, "a chunk of a snapshot from a node that does not lead");
-        }
-        if cx.raft.commit() >= id.position.index {
+        // The sender of a repair's snapshot need not lead.
+        let is_from_leader = (cx.raft.leader(), cx.raft.term()) == (Some(from), term);
+        if id.position.index <= if is_from_leader { cx.raft.commit() } else { cx.raft.applied() } {
             let outcome = SnapshotOutcome::Covered;
             let reply = SnapshotReply { id, round, received: id.size_bytes, outcome };
             cx.send(from, PeerMessage::SnapshotReply(reply));
             return;
+        }
+        // The core checks the term of complete snapshots (Figure 13, rule 1). Until then, this check keeps nodes that
+        // do not lead from filling the disk. The leader is known from its heartbeats, which do not wait for snapshots.
+        if !is_from_leader {
+            return tracing::debug!(%from, %term, "a chunk of a snapshot from a node that does not lead");
         }
         let start = || SnapshotReceiverHandle::start(streams.clone(), cx.address().recipient());
         self.reception.get_or_insert_with(start).accept_chunk(from, chunk, credit);

@@ -9,7 +9,7 @@ use raft_actor_core::LogIndex;
 use tempfile::TempDir;
 
 use super::{OnDisk, Preamble, Records};
-use crate::encoding::{decode, encode_answer, hash_state};
+use crate::encoding::{decode, encode_answer, hash_value};
 use crate::state_machine::{ApplyContext, Digest, StateMachine};
 
 /// Tests a state machine [on disk](OnDisk), without a cluster. Call it from a `#[test]`.
@@ -182,12 +182,12 @@ impl<S: StateMachine> Contract<'_, S> {
         if let Some(error) = ctx.failed {
             require(false, &format!("command {number} calls ctx.fail, which is only for a failing disk: {error}"))?;
         }
-        hash_state(response, &|| true)
+        hash_value(response)
     }
 
     fn state(&self, Database { machine, .. }: &Database<S>) -> io::Result<State> {
         let answer =
-            |query: &bytes::Bytes| hash_state(machine.query(decode(query).map_err(io::Error::other)?), &|| true);
+            |query: &bytes::Bytes| hash_value(machine.query(decode(query).map_err(io::Error::other)?));
         Ok((self.queries.iter().map(answer).collect::<io::Result<_>>()?, compute(machine.digest())?))
     }
 }
@@ -219,7 +219,7 @@ fn records_after(number: usize) -> BTreeMap<Vec<u8>, Vec<u8>> {
 }
 
 fn compute(digest: Option<Digest>) -> io::Result<Option<u64>> {
-    digest.map(|digest| digest.compute(&|| true)).transpose()
+    digest.map(|digest| digest.compute(&|| true).map(|hash| hash.whole)).transpose()
 }
 
 fn require(holds: bool, rule: &str) -> io::Result<()> {

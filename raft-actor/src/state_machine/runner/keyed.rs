@@ -29,7 +29,7 @@ impl<S: StateMachine> MachineRunner<S> {
         }
         let mut response = match self.machine.command_decoder()(keyed.command) {
             Ok(command) => self.apply_to_machine(position, command)?,
-            Err(error) => return Err(HaltReason::Poison { index: position.index, error }),
+            Err(error) => return Err(HaltReason::undecodable(position.index, error)),
         };
         let encoded = encode_response::<S>(&mut response).ok();
         self.sessions.lock().remember_key(keyed, encoded.as_ref());

@@ -57,7 +57,7 @@ impl SnapshotFileName {
             return Self::Whole(id);
         }
         let Some(stem) = name.strip_suffix(".tmp") else { return Self::Foreign };
-        if stem.starts_with("written-") && name != APPLY_RECORD_FILE {
+        if stem.starts_with("written-") && ![APPLY_RECORD_FILE, STATE_RECORD_FILE, STOP_STATE_FILE].contains(&name) {
             return Self::Written;
         }
         stem.strip_prefix("received-").and_then(SnapshotId::parse).map_or(Self::Foreign, Self::Received)
@@ -67,6 +67,10 @@ impl SnapshotFileName {
 /// The file of the [`ApplyRecord`](crate::state_machine::ApplyRecord). Builds up to version 0.1.2 have to remove it, so it
 /// is named like an unfinished snapshot.
 pub(crate) const APPLY_RECORD_FILE: &str = "written-apply-limit.tmp";
+
+/// The files of the [guard](crate::state_machine::guard). Builds up to version 0.1.3 have to remove them.
+pub(super) const STATE_RECORD_FILE: &str = "written-state-record.tmp";
+pub(super) const STOP_STATE_FILE: &str = "written-state-at-stop.tmp";
 
 /// Returns the temporary name of the `n`th file that this process writes.
 pub(super) fn name_while_writing(n: u64) -> String {

@@ -18,10 +18,12 @@
 //! | `pipe` | a snapshot that goes to another thread instead of a file |
 //! | `format` | the format of the file |
 //! | `id` | file names |
+//! | `guard_files` | the record of agreed states, and the state of a stop |
 //! | `inspect` | which snapshots there are, for a node that does not run |
 
 mod file;
 mod format;
+mod guard_files;
 mod id;
 mod inspect;
 mod memory_disk;

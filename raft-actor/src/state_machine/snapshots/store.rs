@@ -13,7 +13,7 @@ use super::file::SnapshotFile;
 #[cfg(test)]
 use super::format::format_version_for;
 use super::format::{SnapshotParser, SnapshotWriter};
-use super::id::{SnapshotFileName, SnapshotId, name_while_writing};
+use super::id::{STOP_STATE_FILE, SnapshotFileName, SnapshotId, name_while_writing};
 use super::memory_disk::MemoryDisk;
 use super::partial::{IncomingSnapshots, PartialSnapshot, ReceivedSnapshot, receive};
 use super::preload::{self, LoadState};
@@ -26,7 +26,7 @@ use crate::machine_errors::snapshot::{io_error, remove_obsolete_file};
 /// same store, and any thread may use it.
 #[derive(Debug, Clone)]
 pub(crate) struct SnapshotStore {
-    shared: Arc<StoreState>,
+    pub(super) shared: Arc<StoreState>,
 }
 
 /// The shared part of a [`SnapshotStore`]. To hold several of its locks, take `publishing` first.
@@ -66,6 +66,12 @@ impl StoreState {
         if self.is_closed() { Err(CLOSED) } else { Ok(()) }
     }
 
+    /// Keeps the store from being closed, while the caller changes a file.
+    pub(super) fn keep_open(&self) -> Result<MutexGuard<'_, u64>, SnapshotError> {
+        let publishing = lock(&self.publishing);
+        self.check_open().map(|()| publishing)
+    }
+
     pub(super) fn is_closed(&self) -> bool {
         self.is_closed.load(Ordering::Acquire)
     }
@@ -87,7 +93,7 @@ impl StoreState {
     }
 
     /// Gives a durable file its final name, makes that name durable, and removes the snapshot that it replaces.
-    fn publish(
+    pub(super) fn publish(
         &self,
         temporary: &Path,
         id: SnapshotId,
@@ -219,6 +225,12 @@ impl SnapshotStore {
         Self { shared: Arc::new(shared) }
     }
 
+    /// Returns a store without snapshots on the same directory, which is closed apart from this one.
+    pub(crate) fn for_guard(&self) -> Self {
+        let StoreState { disk, directory, group, .. } = &*self.shared;
+        Self::new(Arc::clone(disk), directory, *group, None, IncomingSnapshots::default())
+    }
+
     /// Sets the log that is asked to free space when the disk is too full for a snapshot, and whose syncs snapshots
     /// should not delay.
     pub(crate) fn set_log_on_same_disk(&self, log: WeakRecipient<ReleaseSpace>, counters: Arc<LogCounters>) {
@@ -234,7 +246,7 @@ impl SnapshotStore {
         self.shared.group
     }
 
-    pub(super) fn is_closed(&self) -> bool {
+    pub(crate) fn is_closed(&self) -> bool {
         self.shared.is_closed()
     }
 
@@ -339,6 +351,7 @@ impl SnapshotStore {
                     disk.remove(&path).map_err(io_error("remove", &path))?
                 }
                 SnapshotFileName::Written => in_use.push(name),
+                SnapshotFileName::Foreign if name == STOP_STATE_FILE => disk.remove(&path).map_err(io_error("remove", &path))?,
                 SnapshotFileName::Foreign => {}
             }
         }
@@ -381,9 +394,9 @@ impl SnapshotStore {
 }
 
 /// Reads or writes a state, and fails as soon as the store is closed. So saving or loading a large state ends early.
-struct CancellableIo<'a, T> {
-    shared: &'a StoreState,
-    inner: T,
+pub(super) struct CancellableIo<'a, T> {
+    pub(super) shared: &'a StoreState,
+    pub(super) inner: T,
 }
 
 impl<T: Write> Write for CancellableIo<'_, T> {

@@ -1,0 +1,58 @@
+//! Why a member that runs serves nothing.
+
+use std::sync::Arc;
+
+use raft_actor_core::LogIndex;
+use serde::{Deserialize, Serialize};
+
+use super::Failure;
+
+/// The entry at which a member has stopped serving, and why. The member still votes and stores the log.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct UndecodableEntry {
+    /// The index of the entry.
+    pub index: LogIndex,
+    /// The error of the decoder. For other causes, what has happened and what to do.
+    pub reason: Arc<str>,
+    /// The kind of the problem.
+    pub cause: CannotApplyCause,
+}
+
+/// Why a member serves nothing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum CannotApplyCause {
+    /// Its build cannot decode a committed entry.
+    Undecodable,
+    /// It has replayed its log to another state than it had before.
+    ReplayDiffers,
+    /// It is [strict](crate::HostBuilder::strict), and its state differs from that of most voters.
+    Diverged,
+    /// It waits for the state of another member, during a [repair](crate::RaftAdmin::repair).
+    AwaitsRepair,
+}
+
+impl UndecodableEntry {
+    pub(crate) fn new(cause: CannotApplyCause, index: LogIndex, reason: impl Into<Arc<str>>) -> Self {
+        Self { index, reason: reason.into(), cause }
+    }
+
+    /// Returns what has happened and what to do, in whole sentences.
+    pub(crate) fn explanation(&self) -> Arc<str> {
+        let Self { index, reason, cause } = self;
+        if *cause != CannotApplyCause::Undecodable {
+            return Arc::clone(reason);
+        }
+        Arc::from(format!(
+            "this node cannot decode entry {index} and applies nothing any more: {reason}. If its build is older than the \
+             command, run the newer one on it. If its build is newer and cannot read what an older one wrote, give the fields \
+             that it adds #[serde(default)]"
+        ))
+    }
+
+    pub(crate) fn failure(&self, maybe_applied: bool) -> Failure {
+        Failure::CannotApply { index: self.index, reason: self.explanation(), maybe_applied }
+    }
+}

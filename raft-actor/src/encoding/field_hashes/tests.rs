@@ -1,0 +1,104 @@
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Serialize;
+
+use super::Comparison::{self, Differs, Same, Unknown};
+use super::StateHash;
+use crate::encoding::hash_state;
+
+fn hash(state: impl Serialize + Send) -> StateHash {
+    hash_state(state, &|| true).expect("it is needed")
+}
+
+fn between_builds(old: impl Serialize + Send, new: impl Serialize + Send) -> Comparison {
+    let (old, new) = (hash(old), hash(new));
+    assert_eq!(old.compare(&new, false), new.compare(&old, false));
+    old.compare(&new, false)
+}
+
+#[derive(Serialize, PartialEq, Eq, PartialOrd, Ord)]
+struct Old<T> {
+    price: T,
+}
+
+#[derive(Serialize, PartialEq, Eq, PartialOrd, Ord)]
+struct New<T> {
+    added: u8,
+    price: T,
+}
+
+#[test]
+fn added_field_is_no_difference_wherever_it_is() {
+    let (old, new) = (|price: u32| Old { price }, |price: u32| New { added: 7, price });
+    assert_eq!(between_builds(old(1), new(1)), Same);
+    assert_eq!(between_builds(vec![old(1), old(2)], vec![new(1), new(2)]), Same);
+    assert_eq!(between_builds(BTreeSet::from([old(1)]), BTreeSet::from([new(1)])), Same);
+    assert_eq!(between_builds(BTreeMap::from([(old(1), old(2))]), BTreeMap::from([(new(1), new(2))])), Same);
+    assert_eq!(between_builds(Some(((old(1), 2), 3)), Some(((new(1), 2), 3))), Same);
+    assert_eq!(between_builds(Ok::<_, ()>(old(1)), Ok::<_, ()>(new(1))), Same);
+    assert_eq!(hash(old(1)).compare(&hash(new(1)), true), Differs, "one build has one type");
+}
+
+#[test]
+fn added_field_is_no_difference_in_flattened_structs_and_tagged_enums() {
+    #[derive(Serialize)]
+    struct Flat<T> {
+        #[serde(flatten)]
+        inner: T,
+    }
+    #[derive(Serialize)]
+    #[serde(tag = "kind")]
+    enum Tagged<A, B> {
+        A(A),
+        B(B),
+    }
+    #[derive(Serialize)]
+    #[serde(tag = "kind", content = "with")]
+    enum Adjacent<A, B> {
+        A(A),
+        B(B),
+    }
+    let (old, new) = (|| Old { price: 1 }, || New { added: 7, price: 1 });
+    assert_eq!(between_builds(Flat { inner: old() }, Flat { inner: new() }), Same);
+    assert_eq!(between_builds(old(), Flat { inner: new() }), Same);
+    assert_eq!(between_builds(vec![Tagged::A(new()), Tagged::B(old())], vec![Tagged::A(new()), Tagged::B(new())]), Same);
+    let (before, after) = (vec![Adjacent::A(new()), Adjacent::B(old())], vec![Adjacent::A(new()), Adjacent::B(new())]);
+    assert_eq!(between_builds(before, after), Same);
+    assert_eq!(between_builds(Tagged::<_, ()>::A(old()), Tagged::<(), _>::B(new())), Differs);
+}
+
+#[test]
+fn options_wider_numbers_and_skipped_defaults_are_no_difference() {
+    #[derive(Serialize)]
+    struct Skipping {
+        #[serde(skip_serializing_if = "Option::is_none")]
+        price: Option<u8>,
+    }
+    assert_eq!(between_builds(Old { price: -1_i8 }, Old { price: Some(-1_i64) }), Same);
+    assert_eq!(between_builds(Old { price: 0_u8 }, Old { price: Some(0_u64) }), Same);
+    assert_eq!(between_builds(BTreeMap::from([(1_u8, 0.5_f32)]), BTreeMap::from([(1_u64, 0.5_f64)])), Same);
+    assert_eq!(between_builds(Old { price: 0 }, Skipping { price: None }), Same);
+    assert_eq!(between_builds(Old { price: 1 }, Skipping { price: None }), Differs);
+    assert_eq!(between_builds((1, 3), (1, 2, 3)), Same, "a digest has gained a part");
+}
+
+#[test]
+fn other_values_differ_beside_an_added_field() {
+    fn compare(old: impl Serialize + Send, new: impl Serialize + Send) -> Comparison {
+        between_builds(Old { price: old }, New { added: 7, price: new })
+    }
+    assert_eq!(compare(990, 950), Differs);
+    assert_eq!(compare(Some("milk"), None::<&str>), Differs);
+    assert_eq!(compare(Some(Old { price: 0 }), None::<Old<u8>>), Differs);
+    assert_eq!(compare(vec![0], Vec::<u8>::new()), Differs);
+    assert_eq!(compare(vec![1, 2], vec![2, 1]), Differs);
+    assert_eq!(compare(Ok::<u8, u8>(1), Err::<u8, u8>(1)), Differs);
+    assert_eq!(compare(BTreeMap::from([("a", 1), ("b", 2)]), BTreeMap::from([("a", 2), ("b", 1)])), Differs);
+    assert_eq!(compare(BTreeSet::from([("a", 1), ("b", 2)]), BTreeSet::from([("a", 2), ("b", 1)])), Differs);
+}
+
+#[test]
+fn opaque_hashes_of_two_builds_prove_no_difference() {
+    let compare = |is_same_build| StateHash::opaque(1).compare(&StateHash::opaque(2), is_same_build);
+    assert_eq!((compare(false), compare(true)), (Unknown, Differs));
+}

@@ -1,0 +1,48 @@
+//! The messages of a repair. They travel in the carrier, so their names never change.
+
+use raft_actor_core::{LogIndex, NodeId};
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) enum RepairMessage {
+    /// The member that the operator has asked repeats this until the reply is not [pending](StepOutcome::Pending).
+    Request { id: u64, step: RepairStep },
+    Reply { id: u64, outcome: StepOutcome },
+    /// The sender waits at the entry of a repair. It can load a snapshot that ends between these two entries.
+    WantsState { from: LogIndex, through: LogIndex },
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum RepairStep {
+    Describe,
+    /// Write your state into a file, because it will be replaced.
+    KeepState,
+    /// Serve again with your own state, because it is the one to keep and no other member can lead.
+    Resume,
+    /// The leader appends the entry, and replies when it is committed.
+    Propose { source: NodeId },
+    /// Reply when you have a snapshot that covers the entry.
+    Await { index: LogIndex },
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum StepOutcome {
+    Pending,
+    Done,
+    Failed(String),
+    Described(MemberForRepair),
+    /// The path of the file with the old state.
+    Kept(String),
+    Committed(LogIndex),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct MemberForRepair {
+    /// Whether the operator keeps the log readable for older builds.
+    pub(crate) is_held_back: bool,
+    pub(crate) has_leader: bool,
+    /// Whether the member waits for an earlier repair.
+    pub(crate) awaits_repair: bool,
+    /// Why the member applies nothing, if it does not.
+    pub(crate) halt: Option<String>,
+}

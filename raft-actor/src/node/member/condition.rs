@@ -1,0 +1,87 @@
+//! How a member stops serving because of its state machine, and how it serves again.
+
+use raft_actor_core::{Input, LocalChange, LogPosition};
+
+use super::Member;
+use crate::events::EventKind;
+use crate::handle::{CannotApplyCause, UndecodableEntry};
+use crate::node::Turn;
+use crate::state_machine::guard::GuardNotice;
+
+impl Member {
+    pub(super) fn on_guard_notice(&mut self, notice: GuardNotice, turn: &mut Turn) {
+        match notice {
+            GuardNotice::CheckReached(index) => self.parts.state_checks().begin(context!(self, turn), index),
+            GuardNotice::Diverged(entry) => self.stop_serving(entry, turn),
+            GuardNotice::Agrees if self.condition.has_diverged() => {
+                let cx = context!(self, turn);
+                tracing::info!(node = %cx.node(), group = %cx.group(), "this node has the right state, and serves again");
+                cx.change(LocalChange::CanApply);
+                self.change_condition().cannot_apply = None;
+                self.status.mark_urgent();
+            }
+            GuardNotice::Agrees => {}
+            GuardNotice::Resumed(position) => self.continue_after_repair(position, turn),
+        }
+    }
+
+    /// The member continues as a follower, because its log and its vote are still useful.
+    pub(super) fn stop_serving(&mut self, entry: UndecodableEntry, turn: &mut Turn) {
+        self.change_condition().cannot_apply = Some(entry.clone());
+        let cx = context!(self, turn);
+        let (node, group, index, explanation) = (cx.node(), cx.group(), entry.index, entry.explanation());
+        match entry.cause {
+            CannotApplyCause::Undecodable => tracing::error!(%node, %group, %index,
+                "{explanation}. If no build can decode it, the entry can be dropped: raftctl recover --fatal-entry"),
+            CannotApplyCause::ReplayDiffers | CannotApplyCause::Diverged => tracing::error!(%node, %group, %index, "{explanation}"),
+            CannotApplyCause::AwaitsRepair => {
+                tracing::warn!(%node, %group, %index, "{explanation}");
+                self.parts.repairs().await_state(cx, index);
+            }
+        }
+        let kind = EventKind::CannotApply { index, reason: entry.reason.to_string() };
+        self.links.handles.events.publish(cx.raft.term(), cx.now, vec![kind]);
+        if cx.condition.is_halted() {
+            self.machine.halt(cx, &mut self.log_time, &mut self.pending);
+        }
+        cx.change(LocalChange::CannotApply);
+        self.status.mark_urgent();
+        // If no other member can lead, requests that wait for a leader must fail.
+        self.parts.forwarding().retry_soon(cx.now);
+    }
+
+    /// The state machine has loaded a snapshot, from the leader or for a repair.
+    pub(super) fn on_restored(&mut self, position: LogPosition, turn: &mut Turn) {
+        let cx = context!(self, turn);
+        self.parts.state_checks().on_state_replaced(position.index);
+        match self.parts.repairs().on_restored() {
+            Some(repaired) => {
+                tracing::info!(node = %cx.node(), group = %cx.group(), "this node has taken the state of the repair");
+                cx.input(Input::SnapshotTaken(repaired));
+                self.continue_after_repair(position, turn);
+            }
+            None => {
+                cx.input(Input::SnapshotInstalled(position));
+                self.continue_after(position, turn);
+            }
+        }
+    }
+
+    fn continue_after_repair(&mut self, position: LogPosition, turn: &mut Turn) {
+        // A snapshot of the leader that is being installed replaces this state, and the log after it.
+        if self.raft.installing().is_none() {
+            context!(self, turn).change(LocalChange::CanApply);
+            self.continue_after(position, turn);
+        }
+    }
+
+    fn continue_after(&mut self, position: LogPosition, turn: &mut Turn) {
+        let applied = self.parts.snapshots().report_of_installed(position);
+        self.machine.progress.record_snapshot_installed(position.index);
+        self.log_time.on_snapshot_loaded(position.index, applied.time_ms, turn.now);
+        self.status.mark_urgent();
+        self.pending.on_snapshot_installed(position.index);
+        self.change_condition().cannot_apply = None;
+        self.resume_after_apply(&applied, turn);
+    }
+}

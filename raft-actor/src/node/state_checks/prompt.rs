@@ -1,0 +1,73 @@
+//! Checks the state soon after it has changed, because a replay after a crash is compared only up to the last check.
+//!
+//! The leader asks for the check. A follower waits longer, so it asks only if the leader has no reason to, as after the follower's
+//! own replay. A member that has diverged keeps asking, ever more rarely, because only a check lets it serve again.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use raft_actor_core::Time;
+
+use super::{DEFAULT_INTERVAL, PAUSE_FACTOR};
+use crate::node::MemberSetup;
+use crate::node::context::PartContext;
+use crate::state_machine::HostBudget;
+use crate::state_machine::guard::RecentDigests;
+
+/// Minimum time between a change and its check.
+const DELAY_MIN: Duration = Duration::from_secs(1);
+/// Up to [`DEFAULT_INTERVAL`], the delay is this many times as long as a digest takes.
+const DELAY_FACTOR: u32 = 500;
+/// A follower waits this many times as long as the leader.
+const FOLLOWER_FACTOR: u32 = 2;
+
+pub(super) struct PromptChecks {
+    /// `None` if the operator has chosen an interval, or if there is no digest or no log to replay.
+    digests: Option<Arc<RecentDigests>>,
+    is_unchecked: bool,
+    /// When the wait for the next check began.
+    since: Time,
+    /// The time that the host has given this group for its check.
+    reserved: Option<Time>,
+    /// Number of checks that this member has asked for without a change of the state.
+    idle_checks: u32,
+}
+
+impl PromptChecks {
+    pub(super) fn new(setup: &MemberSetup) -> Self {
+        let digests = setup.digests.clone().filter(|_| setup.check_state_every.is_none() && setup.data_dir.is_some());
+        Self { digests, is_unchecked: false, since: setup.links.streams.clock.now(), reserved: None, idle_checks: 0 }
+    }
+
+    pub(super) fn set_unchecked(&mut self, is_unchecked: bool, now: Time) {
+        (self.is_unchecked, self.idle_checks) = (is_unchecked, if is_unchecked { 0 } else { self.idle_checks });
+        self.on_check(now);
+    }
+
+    pub(super) fn on_check(&mut self, now: Time) {
+        (self.since, self.reserved) = (now, None);
+    }
+
+    pub(super) fn next_deadline(&self, cx: &PartContext<'_>) -> Time {
+        let is_wanted = (self.is_unchecked || cx.condition.has_diverged()) && cx.raft.leader().is_some();
+        let is_able = !cx.condition.is_halted() && !cx.condition.is_shutting_down && !cx.condition.has_left;
+        let Some(digests) = self.digests.as_ref().filter(|_| is_wanted && is_able) else { return Time::NEVER };
+        let delay = digests.cost().map_or(DEFAULT_INTERVAL, |cost| {
+            (cost * DELAY_FACTOR).max(DELAY_MIN * (1 << self.idle_checks)).min(DEFAULT_INTERVAL).max(cost * PAUSE_FACTOR)
+        });
+        self.reserved.unwrap_or(self.since.after(if cx.is_leader() { delay } else { delay * FOLLOWER_FACTOR }))
+    }
+
+    /// Returns whether to write the entry of a check now. `is_busy`: whether an earlier check keeps this member from that.
+    pub(super) fn is_due(&mut self, cx: &PartContext<'_>, budget: &HostBudget, is_busy: bool) -> bool {
+        if self.next_deadline(cx) > cx.now {
+            return false;
+        }
+        if !is_busy && *self.reserved.get_or_insert_with(|| budget.reserve_check(cx.now)) > cx.now {
+            return false;
+        }
+        self.on_check(cx.now);
+        self.idle_checks = (self.idle_checks + u32::from(!self.is_unchecked)).min(16);
+        !is_busy
+    }
+}

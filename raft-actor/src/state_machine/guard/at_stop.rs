@@ -1,0 +1,148 @@
+//! The state of a clean stop.
+//!
+//! It is no snapshot, so it purges no log, and the next start replays the log as usual. Only if that gives another state, the member
+//! loads this one, and makes it its newest snapshot. So a changed rule acts on later commands only.
+//!
+//! The member writes it after it has handed over and stopped, so the other members do not wait for it.
+
+use std::error::Error;
+use std::fmt::Display;
+use std::pin::pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::prelude::{AsyncContext, Context, WrapFuture};
+use futures_util::future::{Either, select};
+use tokio::sync::oneshot;
+
+use super::record::Mark;
+use super::{Guarded, StateGuard};
+use crate::encoding::{Comparison, StateHash};
+use crate::state_machine::StateMachineActor;
+use crate::state_machine::digest::catch_panic;
+use crate::tasks::spawn_detached;
+
+/// How long a stopping host waits for the states of all its groups. Without its state, a member has only the marks.
+const WAIT_MAX: Duration = Duration::from_secs(2);
+
+pub(in crate::state_machine) type SaveAtStop = Box<dyn FnOnce() + Send>;
+
+impl StateGuard {
+    /// Freezes the state, and returns the work that stores it. Returns `None` if the next start has no use for it.
+    pub(in crate::state_machine) fn freeze_at_stop(&self, machine: &dyn Guarded) -> Option<SaveAtStop> {
+        let (meta, cost) = (machine.covered().clone(), self.setup.digests.as_ref()?.cost()?);
+        let covered = machine.snapshots().newest().map(|newest| newest.id().position.index).unwrap_or_default();
+        // A state that has diverged is not what happened, and a replay may well give the right one.
+        if !self.setup.is_in_memory || self.has_diverged || self.replay.is_running() || meta.position.index <= covered {
+            return None;
+        }
+        let writer = Arc::clone(&self.setup.file.as_ref()?.writer);
+        if cost > WAIT_MAX {
+            warn_of_large_state();
+            return None;
+        }
+        let (mut record, (digest, _), frozen) = (self.record.clone(), machine.digest(), machine.freeze());
+        Some(Box::new(move || {
+            let Ok(hash) = digest.compute(&|| !writer.files.is_closed()) else { return };
+            // The mark comes first, because it still guards the replay if the state takes too long.
+            record.add(Mark { position: meta.position, hash });
+            writer.store(&record);
+            let write = |(format, write)| catch_panic(|| writer.files.write_stop_state(&meta, format, write));
+            match frozen.map(write) {
+                Ok(Ok(Ok(id))) => {
+                    record.at_stop = Some(id);
+                    writer.store(&record);
+                }
+                _ if writer.files.is_closed() => {}
+                Err(error) | Ok(Ok(Err(error))) => warn_of_failure(&error),
+                Ok(Err(panic)) => warn_of_failure(&panic),
+            }
+        }))
+    }
+
+    /// Goes back to the state of the stop, if there is one, because `replayed` does not confirm `mark`. Returns whether the state is
+    /// right now. An error says why the state of the stop is of no use.
+    pub(super) fn return_to_stop_state(
+        &mut self,
+        machine: &mut dyn Guarded,
+        (mark, replayed): (&Mark, &StateHash),
+        comparison: &mut Comparison,
+    ) -> Result<bool, Box<dyn Error>> {
+        let Some(id) = self.record.at_stop.filter(|id| id.position == mark.position) else { return Ok(false) };
+        let snapshots = machine.snapshots().clone();
+        let file = snapshots.open_stop_state(id)?;
+        let saved = machine.digest_of_saved(&mut snapshots.body(&file));
+        let saved = saved.map(|digest| digest?.compute(&|| true)).transpose()?;
+        match &saved {
+            // This build reads the stored state as the replayed one, for example because it converts a field.
+            Some(saved) if saved.whole == replayed.whole => return Ok(true),
+            Some(_) => *comparison = Comparison::Differs,
+            // Nothing proves a difference, and `save` may be a stub.
+            None if *comparison == Comparison::Unknown => return Ok(false),
+            None => {}
+        }
+        let sessions = machine.load(&mut snapshots.body(&file))?;
+        let loaded = machine.digest().0.compute(&|| true)?;
+        let may_convert = saved.is_some() && !self.replay.is_same_build;
+        if !may_convert && loaded.compare(&mark.hash, self.replay.is_same_build) == Comparison::Differs {
+            return Err("load does not restore what save has written".into());
+        }
+        snapshots.adopt_stop_state(file)?;
+        machine.replace_sessions(sessions);
+        tracing::warn!(
+            "this build applies {} differently than they were applied before. The node continues from the state with which it \
+             stopped at entry {}, so the change acts on later commands only",
+            self.wrong_entries(),
+            mark.position.index
+        );
+        self.replay.confirmed.clear();
+        self.ends_replay = true;
+        Ok(true)
+    }
+
+    /// Removes the state of the last stop. The caller stores the record.
+    pub(super) fn forget_stop_state(&mut self) {
+        if self.record.at_stop.take().is_some() {
+            self.setup.file.iter().for_each(|file| file.writer.files.remove_stop_state());
+        }
+    }
+}
+
+impl StateMachineActor {
+    /// Keeps this actor, and so the host, until the state is stored or the time for that is over.
+    pub(super) fn save_at_stop(&mut self, ctx: &mut Context<Self>) {
+        let slot = Rc::clone(&self.owned);
+        let freeze = move || slot.borrow_mut().as_mut()?.freeze_at_stop();
+        if self.saves_here {
+            return freeze().into_iter().for_each(|save| save());
+        }
+        let (budget, clock) = (Arc::clone(&self.budget.stops), self.clock.clone());
+        let saved = async move {
+            let _permit = budget.acquire().await;
+            let (Some(save), (done, is_done)) = (freeze(), oneshot::channel::<()>()) else { return };
+            // The runtime would wait for a thread of its own pool, however long `save` takes.
+            let spawned = spawn_detached("raft-stop", Box::new(move || (save(), drop(done)).0));
+            spawned.unwrap_or_else(|error| warn_of_failure(&error));
+            drop(is_done.await);
+        };
+        let bounded = async move {
+            if let Either::Right(_) = select(pin!(clock.sleep(WAIT_MAX)), pin!(saved)).await {
+                return;
+            }
+            warn_of_large_state();
+        };
+        ctx.wait(bounded.into_actor(self));
+    }
+}
+
+fn warn_of_large_state() {
+    warn_of_failure(&format_args!("that takes more than {WAIT_MAX:?}"));
+}
+
+fn warn_of_failure(why: &dyn Display) {
+    tracing::warn!(
+        "the state of this stop is not stored: {why}. The next start replays the log, and stops if a changed build gets another \
+         result. To avoid that, take a snapshot before you stop"
+    );
+}

@@ -1,0 +1,237 @@
+//! The state machine's side of a state check: it takes the digests, and acts on the verdict.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use raft_actor_core::{LogIndex, LogPosition};
+
+use super::record::Mark;
+use super::{GuardNotice, GuardSetup, Guarded, StateGuard};
+use crate::callers::{CannotApplyCause, UndecodableEntry};
+use crate::encoding::StateHash;
+use crate::envelope::{CommandDigest, MemberDigest};
+use crate::state_machine::MachineError;
+use crate::state_machine::background::start_in_background;
+
+/// Maximum number of digests that a member computes at a time. Each may hold a copy of the state.
+const COMPUTING_MAX: usize = 2;
+/// Number of digests that a member remembers, for other members that ask late.
+const REMEMBERED_MAX: usize = 8;
+/// Maximum number of commands with a digest of their own since the members last agreed.
+const TRACED_MAX: usize = 4096;
+/// Maximum size of a traced command that is kept for the message.
+const TRACED_BYTES_MAX: usize = 4096;
+
+/// What a check says of one member.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    /// More than half of all voters have this member's state.
+    Agreed,
+    /// More than half of all voters have one other state, with the same build. The text is for the operator.
+    Outvoted(String),
+    /// The member differs from others, and no state has a majority.
+    Disputed,
+}
+
+/// A command after which the member has taken a digest.
+#[derive(Clone)]
+pub(crate) struct TracedCommand {
+    pub(crate) digest: CommandDigest,
+    /// `None` if it is large.
+    pub(crate) bytes: Option<Bytes>,
+}
+
+/// The latest digests of a member. Its state machine writes them, and its node reads them.
+pub(crate) struct RecentDigests {
+    /// How long the digests of single commands may take between two checks.
+    trace_time_max: Duration,
+    shared: Mutex<Digests>,
+}
+
+#[derive(Default)]
+struct Digests {
+    by_index: BTreeMap<LogIndex, MemberDigest>,
+    /// The states of the latest checks, which may become marks.
+    marks: BTreeMap<LogIndex, Mark>,
+    /// How long the last digest took. `None` if it has failed.
+    cost: Option<Duration>,
+    traced: Vec<TracedCommand>,
+}
+
+impl RecentDigests {
+    pub(crate) fn new(trace_time_max: Duration) -> Self {
+        Self { trace_time_max, shared: Mutex::new(Digests { cost: Some(Duration::ZERO), ..Digests::default() }) }
+    }
+
+    pub(crate) fn at(&self, index: LogIndex) -> Option<MemberDigest> {
+        self.lock().by_index.get(&index).copied()
+    }
+
+    /// Returns how long the last digest took, or `None` if it has failed.
+    pub(crate) fn cost(&self) -> Option<Duration> {
+        self.lock().cost
+    }
+
+    /// Returns the traced commands between the last agreement and this entry.
+    pub(crate) fn traced_before(&self, index: LogIndex) -> Vec<TracedCommand> {
+        self.lock().traced.iter().take_while(|command| command.digest.index < index).cloned().collect()
+    }
+
+    pub(crate) fn note_agreement(&self, index: LogIndex) {
+        self.lock().traced.retain(|command| command.digest.index > index);
+    }
+
+    /// Records that a digest is being computed. Returns false if too many are.
+    fn begin(&self, index: LogIndex) -> bool {
+        let Digests { by_index, marks, .. } = &mut *self.lock();
+        let oldest_done = by_index.iter().find(|(_, digest)| **digest != MemberDigest::Pending).map(|(index, _)| *index);
+        if let Some(oldest) = oldest_done.filter(|_| by_index.len() >= REMEMBERED_MAX) {
+            by_index.remove(&oldest);
+            marks.remove(&oldest);
+        }
+        let has_capacity = by_index.values().filter(|digest| **digest == MemberDigest::Pending).count() < COMPUTING_MAX;
+        by_index.insert(index, if has_capacity { MemberDigest::Pending } else { MemberDigest::Missing });
+        has_capacity
+    }
+
+    fn finish(&self, position: LogPosition, computed: Option<(u64, StateHash)>, cost: Duration) {
+        let mut all = self.lock();
+        all.cost = computed.as_ref().map(|_| cost);
+        let digest = computed.map_or(MemberDigest::Missing, |(build, hash)| {
+            let digest = MemberDigest::Ready { build, hash: hash.whole };
+            all.marks.insert(position.index, Mark { position, hash });
+            digest
+        });
+        all.by_index.insert(position.index, digest);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Digests> {
+        // No user code runs under this lock, so continue with a poisoned mutex.
+        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The digests of single commands, which show the first one that members apply differently.
+pub(super) struct Trace {
+    /// How long they may still take before the next check.
+    time_left: Duration,
+    /// The last command, or an entry after it.
+    previous: LogIndex,
+}
+
+impl Trace {
+    pub(super) fn new(setup: &GuardSetup, applied: LogIndex) -> Self {
+        let time_left = setup.digests.as_ref().map_or(Duration::ZERO, |digests| digests.trace_time_max);
+        Self { time_left, previous: applied }
+    }
+
+    pub(super) fn restart(&mut self, index: LogIndex) {
+        self.previous = index;
+    }
+}
+
+impl StateGuard {
+    pub(in crate::state_machine) fn traces_commands(&self) -> bool {
+        self.setup.digests.as_ref().is_some_and(|digests| !digests.trace_time_max.is_zero())
+    }
+
+    /// Takes a digest after this command, unless the time or the space for that is used up.
+    pub(in crate::state_machine) fn trace_command(
+        &mut self,
+        machine: &mut dyn Guarded,
+        command: &[u8],
+    ) -> Result<(), MachineError> {
+        let index = machine.covered().position.index;
+        let previous = std::mem::replace(&mut self.trace.previous, index);
+        let has_room = |digests: &&Arc<RecentDigests>| {
+            let all = digests.lock();
+            all.traced.len() < TRACED_MAX && all.cost.is_some_and(|cost| cost < self.trace.time_left)
+        };
+        let Some(digests) = self.setup.digests.as_ref().filter(has_room) else { return Ok(()) };
+        let began = self.setup.clock.now();
+        machine.commit()?;
+        if let Ok(hash) = machine.digest().0.compute(&|| true) {
+            let bytes = (command.len() <= TRACED_BYTES_MAX).then(|| Bytes::copy_from_slice(command));
+            digests.lock().traced.push(TracedCommand { digest: CommandDigest { index, previous, hash: hash.whole }, bytes });
+        }
+        self.trace.time_left = self.trace.time_left.saturating_sub(self.setup.clock.now().since(began));
+        Ok(())
+    }
+
+    /// Begins to compute the digest of the present state, at the entry of a check. Returns whether the check is a new one, because
+    /// no member waits for one that is replayed.
+    pub(in crate::state_machine) fn begin_check(&mut self, machine: &mut dyn Guarded) -> Result<bool, MachineError> {
+        let position = machine.covered().position;
+        let Some(digests) = self.setup.digests.clone().filter(|_| position.index > self.setup.replays_through) else {
+            return Ok(false);
+        };
+        machine.commit()?;
+        self.trace.time_left = digests.trace_time_max;
+        let has_begun = digests.begin(position.index);
+        self.notify(GuardNotice::CheckReached(position.index));
+        if !has_begun {
+            return Ok(true);
+        }
+        let (clock, node, build) = (self.setup.clock.clone(), self.setup.notices.clone(), self.setup.build);
+        let began = clock.now();
+        let (digest, exists) = machine.digest();
+        let pause = clock.now().since(began);
+        let work = move || {
+            let (began, index) = (clock.now(), position.index);
+            let hash = digest.compute(&|| node.is_running());
+            if let Some(error) = hash.as_ref().err().filter(|_| node.is_running()) {
+                tracing::warn!(%index, %error, "the digest of the state cannot be computed, so this member is not compared");
+            }
+            digests.finish(position, build.map(|build| build.number()).zip(hash.ok()), pause + clock.now().since(began));
+            drop(exists);
+        };
+        if self.setup.may_start_threads { start_in_background(Box::new(work)) } else { work() }
+        Ok(true)
+    }
+
+    /// Returns why this member must not serve, if a check has found it apart from a majority.
+    pub(crate) fn divergence(&self) -> Option<UndecodableEntry> {
+        let (index, reason) = self.record.diverged.as_ref().filter(|_| self.setup.is_strict && self.setup.digests.is_some())?;
+        Some(UndecodableEntry::new(CannotApplyCause::Diverged, *index, reason.as_str()))
+    }
+
+    pub(in crate::state_machine) fn on_verdict(&mut self, machine: &dyn Guarded, index: LogIndex, verdict: Verdict) {
+        if index < self.judged_through || self.replay.is_running() {
+            return;
+        }
+        (self.judged_through, self.has_diverged) = (index, verdict != Verdict::Agreed);
+        match verdict {
+            Verdict::Agreed => self.record_agreement(machine, index),
+            Verdict::Outvoted(reason) if self.setup.is_strict => {
+                if self.record.diverged.is_none() {
+                    self.record.diverged = Some((index, reason));
+                    self.store_record();
+                }
+            }
+            Verdict::Disputed if self.setup.is_strict => {}
+            // This program may store what differs from run to run. Its members have then agreed only by chance.
+            Verdict::Outvoted(_) | Verdict::Disputed => {
+                if !std::mem::take(&mut self.record.marks).is_empty() {
+                    self.store_record();
+                }
+            }
+        }
+    }
+
+    fn record_agreement(&mut self, machine: &dyn Guarded, index: LogIndex) {
+        let mark = self.setup.digests.as_ref().and_then(|digests| digests.lock().marks.remove(&index));
+        let mark = mark.filter(|_| self.setup.is_in_memory);
+        let is_marked = mark.is_some();
+        let covered = machine.snapshots().newest().map_or(LogIndex::ZERO, |newest| newest.id().position.index);
+        self.record.marks.retain(|mark| mark.position.index > covered);
+        mark.into_iter().for_each(|mark| self.record.add(mark));
+        match &self.setup.file {
+            _ if self.record.diverged.take().is_some() => self.store_record(),
+            Some(file) if is_marked && self.setup.may_start_threads => file.store_soon(&self.record),
+            Some(file) if is_marked => file.store(&self.record),
+            Some(_) | None => {}
+        }
+    }
+}

@@ -1,0 +1,44 @@
+//! Continues from the first state that the group's first leader has written into the log.
+
+use super::{Guarded, StateGuard};
+use crate::encoding::Comparison;
+use crate::state_machine::initial_state::FirstState;
+
+impl StateGuard {
+    /// Loads the first state of the log, unless this member's constructor has given the same one.
+    pub(in crate::state_machine) fn adopt_first_state(
+        &mut self,
+        machine: &mut dyn Guarded,
+        entry: &[u8],
+    ) -> Result<(), String> {
+        let (first, saved) = FirstState::decode(entry).ok_or("the group's first state has a form of a newer build")?;
+        let Some(own) = machine.describe_initial_state().hash else { return Ok(()) };
+        let is_same_build = self.setup.build == Some(first.build);
+        if self.record.keeps_first_state || own.compare(&first.hash, is_same_build) == Comparison::Same {
+            return Ok(());
+        }
+        if is_same_build && self.has_first_state_of_its_own(machine, &first) {
+            if !self.setup.is_strict {
+                tracing::warn!("this node's first state differs from the leader's, although both run the same executable");
+            }
+            self.record.keeps_first_state = true;
+            self.store_record();
+            return Ok(());
+        }
+        tracing::warn!("this build has another first state than the one with which the group began. The node continues from \
+            the one in the log; to change the state, write a command");
+        machine.adopt_initial_state(saved).map_err(|error| {
+            format!("the group's first state cannot be loaded ({error}); new fields need #[serde(default)]")
+        })
+    }
+
+    /// Returns whether the constructor gives each member its own values on purpose, such as its name. A strict program shows that by
+    /// leaving them out of its digest. Any other shows it by a difference from the very beginning.
+    fn has_first_state_of_its_own(&self, machine: &dyn Guarded, first: &FirstState) -> bool {
+        if self.setup.is_strict {
+            first.digest.is_some() && machine.digest().0.compute(&|| true).ok().map(|hash| hash.whole) == first.digest
+        } else {
+            machine.covered().position.index > self.setup.replays_through
+        }
+    }
+}

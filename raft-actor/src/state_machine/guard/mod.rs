@@ -1,0 +1,218 @@
+//! Guards a member's state against mistakes in the user's code.
+//!
+//! | file | guards against | by |
+//! |---|---|---|
+//! | `first_state` | a changed `Default` | the first state in the log |
+//! | `checks` | an `apply` that is not deterministic | digests, which the members compare; a strict member that differs serves nothing |
+//! | `record` | | the file with the digests on which the members have agreed, the *marks* |
+//! | `replay` | a changed rule | a comparison of each replay with the marks |
+//! | `at_stop` | | the state of a clean stop, which is loaded only if the replay differs |
+//! | `repair` | | the entry at which all members take the state of one |
+//!
+//! A false alarm is worse than the fault, so only a proven difference stops a member. A start that goes well loads nothing that it
+//! would not load otherwise, because `load` wipes the fields that serde skips.
+//!
+//! The functions here see the state machine as a [`Guarded`], so that they are compiled once.
+
+use std::io::{self, Read};
+use std::sync::Arc;
+
+use actix::prelude::{Context, Handler, Message};
+use raft_actor_core::{LogIndex, LogPosition, NodeId, SnapshotMeta};
+
+use super::snapshots::{SnapshotError, SnapshotStore};
+use super::{Digest, InitialState, MachineError, Sessions, StateMachineActor};
+use crate::callers::UndecodableEntry;
+use crate::clock::Clock;
+use crate::executable::Build;
+use crate::member_recipient::MemberRecipient;
+
+mod at_stop;
+mod checks;
+mod first_state;
+mod record;
+pub(crate) mod repair;
+mod replay;
+
+pub(super) use at_stop::SaveAtStop;
+pub(crate) use checks::{RecentDigests, TracedCommand, Verdict};
+pub(crate) use record::RecordFile;
+
+/// Writes the sessions and the state that were frozen together.
+pub(super) type WriteState = Box<dyn FnOnce(&mut dyn io::Write) -> io::Result<()> + Send>;
+
+/// What the guard needs of a state machine with its sessions.
+pub(super) trait Guarded {
+    fn covered(&self) -> &SnapshotMeta;
+    fn snapshots(&self) -> &SnapshotStore;
+    /// Returns the digest of the present state, and a value that a stopping group waits for.
+    fn digest(&self) -> (Digest, Box<dyn Send>);
+    /// Lets a state machine on disk commit, because its read transactions see only what is committed.
+    fn commit(&mut self) -> Result<(), MachineError>;
+    /// Returns the version of the snapshot's format, and the function that writes its content.
+    fn freeze(&self) -> Result<(u32, WriteState), SnapshotError>;
+    /// Loads the content of a snapshot into another machine, and returns its digest. Only a state that serde saves can do that.
+    fn digest_of_saved(&self, body: &mut dyn Read) -> Option<io::Result<Digest>>;
+    /// Loads the state of a snapshot, and returns its sessions.
+    fn load(&mut self, body: &mut dyn Read) -> Result<Sessions, SnapshotError>;
+    fn replace_sessions(&mut self, sessions: Sessions);
+    fn describe_initial_state(&self) -> InitialState;
+    fn adopt_initial_state(&mut self, saved: &[u8]) -> io::Result<()>;
+}
+
+/// What the host tells the guard of a member.
+pub(crate) struct GuardSetup {
+    /// `None` if entries are applied without a member.
+    pub(crate) node: Option<NodeId>,
+    /// `None` if the executable cannot be read.
+    pub(crate) build: Option<Build>,
+    pub(crate) is_strict: bool,
+    /// The name of the build whose results the operator gives up.
+    pub(crate) accepts_replay_of: Option<Arc<str>>,
+    /// The end of the log when the member started. It may have applied the entries up to there before.
+    pub(crate) replays_through: LogIndex,
+    /// `None` if the state machine gives no digests.
+    pub(crate) digests: Option<Arc<RecentDigests>>,
+    /// `None` if the member has no data directory.
+    pub(crate) file: Option<RecordFile>,
+    /// Whether the state machine is rebuilt from the log at each start.
+    pub(crate) is_in_memory: bool,
+    pub(crate) may_start_threads: bool,
+    pub(crate) notices: MemberRecipient<GuardNotice>,
+    pub(crate) clock: Clock,
+}
+
+impl GuardSetup {
+    /// Returns the setup for entries that are applied without a member.
+    pub(crate) fn without_member(clock: Clock) -> Self {
+        Self {
+            node: None,
+            build: None,
+            is_strict: false,
+            accepts_replay_of: None,
+            replays_through: LogIndex::new(u64::MAX),
+            digests: None,
+            file: None,
+            is_in_memory: true,
+            may_start_threads: false,
+            notices: MemberRecipient::absent(),
+            clock,
+        }
+    }
+}
+
+/// What the guard tells the node.
+pub(crate) enum GuardNotice {
+    /// The state machine has reached the entry of a check.
+    CheckReached(LogIndex),
+    /// The state machine goes on applying, but must not serve.
+    Diverged(UndecodableEntry),
+    /// It may serve again.
+    Agrees,
+    /// It has stopped waiting for a repair, and continues after this entry.
+    Resumed(LogPosition),
+}
+
+/// What the node tells the guard.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(crate) enum GuardOrder {
+    /// The check at this index has a result for this member.
+    Judged(LogIndex, Verdict),
+    /// Serve again with the present state, because the operator has chosen it. Has the index at which the member has stopped serving.
+    Resume(LogIndex),
+    /// The member has stopped cleanly.
+    SaveAtStop,
+}
+
+/// The guard of one member's state.
+pub(crate) struct StateGuard {
+    setup: GuardSetup,
+    record: record::StateRecord,
+    replay: replay::ReplayCheck,
+    trace: checks::Trace,
+    /// Checks before this index say nothing of the present state.
+    judged_through: LogIndex,
+    /// Whether the last check has found this member apart from a majority, or has found no majority.
+    has_diverged: bool,
+    /// The entry of a repair that does not stop this member.
+    passes_repair: LogIndex,
+    /// Whether the log up to the present state has to be replaced by a snapshot, because a replay would give another state.
+    ends_replay: bool,
+}
+
+impl StateGuard {
+    /// `applied`: the last entry of the state that the machine has loaded.
+    pub(crate) fn new(mut setup: GuardSetup, applied: LogIndex) -> Box<Self> {
+        let mut record = setup.file.as_mut().map(RecordFile::take_found).unwrap_or_default();
+        record.marks.retain(|mark| mark.position.index > applied);
+        let replay = replay::ReplayCheck::new(&setup, &mut record, applied);
+        let mut guard = Box::new(Self {
+            has_diverged: record.diverged.is_some(),
+            trace: checks::Trace::new(&setup, applied),
+            setup,
+            record,
+            replay,
+            judged_through: applied,
+            passes_repair: LogIndex::ZERO,
+            ends_replay: false,
+        });
+        if !guard.replay.is_running() {
+            guard.forget_stop_state();
+        }
+        guard
+    }
+
+    pub(super) fn node(&self) -> Option<NodeId> {
+        self.setup.node
+    }
+
+    pub(super) fn replays_through(&self) -> LogIndex {
+        self.setup.replays_through
+    }
+
+    pub(super) fn take_ends_replay(&mut self) -> bool {
+        std::mem::take(&mut self.ends_replay)
+    }
+
+    /// The state is that of another member from this entry on, or the others take it. So earlier checks no longer count.
+    pub(super) fn on_state_replaced(&mut self, index: LogIndex) {
+        (self.judged_through, self.has_diverged) = (self.judged_through.max(index), false);
+        self.replay = replay::ReplayCheck::default();
+        self.setup.digests.iter().for_each(|digests| digests.note_agreement(index));
+        self.trace.restart(index);
+        let had_record = !self.record.marks.is_empty() || self.record.diverged.is_some();
+        (self.record.marks, self.record.diverged) = (Vec::new(), None);
+        self.forget_stop_state();
+        if had_record {
+            self.store_record();
+        }
+    }
+
+    pub(super) fn notify(&self, notice: GuardNotice) {
+        self.setup.notices.do_send(notice);
+    }
+
+    /// Returns when the record is durable, or has failed to become so.
+    fn store_record(&self) {
+        self.setup.file.iter().for_each(|file| file.store(&self.record));
+    }
+}
+
+impl Handler<GuardOrder> for StateMachineActor {
+    type Result = ();
+
+    fn handle(&mut self, order: GuardOrder, ctx: &mut Context<Self>) {
+        let mut slot = self.owned.borrow_mut();
+        let Some(machine) = slot.as_mut() else { return };
+        match order {
+            GuardOrder::SaveAtStop => {
+                drop(slot);
+                self.save_at_stop(ctx);
+            }
+            GuardOrder::Judged(..) | GuardOrder::Resume(_) if !self.is_node_running() => {}
+            GuardOrder::Judged(index, verdict) => machine.on_verdict(index, verdict),
+            GuardOrder::Resume(index) => machine.resume(index),
+        }
+    }
+}

@@ -1,0 +1,60 @@
+//! The entry of a repair, at which all members take the state of one, the *source*.
+//!
+//! The source applies the entry like a no-op, and then takes a snapshot. Every other member stops before the entry, in each run, until
+//! it has loaded a snapshot that covers it. So **only the source's state ever passes the entry**, and any snapshot that covers it is
+//! right, whichever member has it. The protocol has no other state, so it survives crashes, elections and absent members.
+//!
+//! If the source is lost before any member has its snapshot, the operator lets another member pass the entry.
+//!
+//! Only a leader writes such an entry. It is no [command](crate::state_machine::command), so no client can send it, and older builds
+//! stop at it.
+
+use raft_actor_core::{LogIndex, NodeId};
+
+use super::StateGuard;
+use crate::callers::{CannotApplyCause, UndecodableEntry};
+
+/// The first byte of the entry.
+const REPAIR: u8 = 6;
+
+pub(crate) fn entry(source: NodeId) -> Vec<u8> {
+    [&[REPAIR][..], &source.get().to_le_bytes()].concat()
+}
+
+/// Returns `None` if the entry is of another kind.
+pub(crate) fn source_in_entry(framed: &[u8]) -> Option<NodeId> {
+    Some(NodeId::new(u64::from_le_bytes(framed.strip_prefix(&[REPAIR])?.try_into().ok()?)))
+}
+
+impl StateGuard {
+    /// Passes the entry of a repair, or returns why this member has to wait. A recovery has no other member, so it passes.
+    pub(in crate::state_machine) fn apply_repair(&mut self, index: LogIndex, source: NodeId) -> Result<(), UndecodableEntry> {
+        if self.setup.node.is_some_and(|own| own != source) && self.passes_repair != index {
+            let reason = format!(
+                "this node waits for the state of node {source}, which a repair gives to all members at entry {index}. If that \
+                 node is lost, choose another one with raftctl repair --from ID --force"
+            );
+            return Err(UndecodableEntry::new(CannotApplyCause::AwaitsRepair, index, reason));
+        }
+        self.on_state_replaced(index);
+        self.ends_replay = true;
+        Ok(())
+    }
+
+    pub(in crate::state_machine) fn pass_repair(&mut self, index: LogIndex) {
+        self.passes_repair = index;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state_machine::command;
+
+    #[test]
+    fn repair_entry_has_its_documented_bytes_and_is_no_command() {
+        let (source, framed) = (NodeId::new(258), [6, 2, 1, 0, 0, 0, 0, 0, 0]);
+        assert_eq!((entry(source), source_in_entry(&framed)), (framed.to_vec(), Some(source)));
+        assert_eq!((command::parse(&framed), source_in_entry(&framed[..8])), (None, None));
+    }
+}

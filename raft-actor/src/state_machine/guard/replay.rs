@@ -1,0 +1,189 @@
+//! Compares a replay of the log with the states that this member had in its earlier runs.
+//!
+//! Only the last mark decides, because a difference that later commands have overwritten changes no data. Until that mark is
+//! reached, the record stays as it is, and the node takes no snapshot. So the earlier build still finds its data.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use raft_actor_core::LogIndex;
+
+use super::record::{Mark, StateRecord};
+use super::{GuardSetup, Guarded, StateGuard};
+use crate::callers::{CannotApplyCause, UndecodableEntry};
+use crate::encoding::{Comparison, StateHash};
+
+/// If a digest takes longer, only the last mark is compared.
+const DIGEST_TIME_MAX: Duration = Duration::from_millis(100);
+
+/// The progress of the comparison.
+#[derive(Default)]
+pub(super) struct ReplayCheck {
+    /// The marks that the replay has yet to reach.
+    ahead: VecDeque<Mark>,
+    /// The marks that it has confirmed, with the hashes of this build.
+    pub(super) confirmed: Vec<Mark>,
+    pub(super) is_same_build: bool,
+    /// Whether a difference stops the member.
+    is_binding: bool,
+    /// The entry after which the replay began, and the last one at which it was right.
+    began_after: LogIndex,
+    right_at: LogIndex,
+    /// The first mark after that.
+    wrong_at: Option<LogIndex>,
+    /// The last mark, if another build applies the commands after it.
+    unchecked_after: Option<LogIndex>,
+}
+
+impl ReplayCheck {
+    pub(super) fn new(setup: &GuardSetup, record: &mut StateRecord, applied: LogIndex) -> Self {
+        let can_compare = setup.digests.is_some() && setup.build.is_some() && setup.is_in_memory;
+        if !can_compare {
+            record.marks.clear();
+        }
+        let is_same_build = setup.build == Some(record.build);
+        let has_changed = can_compare && record.directory.is_some() && !is_same_build;
+        let last = record.marks.last().map_or(applied, |mark| mark.position.index);
+        if record.marks.is_empty() {
+            record.build = setup.build.unwrap_or_default();
+        }
+        Self {
+            ahead: record.marks.iter().cloned().collect(),
+            confirmed: Vec::new(),
+            is_same_build,
+            is_binding: setup.is_strict || !is_same_build,
+            began_after: applied,
+            right_at: applied,
+            wrong_at: None,
+            unchecked_after: (has_changed && record.at_stop.is_none()).then_some(last),
+        }
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        !self.ahead.is_empty()
+    }
+}
+
+impl StateGuard {
+    /// Returns the entry before which the state must be neither shown nor saved, because it may be wrong. Zero if there is none.
+    pub(crate) fn unproven_before(&self) -> LogIndex {
+        self.replay.ahead.back().filter(|_| self.replay.is_binding).map_or(LogIndex::ZERO, |mark| mark.position.index)
+    }
+
+    /// Returns whether the state after this entry comes from a replay that may yet turn out wrong.
+    pub(in crate::state_machine) fn is_unproven(&self, applied: LogIndex) -> bool {
+        self.replay.began_after < applied && applied < self.unproven_before()
+    }
+
+    /// Returns the next entry after which [`reach_mark`](Self::reach_mark) has to be called.
+    pub(in crate::state_machine) fn next_mark(&self) -> Option<LogIndex> {
+        let end = self.replay.unchecked_after.map(|_| self.setup.replays_through);
+        self.replay.ahead.front().map(|mark| mark.position.index).or(end)
+    }
+
+    /// Compares the present state with its mark. `has_unchecked`: whether a command has followed the last mark. Returns whether the
+    /// state is now known to be right.
+    pub(in crate::state_machine) fn reach_mark(
+        &mut self,
+        machine: &mut dyn Guarded,
+        has_unchecked: bool,
+    ) -> Result<bool, UndecodableEntry> {
+        let Some(mark) = self.replay.ahead.pop_front() else {
+            if let Some(last) = self.replay.unchecked_after.take().filter(|_| has_unchecked) {
+                tracing::warn!("this node did not stop cleanly, and another build has now applied entries {} to {}, for which no \
+                    earlier state is known. If apply has changed, so have their results", last.next(), self.setup.replays_through);
+            }
+            return Ok(false);
+        };
+        let began = self.setup.clock.now();
+        let hash = machine.digest().0.compute(&|| self.setup.notices.is_running()).ok();
+        if self.setup.clock.now().since(began) > DIGEST_TIME_MAX {
+            self.replay.ahead.drain(..self.replay.ahead.len().saturating_sub(1));
+        }
+        // An entry of another term shows that the operator has replaced this part of the log.
+        let hash = hash.filter(|_| machine.covered().position == mark.position);
+        let comparison = hash.as_ref().map_or(Comparison::Unknown, |hash| hash.compare(&mark.hash, self.replay.is_same_build));
+        match (comparison, hash.clone()) {
+            (Comparison::Same, Some(hash)) => {
+                (self.replay.right_at, self.replay.wrong_at) = (mark.position.index, None);
+                self.replay.confirmed.push(Mark { hash, ..mark });
+            }
+            (_, _) => _ = self.replay.wrong_at.get_or_insert(mark.position.index),
+        }
+        if self.replay.is_running() {
+            return Ok(false);
+        }
+        if !self.setup.notices.is_running() {
+            // The digest may have been given up. Leave the record to the next run.
+            self.replay.ahead.push_back(mark);
+            return Err(self.refusal(machine, None));
+        }
+        if comparison != Comparison::Same {
+            self.handle_difference(machine, &mark, hash.as_ref(), comparison)?;
+        }
+        let marks = std::mem::take(&mut self.replay.confirmed);
+        let has_changed = marks != self.record.marks || self.record.at_stop.is_some() || !self.replay.is_same_build;
+        (self.record.marks, self.record.build) = (marks, self.setup.build.unwrap_or_default());
+        self.forget_stop_state();
+        if has_changed {
+            self.store_record();
+        }
+        Ok(comparison == Comparison::Same)
+    }
+
+    /// Decides how to go on if the last mark is not confirmed.
+    fn handle_difference(
+        &mut self,
+        machine: &mut dyn Guarded,
+        mark: &Mark,
+        replayed: Option<&StateHash>,
+        mut comparison: Comparison,
+    ) -> Result<(), UndecodableEntry> {
+        let (index, entries) = (mark.position.index, self.wrong_entries());
+        let is_accepted = self.setup.accepts_replay_of.as_deref() == Some(&self.record.build.to_string());
+        let mut problem = None;
+        if let Some(replayed) = replayed.filter(|_| self.replay.is_binding && !is_accepted) {
+            match self.return_to_stop_state(machine, (mark, replayed), &mut comparison) {
+                Ok(true) => return Ok(()),
+                Ok(false) => {}
+                Err(error) => problem = Some(error.to_string()),
+            }
+            if comparison == Comparison::Differs {
+                return Err(self.refusal(machine, problem));
+            }
+        }
+        if comparison == Comparison::Unknown {
+            tracing::warn!(problem, "the replay of the log up to entry {index} cannot be checked: the digest has failed, or \
+                Digest::of_bytes gives other bytes than in the earlier build");
+        } else if is_accepted {
+            tracing::warn!("the replay of {entries} gives another state than before, and this node continues with it, as it was told to");
+        } else {
+            tracing::warn!("the replay of {entries} gives another state than before: apply is not deterministic. This program is \
+                not strict, so the node continues; see docs/guide/STATE_MACHINES.md#what-the-library-catches");
+        }
+        Ok(())
+    }
+
+    pub(super) fn wrong_entries(&self) -> String {
+        format!("entries {} to {}", self.replay.right_at.next(), self.replay.wrong_at.unwrap_or_default())
+    }
+
+    /// `problem`: why the state of the stop is of no use, if there is one.
+    fn refusal(&self, machine: &dyn Guarded, problem: Option<String>) -> UndecodableEntry {
+        let (entries, build) = (self.wrong_entries(), self.record.build);
+        let cause = if self.replay.is_same_build {
+            "The executable is the same, so apply or the first state depends on a clock, a setting or the order of a HashMap. Undo \
+             a changed setting"
+        } else {
+            "This build applies them differently. Start the earlier build, which finds its data; stop that cleanly, and this build \
+             keeps the earlier results"
+        };
+        let problem = problem.map(|problem| format!(" The state of the last stop cannot be loaded: {problem}.")).unwrap_or_default();
+        let reason = format!(
+            "the replay of {entries} gives another state than this node had before, so it serves nothing and leaves its files as they \
+             are.{problem} {cause}. To accept the new results instead, set the option accept_replay to {build}; see \
+             docs/operate/RECOVERY.md#a-replay-that-differs"
+        );
+        UndecodableEntry::new(CannotApplyCause::ReplayDiffers, machine.covered().position.index, reason)
+    }
+}

@@ -1,0 +1,65 @@
+//! The two files that the [guard](crate::state_machine::guard) keeps beside the snapshots: its record, and the state of a stop.
+
+use std::io::{self, Write};
+
+use raft_actor_core::SnapshotMeta;
+
+use super::format::SnapshotWriter;
+use super::id::{STATE_RECORD_FILE, STOP_STATE_FILE};
+use super::space_margin::FileWithFreeSpaceMargin;
+use super::store::{CancellableIo, SnapshotStore};
+use super::{SnapshotError, SnapshotFile, SnapshotId};
+use crate::log_storage::{LogError, SealedFile};
+use crate::machine_errors::snapshot::{io_error, remove_obsolete_file};
+
+impl SnapshotStore {
+    /// Returns `None` if the file is missing or cannot be read.
+    pub(crate) fn read_record<T: SealedFile>(&self) -> Option<T> {
+        T::read(self.shared.disk.as_ref(), &self.shared.directory.join(STATE_RECORD_FILE)).ok()?
+    }
+
+    /// Does nothing once the store is closed.
+    pub(crate) fn store_record(&self, record: &impl SealedFile) -> Result<(), LogError> {
+        let Ok(_open) = self.shared.keep_open() else { return Ok(()) };
+        record.store(self.shared.disk.as_ref(), &self.shared.directory, STATE_RECORD_FILE)
+    }
+
+    /// Writes a file in the format of a snapshot. Its name becomes durable with the record that refers to it.
+    pub(crate) fn write_stop_state(
+        &self,
+        meta: &SnapshotMeta,
+        format: u32,
+        fill: Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>,
+    ) -> Result<SnapshotId, SnapshotError> {
+        let (shared, path) = (&*self.shared, self.shared.directory.join(STOP_STATE_FILE));
+        let file = shared.keep_open().and_then(|_open| shared.disk.create(&path).map_err(io_error("create", &path)))?;
+        let with_margin = FileWithFreeSpaceMargin::new(file.as_ref(), shared.disk.as_ref(), &shared.directory);
+        let write = || {
+            let mut writer = SnapshotWriter::begin(&with_margin, shared.group, meta, format)?;
+            let filled = fill(&mut CancellableIo { shared, inner: &mut writer });
+            writer.failed.take().map_or(filled, Err)?;
+            let (id, mut sync) = writer.end()?;
+            sync.end(file.as_ref()).map(|()| id)
+        };
+        write().map_err(io_error("write to", &path)).inspect_err(|_| self.remove_stop_state())
+    }
+
+    pub(crate) fn open_stop_state(&self, id: SnapshotId) -> Result<SnapshotFile, SnapshotError> {
+        SnapshotFile::open(self.shared.disk.as_ref(), &self.shared.directory.join(STOP_STATE_FILE), self.group(), id)
+    }
+
+    /// Makes the state of the stop the newest snapshot.
+    pub(crate) fn adopt_stop_state(&self, file: SnapshotFile) -> Result<(), SnapshotError> {
+        let (id, meta, path) = (file.id(), file.meta().clone(), file.path().to_owned());
+        self.shared.publish(&path, id, meta, file.into_file().expect("no reader is left")).map(drop)
+    }
+
+    pub(crate) fn remove_stop_state(&self) {
+        let (disk, path) = (self.shared.disk.as_ref(), self.shared.directory.join(STOP_STATE_FILE));
+        if let Ok(_open) = self.shared.keep_open()
+            && !disk.is_missing(&path)
+        {
+            remove_obsolete_file(disk, &path);
+        }
+    }
+}

@@ -1,0 +1,40 @@
+//! `POST /raft/repair`.
+
+use actix_web::http::StatusCode;
+use actix_web::{HttpRequest, HttpResponse, web};
+use raft_actor_core::NodeId;
+use serde::Deserialize;
+use serde_json::json;
+
+use super::{BadRequest, Target, read_json, request_timeout};
+use crate::handle::{RepairError, RepairOptions};
+
+const TIMEOUT_MS_DEFAULT: u64 = 60_000;
+/// Maximum size of the body.
+const BODY_BYTES_MAX: usize = 1024;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RepairRequest {
+    from: NodeId,
+    #[serde(default)]
+    force: bool,
+}
+
+/// `POST /raft/repair` `{"from":2}`: 200 once all members have the state of that one. Any node accepts the request.
+pub(super) async fn repair(http: HttpRequest, target: Target, body: web::Payload) -> actix_web::Result<HttpResponse> {
+    let (node, timeout) = (target.chosen_group()?, request_timeout(&http, TIMEOUT_MS_DEFAULT)?);
+    let bad = |detail| BadRequest::Parameter { detail: format!(r#"the body must be like {{"from":2}}: {detail}"#) };
+    let RepairRequest { from, force } = read_json(body, BODY_BYTES_MAX, timeout, bad).await?;
+    let error = match node.with_timeout(timeout).repair(from, RepairOptions::default().force(force)).await {
+        Ok(repaired) => return Ok(HttpResponse::Ok().json(repaired)),
+        Err(error) => error,
+    };
+    let (status, name) = match error {
+        RepairError::Refused { .. } => (StatusCode::CONFLICT, "repair_refused"),
+        RepairError::NeedsForce { .. } => (StatusCode::CONFLICT, "needs_force"),
+        RepairError::Incomplete { .. } => (StatusCode::SERVICE_UNAVAILABLE, "not_repaired"),
+        RepairError::NodeStopped { .. } => (StatusCode::SERVICE_UNAVAILABLE, "node_stopped"),
+    };
+    Ok(HttpResponse::build(status).json(json!({ "error": name, "detail": error.to_string() })))
+}

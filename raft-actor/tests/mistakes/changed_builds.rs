@@ -1,0 +1,110 @@
+//! A new build never changes the past.
+
+use std::time::Duration;
+
+use raft_actor::handle::{CannotApplyCause, RepairError, RepairOptions};
+use raft_actor::{DesiredMembership, LocalCluster, ReadError, WriteError};
+use raft_test_support::wait::eventually_async;
+
+use crate::support::{Data, PATIENCE, Till, pay_ten, refusal, sums};
+
+/// Returns the data of a cluster that has crashed with the sum 990.
+async fn crashed() -> Data {
+    let data = Data::new();
+    let old = data.start::<Till<1>>().await;
+    assert_eq!(pay_ten(&old).await, 990);
+    data.crash_after_check(old).await
+}
+
+async fn add_node_4<S: crate::support::AnyTill>(cluster: &mut LocalCluster<S>) {
+    cluster.join(4).await.expect("starts");
+    let wanted = DesiredMembership::of_voters([1, 2, 3, 4]).address(4, "local:4");
+    cluster.node(1).with_timeout(PATIENCE).change_membership(wanted).await.expect("served");
+}
+
+#[actix_rt::test]
+async fn changed_default_changes_nothing_after_a_crash_or_on_a_new_member() {
+    let data = Data::new();
+    let old = data.builder().check_state_every(Duration::ZERO).start(Till::<1, 7>::default).await.expect("starts");
+    assert_eq!(pay_ten(&old).await, 997);
+    let data = data.crash(old).await;
+    let mut new = data.start::<Till<1, 500>>().await;
+    add_node_4(&mut new).await;
+    assert_eq!(sums(&new).await, [(997, false); 4]);
+}
+
+#[actix_rt::test]
+async fn changed_rule_acts_on_new_commands_only_after_a_clean_stop() {
+    let data = Data::new();
+    let old = data.start::<Till<1>>().await;
+    assert_eq!(pay_ten(&old).await, 990);
+    old.shutdown().await;
+
+    let mut new = data.start::<Till<5>>().await;
+    assert_eq!(sums(&new).await, [(990, false); 3]);
+    assert_eq!(new.node(1).with_timeout(PATIENCE).apply_once(100).await.expect("served"), 1_085);
+    let is_compacted = async || new.running().all(|raft| raft.status().first_log_index.get() > 10).then_some(());
+    eventually_async("no log has the old commands", is_compacted).await;
+    add_node_4(&mut new).await;
+    new.restart(2).await.expect("starts");
+    assert_eq!(sums(&new).await, [(1_085, false); 4]);
+    new.assert_same_state().await;
+}
+
+#[actix_rt::test]
+async fn retry_gets_the_response_of_the_old_rule() {
+    let data = Data::new();
+    let old = data.start::<Till<1>>().await;
+    assert_eq!(old.node(1).with_timeout(PATIENCE).once(Some("bill 7")).apply_once(100).await.expect("served"), 99);
+    old.shutdown().await;
+    let new = data.start::<Till<5>>().await;
+    assert_eq!(new.node(1).with_timeout(PATIENCE).once(Some("bill 7")).apply_once(100).await.expect("served"), 99);
+}
+
+#[actix_rt::test]
+async fn changed_rule_after_a_crash_serves_nothing_and_the_old_build_finds_its_data() {
+    let data = crashed().await;
+    let files = data.state_files(1);
+    let new = data.builder().snapshot_every(2).log_tail(0).start(Till::<5>::default).await.expect("starts");
+    for raft in new.running() {
+        let reason = refusal(raft, CannotApplyCause::ReplayDiffers).await.reason;
+        assert!(
+            reason.contains("the replay of entries 1 to ") && reason.contains("Start the earlier build"),
+            "{reason}"
+        );
+        assert!(matches!(raft.read(()).await, Err(ReadError::CannotApply { .. })));
+        assert!(matches!(raft.read_local(()).await, Err(ReadError::CannotApply { .. })));
+        assert!(raft.admin().backup_local().await.is_err());
+    }
+    eventually_async("no node leads", async || {
+        new.running().all(|raft| raft.status().leader_id.is_none()).then_some(())
+    })
+    .await;
+    let error =
+        new.node(1).with_timeout(Duration::from_millis(200)).write(100).await.expect_err("no member can apply it");
+    assert!(matches!(error, WriteError::CannotApply { .. }) && !error.maybe_applied(), "{error:?}");
+    assert!(error.to_string().contains("no member that can apply the log leads"), "{error}");
+    let repaired = new.node(1).admin().repair(2, RepairOptions::default().force(true)).await;
+    assert!(matches!(repaired, Err(RepairError::Refused { .. })), "{repaired:?}");
+    new.shutdown().await;
+
+    assert_eq!(
+        data.state_files(1).iter().filter(|file| !file.0.contains("apply-limit")).collect::<Vec<_>>(),
+        Vec::from_iter(&files)
+    );
+    assert_eq!(sums(&data.start::<Till<1>>().await).await, [(990, true); 3]);
+}
+
+#[actix_rt::test]
+async fn operator_accepts_the_new_results_by_the_name_of_the_old_build() {
+    let data = crashed().await;
+    let wrong_name = data.builder().accept_replay("12345678").start(Till::<5>::default).await.expect("starts");
+    let reason = refusal(wrong_name.node(1), CannotApplyCause::ReplayDiffers).await.reason;
+    wrong_name.shutdown().await;
+    let name = &reason.split_once("accept_replay to ").expect("the message names the build").1[..8];
+
+    let accepting = data.builder().accept_replay(name).start(Till::<5>::default).await.expect("starts");
+    assert_eq!(sums(&accepting).await, [(950, true); 3]);
+    accepting.shutdown().await;
+    assert_eq!(sums(&data.start::<Till<5>>().await).await, [(950, true); 3], "the option is needed once");
+}

@@ -1,0 +1,160 @@
+//! A member whose state differs does no harm, and can be repaired.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use raft_actor::handle::{CannotApplyCause, RepairError, RepairOptions, Repaired};
+use raft_actor::{LocalCluster, LocalClusterBuilder, NodeId, ReadError};
+use raft_test_support::wait::eventually_async;
+
+use crate::support::{Data, PATIENCE, Till, pay_ten, refusal, sums};
+
+type Cluster = LocalCluster<Till<0>>;
+
+/// Returns what each node adds to a payment by mistake, until it restarts.
+async fn start_with_flaws(builder: LocalClusterBuilder, amounts: [u64; 3]) -> (Cluster, [Arc<AtomicU64>; 3]) {
+    let flaws = amounts.map(|amount| Arc::new(AtomicU64::new(amount)));
+    let unused = Mutex::new(flaws.clone().into_iter());
+    let machine = move || Till::with_flaw(unused.lock().unwrap().next().unwrap_or_default());
+    (builder.start(machine).await.expect("starts"), flaws)
+}
+
+/// Pays ten times in a cluster whose nodes add these amounts to each payment. They make no further mistake, also after a restart.
+async fn diverged(builder: LocalClusterBuilder, amounts: [u64; 3]) -> Cluster {
+    let (cluster, flaws) = start_with_flaws(builder, amounts).await;
+    pay_ten(&cluster).await;
+    for (raft, amount) in cluster.running().zip(amounts) {
+        let has_applied =
+            async || raft.read_local(()).await.map_or(Some(()), |(sum, _)| (sum == 1_000 + 10 * amount).then_some(()));
+        eventually_async("each node applies the payments", has_applied).await;
+    }
+    flaws.iter().for_each(|flaw| flaw.store(0, Ordering::Relaxed));
+    cluster
+}
+
+async fn repair(cluster: &Cluster, asked: u64, from: u64, force: bool) -> Result<Repaired, RepairError> {
+    cluster.node(asked).admin().with_timeout(PATIENCE).repair(from, RepairOptions::default().force(force)).await
+}
+
+async fn only_sums(cluster: &Cluster) -> Vec<u64> {
+    for raft in cluster.running() {
+        eventually_async("each node serves", async || raft.status().cannot_apply.is_none().then_some(())).await;
+    }
+    sums(cluster).await.into_iter().map(|(sum, _)| sum).collect()
+}
+
+#[actix_rt::test]
+async fn strict_member_in_the_minority_serves_nothing_but_votes_and_stores() {
+    let data = Data::new();
+    let mut cluster = diverged(data.builder().strict(), [1, 0, 0]).await;
+    let reason = refusal(cluster.node(1), CannotApplyCause::Diverged).await.reason;
+    assert!(reason.contains("raftctl repair --from 2"), "{reason}");
+    // With a snapshot, the wrong state survives the restart.
+    cluster.node(1).with_timeout(PATIENCE).snapshot().await.expect("its log must not grow for ever");
+    cluster.restart(1).await.expect("starts");
+
+    let one = cluster.node(1).with_timeout(PATIENCE);
+    assert!(matches!(one.read_local(()).await, Err(ReadError::CannotApply { .. })));
+    assert!(matches!(one.read(()).await, Err(ReadError::CannotApply { .. })));
+    assert!(one.admin().backup().await.is_err() && one.admin().backup_local().await.is_err());
+    assert!(one.admin().stream_backup_local().await.is_err());
+    let two = cluster.node(2).with_timeout(PATIENCE);
+    assert_eq!(two.apply_once(1).await.expect("served"), 1_001);
+    assert!(two.transfer_leadership(Some(NodeId::new(1))).await.is_err());
+    cluster.stop(3).await;
+    assert_eq!(two.apply_once(1).await.expect("nodes 1 and 2 are a majority"), 1_002);
+}
+
+#[actix_rt::test]
+async fn member_serves_again_when_a_check_agrees() {
+    let data = Data::new();
+    let mut cluster = diverged(data.builder().strict(), [1, 0, 0]).await;
+    refusal(cluster.node(1), CannotApplyCause::Diverged).await;
+    cluster.restart(1).await.expect("starts");
+    assert_eq!(only_sums(&cluster).await, [1_000; 3], "the replay makes no mistake");
+}
+
+#[actix_rt::test]
+async fn all_serve_without_a_majority_and_in_a_program_that_is_not_strict() {
+    for (is_strict, amounts, named) in [(true, [1, 2, 3], 3), (false, [1, 0, 0], 1)] {
+        let data = Data::new();
+        let cluster = diverged(if is_strict { data.builder().strict() } else { data.builder() }, amounts).await;
+        for raft in cluster.running() {
+            eventually_async("the alert fires", async || (raft.status().diverged.len() == named).then_some(())).await;
+        }
+        assert_eq!(sums(&cluster).await, amounts.map(|amount| (1_000 + 10 * amount, true)));
+    }
+}
+
+#[actix_rt::test]
+async fn repair_gives_all_members_one_state_and_keeps_the_old_ones_from_a_purge() {
+    let data = Data::new();
+    let mut cluster = diverged(data.builder().strict(), [1, 0, 0]).await;
+    refusal(cluster.node(1), CannotApplyCause::Diverged).await;
+    let refused = repair(&cluster, 2, 1, false).await;
+    assert!(matches!(refused, Err(RepairError::NeedsForce { .. })), "{refused:?}");
+    assert!(matches!(repair(&cluster, 2, 9, true).await, Err(RepairError::Refused { .. })));
+
+    let repaired = repair(&cluster, 1, 3, false).await.expect("repaired");
+    assert_eq!(repaired.repaired, [1, 2].map(NodeId::new).into());
+    assert_eq!(only_sums(&cluster).await, [1_000; 3]);
+    for node in 1..=3 {
+        cluster.restart(node).await.expect("starts");
+    }
+    assert_eq!(only_sums(&cluster).await, [1_000; 3]);
+
+    let old_state = &repaired.old_states[&NodeId::new(1)];
+    assert!(old_state.starts_with(data.of_node(1).to_str().unwrap()));
+    assert!(raft_actor::backup::BackupFile::open(old_state).expect("a backup").info().may_be_old);
+    let overlooked = cluster.node(1).admin().purge(Duration::from_secs(5)).await.expect_err("the files have old data");
+    assert!(overlooked.to_string().contains(old_state), "{overlooked}");
+    repaired.old_states.values().for_each(|file| std::fs::remove_file(file).expect("it exists"));
+    cluster.node(1).admin().purge(PATIENCE).await.expect("purged");
+}
+
+#[actix_rt::test]
+async fn forced_repair_replaces_the_majority_and_its_sessions() {
+    let data = Data::new();
+    let cluster = diverged(data.builder().strict(), [1, 0, 0]).await;
+    refusal(cluster.node(1), CannotApplyCause::Diverged).await;
+    let pay = async || cluster.node(2).with_timeout(PATIENCE).once(Some("bill 7")).apply_once(5).await.expect("served");
+    assert_eq!(pay().await, 1_005);
+    repair(&cluster, 2, 1, true).await.expect("repaired");
+    assert_eq!(only_sums(&cluster).await, [1_015; 3]);
+    assert_eq!(pay().await, 1_015, "node 1 has remembered this response");
+}
+
+#[actix_rt::test]
+async fn member_that_was_absent_gets_the_repair_when_it_returns() {
+    let data = Data::new();
+    let mut cluster = diverged(data.builder(), [1, 2, 3]).await;
+    cluster.stop(3).await;
+    cluster.node(1).with_timeout(PATIENCE).read(()).await.expect("served");
+    assert!(matches!(repair(&cluster, 1, 2, false).await, Err(RepairError::NeedsForce { .. })));
+    let incomplete = repair(&cluster, 1, 2, true).await.expect_err("node 3 lacks the state");
+    assert!(incomplete.to_string().contains("node 3 does not answer"), "{incomplete}");
+    cluster.restart(3).await.expect("starts");
+    let has_it = async || cluster.node(3).read(()).await.ok().map(|(sum, _)| sum);
+    assert_eq!(eventually_async("node 3 serves", has_it).await, 1_020);
+}
+
+#[actix_rt::test]
+async fn test_fails_with_the_first_command_that_differs() {
+    let builder = Cluster::builder(3).compare_each_command(PATIENCE);
+    let (cluster, flaws) = start_with_flaws(builder, [0; 3]).await;
+    pay_ten(&cluster).await;
+    cluster.assert_same_state().await;
+    flaws[2].store(1, Ordering::Relaxed);
+    for cents in [77, 88] {
+        cluster.node(1).with_timeout(PATIENCE).apply_once(cents).await.expect("served");
+    }
+    let panic =
+        std::panic::AssertUnwindSafe(cluster.assert_same_state()).catch_unwind().await.expect_err("node 3 differs");
+    let message = panic.downcast_ref::<String>().expect("a text");
+    assert!(
+        message.contains("on the nodes [3]") && message.contains(": 77.") && message.contains("clock"),
+        "{message}"
+    );
+}

@@ -1,0 +1,7 @@
+//! No mistake in the user's code changes data in silence, and no safe change raises an alarm.
+
+mod changed_builds;
+mod divergence;
+mod false_alarms;
+mod long_logs;
+mod support;
