@@ -18,6 +18,8 @@ use rmp_serde::{decode, encode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+#[cfg(test)]
+mod borrowing_tests;
 mod content_size;
 mod fingerprint;
 mod head;

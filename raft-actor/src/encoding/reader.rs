@@ -2,6 +2,8 @@
 //!
 //! The compiler generates these functions again for each type that is read, so they decide nothing.
 
+use std::any::type_name;
+
 use rmp_serde::decode::Error;
 use serde::de::{Deserialize, DeserializeSeed, Deserializer, EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor};
 
@@ -116,9 +118,10 @@ macro_rules! ask_for {
 impl<'de, const OF_USER: bool> Deserializer<'de> for &mut Reader<'de, OF_USER> {
     type Error = Error;
 
-    ask_for!(visit(Any): deserialize_any() deserialize_ignored_any() deserialize_unit() deserialize_char());
-    ask_for!(visit_text(Any): deserialize_str() deserialize_string());
-    ask_for!(visit_bytes(Any): deserialize_bytes() deserialize_byte_buf());
+    ask_for!(visit(Owned): deserialize_ignored_any() deserialize_unit() deserialize_char());
+    ask_for!(visit_text(Owned): deserialize_string());
+    ask_for!(visit_bytes(Any): deserialize_bytes());
+    ask_for!(visit_bytes(Owned): deserialize_byte_buf());
     ask_for!(visit(Number): deserialize_bool() deserialize_f32() deserialize_f64());
     ask_for!(visit_number(Number): deserialize_u8() deserialize_u16() deserialize_u32() deserialize_u64());
     ask_for!(visit_number(Number): deserialize_i8() deserialize_i16() deserialize_i32() deserialize_i64());
@@ -131,8 +134,18 @@ impl<'de, const OF_USER: bool> Deserializer<'de> for &mut Reader<'de, OF_USER> {
         self.0.is_human_readable()
     }
 
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.visit(Wanted::by_visitor(type_name::<V>()), visitor)
+    }
+
+    fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.visit_text(Wanted::by_visitor(type_name::<V>()), visitor)
+    }
+
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        if OF_USER { self.visit_text(Wanted::Any, visitor) } else { visitor.visit_str(self.0.name()?) }
+        // A derived name is a small number, unless `flatten` keeps unknown names.
+        let wanted = const { if size_of::<V::Value>() < size_of::<&str>() { Wanted::Owned } else { Wanted::Any } };
+        if OF_USER { self.visit_text(wanted, visitor) } else { visitor.visit_str(self.0.name()?) }
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {

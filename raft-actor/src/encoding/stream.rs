@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use super::fingerprint::Fingerprint;
 use super::large_stack::{join, on_large_stack, spawn_with_large_stack};
 use super::reader::Reader;
-use super::tokens::{Dialect, Tokens};
+use super::tokens::{Dialect, Loans, Tokens};
 use super::writer::{EncodingForm, Writable, write_stream};
 use super::{DEPTH_MAX, Encodable, MARKED, NOT_PLAIN, READABLE, ReadBackPolicy, SHALLOW, dialect_of, encode};
 
@@ -107,7 +107,8 @@ impl Read for ChunkReader {
 }
 
 fn decode_stream<T: DeserializeOwned>(input: &mut dyn Read) -> Result<T, decode::Error> {
-    T::deserialize(&mut Reader::<true>(open_stream(input)?))
+    let mut loans = Loans::default();
+    T::deserialize(&mut Reader::<true>(open_stream(input)?.with_loans(&mut loans)))
 }
 
 fn open_stream(input: &mut dyn Read) -> Result<Tokens<'_>, decode::Error> {

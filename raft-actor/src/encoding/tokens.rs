@@ -18,7 +18,11 @@ use serde::de::{Error as _, Expected, Unexpected};
 use super::head::{BINARY_8, EMPTY_LIST, EXTENSION_OF_TWO, MAP_OF_ONE, NIL, ValueHeader};
 use super::writer::SOME_AROUND_NIL;
 
+mod lender;
 mod shortcuts;
+
+use lender::Lender;
+pub(super) use lender::Loans;
 
 /// Number of `Some` directly around a nil that do not count towards [`Tokens::deep_somes_left`].
 const SHALLOW_SOMES: u16 = 8;
@@ -38,12 +42,23 @@ pub(super) enum Dialect {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Wanted {
     Any,
+    /// Like `Any`, for a type that borrows no text or bytes. So a stream need not keep them.
+    Owned,
     Number,
     /// A list of numbers may have been written as bytes.
     List,
     /// The fields of a struct or of a variant.
     Fields,
     UnitStruct,
+}
+
+impl Wanted {
+    /// Returns what a visitor with this name wants if it asks for any value, or for text without its ownership.
+    ///
+    /// `serde_json::Value` asks like that, but borrows nothing, and may be most of a state. If its name changes, that only costs memory.
+    pub(super) fn by_visitor(name: &str) -> Self {
+        if name.starts_with("serde_json::") || name.starts_with("<serde_json::") { Self::Owned } else { Self::Any }
+    }
 }
 
 /// A scalar, or the start of a nested value. Each names a method of serde's `Visitor`, because a user's type may accept only one
@@ -109,6 +124,7 @@ pub(super) struct Tokens<'de> {
     /// The input, unless there is a stream.
     bytes: &'de [u8],
     stream: Option<Box<BufReader<&'de mut dyn Read>>>,
+    lender: Option<Box<Lender<'de>>>,
     buffer: Vec<u8>,
     dialect: Dialect,
     pub(super) level: Level,
@@ -130,6 +146,7 @@ impl<'de> Tokens<'de> {
         Self {
             bytes,
             stream: None,
+            lender: None,
             buffer: Vec::new(),
             dialect,
             level: Level { items: Items::Values, count: 0, left: 0, depth_left },
@@ -142,6 +159,12 @@ impl<'de> Tokens<'de> {
 
     pub(super) fn from_stream(stream: BufReader<&'de mut dyn Read>, dialect: Dialect, depth_max: u16) -> Self {
         Self { stream: Some(Box::new(stream)), ..Self::new(&[], dialect, depth_max) }
+    }
+
+    /// Lets a stream lend text and bytes, as a value in memory does.
+    pub(super) fn with_loans(self, loans: &'de mut Loans) -> Self {
+        // The other forms lend nothing in memory either.
+        Self { lender: self.is_plain().then(|| Box::new(Lender::new(loans))), ..self }
     }
 
     pub(super) fn is_human_readable(&self) -> bool {
@@ -213,6 +236,15 @@ impl<'de> Tokens<'de> {
         if read == length as usize { Ok(None) } else { Err(ended()) }
     }
 
+    /// Like [`content`](Self::content), but returns the bytes of a stream, too, if the type may borrow them.
+    fn content_for(&mut self, wanted: Wanted, length: u32) -> Result<Option<&'de [u8]>, Error> {
+        let content = self.content(length)?;
+        Ok(match &mut self.lender {
+            Some(lender) if wanted != Wanted::Owned => Some(lender.lend(&mut self.buffer)),
+            Some(_) | None => content,
+        })
+    }
+
     /// Reads the next token.
     pub(super) fn next(&mut self, wanted: Wanted) -> Result<Token<'de, '_>, Error> {
         match self.level.items {
@@ -256,16 +288,16 @@ impl<'de> Tokens<'de> {
             0x90..=0x9f => self.enter(u32::from(first & 0x0f)).map(|()| Token::List)?,
             0xdc | 0xdd => self.count(first).and_then(|count| self.enter(count)).map(|()| Token::List)?,
             0xde | 0xdf => self.count(first).and_then(|count| self.enter(count)).map(|()| Token::Map)?,
-            0xa0..=0xbf => return self.text(u32::from(first & 0x1f)),
-            0xd9..=0xdb => return self.count(first).and_then(|length| self.text(length)),
+            0xa0..=0xbf => return self.text(u32::from(first & 0x1f), wanted),
+            0xd9..=0xdb => return self.count(first).and_then(|length| self.text(length, wanted)),
             0xc4..=0xc6 => return self.count(first).and_then(|length| self.binary(length, wanted)),
             _ if self.is_plain() => self.enter_extension(first).map(|()| Token::Extension)?,
             _ => return Err(Error::custom(format_args!("no value begins with the byte {first:#x}"))),
         })
     }
 
-    fn text(&mut self, length: u32) -> Result<Token<'de, '_>, Error> {
-        let content = self.content(length)?;
+    fn text(&mut self, length: u32, wanted: Wanted) -> Result<Token<'de, '_>, Error> {
+        let content = self.content_for(wanted, length)?;
         let token = match (self.dialect, content) {
             (Dialect::Plain | Dialect::Record, Some(text)) => from_utf8(text).map(Token::BorrowedText),
             (Dialect::Plain | Dialect::Record, None) => from_utf8(&self.buffer).map(Token::Text),
@@ -283,12 +315,12 @@ impl<'de> Tokens<'de> {
     }
 
     fn binary(&mut self, length: u32, wanted: Wanted) -> Result<Token<'de, '_>, Error> {
-        let content = self.content(length)?;
         if wanted == Wanted::List || (wanted == Wanted::Fields && self.is_plain()) {
-            content.inspect(|content| (*content).clone_into(&mut self.buffer));
+            self.content(length)?.inspect(|content| (*content).clone_into(&mut self.buffer));
             self.level = Level { items: Items::BufferedBytes, count: length, left: length, ..self.level };
             return Ok(Token::List);
         }
+        let content = self.content_for(wanted, length)?;
         self.level.left = 0;
         Ok(match self.dialect {
             Dialect::Plain | Dialect::Record => content.map_or(Token::Bytes(&self.buffer), Token::BorrowedBytes),

@@ -302,3 +302,38 @@ async fn deeply_nested_command_crashes_no_member() {
     assert!(held == [Some(nested_formula(1_000))]);
     cluster.shutdown().await;
 }
+
+/// Its `Deserialize` borrows the text.
+#[derive(Clone, PartialEq, Serialize)]
+struct Mail(String);
+
+impl<'de> Deserialize<'de> for Mail {
+    fn deserialize<D: serde::Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
+        <&str>::deserialize(input).map(|text| Self(text.to_owned()))
+    }
+}
+
+/// The state is so large that a member loads it while it receives it.
+#[tokio::test]
+async fn large_state_with_borrowed_text_is_saved_sent_backed_up_and_purged() {
+    let builder = LocalCluster::<ValueStore<Vec<Mail>>>::builder(3).durable().log_tail(0);
+    let mut cluster = builder.start(ValueStore::default).await.expect("starts");
+    let mails = Vec::from_iter((0..1_000).map(|number| Mail(format!("{number:>1000}@example.org"))));
+    cluster.node(1).with_timeout(LONG_TIMEOUT).write((0, Vec::new())).await.expect("all run");
+    cluster.stop(3).await;
+    for place in 0..6 {
+        cluster.node(1).with_timeout(LONG_TIMEOUT).write((place, mails.clone())).await.expect("two run");
+    }
+    for raft in cluster.running() {
+        raft.with_timeout(LONG_TIMEOUT).snapshot().await.expect("it can be read back");
+    }
+    cluster.restart(3).await.expect("it starts again");
+    let raft = cluster.node(3).with_timeout(LONG_TIMEOUT);
+    assert!(raft.read(Some(Some(5))).await.expect("it catches up") == [Some(mails.clone())]);
+    let mut backup = raft.admin().stream_backup().await.expect("it begins");
+    io::copy(&mut backup, &mut io::sink()).expect("it can be read back");
+    raft.admin().purge(LONG_TIMEOUT).await.expect("all members take a snapshot");
+    restart_all(&mut cluster).await;
+    assert!(cluster.node(1).with_timeout(LONG_TIMEOUT).read(Some(Some(0))).await.expect("all run") == [Some(mails)]);
+    cluster.shutdown().await;
+}

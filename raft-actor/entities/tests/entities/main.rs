@@ -7,6 +7,7 @@ mod formats;
 mod handlers;
 mod incidents;
 mod keys_and_jobs;
+mod large_values;
 mod like_an_actor;
 mod messages;
 mod moves;
