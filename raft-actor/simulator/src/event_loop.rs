@@ -92,7 +92,9 @@ pub(crate) struct Engine {
     pub(super) interception: ActiveInterceptRule,
     outgoing: Vec<OutgoingPacket>,
     /// Number of messages sent.
-    sent: u64,
+    pub(super) sent: u64,
+    /// How many of them were sent before all faults were healed.
+    pub(super) sent_amid_faults: u64,
     /// Number of snapshots that hosts have started to send.
     pub(super) snapshots_sent: u64,
     /// The last time without any leader that the simulation has caused, if there was one.
@@ -269,6 +271,7 @@ impl Engine {
             interception: ActiveInterceptRule::default(),
             outgoing: Vec::new(),
             sent: 0,
+            sent_amid_faults: 0,
             snapshots_sent: 0,
             outage: None,
             recovered: None,

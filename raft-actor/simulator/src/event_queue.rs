@@ -33,6 +33,10 @@ impl<E> EventQueue<E> {
         self.events.pop_first().map(|((at_us, ..), event)| (at_us, event))
     }
 
+    pub(super) fn events(&self) -> impl Iterator<Item = &E> {
+        self.events.values()
+    }
+
     /// Removes the events that are not `wanted`.
     pub(super) fn retain(&mut self, wanted: impl Fn(&E) -> bool) {
         self.events.retain(|_, event| wanted(event));

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::event_loop::Engine;
 use crate::disk_readers::GROUP;
-use crate::event_loop::{Node, SimSetup};
+use crate::event_loop::{Event, Node, SimSetup};
 use crate::server_process::ProcessReport;
 use crate::{
     Failure, Fault, FaultKind, ObservedState, RareSituationCounts, Report, Request, Sim, SimCluster, SimRng, Violation,
@@ -127,9 +127,14 @@ impl World {
         self.engine.all_groups_can_spare(node)
     }
 
-    /// Returns whether no server is shutting down, or is still at work that a fault has made slow.
+    /// Returns whether no server is shutting down, or is still at work that a fault has made slow, and whether the messages from before
+    /// [`heal_all`](Self::heal_all) have arrived. A slow link may hold a write for seconds after its caller has given up.
     pub fn is_calm(&self) -> bool {
-        self.engine.nodes.iter().all(|node| !node.is_leaving && node.clock.work_time_left() < Duration::from_millis(1))
+        let Engine { nodes, schedule, sent_amid_faults, .. } = &self.engine;
+        let is_old_message =
+            |event: &Event| matches!(event, Event::Deliver { number, .. } if number <= sent_amid_faults);
+        nodes.iter().all(|node| !node.is_leaving && node.clock.work_time_left() < Duration::from_millis(1))
+            && !schedule.events().any(is_old_message)
     }
 
     /// Cuts a server's power, until it is [switched on](Self::switch_on).

@@ -258,7 +258,8 @@ impl<'a> Run<'a> {
         self.operator.end_faults(self.world);
         self.wait_for(|run| {
             require(run.world.is_calm(), "hosts_recover", || {
-                "a host does not finish its shutdown, a sync, or a batch of entries".to_owned()
+                "a host does not finish its shutdown, a sync, or a batch of entries, or an old message does not arrive"
+                    .to_owned()
             })
         })?;
         self.wait_for(|run| {

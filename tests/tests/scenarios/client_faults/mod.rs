@@ -130,3 +130,23 @@ fn retry_after_the_lifetime_is_not_applied_again() {
         cluster.require(write, if cluster.kind == Kind::Entity { Told::Applied } else { Told::MaybeApplied })
     });
 }
+
+/// The last checks of a run begin when the world is calm, and take for granted that no earlier write is applied later.
+#[test]
+fn world_is_not_calm_while_a_slow_link_holds_a_write() {
+    with_each_client(|cluster| {
+        if cluster.kind == Kind::Remote {
+            return Ok(());
+        }
+        cluster.world.set_bandwidth(cluster.caller, cluster.leader, Some(50_000));
+        let write = cluster.begin_write(50_000);
+        cluster.world.run_for(ms(10))?;
+        cluster.world.heal_all();
+        cluster.world.run_for(ms(100))?;
+        cluster.require_now(write, None)?;
+        let is_calm = cluster.world.run_until(ms(5_000), |world| world.is_calm())?;
+        cluster.world.require(is_calm, "the link delivers all that it holds")?;
+        cluster.world.run_for(ms(100))?;
+        cluster.require_now(write, Some(Told::Applied))
+    });
+}
