@@ -374,11 +374,11 @@ macro_rules! replicated_actor {
 /// What the expansion of [`replicated_actor!`](crate::replicated_actor) uses.
 #[doc(hidden)]
 pub mod support {
-    use crate::revision;
     use std::time::Duration;
 
     pub use actix::Message;
 
+    use crate::revision;
     use crate::state_machine::{ApplyContext, QueryContext};
 
     #[derive(Message)]

@@ -3,6 +3,7 @@
 //! Members with different versions of this library must compute the same state. So a change in how the library applies the log
 //! gets a number, its *revision*. The leader announces a revision in the log once all members understand it, and each member keeps
 //! the earlier rules until it applies that entry. [`ApplyContext::revision`] returns the revision of an entry.
+//! A new group begins with the newest revision that its founders share. An existing one rises only as far as it needs.
 //!
 //! Each constant is the first revision with a rule. Revision 0 has the rules of version 0.1.1.
 //!

@@ -171,8 +171,8 @@ pub enum WriteError {
     )]
     #[non_exhaustive]
     TooManyKeys {},
-    /// The group has had no idempotency key yet, and a member is down, has an earlier build, or limits the version of commands. Nothing
-    /// was applied.
+    /// The group does not use the [revision with keys](crate::revision::IDEMPOTENCY_KEYS) yet, and a member is down, has an earlier
+    /// build, or limits the version of commands. Nothing was applied.
     #[error(
         "idempotency keys begin to work once all members run, are upgraded, and have no limit on the version of commands. Nothing was applied"
     )]

@@ -18,7 +18,7 @@ use crate::messages::HandlesCommand;
 use crate::state_machine::StateMachine;
 use crate::state_machine::command::keyed::{self, KeyHash};
 
-/// A group's first key makes the leader raise the revision. The command is sent again after these delays, in milliseconds.
+/// In a group with an earlier revision, the first key makes the leader raise it. The command is sent again after these delays, in milliseconds.
 const UPGRADE_DELAYS_MS: [u64; 5] = [4, 16, 64, 256, 1_024];
 
 /// A handle for one command with an idempotency key. [`RaftHandle::once`] returns it.

@@ -140,7 +140,7 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
         let mut initial = if is_new { InitialState::of(&machine) } else { InitialState::default() };
         initial.needed_revision = initial.needed_revision.max(S::needs_revision().into());
         if let Some(revision) = S::first_revision() {
-            (initial.needed_revision, initial.revision_of_new_group) = (revision, revision);
+            initial.needed_revision = revision;
         }
         let preamble_note = machine.on_disk().and_then(|disk| disk.preamble_note()).map(Bytes::from);
         if preamble_note.is_some() {

@@ -207,7 +207,7 @@ impl HostActor {
                 apply_times,
                 exists,
             };
-            let InitialState { saved, needed_revision, revision_of_new_group } = machine.initial;
+            let InitialState { saved, needed_revision } = machine.initial;
             let preamble_note = machine.preamble_note;
             let machine = start_machine(Box::new(|| (machine.into_actor)(parts)), machines.as_ref());
             storage.do_send(LogReplyRecipients { group, failed: node.recipient(), space_notices: node.recipient() });
@@ -238,7 +238,6 @@ impl HostActor {
                 commands_version_max: versions.1.min(config.commands_version_max),
                 revision_max,
                 needed_revision,
-                revision_of_new_group,
                 follows_versions: config.follows_versions,
                 budget: Arc::clone(&resources.budget),
                 initial_state_entry: saved.map(|saved| command::initial_state_entry(&saved).into()),

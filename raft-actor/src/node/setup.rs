@@ -98,9 +98,8 @@ pub(crate) struct MemberSetup {
     pub(crate) commands_version_max: u32,
     /// The newest revision of the library's rules that this member agrees to.
     pub(crate) revision_max: u32,
-    /// The revision that the state machine needs, and the one that it needs if its group has no commands yet.
+    /// The revision that the state machine needs.
     pub(crate) needed_revision: u32,
-    pub(crate) revision_of_new_group: u32,
     /// Whether another group decides the version and the revision.
     pub(crate) follows_versions: bool,
     pub(crate) budget: Arc<crate::state_machine::HostBudget>,

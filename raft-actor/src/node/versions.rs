@@ -18,8 +18,9 @@
 //! A version never falls. A member that comes back with an older build applies nothing from the entry with the version
 //! on, until a newer build runs there. It still votes and stores the log.
 //!
-//! All this holds for the [revision](Versions), too, with one difference: the leader raises it only as far as the state machine
-//! needs. So other groups write nothing that earlier releases do not know.
+//! All this holds for the [revision](Versions), too, with one difference: the leader of an existing group raises it only as far as
+//! the state machine needs, so that the group can return to an earlier release. A [new group](Founding) has no earlier release. It
+//! gets the newest revision that its founders share, so that it does not need all members later, when it first uses a feature.
 //!
 //! In a group with [preambles](crate::state_machine::Preamble), the entry with a version carries its migrations. So the version waits
 //! for the revision that allows preambles, and each new leader that may raise it lets commands and reads wait, not only the first one.
@@ -56,8 +57,7 @@ pub(super) struct CommandVersions {
     own: Versions,
     /// The revision that the state machine needs, as far as this node knows.
     needed_revision: u32,
-    /// It is needed, too, unless the group turns out to have commands.
-    revision_of_new_group: u32,
+    founding: Founding,
     /// What the group uses that this one follows, if it follows one.
     followed: Option<Versions>,
     /// Whether this leader has logged that a member holds the revision back.
@@ -82,6 +82,16 @@ pub(super) struct CommandVersions {
     proposed_at: LogIndex,
 }
 
+/// Whether the group is new, and still has to get the newest revision that its founders share.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Founding {
+    /// This member has started without a history. It is a founder, unless the group turns out to have commands or a revision.
+    Possible,
+    /// This member has led the group before its first command. It keeps asking a slow founder, also after commands have begun.
+    Begun,
+    Over,
+}
+
 /// What the leader knows about the state machine of another member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum PeerVersion {
@@ -100,7 +110,7 @@ impl CommandVersions {
             own,
             in_use,
             needed_revision: 0,
-            revision_of_new_group: 0,
+            founding: Founding::Over,
             followed: None,
             has_reported_hold: false,
             awaited: Vec::new(),
@@ -132,7 +142,7 @@ impl CommandVersions {
 
     /// Returns what the group would use if this node were its only member.
     fn wanted(&self) -> Versions {
-        let revision = self.needed_revision.max(self.revision_of_new_group);
+        let revision = if self.founding == Founding::Over { self.needed_revision } else { revision::NEWEST };
         self.followed.unwrap_or(Versions { revision, ..self.own }).lowest(self.own)
     }
 
@@ -169,6 +179,18 @@ impl CommandVersions {
         let present = self.in_use.highest(self.appended);
         let can_migrate = !self.has_preambles || lowest.highest(present).revision >= revision::PREAMBLES;
         (lowest.exceeds(present) && can_migrate).then(|| lowest.highest(present))
+    }
+
+    /// Finds out whether this leader founds the group, and whether that is done.
+    fn follow_founding(&mut self, has_commands: bool, others: &[NodeId]) {
+        if self.founding == Founding::Possible {
+            self.founding = if has_commands { Founding::Over } else { Founding::Begun };
+        }
+        let has_answered = |id| matches!(self.others.get(id), Some(PeerVersion::Understands(_)));
+        let is_pending = self.appended.exceeds(self.in_use) || self.next(others.iter().copied()).is_some();
+        if !is_pending && others.iter().all(has_answered) {
+            self.founding = Founding::Over;
+        }
     }
 
     /// Logs once for each leadership that a member keeps the group at an earlier revision than it needs.
@@ -223,6 +245,11 @@ impl CommandVersions {
                 "all members understand version {version} of the commands, and the group uses it from now on");
         }
         if revision > self.in_use.revision {
+            if revision > self.appended.revision {
+                // Another leader has decided with which revision the group begins.
+                self.founding = Founding::Over;
+            }
+            self.must_check |= self.founding == Founding::Begun;
             let rules =
                 if revision == revision::TIMERS_AND_OUTBOXES { "timers and outboxes" } else { "the library's rules" };
             tracing::info!(%node, %group, revision,
@@ -235,12 +262,14 @@ impl CommandVersions {
         let (time_ms, in_use) = setup.sessions.time_and_version();
         let own = Versions { commands: setup.commands_version_max, revision: setup.revision_max };
         let first_wait_max = setup.raft.settings().election_timeout_min() / 2;
+        // The host may have written the first entry. A restored or recovered log continues far above it.
+        let has_history = setup.raft.log().last().index > LogIndex::new(1);
         Self {
             first_wait_max,
             has_preambles: setup.preamble_note.is_some(),
             is_unused: time_ms == 0,
             needed_revision: setup.needed_revision,
-            revision_of_new_group: setup.revision_of_new_group,
+            founding: if has_history { Founding::Over } else { Founding::Possible },
             followed: setup.follows_versions.then(Versions::default),
             ..Self::new((setup.links.streams.node, setup.links.streams.group), own, in_use)
         }
@@ -323,7 +352,9 @@ impl CommandVersions {
             PeerVersion::Understands(its) => Some(its.revision),
             PeerVersion::Asked { .. } => None,
         });
-        let (revision, present) = (answers.fold(self.wanted().revision, u32::min), self.in_use.highest(self.appended));
+        // A silent member may have an older build, so ask no more of it than necessary. Each build with preambles knows keys.
+        let necessary = self.wanted().revision.min(self.needed_revision.max(revision::IDEMPOTENCY_KEYS));
+        let (revision, present) = (answers.fold(necessary, u32::min), self.in_use.highest(self.appended));
         if revision > present.revision && cx.is_leader() && proposals::may_propose_own(cx) {
             self.propose(cx, Versions { revision, ..present });
         }
@@ -333,11 +364,11 @@ impl CommandVersions {
     /// Proposes an entry with a later version, if all members understand that version.
     fn raise_version_if_possible(&mut self, cx: &mut PartContext<'_>, log_time: &LogTime) {
         self.must_check = false;
-        if log_time.has_commands() {
-            self.revision_of_new_group = 0;
-        }
         self.report_held_revision();
         let others = || cx.raft.log().configuration().members().into_iter().filter(|id| *id != cx.node());
+        if self.founding != Founding::Over {
+            self.follow_founding(log_time.has_commands(), &Vec::from_iter(others()));
+        }
         match self.next(others()) {
             Some(version) => self.propose(cx, version),
             None => self.report_held_migration(others()),
@@ -397,90 +428,4 @@ impl CommandVersions {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const OWN: (NodeId, GroupId) = (NodeId::new(1), GroupId::new(1));
-    const MEMBERS: [u64; 2] = [2, 3];
-
-    fn version(commands: u32) -> Versions {
-        Versions { commands, revision: 0 }
-    }
-
-    fn others() -> impl Iterator<Item = NodeId> {
-        MEMBERS.into_iter().map(NodeId::new)
-    }
-
-    fn report_version(versions: &mut CommandVersions, member: u64, commands: u32, revision: u32) {
-        let (member, asked) = (NodeId::new(member), PeerVersion::Asked { id: 7, at: Time::ZERO });
-        versions.others.insert(member, asked);
-        versions.on_answer(member, 8, commands, revision);
-        assert_eq!(versions.others.get(&member), Some(&asked), "it answers another question");
-        versions.on_answer(member, 7, commands, revision);
-    }
-
-    fn report_understood_version(versions: &mut CommandVersions, member: u64, version: u32) {
-        report_version(versions, member, version, 0);
-    }
-
-    #[test]
-    fn group_uses_version_that_all_members_support() {
-        let mut versions = CommandVersions::new(OWN, version(5), version(1));
-        assert_eq!(versions.next(others()), None, "no member has answered");
-        report_understood_version(&mut versions, 2, 4);
-        assert_eq!(versions.next(others()), None, "one has not");
-        report_understood_version(&mut versions, 3, 3);
-        assert_eq!(versions.next(others()), Some(version(3)));
-        assert_eq!(versions.next([NodeId::new(2)]), Some(version(4)), "the other one was removed");
-        assert_eq!(versions.next([]), Some(version(5)), "this node is alone");
-        versions.appended = version(3);
-        assert_eq!(versions.next(others()), None, "it is in the log already");
-        versions.leader_changed();
-        versions.applied(version(3));
-        report_understood_version(&mut versions, 2, 3);
-        report_understood_version(&mut versions, 3, 3);
-        assert_eq!(versions.next(others()), None, "it is in use");
-    }
-
-    #[test]
-    fn absent_or_returned_member_holds_version_back() {
-        let mut versions = CommandVersions::new(OWN, version(2), version(1));
-        report_understood_version(&mut versions, 2, 2);
-        report_understood_version(&mut versions, 3, 2);
-        versions.forget_peer(NodeId::new(3));
-        assert_eq!(versions.next(others()), None);
-        report_understood_version(&mut versions, 3, 1);
-        assert_eq!(versions.next(others()), None, "it runs an older build now");
-    }
-
-    #[test]
-    fn build_without_versions_is_not_asked_again() {
-        let mut versions = CommandVersions::new(OWN, version(1), version(0));
-        report_understood_version(&mut versions, 2, 1);
-        report_understood_version(&mut versions, 3, 0);
-        assert_eq!(versions.next(others()), None);
-        assert!(!versions.must_ask(NodeId::new(3), Time::from_millis(60_000)));
-    }
-
-    #[test]
-    fn revision_rises_only_if_needed_and_understood_by_all() {
-        let newest = Versions { commands: 1, revision: 1 };
-        let mut versions = CommandVersions::new(OWN, newest, version(1));
-        MEMBERS.into_iter().for_each(|member| report_version(&mut versions, member, 1, 1));
-        assert_eq!(versions.next(others()), None, "the state machine has neither timers nor outboxes");
-        versions.needed_revision = 1;
-        assert_eq!(versions.next(others()), Some(newest));
-        report_understood_version(&mut versions, 3, 1);
-        assert_eq!(versions.next(others()), None, "version 0.1.1 gives only one answer");
-    }
-
-    #[test]
-    fn version_request_is_repeated_after_a_second() {
-        let mut versions = CommandVersions::new(OWN, version(1), version(0));
-        let member = NodeId::new(2);
-        assert!(versions.must_ask(member, Time::ZERO));
-        versions.others.insert(member, PeerVersion::Asked { id: 7, at: Time::ZERO });
-        assert!(!versions.must_ask(member, Time::from_millis(999)));
-        assert!(versions.must_ask(member, Time::from_millis(1_000)));
-    }
-}
+mod tests;

@@ -25,8 +25,6 @@ pub struct InitialState {
     pub(crate) saved: Option<Vec<u8>>,
     /// The revision that its timers and outboxes need.
     pub(crate) needed_revision: u32,
-    /// The revision that its feeds probably need. A group that has commands waits until a feed asks for it.
-    pub(crate) revision_of_new_group: u32,
 }
 
 impl InitialState {
@@ -44,11 +42,7 @@ impl InitialState {
         let found = Collections::within(state);
         let mut saved = Vec::new();
         let is_saved = found.has_limits && write_state(&mut state.clone(), &mut saved).is_ok();
-        Self {
-            saved: is_saved.then_some(saved),
-            needed_revision: found.needs_revision.into(),
-            revision_of_new_group: if found.has_feed_of_structs { 2 } else { 0 },
-        }
+        Self { saved: is_saved.then_some(saved), needed_revision: found.needs_revision.into() }
     }
 }
 
@@ -63,8 +57,6 @@ pub(super) fn adopt<S: Snapshot>(machine: &mut S, mut saved: &[u8]) -> io::Resul
 struct Collections {
     has_limits: bool,
     needs_revision: bool,
-    /// Whether the events of a feed have a type from outside of the standard library.
-    has_feed_of_structs: bool,
 }
 
 impl Collections {
@@ -82,12 +74,9 @@ impl Visitor for Collections {
     /// The name of a type contains those of its parameters, so this also finds the outboxes of an empty map.
     fn part(&mut self, name: &'static str) {
         let library = type_name::<Self>().split("::").next().unwrap_or_default();
-        let mut paths = name.split(|letter: char| !(letter.is_alphanumeric() || "_:".contains(letter)));
-        while let Some(path) = paths.find(|path| path.split("::").next() == Some(library)) {
+        let paths = name.split(|letter: char| !(letter.is_alphanumeric() || "_:".contains(letter)));
+        for path in paths.filter(|path| path.split("::").next() == Some(library)) {
             let name = path.rsplit("::").next();
-            let is_foreign =
-                |path: &str| path.split_once("::").is_some_and(|(of, _)| !matches!(of, "core" | "alloc" | "std"));
-            self.has_feed_of_structs |= name == Some("Feed") && paths.clone().any(is_foreign);
             self.has_limits |= matches!(name, Some("Outbox" | "Feed"));
             self.needs_revision |= matches!(name, Some("Outbox" | "Timers"));
         }
@@ -102,7 +91,7 @@ mod tests {
     use crate::collections::{Feed, Outbox, Timers};
 
     fn kinds(state: &impl Serialize) -> (bool, bool) {
-        let Collections { has_limits, needs_revision, .. } = Collections::within(state);
+        let Collections { has_limits, needs_revision } = Collections::within(state);
         (has_limits, needs_revision)
     }
 

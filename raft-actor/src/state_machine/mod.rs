@@ -263,8 +263,8 @@ pub trait StateMachine: Snapshot + Send + 'static {
         false
     }
 
-    /// Returns the [revision](ApplyContext::revision) that the group should use before a collection has asked for one. By default,
-    /// that follows from the collections in the state.
+    /// Returns the [revision](ApplyContext::revision) that an existing group should use before a collection has asked for one. By
+    /// default, that follows from the collections in the state. A new group begins with the newest revision.
     fn first_revision() -> Option<u32> {
         None
     }

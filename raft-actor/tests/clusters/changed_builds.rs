@@ -167,11 +167,28 @@ impl<T: Content> StateMachine for ByHand<T> {
 }
 
 #[test]
-fn only_a_group_with_timers_begins_with_the_revision() {
+fn first_command_of_a_new_group_has_the_newest_revision() {
     in_virtual_time(async {
-        let with_timers = start(only_host(&SimDisk::new(1)), ByHand(Timers::default())).await;
+        let raft = start(only_host(&SimDisk::new(1)), ByHand(Feed::default())).await;
+        assert_eq!(raft.write(()).await.unwrap(), raft_actor::revision::NEWEST);
+    });
+}
+
+/// Founds a group at revision 0, and starts its member again without a limit.
+async fn start_existing<S: StateMachine + Clone>(machine: S) -> RaftHandle<S> {
+    let disk = SimDisk::new(1);
+    let held = start(only_host(&disk).commands_version_max(0), machine.clone()).await;
+    sleep(Duration::from_secs(5)).await;
+    held.shutdown().await;
+    start(only_host(&disk), machine).await
+}
+
+#[test]
+fn existing_group_rises_to_revision_1_only_with_timers() {
+    in_virtual_time(async {
+        let with_timers = start_existing(ByHand(Timers::default())).await;
         assert_eq!(with_timers.write(()).await.unwrap(), 1);
-        let without = start(only_host(&SimDisk::new(1)), ByHand(Feed::default())).await;
+        let without = start_existing(ByHand(Feed::default())).await;
         for _ in 0..3 {
             assert_eq!(without.write(()).await.unwrap(), 0);
         }

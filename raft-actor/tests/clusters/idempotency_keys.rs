@@ -50,34 +50,6 @@ async fn keys_outlive_their_leader_snapshots_and_restarts() {
     cluster.shutdown().await;
 }
 
-#[tokio::test]
-async fn absent_or_invalid_key_raises_no_revision() {
-    let cluster = LocalCluster::<Counter>::start(1).await.expect("starts");
-    let raft = cluster.node(1);
-    for key in [&b""[..], &[b'x'; 256], &[0xff]] {
-        assert!(matches!(raft.once(Some(key)).apply_once(1).await, Err(WriteError::BadKey { .. })));
-    }
-    for sum in [1, 2] {
-        assert_eq!(raft.once(None::<&str>).apply_once(1).await.expect("it runs"), sum);
-    }
-    assert_eq!(raft.status().revision, 0);
-    assert_eq!(write(raft, &"x".repeat(255), 1).await, Ok(3));
-    cluster.shutdown().await;
-}
-
-#[tokio::test]
-async fn first_key_is_refused_until_all_members_are_known_to_take_it() {
-    let mut cluster = LocalCluster::<Counter>::builder(3).durable().start(Counter::default).await.expect("starts");
-    cluster.stop(3).await;
-    let raft = cluster.node(1).with_timeout(PATIENCE);
-    raft.read(()).await.expect("two run");
-    let refusal = raft.once(Some("a")).apply_once(5).await.expect_err("node 3 may have an earlier build");
-    assert_eq!((refusal.http_status_and_name(), refusal.maybe_applied()), ((503, "upgrade_pending"), false));
-    cluster.restart(3).await.expect("it starts again");
-    assert_eq!(write(cluster.node(3), "a", 7).await, Ok(7), "the refusal has not used the key");
-    cluster.shutdown().await;
-}
-
 /// Responds with the number of its commands, and with as many bytes as the values of the command add up to.
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Filler(u64);

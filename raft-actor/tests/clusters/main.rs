@@ -24,6 +24,7 @@ mod outbox_workers;
 mod rejoin;
 mod replicated_actors;
 mod restart;
+mod revisions;
 mod rolling_upgrades;
 mod sessions;
 mod shutdown;

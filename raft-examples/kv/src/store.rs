@@ -234,9 +234,9 @@ impl StateMachine for Store {
     type Query = Query;
     type Answer = Answer;
 
-    /// The feed gets the sizes of its changes, so it needs no later revision.
+    /// The timers need this revision, also in a member that starts from a snapshot.
     fn first_revision() -> Option<u32> {
-        Some(1)
+        Some(raft_actor::revision::TIMERS_AND_OUTBOXES)
     }
 
     fn apply(&mut self, ctx: &mut ApplyContext<'_>, command: Command) -> Outcome {

@@ -4,7 +4,7 @@ use std::time::SystemTime;
 
 use futures_util::future::{join_all, try_join_all};
 use futures_util::stream;
-use raft_actor::HostBuilder;
+use raft_actor::{HostBuilder, revision};
 use raft_actor_entities::prelude::*;
 use raft_actor_entities::{AdminError, EntityHost, EntityTypes, MessageState};
 use raft_test_support::wait::wait_until;
@@ -64,6 +64,24 @@ async fn log_of_the_old_rules_stops_a_changed_build_and_is_purged_by_the_same_on
     wait_until(|| shard.status().revision >= 2 && shard.status().first_log_index >= end.prev().prev()).await;
     host.shutdown().await;
     check_with_second_build(&site, paid).await
+}
+
+#[actix_rt::test]
+async fn new_cluster_gets_the_newest_revision_and_an_existing_one_only_that_of_its_shards() -> Outcome {
+    let (new, existing) = (Site::of(3)?, Site::of(3)?);
+    for (site, version_max, expected) in
+        [(&new, u32::MAX, revision::NEWEST), (&existing, 0, 0), (&existing, u32::MAX, revision::JOB_SIZES)]
+    {
+        let builders = (1..=3).map(|id| site.host(id).commands_version_max(version_max));
+        let hosts = try_join_all(builders.map(|host| start::<first::Mall>(host, EntityOptions::new(2)))).await?;
+        hosts[0].0.admin().wait_until_balanced().await?;
+        let members = Vec::from_iter(hosts.iter().flat_map(|(host, _)| host.admin().host().admins()));
+        wait_until(|| members.iter().all(|member| member.status().revision >= expected)).await;
+        hosts[0].1.entity::<first::Shop>("a").call(Act::Pay("b".into())).await?;
+        assert!(members.iter().all(|member| member.status().revision == expected));
+        join_all(hosts.iter().map(|(host, _)| host.shutdown())).await;
+    }
+    Ok(())
 }
 
 #[actix_rt::test]

@@ -132,6 +132,16 @@ async fn dump_is_a_schema_and_scripts_switch_foreign_keys() {
 }
 
 #[actix_rt::test]
+async fn new_database_gets_the_newest_revision() {
+    let mut cluster = Cluster::new(3);
+    cluster.restart_all(with_schema("CREATE TABLE t (a)")).await;
+    cluster.any().watch().wait_for(|status| status.revision == raft_actor::revision::NEWEST).await.expect("it runs");
+    cluster.must("INSERT INTO t VALUES (1)").await;
+    cluster.assert_agreement().await;
+    cluster.hosts.shut_down().await;
+}
+
+#[actix_rt::test]
 async fn old_log_with_statistics_replays_and_the_flags_of_the_schema_last() {
     let build = with_schema("-- exact\nPRAGMA case_sensitive_like = ON; CREATE TABLE t (a); CREATE INDEX i ON t (a)");
     let mut cluster = Cluster::new(3);

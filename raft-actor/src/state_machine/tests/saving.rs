@@ -159,7 +159,7 @@ fn snapshot_keeps_its_revision_and_a_later_one_is_refused() {
     let snapshots = SnapshotStore::in_memory(GroupId::new(1));
     let position = LogPosition::new(Term::new(3), LogIndex::new(7));
     let meta = SnapshotMeta { position, configuration: Configuration::default(), configured_at: LogPosition::ZERO };
-    let [known, later] = [4, 5].map(|revision| {
+    let [known, later] = [crate::revision::NEWEST, 99].map(|revision| {
         let mut sessions = Sessions::default();
         sessions.raise_versions(Versions { commands: 0, revision });
         save::<FailingList>(&snapshots, meta.clone(), &sessions, Vec::new()).expect("there is room");
@@ -167,7 +167,7 @@ fn snapshot_keeps_its_revision_and_a_later_one_is_refused() {
         assert_eq!(file.format().expect("in memory"), 3);
         load(&mut FailingList::default(), 0, &mut file.body()).map(|loaded| loaded.versions().revision)
     });
-    assert_eq!(known.expect("this build knows it"), 4);
+    assert_eq!(known.expect("this build knows it"), crate::revision::NEWEST);
     let error = later.expect_err("this build does not know it").to_string();
-    assert!(error.contains("uses revision 5 of the rules of raft-actor"), "{error}");
+    assert!(error.contains("uses revision 99 of the rules of raft-actor"), "{error}");
 }
