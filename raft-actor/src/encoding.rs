@@ -18,10 +18,13 @@ use rmp_serde::{decode, encode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+#[cfg(test)]
+mod borrowing_tests;
 mod content_size;
 mod field_hashes;
 mod fingerprint;
 mod head;
+mod json;
 mod large_stack;
 #[cfg(test)]
 mod oracle_tests;
@@ -30,7 +33,6 @@ mod state_hash;
 mod stream;
 #[cfg(test)]
 mod tests;
-mod text;
 mod tokens;
 pub(crate) mod walk;
 mod writer;
@@ -40,11 +42,11 @@ pub(crate) use field_hashes::{Comparison, StateHash};
 use fingerprint::Fingerprint;
 use head::is_nested_less_than;
 pub(crate) use head::value_length;
+pub(crate) use json::to_json;
 use large_stack::on_large_stack;
 use reader::Reader;
 pub(crate) use state_hash::{hash_command, hash_in_order, hash_state, hash_value};
 pub(crate) use stream::{check, read_state, write_state};
-pub(crate) use text::to_text;
 use tokens::{Dialect, Tokens};
 use writer::{EncodingForm, LossyConstructs, Writable, write, write_stream};
 

@@ -35,7 +35,7 @@ use crate::state_machine::guard::{GuardSetup, RecentDigests, RecordFile, StateGu
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::waiters::WaiterLimit;
 use crate::state_machine::{
-    ApplyLimit, InitialState, LoadedMachineProgress, MachineActorSetup, MachineReportRecipients,
+    ApplyLimit, LoadedMachineProgress, MachineActorSetup, MachineReportRecipients,
     SharedSessions, StateMachineActor,
 };
 use crate::transport::Outbound;
@@ -227,7 +227,7 @@ impl HostActor {
                 apply_times,
                 exists,
             };
-            let InitialState { needed_revision, revision_of_new_group, .. } = machine.initial;
+            let needed_revision = machine.initial.needed_revision;
             let initial_digest = machine.initial_digest.and_then(|digest| digest.compute(&|| true).ok());
             let initial_state_entry = machine.initial.into_entry(build, initial_digest.map(|hash| hash.whole));
             let preamble_note = machine.preamble_note;
@@ -260,7 +260,6 @@ impl HostActor {
                 commands_version_max: versions.1.min(config.commands_version_max),
                 revision_max,
                 needed_revision,
-                revision_of_new_group,
                 follows_versions: config.follows_versions,
                 budget: Arc::clone(&resources.budget),
                 initial_state_entry: initial_state_entry.map(Into::into),

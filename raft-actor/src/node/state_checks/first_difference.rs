@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use raft_actor_core::{LogIndex, NodeId};
 
 use super::RunningCheck;
-use crate::encoding::to_text;
+use crate::encoding::to_json;
 use crate::envelope::CommandDigest;
 use crate::handle::FirstDifference;
 use crate::state_machine::guard::TracedCommand;
@@ -33,7 +33,7 @@ fn between(mut after: LogIndex, check: LogIndex, own: &[TracedCommand], other: &
         let found = other.binary_search_by_key(&digest.index, |its| its.index).ok().filter(|_| digest.index > after);
         let Some(its) = found.map(|at| other[at]) else { continue };
         if its.hash != digest.hash {
-            let text = || bytes.as_deref().map_or("(too large to show)".to_owned(), to_text);
+            let text = || bytes.as_deref().map_or("(too large to show)".to_owned(), |bytes| to_json(bytes, &|_, _| None));
             return FirstDifference { after, index: digest.index, command: (digest.previous <= after).then(text) };
         }
         after = digest.index;
