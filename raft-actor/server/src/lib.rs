@@ -22,7 +22,7 @@
 //! Most programs need none of the modules. [`http`] and [`input`] help with routes and options of your own, and [`data_dir`],
 //! [`access`] and [`signals`] with tools for operators. The others let a program [run with options](Server::run_config) that it has built itself.
 //!
-//! The features `tls`, `entities` and `tower` are on by default. A program that does not need them builds faster without them.
+//! The features `tls` and `tower` are on by default. A program that does not need them builds faster without them.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 #![cfg_attr(docsrs, feature(doc_cfg))]
@@ -37,7 +37,6 @@ mod certificates;
 mod commands;
 mod connection_limit;
 mod dev;
-#[cfg(feature = "entities")]
 mod entities;
 mod fault_switch;
 mod history;

@@ -67,7 +67,6 @@ pub(crate) struct NodePlace {
     /// The application's own port. It stays open while the node restarts.
     pub(crate) port: Option<Arc<ApplicationPort>>,
     /// The value of `--replace-after`.
-    #[cfg_attr(not(feature = "entities"), expect(dead_code, reason = "one group gets it with its settings"))]
     pub(crate) replace_after: Option<Duration>,
     /// Set when `raftctl init` lets this node found its cluster.
     pub(crate) founding: Arc<Mutex<Option<Founding>>>,
@@ -93,7 +92,6 @@ pub(crate) struct Founding {
     /// Whether the cluster serves only after a restore.
     pub(crate) awaits_restore: bool,
     /// The nodes that wait, and are added next.
-    #[cfg_attr(not(feature = "entities"), expect(dead_code, reason = "one group serves while they are added"))]
     pub(crate) joining: Vec<NodeId>,
 }
 

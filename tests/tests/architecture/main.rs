@@ -6,6 +6,7 @@
 mod api_docs;
 mod boundaries;
 mod documents;
+mod features;
 mod licences;
 mod source;
 

@@ -8,7 +8,6 @@ use crate::access::Role;
 
 /// A request that is not valid. The text says what to change.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[cfg_attr(not(feature = "entities"), expect(dead_code, reason = "some errors are about shards"))]
 pub(crate) enum InvalidRequest {
     #[error("{detail}")]
     BadParameter { detail: String },
