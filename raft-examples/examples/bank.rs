@@ -95,5 +95,6 @@ fn main() -> std::process::ExitCode {
         .routes(|app| app.route("/accounts/{name}/deposit", web::post().to(deposit)))
         .routes(|app| app.route("/accounts/{name}/transfer", web::post().to(transfer)))
         .routes(|app| app.route("/accounts/{name}", web::get().to(show)))
+        .retry_headers(|_method, _path| false)
         .main()
 }

@@ -4,7 +4,7 @@ use std::any::type_name_of_val;
 use std::ffi::OsString;
 use std::marker::PhantomData;
 use std::process::ExitCode;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 
 use actix_web::web::{Data, ServiceConfig};
 use futures_util::{FutureExt, TryFutureExt};
@@ -82,7 +82,6 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
         let mut words = path.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
         let log_target = words.find(|word| !word.is_empty()).unwrap_or(name);
         let (adjust_host, routes, roles, tasks) = Default::default();
-        let retry_headers = if service.has_entities() { RetryHeaders::Refused } else { RetryHeaders::Unknown };
         Self {
             program: Program::named(name),
             log_target,
@@ -91,7 +90,7 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
             adjust_host,
             routes,
             roles,
-            retry_headers,
+            retry_headers: RetryHeaders::Unknown { warning: Once::new() },
             tasks,
         }
     }
@@ -141,8 +140,8 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     /// [`write_once`](raft_actor::RaftHandle::write_once). The function gets a method and a path, as that of [`roles`](Self::roles)
     /// does. All other routes answer a change that has these headers with 400, because they would apply a retry twice.
     ///
-    /// Without this call, entities and the routes of `serve_http` refuse the headers. The [routes](Self::routes) of a single
-    /// group get them, with a handle that refuses all writes but `write_once`.
+    /// Without this call, the routes of `serve_http` refuse the headers. All [routes](Self::routes) of actix-web get them, and the
+    /// first such request logs a warning.
     pub fn retry_headers(mut self, are_honoured: impl Fn(&str, &str) -> bool + Send + Sync + 'static) -> Self {
         self.retry_headers = RetryHeaders::Declared(Box::new(are_honoured));
         self

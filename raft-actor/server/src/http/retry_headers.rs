@@ -1,7 +1,11 @@
 //! Refuses `Raft-Client-Id` and `Raft-Sequence` where a route would ignore them. Their sender believes that a retry is safe.
+//!
+//! A request is refused before its route runs, or not at all, because a route may already have had an effect when it writes.
+
+use std::sync::Once;
 
 use actix_web::HttpRequest;
-use raft_actor::web::support::{require_write_once, retry_header};
+use raft_actor::web::support::retry_header;
 
 use super::paths::{OnApplicationPort, for_each_reading, operator_path};
 use super::request_errors::InvalidRequest;
@@ -10,10 +14,8 @@ use super::request_errors::InvalidRequest;
 pub(crate) enum RetryHeaders {
     /// The program says it for a method and a path.
     Declared(Box<HonoursFn>),
-    /// No route does. Entities have no `write_once`, so this is their default.
-    Refused,
-    /// The program has not said it. A route of actix-web may pass the headers to `write_once`, so its handle refuses only other writes.
-    Unknown,
+    /// The program has not said it. A route of actix-web may honour the headers in any way, so it gets them, with one warning.
+    Unknown { warning: Once },
 }
 
 type HonoursFn = dyn Fn(&str, &str) -> bool + Send + Sync;
@@ -34,10 +36,15 @@ impl RetryHeaders {
                 for_each_reading(request, |path| is_honoured &= honours(request.method().as_str(), path));
                 is_honoured
             }
-            Self::Refused => false,
-            Self::Unknown if request.app_data::<OnApplicationPort>().is_some() => false,
-            Self::Unknown => {
-                require_write_once(request);
+            Self::Unknown { .. } if request.app_data::<OnApplicationPort>().is_some() => false,
+            Self::Unknown { warning } => {
+                warning.call_once(|| {
+                    tracing::warn!(
+                        "a client sends Raft-Client-Id or Raft-Sequence, and expects that its retries are applied once. A route \
+                         that ignores these headers applies them twice. Name the routes that honour them with \
+                         Server::retry_headers, so that all others refuse such requests"
+                    );
+                });
                 true
             }
         }

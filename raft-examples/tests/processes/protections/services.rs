@@ -49,6 +49,14 @@ async fn add_once(raft: RaftHandle<Sum>, http: HttpRequest, amount: web::Json<u6
     Ok(raft.with_timeout(DEADLINE).write_once(client, sequence.parse().expect("a number"), *amount).await?.to_string())
 }
 
+/// Honours the headers for the payment. The writes around it are harmless to repeat.
+async fn pay(raft: RaftHandle<Sum>, http: HttpRequest, amount: web::Json<u64>) -> actix_web::Result<String> {
+    add(raft.clone(), web::Json(0)).await?;
+    let sum = add_once(raft.clone(), http, amount).await?;
+    add(raft, web::Json(0)).await?;
+    Ok(sum)
+}
+
 fn router(node: RunningNode<Sum>) -> axum::Router {
     let add = |amount: String| async move {
         let sum = node.raft().with_timeout(DEADLINE).apply_once(amount.parse().expect("a number")).await;
@@ -64,6 +72,7 @@ fn router(node: RunningNode<Sum>) -> axum::Router {
 fn run_service(args: Vec<std::ffi::OsString>) {
     let server = Server::new("sum", |_| Ok(Sum::default()))
         .routes(|app| app.route("/add", web::post().to(add)).route("/once", web::post().to(add_once)))
+        .routes(|app| app.route("/pay", web::post().to(pay)))
         .routes(|app| app.route("/documents/{name:.*}", web::to(|name: web::Path<String>| async { name.into_inner() })))
         .roles(|method, path| match method {
             "GET" if path.starts_with("/documents/private/") => Some(Role::Administer),
@@ -110,7 +119,7 @@ fn retry_headers_are_honoured_or_refused() {
 }
 
 #[test]
-fn entities_refuse_retry_headers() {
+fn bank_refuses_retry_headers() {
     let site = Site::new();
     let mut bank = site.node(Program::server(example_path("bank")), "");
     bank.restart();
@@ -129,9 +138,10 @@ fn released_program_keeps_its_headers_and_is_told_of_its_open_port() {
     let service = start(&site, "listener", "--tokens tokens");
     let bearer = format!("Bearer {}", site.succeed("cat shop").trim());
     let headers = [ONCE[0], ONCE[1], ("Authorization", &bearer)];
-    assert_eq!([0, 1].map(|_| send(&site.client(), "POST", "/once", "5", &headers)), ["200 5", "200 5"]);
-    assert_eq!(send(&site.client(), "POST", "/add", "5", &headers), "400 bad_precondition");
-    assert_eq!(send(&site.cluster.ports.app_client(0), "POST", "/add", "1", &[]), "200 6");
+    assert_eq!([0, 1].map(|_| send(&site.client(), "POST", "/pay", "5", &headers)), ["200 5", "200 5"]);
+    assert_eq!(send(&site.client(), "POST", "/add", "5", &headers), "200 10", "a route may detect retries by itself");
+    assert_eq!(send(&site.cluster.ports.app_client(0), "POST", "/add", "1", &[]), "200 11");
+    eventually("one warning", || (service.printed().matches("Server::retry_headers").count() == 1).then_some(()));
     let warning = format!("does not protect {} (--app)", site.cluster.ports.app(0));
     eventually(&warning, || service.printed().contains(&warning).then_some(()));
 }
