@@ -129,6 +129,15 @@ pub(crate) enum DialError {
     Io(io::Error),
 }
 
+impl DialError {
+    /// Returns whether the other end accepted the connection, and reset it before this thread saw it open. A proxy does so while
+    /// its target is down. Without a listener, the error is `ConnectionRefused`.
+    pub(crate) fn was_accepted(&self) -> bool {
+        use io::ErrorKind::{BrokenPipe, ConnectionReset};
+        matches!(self, Self::Io(error) if matches!(error.kind(), ConnectionReset | BrokenPipe))
+    }
+}
+
 /// The result of a look-up or of an attempt to connect.
 enum DialEvent {
     Found(CandidateAddress, Result<Vec<SocketAddr>, DialError>),

@@ -289,6 +289,17 @@ mod tests {
         assert_eq!((peer.preferred(), peer.fallbacks().len()), (vec!["old:1".to_owned()], CONFIGURED_MAX));
     }
 
+    /// Whether a reset fails the connect or the handshake depends only on which thread runs first.
+    #[test]
+    fn proxy_that_resets_at_once_is_not_bypassed() {
+        use std::io::ErrorKind::{BrokenPipe, ConnectionRefused, ConnectionReset};
+        let has_moved = [ConnectionRefused, ConnectionReset, BrokenPipe].map(|kind| {
+            let error = crate::dial::DialError::Io(kind.into());
+            ConnectFailures(vec![(CandidateAddress::new("proxy:1".to_owned()), error.into())]).indicate_peer_moved()
+        });
+        assert_eq!(has_moved, [true, false, false]);
+    }
+
     #[test]
     fn unusable_addresses_are_not_announced() {
         let from = IpAddr::from([10, 0, 0, 7]);

@@ -132,7 +132,7 @@ impl ConnectFailures {
     /// cannot reach the peer.
     pub(super) fn indicate_peer_moved(&self) -> bool {
         self.0.iter().all(|(_, error)| match error {
-            ConnectError::Dial(_) => true,
+            ConnectError::Dial(error) => !error.was_accepted(),
             ConnectError::Unanswered(_) | ConnectError::Tls(_) => false,
             ConnectError::Handshake(error) => matches!(
                 error,
