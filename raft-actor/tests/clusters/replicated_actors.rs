@@ -7,7 +7,7 @@ use futures_util::{StreamExt, TryStreamExt};
 use raft_actor::messages::HandlesCommand;
 use raft_actor::prelude::*;
 use raft_actor::{GroupId, WriteError, remote};
-use raft_test_support::wait::wait_until;
+use raft_test_support::wait::{eventually_async, wait_until};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
@@ -197,11 +197,17 @@ async fn failed_delivery_returns_after_doubling_delays() {
 #[tokio::test]
 async fn former_leader_does_not_forward_its_own_work() {
     let cluster = durable_cluster().await;
-    let raft = cluster.leader().await.with_timeout(LONG_TIMEOUT);
-    let (id, term) = (raft.status().node_id, raft.status().term);
-    raft.call_as_leader(term, Ring(1)).await.expect("it leads");
+    handle_with_long_timeout(&cluster, 1).call(Ring(1)).await.expect("served");
     // That command raises the revision, so each member replaces its log. A later snapshot would hide what became of the next command.
     wait_until(|| cluster.running().all(|node| node.status().snapshot_index > LogIndex::ZERO)).await;
+    // On a busy machine, a leader can lose its term at any moment. This command is harmless to repeat, and all that follows also
+    // holds for a node that has lost the term since.
+    let (raft, id, term) = eventually_async("a leader commits a command in its own term", async || {
+        let raft = cluster.leader().await.with_timeout(LONG_TIMEOUT);
+        let (id, term) = (raft.status().node_id, raft.status().term);
+        raft.call_as_leader(term, Set(1, 3_600_000)).await.ok().map(|_| (raft, id, term))
+    })
+    .await;
     cluster.network().isolate(id);
     let cut_off = raft.call_as_leader(term, Ring(2));
     let other = handle_with_long_timeout(&cluster, id.get() % 3 + 1);
