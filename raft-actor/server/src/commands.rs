@@ -36,12 +36,7 @@ pub(crate) fn run_program(
             };
             return code;
         }
-        // `dev` prints the important events itself, so the library logs only warnings. `node` also logs its role, which members it
-        // waits for, and what administrators do.
-        let log = log_to_stderr(&match config.command {
-            Command::Node(_) => format!("warn,raft_actor=info,{log_target}=info,raft_transport::tls=info"),
-            Command::Dev(_) => "warn".to_owned(),
-        });
+        let log = log_to_stderr(&default_filter(matches!(config.command, Command::Dev(_)), log_target));
         let (data_dir, is_shared) = match &config.command {
             Command::Node(options) => (options.data_dir.clone(), false),
             Command::Dev(options) => (options.data_dir.clone(), true),
@@ -60,6 +55,14 @@ pub(crate) fn run_program(
     })
 }
 
+/// Returns what is logged without `RUST_LOG`. Both commands log the lines of the program, and those of actix-web's `Logger` if it
+/// uses that. `dev` prints the important events itself, so the library logs only warnings. `node` also logs its role, which members
+/// it waits for, and what administrators do.
+pub(crate) fn default_filter(is_dev: bool, log_target: &str) -> String {
+    let library = if is_dev { "" } else { ",raft_actor=info,raft_transport::tls=info" };
+    format!("warn{library},{log_target}=info,actix_web::middleware::logger=info")
+}
+
 /// Runs the command until the process is asked to stop.
 pub(crate) fn run(
     config: ValidatedConfig,
@@ -67,6 +70,10 @@ pub(crate) fn run(
     log: Option<LineSender>,
 ) -> BoxFuture<'static, Result<(), Failure>> {
     Box::pin(async move {
+        // Only now, so that a program can set a logger of its own at any time before.
+        if let Some(filter) = log.as_ref().and_then(LineSender::filter) {
+            filter.cover_log_crate();
+        }
         let (more, application) = (config.more_options()?, Arc::new(application));
         match config.command {
             Command::Node(options) => node::run(application, options, more, log).await,

@@ -14,12 +14,18 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use tracing::Subscriber;
+use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::SubscriberExt;
-use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::advice::with_options;
 
+mod apply_span;
+mod line_format;
+#[cfg(test)]
+mod line_tests;
+mod log_crate;
 mod log_filter;
 
 pub use log_filter::{LogFilter, LogLevel, LogLevelError};
@@ -78,21 +84,33 @@ pub fn log_to_stderr(default_filter: &str) -> Output {
     let default = || (default_filter, default_filter.parse().expect("the programs know what a filter is"));
     let asked = std::env::var("RUST_LOG").ok().filter(|asked| !asked.trim().is_empty());
     let filter = asked.as_ref().map(|asked| log_filter::parse_variable(asked));
-    let layer = tracing_subscriber::fmt::layer()
-        .with_ansi(io::stderr().is_terminal())
-        .with_writer(LogWriter { lines: output.lines(), may_advise: false })
-        .log_internal_errors(false);
     let lines = output.lines();
     if let (Some(asked), Some(Err(error))) = (&asked, &filter) {
         lines.push_line(format_args!("RUST_LOG={asked} cannot be read: {error}. Logging {default_filter}"));
     }
     let (level, targets) = asked.as_deref().zip(filter.and_then(Result::ok)).unwrap_or_else(default);
-    let (filter, selects) = LogFilter::new(level, targets);
-    if tracing_subscriber::registry().with(selects).with(layer).try_init().is_ok() {
+    let (filter, subscriber) = subscriber(level, targets, output.lines(), io::stderr().is_terminal());
+    if tracing::subscriber::set_global_default(subscriber).is_ok() {
         lines.shared.lock_queue().filter = Some(filter);
         std::panic::set_hook(Box::new(move |panic| lines.push_line(panic_message(panic))));
     }
     output
+}
+
+/// Returns the subscriber that writes the log, and its filter.
+fn subscriber(
+    level: &str,
+    targets: Targets,
+    lines: LineSender,
+    has_colours: bool,
+) -> (LogFilter, impl Subscriber + Send + Sync + use<>) {
+    let (filter, selects) = LogFilter::new(level, targets);
+    let layer = tracing_subscriber::fmt::layer()
+        .with_ansi(has_colours)
+        .log_internal_errors(false)
+        .event_format(line_format::LineFormat)
+        .with_writer(LogWriter { lines, may_advise: false });
+    (filter, apply_span::WithApplySpans(tracing_subscriber::registry().with(selects).with(layer)))
 }
 
 /// Returns the text that the default panic hook prints. It does not go through `tracing`, because the panic may have

@@ -1,6 +1,7 @@
 //! What the program logs, and how that changes while it runs.
 
 use std::convert::Infallible;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -9,6 +10,8 @@ use tracing_subscriber::Registry;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::reload::{Handle, Layer};
 
+use super::log_crate;
+
 /// Selects what is logged. The clones of a filter change together.
 #[derive(Debug, Clone)]
 pub struct LogFilter {
@@ -16,6 +19,8 @@ pub struct LogFilter {
     levels: Arc<Mutex<LevelState>>,
     /// Notified when the log level is changed, so that the timer for a temporary level is set again.
     changed: Arc<Notify>,
+    /// Whether this filter also applies to the crate `log`.
+    covers_log_crate: Arc<AtomicBool>,
 }
 
 #[derive(Debug)]
@@ -48,7 +53,27 @@ impl LogFilter {
     pub(super) fn new(level: &str, targets: Targets) -> (Self, Layer<Targets, Registry>) {
         let (layer, targets) = Layer::new(targets);
         let levels = LevelState { usual: level.to_owned(), passing: None };
-        (Self { targets, levels: Arc::new(Mutex::new(levels)), changed: Arc::default() }, layer)
+        let (changed, covers_log_crate) = Default::default();
+        (Self { targets, levels: Arc::new(Mutex::new(levels)), changed, covers_log_crate }, layer)
+    }
+
+    /// Lets the records of the crate `log` into this log, unless the program has a logger for them.
+    pub(crate) fn cover_log_crate(&self) {
+        if log::set_logger(Box::leak(Box::new(log_crate::Bridge(self.clone())))).is_ok() {
+            self.covers_log_crate.store(true, Ordering::Relaxed);
+            self.update_log_crate();
+        }
+    }
+
+    /// Tells the crate `log` which records it need not build.
+    fn update_log_crate(&self) {
+        if self.covers_log_crate.load(Ordering::Relaxed) {
+            log::set_max_level(log_crate::max_level(|level| level <= LevelFilter::current()));
+        }
+    }
+
+    pub(super) fn passes(&self, target: &str, level: tracing::Level) -> bool {
+        self.targets.with_current(|targets| targets.would_enable(target, &level)).unwrap_or(false)
     }
 
     /// Changes what is logged, for a time or until the next change. `level` has the form of `RUST_LOG`.
@@ -101,6 +126,7 @@ impl LogFilter {
     fn apply(&self, targets: Targets) {
         // This fails only if the program has no logger any more.
         let _ = self.targets.reload(targets);
+        self.update_log_crate();
     }
 
     fn lock_levels(&self) -> MutexGuard<'_, LevelState> {
