@@ -95,6 +95,7 @@ fn main() -> std::process::ExitCode {
         .routes(|app| app.route("/accounts/{name}/deposit", web::post().to(deposit)))
         .routes(|app| app.route("/accounts/{name}/transfer", web::post().to(transfer)))
         .routes(|app| app.route("/accounts/{name}", web::get().to(show)))
+        .multi_threaded_http()
         .retry_headers(|_method, _path| false)
         .main()
 }

@@ -118,6 +118,7 @@ fn main() -> std::process::ExitCode {
     Server::entities_with_options::<Shop, Options>("orders", |_| EntityOptions::new(16))
         .routes(|app| app.route("/orders", web::get().to(list)))
         .routes(|app| app.route("/orders/{id}", web::post().to(place)).route("/orders/{id}", web::get().to(show)))
+        .multi_threaded_http()
         .retry_headers(|_method, _path| false)
         .task(|node| {
             let url = node.options().payments.clone();

@@ -22,6 +22,10 @@ pub(crate) struct Application {
     pub(crate) launch: Box<Launch>,
     pub(crate) tasks: Vec<Box<Task>>,
     pub(crate) routes: Vec<Box<Routes>>,
+    /// Whether the functions of `routes` may run once for each of several threads.
+    pub(crate) is_http_multi_threaded: bool,
+    /// The names of the application's own options.
+    pub(crate) own_options: Vec<String>,
     pub(crate) roles: Option<Arc<Roles>>,
     pub(crate) retry_headers: RetryHeaders,
 }

@@ -74,7 +74,7 @@ pub(crate) fn run(
         if let Some(filter) = log.as_ref().and_then(LineSender::filter) {
             filter.cover_log_crate();
         }
-        let (more, application) = (config.more_options()?, Arc::new(application));
+        let (more, application) = (config.more_options(&application)?, Arc::new(application));
         match config.command {
             Command::Node(options) => node::run(application, options, more, log).await,
             Command::Dev(options) => dev::run(application, options, more, log).await,
@@ -84,7 +84,7 @@ pub(crate) fn run(
 
 pub(crate) fn check(config: &ValidatedConfig, application: &Application) -> Result<(), Failure> {
     match &config.command {
-        Command::Dev(options) => dev::check(application, options, &config.more_options()?),
-        Command::Node(options) => node::check(application, options, &config.more_options()?),
+        Command::Dev(options) => dev::check(application, options, &config.more_options(application)?),
+        Command::Node(options) => node::check(application, options, &config.more_options(application)?),
     }
 }

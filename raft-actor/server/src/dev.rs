@@ -112,7 +112,7 @@ pub(super) async fn run(
         );
     }
     report.print_hint(&example_commands(&application, &options, &more));
-    serve(application, nodes, log, guard, more.threads, signals).await?;
+    serve(application, nodes, log, guard, more.http, signals).await?;
     report.print("stopped; the data is kept", &json!({ "event": "stopped" }));
     Ok(())
 }

@@ -76,7 +76,7 @@ pub(super) async fn run(
     let urls = options.http_peers.iter().map(|peer| peer.url.clone()).chain(options.readers.allowed_origins.clone());
     let host_names = HostNames::of_urls(urls.chain([http_url(&options, &more)]));
     let bind = move || transport(&of_transport.0, &of_transport.1);
-    let threads = more.threads;
+    let http_options = more.http;
     let build = move || host_builder(&of_host.0, &of_host.1, &more);
     let slot = NodeSlot::new(Arc::clone(&application), place, options.allow_chaos, bind, build);
     let running = slot.watch_node();
@@ -100,7 +100,7 @@ pub(super) async fn run(
     }
     tokio::spawn(report.report_leaders(slot.watch_node()));
     let node = ServedNode { slot: Arc::new(slot), listener, page, certificates, host_names };
-    serve(application, vec![node], log, guard, threads, signals).await
+    serve(application, vec![node], log, guard, http_options, signals).await
 }
 
 fn http_scheme(options: &Node) -> &'static str {

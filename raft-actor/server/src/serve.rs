@@ -19,12 +19,13 @@ use tokio::task::JoinSet;
 use super::access::ReloadableAccessList;
 use super::application::Application;
 use super::certificates::Certificates;
+use super::config::HttpOptions;
 use super::failure::Failure;
 use super::http::answers::AnswerBudget;
 use super::http::current_node::CurrentNode;
 use super::http::host_names::HostNames;
 use super::http::{self, chaos};
-use super::http_server::{StalledReaders, http_server};
+use super::http_server::{IdleConnections, StalledReaders, http_server};
 use super::node_slot::NodeSlot;
 use super::program::PortServer;
 use super::signals::{Request, Signals};
@@ -100,7 +101,7 @@ pub(super) async fn serve(
     nodes: Vec<ServedNode>,
     log: Option<LineSender>,
     guard: Option<Arc<ReloadableAccessList>>,
-    threads: usize,
+    options: HttpOptions,
     signals: Signals,
 ) -> Result<(), Failure> {
     let mut background = JoinSet::new();
@@ -112,7 +113,7 @@ pub(super) async fn serve(
     }
     let slots: Vec<Arc<NodeSlot>> = nodes.iter().map(|node| Arc::clone(&node.slot)).collect();
     let certificates = nodes.iter().map(|node| node.certificates.clone()).collect();
-    let mut servers = Vec::new();
+    let (mut servers, idle) = (Vec::new(), IdleConnections::new(options.idle_timeout));
     for ServedNode { slot, listener, page, certificates, host_names } in nodes {
         let recorded = Arc::clone(&slot);
         background.spawn(super::history::record(Arc::clone(&slot.history), move || recorded.node(), log.clone()));
@@ -134,6 +135,7 @@ pub(super) async fn serve(
             let (slots, page, log, certificates) = (slots.clone(), page.clone(), log.clone(), certificates.clone());
             let (guard, application) = (guard.clone(), Arc::clone(&application));
             let (answers, of_app) = (answers.clone(), stalled.clone());
+            let threads = if port.is_some() { options.app_threads } else { options.route_threads };
             let app = move || {
                 let app = App::new().app_data(slots.clone()).app_data(page.clone()).app_data(log.clone());
                 let app = app
@@ -147,7 +149,7 @@ pub(super) async fn serve(
                     Some(port) => http::routes::add_application_port(config, port),
                 })
             };
-            let server = http_server(listener, https.clone(), stalled.clone(), threads, app)?;
+            let server = http_server(listener, https.clone(), stalled.clone(), idle.clone(), threads, app)?;
             servers.push((server.handle(), tokio::spawn(server)));
         }
     }
@@ -169,6 +171,7 @@ pub(super) async fn serve(
         () = nodes_stopped.clone().then(|_| tokio::time::sleep(TASKS_END_WITHIN)) => {}
     }
     nodes_stopped.await;
+    idle.close_all().await;
     join_all(servers.into_iter().map(|(handle, server)| async move {
         handle.stop(true).await;
         let _ = server.await;

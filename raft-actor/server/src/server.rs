@@ -19,7 +19,7 @@ use crate::failure::{BoxError, Failure};
 use crate::http::retry_headers::RetryHeaders;
 use crate::node_context::{NodeSetup, RunningNode};
 use crate::one_group::{self, OneGroup};
-use crate::options::command_line;
+use crate::options::{command_line, own_names};
 use crate::output::LineSender;
 use crate::program::{PortServer, Program};
 use crate::service::{ApplicationPort, NodePlace, Service, StartFuture, TaskFuture};
@@ -39,6 +39,7 @@ pub struct Server<S, O = ()> {
     launch: Box<Launch<O>>,
     adjust_host: Vec<Box<AdjustHost<O>>>,
     routes: Vec<Box<Routes>>,
+    is_http_multi_threaded: bool,
     roles: Option<Arc<Roles>>,
     retry_headers: RetryHeaders,
     tasks: Vec<Box<Task<S, O>>>,
@@ -89,6 +90,7 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
             launch,
             adjust_host,
             routes,
+            is_http_multi_threaded: false,
             roles,
             retry_headers: RetryHeaders::Unknown { warning: Once::new() },
             tasks,
@@ -115,7 +117,8 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     }
 
     /// Adds routes of actix-web to the port of `--http`. Handlers take the node's `RaftHandle<S>` as an argument. They share their
-    /// threads with the health checks, so they must not block. The function runs once for each thread, so create shared data outside of it.
+    /// thread with the health checks, so they must not block. The function runs once for each node, in an actix System, unless
+    /// [`multi_threaded_http`](Self::multi_threaded_http) or `--host-threads` asks for more threads.
     ///
     /// The paths `/`, `/raft/..` and `/health/..` are taken.
     /// `web::Json` takes a body of any content type, so that `curl -d` works.
@@ -123,6 +126,15 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     /// With `--tokens`, `GET` and `HEAD` need the role `read`, and all other methods `write`; see [`roles`](Self::roles).
     pub fn routes(mut self, routes: impl Fn(&mut ServiceConfig) -> &mut ServiceConfig + Send + Sync + 'static) -> Self {
         self.routes.push(Box::new(move |config| _ = routes(config)));
+        self
+    }
+
+    /// Serves the [routes](Self::routes) on half of the machine's cores, and on at most 16. Default: one thread. The option
+    /// `--host-threads` overrides both.
+    ///
+    /// Each function of `routes` then runs once for each thread. So create the data that all requests share outside of it.
+    pub fn multi_threaded_http(mut self) -> Self {
+        self.is_http_multi_threaded = true;
         self
     }
 
@@ -208,6 +220,7 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     /// and I/O, such as that of `#[tokio::main]`. Prints errors, and returns the exit code: 2 for wrong options, 1 for other failures.
     ///
     /// It logs to standard error, unless the program has set a subscriber of `tracing`. `raftctl log-level` cannot change that one.
+    /// Its own log also has the records of the crate `log`, unless the program has set a logger for them.
     pub async fn run(self) -> ExitCode {
         let (name, log_target) = (self.program.name, self.log_target);
         match self.read_config(std::env::args_os().collect(), std::env::vars_os().collect()) {
@@ -247,9 +260,8 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
         commands::run(config, self.into_application(options), log).await
     }
 
-    fn into_application(self, options: O) -> Application {
-        let Self { program, service, launch, adjust_host, mut routes, roles, retry_headers, tasks, log_target: _ } =
-            self;
+    pub(crate) fn into_application(self, options: O) -> Application {
+        let Self { program, service, launch, adjust_host, mut routes, roles, retry_headers, tasks, .. } = self;
         let options = Arc::new(options);
         let (of_host, of_routes) = (Arc::clone(&options), Data::from(Arc::clone(&options)));
         routes.insert(0, Box::new(move |config| _ = config.app_data(of_routes.clone())));
@@ -267,6 +279,8 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
             tasks: tasks.collect(),
             launch: Box::new(move |host, place| launch(host, place, Arc::clone(&options))),
             routes,
+            is_http_multi_threaded: self.is_http_multi_threaded,
+            own_options: own_names(O::augment_args),
             roles,
             retry_headers,
         }

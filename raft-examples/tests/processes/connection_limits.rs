@@ -33,7 +33,7 @@ fn node_out_of_descriptors_refuses_new_clients() {
     limit_open_files(&cluster.nodes[at]);
     let leader = cluster.clients[at].clone();
     assert_eq!(leader.put("x", "before", WRITE_TIMEOUT_MS).expect("it leads").status, 200);
-    // The server closes a connection that is idle for five seconds, and this client would then be a newcomer.
+    // The pool of this client drops a connection that is idle for 15 seconds, and it would then be a newcomer.
     let (regular, (stop, stopped)) = (leader.clone(), mpsc::channel::<()>());
     let regular = std::thread::spawn(move || {
         loop {
@@ -64,6 +64,35 @@ fn node_out_of_descriptors_refuses_new_clients() {
         newcomer().put("x", "after", WRITE_TIMEOUT_MS).ok().filter(|answer| answer.status == 200)
     });
     assert!(cluster.nodes.iter_mut().all(Process::is_running));
+}
+
+/// Idle connections stay open for minutes, but they cannot keep new clients out for so long.
+#[test]
+fn idle_connections_keep_a_quarter_of_the_descriptors() {
+    let cluster = kv::start(1);
+    limit_open_files(&cluster.nodes[0]);
+    let request = b"GET /health/live HTTP/1.1\r\nHost: node\r\n\r\n";
+    let is_open = |mut connection: &TcpStream| loop {
+        match connection.read(&mut [0; 4096]) {
+            Ok(1..) => {}
+            end => return end.is_err_and(|error| error.kind() == std::io::ErrorKind::WouldBlock),
+        }
+    };
+    let connect = |_| {
+        let mut connection = TcpStream::connect(cluster.ports.http(0)).expect("the node listens");
+        connection.write_all(request).and(connection.set_nonblocking(true)).expect("a socket");
+        connection
+    };
+    let mut idle: Vec<TcpStream> = (0..FILES_MAX / 2).map(connect).collect();
+    eventually("those without a place are closed", || {
+        idle.retain(is_open);
+        (idle.len() as u64 <= FILES_MAX / 4).then_some(())
+    });
+    let mut kept = idle.first().expect("the others have outlasted them");
+    kept.set_nonblocking(false).and(kept.set_read_timeout(Some(DEADLINE))).and(kept.write_all(request)).expect("open");
+    let mut status = [0; 12];
+    kept.read_exact(&mut status).expect("an answer");
+    assert_eq!(&status, b"HTTP/1.1 200");
 }
 
 /// Returns how many bytes wait in the node's socket, or `None` while the client's socket can take more.

@@ -17,5 +17,5 @@ mod value_origins;
 
 pub use error::ConfigError;
 pub use origin::{Origin, Setting};
-pub(crate) use validated::MoreOptions;
 pub use validated::ValidatedConfig;
+pub(crate) use validated::{HttpOptions, MoreOptions};

@@ -273,3 +273,54 @@ fn default_threads_follow_the_cores() {
         .map(|(cores, nodes)| super::validated::default_threads(cores, nodes));
     assert_eq!(counts, [1, 1, 4, 1, 16]);
 }
+
+fn plain_server() -> crate::Server<raft_actor::test_counter::Counter> {
+    crate::Server::new("shop", |_| Ok(raft_actor::test_counter::Counter::default()))
+}
+
+/// Returns the settings for HTTP of one node on 16 cores.
+fn http_options<S: 'static, O: clap::Args + Send + Sync + 'static>(
+    server: crate::Server<S, O>,
+    args: &str,
+    variables: &[(&str, &str)],
+) -> HttpOptions {
+    let args = format!("shop dev --nodes 1 {args}").split_whitespace().map(OsString::from).collect();
+    let variables = variables.iter().map(|(name, value)| (name.into(), value.into())).collect();
+    let (config, options) = server.read_config(args, variables).expect("valid");
+    config.more_options_on(16, &server.into_application(options)).expect("valid").http
+}
+
+#[test]
+fn routes_have_one_thread_unless_more_are_asked_for() {
+    let threads = |server, args| {
+        let HttpOptions { route_threads, app_threads, .. } = http_options(server, args, &[]);
+        (route_threads, app_threads)
+    };
+    assert_eq!(threads(plain_server(), ""), (1, 8));
+    assert_eq!(threads(plain_server(), "--host-threads 3"), (3, 3));
+    assert_eq!(threads(plain_server().multi_threaded_http(), ""), (8, 8));
+    assert_eq!(threads(plain_server().multi_threaded_http(), "--host-threads 1"), (1, 1));
+}
+
+#[test]
+fn idle_timeout_is_an_option_like_the_others() {
+    let seconds = |args, variables| http_options(plain_server(), args, variables).idle_timeout.as_secs();
+    assert_eq!([seconds("", &[]), seconds("--http-idle-timeout 2h", &[])], [660, 7200]);
+    assert_eq!(seconds("", &[("SHOP_HTTP_IDLE_TIMEOUT", "90s")]), 90);
+    assert!(read_config("http-idle-timeout = \"75s\"", &[], "dev").is_ok());
+    assert!(read_config("http-idle-timeout = \"0s\"", &[], "dev").is_err_and(|why| why.contains("at least 1s")));
+}
+
+#[test]
+fn program_keeps_an_option_whose_name_a_later_release_uses() {
+    #[derive(clap::Args)]
+    struct Own {
+        #[arg(long)]
+        host_threads: u32,
+        #[arg(long)]
+        http_idle_timeout: u32,
+    }
+    let open = |_: &crate::NodeSetup<Own>| Ok(raft_actor::test_counter::Counter::default());
+    let http = http_options(crate::Server::with_options("shop", open), "--host-threads 5 --http-idle-timeout 7", &[]);
+    assert_eq!((http.route_threads, http.idle_timeout.as_secs()), (1, 660));
+}

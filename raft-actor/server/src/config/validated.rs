@@ -14,6 +14,7 @@ use super::option_catalog::{self, OptionCatalog};
 use super::origin::{Origin, Setting};
 use super::value_origins::OptionOrigins;
 use super::{environment, file};
+use crate::application::Application;
 use crate::options::{self, Command, CommandLine, OptionsError};
 use crate::snapshot_policy::SnapshotPolicy;
 
@@ -34,12 +35,23 @@ pub(crate) struct MoreOptions {
     snapshots: SnapshotPolicy,
     commands_version: Option<u32>,
     check_state_every: Option<Duration>,
-    /// The number of threads of each node for HTTP, and for shards.
-    pub(crate) threads: usize,
+    /// The number of threads of each node for shards.
+    threads: usize,
+    pub(crate) http: HttpOptions,
     /// The value of `--http`, which may have a host name.
     pub(crate) http_as_typed: Option<String>,
     pub(crate) app: Option<SocketAddr>,
     pub(crate) app_base: Option<u16>,
+}
+
+/// The settings of each node's HTTP servers.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct HttpOptions {
+    /// The threads for the port of `--http`. Each calls the functions of `Server::routes`.
+    pub(crate) route_threads: usize,
+    /// The threads for the port of `--app`. They share one service.
+    pub(crate) app_threads: usize,
+    pub(crate) idle_timeout: Duration,
 }
 
 /// HTTP and the handlers each get half of the cores. The log and the network have one thread each, so the default ends at 16.
@@ -126,15 +138,25 @@ impl ValidatedConfig {
         Ok((Self { command, settings, unknown_variables }, matches.clone()))
     }
 
-    pub(crate) fn more_options(&self) -> std::io::Result<MoreOptions> {
-        let typed =
-            |name: &str| Some(self.settings.iter().find(|setting| setting.name == name)?.values.first()?.trim());
+    pub(crate) fn more_options(&self, application: &Application) -> std::io::Result<MoreOptions> {
+        self.more_options_on(std::thread::available_parallelism().map_or(1, usize::from), application)
+    }
+
+    pub(super) fn more_options_on(&self, cores: usize, application: &Application) -> std::io::Result<MoreOptions> {
+        let settings = self.settings.iter().filter(|setting| !application.own_options.contains(&setting.name));
+        let typed = |name: &str| Some(settings.clone().find(|setting| setting.name == name)?.values.first()?.trim());
         let nodes = if let Command::Dev(dev) = &self.command { usize::from(dev.nodes) } else { 1 };
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let asked = typed(options::HOST_THREADS).and_then(|count| count.parse().ok());
+        let threads = asked.unwrap_or_else(|| default_threads(cores, nodes));
+        let idle_timeout = typed(options::HTTP_IDLE_TIMEOUT).unwrap_or(options::HTTP_IDLE_TIMEOUT_DEFAULT);
         Ok(MoreOptions {
-            threads: typed(options::HOST_THREADS)
-                .and_then(|count| count.parse().ok())
-                .unwrap_or_else(|| default_threads(cores, nodes)),
+            threads,
+            http: HttpOptions {
+                // A program may create its shared data in the function of its routes, so that runs once by default.
+                route_threads: if asked.is_some() || application.is_http_multi_threaded { threads } else { 1 },
+                app_threads: threads,
+                idle_timeout: options::parse_idle_timeout(idle_timeout).map_err(std::io::Error::other)?,
+            },
             snapshots: self.snapshot_policy(),
             commands_version: typed(options::COMMANDS_VERSION).and_then(|version| version.parse().ok()),
             check_state_every: typed(options::CHECK_STATE_EVERY)

@@ -18,6 +18,7 @@ use super::revocable_body::RevocableBody;
 use super::{access, answers, chaos, host_names};
 use crate::application::Application;
 use crate::connection_limit;
+use crate::http_server::ConnectionInUse;
 
 /// After how many milliseconds a browser asks again for a stream that could not begin.
 const RETRY_MS: u32 = 1000;
@@ -29,6 +30,7 @@ pub(crate) async fn check_request(
     mut request: ServiceRequest,
     next: Next<impl MessageBody + 'static>,
 ) -> Result<ServiceResponse<impl MessageBody>, Error> {
+    let _in_use = ConnectionInUse::of(request.request());
     let closes = connection_limit::is_over_limit(&request);
     let refusal = connection_limit::overload_response(&request)
         .or_else(|| check_headers(&request).err().map(|invalid| invalid.error_response()))

@@ -1,8 +1,9 @@
-//! A connection of the HTTP port, which fails when its reader has stopped reading.
+//! A connection of the HTTP port, which fails when its reader has stopped reading, and ends when it has been idle for long.
 
 use std::any::Any;
 use std::cell::Cell;
 use std::io;
+use std::ops::Deref;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::atomic::AtomicU64;
@@ -11,6 +12,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
+use actix_web::HttpRequest;
 use actix_web::dev::Extensions;
 use actix_web::rt::net::TcpStream;
 use raft_actor::web::Metrics;
@@ -18,6 +20,7 @@ use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
 
+use super::idle::{IdleConnections, IdleTimer};
 use crate::https;
 
 /// How long a connection may take no byte before it is closed.
@@ -80,6 +83,8 @@ impl StalledReaders {
 pub(crate) struct ConnectionState {
     is_blocked: Cell<bool>,
     resets: Cell<bool>,
+    /// The number of its [`ConnectionInUse`].
+    uses: Cell<usize>,
 }
 
 impl ConnectionState {
@@ -100,6 +105,31 @@ impl ConnectionState {
     }
 }
 
+/// Keeps a connection from counting as idle while a handler runs or a body is sent, however long they are silent.
+pub(crate) struct ConnectionInUse(Rc<ConnectionState>);
+
+impl ConnectionInUse {
+    pub(crate) fn of(request: &HttpRequest) -> Self {
+        let state = request.conn_data::<Rc<ConnectionState>>().cloned().unwrap_or_default();
+        state.uses.update(|uses| uses + 1);
+        Self(state)
+    }
+}
+
+impl Deref for ConnectionInUse {
+    type Target = Rc<ConnectionState>;
+
+    fn deref(&self) -> &Rc<ConnectionState> {
+        &self.0
+    }
+}
+
+impl Drop for ConnectionInUse {
+    fn drop(&mut self) {
+        self.0.uses.update(|uses| uses - 1);
+    }
+}
+
 /// A socket, with or without TLS.
 pub(super) trait ByteStream: AsyncRead + AsyncWrite + Unpin + Any {}
 
@@ -111,11 +141,13 @@ pub(super) struct Connection {
     stalled: StalledReaders,
     /// While the stream takes no byte: the running timer, and how many have expired before it.
     stall: Option<(Pin<Box<Sleep>>, u32)>,
+    idle: IdleTimer,
 }
 
 impl Connection {
-    pub(super) fn new(stream: impl ByteStream, stalled: &StalledReaders) -> Self {
-        let connection = Self { stream: Box::new(stream), state: Rc::default(), stalled: stalled.clone(), stall: None };
+    pub(super) fn new(stream: impl ByteStream, stalled: &StalledReaders, idle: &IdleConnections) -> Self {
+        let (stalled, idle) = (stalled.clone(), IdleTimer::start(idle));
+        let connection = Self { stream: Box::new(stream), state: Rc::default(), stalled, stall: None, idle };
         #[cfg(target_os = "linux")]
         if let Some(socket) = connection.socket() {
             // Without the option, the connection only needs more memory.
@@ -164,12 +196,23 @@ impl AsyncRead for Connection {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         // A client that sends requests and reads no answers would otherwise pile them up in the server's buffer.
-        if self.state.is_blocked() { Poll::Pending } else { Pin::new(&mut self.stream).poll_read(context, buffer) }
+        if self.state.is_blocked() {
+            return Poll::Pending;
+        }
+        let read = Pin::new(&mut self.stream).poll_read(context, buffer);
+        if read.is_ready() {
+            self.idle.record_use();
+            return read;
+        }
+        // A read without bytes is the end of the stream, after which the server closes the connection in order.
+        let has_request = self.state.uses.get() > 0;
+        self.idle.poll_expired(context, has_request).map(Ok)
     }
 }
 
 impl AsyncWrite for Connection {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        self.idle.record_use();
         let written = Pin::new(&mut self.stream).poll_write(context, bytes);
         self.limit_stall(context, written)
     }

@@ -1,7 +1,7 @@
 //! The HTTP server of a node.
 //!
 //! It is put together from the parts of `actix_web::HttpServer`, with the same settings. That type offers no way to
-//! notice or close a connection whose reader has stopped, which [`Connection`] does.
+//! close a connection whose reader has stopped, or to limit the number of idle ones, which [`Connection`] does.
 
 use std::fmt::Debug;
 use std::future::ready;
@@ -9,7 +9,7 @@ use std::io;
 use std::net::TcpListener;
 use std::time::Duration;
 
-use actix_http::{HttpService, Protocol, Request};
+use actix_http::{HttpService, KeepAlive, Protocol, Request};
 use actix_server::Server;
 use actix_service::{IntoServiceFactory, ServiceFactory, ServiceFactoryExt, boxed, fn_service, map_config};
 use actix_web::body::MessageBody;
@@ -20,11 +20,13 @@ use super::connection_limit::ConnectionLimiter;
 use super::https;
 
 mod connection;
+mod idle;
 #[cfg(test)]
 mod tests;
 
 use connection::Connection;
-pub(crate) use connection::{ConnectionState, StalledReaders};
+pub(crate) use connection::{ConnectionInUse, StalledReaders};
+pub(crate) use idle::IdleConnections;
 
 /// How long a connection that is being closed may take for that.
 const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -37,6 +39,7 @@ pub(super) fn http_server<App, Factory, Body>(
     listener: TcpListener,
     https: Option<https::Config>,
     stalled: StalledReaders,
+    idle: IdleConnections,
     threads: usize,
     app: impl Fn() -> App + Clone + Send + 'static,
 ) -> io::Result<Server>
@@ -52,6 +55,8 @@ where
     let server = server.listen("http", listener, move || {
         let (shutdown, limiter) = (shutdown.clone(), ConnectionLimiter::default());
         let http = HttpService::build()
+            // This turns the timer of actix-http off. Each connection has an `IdleTimer`.
+            .keep_alive(KeepAlive::Os)
             .client_disconnect_timeout(DISCONNECT_TIMEOUT)
             .graceful_shutdown_signal(move || {
                 let shutdown = shutdown.clone();
@@ -68,7 +73,7 @@ where
             let peer = connection.socket().and_then(|socket| socket.peer_addr().ok());
             (connection, Protocol::Http1, peer)
         };
-        acceptor(https.clone(), stalled.clone()).map(with_protocol).and_then(http.map_err(drop))
+        acceptor(https.clone(), stalled.clone(), idle.clone()).map(with_protocol).and_then(http.map_err(drop))
     })?;
     Ok(server.run())
 }
@@ -77,15 +82,18 @@ where
 fn acceptor(
     https: Option<https::Config>,
     stalled: StalledReaders,
+    idle: IdleConnections,
 ) -> boxed::BoxServiceFactory<(), TcpStream, Connection, (), ()> {
     match https {
-        None => boxed::factory(fn_service(move |socket: TcpStream| ready(Ok(Connection::new(socket, &stalled))))),
+        None => {
+            boxed::factory(fn_service(move |socket: TcpStream| ready(Ok(Connection::new(socket, &stalled, &idle)))))
+        }
         #[cfg(feature = "tls")]
         Some(mut config) => {
             config.alpn_protocols = vec![b"http/1.1".to_vec()];
             let handshake = actix_tls::accept::rustls_0_23::Acceptor::new(config);
             let handshake = ServiceFactoryExt::<TcpStream>::map_err(handshake, drop);
-            boxed::factory(handshake.map(move |stream| Connection::new(stream, &stalled)))
+            boxed::factory(handshake.map(move |stream| Connection::new(stream, &stalled, &idle)))
         }
         #[cfg(not(feature = "tls"))]
         Some(never) => match never {},

@@ -1,4 +1,4 @@
-//! Tests the deadline for readers with a real socket, and with a stream in memory.
+//! Tests the deadlines for readers and for idle connections with a real socket, and with a stream in memory.
 
 use std::io::{ErrorKind, Read, Write};
 use std::sync::{Arc, Mutex};
@@ -13,6 +13,10 @@ use tokio::sync::Semaphore;
 use super::*;
 use crate::http::middleware::check_request;
 
+fn patient() -> IdleConnections {
+    IdleConnections::new(Duration::from_secs(3600))
+}
+
 #[actix_rt::test]
 async fn stalled_reader_is_reset_and_its_answer_is_dropped() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
@@ -26,7 +30,7 @@ async fn stalled_reader_is_reset_and_its_answer_is_dropped() {
         ready(HttpResponse::Ok().streaming(stream::repeat(()).map(chunk)))
     };
     let app = move || App::new().wrap(from_fn(check_request)).default_service(web::to(endless.clone()));
-    let server = http_server(listener, None, stalled.clone(), 1, app).expect("a server");
+    let server = http_server(listener, None, stalled.clone(), patient(), 1, app).expect("a server");
     let handle = server.handle();
     actix_rt::spawn(server);
 
@@ -39,7 +43,7 @@ async fn stalled_reader_is_reset_and_its_answer_is_dropped() {
 #[actix_rt::test]
 async fn each_byte_that_is_read_begins_the_wait_again() {
     let (stalled, (stream, mut reader)) = (StalledReaders::cut_off_after(Duration::from_millis(6)), duplex(1));
-    let mut connection = Connection::new(stream, &stalled);
+    let mut connection = Connection::new(stream, &stalled, &patient());
     for _ in 0..20 {
         connection.write_u8(7).await.expect("there is room");
         // Each round lets at most two timers expire, however long it takes. All rounds together exceed the limit.
@@ -57,7 +61,7 @@ async fn each_byte_that_is_read_begins_the_wait_again() {
 #[actix_rt::test]
 async fn no_request_is_read_while_an_answer_waits() {
     let (stream, mut client) = duplex(1);
-    let mut connection = Connection::new(stream, &StalledReaders::default());
+    let mut connection = Connection::new(stream, &StalledReaders::default(), &patient());
     client.write_u8(1).await.expect("there is room");
     connection.write_u8(7).await.expect("there is room");
     assert!(connection.write_u8(7).now_or_never().is_none());
@@ -65,4 +69,35 @@ async fn no_request_is_read_while_an_answer_waits() {
     client.read_u8().await.expect("a byte");
     connection.write_u8(7).await.and(connection.flush().await).expect("there is room");
     assert_eq!(connection.read_u8().await.ok(), Some(1));
+}
+
+#[actix_rt::test]
+async fn connection_is_closed_when_idle_but_not_during_a_silent_request() {
+    const TIMEOUT: Duration = Duration::from_millis(10);
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let mut client = std::net::TcpStream::connect(listener.local_addr().expect("an address")).expect("it listens");
+    client.write_all(b"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 4\r\n\r\nbe").expect("a socket");
+    let rest = Arc::new(client.try_clone().expect("a socket"));
+    // The handler plays a client that pauses in its body. An early end of the stream would cut the body short.
+    let echo = move |body: web::Payload| {
+        let rest = Arc::clone(&rest);
+        async move {
+            for _ in 0..5 {
+                tokio::time::sleep(TIMEOUT * 2).await;
+            }
+            (&*rest).write_all(b"ll")?;
+            body.to_bytes().await
+        }
+    };
+    let app = move || App::new().wrap(from_fn(check_request)).default_service(web::to(echo.clone()));
+    let server = http_server(listener, None, StalledReaders::default(), IdleConnections::new(TIMEOUT), 1, app);
+    let server = server.expect("a server");
+    let handle = server.handle();
+    actix_rt::spawn(server);
+
+    client.set_read_timeout(Some(Duration::from_secs(60))).expect("a socket");
+    let answer = tokio::task::spawn_blocking(move || io::read_to_string(client)).await.expect("no panic");
+    let answer = answer.expect("the server closes the connection in order");
+    assert!(answer.starts_with("HTTP/1.1 200") && answer.ends_with("bell") && !answer.contains("close"), "{answer}");
+    handle.stop(true).await;
 }

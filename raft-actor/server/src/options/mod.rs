@@ -53,6 +53,7 @@ pub enum Command {
 pub(crate) const COMMANDS_VERSION: &str = "commands-version";
 pub(crate) const CHECK_STATE_EVERY: &str = "check-state-every";
 pub(crate) const HOST_THREADS: &str = "host-threads";
+pub(crate) const HTTP_IDLE_TIMEOUT: &str = "http-idle-timeout";
 pub(crate) const APP: &str = "app";
 pub(crate) const APP_BASE: &str = "app-base";
 
@@ -74,6 +75,20 @@ pub(crate) fn parse_check_interval(text: &str) -> Result<std::time::Duration, St
     crate::input::parse_time_within(text, "1s", "365d").map_err(|why| format!("{why}; or off"))
 }
 
+/// Longer than the pools of common clients and proxies keep a connection, which is up to ten minutes.
+pub(crate) const HTTP_IDLE_TIMEOUT_DEFAULT: &str = "11m";
+
+/// Parses `--http-idle-timeout`.
+pub(crate) fn parse_idle_timeout(text: &str) -> Result<std::time::Duration, String> {
+    crate::input::parse_time_within(text, "1s", "1d")
+}
+
+/// Returns the names of the application's own options. A later release may add an option with such a name, which that program
+/// then lacks.
+pub(crate) fn own_names(add_own: fn(clap::Command) -> clap::Command) -> Vec<String> {
+    add_own(clap::Command::default()).get_arguments().filter_map(Arg::get_long).map(str::to_owned).collect()
+}
+
 /// Returns the parser of a program. `adapt` changes the common options, and `add_own` adds the application's.
 pub(crate) fn command_line(
     program: Program,
@@ -83,8 +98,14 @@ pub(crate) fn command_line(
     let help =
         "How often the members compare their states, if the state machine gives a digest; off: only for raftctl check";
     let check = option(CHECK_STATE_EVERY, "TIME", help).default_value("5m").value_parser(parse_check_interval);
-    let help = "Threads for HTTP, and as many for the shards of entities [default: half of the cores, shared by the nodes of dev]";
+    let help = "Threads for HTTP, and as many for the shards of entities [default: half of the cores, shared by the nodes of dev; \
+                one for --http, unless the program asks for more]";
     let threads = option(HOST_THREADS, "N", help).value_parser(value_parser!(u16).range(1..=256));
+    let help = "How long an HTTP connection without a request stays open; keep it above that time of your proxy and your clients";
+    let idle = option(HTTP_IDLE_TIMEOUT, "TIME", help).default_value(HTTP_IDLE_TIMEOUT_DEFAULT);
+    let own = own_names(add_own);
+    let mut later = vec![threads, idle.value_parser(parse_idle_timeout)];
+    later.retain(|option| own.iter().all(|name| Some(name.as_str()) != option.get_long()));
     let app = option(APP, "HOST:PORT", "Address on which this node serves the application's clients");
     let app = app.required(true).value_parser(parse_listen_address);
     let app_base = option(APP_BASE, "PORT", "The application's port of node 1; the other nodes use the ports after it");
@@ -92,7 +113,7 @@ pub(crate) fn command_line(
     let complete = |command: clap::Command, port: &Arg, example: String| {
         // The description of a struct with options would replace that of the command.
         let about = command.get_about().cloned().unwrap_or_default();
-        let command = command.arg(commands_version()).args([&check, &threads]).args(program.port.map(|_| port));
+        let command = command.arg(commands_version()).arg(&check).args(&later).args(program.port.map(|_| port));
         add_own(command.mut_args(adapt)).about(about).long_about(None).after_help(example)
     };
     let command = CommandLine::command().name(program.name).about(program.about);

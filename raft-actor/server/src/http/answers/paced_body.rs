@@ -5,7 +5,6 @@
 
 use std::error::Error;
 use std::pin::Pin;
-use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
 use actix_web::ResponseError;
@@ -16,7 +15,7 @@ use actix_web::web::Bytes;
 
 use super::budget::{AnswerBudget, Claim, Share};
 use crate::http::request_errors::InvalidRequest;
-use crate::http_server::ConnectionState;
+use crate::http_server::ConnectionInUse;
 
 /// Size of an answer up to which it needs nothing of the [`AnswerBudget`].
 pub const UNCOUNTED_BYTES: usize = 64 << 10;
@@ -46,7 +45,7 @@ pub(crate) fn pace(answer: ServiceResponse) -> ServiceResponse {
             return ServiceResponse::new(http, refusal.error_response());
         }
     }
-    let connection = http.conn_data::<Rc<ConnectionState>>().cloned().unwrap_or_default();
+    let connection = ConnectionInUse::of(&http);
     ServiceResponse::new(http, head.set_body(PacedBody { size, body: Some(body), rest, claim, connection }.boxed()))
 }
 
@@ -57,7 +56,7 @@ struct PacedBody {
     /// What is left of the body's last chunk.
     rest: Bytes,
     claim: Option<Claim>,
-    connection: Rc<ConnectionState>,
+    connection: ConnectionInUse,
 }
 
 impl MessageBody for PacedBody {
@@ -69,8 +68,8 @@ impl MessageBody for PacedBody {
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Bytes, Self::Error>>> {
         while self.rest.is_empty() {
-            // After the end of a body, the server takes the connection as idle and soon closes it, even with bytes in
-            // its buffer. So a slow reader has to get them first. The connection wakes this task when it has.
+            // After the end of a body, the server may close the connection, even with bytes in its buffer. So a slow
+            // reader has to get them first. The connection wakes this task when it has.
             let Some(body) = &mut self.body else {
                 return if self.connection.is_blocked() { Poll::Pending } else { Poll::Ready(None) };
             };
@@ -107,9 +106,10 @@ mod tests {
 
     #[test]
     fn body_comes_in_pieces_and_ends_when_its_reader_has_them() {
-        let (connection, body) = (Rc::<ConnectionState>::default(), vec![7; PIECE_BYTES + 1].boxed());
-        let (size, rest) = (body.size(), Bytes::new());
-        let mut body = PacedBody { size, body: Some(body), rest, claim: None, connection: Rc::clone(&connection) };
+        let (in_use, body) =
+            (ConnectionInUse::of(&TestRequest::get().to_http_request()), vec![7; PIECE_BYTES + 1].boxed());
+        let (size, rest, connection) = (body.size(), Bytes::new(), std::rc::Rc::clone(&in_use));
+        let mut body = PacedBody { size, body: Some(body), rest, claim: None, connection: in_use };
         let mut next = || {
             let piece = Pin::new(&mut body).poll_next(&mut Context::from_waker(Waker::noop()));
             piece.map(|piece| piece.map(|piece| piece.expect("it is in memory").len()))
