@@ -4,7 +4,7 @@ use std::any::type_name_of_val;
 use std::ffi::OsString;
 use std::marker::PhantomData;
 use std::process::ExitCode;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 
 use actix_web::web::{Data, ServiceConfig};
 use futures_util::{FutureExt, TryFutureExt};
@@ -19,7 +19,7 @@ use crate::failure::{BoxError, Failure};
 use crate::http::retry_headers::RetryHeaders;
 use crate::node_context::{NodeSetup, RunningNode};
 use crate::one_group::{self, OneGroup};
-use crate::options::command_line;
+use crate::options::{command_line, own_names};
 use crate::output::LineSender;
 use crate::program::{PortServer, Program};
 use crate::service::{ApplicationPort, NodePlace, Service, StartFuture, TaskFuture};
@@ -39,6 +39,7 @@ pub struct Server<S, O = ()> {
     launch: Box<Launch<O>>,
     adjust_host: Vec<Box<AdjustHost<O>>>,
     routes: Vec<Box<Routes>>,
+    is_http_multi_threaded: bool,
     roles: Option<Arc<Roles>>,
     retry_headers: RetryHeaders,
     tasks: Vec<Box<Task<S, O>>>,
@@ -82,7 +83,6 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
         let mut words = path.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
         let log_target = words.find(|word| !word.is_empty()).unwrap_or(name);
         let (adjust_host, routes, roles, tasks) = Default::default();
-        let retry_headers = if service.has_entities() { RetryHeaders::Refused } else { RetryHeaders::Unknown };
         Self {
             program: Program::named(name),
             log_target,
@@ -90,8 +90,9 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
             launch,
             adjust_host,
             routes,
+            is_http_multi_threaded: false,
             roles,
-            retry_headers,
+            retry_headers: RetryHeaders::Unknown { warning: Once::new() },
             tasks,
         }
     }
@@ -116,7 +117,8 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     }
 
     /// Adds routes of actix-web to the port of `--http`. Handlers take the node's `RaftHandle<S>` as an argument. They share their
-    /// threads with the health checks, so they must not block. The function runs once for each thread, so create shared data outside of it.
+    /// thread with the health checks, so they must not block. The function runs once for each node, in an actix System, unless
+    /// [`multi_threaded_http`](Self::multi_threaded_http) or `--host-threads` asks for more threads.
     ///
     /// The paths `/`, `/raft/..` and `/health/..` are taken.
     /// `web::Json` takes a body of any content type, so that `curl -d` works.
@@ -124,6 +126,15 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     /// With `--tokens`, `GET` and `HEAD` need the role `read`, and all other methods `write`; see [`roles`](Self::roles).
     pub fn routes(mut self, routes: impl Fn(&mut ServiceConfig) -> &mut ServiceConfig + Send + Sync + 'static) -> Self {
         self.routes.push(Box::new(move |config| _ = routes(config)));
+        self
+    }
+
+    /// Serves the [routes](Self::routes) on half of the machine's cores, and on at most 16. Default: one thread. The option
+    /// `--host-threads` overrides both.
+    ///
+    /// Each function of `routes` then runs once for each thread. So create the data that all requests share outside of it.
+    pub fn multi_threaded_http(mut self) -> Self {
+        self.is_http_multi_threaded = true;
         self
     }
 
@@ -141,8 +152,8 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     /// [`write_once`](raft_actor::RaftHandle::write_once). The function gets a method and a path, as that of [`roles`](Self::roles)
     /// does. All other routes answer a change that has these headers with 400, because they would apply a retry twice.
     ///
-    /// Without this call, entities and the routes of `serve_http` refuse the headers. The [routes](Self::routes) of a single
-    /// group get them, with a handle that refuses all writes but `write_once`.
+    /// Without this call, the routes of `serve_http` refuse the headers. All [routes](Self::routes) of actix-web get them, and the
+    /// first such request logs a warning.
     pub fn retry_headers(mut self, are_honoured: impl Fn(&str, &str) -> bool + Send + Sync + 'static) -> Self {
         self.retry_headers = RetryHeaders::Declared(Box::new(are_honoured));
         self
@@ -214,6 +225,7 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     /// and I/O, such as that of `#[tokio::main]`. Prints errors, and returns the exit code: 2 for wrong options, 1 for other failures.
     ///
     /// It logs to standard error, unless the program has set a subscriber of `tracing`. `raftctl log-level` cannot change that one.
+    /// Its own log also has the records of the crate `log`, unless the program has set a logger for them.
     pub async fn run(self) -> ExitCode {
         let (name, log_target) = (self.program.name, self.log_target);
         match self.read_config(std::env::args_os().collect(), std::env::vars_os().collect()) {
@@ -253,9 +265,8 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
         commands::run(config, self.into_application(options), log).await
     }
 
-    fn into_application(self, options: O) -> Application {
-        let Self { program, service, launch, adjust_host, mut routes, roles, retry_headers, tasks, log_target: _ } =
-            self;
+    pub(crate) fn into_application(self, options: O) -> Application {
+        let Self { program, service, launch, adjust_host, mut routes, roles, retry_headers, tasks, .. } = self;
         let options = Arc::new(options);
         let (of_host, of_routes) = (Arc::clone(&options), Data::from(Arc::clone(&options)));
         routes.insert(0, Box::new(move |config| _ = config.app_data(of_routes.clone())));
@@ -273,6 +284,8 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
             tasks: tasks.collect(),
             launch: Box::new(move |host, place| launch(host, place, Arc::clone(&options))),
             routes,
+            is_http_multi_threaded: self.is_http_multi_threaded,
+            own_options: own_names(O::augment_args),
             roles,
             retry_headers,
         }
