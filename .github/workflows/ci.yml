@@ -15,6 +15,10 @@ concurrency:
 
 jobs:
   run:
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: [lint, test, verify, portability, budgets]
     runs-on: ubuntu-latest
     timeout-minutes: 90
     container:
@@ -28,4 +32,4 @@ jobs:
           persist-credentials: false
       # Some checks ask Git for the list of files, and the checkout belongs to another user.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run
+      - run: .ci/run ${{ matrix.stage }}
