@@ -16,6 +16,7 @@ macro_rules! implements {
 mod a7a3dc3d;
 #[path = "5cf14c36/mod.rs"]
 mod added_in_5cf14c36;
+mod b9f0d041;
 mod bench;
 mod ctl;
 mod kv;

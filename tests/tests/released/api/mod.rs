@@ -30,6 +30,7 @@ mod actor_1;
 mod actor_2;
 #[path = "5cf14c36/mod.rs"]
 mod added_in_5cf14c36;
+mod b9f0d041;
 mod consensus_1;
 mod consensus_2;
 mod consensus_3;
