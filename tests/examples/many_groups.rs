@@ -67,6 +67,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         .transport(Tcp::bind(&args.listen)?)
         .peers(args.peer.clone())
         .settings(Settings { election_timeout_ms_min, heartbeat_ms, ..Settings::default() });
+    let version_max = std::env::var("MANY_GROUPS_COMMANDS_VERSION").ok().map(|text| text.parse()).transpose()?;
+    let builder = version_max.into_iter().fold(builder, raft_actor::HostBuilder::commands_version_max);
     let host = if args.join { builder.join() } else { builder }.start_host().await?;
     let mut groups = Vec::new();
     for group in (1..=GROUPS).map(GroupId::from) {

@@ -86,7 +86,12 @@ impl Cluster {
         process.program = if is_current_server { Program::server(path) } else { Program::plain(path) };
         self.builds[at] = build.name.clone();
         // Builds without this option ignore the variable.
-        let limit = self.commands_version_max.map(|version| ("RAFT_KV_COMMANDS_VERSION", version.to_string()));
+        let variable = match self.program {
+            options::Program::Kv => "RAFT_KV_COMMANDS_VERSION",
+            options::Program::Groups => "MANY_GROUPS_COMMANDS_VERSION",
+            options::Program::Bank => "BANK_COMMANDS_VERSION",
+        };
+        let limit = self.commands_version_max.map(|version| (variable, version.to_string()));
         process.try_start(|command| command.envs(limit)).map_err(io_error(format!("run {}", path.display())))
     }
 

@@ -31,7 +31,9 @@ pub(super) fn run(
     let accounts: Option<Vec<_>> = ACCOUNTS.map(|number| Account::open(number, options.program, &nodes[0])).collect();
     let accounts = accounts.ok_or_else(|| ClusterError::Late { what: "all accounts are opened".to_owned() })?;
     let mut trial = Trial { cluster, accounts: &accounts, options, out };
-    let mut passes = [(from, to), (to, from)].into_iter().cycle().take(2 * options.rounds as usize + 1);
+    // Only the last upgrade may enable a revision that the old build lacks. These programs have no versions of their own.
+    let rounds = (0..options.rounds).flat_map(|_| [(from, to, Some(0)), (to, from, Some(0))]);
+    let mut passes = rounds.chain([(from, to, None)]);
     let mut wrong: Vec<String> = thread::scope(|scope| {
         let shares = accounts.chunks(accounts.len().div_ceil(options.clients.into()));
         let clients: Vec<_> = shares.map(|share| scope.spawn(|| run_client(share, &nodes, &stop))).collect();
@@ -68,7 +70,8 @@ struct Trial<'a> {
 impl Trial<'_> {
     /// Restarts all nodes with another build. A node of each build may lose its disk, while the other two nodes run
     /// different builds. The restart that follows shows that the new disk votes, because no write succeeds without it.
-    fn replace_all(&mut self, (from, to): (&Build, &Build)) -> Result<(), Error> {
+    fn replace_all(&mut self, (from, to, version_max): (&Build, &Build, Option<u64>)) -> Result<(), Error> {
+        self.cluster.commands_version_max = version_max;
         for (node, lost_disk) in [(0, Some((2, from))), (1, Some((0, to))), (2, None)] {
             self.stop(node, self.options.kill)?;
             self.cluster.start(node, to)?;

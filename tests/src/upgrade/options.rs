@@ -32,7 +32,7 @@ pub struct Options {
     #[arg(long)]
     pub replace_disks: bool,
     /// The old build: a commit, or a program that is built already
-    #[arg(long, value_name = "COMMIT|FILE", default_value = "5cf14c36")]
+    #[arg(long, value_name = "COMMIT|FILE", default_value = "b9f0d041")]
     pub from: String,
     /// The new build, likewise [default: the files of the workspace as they are]
     #[arg(long, value_name = "COMMIT|FILE")]
@@ -75,7 +75,7 @@ pub enum Program {
 const EXAMPLE: &str = "\
 Examples, within the repository:
   cargo run -p raft-tests --bin raft-upgrade
-  cargo run -p raft-tests --bin raft-upgrade -- --from f00ddb2
+  cargo run -p raft-tests --bin raft-upgrade -- --from 5cf14c36
   cargo run -p raft-tests --bin raft-upgrade -- --program groups --replace-disks
   cargo run -p raft-tests --bin raft-upgrade -- --from 440ca29 --rounds 3 --kill --json
   cargo run -p raft-tests --bin raft-upgrade -- --from /usr/local/bin/raft-kv --to target/release/raft-kv";
