@@ -15,6 +15,9 @@
 //! | `recovered` | voters 1 and 5; node 3 of the old cluster | node 1 was recovered |
 //! | `shared_groups` | 1 to 3 | four groups, of which three were created with `members`; a backup of each |
 //! | `entities` | 1 to 3 | two shards with messages on their way, and their backup |
+//! | `keys` | 1 | idempotency keys in a snapshot, in the log, and in the records of a state machine on disk |
+//! | `jobs` | 1 | a shard with jobs, changes and idempotency keys, and its backup |
+//! | `fatal_entry` | 1 and 2 | apply records; node 1 has stopped at an entry, and has the evidence of node 2 |
 //! | `sqlite` | a process of `sqlite_service` | a database, a snapshot and a backup; the process was killed; see [`NotesService`] |
 //! | `actor_log`, `actor_snapshot`, `actor_restored` | 1 | a replicated actor with timers, an outbox and a feed; see [`ActorScenario`] |
 //! | `kv` | a process of `raft-kv` | times to live and a history, in a snapshot and the log after it; see [`KvView`] |
@@ -30,8 +33,11 @@ mod client_answers;
 mod data_dir_contents;
 mod disk_archive;
 mod entity_fixture;
+mod fatal_entry_fixture;
 mod grown_cluster_fixtures;
+mod jobs_fixture;
 mod join_handshake;
+mod keys_fixture;
 mod kv_fixture;
 mod multi_group_fixture;
 mod sample_messages;
@@ -45,8 +51,11 @@ pub use client_answers::{AnyRegister, ClientView};
 pub use data_dir_contents::{contents, is_within};
 pub use disk_archive::{pack, unpack, unpack_directory};
 pub use entity_fixture::continue_entities;
+pub use fatal_entry_fixture::continue_past_fatal_entry;
 pub use grown_cluster_fixtures::{IN_BACKUP, restore_backup};
+pub use jobs_fixture::continue_jobs;
 pub use join_handshake::{LABELS, greeted_host, greeting};
+pub use keys_fixture::continue_keys;
 pub use kv_fixture::KvView;
 pub use multi_group_fixture::RunningGroups;
 pub use sample_messages::{frame_bytes, frame_digits, messages};
@@ -74,12 +83,28 @@ pub enum Scenario {
     SharedGroups,
     /// Three hosts of entities.
     Entities,
+    /// One host with idempotency keys.
+    Keys,
+    /// One host of entities with jobs and changes.
+    Jobs,
+    /// Two hosts that have stopped at a fatal entry.
+    FatalEntry,
 }
 
 impl Scenario {
     /// All scenarios for which data directories are written.
-    pub const ALL: [Self; 7] =
-        [Self::Members, Self::Groups, Self::Grown, Self::Restored, Self::Recovered, Self::SharedGroups, Self::Entities];
+    pub const ALL: [Self; 10] = [
+        Self::Members,
+        Self::Groups,
+        Self::Grown,
+        Self::Restored,
+        Self::Recovered,
+        Self::SharedGroups,
+        Self::Entities,
+        Self::Keys,
+        Self::Jobs,
+        Self::FatalEntry,
+    ];
 
     /// Returns the name of the scenario's files, without `.pack` and `.json`.
     pub const fn name(self) -> &'static str {
@@ -91,6 +116,9 @@ impl Scenario {
             Self::Recovered => "recovered",
             Self::SharedGroups => "shared_groups",
             Self::Entities => "entities",
+            Self::Keys => "keys",
+            Self::Jobs => "jobs",
+            Self::FatalEntry => "fatal_entry",
         }
     }
 
@@ -104,6 +132,9 @@ impl Scenario {
             Self::Recovered => grown_cluster_fixtures::write_recovered().await,
             Self::SharedGroups => shared_groups_fixture::write().await,
             Self::Entities => (entity_fixture::write().await, BTreeMap::new()),
+            Self::Keys => (keys_fixture::write().await, BTreeMap::new()),
+            Self::Jobs => (jobs_fixture::write().await, BTreeMap::new()),
+            Self::FatalEntry => (fatal_entry_fixture::write().await, BTreeMap::new()),
         };
         let contents = disks.iter().map(|(node, disk)| (*node, contents(disk))).collect();
         (disks, Expected { contents, told })

@@ -10,7 +10,7 @@ use raft_tests::released::{ActorScenario, KvView, NotesService, Scenario, frame_
 use serde::Serialize;
 
 /// Writes data directories with this build (logs, snapshots, sessions, a state machine on disk, a backup, timers, an
-/// outbox, a feed, entities and SQLite), and the bytes of its messages.
+/// outbox, a feed, idempotency keys, apply records, entities and SQLite), and the bytes of its messages.
 ///
 /// The tests of every later build read them. So write them with the build that is released, and commit them.
 #[derive(Debug, Parser)]
@@ -27,7 +27,7 @@ struct Options {
 const EXAMPLE: &str = "\
 Example, within the repository:
   cargo build -p raft-examples --bins --example sqlite_service
-  cargo run -p raft-tests --bin raft-released -- tests/released/$(git rev-parse --short=7 HEAD)";
+  cargo run -p raft-tests --bin raft-released -- tests/released/$(git rev-parse --short=8 HEAD)";
 
 fn main() -> ExitCode {
     let options = Options::parse();

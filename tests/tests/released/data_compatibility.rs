@@ -8,7 +8,8 @@ use raft_actor::OnDisk;
 use raft_tests::register::DiskRegister;
 use raft_tests::released::{
     ClientView, Disks, Expected, IN_BACKUP, RunningGroups, RunningHosts, Scenario, contents, continue_entities,
-    continue_shared_groups, is_within, pack, restore_backup, unpack,
+    continue_jobs, continue_keys, continue_past_fatal_entry, continue_shared_groups, is_within, pack, restore_backup,
+    unpack,
 };
 
 /// Returns the directories of all builds whose data is kept.
@@ -50,6 +51,9 @@ async fn continue_cluster(scenario: Scenario, mut disks: Disks, mut expected: Ex
         Scenario::Groups => return continue_groups(&disks, &mut expected).await,
         Scenario::SharedGroups => return continue_shared_groups(&disks, &mut expected.told).await,
         Scenario::Entities => return continue_entities(&disks).await,
+        Scenario::Keys => return continue_keys(&disks).await,
+        Scenario::Jobs => return continue_jobs(&disks).await,
+        Scenario::FatalEntry => return continue_past_fatal_entry(&disks).await,
         Scenario::Members | Scenario::Grown | Scenario::Restored | Scenario::Recovered => {}
     }
     let told = expected.told.get_mut(&1).expect("the only group");
@@ -130,6 +134,21 @@ async fn released_entities_and_their_backup_deliver_each_message_once() {
 }
 
 #[actix_rt::test]
+async fn released_idempotency_keys_keep_their_first_responses() {
+    assert_fixture_resumes(Scenario::Keys).await;
+}
+
+#[actix_rt::test]
+async fn released_entities_and_their_backup_keep_jobs_changes_and_keys() {
+    assert_fixture_resumes(Scenario::Jobs).await;
+}
+
+#[actix_rt::test]
+async fn released_apply_records_and_evidence_drop_a_fatal_entry() {
+    assert_fixture_resumes(Scenario::FatalEntry).await;
+}
+
+#[actix_rt::test]
 async fn released_grown_cluster_survives_replaced_disk() {
     assert_fixture_resumes(Scenario::Grown).await;
 }
@@ -157,17 +176,34 @@ async fn released_backup_restores_values_and_sessions() {
 }
 
 /// A group writes version 2 of snapshots, and version 3 of the records of a state machine on disk, only since it uses a
-/// version of its commands, and the next versions since it uses a revision. So there is data of builds whose groups do that.
+/// version of its commands, and the next versions since it uses a revision or remembers idempotency keys. So there is
+/// data of builds whose groups do that.
 #[test]
 fn fixtures_cover_every_snapshot_and_record_version() {
     let (mut snapshots, mut records) = (BTreeSet::new(), BTreeSet::new());
-    for disk in read(Scenario::Groups).flat_map(|(disks, _)| disks.into_values()) {
+    for disk in read(Scenario::Groups).chain(read(Scenario::Keys)).flat_map(|(disks, _)| disks.into_values()) {
         let version = |bytes: &[u8]| bytes.strip_prefix(b"raft-sn\n").map(|rest| rest[0]);
         snapshots.extend(disk.files().iter().filter_map(|path| disk.with_durable(path, version).flatten()));
         let stored = DiskRegister::open(disk.process()).records().expect("they can be read");
         records.extend(stored.iter().filter(|(key, _)| *key == [0]).map(|(_, head)| head[0]));
     }
-    assert_eq!((snapshots, records), (BTreeSet::from([1, 2, 3]), BTreeSet::from([1, 3, 4])));
+    assert_eq!((snapshots, records), (BTreeSet::from([1, 2, 3, 4]), BTreeSet::from([1, 3, 4, 5])));
+}
+
+/// These formats are written only under a condition, so a scenario could lose them without failing.
+#[test]
+fn fixtures_cover_the_later_formats_of_shards_and_sqlite_and_the_apply_record() {
+    let formats: [(&str, &[u8]); 5] = [
+        ("entities.pack", b"\xa4Live\xa5depot"),
+        ("jobs.pack", b"\xa7outside"),
+        ("sqlite.pack", b"raft_sqlite_settings"),
+        ("fatal_entry.pack", b"raft-ap\n"),
+        ("fatal_entry.pack", b"raft-ev\n"),
+    ];
+    for (name, mark) in formats {
+        let has_mark = |file: &PathBuf| fs::read(file).expect("it is there").windows(mark.len()).any(|at| at == mark);
+        assert!(files(name).iter().any(has_mark), "{name} lacks {}", mark.escape_ascii());
+    }
 }
 
 /// Later builds are tested with packed copies of the data directories that this build writes. So packing must not lose
