@@ -192,10 +192,7 @@ impl WriteError {
             Self::TimedOut { maybe_applied }
             | Self::NodeStopped { maybe_applied, .. }
             | Self::CannotApply { maybe_applied, .. } => *maybe_applied,
-            Self::SessionExpired {}
-            | Self::Unknown {}
-            | Self::BadResponse {}
-            | Self::ResultErased {} => true,
+            Self::SessionExpired {} | Self::Unknown {} | Self::BadResponse {} | Self::ResultErased {} => true,
             Self::NoLeader { .. }
             | Self::NotLeading { .. }
             | Self::Overloaded {}

@@ -63,11 +63,7 @@ pub(crate) enum Failure {
         bytes_max: u64,
     },
     /// This node serves nothing; see [`UndecodableEntry`](super::UndecodableEntry).
-    CannotApply {
-        index: LogIndex,
-        reason: std::sync::Arc<str>,
-        maybe_applied: bool,
-    },
+    CannotApply { index: LogIndex, reason: std::sync::Arc<str>, maybe_applied: bool },
     /// The state machine's `query` panicked on this query.
     QueryPanicked,
     /// The cluster no longer remembers the session or the answer. So the command was not applied now, but it may have

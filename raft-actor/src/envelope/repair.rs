@@ -6,10 +6,19 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) enum RepairMessage {
     /// The member that the operator has asked repeats this until the reply is not [pending](StepOutcome::Pending).
-    Request { id: u64, step: RepairStep },
-    Reply { id: u64, outcome: StepOutcome },
+    Request {
+        id: u64,
+        step: RepairStep,
+    },
+    Reply {
+        id: u64,
+        outcome: StepOutcome,
+    },
     /// The sender waits at the entry of a repair. It can load a snapshot that ends between these two entries.
-    WantsState { from: LogIndex, through: LogIndex },
+    WantsState {
+        from: LogIndex,
+        through: LogIndex,
+    },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,9 +29,13 @@ pub(crate) enum RepairStep {
     /// Serve again with your own state, because it is the one to keep and no other member can lead.
     Resume,
     /// The leader appends the entry, and replies when it is committed.
-    Propose { source: NodeId },
+    Propose {
+        source: NodeId,
+    },
     /// Reply when you have a snapshot that covers the entry.
-    Await { index: LogIndex },
+    Await {
+        index: LogIndex,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -46,7 +46,8 @@ pub(crate) use web::NeedsWriteOnce;
 mod tests;
 
 pub use crate::callers::{
-    CannotApplyCause, MembershipError, QueueLimits, ReadError, StopReason, TakeSnapshotError, TransferError, UndecodableEntry, WriteError,
+    CannotApplyCause, MembershipError, QueueLimits, ReadError, StopReason, TakeSnapshotError, TransferError,
+    UndecodableEntry, WriteError,
 };
 pub use crate::latency::{Latencies, Latency};
 pub use crate::metrics::Metrics;
@@ -62,9 +63,7 @@ pub use repair::{RepairError, RepairOptions, Repaired};
 pub use session::{Session, SessionWrite};
 pub use slowness::{SlowPart, Slowness};
 pub use state_check::{FirstDifference, NotCompared, StateCheck, StateCheckError};
-pub use status::{
-    JoiningNode, MembershipStatus, PeerStatus, Status, UncountedMember, UncountedReason,
-};
+pub use status::{JoiningNode, MembershipStatus, PeerStatus, Status, UncountedMember, UncountedReason};
 pub use status_report::StatusReport;
 pub use status_watch::StatusWatch;
 pub use transfer::Leadership;

@@ -139,7 +139,9 @@ impl Repair {
             match (member, outcome) {
                 (Some(member), Some(StepOutcome::Kept(path))) => _ = old_states.insert(member, path),
                 (_, Some(StepOutcome::Done)) => {}
-                (member, outcome) => return Err(RepairError::Refused { reason: problem(member, outcome, "kept its old state") }),
+                (member, outcome) => {
+                    return Err(RepairError::Refused { reason: problem(member, outcome, "kept its old state") });
+                }
             }
         }
         if described[&source].awaits_repair || !has_leader {
@@ -147,7 +149,9 @@ impl Repair {
         }
         let index = match self.ask([None], RepairStep::Propose { source }).await?.remove(0) {
             (_, Some(StepOutcome::Committed(index))) => index,
-            (_, outcome) => return Err(RepairError::Incomplete { reason: problem(None, outcome, "committed its entry") }),
+            (_, outcome) => {
+                return Err(RepairError::Incomplete { reason: problem(None, outcome, "committed its entry") });
+            }
         };
         let mut outcomes = self.ask(described.keys().copied().map(Some), RepairStep::Await { index }).await?;
         outcomes.extend(members.iter().filter(|id| !described.contains_key(id)).map(|id| (Some(*id), None)));
@@ -162,9 +166,14 @@ impl Repair {
     }
 
     /// Asks all these members at once.
-    async fn ask(&mut self, members: impl IntoIterator<Item = Option<NodeId>>, step: RepairStep) -> Result<Outcomes, RepairError> {
+    async fn ask(
+        &mut self,
+        members: impl IntoIterator<Item = Option<NodeId>>,
+        step: RepairStep,
+    ) -> Result<Outcomes, RepairError> {
         let is_quick = matches!(step, RepairStep::Describe | RepairStep::Resume);
-        let (node, timeout) = (&self.admin.node, if is_quick { self.time_left.min(ANSWER_TIME_MAX) } else { self.time_left });
+        let (node, timeout) =
+            (&self.admin.node, if is_quick { self.time_left.min(ANSWER_TIME_MAX) } else { self.time_left });
         let calls = Vec::from_iter(members.into_iter().map(|to| {
             let (answer, answered) = oneshot::channel();
             node.requests.do_send(DirectRequest::Repair(RepairCall { to, step, timeout, answer }));
@@ -205,10 +214,14 @@ fn may_begin(
         let takes_part = |check: &StateCheck| check.not_compared.get(member) != Some(&NotCompared::NoAnswer);
         match described.get(member) {
             Some(its) if its.is_held_back => {
-                return refused(format!("node {member} limits the version of commands, so that older builds can read its log; remove that limit"));
+                return refused(format!(
+                    "node {member} limits the version of commands, so that older builds can read its log; remove that limit"
+                ));
             }
             Some(_) => {}
-            None if check.iter().flatten().any(takes_part) => return refused(format!("node {member} knows no repairs; upgrade it")),
+            None if check.iter().flatten().any(takes_part) => {
+                return refused(format!("node {member} knows no repairs; upgrade it"));
+            }
             None if *member == source => return refused(format!("node {member} does not answer")),
             None => {}
         }
@@ -223,13 +236,20 @@ fn may_begin(
     let check = match check {
         Some(Ok(check)) => check,
         Some(Err(error)) => return needs_force(format!("it is unknown which state has a majority ({error})")),
-        None => return needs_force("it is unknown which state has a majority, because this node cannot apply the log or there is no leader".to_owned()),
+        None => return needs_force(
+            "it is unknown which state has a majority, because this node cannot apply the log or there is no leader"
+                .to_owned(),
+        ),
     };
     let is_unknown = |(id, its): &(&NodeId, &MemberForRepair)| its.halt.is_none() && !check.digests.contains_key(id);
     match (check.majority.first(), described.iter().find(is_unknown)) {
         (Some(_), _) if check.majority.contains(&source) => Ok(()),
-        (Some(member), _) => needs_force(format!("most voters have the state of node {member}, and node {source} would replace it")),
-        (None, Some((member, _))) => needs_force(format!("it is unknown which state has a majority, because node {member} gives no digest")),
+        (Some(member), _) => {
+            needs_force(format!("most voters have the state of node {member}, and node {source} would replace it"))
+        }
+        (None, Some((member, _))) => {
+            needs_force(format!("it is unknown which state has a majority, because node {member} gives no digest"))
+        }
         (None, None) => Ok(()),
     }
 }

@@ -88,12 +88,14 @@ impl StateCheck {
                 .count()
         };
         let with_hash = |wanted: u64| {
-            let has_it = move |digest: &MemberDigest| matches!(digest, MemberDigest::Ready { hash, .. } if *hash == wanted);
+            let has_it =
+                move |digest: &MemberDigest| matches!(digest, MemberDigest::Ready { hash, .. } if *hash == wanted);
             BTreeSet::from_iter(members.iter().filter(|(_, digest)| has_it(digest)).map(|(id, _)| *id))
         };
         let states = members.values().filter_map(|digest| digest.ready()).map(|(_, hash)| with_hash(hash));
         let majority = states.into_iter().find(|ids| is_majority(configuration, ids)).unwrap_or_default();
-        let builds_of_majority = Vec::from_iter(majority.iter().filter_map(|id| members[id].ready()).map(|(build, _)| build));
+        let builds_of_majority =
+            Vec::from_iter(majority.iter().filter_map(|id| members[id].ready()).map(|(build, _)| build));
         let mut check = Self { index, majority, ..Self::default() };
         for (&id, &digest) in members {
             let MemberDigest::Ready { build, hash } = digest else {
@@ -124,7 +126,9 @@ impl StateCheck {
             Some(FirstDifference { index, command: Some(command), .. }) => {
                 format!(" The first command that they apply differently is entry {index}: {command}.")
             }
-            Some(FirstDifference { after, index, .. }) => format!(" The difference arose in entries {} to {index}.", after.next()),
+            Some(FirstDifference { after, index, .. }) => {
+                format!(" The difference arose in entries {} to {index}.", after.next())
+            }
             None => String::new(),
         };
         let remedy = match self.majority.first() {
@@ -140,7 +144,12 @@ impl StateCheck {
     }
 
     /// Returns whether more than half of all voters have one state that differs from this member's, all with its build.
-    pub(crate) fn outvotes(&self, member: NodeId, digests: &BTreeMap<NodeId, MemberDigest>, configuration: &Configuration) -> bool {
+    pub(crate) fn outvotes(
+        &self,
+        member: NodeId,
+        digests: &BTreeMap<NodeId, MemberDigest>,
+        configuration: &Configuration,
+    ) -> bool {
         let build_of = |id: &NodeId| digests.get(id).and_then(|digest| digest.ready()).map(|(build, _)| build);
         let alike = self.majority.iter().filter(|id| build_of(id) == build_of(&member)).copied().collect();
         !self.majority.contains(&member) && is_majority(configuration, &alike)
@@ -183,7 +192,8 @@ mod tests {
         let digests: BTreeMap<_, _> = (1..).map(NodeId::new).zip(digests).collect();
         let configuration = Configuration::of_voters((1..=voters).map(|id| (NodeId::new(id), "")));
         let check = StateCheck::of(LogIndex::new(1), &digests, &configuration).explained(None);
-        let outvoted = digests.keys().filter(|id| check.outvotes(**id, &digests, &configuration)).map(|id| id.get()).collect();
+        let outvoted =
+            digests.keys().filter(|id| check.outvotes(**id, &digests, &configuration)).map(|id| id.get()).collect();
         (check, outvoted)
     }
 
@@ -205,7 +215,10 @@ mod tests {
     #[test]
     fn advice_keeps_the_state_of_the_voters_against_more_learners() {
         let (check, outvoted) = check(3, &[(1, 8), (1, 7), (1, 7), (1, 8), (1, 8)]);
-        assert_eq!((Vec::from_iter(check.diverged.iter().map(|id| id.get())), outvoted), (vec![1, 4, 5], vec![1, 4, 5]));
+        assert_eq!(
+            (Vec::from_iter(check.diverged.iter().map(|id| id.get())), outvoted),
+            (vec![1, 4, 5], vec![1, 4, 5])
+        );
         assert!(check.advice.unwrap().contains("raftctl repair --from 2"));
     }
 

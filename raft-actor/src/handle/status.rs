@@ -8,8 +8,8 @@ use raft_actor_core::{Configuration, DiskSpace, Log, LogIndex, LogPosition, Node
 use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
 
-use super::UndecodableEntry;
 use super::Slowness;
+use super::UndecodableEntry;
 use crate::clock::millis;
 
 /// Maximum length of [`Status::log_terms`].

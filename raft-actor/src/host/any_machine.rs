@@ -13,8 +13,8 @@ use crate::handle::{ClientQueue, HandleParts, NodeChannels, QueueLimits, RaftHan
 use crate::revision;
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::{
-    Digest, InitialState, LoadedMachineProgress, MachineActorSetup, OnDisk, Replay, Sessions, SnapshotError, StateMachine,
-    StateMachineActor, check_stored, freeze, load, save,
+    Digest, InitialState, LoadedMachineProgress, MachineActorSetup, OnDisk, Replay, Sessions, SnapshotError,
+    StateMachine, StateMachineActor, check_stored, freeze, load, save,
 };
 
 /// A state machine of any type, whose group does not run yet.
@@ -171,6 +171,9 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
         let revision =
             if machine.on_disk().is_none() && machine.durable_through().is_some() { 0 } else { revision::NEWEST };
         let into_actor = Box::new(|parts| StateMachineActor::new(machine, views, parts));
-        (MachineToStart { version, revision, initial, initial_digest, preamble_note, queue: node_queue, into_actor }, queue)
+        (
+            MachineToStart { version, revision, initial, initial_digest, preamble_note, queue: node_queue, into_actor },
+            queue,
+        )
     }
 }

@@ -22,6 +22,7 @@ use super::reconcile_group::OpenedGroup;
 use super::start_group::GroupLifetime;
 use super::threads::run_on_new_thread;
 use crate::events::EventPublisher;
+use crate::executable::Build;
 use crate::handle::{
     Conflict, ConflictSource, HostShutdownHandle, NodeChannels, PurgeCaller, SessionState, Status, StatusReader,
     StopReason, Subscriptions, shared_status,
@@ -30,13 +31,11 @@ use crate::latency::GroupLatencies;
 use crate::log_storage::{LogCache, LogReplyRecipients};
 use crate::node::{HandleChannels, MachineAddresses, MemberAddress, MemberLinks, MemberSetup, StartMember, StopMember};
 use crate::replication::{SnapshotSendLimits, StreamContext};
-use crate::executable::Build;
 use crate::state_machine::guard::{GuardSetup, RecentDigests, RecordFile, StateGuard};
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::waiters::WaiterLimit;
 use crate::state_machine::{
-    ApplyLimit, LoadedMachineProgress, MachineActorSetup, MachineReportRecipients,
-    SharedSessions, StateMachineActor,
+    ApplyLimit, LoadedMachineProgress, MachineActorSetup, MachineReportRecipients, SharedSessions, StateMachineActor,
 };
 use crate::transport::Outbound;
 

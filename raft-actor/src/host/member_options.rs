@@ -139,7 +139,10 @@ impl MemberOptions {
         let quiesce_after = self.quiesce_after.unwrap_or(quiesce_after);
         settings.rest_after_ms = u64::try_from(quiesce_after.as_millis()).unwrap_or(u64::MAX);
         let mut expansion = 0;
-        if self.is_strict && self.snapshot_entries.is_none() && (settings.snapshot_entries, settings.snapshot_bytes) == (0, 0) {
+        if self.is_strict
+            && self.snapshot_entries.is_none()
+            && (settings.snapshot_entries, settings.snapshot_bytes) == (0, 0)
+        {
             (settings.snapshot_entries, expansion, settings.snapshot_bytes) = STRICT_SNAPSHOTS;
         }
         let election_timeout_ms_min = settings.election_timeout_ms_min;

@@ -9,8 +9,10 @@ use raft_actor_core::{GroupId, Log, LogIndex, MovedServer, NodeId, WriteSeq};
 
 use super::MemberSetup;
 use super::apply::EntriesRead;
+use super::repairs::RepairNotice;
 use super::snapshots::{SnapshotCopied, SnapshotDamaged};
 use super::time::alarm::AlarmAnswered;
+use crate::envelope::repair::RepairMessage;
 use crate::envelope::{ForwardReply, PeerMessage};
 use crate::handle::{
     ChangeMembership, DirectRequest, RequestSnapshot, RequestSnapshotFile, RequestSnapshotStream, StopReason,
@@ -19,8 +21,6 @@ use crate::handle::{
 use crate::log_storage::{DiskSpaceNotice, StorageFailed};
 use crate::replication::{DataForPeerUnreadable, PeerUnreachable, SnapshotReceived};
 use crate::state_machine::guard::GuardNotice;
-use crate::envelope::repair::RepairMessage;
-use super::repairs::RepairNotice;
 use crate::state_machine::{Applied, SnapshotDone, StateMachineStopped};
 use crate::transport::{ClientRequest, DirectoryId, FlowControlCredit, Outbound};
 

@@ -11,7 +11,9 @@ use raft_actor_core::{LogIndex, NodeId, Role, Term, Time};
 
 use super::context::PartContext;
 use super::status::StatusPublisher;
-use super::{MemberSetup, MembersChanged, membership, repairs, requests, shutdown, snapshots, speed, state_checks, time};
+use super::{
+    MemberSetup, MembersChanged, membership, repairs, requests, shutdown, snapshots, speed, state_checks, time,
+};
 use crate::handle::{ClientQueue, StopReason};
 use crate::transport::Outbound;
 

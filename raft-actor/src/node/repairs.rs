@@ -99,7 +99,13 @@ impl Repairs {
         self.calls.push(Call { id: cx.next_id(), request, began: cx.now, ask_at: cx.now, outcome: None });
     }
 
-    pub(super) fn receive(&mut self, cx: &mut PartContext<'_>, apply: &mut ApplyProgress, from: NodeId, message: RepairMessage) {
+    pub(super) fn receive(
+        &mut self,
+        cx: &mut PartContext<'_>,
+        apply: &mut ApplyProgress,
+        from: NodeId,
+        message: RepairMessage,
+    ) {
         if !cx.raft.log().configuration().is_member(from) {
             return;
         }
@@ -109,14 +115,21 @@ impl Repairs {
                 send(cx, from, RepairMessage::Reply { id, outcome });
             }
             RepairMessage::Reply { id, outcome } => {
-                let is_open = |call: &&mut Call| call.id == id && matches!(call.outcome, None | Some(StepOutcome::Pending));
+                let is_open =
+                    |call: &&mut Call| call.id == id && matches!(call.outcome, None | Some(StepOutcome::Pending));
                 self.calls.iter_mut().find(is_open).into_iter().for_each(|call| call.outcome = Some(outcome.clone()));
             }
             RepairMessage::WantsState { from: first, through } => self.offer_state(cx, from, first, through),
         }
     }
 
-    fn carry_out(&mut self, cx: &mut PartContext<'_>, apply: &mut ApplyProgress, request: (NodeId, u64), step: RepairStep) -> StepOutcome {
+    fn carry_out(
+        &mut self,
+        cx: &mut PartContext<'_>,
+        apply: &mut ApplyProgress,
+        request: (NodeId, u64),
+        step: RepairStep,
+    ) -> StepOutcome {
         let problem = cx.condition.cannot_apply.as_ref();
         let (cause, halt) = (problem.map(|entry| entry.cause), problem.filter(|_| cx.condition.is_halted()));
         match step {
@@ -139,9 +152,13 @@ impl Repairs {
                 StepOutcome::Done
             }
             RepairStep::Propose { source } => self.propose(cx, request, source),
-            RepairStep::Await { index } if cx.raft.snapshot().is_some_and(|its| its.position.index >= index) => StepOutcome::Done,
+            RepairStep::Await { index } if cx.raft.snapshot().is_some_and(|its| its.position.index >= index) => {
+                StepOutcome::Done
+            }
             RepairStep::Await { index } => match halt {
-                Some(entry) if entry.cause == CannotApplyCause::Undecodable => StepOutcome::Failed(entry.explanation().to_string()),
+                Some(entry) if entry.cause == CannotApplyCause::Undecodable => {
+                    StepOutcome::Failed(entry.explanation().to_string())
+                }
                 // This member will never reach the entry by itself.
                 Some(entry) if entry.cause == CannotApplyCause::ReplayDiffers && self.awaited.is_none() => {
                     self.await_state(cx, index);
@@ -167,7 +184,8 @@ impl Repairs {
     }
 
     pub(super) fn on_proposed(&mut self, position: Option<LogPosition>) {
-        self.proposal = self.proposal.take().zip(position).map(|(proposal, at)| Proposal { position: Some(at), ..proposal });
+        self.proposal =
+            self.proposal.take().zip(position).map(|(proposal, at)| Proposal { position: Some(at), ..proposal });
     }
 
     /// Replies as soon as the entry is committed, because this member then stops leading unless it is the source.
@@ -179,7 +197,11 @@ impl Repairs {
             return;
         }
         proposal.outcome = StepOutcome::Committed(position.index);
-        send(cx, proposal.request.0, RepairMessage::Reply { id: proposal.request.1, outcome: proposal.outcome.clone() });
+        send(
+            cx,
+            proposal.request.0,
+            RepairMessage::Reply { id: proposal.request.1, outcome: proposal.outcome.clone() },
+        );
     }
 
     pub(super) fn on_notice(&mut self, cx: &PartContext<'_>, apply: &mut ApplyProgress, notice: RepairNotice) {
@@ -192,7 +214,8 @@ impl Repairs {
     pub(in crate::node) fn run(&mut self, cx: &PartContext<'_>, apply: &ApplyProgress) {
         self.follow_proposal(cx);
         let has_ended = |call: &mut Call| {
-            !matches!(call.outcome, None | Some(StepOutcome::Pending)) || cx.now.since(call.began) >= call.request.timeout
+            !matches!(call.outcome, None | Some(StepOutcome::Pending))
+                || cx.now.since(call.began) >= call.request.timeout
         };
         for Call { request, began, outcome, .. } in self.calls.extract_if(.., has_ended) {
             drop(request.answer.send((outcome, cx.now.since(began))));
@@ -231,7 +254,12 @@ impl Repairs {
         cx.wake_group();
         match self.streams.snapshots.newest().filter(|file| file.id().position.index >= from) {
             Some(file) if file.id().position.index <= through => {
-                let order = SendSnapshotOrder { peer, term: cx.raft.term(), round: Round::default(), position: file.id().position };
+                let order = SendSnapshotOrder {
+                    peer,
+                    term: cx.raft.term(),
+                    round: Round::default(),
+                    position: file.id().position,
+                };
                 self.sendings.insert(peer, OutgoingTransfer::start(self.streams.clone(), order, file));
             }
             Some(_) => {}
@@ -248,7 +276,13 @@ impl Repairs {
         self.awaited.as_ref().is_some_and(|awaited| (awaited.index..=apply.allowed()).contains(&end.index))
     }
 
-    pub(super) fn receive_chunk(&mut self, cx: &PartContext<'_>, from: NodeId, chunk: SnapshotChunk, credit: FlowControlCredit) {
+    pub(super) fn receive_chunk(
+        &mut self,
+        cx: &PartContext<'_>,
+        from: NodeId,
+        chunk: SnapshotChunk,
+        credit: FlowControlCredit,
+    ) {
         let Some(awaited) = &mut self.awaited else { return };
         awaited.ask_at = cx.now.after(self.streams.snapshot_limits.give_up_after);
         let notices = || MemberRecipient::new(Arc::new(ReceivedForRepair(cx.address().recipient())));

@@ -20,8 +20,7 @@ use crate::replication::StreamContext;
 use crate::state_machine::guard::{GuardOrder, RecentDigests};
 use crate::state_machine::waiters::{WaiterLimit, WaitingReadsNotice};
 use crate::state_machine::{
-    Apply, GetDueAlarm, InlineMachine, Query, RecordApplyLimit, RestoreSnapshot, SharedSessions,
-    TakeSnapshot,
+    Apply, GetDueAlarm, InlineMachine, Query, RecordApplyLimit, RestoreSnapshot, SharedSessions, TakeSnapshot,
 };
 
 /// The state machine's actor, without the types that the application defines.

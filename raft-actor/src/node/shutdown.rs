@@ -88,7 +88,8 @@ impl Shutdown {
         let Some(shutdown) = &mut self.0 else { return };
         let (now, heartbeat) = (cx.now, cx.raft.settings().heartbeat());
         let (last, apply_until) = shutdown.last_entry;
-        let will_apply = cx.raft.applied() < last && now < apply_until && cx.raft.leader().is_some() && !cx.condition.is_halted();
+        let will_apply =
+            cx.raft.applied() < last && now < apply_until && cx.raft.leader().is_some() && !cx.condition.is_halted();
         if is_answered && !will_apply && shutdown.transfer.is_none() && !log_time.awaits_record(cx) {
             shutdown.done_at.get_or_insert(if shutdown.has_led { now.after(heartbeat) } else { now });
         } else {

@@ -19,8 +19,8 @@ use super::{MemberSetup, MembersChanged};
 use crate::envelope::{Carried, CommandDigest, ID_COUNTER_BITS, MemberDigest, PeerQuestion};
 use crate::handle::{ClientQueue, ReadError, StateCheck, StateCheckError, StopReason};
 use crate::latency::Histogram;
-use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::guard::{GuardOrder, RecentDigests, Verdict};
+use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::{HostBudget, command};
 
 mod first_difference;
@@ -128,7 +128,16 @@ impl StateChecks {
         let digests =
             cx.raft.log().configuration().members().into_iter().map(|id| (id, MemberDigest::Pending)).collect();
         let commits = (cx.raft.commit() == index).then(|| self.commits.read().count);
-        self.running.push(RunningCheck { index, began: cx.now, ask_at: cx.now, heard_at: cx.now, commits, digests, command_digests: BTreeMap::new(), is_judged: false });
+        self.running.push(RunningCheck {
+            index,
+            began: cx.now,
+            ask_at: cx.now,
+            heard_at: cx.now,
+            commits,
+            digests,
+            command_digests: BTreeMap::new(),
+            is_judged: false,
+        });
         self.prompt.on_check(cx.now);
     }
 
@@ -146,7 +155,10 @@ impl StateChecks {
         let digest = self.own_digest(cx, id);
         let traced = self.own.as_ref().filter(|_| digest.ready().is_some()).map(|own| own.traced_before(index_in(id)));
         if let Some(traced) = traced.filter(|traced| !traced.is_empty()) {
-            cx.send(asker, Carried::CommandDigests(index_in(id), traced.iter().map(|command| command.digest).collect()));
+            cx.send(
+                asker,
+                Carried::CommandDigests(index_in(id), traced.iter().map(|command| command.digest).collect()),
+            );
         }
         digest
     }
@@ -195,7 +207,8 @@ impl StateChecks {
     fn result(&self, cx: &PartContext<'_>, check: &RunningCheck) -> StateCheck {
         let result = StateCheck::of(check.index, &check.digests, cx.raft.log().configuration());
         let own = self.own.as_ref().filter(|_| !result.diverged.is_empty());
-        let first = own.and_then(|own| first_difference::find(cx.node(), check, &own.traced_before(check.index), &self.equal_at));
+        let first = own
+            .and_then(|own| first_difference::find(cx.node(), check, &own.traced_before(check.index), &self.equal_at));
         result.explained(first)
     }
 
@@ -253,16 +266,15 @@ impl StateChecks {
         }
         for (after, _, answer) in Vec::from_iter(self.callers.extract_if(.., |(_, deadline, _)| *deadline <= cx.now)) {
             let check = self.running.iter().find(|check| check.index > after);
-            let so_far = check
-                .map(|check| self.result(cx, check))
-                .filter(|result| result.digests.len() > 1);
+            let so_far = check.map(|check| self.result(cx, check)).filter(|result| result.digests.len() > 1);
             drop(answer.send(so_far.ok_or(StateCheckError::TimedOut {})));
         }
         self.permit.take_if(|(_, until)| *until <= cx.now);
         if let Some((_, until)) = self.wanted.filter(|(at, _)| *at <= cx.now) {
             self.request(cx, queue, until);
         }
-        let is_computing = self.running.iter().any(|check| check.digests.get(&cx.node()) == Some(&MemberDigest::Pending));
+        let is_computing =
+            self.running.iter().any(|check| check.digests.get(&cx.node()) == Some(&MemberDigest::Pending));
         if self.prompt.is_due(cx, &self.budget, is_computing || self.wanted.is_some()) {
             self.request(cx, queue, cx.now.after(cx.raft.settings().election_timeout_min()));
         }

@@ -51,13 +51,16 @@ impl InitialState {
             return Some(command::initial_state_entry(&saved));
         }
         let head = encode_to_vec(&FirstState { build: build?, hash: self.hash?, digest }).ok()?;
-        Some(command::first_state_entry(&[&u32::try_from(head.len()).ok()?.to_le_bytes()[..], &head[..], &self.plain?[..]].concat()))
+        Some(command::first_state_entry(
+            &[&u32::try_from(head.len()).ok()?.to_le_bytes()[..], &head[..], &self.plain?[..]].concat(),
+        ))
     }
 
     pub(super) fn describe<T: Encodable + Serialize + Clone + 'static>(state: &T) -> Self {
         let found = Collections::within(state);
         let mut saved = Vec::new();
-        let is_saved = is_encoded_size_at_most(state, LOGGED_BYTES_MAX) && write_state(&mut state.clone(), &mut saved).is_ok();
+        let is_saved =
+            is_encoded_size_at_most(state, LOGGED_BYTES_MAX) && write_state(&mut state.clone(), &mut saved).is_ok();
         let mut plain = is_saved.then_some(saved);
         Self {
             saved: plain.take_if(|_| found.has_limits),

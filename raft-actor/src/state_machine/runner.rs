@@ -22,9 +22,7 @@ use super::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore};
 use super::streaming::StreamedSnapshot;
 use super::variants::{ProbeDecoder, VariantRecorder};
 use super::waiters::Waiters;
-use super::{
-    ApplyContext, ApplyLimit, DueAlarm, QueryContext, ReadRequests, StateMachine, Versions, alarm,
-};
+use super::{ApplyContext, ApplyLimit, DueAlarm, QueryContext, ReadRequests, StateMachine, Versions, alarm};
 use crate::callers::{AnswerSink, CannotApplyCause, Failure, StopReason, UndecodableEntry};
 use crate::clock::Clock;
 use crate::encoding::bytes_to_remember;

@@ -418,7 +418,10 @@ async fn undecodable_committed_command_is_never_skipped() {
     bench.apply(4, &["d"]);
     let (applied, stopped) = bench.take_messages().await;
     assert_eq!(applied, [1]);
-    let [StateMachineStopped::Poisoned(crate::callers::UndecodableEntry { index, reason: error, .. })] = &stopped[..] else { panic!("{stopped:?}") };
+    let [StateMachineStopped::Poisoned(crate::callers::UndecodableEntry { index, reason: error, .. })] = &stopped[..]
+    else {
+        panic!("{stopped:?}")
+    };
     assert_eq!(index.get(), 2);
     assert!(!error.is_empty());
 }

@@ -10,8 +10,8 @@ use actix_web::{HttpRequest, HttpResponse, ResponseError, Result};
 use futures_util::future::LocalBoxFuture;
 
 use super::{
-    BadRequest, Target, allow_cross_origin, backup, events, groups, health, membership, purge, repair, snapshot, status,
-    transfer,
+    BadRequest, Target, allow_cross_origin, backup, events, groups, health, membership, purge, repair, snapshot,
+    status, transfer,
 };
 
 /// The response of a route.
@@ -150,7 +150,9 @@ impl AdminRoute {
                 Methods::SharedGet
             }
             Self::Backup => Methods::Get,
-            Self::Membership | Self::Check | Self::Snapshot | Self::Transfer | Self::Purge | Self::Repair => Methods::Post,
+            Self::Membership | Self::Check | Self::Snapshot | Self::Transfer | Self::Purge | Self::Repair => {
+                Methods::Post
+            }
         }
     }
 

@@ -61,7 +61,10 @@ fn added_field_is_no_difference_in_flattened_structs_and_tagged_enums() {
     let (old, new) = (|| Old { price: 1 }, || New { added: 7, price: 1 });
     assert_eq!(between_builds(Flat { inner: old() }, Flat { inner: new() }), Same);
     assert_eq!(between_builds(old(), Flat { inner: new() }), Same);
-    assert_eq!(between_builds(vec![Tagged::A(new()), Tagged::B(old())], vec![Tagged::A(new()), Tagged::B(new())]), Same);
+    assert_eq!(
+        between_builds(vec![Tagged::A(new()), Tagged::B(old())], vec![Tagged::A(new()), Tagged::B(new())]),
+        Same
+    );
     let (before, after) = (vec![Adjacent::A(new()), Adjacent::B(old())], vec![Adjacent::A(new()), Adjacent::B(new())]);
     assert_eq!(between_builds(before, after), Same);
     assert_eq!(between_builds(Tagged::<_, ()>::A(old()), Tagged::<(), _>::B(new())), Differs);

@@ -84,7 +84,11 @@ impl PurgingHost {
                 home.disk.list(&path).map_err(|error| Failed(format!("cannot list {}: {error}", path.display())))?;
             let left = names.iter().filter(|name| LEFT_BY_RECOVERY.iter().any(|prefix| name.starts_with(prefix)));
             let left = Vec::from_iter(left.map(|name| path.join(name).display().to_string())).join(" and ");
-            if left.is_empty() { Ok(()) } else { Err(Failed(format!("a recovery or a repair has left old data; remove {left}"))) }
+            if left.is_empty() {
+                Ok(())
+            } else {
+                Err(Failed(format!("a recovery or a repair has left old data; remove {left}")))
+            }
         })
         .await?
     }

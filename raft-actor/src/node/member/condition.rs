@@ -33,7 +33,9 @@ impl Member {
         match entry.cause {
             CannotApplyCause::Undecodable => tracing::error!(%node, %group, %index,
                 "{explanation}. If no build can decode it, the entry can be dropped: raftctl recover --fatal-entry"),
-            CannotApplyCause::ReplayDiffers | CannotApplyCause::Diverged => tracing::error!(%node, %group, %index, "{explanation}"),
+            CannotApplyCause::ReplayDiffers | CannotApplyCause::Diverged => {
+                tracing::error!(%node, %group, %index, "{explanation}")
+            }
             CannotApplyCause::AwaitsRepair => {
                 tracing::warn!(%node, %group, %index, "{explanation}");
                 self.parts.repairs().await_state(cx, index);

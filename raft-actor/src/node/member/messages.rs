@@ -6,9 +6,7 @@ use raft_actor_core::{Input, InstallSnapshot, LocalChange, Message as RaftMessag
 
 use super::Member;
 use crate::envelope::{Carried, CompactMessage, Forward, ForwardKind, PeerAnswer, PeerMessage, PeerQuestion};
-use crate::handle::{
-    ChangeMembership, DirectRequest, StopReason, TakeSnapshotError, TransferLeadership,
-};
+use crate::handle::{ChangeMembership, DirectRequest, StopReason, TakeSnapshotError, TransferLeadership};
 use crate::log_storage::DiskSpaceNotice;
 use crate::node::context::Order;
 use crate::node::membership::{changes, introductions, leadership, removal};
@@ -78,8 +76,12 @@ impl Member {
             MemberMessage::StateMachineStopped(StateMachineStopped::Failed(reason)) => cx.stop(reason),
             MemberMessage::StateMachineStopped(StateMachineStopped::Poisoned(entry)) => self.stop_serving(entry, turn),
             MemberMessage::GuardNotice(notice) => self.on_guard_notice(notice, turn),
-            MemberMessage::RepairMessage(own) => self.parts.repairs().receive(cx, &mut self.machine.progress, cx.node(), *own),
-            MemberMessage::RepairNotice(notice) => self.parts.repairs().on_notice(cx, &mut self.machine.progress, *notice),
+            MemberMessage::RepairMessage(own) => {
+                self.parts.repairs().receive(cx, &mut self.machine.progress, cx.node(), *own)
+            }
+            MemberMessage::RepairNotice(notice) => {
+                self.parts.repairs().on_notice(cx, &mut self.machine.progress, *notice)
+            }
             MemberMessage::SnapshotDone(done) => self.on_snapshot_done(done, turn),
             MemberMessage::SnapshotReceived(received) => self.on_snapshot_received(*received, turn),
             // Reading the damaged data again would fail again, and the peer that needs it would wait for ever. So stop,
@@ -135,7 +137,8 @@ impl Member {
             PeerMessage::Forward(forward) => self.serve_forward(from, forward, turn),
             PeerMessage::ForwardReply(reply) => self.parts.forwarding().on_reply(cx, from, reply),
             PeerMessage::SnapshotChunk(chunk)
-                if cx.condition.is_halted() && self.parts.repairs().wants(&self.machine.progress, chunk.id.position) =>
+                if cx.condition.is_halted()
+                    && self.parts.repairs().wants(&self.machine.progress, chunk.id.position) =>
             {
                 self.parts.repairs().receive_chunk(cx, from, chunk, credit)
             }
@@ -208,7 +211,9 @@ impl Member {
             Carried::NoSuchGroup => self.parts.introductions().on_host_without_group(from),
             // The host handles these itself.
             Carried::WaitsToBeAdded | Carried::Ping | Carried::Pong | Carried::Purge(_) => {}
-            Carried::CommandDigests(check, digests) => self.parts.state_checks().on_command_digests(from, check, digests),
+            Carried::CommandDigests(check, digests) => {
+                self.parts.state_checks().on_command_digests(from, check, digests)
+            }
             Carried::Repair(message) => self.parts.repairs().receive(cx, &mut self.machine.progress, from, *message),
             Carried::HasWaiters => self.commit_notices.record_follower_waiters(cx, from),
             Carried::Speed(report) => self.parts.speeds().on_report(cx, from, report),

@@ -75,7 +75,8 @@ fn write(disk: &dyn Disk, directory: &Path, cluster: &str, snapshot: StreamedSna
     let path = directory.join(format!("{BEFORE_REPAIR}{}-{}.backup", snapshot.group, snapshot.meta.position.index));
     let (unfinished, mut backup) = (path.with_extension("tmp"), BackupStream::new(cluster, None, snapshot, true));
     let mut fill = || {
-        let (file, mut sync, mut buffer, mut offset) = (disk.create(&unfinished)?, GradualSync::default(), vec![0; 64 << 10], 0);
+        let (file, mut sync, mut buffer, mut offset) =
+            (disk.create(&unfinished)?, GradualSync::default(), vec![0; 64 << 10], 0);
         while let count @ 1.. = backup.read(&mut buffer)? {
             if disk.free_bytes(directory)?.is_some_and(|free| free < FREE_BYTES_MIN) {
                 return Err(io::ErrorKind::StorageFull.into());

@@ -32,9 +32,7 @@ use super::pending::decode_read_index;
 use super::reply_timeouts::{ReplyTimeouts, transfer_time};
 use crate::callers::{Failure, WaitingCallers};
 use crate::envelope::{Carried, Forward, ForwardError, ForwardReply, PeerMessage};
-use crate::handle::{
-    ChangePurpose, Leadership, StopReason, WriteBatch, change_from_wire, transfer_from_wire,
-};
+use crate::handle::{ChangePurpose, Leadership, StopReason, WriteBatch, change_from_wire, transfer_from_wire};
 use crate::log_storage::LogCounters;
 use crate::node::MemberSetup;
 use crate::node::context::{Order, PartContext};
@@ -158,12 +156,7 @@ impl Forwarding {
 
     /// Fails the callers whose deadlines have passed. Those without a leader get `no_leader`. `latest` is the configuration that
     /// this node knows. Returns the forwarded requests whose answers are overdue, by their ids.
-    fn fail_expired(
-        &mut self,
-        now: Time,
-        no_leader: &Failure,
-        latest: &Configuration,
-    ) -> Vec<(u64, ForwardedRequest)> {
+    fn fail_expired(&mut self, now: Time, no_leader: &Failure, latest: &Configuration) -> Vec<(u64, ForwardedRequest)> {
         let mut overdue = Vec::new();
         self.earliest_deadline = Time::NEVER;
         for request in std::mem::take(&mut self.parked) {

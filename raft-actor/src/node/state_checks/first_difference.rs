@@ -33,7 +33,8 @@ fn between(mut after: LogIndex, check: LogIndex, own: &[TracedCommand], other: &
         let found = other.binary_search_by_key(&digest.index, |its| its.index).ok().filter(|_| digest.index > after);
         let Some(its) = found.map(|at| other[at]) else { continue };
         if its.hash != digest.hash {
-            let text = || bytes.as_deref().map_or("(too large to show)".to_owned(), |bytes| to_json(bytes, &|_, _| None));
+            let text =
+                || bytes.as_deref().map_or("(too large to show)".to_owned(), |bytes| to_json(bytes, &|_, _| None));
             return FirstDifference { after, index: digest.index, command: (digest.previous <= after).then(text) };
         }
         after = digest.index;
@@ -47,9 +48,14 @@ mod tests {
 
     /// Each command is its index, the index of the command before, and the two hashes.
     fn first(after: u64, commands: &[(u64, u64, u64, u64)]) -> (u64, u64, Option<String>) {
-        let digest = |index, previous, hash| CommandDigest { index: LogIndex::new(index), previous: LogIndex::new(previous), hash };
+        let digest = |index, previous, hash| CommandDigest {
+            index: LogIndex::new(index),
+            previous: LogIndex::new(previous),
+            hash,
+        };
         let bytes = Some(bytes::Bytes::from_static(&[7]));
-        let own = commands.iter().map(|its| TracedCommand { digest: digest(its.0, its.1, its.2), bytes: bytes.clone() });
+        let own =
+            commands.iter().map(|its| TracedCommand { digest: digest(its.0, its.1, its.2), bytes: bytes.clone() });
         let other = Vec::from_iter(commands.iter().map(|its| digest(its.0, its.1, its.3)));
         let found = between(LogIndex::new(after), LogIndex::new(20), &Vec::from_iter(own), &other);
         (found.after.get(), found.index.get(), found.command)

@@ -53,7 +53,10 @@ impl PromptChecks {
         let is_able = !cx.condition.is_halted() && !cx.condition.is_shutting_down && !cx.condition.has_left;
         let Some(digests) = self.digests.as_ref().filter(|_| is_wanted && is_able) else { return Time::NEVER };
         let delay = digests.cost().map_or(DEFAULT_INTERVAL, |cost| {
-            (cost * DELAY_FACTOR).max(DELAY_MIN * (1 << self.idle_checks)).min(DEFAULT_INTERVAL).max(cost * PAUSE_FACTOR)
+            (cost * DELAY_FACTOR)
+                .max(DELAY_MIN * (1 << self.idle_checks))
+                .min(DEFAULT_INTERVAL)
+                .max(cost * PAUSE_FACTOR)
         });
         self.reserved.unwrap_or(self.since.after(if cx.is_leader() { delay } else { delay * FOLLOWER_FACTOR }))
     }

@@ -86,7 +86,8 @@ impl RecentDigests {
     /// Records that a digest is being computed. Returns false if too many are.
     fn begin(&self, index: LogIndex) -> bool {
         let Digests { by_index, marks, .. } = &mut *self.lock();
-        let oldest_done = by_index.iter().find(|(_, digest)| **digest != MemberDigest::Pending).map(|(index, _)| *index);
+        let oldest_done =
+            by_index.iter().find(|(_, digest)| **digest != MemberDigest::Pending).map(|(index, _)| *index);
         if let Some(oldest) = oldest_done.filter(|_| by_index.len() >= REMEMBERED_MAX) {
             by_index.remove(&oldest);
             marks.remove(&oldest);
@@ -154,7 +155,10 @@ impl StateGuard {
         machine.commit()?;
         if let Ok(hash) = machine.digest().0.compute(&|| true) {
             let bytes = (command.len() <= TRACED_BYTES_MAX).then(|| Bytes::copy_from_slice(command));
-            digests.lock().traced.push(TracedCommand { digest: CommandDigest { index, previous, hash: hash.whole }, bytes });
+            digests
+                .lock()
+                .traced
+                .push(TracedCommand { digest: CommandDigest { index, previous, hash: hash.whole }, bytes });
         }
         self.trace.time_left = self.trace.time_left.saturating_sub(self.setup.clock.now().since(began));
         Ok(())
@@ -184,16 +188,25 @@ impl StateGuard {
             if let Some(error) = hash.as_ref().err().filter(|_| node.is_running()) {
                 tracing::warn!(%index, %error, "the digest of the state cannot be computed, so this member is not compared");
             }
-            digests.finish(position, build.map(|build| build.number()).zip(hash.ok()), pause + clock.now().since(began));
+            digests.finish(
+                position,
+                build.map(|build| build.number()).zip(hash.ok()),
+                pause + clock.now().since(began),
+            );
             drop(exists);
         };
-        if self.setup.may_start_threads { start_in_background(Box::new(work)) } else { work() }
+        if self.setup.may_start_threads {
+            start_in_background(Box::new(work))
+        } else {
+            work()
+        }
         Ok(true)
     }
 
     /// Returns why this member must not serve, if a check has found it apart from a majority.
     pub(crate) fn divergence(&self) -> Option<UndecodableEntry> {
-        let (index, reason) = self.record.diverged.as_ref().filter(|_| self.setup.is_strict && self.setup.digests.is_some())?;
+        let (index, reason) =
+            self.record.diverged.as_ref().filter(|_| self.setup.is_strict && self.setup.digests.is_some())?;
         Some(UndecodableEntry::new(CannotApplyCause::Diverged, *index, reason.as_str()))
     }
 

@@ -19,14 +19,18 @@ impl StateGuard {
         }
         if is_same_build && self.has_first_state_of_its_own(machine, &first) {
             if !self.setup.is_strict {
-                tracing::warn!("this node's first state differs from the leader's, although both run the same executable");
+                tracing::warn!(
+                    "this node's first state differs from the leader's, although both run the same executable"
+                );
             }
             self.record.keeps_first_state = true;
             self.store_record();
             return Ok(());
         }
-        tracing::warn!("this build has another first state than the one with which the group began. The node continues from \
-            the one in the log; to change the state, write a command");
+        tracing::warn!(
+            "this build has another first state than the one with which the group began. The node continues from \
+            the one in the log; to change the state, write a command"
+        );
         machine.adopt_initial_state(saved).map_err(|error| {
             format!("the group's first state cannot be loaded ({error}); new fields need #[serde(default)]")
         })

@@ -147,7 +147,10 @@ mod tests {
     fn marks_are_few_and_densest_at_the_end() {
         let mut record = StateRecord::default();
         for index in 1..=1_000 {
-            record.add(Mark { position: LogPosition::new(Term::new(1), LogIndex::new(index)), hash: StateHash::opaque(0) });
+            record.add(Mark {
+                position: LogPosition::new(Term::new(1), LogIndex::new(index)),
+                hash: StateHash::opaque(0),
+            });
         }
         let indexes = Vec::from_iter(record.marks.iter().map(|mark| mark.position.index.get()));
         assert_eq!((indexes.len(), indexes[0], indexes[MARKS_MAX - 1]), (MARKS_MAX, 1, 1_000));

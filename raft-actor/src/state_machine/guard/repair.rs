@@ -28,7 +28,11 @@ pub(crate) fn source_in_entry(framed: &[u8]) -> Option<NodeId> {
 
 impl StateGuard {
     /// Passes the entry of a repair, or returns why this member has to wait. A recovery has no other member, so it passes.
-    pub(in crate::state_machine) fn apply_repair(&mut self, index: LogIndex, source: NodeId) -> Result<(), UndecodableEntry> {
+    pub(in crate::state_machine) fn apply_repair(
+        &mut self,
+        index: LogIndex,
+        source: NodeId,
+    ) -> Result<(), UndecodableEntry> {
         if self.setup.node.is_some_and(|own| own != source) && self.passes_repair != index {
             let reason = format!(
                 "this node waits for the state of node {source}, which a repair gives to all members at entry {index}. If that \

@@ -90,8 +90,12 @@ impl StateGuard {
     ) -> Result<bool, UndecodableEntry> {
         let Some(mark) = self.replay.ahead.pop_front() else {
             if let Some(last) = self.replay.unchecked_after.take().filter(|_| has_unchecked) {
-                tracing::warn!("this node did not stop cleanly, and another build has now applied entries {} to {}, for which no \
-                    earlier state is known. If apply has changed, so have their results", last.next(), self.setup.replays_through);
+                tracing::warn!(
+                    "this node did not stop cleanly, and another build has now applied entries {} to {}, for which no \
+                    earlier state is known. If apply has changed, so have their results",
+                    last.next(),
+                    self.setup.replays_through
+                );
             }
             return Ok(false);
         };
@@ -102,7 +106,8 @@ impl StateGuard {
         }
         // An entry of another term shows that the operator has replaced this part of the log.
         let hash = hash.filter(|_| machine.covered().position == mark.position);
-        let comparison = hash.as_ref().map_or(Comparison::Unknown, |hash| hash.compare(&mark.hash, self.replay.is_same_build));
+        let comparison =
+            hash.as_ref().map_or(Comparison::Unknown, |hash| hash.compare(&mark.hash, self.replay.is_same_build));
         match (comparison, hash.clone()) {
             (Comparison::Same, Some(hash)) => {
                 (self.replay.right_at, self.replay.wrong_at) = (mark.position.index, None);
@@ -153,13 +158,20 @@ impl StateGuard {
             }
         }
         if comparison == Comparison::Unknown {
-            tracing::warn!(problem, "the replay of the log up to entry {index} cannot be checked: the digest has failed, or \
-                Digest::of_bytes gives other bytes than in the earlier build");
+            tracing::warn!(
+                problem,
+                "the replay of the log up to entry {index} cannot be checked: the digest has failed, or \
+                Digest::of_bytes gives other bytes than in the earlier build"
+            );
         } else if is_accepted {
-            tracing::warn!("the replay of {entries} gives another state than before, and this node continues with it, as it was told to");
+            tracing::warn!(
+                "the replay of {entries} gives another state than before, and this node continues with it, as it was told to"
+            );
         } else {
-            tracing::warn!("the replay of {entries} gives another state than before: apply is not deterministic. This program is \
-                not strict, so the node continues; see docs/guide/STATE_MACHINES.md#what-the-library-catches");
+            tracing::warn!(
+                "the replay of {entries} gives another state than before: apply is not deterministic. This program is \
+                not strict, so the node continues; see docs/guide/STATE_MACHINES.md#what-the-library-catches"
+            );
         }
         Ok(())
     }
@@ -178,7 +190,9 @@ impl StateGuard {
             "This build applies them differently. Start the earlier build, which finds its data; stop that cleanly, and this build \
              keeps the earlier results"
         };
-        let problem = problem.map(|problem| format!(" The state of the last stop cannot be loaded: {problem}.")).unwrap_or_default();
+        let problem = problem
+            .map(|problem| format!(" The state of the last stop cannot be loaded: {problem}."))
+            .unwrap_or_default();
         let reason = format!(
             "the replay of {entries} gives another state than this node had before, so it serves nothing and leaves its files as they \
              are.{problem} {cause}. To accept the new results instead, set the option accept_replay to {build}; see \

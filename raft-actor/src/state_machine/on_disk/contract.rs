@@ -186,8 +186,7 @@ impl<S: StateMachine> Contract<'_, S> {
     }
 
     fn state(&self, Database { machine, .. }: &Database<S>) -> io::Result<State> {
-        let answer =
-            |query: &bytes::Bytes| hash_value(machine.query(decode(query).map_err(io::Error::other)?));
+        let answer = |query: &bytes::Bytes| hash_value(machine.query(decode(query).map_err(io::Error::other)?));
         Ok((self.queries.iter().map(answer).collect::<io::Result<_>>()?, compute(machine.digest())?))
     }
 }

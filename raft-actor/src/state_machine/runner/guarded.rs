@@ -55,8 +55,14 @@ impl<S: StateMachine> MachineRunner<S> {
     }
 
     /// Like [`apply`](Self::apply), but lets the guard compare the state at each of its marks.
-    pub(super) fn apply_past_marks(&mut self, entries: &Entries, replies: &mut BatchReplies<S>) -> Result<(), HaltReason> {
-        while let Some(mark) = self.watch.next_mark.filter(|mark| entries.last_position().is_some_and(|last| *mark <= last.index)) {
+    pub(super) fn apply_past_marks(
+        &mut self,
+        entries: &Entries,
+        replies: &mut BatchReplies<S>,
+    ) -> Result<(), HaltReason> {
+        while let Some(mark) =
+            self.watch.next_mark.filter(|mark| entries.last_position().is_some_and(|last| *mark <= last.index))
+        {
             self.apply(&entries.range(self.applied().next(), mark), replies)?;
             let is_unchecked = self.is_unchecked;
             let reached = self.with_guard(|guard, machine| guard.reach_mark(machine, is_unchecked));
@@ -71,12 +77,16 @@ impl<S: StateMachine> MachineRunner<S> {
         if let Some(first) = command::first_state_in_entry(entry) {
             return self.with_guard(|guard, machine| guard.adopt_first_state(machine, first));
         }
-        let adopted = command::initial_state_in_entry(entry).map_or(Ok(()), |saved| self.machine.adopt_initial_state(saved));
-        adopted.map_err(|error| format!("the group's initial state cannot be loaded ({error}); new fields need #[serde(default)]"))
+        let adopted =
+            command::initial_state_in_entry(entry).map_or(Ok(()), |saved| self.machine.adopt_initial_state(saved));
+        adopted.map_err(|error| {
+            format!("the group's initial state cannot be loaded ({error}); new fields need #[serde(default)]")
+        })
     }
 
     pub(super) fn begin_check(&mut self) -> Result<(), HaltReason> {
-        self.is_unchecked &= !self.with_guard(|guard, machine| guard.begin_check(machine)).map_err(HaltReason::Failed)?;
+        self.is_unchecked &=
+            !self.with_guard(|guard, machine| guard.begin_check(machine)).map_err(HaltReason::Failed)?;
         Ok(())
     }
 
@@ -86,7 +96,8 @@ impl<S: StateMachine> MachineRunner<S> {
     }
 
     pub(super) fn apply_repair(&mut self, index: LogIndex, source: NodeId) -> Result<(), HaltReason> {
-        self.with_guard(|guard, _| guard.apply_repair(index, source)).map_err(|entry| HaltReason::Poison(Box::new(entry)))?;
+        self.with_guard(|guard, _| guard.apply_repair(index, source))
+            .map_err(|entry| HaltReason::Poison(Box::new(entry)))?;
         self.is_unchecked = true;
         self.follow_divergence();
         Ok(())
@@ -94,7 +105,8 @@ impl<S: StateMachine> MachineRunner<S> {
 
     pub(super) fn pass_repair(&mut self, index: LogIndex) {
         let position = self.covered.position;
-        if self.halted.take_if(|halt| matches!(halt, Failure::CannotApply { index: at, .. } if *at == index)).is_none() {
+        if self.halted.take_if(|halt| matches!(halt, Failure::CannotApply { index: at, .. } if *at == index)).is_none()
+        {
             self.with_guard(|guard, _| guard.on_state_replaced(position.index));
             return self.follow_divergence();
         }

@@ -351,7 +351,9 @@ impl SnapshotStore {
                     disk.remove(&path).map_err(io_error("remove", &path))?
                 }
                 SnapshotFileName::Written => in_use.push(name),
-                SnapshotFileName::Foreign if name == STOP_STATE_FILE => disk.remove(&path).map_err(io_error("remove", &path))?,
+                SnapshotFileName::Foreign if name == STOP_STATE_FILE => {
+                    disk.remove(&path).map_err(io_error("remove", &path))?
+                }
                 SnapshotFileName::Foreign => {}
             }
         }
