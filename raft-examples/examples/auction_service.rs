@@ -69,7 +69,6 @@ replicated_actor!(Auctions {
     queries { best: Best }
     timers { ends }
     outboxes { sold: Bid }
-    methods { fn digest(&self) -> Option<Digest> { Some(Digest::of(self.clone())) } }
 });
 
 async fn bid(raft: RaftHandle<Auctions>, item: Path<String>, http: HttpRequest, body: String) -> Result<Json<bool>> {
@@ -88,6 +87,7 @@ async fn send_invoice(sale: Delivery<Bid>) -> Result<(), Retry> {
 
 fn main() -> std::process::ExitCode {
     Server::new("auction_service", |_| Ok(Auctions::default()))
+        .strict()
         .routes(|app| app.route("/auctions/{item}/bids", web::post().to(bid)))
         .routes(|app| app.route("/auctions/{item}", web::get().to(best)))
         .multi_threaded_http()

@@ -11,7 +11,6 @@ use actix::Message;
 use actix_web::web::{self, Json, Path};
 use actix_web::{HttpRequest as Http, HttpResponse, Result};
 use raft_actor_entities::prelude::*;
-use raft_actor_server::Server;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -27,9 +26,8 @@ struct Deposit {
     amount: u64,
 }
 
-/// The result is `None` if the balance is too low.
 #[derive(Message, Serialize, Deserialize)]
-#[rtype(result = "Option<Account>")]
+#[rtype(result = "Option<Account>")] // `None` if the balance is too low
 struct Transfer {
     to: String,
     amount: u64,
@@ -90,7 +88,8 @@ struct Options {
 }
 
 fn main() -> std::process::ExitCode {
-    Server::entities_with_options::<Bank, Options>("bank", |options| EntityOptions::new(options.shards))
+    raft_actor_server::Server::entities_with_options::<Bank, Options>("bank", |args| EntityOptions::new(args.shards))
+        .strict()
         .example(|one, two| format!("curl {one}/accounts/ada/deposit -d '{{\"amount\":5}}'\ncurl {two}/accounts/ada"))
         .routes(|app| app.route("/accounts/{name}/deposit", web::post().to(deposit)))
         .routes(|app| app.route("/accounts/{name}/transfer", web::post().to(transfer)))

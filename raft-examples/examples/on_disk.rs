@@ -20,6 +20,7 @@ async fn start(host: HostBuilder, place: &Path) -> Result<(RaftHandle<Accounts>,
         .node(1)
         .cluster("bank")
         .data_dir(place.join("node"))
+        .strict()
         .transport(LocalNetwork::default().transport(1))
         .join() // never founds a second cluster, even if the directory is lost
         .start(accounts)

@@ -47,7 +47,7 @@ fn status<E: ToString>(code: u16) -> impl Fn(E) -> (StatusCode, String) {
 
 #[tokio::main]
 async fn main() -> std::process::ExitCode {
-    let server = Server::new("sqlite_service", |node| Ok(Sqlite::open(node.state_dir()?, SCHEMA)?));
+    let server = Server::new("sqlite_service", |node| Ok(Sqlite::open(node.state_dir()?, SCHEMA)?)).strict();
     let routes = Router::new().route("/notes", get(list_notes)).route("/notes/{title}", get(read_note).put(write_note));
     server.serve_http(move |node| routes.clone().with_state(node)).run().await
 }
