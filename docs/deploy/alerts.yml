@@ -47,7 +47,7 @@ groups:
         for: 0s
         labels: {severity: page}
         annotations:
-          summary: "The state of node {{ $labels.peer }} of {{ $labels.cluster }} differs from the others. Run raftctl check."
+          summary: "The state of node {{ $labels.peer }} of {{ $labels.cluster }} differs from the others. Run raftctl check, and then raftctl repair."
           what_to_do: docs/reference/METRICS.md#state-diverged
       - alert: Groups unavailable
         # A group that stops after each restart changes between these two problems.
@@ -173,7 +173,7 @@ groups:
         for: 0s
         labels: {severity: ticket}
         annotations:
-          summary: "Node {{ $labels.node }} of {{ $labels.cluster }} runs a build that does not understand a command."
+          summary: "Node {{ $labels.node }} of {{ $labels.cluster }} serves nothing: its build does not know a command, or its state is wrong. Run raftctl status."
           what_to_do: docs/reference/METRICS.md#cannot-apply
       - alert: No snapshots
         expr: raft_last_applied - raft_snapshot_index > 500000 unless raft_snapshot_postponed == 1
