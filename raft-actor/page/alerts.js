@@ -49,7 +49,7 @@ export const ALERTS = new Map(
     "Disk full": [(m) => m("raft_disk_full") === 1, "Such a node takes no commands. Free some space."],
     "Disk filling up": [(m) => m.predict("raft_disk_free_bytes", DAY / 4, DAY) < 0, "Free space ends within a day."],
     "Log damaged": [(m) => m("raft_log_damaged") === 1, "The node has no vote until its log is repaired."],
-    "Cannot apply": [(m) => m("raft_cannot_apply") === 1, "The build does not know a command. Upgrade it."],
+    "Cannot apply": [(m) => m("raft_cannot_apply") === 1, "The node serves nothing. raftctl status says why."],
     "No snapshots": [lacksSnapshot, "The log grows. Check the free space, and try raftctl snapshot."],
     "Certificate expires": [expiresSoon, "A certificate or its CA ends within 14 days. Replace it."],
     "Frequent elections": [(m) => m.changes("raft_term", 15 * MINUTE) > 3, "Look for a busy machine."],

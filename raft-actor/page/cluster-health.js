@@ -9,7 +9,7 @@ const CHECKED_MS = 8000;
 const OF_SHARDS = {
   lost: ["lost", "No host has a copy. Restore a backup, or save the other shards with raftctl backup --salvage."],
   stopped: ["stopped", "A handler has panicked, or the members fail to start. Correct that, and restart the hosts."],
-  cannot_apply: ["on an old build", "The build does not know a command. Upgrade the hosts."],
+  cannot_apply: ["unable to apply", "A build lacks a command, or a state is wrong. raftctl groups says more."],
   no_leader: [
     "without a leader",
     "Calls fail. Start the missing hosts. If most copies are gone for good, use raftctl backup --salvage.",

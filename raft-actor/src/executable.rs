@@ -7,9 +7,10 @@ use std::io::{self, Read};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// Number of bytes at the beginning of the file that are hashed. They hold the sizes of its sections, and the linker's id
-/// of the build if it has written one.
+/// Number of bytes at the beginning of the file that are hashed. They hold the linker's id of the build.
 const HEAD_BYTES: u64 = 256 << 10;
+/// The end of the head of the note with that id, in a file of Linux. Other systems always write an id.
+const BUILD_ID_NOTE: &[u8] = b"\x03\0\0\0GNU\0";
 
 /// Returns a hash of this process's executable file, or `None` if that cannot be read.
 pub(crate) fn executable_hash() -> Option<u64> {
@@ -21,8 +22,16 @@ fn read_hash() -> io::Result<u64> {
     // The link leads to the file that runs, even after an upgrade has replaced it.
     let file = File::open("/proc/self/exe").or_else(|_| File::open(std::env::current_exe()?))?;
     let (size, mut head) = (file.metadata()?.len(), Vec::new());
-    file.take(HEAD_BYTES).read_to_end(&mut head)?;
-    Ok(xxh3_64_with_seed(&head, size))
+    (&file).take(HEAD_BYTES).read_to_end(&mut head)?;
+    let has_id = !head.starts_with(b"\x7fELF") || head.windows(BUILD_ID_NOTE.len()).any(|bytes| bytes == BUILD_ID_NOTE);
+    let mut hash = xxh3_64_with_seed(&head, size);
+    // Without an id, a changed constant may show anywhere in the file.
+    while !has_id && !head.is_empty() {
+        head.clear();
+        (&file).take(HEAD_BYTES).read_to_end(&mut head)?;
+        hash = xxh3_64_with_seed(&head, hash);
+    }
+    Ok(hash)
 }
 
 /// The code that applies a log.

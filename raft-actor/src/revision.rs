@@ -44,7 +44,8 @@ pub const NO_BLANK_ENTITIES: u32 = 4;
 /// Since 0.1.3. A shard limits the jobs of a kind by their size, and not only by their number.
 pub const JOB_SIZES: u32 = 4;
 
-/// Since 0.1.4. The log can hold the entries of a repair (`raftctl repair`), and of a state check that all members take part in.
+/// Since 0.1.4. The log can hold the entry of a repair. All members must understand this revision, but the group need not use it,
+/// because older builds can load a repaired state.
 pub const REPAIRS: u32 = 5;
 
 /// The newest revision that this version of the library understands. It rises with later versions.

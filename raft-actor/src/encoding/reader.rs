@@ -118,7 +118,7 @@ macro_rules! ask_for {
 impl<'de, const OF_USER: bool> Deserializer<'de> for &mut Reader<'de, OF_USER> {
     type Error = Error;
 
-    ask_for!(visit(Owned): deserialize_ignored_any() deserialize_unit() deserialize_char());
+    ask_for!(visit(Owned): deserialize_unit() deserialize_char());
     ask_for!(visit_text(Owned): deserialize_string());
     ask_for!(visit_bytes(Any): deserialize_bytes());
     ask_for!(visit_bytes(Owned): deserialize_byte_buf());
@@ -145,7 +145,17 @@ impl<'de, const OF_USER: bool> Deserializer<'de> for &mut Reader<'de, OF_USER> {
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         // A derived name is a small number, unless `flatten` keeps unknown names.
         let wanted = const { if size_of::<V::Value>() < size_of::<&str>() { Wanted::Owned } else { Wanted::Any } };
-        if OF_USER { self.visit_text(wanted, visitor) } else { visitor.visit_str(self.0.name()?) }
+        if OF_USER {
+            self.0.begin_name();
+            self.visit_text(wanted, visitor)
+        } else {
+            visitor.visit_str(self.0.name()?)
+        }
+    }
+
+    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.0.note_skipped();
+        self.visit(Wanted::Owned, visitor)
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {

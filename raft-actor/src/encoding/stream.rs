@@ -11,6 +11,7 @@ use serde::de::DeserializeOwned;
 use super::fingerprint::Fingerprint;
 use super::large_stack::{join, on_large_stack, spawn_with_large_stack};
 use super::reader::Reader;
+use super::skipped;
 use super::tokens::{Dialect, Loans, Tokens};
 use super::writer::{EncodingForm, Writable, write_stream};
 use super::{DEPTH_MAX, Encodable, MARKED, NOT_PLAIN, READABLE, ReadBackPolicy, SHALLOW, dialect_of, encode};
@@ -57,9 +58,14 @@ pub(crate) fn read_state<T: DeserializeOwned + Send>(input: &mut dyn Read) -> io
 /// state has been read, so `decode` runs on a thread with a large stack. If none can be started, it runs on this one.
 fn decode_on_large_stack(first: Vec<u8>, input: &mut dyn Read, decode: &mut (dyn FnMut(&mut dyn Read) + Send)) {
     let (pieces, received) = sync_channel(PIECES_MAX);
+    let mut skipped = std::collections::BTreeSet::new();
     let not_read = scope(|scope| {
         let decode = &mut *decode;
-        let work = move || decode(&mut ChunkReader { received, piece: Vec::new(), read: 0 });
+        let skipped = &mut skipped;
+        let work = move || {
+            decode(&mut ChunkReader { received, piece: Vec::new(), read: 0 });
+            *skipped = skipped::take_skipped();
+        };
         let Ok(reader) = spawn_with_large_stack(scope, Box::new(work)) else { return Some(first) };
         let mut next = Some(first);
         loop {
@@ -74,6 +80,7 @@ fn decode_on_large_stack(first: Vec<u8>, input: &mut dyn Read, decode: &mut (dyn
         join(reader);
         None
     });
+    skipped.into_iter().for_each(|name: String| skipped::note(name.as_bytes(), None));
     if let Some(first) = not_read {
         decode(&mut first.as_slice().chain(input));
     }

@@ -16,6 +16,7 @@ use rmp_serde::decode::Error;
 use serde::de::{Error as _, Expected, Unexpected};
 
 use super::head::{BINARY_8, EMPTY_LIST, EXTENSION_OF_TWO, MAP_OF_ONE, NIL, ValueHeader};
+use super::skipped;
 use super::writer::SOME_AROUND_NIL;
 
 mod lender;
@@ -137,6 +138,8 @@ pub(super) struct Tokens<'de> {
     /// How many more deeply nested `Some` may be read where the type does not ask for an option. Four bytes can stand
     /// for thousands of them. Skipping a field visits each one, and an untagged enum allocates memory for each one.
     deep_somes_left: u16,
+    /// The input from the last name of a field on. With a stream it is empty, and the name is in the buffer.
+    name: Option<&'de [u8]>,
 }
 
 impl<'de> Tokens<'de> {
@@ -154,6 +157,7 @@ impl<'de> Tokens<'de> {
             invalid_text: None,
             is_too_deep: false,
             deep_somes_left: u16::MAX,
+            name: None,
         }
     }
 
@@ -165,6 +169,23 @@ impl<'de> Tokens<'de> {
     pub(super) fn with_loans(self, loans: &'de mut Loans) -> Self {
         // The other forms lend nothing in memory either.
         Self { lender: self.is_plain().then(|| Box::new(Lender::new(loans))), ..self }
+    }
+
+    pub(super) fn begin_name(&mut self) {
+        self.name = Some(self.bytes);
+    }
+
+    /// Notes that the type skips the value of the last field.
+    pub(super) fn note_skipped(&mut self) {
+        match (self.name.take(), &self.stream) {
+            (Some(_), Some(stream)) => skipped::note(&self.buffer, stream.buffer().first().copied()),
+            (Some(from_name), None) => {
+                skipped::scalars(from_name)
+                    .take(1)
+                    .for_each(|(_, name)| skipped::note(name, self.bytes.first().copied()));
+            }
+            (None, _) => {}
+        }
     }
 
     pub(super) fn is_human_readable(&self) -> bool {

@@ -17,7 +17,7 @@ use super::parts::{Part, RoleChange};
 use super::status::StatusPublisher;
 use super::{MemberSetup, MembersChanged};
 use crate::envelope::{Carried, CommandDigest, ID_COUNTER_BITS, MemberDigest, PeerQuestion};
-use crate::handle::{ClientQueue, ReadError, StateCheck, StateCheckError, StopReason};
+use crate::handle::{ClientQueue, FirstDifference, ReadError, StateCheck, StateCheckError, StopReason};
 use crate::latency::Histogram;
 use crate::state_machine::guard::{GuardOrder, RecentDigests, Verdict};
 use crate::state_machine::snapshots::SnapshotStore;
@@ -221,7 +221,9 @@ impl StateChecks {
         let verdict = if result.majority.contains(&cx.node()) {
             Verdict::Agreed
         } else if result.outvotes(cx.node(), &check.digests, cx.raft.log().configuration()) {
-            let advice = result.advice.unwrap_or_default();
+            // The member stores this text, where no purge would find the command.
+            let place = result.first_difference.clone().map(|first| FirstDifference { command: None, ..first });
+            let advice = result.explained(place).advice.unwrap_or_default();
             Verdict::Outvoted(format!("this node serves nothing, because most voters have another state: {advice}"))
         } else if has_ended && result.diverged.contains(&cx.node()) {
             Verdict::Disputed

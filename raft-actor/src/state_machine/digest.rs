@@ -8,10 +8,12 @@ use serde::Serialize;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::{StateMachine, panic_message};
-use crate::encoding::{StateHash, hash_state};
+use crate::encoding::{StateHash, hash_state, to_json};
 
 /// Returns false when the group has stopped, which must not wait for the digest of a large state.
 type IsNeeded<'a> = &'a (dyn Fn() -> bool + Sync);
+/// Turns a stored command into text.
+pub(crate) type ShowCommand = fn(&[u8]) -> String;
 type Compute = dyn FnOnce(IsNeeded<'_>) -> io::Result<StateHash> + Send;
 
 /// The state at one moment, which another thread hashes while later commands are applied. A state machine returns it from
@@ -19,6 +21,7 @@ type Compute = dyn FnOnce(IsNeeded<'_>) -> io::Result<StateHash> + Send;
 pub struct Digest {
     compute: Box<Compute>,
     is_lenient: bool,
+    pub(super) show_command: ShowCommand,
 }
 
 impl Digest {
@@ -45,8 +48,21 @@ impl Digest {
         Self { is_lenient: true, ..self }
     }
 
+    /// Returns the same digest, with the function that shows a stored command in the [report](crate::handle::FirstDifference) of a
+    /// difference. That is for commands with encoded parts.
+    #[must_use]
+    pub fn showing_commands(self, show: fn(&[u8]) -> String) -> Self {
+        Self { show_command: show, ..self }
+    }
+
+    /// Computes both digests on this thread, and returns whether they are equal.
+    pub fn equals(self, other: Self) -> bool {
+        let [own, other] = [self, other].map(|digest| digest.compute(&|| true).ok().map(|hash| hash.whole));
+        own.is_some() && own == other
+    }
+
     fn new(compute: Box<Compute>) -> Self {
-        Self { compute, is_lenient: false }
+        Self { compute, is_lenient: false, show_command: |stored| to_json(stored, &|_, _| None) }
     }
 
     /// Returns the machine's own digest, or else that of what serde saves of it. A panic in the user's code makes the digest fail.

@@ -211,7 +211,7 @@ impl<S: StateMachine> MachineRunner<S> {
         // Decode the command from the log's bytes even on the node that encoded it. If the encoding loses something,
         // all members then still apply the same command.
         let entry = command;
-        let command = framed.command.map(self.machine.command_decoder()).transpose().map_err(poison)?;
+        let command = framed.command.map(|stored| self.decode(position.index, stored)).transpose().map_err(poison)?;
         if let Some((_, stamp)) = &framed.once {
             self.time_ms = self.time_ms.max(stamp.time_ms);
         }

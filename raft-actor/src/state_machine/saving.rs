@@ -13,6 +13,7 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::actor::{MachineReportRecipients, RestoreSnapshot, SnapshotDone, StateMachineActor, TakeSnapshot};
 use super::background::{HostBudget, run_at_low_priority};
+use super::guard::skipped_fields::while_loading;
 use super::on_disk::{self, MachineError};
 use super::panic_message;
 use super::runner::MachineRunner;
@@ -167,7 +168,7 @@ pub(crate) fn load<S: StateMachine>(
 pub(super) fn preload<S: StateMachine>(body: &mut dyn io::Read) -> io::Result<LoadedState> {
     let load = S::loader_of_new_state().ok_or(io::ErrorKind::Unsupported)?;
     Sessions::load(body)?;
-    Ok(Box::new(load(body)?))
+    Ok(Box::new(while_loading(|| load(body))?))
 }
 
 /// Like [`load`]. `undecodable`: why the state machine has stopped at a command that the snapshot covers, if it has.
@@ -186,7 +187,7 @@ fn load_past<S: StateMachine>(
     let unknown = sessions.variants.remove_unknown(&ProbeDecoder::of(machine.command_decoder()));
     let unknown = unknown.or(undecodable.map(|error| UnknownCommand { error, version }));
     let loaded = catch_unwind(AssertUnwindSafe(|| match unknown.filter(|unknown| unknown.version >= known) {
-        None => preloaded.map(|state| *machine = *state).map_or_else(|| machine.load(body), Ok),
+        None => preloaded.map(|state| *machine = *state).map_or_else(|| while_loading(|| machine.load(body)), Ok),
         // A state machine on disk shows a loaded state only after its commit, which cannot be taken back.
         Some(unknown) if unknown.version > known || machine.on_disk().is_some() => Err(unknown.refusal()),
         Some(unknown) if machine.durable_through().is_some() => Err(unknown.refusal()),

@@ -11,7 +11,7 @@ use crate::support::{AnyTill, Data, Till, pay_ten, sums};
 
 /// Defines a build of [`Till<1>`] with other fields. `$more` runs for each payment.
 macro_rules! till {
-    ($name:ident { $($(#[$attribute:meta])* $field:ident: $type:ty = $first:expr,)* } |$till:ident| $more:block $($method:item)*) => {
+    ($name:ident { $($(#[$attribute:meta])* $field:ident: $type:ty = $first:expr),* $(,)? } |$till:ident| $more:block $($method:item)*) => {
         #[derive(Clone, Serialize, Deserialize)]
         struct $name {
             $($(#[$attribute])* $field: $type,)*

@@ -124,7 +124,8 @@ fn modules_use_only_lower_modules() {
 
 /// The files that may have thread-local state: a buffer and a stack that are empty between uses, whether the thread
 /// polls for work, the key of the entity that is answering, and the span of the command that is being applied.
-const THREAD_LOCAL_FILES: [&str; 5] = [
+const THREAD_LOCAL_FILES: [&str; 6] = [
+    "raft-actor/src/encoding/skipped.rs",
     "raft-actor/server/src/output/apply_span.rs",
     "raft-actor/entities/src/context.rs",
     "raft-actor/src/encoding.rs",

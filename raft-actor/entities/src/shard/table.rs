@@ -124,7 +124,7 @@ pub trait AnyTable: Any + Send + Sync {
     fn name(&self) -> &'static str;
     /// Returns the latest version of commands that the type knows.
     fn version(&self) -> u32;
-    /// Returns whether the type has a digest of its own, which makes the program strict.
+    /// Returns whether the type has a digest of all its fields, which makes the program strict. A shard always compares all fields.
     fn has_digest(&self) -> bool;
     /// Returns the keys with their positions.
     fn keys(&self) -> &Keys;
@@ -166,7 +166,7 @@ impl<E: Entity> AnyTable for Table<E> {
     }
 
     fn has_digest(&self) -> bool {
-        E::default().digest().is_some()
+        E::default().digest().is_some_and(|own| own.equals(raft_actor::Digest::of(E::default())))
     }
 
     fn keys(&self) -> &Keys {

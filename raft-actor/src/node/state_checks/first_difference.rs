@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use raft_actor_core::{LogIndex, NodeId};
 
 use super::RunningCheck;
-use crate::encoding::to_json;
 use crate::envelope::CommandDigest;
 use crate::handle::FirstDifference;
 use crate::state_machine::guard::TracedCommand;
@@ -29,12 +28,11 @@ pub(super) fn find(
 
 /// The states were equal after the entry `after`, and differ at `check`.
 fn between(mut after: LogIndex, check: LogIndex, own: &[TracedCommand], other: &[CommandDigest]) -> FirstDifference {
-    for TracedCommand { digest, bytes } in own {
+    for TracedCommand { digest, bytes, show } in own {
         let found = other.binary_search_by_key(&digest.index, |its| its.index).ok().filter(|_| digest.index > after);
         let Some(its) = found.map(|at| other[at]) else { continue };
         if its.hash != digest.hash {
-            let text =
-                || bytes.as_deref().map_or("(too large to show)".to_owned(), |bytes| to_json(bytes, &|_, _| None));
+            let text = || bytes.as_deref().map_or("(too large to show)".to_owned(), show);
             return FirstDifference { after, index: digest.index, command: (digest.previous <= after).then(text) };
         }
         after = digest.index;
@@ -54,8 +52,11 @@ mod tests {
             hash,
         };
         let bytes = Some(bytes::Bytes::from_static(&[7]));
-        let own =
-            commands.iter().map(|its| TracedCommand { digest: digest(its.0, its.1, its.2), bytes: bytes.clone() });
+        let own = commands.iter().map(|its| TracedCommand {
+            digest: digest(its.0, its.1, its.2),
+            bytes: bytes.clone(),
+            show: |bytes| bytes[0].to_string(),
+        });
         let other = Vec::from_iter(commands.iter().map(|its| digest(its.0, its.1, its.3)));
         let found = between(LogIndex::new(after), LogIndex::new(20), &Vec::from_iter(own), &other);
         (found.after.get(), found.index.get(), found.command)

@@ -14,6 +14,7 @@ use crate::encoding::StateHash;
 use crate::envelope::{CommandDigest, MemberDigest};
 use crate::state_machine::MachineError;
 use crate::state_machine::background::start_in_background;
+use crate::state_machine::digest::ShowCommand;
 
 /// Maximum number of digests that a member computes at a time. Each may hold a copy of the state.
 const COMPUTING_MAX: usize = 2;
@@ -41,6 +42,7 @@ pub(crate) struct TracedCommand {
     pub(crate) digest: CommandDigest,
     /// `None` if it is large.
     pub(crate) bytes: Option<Bytes>,
+    pub(crate) show: ShowCommand,
 }
 
 /// The latest digests of a member. Its state machine writes them, and its node reads them.
@@ -153,12 +155,15 @@ impl StateGuard {
         let Some(digests) = self.setup.digests.as_ref().filter(has_room) else { return Ok(()) };
         let began = self.setup.clock.now();
         machine.commit()?;
-        if let Ok(hash) = machine.digest().0.compute(&|| true) {
+        let (digest, _) = machine.digest();
+        let show = digest.show_command;
+        if let Ok(hash) = digest.compute(&|| true) {
             let bytes = (command.len() <= TRACED_BYTES_MAX).then(|| Bytes::copy_from_slice(command));
-            digests
-                .lock()
-                .traced
-                .push(TracedCommand { digest: CommandDigest { index, previous, hash: hash.whole }, bytes });
+            digests.lock().traced.push(TracedCommand {
+                digest: CommandDigest { index, previous, hash: hash.whole },
+                bytes,
+                show,
+            });
         }
         self.trace.time_left = self.trace.time_left.saturating_sub(self.setup.clock.now().since(began));
         Ok(())

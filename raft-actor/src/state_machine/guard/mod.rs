@@ -7,6 +7,7 @@
 //! | `record` | | the file with the digests on which the members have agreed, the *marks* |
 //! | `replay` | a changed rule | a comparison of each replay with the marks |
 //! | `at_stop` | | the state of a clean stop, which is loaded only if the replay differs |
+//! | `skipped_fields` | a renamed field | a warning |
 //! | `repair` | | the entry at which all members take the state of one |
 //!
 //! A false alarm is worse than the fault, so only a proven difference stops a member. A start that goes well loads nothing that it
@@ -14,6 +15,7 @@
 //!
 //! The functions here see the state machine as a [`Guarded`], so that they are compiled once.
 
+use std::collections::BTreeSet;
 use std::io::{self, Read};
 use std::sync::Arc;
 
@@ -33,6 +35,7 @@ mod first_state;
 mod record;
 pub(crate) mod repair;
 mod replay;
+pub(super) mod skipped_fields;
 
 pub(super) use at_stop::SaveAtStop;
 pub(crate) use checks::{RecentDigests, TracedCommand, Verdict};
@@ -139,6 +142,9 @@ pub(crate) struct StateGuard {
     passes_repair: LogIndex,
     /// Whether the log up to the present state has to be replaced by a snapshot, because a replay would give another state.
     ends_replay: bool,
+    follows_other_build: bool,
+    /// The fields of which this member has warned.
+    skipped_fields: BTreeSet<String>,
 }
 
 impl StateGuard {
@@ -148,6 +154,8 @@ impl StateGuard {
         record.marks.retain(|mark| mark.position.index > applied);
         let replay = replay::ReplayCheck::new(&setup, &mut record, applied);
         let mut guard = Box::new(Self {
+            follows_other_build: !replay.is_same_build,
+            skipped_fields: BTreeSet::new(),
             has_diverged: record.diverged.is_some(),
             trace: checks::Trace::new(&setup, applied),
             setup,

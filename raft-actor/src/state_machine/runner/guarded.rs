@@ -7,6 +7,7 @@ use tracing::span::EnteredSpan;
 
 use super::{HaltReason, MachineRunner};
 use crate::callers::Failure;
+use crate::encoding::skipped::{note_lost_fields, take_skipped};
 use crate::state_machine::actor::TypeErasedMachine;
 use crate::state_machine::digest::catch_panic;
 use crate::state_machine::guard::{GuardNotice, Guarded, StateGuard, Verdict, WriteState};
@@ -18,6 +19,8 @@ use crate::state_machine::{Digest, InitialState, MachineError, Sessions, StateMa
 pub(super) struct Watch {
     node: Option<NodeId>,
     replays_through: LogIndex,
+    /// The end of the entries that another build may have applied.
+    inherited_through: LogIndex,
     next_mark: Option<LogIndex>,
     pub(super) traces_commands: bool,
 }
@@ -25,7 +28,9 @@ pub(super) struct Watch {
 impl Watch {
     pub(super) fn of(guard: &StateGuard) -> Self {
         let (next_mark, traces_commands) = (guard.next_mark(), guard.traces_commands());
-        Self { node: guard.node(), replays_through: guard.replays_through(), next_mark, traces_commands }
+        let replays_through = guard.replays_through();
+        let inherited_through = if guard.follows_other_build() { replays_through } else { LogIndex::ZERO };
+        Self { node: guard.node(), replays_through, inherited_through, next_mark, traces_commands }
     }
 
     /// The span has the highest level, so that no filter by level shows a line of `apply` without it.
@@ -60,16 +65,36 @@ impl<S: StateMachine> MachineRunner<S> {
         entries: &Entries,
         replies: &mut BatchReplies<S>,
     ) -> Result<(), HaltReason> {
+        let before = self.applied();
+        take_skipped();
         while let Some(mark) =
             self.watch.next_mark.filter(|mark| entries.last_position().is_some_and(|last| *mark <= last.index))
         {
             self.apply(&entries.range(self.applied().next(), mark), replies)?;
+            self.warn_of_skipped(before);
             let is_unchecked = self.is_unchecked;
             let reached = self.with_guard(|guard, machine| guard.reach_mark(machine, is_unchecked));
             self.is_unchecked &= !reached.map_err(|entry| HaltReason::Poison(Box::new(entry)))?;
             self.waiters.state_replaced();
         }
-        self.apply(entries, replies)
+        self.apply(entries, replies).map(|()| self.warn_of_skipped(before))
+    }
+
+    /// Decodes the command of the entry at `index`.
+    pub(super) fn decode(&self, index: LogIndex, stored: &[u8]) -> Result<S::Command, String> {
+        let command = self.machine.command_decoder()(stored)?;
+        if index <= self.watch.inherited_through {
+            note_lost_fields(stored, &command);
+        }
+        Ok(command)
+    }
+
+    /// Warns of the fields that this thread has skipped since the batch after this entry began.
+    pub(super) fn warn_of_skipped(&mut self, before: LogIndex) {
+        let (names, through) = (take_skipped(), self.applied());
+        if !names.is_empty() {
+            self.with_guard(|guard, _| guard.warn_of_skipped(names, before.next(), through));
+        }
     }
 
     /// Continues from the initial state, if this entry has it.

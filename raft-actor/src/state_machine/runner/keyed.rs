@@ -27,7 +27,7 @@ impl<S: StateMachine> MachineRunner<S> {
             Ok(Some(first)) => return Ok(CommandOutcome::repeated(&first, Failure::Key(KeyRefusal::ResultErased))),
             Err(refusal) => return Ok(CommandOutcome::Failed(Failure::Key(refusal))),
         }
-        let mut response = match self.machine.command_decoder()(keyed.command) {
+        let mut response = match self.decode(position.index, keyed.command) {
             Ok(command) => self.apply_to_machine(position, command)?,
             Err(error) => return Err(HaltReason::undecodable(position.index, error)),
         };

@@ -1,0 +1,134 @@
+//! Notes the stored fields that a type does not read, because their values are lost in silence otherwise.
+//!
+//! The decoder may run deep within the user's or another package's code, so it leaves the names with its thread.
+
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::head::{ContentKind, EMPTY_LIST, EMPTY_MAP, EMPTY_TEXT, NIL, ValueHeader};
+use super::writer::{EncodingForm, Writable, write};
+use super::{NOT_PLAIN, SHALLOW};
+
+/// Maximum number of names that are noted, and their maximum size in bytes.
+pub(crate) const NAMES_MAX: usize = 64;
+const NAME_BYTES_MAX: usize = 128;
+const FALSE: u8 = 0xc2;
+
+thread_local! {
+    static SKIPPED: Cell<BTreeSet<String>> = const { Cell::new(BTreeSet::new()) };
+}
+
+/// Returns the names that this thread has noted since the last call.
+pub(crate) fn take_skipped() -> BTreeSet<String> {
+    SKIPPED.take()
+}
+
+/// Notes a field whose value begins with this byte. A value that is empty or zero is no loss.
+#[cold]
+pub(super) fn note(name: &[u8], value: Option<u8>) {
+    if matches!(value, Some(NIL | FALSE | 0 | EMPTY_TEXT | EMPTY_LIST | EMPTY_MAP)) || name.len() > NAME_BYTES_MAX {
+        return;
+    }
+    let mut names = SKIPPED.take();
+    if names.len() < NAMES_MAX {
+        names.insert(String::from_utf8_lossy(name).into_owned());
+    }
+    SKIPPED.set(names);
+}
+
+/// Notes the fields of `stored` that the value which was decoded from it no longer has. That also finds those in a tagged enum or
+/// beside a flattened field, which serde drops out of the decoder's sight.
+pub(crate) fn note_lost_fields(stored: &[u8], decoded: &dyn Writable) {
+    let mut again = Vec::with_capacity(stored.len());
+    if stored.first() == Some(&NOT_PLAIN)
+        || write(decoded, EncodingForm::Plain, SHALLOW, &mut again).1.is_err()
+        || again == stored
+    {
+        return;
+    }
+    let mut kept = BTreeMap::<_, usize>::new();
+    scalars(&again).for_each(|(scalar, _)| *kept.entry(scalar).or_default() += 1);
+    // A name whose value is still there was only changed, as with an alias.
+    let mut lost_name = None;
+    for (scalar, content) in scalars(stored) {
+        let is_lost = kept.get_mut(scalar).filter(|count| **count > 0).map(|count| *count -= 1).is_none();
+        match lost_name.take() {
+            Some(name) if is_lost => note(name, scalar.first().copied()),
+            Some(_) | None => lost_name = (is_lost && scalar[0] & 0xe0 == EMPTY_TEXT).then_some(content),
+        }
+    }
+}
+
+/// Returns the values that are neither lists nor maps, each with and without its head.
+pub(super) fn scalars(mut bytes: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
+    std::iter::from_fn(move || {
+        loop {
+            let (whole, head) = (bytes, ValueHeader::of(*bytes.split_off_first()?));
+            let number = bytes.split_off(..usize::from(head.width))?;
+            if head.content == ContentKind::Bytes {
+                let count =
+                    number.iter().fold(0, |number, byte| number << 8 | usize::from(*byte)) + usize::from(head.fixed);
+                let content = bytes.split_off(..count)?;
+                return Some((&whole[..whole.len() - bytes.len()], content));
+            }
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde::de::DeserializeOwned;
+    use serde::{Deserialize, Serialize};
+
+    use super::*;
+    use crate::encoding::{decode, encode_to_vec, read_state};
+
+    #[derive(Serialize, Deserialize)]
+    struct Old<T> {
+        key: String,
+        text: T,
+    }
+
+    #[derive(Serialize, Deserialize)]
+    struct Renamed {
+        key: String,
+        body: Option<String>,
+    }
+
+    #[derive(Serialize, Deserialize)]
+    #[serde(tag = "kind")]
+    enum Tagged<T> {
+        Put(T),
+    }
+
+    fn old<T>(text: T) -> Old<T> {
+        Old { key: "a".to_owned(), text }
+    }
+
+    fn skipped<New: Serialize + DeserializeOwned + Send>(old: impl Serialize) -> Vec<String> {
+        let stored = encode_to_vec(&old).unwrap();
+        note_lost_fields(&stored, &decode::<New>(&stored).unwrap());
+        Vec::from_iter(take_skipped())
+    }
+
+    #[test]
+    fn field_is_named_if_its_value_is_lost() {
+        #[derive(Serialize, Deserialize)]
+        struct Alias {
+            key: String,
+            #[serde(alias = "text")]
+            body: String,
+        }
+        assert_eq!(skipped::<Renamed>(old("milk")), ["text"]);
+        assert_eq!(skipped::<Tagged<Renamed>>(Tagged::Put(old("milk"))), ["text"]);
+        assert_eq!(skipped::<Renamed>(old(None::<u8>)), [""; 0]);
+        assert_eq!(skipped::<Alias>(old("milk")), [""; 0]);
+    }
+
+    #[test]
+    fn field_of_a_large_state_is_named() {
+        let stored = encode_to_vec(&Vec::from_iter((0..10_000).map(|_| old(old("milk"))))).unwrap();
+        assert_eq!(read_state::<Vec<Renamed>>(&mut stored.as_slice()).unwrap().len(), 10_000);
+        assert_eq!(Vec::from_iter(take_skipped()), ["text"]);
+    }
+}
