@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use raft_actor::handle::{CannotApplyCause, RepairError, RepairOptions};
-use raft_actor::{DesiredMembership, LocalCluster, ReadError, WriteError};
+use raft_actor::{DesiredMembership, LocalCluster, RaftClient, ReadError, WriteError};
 use raft_test_support::wait::eventually_async;
 
 use crate::support::{Data, PATIENCE, Till, pay_ten, refusal, sums};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use raft_actor::handle::{CannotApplyCause, RepairError, RepairOptions, Repaired};
-use raft_actor::{LocalCluster, LocalClusterBuilder, NodeId, ReadError};
+use raft_actor::{LocalCluster, LocalClusterBuilder, NodeId, RaftClient, ReadError};
 use raft_test_support::wait::eventually_async;
 
 use crate::support::{Data, PATIENCE, Till, pay_ten, refusal, sums};

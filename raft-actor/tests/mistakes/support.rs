@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use raft_actor::handle::{CannotApplyCause, UndecodableEntry};
-use raft_actor::{ApplyContext, LocalCluster, LocalClusterBuilder, RaftHandle, StateMachine};
+use raft_actor::{ApplyContext, LocalCluster, LocalClusterBuilder, RaftClient, RaftHandle, StateMachine};
 use raft_test_support::wait::eventually_async;
 use serde::{Deserialize, Serialize};
 use tempfile::TempDir;
