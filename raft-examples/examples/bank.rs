@@ -8,8 +8,7 @@
 //! ```
 
 use actix::Message;
-use actix_web::web::{self, Json, Path};
-use actix_web::{HttpRequest as Http, HttpResponse, Result};
+use actix_web::{HttpRequest as Http, HttpResponse, Result, web, web::Json, web::Path};
 use raft_actor_entities::prelude::*;
 use raft_actor_server::Server;
 use serde::{Deserialize, Serialize};

@@ -70,7 +70,7 @@ fn apply_span_ends_with_a_panic_and_takes_later_values() {
 #[test]
 fn record_of_log_keeps_its_level_and_target() {
     let lines = logged("shop=info", |filter| {
-        let bridge = log_crate::Bridge(filter);
+        let bridge = filter.bridge();
         let _inside = apply(7, false).entered();
         for (target, level) in
             [("shop::mail", log::Level::Info), ("shop", log::Level::Debug), ("other", log::Level::Error)]

@@ -5,8 +5,6 @@ use std::fmt::Debug;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level};
 
-use super::LogFilter;
-
 /// The target of the events that carry records. A callsite's target and level are constants, so the real ones are fields.
 pub(super) const TARGET: &str = module_path!();
 
@@ -30,12 +28,13 @@ fn convert(level: log::Level) -> Level {
     LEVELS.iter().find(|(of_log, _)| *of_log == level).map_or(Level::TRACE, |(_, level)| *level)
 }
 
-pub(super) struct Bridge(pub(super) LogFilter);
+/// A logger. Its function says whether a target and a level pass the filter.
+pub(super) struct Bridge<F>(pub(super) F);
 
-impl log::Log for Bridge {
+impl<F: Fn(&str, Level) -> bool + Send + Sync> log::Log for Bridge<F> {
     fn enabled(&self, record: &log::Metadata<'_>) -> bool {
         // With its feature `log-always`, `tracing` makes a record of each event.
-        record.target() != TARGET && self.0.passes(record.target(), convert(record.level()))
+        record.target() != TARGET && (self.0)(record.target(), convert(record.level()))
     }
 
     fn log(&self, record: &log::Record<'_>) {

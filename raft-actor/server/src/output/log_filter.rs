@@ -59,7 +59,7 @@ impl LogFilter {
 
     /// Lets the records of the crate `log` into this log, unless the program has a logger for them.
     pub(crate) fn cover_log_crate(&self) {
-        if log::set_logger(Box::leak(Box::new(log_crate::Bridge(self.clone())))).is_ok() {
+        if log::set_logger(Box::leak(Box::new(self.bridge()))).is_ok() {
             self.covers_log_crate.store(true, Ordering::Relaxed);
             self.update_log_crate();
         }
@@ -72,8 +72,12 @@ impl LogFilter {
         }
     }
 
-    pub(super) fn passes(&self, target: &str, level: tracing::Level) -> bool {
-        self.targets.with_current(|targets| targets.would_enable(target, &level)).unwrap_or(false)
+    /// Returns a logger for the crate `log` with this filter.
+    pub(super) fn bridge(&self) -> impl log::Log + use<> {
+        let targets = self.targets.clone();
+        log_crate::Bridge(move |target: &str, level: tracing::Level| {
+            targets.with_current(|targets| targets.would_enable(target, &level)).unwrap_or(false)
+        })
     }
 
     /// Changes what is logged, for a time or until the next change. `level` has the form of `RUST_LOG`.
