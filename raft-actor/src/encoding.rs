@@ -21,6 +21,7 @@ use serde::de::DeserializeOwned;
 mod content_size;
 mod fingerprint;
 mod head;
+mod json;
 mod large_stack;
 #[cfg(test)]
 mod oracle_tests;
@@ -37,6 +38,7 @@ pub(crate) use content_size::content_size;
 use fingerprint::Fingerprint;
 use head::is_nested_less_than;
 pub(crate) use head::value_length;
+pub(crate) use json::to_json;
 use large_stack::on_large_stack;
 use reader::Reader;
 pub(crate) use state_hash::{hash_command, hash_in_order, hash_state};

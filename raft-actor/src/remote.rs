@@ -104,6 +104,15 @@ pub fn split_value(values: &[u8]) -> Option<(&[u8], &[u8])> {
     values.split_at_checked(encoding::value_length(values)?)
 }
 
+/// Returns an encoded value as one line of JSON, with all that is stored of it. It needs no type.
+///
+/// Binary data, and bytes that are no encoded value, become `{"$utf8":".."}` or `{"$hex":".."}`. But `expand` may return other JSON for
+/// binary data. It gets the name of the nearest field or variant around the data.
+/// [SETTINGS](crate::manual::reference::settings#the-command-log) lists the other values that JSON lacks.
+pub fn to_json(encoded: &[u8], expand: &dyn Fn(&str, &[u8]) -> Option<String>) -> String {
+    encoding::to_json(encoded, expand)
+}
+
 /// Encodes a command as it is stored in the log. With a `sequence` it is a command of a session, which is applied only
 /// once.
 ///

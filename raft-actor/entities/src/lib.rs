@@ -99,6 +99,7 @@ pub use mirror::MirrorUpdate;
 pub use options::EntityOptions;
 pub use scan::Scan;
 pub use shard::job_report::{FailingJob, JobReport};
+pub use shard::json::command_to_json;
 pub use shard::report::{MessageGroup, MessageReport, MessageState};
 pub use shard::salvage::MessagesInDoubt;
 pub use shard::set_aside::MessageFilter;

@@ -43,6 +43,7 @@ mod fault_switch;
 mod history;
 mod http_server;
 mod https;
+mod log_command;
 mod node;
 mod node_context;
 mod node_slot;

@@ -17,6 +17,7 @@ use crate::commands;
 use crate::config::{ConfigError, ValidatedConfig};
 use crate::failure::{BoxError, Failure};
 use crate::http::retry_headers::RetryHeaders;
+use crate::log_command;
 use crate::node_context::{NodeSetup, RunningNode};
 use crate::one_group::{self, OneGroup};
 use crate::options::command_line;
@@ -28,7 +29,7 @@ type Launch<O> = dyn Fn(HostBuilder, NodePlace, Arc<O>) -> StartFuture + Send + 
 type Task<S, O> = dyn Fn(RunningNode<S, O>, &NodePlace) -> TaskFuture + Send + Sync;
 type AdjustHost<O> = dyn Fn(HostBuilder, &O) -> HostBuilder + Send + Sync;
 
-/// A program with the commands `dev` and `node` that runs the state machine `S`, or [entities](Server::entities). `O` are the
+/// A program with the commands `dev`, `node` and `log` that runs the state machine `S`, or [entities](Server::entities). `O` are the
 /// application's own options. The [crate's page](crate) has an example.
 #[must_use = "call main or run"]
 pub struct Server<S, O = ()> {
@@ -211,13 +212,18 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     /// It logs to standard error, unless the program has set a subscriber of `tracing`. `raftctl log-level` cannot change that one.
     pub async fn run(self) -> ExitCode {
         let (name, log_target) = (self.program.name, self.log_target);
-        match self.read_config(std::env::args_os().collect(), std::env::vars_os().collect()) {
+        let args: Vec<OsString> = std::env::args_os().collect();
+        if let Some(code) = log_command::run_if_asked(name, self.service, &args) {
+            return code;
+        }
+        match self.read_with(Some(log_command::parser(name)), args, std::env::vars_os().collect()) {
             Ok((config, options)) => commands::run_program(config, self.into_application(options), log_target).await,
             Err(error) => ExitCode::from(error.print_as(name)),
         }
     }
 
     /// Reads the options from `args`, which begin with the program's name, from these variables, and from the file that they name.
+    /// It knows the commands `dev` and `node`. Only [`run`](Self::run) also has `log`.
     ///
     /// # Errors
     /// The error names the option, where its value comes from, and what is allowed.
@@ -226,8 +232,18 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
         args: Vec<OsString>,
         variables: Vec<(OsString, OsString)>,
     ) -> Result<(ValidatedConfig, O), ConfigError> {
+        self.read_with(None, args, variables)
+    }
+
+    /// The help also lists the command `listed`.
+    fn read_with(
+        &self,
+        listed: Option<clap::Command>,
+        args: Vec<OsString>,
+        variables: Vec<(OsString, OsString)>,
+    ) -> Result<(ValidatedConfig, O), ConfigError> {
         let parser = command_line(self.program, &|option| self.service.adapt_option(option), O::augment_args);
-        let (config, matches) = ValidatedConfig::read(&parser, args, variables)?;
+        let (config, matches) = ValidatedConfig::read(&parser.subcommands(listed), args, variables)?;
         Ok((config, O::from_arg_matches(&matches).map_err(|error| ConfigError::usage(error, String::new()))?))
     }
 

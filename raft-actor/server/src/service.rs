@@ -10,6 +10,7 @@ use actix_web::dev::Extensions;
 use actix_web::web::Payload;
 use actix_web::{HttpRequest, Result};
 use futures_util::future::{BoxFuture, LocalBoxFuture};
+use raft_actor::recovery::StoredCommand;
 use raft_actor::web::support::{Answer, Target};
 use raft_actor::{HostBuilder, Metrics, NodeId, RaftAdmin, RaftHost};
 use tokio::sync::watch;
@@ -30,6 +31,10 @@ pub(crate) trait Service: Sync {
     fn has_entities(&self) -> bool;
     /// Adapts the default and the help of an option.
     fn adapt_option(&self, option: clap::Arg) -> clap::Arg;
+    /// Returns a command of the log as one line of JSON.
+    fn command_to_json(&self, command: &StoredCommand) -> String {
+        command.to_json()
+    }
 
     /// Returns the backup that a node has to restore before it serves. The node then founds a cluster.
     fn pending_restore(&self, place: &NodePlace) -> Option<PathBuf>;

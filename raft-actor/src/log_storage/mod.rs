@@ -46,7 +46,9 @@ pub(crate) use error::{io_error, is_out_of_space_error};
 pub use identity::Identity;
 pub use memory::MemoryLog;
 pub(crate) use sealed_file::SealedFile;
-pub(crate) use wal::{KeptGroup, SalvagedGroup, SalvagedLog, is_configured_in_snapshot, rewrite};
+pub(crate) use wal::{
+    KeptGroup, LogWindow, SalvagedGroup, SalvagedLog, WindowReader, is_configured_in_snapshot, rewrite,
+};
 pub use wal::{Wal, WalOptions};
 
 /// The durable logs and hard states of all groups of a host.

@@ -58,6 +58,49 @@ pub enum RecoveryError {
     /// It is not certain that a fatal entry can be dropped without a loss.
     #[error(transparent)]
     Cut(#[from] CutRefusal),
+    /// The data directory has no log of this group.
+    #[error("{path} has no group {group}; {}", list_groups(groups))]
+    #[non_exhaustive]
+    NoGroup {
+        /// Path of the data directory.
+        path: PathBuf,
+        /// The group that was asked for.
+        group: GroupId,
+        /// The groups that the directory has.
+        groups: BTreeSet<GroupId>,
+    },
+    /// A [`StoredLog`](super::StoredLog) has skipped damaged entries.
+    #[error("the entries {first} to {last} are damaged; read them from the log of another member")]
+    #[non_exhaustive]
+    EntriesUnreadable {
+        /// The first entry that cannot be read.
+        first: LogIndex,
+        /// The last entry that cannot be read.
+        last: LogIndex,
+    },
+    /// The running node has removed entries before a [`StoredLog`](super::StoredLog) got to them.
+    #[error("the node has replaced the entries {first} to {last} by a snapshot while its log was read")]
+    #[non_exhaustive]
+    EntriesCompacted {
+        /// The first entry that was skipped.
+        first: LogIndex,
+        /// The last entry that was skipped.
+        last: LogIndex,
+    },
+    /// A [`StoredLog`](super::StoredLog) has ended, but a part of the log was too damaged to tell what it held.
+    #[error(
+        "a part of the log is damaged, so entries may be missing or outdated; read the log of another member. raftctl \
+         inspect shows the damage"
+    )]
+    #[non_exhaustive]
+    LogHasHoles {},
+}
+
+fn list_groups(groups: &BTreeSet<GroupId>) -> String {
+    if groups.is_empty() {
+        return "this node is a member of no group yet".to_owned();
+    }
+    format!("choose one of its groups: {}", Vec::from_iter(groups.iter().map(ToString::to_string)).join(", "))
 }
 
 /// The advice for a fatal entry that cannot be dropped.

@@ -3,11 +3,13 @@
 //!
 //! These functions work on the files of a node that does not run. They do not know the state machine. `raftctl inspect`
 //! and `raftctl recover` call them, and [RECOVERY](crate::manual::operate::recovery) says when to use which.
+//! [`StoredLog`] reads the commands of a log, also while the node runs.
 //!
 //! | file | what it is about |
 //! |---|---|
 //! | `directory_contents` | reading a data directory without changing anything |
 //! | `inspection` | the result for people and programs |
+//! | `stored_log` | the commands in the log of a group |
 //! | `kept_range` | which entries of a group can be kept, and which are lost |
 //! | `evidence` | what a member can show about a fatal entry |
 //! | `fatal_entry` | whether the log can be cut there without a loss |
@@ -26,6 +28,7 @@ mod inspection;
 mod kept_range;
 mod plan;
 mod recover;
+mod stored_log;
 #[cfg(test)]
 mod tests;
 
@@ -37,6 +40,7 @@ pub use inspection::{
 };
 pub use plan::{FatalEntry, GroupRecovery, RecoveryReport};
 pub use recover::{plan, plan_past_fatal_entry, recover, recover_copying, recover_on, recover_past_fatal_entry};
+pub use stored_log::{StoredCommand, StoredLog};
 
 #[doc(hidden)]
 #[deprecated(note = "use `RecoveryReport`")]

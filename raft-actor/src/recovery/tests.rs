@@ -18,6 +18,7 @@ use crate::transport::{ClusterIncarnationId, DirectoryId};
 
 mod cut_log;
 mod lost_sectors;
+mod stored_commands;
 mod truncated_log;
 
 const DATA: &str = "/data";

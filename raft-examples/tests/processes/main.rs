@@ -22,6 +22,7 @@ mod host_with_groups;
 mod http_api;
 mod jobs;
 mod kv;
+mod log_command;
 mod majority_loss_recovery;
 mod membership;
 mod nemesis;

@@ -12,6 +12,7 @@ pub(crate) mod cut;
 mod inbox;
 pub(crate) mod job_report;
 pub(crate) mod jobs;
+pub(crate) mod json;
 pub(crate) mod keyed_calls;
 pub(crate) mod keys;
 mod lives;

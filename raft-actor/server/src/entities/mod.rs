@@ -93,6 +93,10 @@ impl Service for EntityService {
         option.help(help)
     }
 
+    fn command_to_json(&self, command: &raft_actor::recovery::StoredCommand) -> String {
+        raft_actor_entities::command_to_json(command)
+    }
+
     fn pending_restore(&self, place: &NodePlace) -> Option<PathBuf> {
         start::pending_restore(place)
     }

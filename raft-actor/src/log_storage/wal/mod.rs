@@ -26,6 +26,7 @@
 //! | `scan`, `open` | reading through a segment; opening the log |
 //! | `repair`, `repair_sources` | repairing a damaged log; whether other voters can do that |
 //! | `salvage`, `salvaged_group` | reading what is left of a log, whatever is damaged |
+//! | `window`, `window_reader` | reading the entries of one group in bounded memory, also beside a writer |
 //! | `rewrite` | a new log from what is left |
 //! | `recycle` | moving entries and recycling segments |
 //! | `erase` | erasing the bytes of removed entries |
@@ -63,12 +64,16 @@ mod segment;
 mod space_reserve;
 #[cfg(test)]
 mod tests;
+mod window;
+mod window_reader;
 
 pub use options::WalOptions;
 pub(crate) use repair_sources::is_configured_in_snapshot;
 pub(crate) use rewrite::{KeptGroup, rewrite};
 pub(crate) use salvage::SalvagedLog;
 pub(crate) use salvaged_group::SalvagedGroup;
+pub(crate) use window::LogWindow;
+pub(crate) use window_reader::WindowReader;
 
 use self::active_segment::{ActiveSegment, MissingResource};
 use self::batch::{RecordBatch, RecordContentFields};

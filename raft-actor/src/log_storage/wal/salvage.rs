@@ -17,6 +17,7 @@ use super::record::{HEADER_BYTES, RecordHeader, RecordKind};
 use super::salvaged_group::{SalvagedGroup, SalvagedLocation};
 use super::scan::SegmentScanner;
 use super::segment::{Segment, SegmentHeader, WalFileName, segment_name, set_aside_name};
+use super::window::LogWindow;
 use crate::encoding::decode_record;
 use crate::log_storage::LogError;
 use crate::log_storage::disk::Disk;
@@ -39,6 +40,8 @@ pub(crate) struct SalvagedLog {
     /// Whether the log ends without the barrier that follows the last write. A crash leaves it so, but so does the loss
     /// of its last sectors.
     pub(crate) is_unsettled: bool,
+    /// Gets the records in place of `groups`, whose memory grows with the length of the log.
+    window: Option<LogWindow>,
 }
 
 /// A segment of a log that may be damaged, and which entries were found in it.
@@ -81,10 +84,19 @@ impl SalvagedLog {
     /// # Errors
     /// [`LogError::Version`] if a newer build wrote the log. [`LogError::Io`].
     pub(crate) fn read(disk: &dyn Disk, directory: &Path) -> Result<Self, LogError> {
-        Self::read_segments(disk, directory, |name| match WalFileName::parse(name) {
-            WalFileName::Segment(number) => Some((number, segment_name(number))),
-            _ => None,
-        })
+        Self::default().read_segments(disk, directory, choose_segment)
+    }
+
+    /// Like [`read`](Self::read), but only `window` learns of the groups and their entries.
+    pub(super) fn fill_window(
+        disk: &dyn Disk,
+        directory: &Path,
+        window: LogWindow,
+    ) -> Result<(Self, LogWindow), LogError> {
+        let mut log =
+            Self { window: Some(window), ..Self::default() }.read_segments(disk, directory, choose_segment)?;
+        let window = log.window.take().expect("it was just set");
+        Ok((log, window))
     }
 
     /// Reads the segments that were set aside when the log was repaired the last time.
@@ -92,19 +104,20 @@ impl SalvagedLog {
     /// # Errors
     /// Fails for the same reasons as [`read`](Self::read).
     pub(crate) fn read_set_aside_segments(disk: &dyn Disk, directory: &Path) -> Result<Self, LogError> {
-        Self::read_segments(disk, directory, |name| match WalFileName::parse(name) {
+        Self::default().read_segments(disk, directory, |name| match WalFileName::parse(name) {
             WalFileName::Aside(number) => Some((number, set_aside_name(number))),
             _ => None,
         })
     }
 
     fn read_segments(
+        mut self,
         disk: &dyn Disk,
         directory: &Path,
         choose: impl Fn(&str) -> Option<(u32, String)>,
     ) -> Result<Self, LogError> {
         let names = match disk.list(directory) {
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Self::default()),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(self),
             names => names.map_err(io_error("list", directory))?,
         };
         let mut chosen: Vec<(u32, String)> = names.iter().filter_map(|name| choose(name)).collect();
@@ -115,9 +128,8 @@ impl SalvagedLog {
         }
         // If the log was repaired, it begins with the last segment that has no predecessor.
         let begins_at = found.iter().rposition(|found| found.starts_new_log()).unwrap_or(0);
-        let mut salvage = Self::default();
-        salvage.scan_segments(&found[begins_at..], directory)?;
-        Ok(salvage)
+        self.scan_segments(&found[begins_at..], directory)?;
+        Ok(self)
     }
 
     /// Reads the segments of a log in order.
@@ -248,6 +260,12 @@ impl SalvagedLog {
         restates: bool,
     ) {
         let id = GroupId::from(header.group);
+        if let Some(window) = &mut self.window {
+            return match payload.filter(|_| header.kind == RecordKind::GroupState && restates) {
+                Some(payload) => window.apply_checkpoint(id, payload),
+                None => window.apply_record(segment, offset, header, payload),
+            };
+        }
         match header.kind {
             RecordKind::Segment | RecordKind::Barrier | RecordKind::Seal => {}
             RecordKind::GroupState if !restates => {}
@@ -318,6 +336,14 @@ impl FoundSegment {
 
     fn starts_new_log(&self) -> bool {
         self.beginning.as_ref().is_some_and(|beginning| beginning.previous_end.is_none())
+    }
+}
+
+/// Returns the number and the name of a file, if it is a segment in use.
+fn choose_segment(name: &str) -> Option<(u32, String)> {
+    match WalFileName::parse(name) {
+        WalFileName::Segment(number) => Some((number, segment_name(number))),
+        _ => None,
     }
 }
 

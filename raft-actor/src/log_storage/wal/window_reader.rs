@@ -1,0 +1,43 @@
+//! Reads the commands that a [`LogWindow`] has found.
+
+use std::path::Path;
+
+use raft_actor_core::LogIndex;
+
+use super::salvage::SalvagedLog;
+use super::scan::SegmentScanner;
+use super::window::{LogWindow, WindowEntry};
+use crate::log_storage::LogError;
+use crate::log_storage::disk::Disk;
+
+/// A filled window, with the open files of its log.
+#[derive(Debug)]
+pub(crate) struct WindowReader {
+    pub(crate) window: LogWindow,
+    log: SalvagedLog,
+    /// The segment that was read last, by its number.
+    open: Option<(u32, SegmentScanner)>,
+}
+
+impl WindowReader {
+    /// Scans the log in `directory`.
+    pub(crate) fn scan(disk: &dyn Disk, directory: &Path, window: LogWindow) -> Result<Self, LogError> {
+        let (log, window) = SalvagedLog::fill_window(disk, directory, window)?;
+        Ok(Self { window, log, open: None })
+    }
+
+    /// Returns whether records of unknown kinds are lost. They may have replaced or added entries.
+    pub(crate) const fn has_holes(&self) -> bool {
+        self.log.holes > 0
+    }
+
+    /// Returns the payload of an entry, or `None` if its record is damaged or was overwritten.
+    pub(crate) fn payload(&mut self, index: LogIndex, entry: WindowEntry) -> Result<Option<&[u8]>, LogError> {
+        let scanner = match self.open.take().filter(|(number, _)| *number == entry.segment) {
+            Some((_, scanner)) => scanner,
+            None => SegmentScanner::new(self.log.segment(entry.segment).expect("the entry was found there"))?,
+        };
+        let record = self.open.insert((entry.segment, scanner)).1.record(entry.offset)?;
+        Ok(record.filter(|(header, _)| header.index == index.get()).map(|(_, payload)| payload))
+    }
+}
