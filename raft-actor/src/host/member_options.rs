@@ -238,15 +238,15 @@ macro_rules! member_option_setters {
 
         /// Takes a snapshot whenever this many entries were applied since the last one, and then purges the log before
         /// it. With 0, the default unless the program is [strict](Self::strict), their number does not matter.
-        /// Takes precedence over the
-        /// [`settings`](Self::settings).
+        /// Takes precedence over the [`settings`](Self::settings).
         pub fn snapshot_every(mut self, entries: u64) -> Self {
             self.member.snapshot_entries = Some(entries);
             self
         }
 
         /// Takes a snapshot whenever entries with a total size of this many bytes were applied since the last one. With
-        /// 0, the default, their size does not matter. Takes precedence over the [`settings`](Self::settings).
+        /// 0, the default unless the program is [strict](Self::strict), their size does not matter. Takes precedence over the
+        /// [`settings`](Self::settings).
         ///
         /// A good value is a few times the size of the state. Writing a snapshot then costs little compared with the
         /// entries that were written since the last one.
@@ -256,7 +256,8 @@ macro_rules! member_option_setters {
         }
 
         /// Makes snapshots rarer as the state grows: [`snapshot_every`](Self::snapshot_every) also waits until the entries
-        /// since the last snapshot are `factor` times as large as that snapshot. With 0, the default, it does not wait.
+        /// since the last snapshot are `factor` times as large as that snapshot. With 0, it does not wait. That is the
+        /// default, unless the program is [strict](Self::strict) and sets neither of the other two options.
         /// [`snapshot_every_bytes`](Self::snapshot_every_bytes) never waits, so it limits the size of the log.
         ///
         /// With a `factor` of 4, snapshots are a fifth of what the node writes, and the disk needs six times the size

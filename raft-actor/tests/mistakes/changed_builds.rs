@@ -76,8 +76,7 @@ async fn changed_rule_after_a_crash_serves_nothing_and_the_old_build_finds_its_d
         assert!(matches!(raft.read_local(()).await, Err(ReadError::CannotApply { .. })));
         assert!(raft.admin().backup_local().await.is_err());
     }
-    let error =
-        new.node(1).with_timeout(Duration::from_secs(5)).write(100).await.expect_err("no member can apply it");
+    let error = new.node(1).with_timeout(Duration::from_secs(5)).write(100).await.expect_err("no member can apply it");
     assert!(matches!(error, WriteError::CannotApply { .. }) && !error.maybe_applied(), "{error:?}");
     assert!(error.to_string().contains("no member that can apply the log leads"), "{error}");
     let repaired = new.node(1).admin().repair(2, RepairOptions::default().force(true)).await;

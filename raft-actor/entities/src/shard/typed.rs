@@ -233,6 +233,7 @@ impl<T: EntityTypes> StateMachine for Shard<T> {
     fn digest(&self) -> Option<Digest> {
         let tables = &self.0.state.contents.tables;
         let digest = Digest::of((Self::typed(tables.clone()), self.0.state.numbers_to_compare()));
+        let digest = digest.showing_commands(super::json::shard_command);
         Some(if tables.iter().any(|table| table.has_digest()) { digest } else { digest.lenient() })
     }
 }
