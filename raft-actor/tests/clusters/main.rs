@@ -37,6 +37,7 @@ mod support;
 mod undecodable_command;
 mod value_encoding;
 mod waiting_reads;
+mod warnings;
 mod who_counts;
 
 use raft_test_support::length;

@@ -1,6 +1,5 @@
 //! A group returns to a host that has destroyed it.
 
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use raft_actor::clock::Clock;
@@ -10,9 +9,9 @@ use raft_actor::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{DesiredMembership, GroupError, GroupOptions, RaftHandle, RaftHost, Role};
 use raft_test_support::wait::wait_until;
-use tracing::span;
 
 use crate::support::{host_on_this_thread, in_virtual_time, local_peers};
+use crate::warnings::Warnings;
 
 const GROUP: u64 = 7;
 
@@ -58,26 +57,6 @@ fn voters(count: u64) -> DesiredMembership {
     local_peers(1..=count)
         .into_iter()
         .fold(DesiredMembership::of_voters(1..=count), |all, (id, at)| all.address(id, at))
-}
-
-/// Collects the warnings and errors of one thread.
-#[derive(Clone, Default)]
-struct Warnings(Arc<Mutex<Vec<String>>>);
-
-impl tracing::Subscriber for Warnings {
-    fn enabled(&self, metadata: &tracing::Metadata<'_>) -> bool {
-        *metadata.level() <= tracing::Level::WARN
-    }
-    fn event(&self, event: &tracing::Event<'_>) {
-        self.0.lock().expect("no panic").push(format!("{event:?}"));
-    }
-    fn new_span(&self, _: &span::Attributes<'_>) -> span::Id {
-        span::Id::from_u64(1)
-    }
-    fn record(&self, _: &span::Id, _: &span::Record<'_>) {}
-    fn record_follows_from(&self, _: &span::Id, _: &span::Id) {}
-    fn enter(&self, _: &span::Id) {}
-    fn exit(&self, _: &span::Id) {}
 }
 
 /// The old member is a voter, a learner, or has received nothing. The leader and its term stay the same.

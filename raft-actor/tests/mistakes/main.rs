@@ -4,4 +4,7 @@ mod changed_builds;
 mod divergence;
 mod false_alarms;
 mod long_logs;
+mod renamed_fields;
 mod support;
+#[path = "../clusters/warnings.rs"]
+mod warnings;

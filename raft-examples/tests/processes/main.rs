@@ -25,6 +25,7 @@ mod kv;
 mod log_command;
 mod majority_loss_recovery;
 mod membership;
+mod mistakes;
 mod nemesis;
 mod protections;
 mod published_packages;

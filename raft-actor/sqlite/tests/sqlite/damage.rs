@@ -3,8 +3,9 @@
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 
-use raft_actor::handle::NotCompared;
+use raft_actor::handle::{NotCompared, RepairOptions};
 use raft_actor_sqlite::Statement;
+use raft_test_support::wait::eventually_async;
 use rusqlite::Connection;
 
 use crate::cluster::{Cluster, assert_refused, command, with_schema};
@@ -69,7 +70,16 @@ async fn digest_shows_hidden_rowids_and_survives_a_failing_generated_column() {
         .and_then(|db| db.execute_batch("UPDATE t SET rowid = 7"))
         .expect("valid");
     cluster.restart(3, with_schema(SCHEMA)).await;
-    cluster.select("SELECT v FROM t").await;
+    // The member serves until a check has found it, and a member that has just started takes no digest at an entry that its log had.
+    drop(cluster.node(3).read(Statement::new("SELECT 1")).await);
     assert_eq!(cluster.any().admin().check_state().await.expect("served").diverged, [3.into()].into());
+    eventually_async("node 3 stops serving", async || cluster.node(3).status().cannot_apply.clone()).await;
+    assert!(cluster.node(3).read(Statement::new("SELECT 1")).await.is_err());
+
+    let repaired = cluster.any().admin().repair(2, RepairOptions::default()).await.expect("repaired");
+    assert!(repaired.old_states.contains_key(&3.into()), "{repaired:?}");
+    cluster.restart(3, with_schema(SCHEMA)).await;
+    assert_eq!(cluster.select("SELECT rowid FROM t").await, "1");
+    cluster.assert_agreement().await;
     cluster.hosts.shut_down().await;
 }
