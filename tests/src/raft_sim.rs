@@ -5,6 +5,7 @@ mod entities;
 mod event_recording;
 mod idempotency_keys;
 mod member_replacement;
+mod mistakes;
 mod options;
 mod remote_clients;
 mod replicated_actor;

@@ -1,7 +1,9 @@
 //! The simulated world: servers, network and clients, and the queue of events that drives them in an order that the
 //! seed decides.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -103,6 +105,10 @@ pub(crate) struct Engine {
     pub(super) recovered: Option<RecoveredCluster>,
     pub(super) life: ClusterLifecycleState,
     pub(super) program: Option<Program>,
+    /// Whether the program's members compare their states when the library's default says so.
+    pub(super) keeps_default_state_checks: bool,
+    /// The server whose tasks run, or ran last.
+    pub(super) running_server: Rc<Cell<NodeId>>,
     pub(super) known_builds: Vec<usize>,
     /// Whether the workload has made its last checks. Its clients may still send requests.
     pub(super) workload_is_over: bool,
@@ -277,6 +283,8 @@ impl Engine {
             outage: None,
             recovered: None,
             program: None,
+            keeps_default_state_checks: false,
+            running_server: Rc::new(Cell::new(NodeId::new(1))),
             known_builds: Vec::new(),
             life: ClusterLifecycleState::new(setup.seed),
             workload_is_over: false,
@@ -479,6 +487,7 @@ impl Engine {
     fn run_node(&mut self, at: usize) {
         let node = &mut self.nodes[at];
         let Some(process) = &mut node.process else { return };
+        self.running_server.set(node.id);
         if process.run().is_err() {
             self.checks.flag_violation(
                 "rest",

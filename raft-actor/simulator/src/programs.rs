@@ -3,18 +3,23 @@
 //!
 //! The faults and the checks of Raft are those of every run. The checks of state machines and clients are left to the program.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
+use std::path::Path;
+use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use raft_actor::backup::BackupStream;
 use raft_actor::consensus::{Configuration, GroupId, NodeId, Term};
+use raft_actor::log_storage::sim_disk::SimDisk;
 use raft_actor::{ApplyContext, HostBuilder, RaftHost, StartError, StateMachine, StopReason};
 use serde::{Deserialize, Serialize};
 
 use super::event_loop::Engine;
 use crate::disk_readers::GROUP;
 use crate::event_loop::{Event, Node, SimSetup};
+use crate::server_lifecycle::DATA_DIRECTORY;
 use crate::server_process::ProcessReport;
 use crate::{
     Failure, Fault, FaultKind, ObservedState, RareSituationCounts, Report, Request, Sim, SimCluster, SimRng, Violation,
@@ -87,6 +92,36 @@ impl World {
         self.engine.checks.expect_program();
         self.engine.plan_faults(faults);
         self.engine.ids().into_iter().for_each(|id| self.engine.start(id));
+    }
+
+    /// Schedules further faults, each this much later than planned.
+    pub fn add_faults(&mut self, faults: &[Fault], delay: Duration) {
+        let delayed = |fault: &Fault| Fault { at_us: fault.at_us + delay.as_micros() as u64, ..fault.clone() };
+        self.engine.plan_faults(&Vec::from_iter(faults.iter().map(delayed)));
+    }
+
+    /// Sets no interval for state checks on the servers that start from now on.
+    pub fn keep_default_state_checks(&mut self) {
+        self.engine.keeps_default_state_checks = true;
+    }
+
+    /// Returns a cell that tells a state machine on which server it runs.
+    pub fn running_server(&self) -> Rc<Cell<NodeId>> {
+        Rc::clone(&self.engine.running_server)
+    }
+
+    /// Returns a server's disk, to look at it.
+    pub fn disk(&self, node: NodeId) -> SimDisk {
+        self.engine.node(node).disk.clone()
+    }
+
+    /// Removes the files with this prefix from the data directory of a running server. A failing disk may keep them.
+    pub fn remove_files(&self, node: NodeId, prefix: &str) {
+        let Some(process) = &self.engine.node(node).process else { return };
+        let (disk, directory) = (process.disk(), Path::new(DATA_DIRECTORY));
+        for name in disk.list(directory).into_iter().flatten().filter(|name| name.starts_with(prefix)) {
+            drop(disk.remove(&directory.join(name)));
+        }
     }
 
     /// Returns a function that tells the virtual time.

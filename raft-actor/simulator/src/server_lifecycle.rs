@@ -112,11 +112,12 @@ impl Engine {
             .replace_after(self.setup.autopilot.replaces_after)
             .stagger_snapshots_from(if self.setup.staggers_snapshots { 0 } else { u64::MAX })
             .spread_leaders(self.setup.spreads_leaders)
-            .check_state_every(std::time::Duration::from_secs(if self.setup.runs_program { 4 } else { 1 }))
             .placement(Placement::current_thread().group_threads(self.setup.group_threads))
             .executable(node.build.number)
             .index_after_recovery(Some(self.checks.history_begins_after(GROUP)).filter(|index| index.get() > 0))
             .seed(seed);
+        let interval = std::time::Duration::from_secs(if self.setup.runs_program { 4 } else { 1 });
+        let builder = if self.keeps_default_state_checks { builder } else { builder.check_state_every(interval) };
         let builder = if node.build.holds_revision { builder.commands_version_max(u32::MAX - 1) } else { builder };
         let builder = if joins { builder.join() } else { builder };
         node.process = Some(match (machine, &self.program) {

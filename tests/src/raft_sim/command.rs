@@ -100,7 +100,7 @@ fn print_run(options: &Options, attempt: &RunResult, out: &mut dyn Write) -> io:
 
 fn show_how_to_replay(run: &RunConfig, out: &mut dyn Write) -> io::Result<()> {
     writeln!(out, "replay it with: {run} --trace")?;
-    if run.entities || run.disks {
+    if run.entities || run.disks || run.mistakes {
         return writeln!(out);
     }
     writeln!(out, "watch it with:  {run} --events run.jsonl, and open that in raft-actor/page/raft.html\n")

@@ -28,6 +28,7 @@ pub struct Options {
     pub seeds: Option<SeedRange>,
     /// How long faults occur in each run, in virtual time; the recovery comes after that
     #[arg(long, value_name = "SECONDS", default_value = "60", value_parser = parse_seconds)]
+    #[arg(default_value_if("mistakes", "true", "12"))]
     #[arg(default_value_if("entities", "true", "15"), default_value_if("disks", "true", "8"))]
     pub virtual_seconds: Duration,
     /// The faults: all, none, or some of net, disk, crash, clock, membership, leadership, or single kinds (any other
@@ -61,6 +62,10 @@ pub struct Options {
     #[arg(long, conflicts_with_all = ["on_disk", "actors", "entities", "replace", "groups", "nodes", "clients"])]
     #[arg(conflicts_with_all = ["faults", "only_faults", "no_time", "events", "shrink"])]
     pub disks: bool,
+    /// Run builds that differ in their first state, in a rule or in safe ways, or a member that applies wrongly, while an operator
+    /// upgrades, repairs and purges. With --entities, the state is in shards. --virtual-seconds is 12 by default
+    #[arg(long, conflicts_with_all = ["on_disk", "actors", "disks", "replace", "groups", "clients", "events"])]
+    pub mistakes: bool,
     /// Run only the main cluster. Otherwise, some seeds also run scripts with replaced members, returning hosts, slow parts or
     /// remote clients, which ignore --nodes and --virtual-seconds. It has no effect with --actors or --entities
     #[arg(long)]
@@ -116,6 +121,7 @@ Examples:
   raft-sim --seeds 0..100 --replace
   raft-sim --seeds 0..100 --entities
   raft-sim --seeds 0..10000 --disks
+  raft-sim --seeds 0..1000 --mistakes --entities
   raft-sim --seed 42 --shrink
   raft-sim --seed 42 --trace
   raft-sim --seed 42 --events run.jsonl";
@@ -197,7 +203,7 @@ impl Options {
 
     /// Returns the run of a seed. The command line overrides what the seed would determine.
     pub fn run(&self, seed: u64) -> RunConfig {
-        let drawn = RunConfig::of_mix(seed, self.entities, self.disks);
+        let drawn = RunConfig::of_mix(seed, self.entities, self.disks, self.mistakes);
         RunConfig {
             seed,
             on_disk: self.on_disk,
@@ -212,6 +218,7 @@ impl Options {
             actors: self.actors,
             entities: self.entities,
             disks: self.disks,
+            mistakes: self.mistakes,
             no_scripts: self.no_scripts,
             only_faults: self.only_faults.clone().map(|FaultNumbers(numbers)| numbers),
         }

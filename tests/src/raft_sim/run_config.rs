@@ -35,6 +35,8 @@ pub struct RunConfig {
     pub entities: bool,
     /// Whether this is a short run with many changes of disks. Only the seed and the duration apply to it.
     pub disks: bool,
+    /// Whether the user's code has mistakes, and an operator upgrades, repairs and purges. The number of clients does not apply.
+    pub mistakes: bool,
     /// Whether to leave out the scripted clusters that follow the main one for some seeds.
     pub no_scripts: bool,
     /// If set, only the planned faults with these numbers occur.
@@ -127,6 +129,7 @@ impl RunConfig {
             actors: false,
             entities: false,
             disks: false,
+            mistakes: false,
             no_scripts: false,
             only_faults: None,
         }
@@ -154,8 +157,17 @@ impl RunConfig {
         Self { disks: true, groups: 4, lasting: Duration::from_secs(8), faults, ..Self::of(seed) }
     }
 
-    pub(super) fn of_mix(seed: u64, entities: bool, disks: bool) -> Self {
+    /// Returns the run of a seed with mistakes in the user's code, in one group or in entities.
+    pub fn of_mistakes(seed: u64, entities: bool) -> Self {
+        let drawn = Self::of(seed);
+        let nodes = *SimRng::new(seed ^ u64::from_be_bytes(*b"how many")).pick(&[3, 3, 3, 3, 4, 5]);
+        let faults = Faults::of(drawn.faults.kinds());
+        Self { mistakes: true, entities, nodes, groups: 1, lasting: Duration::from_secs(12), faults, ..drawn }
+    }
+
+    pub(super) fn of_mix(seed: u64, entities: bool, disks: bool, mistakes: bool) -> Self {
         match (entities, disks) {
+            _ if mistakes => Self::of_mistakes(seed, entities),
             (true, _) => Self::of_entities(seed),
             (false, true) => Self::of_disks(seed),
             (false, false) => Self::of(seed),
@@ -229,13 +241,15 @@ impl fmt::Display for RunConfig {
             actors,
             entities,
             disks,
+            mistakes,
             no_scripts,
             only_faults,
         } = self;
-        let drawn = Self::of_mix(*seed, *entities, *disks);
+        let drawn = Self::of_mix(*seed, *entities, *disks, *mistakes);
         write!(f, "raft-sim --seed {seed}{}", if *on_disk { " --on-disk" } else { "" })?;
         write!(f, "{}", if *replaces { " --replace" } else { "" })?;
         write!(f, "{}", if *actors { " --actors" } else { "" })?;
+        write!(f, "{}", if *mistakes { " --mistakes" } else { "" })?;
         write!(f, "{}", if *entities { " --entities" } else { "" })?;
         write!(f, "{}", if *disks { " --disks" } else { "" })?;
         write!(f, "{}", if *no_scripts { " --no-scripts" } else { "" })?;

@@ -104,6 +104,8 @@ struct ClusterRecords {
     lost: BTreeMap<NodeId, DurableSummary>,
     /// The term and round in which a snapshot was last sent, for each sender and receiver.
     sendings: BTreeMap<(NodeId, NodeId), (Term, Round)>,
+    /// The highest commit index that each member has had while it could not apply the log.
+    halted_through: BTreeMap<NodeId, LogIndex>,
     situations: RareSituationCounter,
     told: leadership_transfer::TransferTargets,
     promises: leases::LeasePromises,

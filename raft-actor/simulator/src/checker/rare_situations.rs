@@ -244,6 +244,26 @@ situations! {
     entities_upgraded,
     /// A backup of entities was restored into a new cluster.
     entities_restored,
+    /// A member replayed a payment to a result that no caller may see.
+    mistake_replayed_to_other_result,
+    /// A member refused its replay, and the operator started the earlier build.
+    mistake_went_back,
+    /// A member refused its replay, and the operator accepted the new results.
+    mistake_replay_accepted,
+    /// A strict member differed from a majority, and was asked to serve, to lead and to give a backup.
+    mistake_outvoted,
+    /// The members differed, and no state had a majority.
+    mistake_left_no_majority,
+    /// A repair gave all members the state of one.
+    mistake_repaired,
+    /// A forced repair replaced the state of a majority.
+    mistake_repaired_against_majority,
+    /// A server crashed while members waited for the state of a repair.
+    mistake_repair_met_a_crash,
+    /// The source of a repair was switched off while members waited for its state.
+    mistake_repair_lost_its_source,
+    /// A purge succeeded, and all disks were searched for the deleted data.
+    mistake_purged,
 }
 
 /// The counts of rare situations, and the state that the checker needs to detect them.

@@ -245,7 +245,8 @@ impl ClusterRecords {
         Ok(())
     }
 
-    /// Checks that a part of a snapshot is sent by a leader from its disk, and was committed.
+    /// Checks that a part of a snapshot is sent from the sender's disk, and was committed. Only a leader sends one, except in a repair:
+    /// its receiver cannot apply the log, and has committed all that the snapshot covers.
     pub(super) fn check_snapshot_chunk(
         &mut self,
         from: NodeId,
@@ -255,10 +256,11 @@ impl ClusterRecords {
     ) -> Verdict {
         let position = chunk.id.position;
         let leads = self.elections.leads(from, chunk.term);
+        let is_for_repair = self.halted_through.get(&to).is_some_and(|commit| position.index <= *commit);
         ensure!(
             "leaders_replicate",
             from,
-            leads,
+            leads || is_for_repair,
             "n{from} sends a snapshot in term {}, which it does not lead",
             chunk.term
         );

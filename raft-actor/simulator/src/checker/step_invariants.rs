@@ -55,6 +55,9 @@ impl ClusterRecords {
             run.windows.clear();
             run.inherited = None;
         }
+        if !after.can_apply {
+            self.halted_through.entry(id).and_modify(|index| *index = after.commit.max(*index)).or_insert(after.commit);
+        }
         run.state = after;
         run.cause = InputSummary::Other;
         Ok(())

@@ -1,0 +1,218 @@
+//! Ends the faults, and compares what the members report with the states that they really have.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use raft_actor::consensus::{NodeId, Role};
+use raft_actor::handle::{CannotApplyCause, RepairError};
+use raft_simulator::Violation;
+use tokio::sync::oneshot::{self, error::TryRecvError};
+
+use super::observer::{NEW_BUILD, observe};
+use super::operator::{Operator, TICK};
+use super::require;
+use super::tills::Booking;
+
+/// Maximum time for each step after the faults.
+const PATIENCE: Duration = Duration::from_secs(60);
+/// Within this time, healthy members have compared their states and recorded the result.
+const AGREED_WITHIN: Duration = Duration::from_secs(3);
+
+type States = BTreeMap<NodeId, Vec<Booking>>;
+
+impl Operator<'_> {
+    pub(super) fn heal_and_compare(&mut self, is_last_round: bool) -> Result<(), Violation> {
+        self.heal()?;
+        // A difference that stays meets the faults of the next round.
+        let (repairs, mut agreed) = (is_last_round || self.chance.happens(600_000), Vec::new());
+        for till in 0..self.plan.tills {
+            let mut states = self.probe(till)?;
+            if !are_equal(&states) {
+                let majority = self.check_divergence(till, &states)?;
+                if !repairs {
+                    return Ok(());
+                }
+                states = self.check_repair(till, &states, &majority)?;
+            }
+            self.wait_for("alarms_end", |operator| {
+                let is_quiet = |node| {
+                    operator.status(node, till).is_some_and(|its| its.cannot_apply.is_none() && its.diverged.is_empty())
+                };
+                states.keys().copied().all(is_quiet)
+            })?;
+            agreed.extend(states.into_values().next().unwrap_or_default());
+        }
+        if !is_last_round {
+            self.pause(AGREED_WITHIN)?;
+        }
+        observe(|seen| {
+            agreed.iter().for_each(|booking| seen.check_result(booking));
+            seen.on_agreement(&agreed);
+        });
+        if is_last_round && !self.plan.keeps_log && self.chance.happens(500_000) {
+            let node = self.any_node();
+            let purge = self.purge(node, true, PATIENCE / 2);
+            let outcome = self.complete(purge)?;
+            require(outcome.is_ok(), "purge_ends", || format!("{outcome:?}"))?;
+        }
+        self.pause(TICK)
+    }
+
+    /// Ends the faults and the upgrade.
+    fn heal(&mut self) -> Result<(), Violation> {
+        self.world.heal_all();
+        self.world.ids().into_iter().for_each(|node| self.world.switch_on(node));
+        observe(|seen| seen.servers.values_mut().for_each(|server| server.has_flaw = false));
+        loop {
+            self.wait_for("every_caller_is_answered", |operator| {
+                let are_up = operator.world.ids().into_iter().all(|node| operator.world.is_up(node));
+                are_up && operator.world.is_calm() && Rc::strong_count(&operator.requests) == 1
+            })?;
+            (0..self.plan.tills).try_for_each(|till| self.probe(till).map(drop))?;
+            let old = self.nodes_to_upgrade();
+            if old.is_empty() {
+                return Ok(());
+            }
+            old.into_iter().for_each(|node| self.restart_with(node, NEW_BUILD, true));
+        }
+    }
+
+    /// Pays until all members have applied the same payment, and returns their states after it.
+    fn probe(&mut self, till: u64) -> Result<States, Violation> {
+        let (mut probe, mut ticks, mut states) = (0, 0_u32, States::new());
+        self.wait_for("cluster_heals", |operator| {
+            let probed = |node| observe(|seen| seen.server(node).process.probed.get(&till).cloned());
+            states = operator.world.ids().into_iter().filter_map(|node| Some((node, probed(node)?))).collect();
+            states.retain(|_, bookings| bookings.last().is_some_and(|last| last.id == probe));
+            if states.len() == operator.world.ids().len() {
+                return true;
+            }
+            if ticks.is_multiple_of(8) {
+                operator.answer_refusals();
+                let node = operator.any_node();
+                probe = operator.pay(node, till);
+                observe(|seen| seen.probes.insert(probe));
+            }
+            ticks += 1;
+            false
+        })?;
+        let (due, repaired_at) = observe(|seen| (seen.acknowledged(till), seen.repaired_at.get(&till).copied()));
+        let repaired =
+            |bookings: &[Booking]| Vec::from_iter(bookings.iter().copied().filter(|its| Some(its.index) < repaired_at));
+        for (node, bookings) in &states {
+            let is_complete = bookings.iter().zip(&due).all(|(booking, id)| booking.id == *id);
+            require(is_complete, "nothing_is_lost", || format!("n{node} has {bookings:?}, and not {due:?}"))?;
+            let is_alike = states.values().all(|other| repaired(other) == repaired(bookings));
+            require(is_alike, "repair_gives_one_state", || format!("after a repair at {repaired_at:?}: {states:?}"))?;
+        }
+        Ok(states)
+    }
+
+    /// Checks that all members notice the difference, and that exactly the right ones stop serving. Returns the majority.
+    fn check_divergence(&mut self, till: u64, states: &States) -> Result<Vec<NodeId>, Violation> {
+        let is_common = |bookings| 2 * states.values().filter(|other| *other == bookings).count() > states.len();
+        let (majority, others): (Vec<NodeId>, Vec<NodeId>) = states.keys().partition(|node| is_common(&states[node]));
+        let outvoted = if self.plan.is_strict && !majority.is_empty() { others } else { Vec::new() };
+        observe(|seen| seen.counts.mistake_left_no_majority += u64::from(majority.is_empty()));
+        self.wait_for("divergence_is_noticed", |operator| {
+            states.keys().all(|node| {
+                let Some(status) = operator.status(*node, till) else { return false };
+                let cause = status.cannot_apply.as_ref().map(|entry| entry.cause);
+                let is_out = cause == Some(CannotApplyCause::Diverged) && status.role != Role::Leader;
+                !status.diverged.is_empty()
+                    && (is_out || !outvoted.contains(node))
+                    && (cause.is_none() || !majority.contains(node))
+            })
+        })?;
+        for node in outvoted {
+            observe(|seen| {
+                seen.server(node).outvoted.insert(till, states[&node].clone());
+                seen.counts.mistake_outvoted += 1;
+            });
+            self.check_harmless(node, till, majority[0])?;
+            // With a snapshot, the wrong state survives a restart.
+            let snapshot = self.spawn(node, async move |shop| shop.member(till)?.snapshot().await.ok());
+            if self.plan.tills == 1 && self.complete(snapshot)?.is_some() && self.chance.happens(500_000) {
+                self.restart_with(node, observe(|seen| seen.server(node).installed), false);
+                self.wait_for("cluster_heals", |operator| operator.status(node, till).is_some())?;
+                self.check_harmless(node, till, majority[0])?;
+            }
+        }
+        Ok(majority)
+    }
+
+    /// Asks an outvoted member to serve, to give a backup, and to lead. The observer sees if it serves.
+    fn check_harmless(&mut self, node: NodeId, till: u64, healthy: NodeId) -> Result<(), Violation> {
+        let asked = self.spawn(node, async move |shop| {
+            shop.clients[till as usize].bookings(true).await;
+            shop.member(till)?.stream_backup_local().await.ok().map(drop)
+        });
+        let backup = self.complete(asked)?;
+        require(backup.is_none(), "outvoted_member_serves_nothing", || format!("n{node} gives a backup"))?;
+        let transfer =
+            self.spawn(healthy, async move |shop| shop.member(till)?.transfer_leadership(Some(node)).await.ok());
+        let leads = self.complete(transfer)?.is_some();
+        require(!leads, "outvoted_member_serves_nothing", || format!("n{node} leads"))
+    }
+
+    /// Repairs from any member, and returns the states after that.
+    fn check_repair(&mut self, till: u64, states: &States, majority: &[NodeId]) -> Result<States, Violation> {
+        let source = if majority.is_empty() || self.chance.happens(400_000) { self.any_node() } else { majority[0] };
+        let mut repair = |is_forced| {
+            // A member that has just started may not know the leader yet.
+            self.probe(till)?;
+            let repair = self.repair(till, source, is_forced, PATIENCE / 2);
+            self.complete(repair)
+        };
+        let mut outcome = repair(false)?;
+        if !majority.is_empty() && !majority.contains(&source) {
+            let needs_force = matches!(outcome, Some(Err(RepairError::NeedsForce { .. })));
+            require(needs_force, "majority_needs_force", || format!("n{source} against {majority:?}: {outcome:?}"))?;
+            observe(|seen| seen.counts.mistake_repaired_against_majority += 1);
+            outcome = repair(true)?;
+        }
+        require(matches!(outcome, Some(Ok(()))), "repair_ends", || format!("the repair from n{source}: {outcome:?}"))?;
+        let after = self.probe(till)?;
+        let has_source = are_equal(&after) && after[&source].starts_with(&states[&source]);
+        require(has_source, "repair_gives_one_state", || {
+            format!("n{source} had {:?}, and now {after:?}", states[&source])
+        })?;
+        Ok(after)
+    }
+
+    fn complete<R>(&mut self, mut request: oneshot::Receiver<R>) -> Result<R, Violation> {
+        let mut result = Err(TryRecvError::Empty);
+        self.wait_for("every_caller_is_answered", |_| {
+            result = request.try_recv();
+            !matches!(result, Err(TryRecvError::Empty))
+        })?;
+        result.map_err(|_| Violation { invariant: "cluster_heals", node: None, what: "a server has ended".to_owned() })
+    }
+
+    fn wait_for(&mut self, invariant: &'static str, mut holds: impl FnMut(&mut Self) -> bool) -> Result<(), Violation> {
+        let end = self.world.now() + PATIENCE;
+        while !holds(self) {
+            require(self.world.now() < end, invariant, || format!("long after the faults: {}", self.describe()))?;
+            self.pause(TICK)?;
+        }
+        Ok(())
+    }
+
+    fn describe(&self) -> String {
+        let members = self.world.ids().into_iter().flat_map(|node| (0..self.plan.tills).map(move |till| (node, till)));
+        let describe = |(node, till)| {
+            let status = self.status(node, till)?;
+            let problem = status.cannot_apply.as_ref().map(|entry| (entry.cause, entry.index));
+            Some(format!(
+                "n{node} is {:?} of till {till} with {problem:?} and names {:?}",
+                status.role, status.diverged
+            ))
+        };
+        Vec::from_iter(members.filter_map(describe)).join("; ")
+    }
+}
+
+fn are_equal(states: &States) -> bool {
+    states.values().all(|bookings| Some(bookings) == states.values().next())
+}

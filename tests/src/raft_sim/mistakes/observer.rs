@@ -1,0 +1,212 @@
+//! Sees each payment that a member applies, and each state that it shows. It knows nothing of digests or of the library's files.
+//!
+//! A member may compute any result for a payment until that is *covered* there: until the member has stopped cleanly after it, or all
+//! members have had time to agree on it. Later results are those of a replay, and no caller may ever see one that differs.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::{Rc, Weak};
+
+use raft_actor::consensus::NodeId;
+use raft_simulator::{RareSituationCounts, Violation};
+
+use super::tills::{Booking, Shop};
+use super::{Mistake, Plan, require};
+
+thread_local! {
+    /// `Default` and `apply` have no argument that could lead to the observer. Each run has a thread of its own.
+    static OBSERVER: RefCell<Option<Observer>> = const { RefCell::new(None) };
+}
+
+/// The numbers that stand for the hashes of the two executables.
+pub(super) const OLD_BUILD: u64 = 1;
+pub(super) const NEW_BUILD: u64 = 2;
+
+pub(super) fn observe<R>(look: impl FnOnce(&mut Observer) -> R) -> R {
+    OBSERVER.with_borrow_mut(|observer| look(observer.as_mut().expect("the run has begun")))
+}
+
+pub(super) struct Observer {
+    plan: Plan,
+    running: Rc<Cell<NodeId>>,
+    pub(super) servers: BTreeMap<NodeId, Server>,
+    /// The results that callers may see, by the id of the payment.
+    results: BTreeMap<u64, BTreeSet<u64>>,
+    /// Whether a payment has got two results since the members were last equal.
+    pub(super) has_differed: bool,
+    /// The payments of each till in their order, and how many of them are known to be committed.
+    pub(super) order: BTreeMap<u64, (Vec<u64>, usize)>,
+    /// The payments after which the states are compared.
+    pub(super) probes: BTreeSet<u64>,
+    /// The entry of each till's last finished repair.
+    pub(super) repaired_at: BTreeMap<u64, u64>,
+    flaws: u64,
+    pub(super) counts: RareSituationCounts,
+    pub(super) violation: Option<Violation>,
+}
+
+#[derive(Default)]
+pub(super) struct Server {
+    /// The build of the next start.
+    pub(super) installed: u64,
+    /// The build whose results the next start gives up.
+    pub(super) accepts: Option<String>,
+    pub(super) has_flaw: bool,
+    pub(super) process: Process,
+    /// All results that this server has ever computed.
+    computed: BTreeMap<u64, BTreeSet<u64>>,
+    covered: BTreeSet<u64>,
+    /// The state of each till that a majority has outvoted.
+    pub(super) outvoted: BTreeMap<u64, Vec<Booking>>,
+}
+
+#[derive(Default)]
+pub(super) struct Process {
+    pub(super) build: u64,
+    pub(super) shop: Weak<Shop>,
+    /// The number of the disk's failures when the process started.
+    pub(super) disk_failures: u64,
+    applied: BTreeSet<u64>,
+    /// The tills that have applied a payment for the first time, so that their replay is over.
+    past_replay: BTreeSet<u64>,
+    /// The tills that this process, and the one before it, have stopped cleanly.
+    stopped: BTreeSet<u64>,
+    pub(super) stopped_before: BTreeSet<u64>,
+    pub(super) has_other_result: bool,
+    /// The state of each till after its probe.
+    pub(super) probed: BTreeMap<u64, Vec<Booking>>,
+}
+
+impl Observer {
+    pub(super) fn install(plan: Plan, nodes: &[NodeId], running: Rc<Cell<NodeId>>) {
+        let servers = nodes.iter().map(|node| (*node, Server { installed: OLD_BUILD, ..Server::default() })).collect();
+        let (results, has_differed, order, probes, repaired_at, flaws, counts, violation) = Default::default();
+        let observer = Self {
+            plan,
+            running,
+            servers,
+            results,
+            has_differed,
+            order,
+            probes,
+            repaired_at,
+            flaws,
+            counts,
+            violation,
+        };
+        OBSERVER.set(Some(observer));
+    }
+
+    pub(super) fn server(&mut self, node: NodeId) -> &mut Server {
+        self.servers.entry(node).or_default()
+    }
+
+    /// Keeps the first violation.
+    pub(super) fn require(&mut self, holds: bool, invariant: &'static str, what: impl FnOnce() -> String) {
+        self.violation = self.violation.take().or_else(|| require(holds, invariant, what).err());
+    }
+
+    pub(super) fn runs_new_build_with(&mut self, mistake: Mistake) -> bool {
+        self.plan.mistake == mistake && self.server(self.running.get()).process.build == NEW_BUILD
+    }
+
+    /// Returns what the running member adds to a payment by mistake. No two mistakes are alike.
+    pub(super) fn take_flaw(&mut self) -> u64 {
+        let has_flaw = std::mem::take(&mut self.server(self.running.get()).has_flaw);
+        self.flaws += u64::from(has_flaw);
+        if has_flaw { 1_000 * self.flaws } else { 0 }
+    }
+
+    /// Returns the build of the new process, and the one whose results it gives up.
+    pub(super) fn on_start(&mut self, node: NodeId, disk_failures: u64) -> (u64, Option<String>) {
+        let server = self.server(node);
+        let (build, stopped_before) = (server.installed, std::mem::take(&mut server.process.stopped));
+        server.process = Process { build, disk_failures, stopped_before, ..Process::default() };
+        if server.accepts.is_some() {
+            server.covered.clear();
+        }
+        (build, server.accepts.take())
+    }
+
+    /// This member has stopped cleanly, on a healthy disk.
+    pub(super) fn on_clean_stop(&mut self, node: NodeId, till: u64) {
+        let (tills, has_differed) = (self.plan.tills, self.has_differed);
+        let Server { process, covered, .. } = self.server(node);
+        if !has_differed && process.past_replay.contains(&till) {
+            process.stopped.insert(till);
+            covered.extend(process.applied.iter().filter(|id| *id % tills == till));
+        }
+    }
+
+    /// All members have these bookings, and have had time to compare them.
+    pub(super) fn on_agreement(&mut self, bookings: &[Booking]) {
+        self.results.extend(bookings.iter().map(|booking| (booking.id, BTreeSet::from([booking.cents]))));
+        for server in self.servers.values_mut() {
+            server.covered.extend(bookings.iter().map(|booking| booking.id));
+            server.outvoted.clear();
+        }
+        self.has_differed = false;
+    }
+
+    pub(super) fn on_applied(&mut self, bookings: &[Booking], is_constructed: bool) {
+        let (Some(&Booking { id, cents, .. }), node, plan) = (bookings.last(), self.running.get(), self.plan) else {
+            return;
+        };
+        self.require(is_constructed || !plan.keeps_log, "skipped_fields_survive", || {
+            format!("n{node} has loaded a state, although it has its whole log")
+        });
+        let (till, is_probe) = (id % plan.tills, self.probes.contains(&id));
+        let Server { process, computed, covered, .. } = self.servers.entry(node).or_default();
+        let earlier = computed.entry(id).or_default();
+        process.past_replay.extend(earlier.is_empty().then_some(till));
+        earlier.insert(cents);
+        process.has_other_result |= earlier.len() > 1;
+        process.applied.insert(id);
+        process.probed.extend(is_probe.then(|| (till, bookings.to_vec())));
+        let is_covered = match plan.mistake {
+            // The log has the first state of a group, but not that of an entity.
+            Mistake::None => true,
+            Mistake::Default if !plan.has_entities => true,
+            // A program that is not strict is guarded only against a changed build, and only while its members agree.
+            Mistake::Default | Mistake::Rule => covered.contains(&id) && (plan.is_strict || !self.has_differed),
+            Mistake::Flaw => covered.contains(&id) && plan.is_strict,
+        };
+        let results = self.results.entry(id).or_default();
+        if results.is_empty() || !is_covered {
+            results.insert(cents);
+            self.has_differed |= results.len() > 1;
+        }
+        self.counts.mistake_replayed_to_other_result += u64::from(!results.contains(&cents));
+        let (order, _) = self.order.entry(till).or_default();
+        if order.len() < bookings.len() {
+            order.push(id);
+        }
+    }
+
+    /// The running member answers a query with these bookings.
+    pub(super) fn on_served(&mut self, bookings: &[Booking]) {
+        let node = self.running.get();
+        bookings.iter().for_each(|booking| self.check_result(booking));
+        let is_outvoted = self.server(node).outvoted.values().any(|wrong| bookings.starts_with(wrong));
+        self.require(!is_outvoted, "outvoted_member_serves_nothing", || format!("n{node} serves {bookings:?}"));
+    }
+
+    pub(super) fn on_acknowledged(&mut self, booking: &Booking) {
+        self.check_result(booking);
+        let (order, committed) = self.order.entry(booking.id % self.plan.tills).or_default();
+        *committed = order.iter().position(|id| *id == booking.id).map_or(0, |at| at + 1).max(*committed);
+    }
+
+    /// Returns the payments of a till up to the last one that was acknowledged.
+    pub(super) fn acknowledged(&self, till: u64) -> Vec<u64> {
+        self.order.get(&till).map(|(order, committed)| order[..*committed].to_vec()).unwrap_or_default()
+    }
+
+    pub(super) fn check_result(&mut self, booking: &Booking) {
+        let (node, known) = (self.running.get(), self.results.get(&booking.id));
+        let changed = known.filter(|known| !known.contains(&booking.cents)).cloned();
+        self.require(changed.is_none(), "results_never_change", || {
+            format!("a caller at n{node} sees {booking:?}, whose result was {:?}", changed.unwrap_or_default())
+        });
+    }
+}

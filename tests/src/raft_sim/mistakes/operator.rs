@@ -1,0 +1,335 @@
+//! What clients and the operator do amid the faults. The seed chooses each step.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use raft_actor::consensus::NodeId;
+use raft_actor::handle::{CannotApplyCause, RepairError, RepairOptions};
+use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::{HostBuilder, Status, StopReason};
+use raft_simulator::programs::World;
+use raft_simulator::{SimRng, Violation};
+use tokio::sync::oneshot;
+
+use super::observer::{NEW_BUILD, OLD_BUILD, Observer, observe};
+use super::tills::{self, MEMO, Shop};
+use super::{Mistake, Plan, require};
+
+/// The time between two steps.
+pub(super) const TICK: Duration = Duration::from_millis(100);
+/// The timeout of a repair or a purge amid faults.
+const TIMEOUT: Duration = Duration::from_secs(4);
+
+pub(super) struct Operator<'a> {
+    pub(super) world: &'a mut World,
+    pub(super) plan: Plan,
+    pub(super) chance: SimRng,
+    disks: BTreeMap<NodeId, SimDisk>,
+    /// Each request in progress holds a clone.
+    pub(super) requests: Rc<()>,
+    payments: u64,
+    pub(super) is_upgrading: bool,
+}
+
+fn failures(disk: &SimDisk) -> u64 {
+    let happened = disk.happened();
+    happened.failed_syncs + happened.failed_reads + happened.full_writes
+}
+
+impl<'a> Operator<'a> {
+    /// Starts the program on all servers.
+    pub(super) fn install(world: &'a mut World, plan: Plan, chance: SimRng) -> Self {
+        Observer::install(plan, &world.ids(), world.running_server());
+        let disks = BTreeMap::from_iter(world.ids().into_iter().map(|node| (node, world.disk(node))));
+        let (all, hosts) = (disks.clone(), disks.len());
+        let program = move |node, builder: HostBuilder| -> futures_util::future::LocalBoxFuture<'static, _> {
+            let (disk, before) = (all[&node].clone(), failures(&all[&node]));
+            let (build, accepts) = observe(|seen| seen.on_start(node, before));
+            let builder = accepts.iter().fold(builder.executable(build), |builder, name| builder.accept_replay(name));
+            let builder = plan.check_state_every.into_iter().fold(builder, HostBuilder::check_state_every);
+            Box::pin(async move {
+                let shop = tills::start(if plan.is_strict { builder.strict() } else { builder }, plan, hosts).await?;
+                observe(|seen| seen.server(node).process.shop = Rc::downgrade(&shop));
+                let host = shop.host.clone();
+                tokio::task::spawn_local(async move {
+                    let is_clean = matches!(shop.host.stopped().await, StopReason::ShutDown);
+                    if is_clean && failures(&disk) == before && !disk.was_killed_as_scheduled() {
+                        observe(|seen| (0..plan.tills).for_each(|till| seen.on_clean_stop(node, till)));
+                    }
+                });
+                Ok(host)
+            })
+        };
+        world.keep_default_state_checks();
+        world.install_program(Box::new(program), &[]);
+        Self { world, plan, chance, disks, requests: Rc::default(), payments: 0, is_upgrading: false }
+    }
+
+    pub(super) fn finish(self) {
+        observe(|seen| self.world.situations_mut().add(&seen.counts));
+    }
+
+    pub(super) fn work_amid_faults(&mut self, duration: Duration, is_last_round: bool) -> Result<(), Violation> {
+        let ticks = (duration.as_millis() / TICK.as_millis()) as u64;
+        let is_idle_upgrade = is_last_round && self.chance.happens(600_000);
+        let upgrade_at =
+            if is_idle_upgrade { 0 } else { self.chance.between(0..=ticks * (3 - 2 * u64::from(is_last_round))) };
+        let (restart_parts, clean_parts) =
+            (*self.chance.pick(&[100_000, 300_000, 1_000_000]), *self.chance.pick(&[0, 500_000, 1_000_000]));
+        let repair_parts = if self.plan.keeps_log { 0 } else { *self.chance.pick(&[0, 15_000, 50_000]) };
+        for tick in 0..ticks {
+            self.is_upgrading |= tick == upgrade_at && self.plan.mistake != Mistake::Flaw;
+            let old = self.nodes_to_upgrade();
+            for node in &old {
+                if self.chance.happens(restart_parts) {
+                    let is_clean = self.chance.happens(clean_parts);
+                    self.restart_with(*node, NEW_BUILD, is_clean);
+                }
+            }
+            let (node, till) = (self.any_node(), self.chance.between(0..=self.plan.tills - 1));
+            if (old.is_empty() || !is_idle_upgrade) && self.chance.happens(700_000) {
+                self.pay(node, till);
+            }
+            self.read(till);
+            if self.plan.mistake == Mistake::Flaw && self.chance.happens(40_000) {
+                observe(|seen| seen.server(node).has_flaw = true);
+                // The flaw may also strike in a replay.
+                if self.chance.happens(300_000) {
+                    let is_clean = self.chance.happens(clean_parts);
+                    self.restart_with(node, OLD_BUILD, is_clean);
+                }
+            }
+            if self.chance.happens(repair_parts) {
+                self.repair_amid_faults(till)?;
+            }
+            if self.chance.happens(repair_parts / 2) {
+                let removes_old_states = self.chance.happens(700_000);
+                drop(self.purge(node, removes_old_states, TIMEOUT));
+            }
+            if self.chance.happens(100_000) {
+                self.answer_refusals();
+            }
+            self.pause(TICK)?;
+        }
+        Ok(())
+    }
+
+    /// Lets time pass, and checks that each alarm has a reason.
+    pub(super) fn pause(&mut self, duration: Duration) -> Result<(), Violation> {
+        self.world.run_until(duration, |_| observe(|seen| seen.violation.is_some()))?;
+        observe(|seen| seen.violation.take()).map_or(Ok(()), Err)?;
+        for (node, shop) in self.world.ids().into_iter().filter_map(|node| Some((node, shop(node)?))) {
+            for admin in shop.host.admins() {
+                let till = (0..self.plan.tills)
+                    .find(|till| shop.member(*till).is_some_and(|its| its.group() == admin.group()));
+                self.check_alarms(node, till, &admin.status())?;
+            }
+        }
+        Ok(())
+    }
+
+    fn check_alarms(&self, node: NodeId, till: Option<u64>, status: &Status) -> Result<(), Violation> {
+        observe(|seen| {
+            let (has_differed, process) = (seen.has_differed, &seen.servers[&node].process);
+            let Status { cannot_apply, diverged, .. } = status;
+            let cause = cannot_apply.as_ref().map(|entry| entry.cause);
+            let has_reason = match cause {
+                None => true,
+                Some(CannotApplyCause::AwaitsRepair) => !self.plan.keeps_log,
+                Some(CannotApplyCause::Diverged) => has_differed && self.plan.is_strict,
+                Some(CannotApplyCause::ReplayDiffers) => {
+                    // The build that has computed the results finds its data.
+                    let is_changed = refused_build(status) != Some(process.build);
+                    process.has_other_result
+                        && (is_changed || (self.plan.is_strict && self.plan.mistake == Mistake::Flaw))
+                }
+                Some(_) => false,
+            };
+            let what = || format!("n{node} reports {cannot_apply:?}, and that {diverged:?} have diverged");
+            require(has_reason && (diverged.is_empty() || has_differed), "no_false_alarm", what)?;
+            let has_stop_state = till.is_some_and(|till| process.stopped_before.contains(&till))
+                && failures(&self.disks[&node]) == process.disk_failures;
+            require(!has_stop_state || cause != Some(CannotApplyCause::ReplayDiffers), "clean_stop_keeps_results", what)
+        })
+    }
+
+    pub(super) fn any_node(&mut self) -> NodeId {
+        *self.chance.pick(&self.world.ids())
+    }
+
+    pub(super) fn status(&self, node: NodeId, till: u64) -> Option<std::sync::Arc<Status>> {
+        Some(shop(node)?.member(till)?.status())
+    }
+
+    /// Runs a request on a server. The result is dropped if that does not run, or crashes.
+    pub(super) fn spawn<R: 'static>(
+        &self,
+        node: NodeId,
+        request: impl AsyncFnOnce(Rc<Shop>) -> R + 'static,
+    ) -> oneshot::Receiver<R> {
+        let ((done, result), in_progress) = (oneshot::channel(), Rc::clone(&self.requests));
+        if let Some(shop) = shop(node) {
+            self.world.spawn_on(node, Box::pin(async move { drop((done.send(request(shop).await), in_progress)) }));
+        }
+        result
+    }
+
+    /// Returns the id of the payment.
+    pub(super) fn pay(&mut self, node: NodeId, till: u64) -> u64 {
+        self.payments += 1;
+        let id = self.payments * self.plan.tills + till;
+        drop(self.spawn(node, async move |shop| {
+            let booking = shop.clients[till as usize].pay(id).await;
+            booking.iter().for_each(|booking| observe(|seen| seen.on_acknowledged(booking)));
+        }));
+        id
+    }
+
+    pub(super) fn read(&mut self, till: u64) {
+        let (node, is_local) = (self.any_node(), self.chance.happens(600_000));
+        let due = if is_local { Vec::new() } else { observe(|seen| seen.acknowledged(till)) };
+        drop(self.spawn(node, async move |shop| {
+            let Some(bookings) = shop.clients[till as usize].bookings(is_local).await else { return };
+            let has_all = Vec::from_iter(bookings.iter().map(|booking| booking.id)).starts_with(&due);
+            observe(|seen| seen.require(has_all, "nothing_is_lost", || format!("{bookings:?} lacks one of {due:?}")));
+        }));
+    }
+
+    pub(super) fn nodes_to_upgrade(&self) -> Vec<NodeId> {
+        let is_old = |node: &NodeId| self.is_upgrading && observe(|seen| seen.server(*node).installed) == OLD_BUILD;
+        self.world.ids().into_iter().filter(is_old).collect()
+    }
+
+    pub(super) fn restart_with(&mut self, node: NodeId, build: u64, is_clean: bool) {
+        observe(|seen| seen.server(node).installed = build);
+        self.world.note(node, if build == NEW_BUILD { "gets the new build" } else { "gets the old build" });
+        if !(is_clean && self.world.shut_down(node)) {
+            if self.chance.happens(500_000) {
+                self.world.crash(node)
+            } else {
+                self.world.crash_machine(node)
+            }
+            self.world.start(node);
+        }
+    }
+
+    /// Does what a member advises whose replay differs: starts the earlier build, or accepts the new results.
+    pub(super) fn answer_refusals(&mut self) {
+        for node in self.world.ids() {
+            let refused = (0..self.plan.tills).find_map(|till| refused_build(&*self.status(node, till)?));
+            let Some(earlier) = refused else { continue };
+            let accepts = self.chance.happens(400_000);
+            self.world.note(node, if accepts { "accepts its replay" } else { "goes back" });
+            let build = observe(|seen| {
+                *(if accepts {
+                    &mut seen.counts.mistake_replay_accepted
+                } else {
+                    &mut seen.counts.mistake_went_back
+                }) += 1;
+                seen.server(node).accepts = accepts.then(|| format!("{earlier:08x}"));
+                if accepts { seen.server(node).installed } else { earlier }
+            });
+            self.restart_with(node, build, false);
+        }
+    }
+
+    /// Begins a repair. Often a member is absent, or a member or the source is lost in the middle of it.
+    fn repair_amid_faults(&mut self, till: u64) -> Result<(), Violation> {
+        let (source, other, is_forced) = (self.any_node(), self.any_node(), self.chance.happens(700_000));
+        let (trouble, lost) =
+            (self.chance.between(0..=5), self.world.ids().into_iter().find(|id| self.world.is_lost(*id)));
+        match (trouble, lost) {
+            (0, None) if other != source => self.world.switch_off(other),
+            (0 | 1, Some(lost)) => self.world.switch_on(lost),
+            _ => {}
+        }
+        drop(self.repair(till, source, is_forced, TIMEOUT));
+        let ids = self.world.ids();
+        let waits = |node| {
+            let status = shop(node).and_then(|shop| shop.member(till)).map(|member| member.status());
+            status.is_some_and(|its| {
+                its.cannot_apply.as_ref().is_some_and(|its| its.cause == CannotApplyCause::AwaitsRepair)
+            })
+        };
+        if trouble < 3 || !self.world.run_until(5 * TICK, |_| ids.iter().copied().any(waits))? {
+            return Ok(());
+        }
+        self.world.run_for(Duration::from_micros(self.chance.between(0..=20_000)))?;
+        if trouble == 3 && lost.is_none() {
+            observe(|seen| seen.counts.mistake_repair_lost_its_source += 1);
+            self.world.switch_off(source);
+        } else {
+            observe(|seen| seen.counts.mistake_repair_met_a_crash += 1);
+            let victim = *self.chance.pick(&[source, other]);
+            self.restart_with(victim, observe(|seen| seen.server(victim).installed), false);
+        }
+        Ok(())
+    }
+
+    pub(super) fn repair(
+        &mut self,
+        till: u64,
+        source: NodeId,
+        is_forced: bool,
+        timeout: Duration,
+    ) -> oneshot::Receiver<Option<Result<(), RepairError>>> {
+        self.world.note(source, "is the source of a repair");
+        // The outvoted state may now become that of all members.
+        observe(|seen| seen.server(source).outvoted.remove(&till));
+        let node = self.any_node();
+        self.spawn(node, async move |shop| {
+            let repair =
+                shop.member(till)?.with_timeout(timeout).repair(source, RepairOptions::default().force(is_forced));
+            Some(repair.await.map(|repaired| {
+                observe(|seen| {
+                    let last = seen.repaired_at.entry(till).or_default();
+                    *last = repaired.index.get().max(*last);
+                    seen.counts.mistake_repaired += 1;
+                });
+            }))
+        })
+    }
+
+    /// Purges, and then searches all disks for the memos that were overwritten before.
+    pub(super) fn purge(
+        &mut self,
+        node: NodeId,
+        removes_old_states: bool,
+        timeout: Duration,
+    ) -> oneshot::Receiver<Result<(), String>> {
+        self.world.note(node, "purges");
+        self.world
+            .ids()
+            .into_iter()
+            .filter(|_| removes_old_states)
+            .for_each(|id| self.world.remove_files(id, "before-repair-"));
+        let overwritten = |till| observe(|seen| seen.acknowledged(till)).into_iter().rev().skip(1);
+        let (deleted, disks) = (Vec::from_iter((0..self.plan.tills).flat_map(overwritten)), self.disks.clone());
+        self.spawn(node, async move |shop| {
+            shop.host.purge(timeout).await.map_err(|error| error.to_string())?;
+            for (node, disk, path) in
+                disks.iter().flat_map(|(node, disk)| disk.files().into_iter().map(move |path| (node, disk, path)))
+            {
+                let text =
+                    disk.with_durable(&path, |bytes| String::from_utf8_lossy(bytes).into_owned()).unwrap_or_default();
+                let mut memos = text.split(MEMO).skip(1).filter_map(|rest| rest.get(..6)?.parse::<u64>().ok());
+                let left = memos.find(|id| deleted.contains(id));
+                let what = || format!("{} of n{node} has the memo of payment {left:?}", path.display());
+                observe(|seen| seen.require(left.is_none(), "purge_erases", what));
+            }
+            observe(|seen| seen.counts.mistake_purged += 1);
+            Ok(())
+        })
+    }
+}
+
+fn shop(node: NodeId) -> Option<Rc<Shop>> {
+    observe(|seen| seen.server(node).process.shop.upgrade())
+}
+
+/// Returns the build that a member names whose replay differs.
+fn refused_build(status: &Status) -> Option<u64> {
+    let (_, name) = status.cannot_apply.as_ref()?.reason.split_once("accept_replay to ")?;
+    u64::from_str_radix(name.get(..8)?, 16).ok()
+}
