@@ -106,7 +106,8 @@ impl<S: StateMachine> Sim<S> {
         let decoder: CommandDecoder<S::Command> = |bytes| decode::<C>(bytes).and_then(|_| decode(bytes));
         let (node, number) = (node.into(), self.engine.number_of_build(machine as usize));
         let build = &mut self.engine.node_mut(node).build;
-        (build.machine, build.number) = (Some(Box::new((machine, decoder))), number);
+        build.machine = Some(Box::new((machine, decoder)));
+        build.number = number;
     }
 
     pass_to_engine! {
