@@ -7,7 +7,6 @@ use futures_util::{StreamExt, TryStreamExt};
 use raft_actor::messages::HandlesCommand;
 use raft_actor::prelude::*;
 use raft_actor::{GroupId, WriteError, remote};
-use raft_test_support::wait::wait_until;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
@@ -200,8 +199,6 @@ async fn former_leader_does_not_forward_its_own_work() {
     let raft = cluster.leader().await.with_timeout(LONG_TIMEOUT);
     let (id, term) = (raft.status().node_id, raft.status().term);
     raft.call_as_leader(term, Ring(1)).await.expect("it leads");
-    // That command raises the revision, so each member replaces its log. A later snapshot would hide what became of the next command.
-    wait_until(|| cluster.running().all(|node| node.status().snapshot_index > LogIndex::ZERO)).await;
     cluster.network().isolate(id);
     let cut_off = raft.call_as_leader(term, Ring(2));
     let other = handle_with_long_timeout(&cluster, id.get() % 3 + 1);

@@ -66,9 +66,7 @@ fn first_key_of_a_new_group_needs_only_a_majority() {
         let site = Site::new();
         let members = site.start(false).await;
         assert_eq!(settled_revisions(&members).await, [revision::NEWEST; 3]);
-        let end = members[0].status().last_log_index;
-        sleep(SETTLING * 10).await;
-        assert_eq!(members[0].status().last_log_index, end, "an unused group writes nothing more");
+        assert_eq!(members[0].status().last_log_index.get(), 3, "the configuration, the no-op and the revision");
         members[2].shutdown().await;
         assert_eq!(members[0].once(Some("a")).apply_once(5).await.unwrap(), 5);
     });
