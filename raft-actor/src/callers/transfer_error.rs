@@ -33,8 +33,8 @@ pub enum TransferError {
     /// The node that is to lead refuses, because it could answer no write: its build cannot decode a committed command,
     /// or its disk is nearly full. Or it is too slow, for example because it still replays its log.
     #[error(
-        "node {to} cannot lead: its build does not know a command in the log, or its disk is nearly full, or it is \
-         slow or still replays its log; see its status"
+        "node {to} cannot lead: its build does not know a command in the log, its state has diverged, its disk is nearly full, \
+         or it is slow or still replays its log; see its status"
     )]
     #[non_exhaustive]
     CannotApply {

@@ -52,6 +52,23 @@ impl StateHash {
             (None, _) | (_, None) => Comparison::Unknown,
         }
     }
+
+    /// Returns whether the two states have a path in common. Otherwise their comparison says nothing.
+    pub(crate) fn shares_fields_with(&self, other: &Self) -> bool {
+        self.whole == other.whole || self.paths().any(|path| other.has_path(path))
+    }
+
+    pub(crate) fn has_fields_beyond(&self, earlier: &Self) -> bool {
+        self.paths().any(|path| !earlier.has_path(path))
+    }
+
+    fn paths(&self) -> impl Iterator<Item = &u64> {
+        self.fields.iter().flat_map(BTreeMap::keys)
+    }
+
+    fn has_path(&self, path: &u64) -> bool {
+        self.fields.as_ref().is_some_and(|fields| fields.contains_key(path))
+    }
 }
 
 /// Collects the hashes of the fields while serde walks through a state.

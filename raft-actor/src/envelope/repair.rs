@@ -56,6 +56,8 @@ pub(crate) struct MemberForRepair {
     pub(crate) has_leader: bool,
     /// Whether the member waits for an earlier repair.
     pub(crate) awaits_repair: bool,
+    /// Whether an earlier check has found the member apart from a majority.
+    pub(crate) is_outvoted: bool,
     /// Why the member applies nothing, if it does not.
     pub(crate) halt: Option<String>,
 }

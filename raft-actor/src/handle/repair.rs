@@ -241,15 +241,19 @@ fn may_begin(
                 .to_owned(),
         ),
     };
-    let is_unknown = |(id, its): &(&NodeId, &MemberForRepair)| its.halt.is_none() && !check.digests.contains_key(id);
+    let is_unknown =
+        |(id, its): &(&NodeId, &MemberForRepair)| !its.awaits_repair && check.not_compared.contains_key(id);
     match (check.majority.first(), described.iter().find(is_unknown)) {
         (Some(_), _) if check.majority.contains(&source) => Ok(()),
         (Some(member), _) => {
             needs_force(format!("most voters have the state of node {member}, and node {source} would replace it"))
         }
-        (None, Some((member, _))) => {
-            needs_force(format!("it is unknown which state has a majority, because node {member} gives no digest"))
+        (None, _) if described[&source].is_outvoted => {
+            needs_force(format!("an earlier check has found that most voters have another state than node {source}"))
         }
+        (None, Some((member, _))) => needs_force(format!(
+            "it is unknown which state has a majority, because node {member} gives no digest or runs another build"
+        )),
         (None, None) => Ok(()),
     }
 }

@@ -133,6 +133,10 @@ impl StateCheck {
         };
         let remedy = match self.majority.first() {
             Some(member) => format!("give all members the state of the majority: raftctl repair --from {member}"),
+            None if !self.not_compared.is_empty() => format!(
+                "check again when the nodes {:?} run the same build and answer, because they may show which state has a majority",
+                Vec::from_iter(self.not_compared.keys().map(|id| id.get()))
+            ),
             None => "choose the state to keep, because none has a majority: raftctl repair --from ID".to_owned(),
         };
         let advice = format!(

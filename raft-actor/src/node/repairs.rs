@@ -46,6 +46,8 @@ pub(crate) struct Repairs {
     calls: Vec<Call>,
     old_state: OldState,
     proposal: Option<Proposal>,
+    /// The last entry that this member has proposed.
+    last_entry: LogPosition,
     awaited: Option<AwaitedState>,
     /// The snapshot that the state machine loads.
     loading: Option<SnapshotMeta>,
@@ -137,6 +139,7 @@ impl Repairs {
                 is_held_back: self.is_held_back,
                 has_leader: cx.raft.leader().is_some(),
                 awaits_repair: cause == Some(CannotApplyCause::AwaitsRepair),
+                is_outvoted: cause == Some(CannotApplyCause::Diverged),
                 halt: halt.map(|entry| entry.explanation().to_string()),
             }),
             RepairStep::KeepState => self.old_state.keep(cx, request.1),
@@ -176,7 +179,14 @@ impl Repairs {
         }
         // A leader that has applied an entry of its own term knows the log time and all earlier entries.
         let is_ready = cx.is_leader() && cx.raft.log().term_at(cx.raft.applied()) == Some(cx.raft.term());
-        if is_ready && cx.raft.can_apply() && proposals::may_propose_own(cx) {
+        // A source stops at the entry of the next repair, so it has to take its snapshot before.
+        let is_repairing = self.last_entry.term == cx.raft.term() && cx.raft.applied() < self.last_entry.index;
+        if is_ready
+            && !is_repairing
+            && !cx.raft.is_taking_snapshot()
+            && cx.raft.can_apply()
+            && proposals::may_propose_own(cx)
+        {
             self.proposal = Some(Proposal { request, position: None, outcome: StepOutcome::Pending });
             cx.order(Order::Propose(OwnEntry::Repair(source)));
         }
@@ -184,6 +194,7 @@ impl Repairs {
     }
 
     pub(super) fn on_proposed(&mut self, position: Option<LogPosition>) {
+        self.last_entry = position.unwrap_or(self.last_entry);
         self.proposal =
             self.proposal.take().zip(position).map(|(proposal, at)| Proposal { position: Some(at), ..proposal });
     }
@@ -247,7 +258,10 @@ impl Repairs {
     }
 
     fn offer_state(&mut self, cx: &mut PartContext<'_>, peer: NodeId, from: LogIndex, through: LogIndex) {
-        if cx.condition.cannot_apply.is_some() || cx.raft.applied() < from {
+        // A member that waits for a later repair has passed this one.
+        let is_wrong =
+            cx.condition.cannot_apply.as_ref().is_some_and(|entry| entry.cause != CannotApplyCause::AwaitsRepair);
+        if is_wrong || cx.raft.applied() < from {
             return;
         }
         // The peer may have to learn of later entries first.
@@ -263,6 +277,7 @@ impl Repairs {
                 self.sendings.insert(peer, OutgoingTransfer::start(self.streams.clone(), order, file));
             }
             Some(_) => {}
+            None if cx.condition.is_halted() => {}
             None => cx.order(Order::CompactThrough(from)),
         }
     }
@@ -326,6 +341,7 @@ impl Part for Repairs {
             calls: Vec::new(),
             old_state: OldState::new(setup),
             proposal: None,
+            last_entry: LogPosition::default(),
             awaited: None,
             loading: None,
             sendings: LiteMap::new(),

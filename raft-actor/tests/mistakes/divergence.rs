@@ -141,6 +141,36 @@ async fn member_that_was_absent_gets_the_repair_when_it_returns() {
 }
 
 #[actix_rt::test]
+async fn states_without_a_majority_outlive_a_restart_so_that_the_operator_can_choose() {
+    let data = Data::new();
+    let cluster = diverged(data.builder().strict(), [1, 2, 3]).await;
+    cluster.node(1).admin().with_timeout(PATIENCE).check_state().await.expect("served");
+    cluster.shutdown().await;
+    let cluster = data.builder().strict().start(Till::<0>::default).await.expect("starts");
+    assert_eq!(only_sums(&cluster).await, [1_010, 1_020, 1_030]);
+}
+
+#[actix_rt::test]
+async fn no_advice_gives_up_a_majority_that_is_partly_absent() {
+    let data = Data::new();
+    let mut cluster = diverged(data.builder().strict(), [1, 0, 0]).await;
+    refusal(cluster.node(1), CannotApplyCause::Diverged).await;
+    cluster.stop(3).await;
+    let advice = cluster.node(2).admin().with_timeout(PATIENCE).check_state().await.expect("served").advice;
+    assert!(advice.as_ref().is_some_and(|text| text.contains("[3]") && !text.contains("repair --from")), "{advice:?}");
+}
+
+#[actix_rt::test]
+async fn overlapping_repairs_end_with_one_state() {
+    let data = Data::new();
+    let cluster = diverged(data.builder().strict(), [1, 2, 3]).await;
+    let (one, two) = futures_util::future::join(repair(&cluster, 1, 1, true), repair(&cluster, 2, 2, true)).await;
+    assert!(one.is_ok() || two.is_ok(), "{one:?} {two:?}");
+    let sums = only_sums(&cluster).await;
+    assert!(sums == [1_010; 3] || sums == [1_020; 3], "{sums:?}");
+}
+
+#[actix_rt::test]
 async fn test_fails_with_the_first_command_that_differs() {
     let builder = Cluster::builder(3).compare_each_command(PATIENCE);
     let (cluster, flaws) = start_with_flaws(builder, [0; 3]).await;

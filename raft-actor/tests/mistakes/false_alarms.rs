@@ -63,6 +63,10 @@ till!(
 );
 till!(WithOption { limit: Option<u64> = Some(50), notes: std::collections::HashSet<u8> = (0..50).collect(), } |till| {});
 till!(WithTime { paid_at: u64 = 0 } | till | { till.paid_at = clock() });
+till!(ShowsStartTime { started_at: u64 = clock() } | till | {});
+till!(NextShowsStartTime { started_at: u64 = clock() } | till | {});
+till!(Undecided { is_open: Option<bool> = None, } |till| {});
+till!(Closed { is_open: Option<bool> = None, } |till| { till.is_open = Some(false) });
 till!(WithStartTime { started_at: u64 = clock(), } |till| {} fn digest(&self) -> Option<Digest> { Some(Digest::of(self.sum)) });
 till!(OwnBytes {} |till| {} fn digest(&self) -> Option<Digest> { Some(bytes(format!("{}", self.sum))) });
 till!(OtherBytes {} |till| {} fn digest(&self) -> Option<Digest> { Some(bytes(format!("{} 0", self.sum))) });
@@ -171,4 +175,34 @@ async fn time_of_day_stops_no_program_that_is_not_strict() {
     for data in [crashed, stopped] {
         assert_eq!(sums(&data.start::<WithTime>().await).await, [(990, true); 3]);
     }
+}
+
+#[actix_rt::test]
+async fn time_of_the_start_loads_no_first_state_in_a_program_that_is_not_strict() {
+    let data = Data::new();
+    let cluster = data.start::<ShowsStartTime>().await;
+    assert_eq!(pay_ten(&cluster).await, 990);
+    for raft in cluster.running() {
+        eventually_async("the alert fires", async || (raft.status().diverged.len() == 3).then_some(())).await;
+    }
+    sums(&cluster).await;
+    cluster.shutdown().await;
+    assert_eq!(sums(&data.start::<NextShowsStartTime>().await).await, [(990, true); 3]);
+
+    let data = Data::new();
+    let builder = LocalCluster::<ShowsStartTime>::builder(1).data_dir(data.of_node(1));
+    let mut alone = builder.start(ShowsStartTime::default).await.expect("starts");
+    assert_eq!(pay_ten(&alone).await, 990);
+    alone.restart(1).await.expect("starts");
+    assert_eq!(sums(&alone).await, [(990, true)]);
+}
+
+#[actix_rt::test]
+async fn zero_in_place_of_none_is_no_safe_change() {
+    let data = Data::new();
+    let old = data.start::<Undecided>().await;
+    pay_ten(&old).await;
+    old.assert_same_state().await;
+    old.shutdown().await;
+    assert_eq!(sums(&data.start::<Closed>().await).await, [(990, false); 3], "each member loads the state of its stop");
 }

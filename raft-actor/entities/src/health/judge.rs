@@ -27,6 +27,8 @@ const DOWN_AFTER: u32 = 10;
 const OLD_MESSAGE_AFTER: u32 = 30;
 const OLD_MOVE_AFTER: u32 = 600;
 
+const WRONG_STATE: &str = "its state may be wrong, so it serves nothing. The log of that host says what to do";
+
 struct Judge<'a> {
     findings: &'a Findings,
     options: &'a EntityOptions,
@@ -193,6 +195,8 @@ impl Judge<'_> {
         let is_gone = |host: &&NodeId| placement.lost.contains(host);
         if let Some((host, reason)) = failure {
             (ShardProblem::Stopped, format!("it has stopped on host {host}: {reason}"))
+        } else if let Some((host, _)) = members.iter().find(|(_, member)| member.has_wrong_state) {
+            (ShardProblem::CannotApply, format!("on host {host}, {WRONG_STATE}"))
         } else if let Some((host, _)) = members.iter().find(|(_, member)| member.cannot_apply) {
             (
                 ShardProblem::CannotApply,
@@ -280,7 +284,9 @@ impl Judge<'_> {
         let failure = report.into_iter().flat_map(|report| {
             shards.iter().filter(|shard| shard.available && shard.voters.contains(&id)).filter_map(|shard| {
                 let member = report.members.get(&shard.group).filter(|member| !member.works())?;
-                let reason = member.failure.as_deref().unwrap_or("its build does not know a command in the log");
+                let cause =
+                    if member.has_wrong_state { WRONG_STATE } else { "its build does not know a command in the log" };
+                let reason = member.failure.as_deref().unwrap_or(cause);
                 Some(format!("its member of shard {} has failed: {reason}", shard.shard))
             })
         });

@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::{join, join_all};
 use raft_actor::consensus::{DiskSpace, PeerState, Time};
+use raft_actor::handle::CannotApplyCause;
 use raft_actor::host::HostExtension;
 use raft_actor::{GroupId, LogIndex, NodeId, RaftAdmin, RaftHost, Role, Status, StopReason};
 
@@ -265,6 +266,7 @@ async fn report_member(member: &RaftAdmin, router: &Router) -> (GroupId, MemberR
     let report = MemberReport {
         failure: None,
         cannot_apply: status.cannot_apply.is_some(),
+        has_wrong_state: status.cannot_apply.as_ref().is_some_and(|entry| entry.cause != CannotApplyCause::Undecodable),
         applied: status.last_applied,
         last: status.last_log_index,
         stuck_for: stuck_since.map_or(Duration::ZERO, |since| now.since(since)),

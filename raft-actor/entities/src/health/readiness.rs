@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use futures_util::future::join;
 use raft_actor::consensus::DiskSpace;
+use raft_actor::handle::CannotApplyCause;
 use raft_actor::{NodeId, RaftHost, Status};
 
 use super::own::{check_disk, members_of};
@@ -87,8 +88,9 @@ fn check_membership(status: &Status) -> Result<(), NotReady> {
         not_ready("not_member", "it is no member of a cluster")
     } else if status.uncounted.iter().any(|member| member.node_id == status.node_id) {
         not_ready("not_member", "it has another disk than the member with its id. Add it again")
-    } else if status.cannot_apply.is_some() {
-        not_ready("member_failed", "its build is too old for this cluster")
+    } else if let Some(entry) = &status.cannot_apply {
+        let is_too_old = entry.cause == CannotApplyCause::Undecodable;
+        not_ready("member_failed", if is_too_old { "its build is too old for this cluster" } else { &entry.reason })
     } else {
         Ok(())
     }

@@ -53,6 +53,9 @@ pub(crate) struct MemberReport {
     pub(crate) failure: Option<String>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) cannot_apply: bool,
+    /// Whether the cause of that is the member's state, and not a command that its build does not know.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) has_wrong_state: bool,
     pub(crate) applied: LogIndex,
     pub(crate) last: LogIndex,
     /// For how long the member has applied nothing, although it has more entries or knows no leader.

@@ -148,7 +148,7 @@ pub enum ShardProblem {
     Lost,
     /// A handler has panicked, or its members cannot start.
     Stopped,
-    /// The builds of its hosts do not know a command in its log.
+    /// The builds of its hosts do not know a command in its log, or their states may be wrong.
     CannotApply,
     /// No host reports that it leads the shard.
     NoLeader,

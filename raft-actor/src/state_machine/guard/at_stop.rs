@@ -72,8 +72,7 @@ impl StateGuard {
         let Some(id) = self.record.at_stop.filter(|id| id.position == mark.position) else { return Ok(false) };
         let snapshots = machine.snapshots().clone();
         let file = snapshots.open_stop_state(id)?;
-        let saved = machine.digest_of_saved(&mut snapshots.body(&file));
-        let saved = saved.map(|digest| digest?.compute(&|| true)).transpose()?;
+        let saved = self.hash_of_stop_state(machine, mark)?;
         match &saved {
             // This build reads the stored state as the replayed one, for example because it converts a field.
             Some(saved) if saved.whole == replayed.whole => return Ok(true),
@@ -99,6 +98,18 @@ impl StateGuard {
         self.replay.confirmed.clear();
         self.ends_replay = true;
         Ok(true)
+    }
+
+    /// Returns the hash of what this build reads from the state of the stop, if that is at `mark` and serde saves it.
+    pub(super) fn hash_of_stop_state(
+        &self,
+        machine: &dyn Guarded,
+        mark: &Mark,
+    ) -> Result<Option<StateHash>, Box<dyn Error>> {
+        let Some(id) = self.record.at_stop.filter(|id| id.position == mark.position) else { return Ok(None) };
+        let file = machine.snapshots().open_stop_state(id)?;
+        let saved = machine.digest_of_saved(&mut machine.snapshots().body(&file));
+        Ok(saved.map(|digest| digest?.compute(&|| true)).transpose()?)
     }
 
     /// Removes the state of the last stop. The caller stores the record.

@@ -219,7 +219,11 @@ impl StateGuard {
         if index < self.judged_through || self.replay.is_running() {
             return;
         }
-        (self.judged_through, self.has_diverged) = (index, verdict != Verdict::Agreed);
+        self.judged_through = index;
+        let is_disputed = verdict == Verdict::Disputed;
+        // Without a majority, the operator chooses the state to keep. So a strict member keeps its own across a stop.
+        self.has_diverged =
+            if is_disputed && self.setup.is_strict { self.has_diverged } else { verdict != Verdict::Agreed };
         match verdict {
             Verdict::Agreed => self.record_agreement(machine, index),
             Verdict::Outvoted(reason) if self.setup.is_strict => {
@@ -231,7 +235,11 @@ impl StateGuard {
             Verdict::Disputed if self.setup.is_strict => {}
             // This program may store what differs from run to run. Its members have then agreed only by chance.
             Verdict::Outvoted(_) | Verdict::Disputed => {
-                if !std::mem::take(&mut self.record.marks).is_empty() {
+                let has_agreed = !std::mem::take(&mut self.record.marks).is_empty();
+                // The member that has written the first state learns only here that each constructor may give another one.
+                let keeps_first_state = is_disputed && !has_agreed && !self.record.keeps_first_state;
+                self.record.keeps_first_state |= keeps_first_state;
+                if has_agreed || keeps_first_state {
                     self.store_record();
                 }
             }

@@ -20,7 +20,8 @@ impl StateGuard {
         if is_same_build && self.has_first_state_of_its_own(machine, &first) {
             if !self.setup.is_strict {
                 tracing::warn!(
-                    "this node's first state differs from the leader's, although both run the same executable"
+                    "this node's first state differs from the one in the log, although the executable is the same. This program is not \
+                    strict, so the node keeps its own"
                 );
             }
             self.record.keeps_first_state = true;
@@ -37,12 +38,9 @@ impl StateGuard {
     }
 
     /// Returns whether the constructor gives each member its own values on purpose, such as its name. A strict program shows that by
-    /// leaving them out of its digest. Any other shows it by a difference from the very beginning.
+    /// leaving them out of its digest. Any other may hold the time of its start.
     fn has_first_state_of_its_own(&self, machine: &dyn Guarded, first: &FirstState) -> bool {
-        if self.setup.is_strict {
-            first.digest.is_some() && machine.digest().0.compute(&|| true).ok().map(|hash| hash.whole) == first.digest
-        } else {
-            machine.covered().position.index > self.setup.replays_through
-        }
+        let digest = || machine.digest().0.compute(&|| true).ok().map(|hash| hash.whole);
+        !self.setup.is_strict || (first.digest.is_some() && digest() == first.digest)
     }
 }

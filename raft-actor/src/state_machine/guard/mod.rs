@@ -136,7 +136,7 @@ pub(crate) struct StateGuard {
     trace: checks::Trace,
     /// Checks before this index say nothing of the present state.
     judged_through: LogIndex,
-    /// Whether the last check has found this member apart from a majority, or has found no majority.
+    /// Whether the last check has found this member apart from a majority, or in a program that is not strict, apart from any.
     has_diverged: bool,
     /// The entry of a repair that does not stop this member.
     passes_repair: LogIndex,

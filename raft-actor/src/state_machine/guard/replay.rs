@@ -106,8 +106,7 @@ impl StateGuard {
         }
         // An entry of another term shows that the operator has replaced this part of the log.
         let hash = hash.filter(|_| machine.covered().position == mark.position);
-        let comparison =
-            hash.as_ref().map_or(Comparison::Unknown, |hash| hash.compare(&mark.hash, self.replay.is_same_build));
+        let comparison = hash.as_ref().map_or(Comparison::Unknown, |hash| self.compare(machine, hash, &mark));
         match (comparison, hash.clone()) {
             (Comparison::Same, Some(hash)) => {
                 (self.replay.right_at, self.replay.wrong_at) = (mark.position.index, None);
@@ -136,6 +135,29 @@ impl StateGuard {
         Ok(comparison == Comparison::Same)
     }
 
+    /// The hashes of fields overlook some differences, such as that between `None` and `Some(0)`. The state of a stop shows those too,
+    /// unless this build has a new field, which only the replay fills.
+    fn compare(&self, machine: &dyn Guarded, replayed: &StateHash, mark: &Mark) -> Comparison {
+        let comparison = replayed.compare(&mark.hash, self.replay.is_same_build);
+        let shares_fields = replayed.shares_fields_with(&mark.hash);
+        if comparison != Comparison::Same
+            || replayed.whole == mark.hash.whole
+            || (shares_fields && replayed.has_fields_beyond(&mark.hash))
+        {
+            return comparison;
+        }
+        match self.hash_of_stop_state(machine, mark) {
+            Ok(Some(saved)) => saved.compare(replayed, true),
+            _ if shares_fields => Comparison::Same,
+            _ => Comparison::Unknown,
+        }
+    }
+
+    /// Returns what the operator gives `accept_replay`. An option that was left in place must not accept the next upgrade too.
+    fn name_to_accept(&self) -> String {
+        format!("{}{}", self.record.build, if self.replay.is_same_build { "-same" } else { "" })
+    }
+
     /// Decides how to go on if the last mark is not confirmed.
     fn handle_difference(
         &mut self,
@@ -145,7 +167,7 @@ impl StateGuard {
         mut comparison: Comparison,
     ) -> Result<(), UndecodableEntry> {
         let (index, entries) = (mark.position.index, self.wrong_entries());
-        let is_accepted = self.setup.accepts_replay_of.as_deref() == Some(&self.record.build.to_string());
+        let is_accepted = self.setup.accepts_replay_of.as_deref() == Some(&self.name_to_accept());
         let mut problem = None;
         if let Some(replayed) = replayed.filter(|_| self.replay.is_binding && !is_accepted) {
             match self.return_to_stop_state(machine, (mark, replayed), &mut comparison) {
@@ -161,7 +183,7 @@ impl StateGuard {
             tracing::warn!(
                 problem,
                 "the replay of the log up to entry {index} cannot be checked: the digest has failed, or \
-                Digest::of_bytes gives other bytes than in the earlier build"
+                it covers other fields or bytes than in the earlier build"
             );
         } else if is_accepted {
             tracing::warn!(
@@ -182,7 +204,7 @@ impl StateGuard {
 
     /// `problem`: why the state of the stop is of no use, if there is one.
     fn refusal(&self, machine: &dyn Guarded, problem: Option<String>) -> UndecodableEntry {
-        let (entries, build) = (self.wrong_entries(), self.record.build);
+        let (entries, build) = (self.wrong_entries(), self.name_to_accept());
         let cause = if self.replay.is_same_build {
             "The executable is the same, so apply or the first state depends on a clock, a setting or the order of a HashMap. Undo \
              a changed setting"
