@@ -48,6 +48,9 @@ fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 fn log_shows_each_kind_of_write_beside_a_node_and_changes_nothing() {
     let mut cluster = kv::start(1);
     let (node, data_dir) = (cluster.clients[0].clone(), cluster.data_dir(0));
+    // A first key may raise the revision, and the snapshot that follows would replace the writes before it.
+    node.served("PUT", "/kv/first", "", &[("Idempotency-Key", "first")]);
+    node.served("POST", "/raft/snapshot", "", &[]);
     let in_session = [("Raft-Client-Id", "till"), ("Raft-Sequence", "1")];
     let writes = [("plain", &[][..]), ("session", &in_session), ("keyed", &[("Idempotency-Key", "k")])];
     let indexes = writes
@@ -62,14 +65,13 @@ fn log_shows_each_kind_of_write_beside_a_node_and_changes_nothing() {
     }
     assert_eq!((&session["client"], &session["sequence"]), (&json!("till"), &json!(1)));
     assert!(keyed["key_hash"].is_string() && plain["key_hash"].is_null(), "{found:?}");
-    assert_eq!((&plain["maybe_uncommitted"], &keyed["maybe_uncommitted"]), (&json!(false), &json!(true)));
+    assert_eq!(plain["maybe_uncommitted"], false);
     assert_eq!(commands(KV, &data_dir, &format!("--from {}", indexes[1]))[0], *session);
 
     cluster.nodes[0].kill();
     let before = files(&data_dir);
-    let (output, notes) = run(KV, &data_dir, "", 0);
+    let (output, _) = run(KV, &data_dir, "", 0);
     assert!(output.contains(&format!("entry {}  term {}  {{\"Put\"", indexes[0], plain["term"])), "{output}");
-    assert!(output.ends_with("(may be uncommitted)\n") && notes.contains("may be uncommitted"), "{output}{notes}");
     assert!(run(KV, &data_dir, "--from 9999", 0).1.contains("the log ends at"));
     assert!(run(KV, &data_dir, "--group 2", 2).1.contains("has no group 2; choose one of its groups: 1"));
     assert!(run(KV, &data_dir.join("none"), "", 2).1.contains("is no data directory"));
@@ -83,8 +85,7 @@ fn log_ends_quietly_when_its_reader_does() {
     for _ in 0..8 {
         cluster.clients[0].served("PUT", "/kv/large", &"x".repeat(60_000), &[]);
     }
-    let shared =
-        cluster.args(0).into_iter().skip_while(|arg| arg != "--data-dir").nth(1).map(PathBuf::from).expect("it is set");
+    let shared = cluster.path("data");
     assert!(run(KV, &shared, "", 2).1.contains("holds the nodes of dev"));
     let mut child = start(KV, &shared.join("1"), "");
     BufReader::new(child.stdout.take().expect("a pipe")).read_line(&mut String::new()).expect("a line");
@@ -113,7 +114,7 @@ fn log_shows_the_calls_of_entities() {
 #[test]
 fn log_reads_released_data_and_names_its_snapshot() {
     let place = TempDir::new().expect("a temporary directory");
-    for name in ["sqlite", "actor_snapshot"] {
+    for name in ["sqlite", "members"] {
         let pack = fs::read(format!("{}/../tests/released/5cf14c36/{name}.pack", env!("CARGO_MANIFEST_DIR")));
         unpack_directory(&pack.expect("it is there"), place.path()).expect("there is space");
     }
@@ -122,7 +123,8 @@ fn log_reads_released_data_and_names_its_snapshot() {
     // No program of this build has the types of these commands.
     let (output, notes) = run(KV, &place.path().join("1/data"), "", 0);
     assert!(
-        output.contains("set_timers") && notes.contains("a snapshot has replaced the entries through"),
+        output.contains("filler") && notes.contains("a snapshot has replaced the entries through 55"),
         "{output}{notes}"
     );
+    assert!(output.ends_with("(may be uncommitted)\n") && notes.contains("may be uncommitted"), "{output}{notes}");
 }

@@ -24,7 +24,7 @@ fn sqlite_with_steps_max_api() {
     let _: Sqlite = Sqlite::with_compatible_sqlite(any::<Sqlite>(), any::<&str>());
 }
 
-fn rows_api<T: Deserialize<'_>>() {
+fn rows_api<'de, T: Deserialize<'de>>() {
     let _: Result<Vec<T>, SqlError> = Rows::parse::<T>(any::<&Rows>());
     let _: Result<Option<T>, SqlError> = Rows::parse_first::<T>(any::<&Rows>());
 }
