@@ -118,13 +118,13 @@ fn log_reads_released_data_and_names_its_snapshot() {
         let pack = fs::read(format!("{}/../tests/released/5cf14c36/{name}.pack", env!("CARGO_MANIFEST_DIR")));
         unpack_directory(&pack.expect("it is there"), place.path()).expect("there is space");
     }
-    let (output, _) = run(example_path("sqlite_service"), &place.path().join("data"), "", 0);
+    let (output, notes) = run(example_path("sqlite_service"), &place.path().join("data"), "", 0);
     assert!(output.contains("INTO notes") && output.contains(r#"["d","last"]"#), "{output}");
+    assert!(output.ends_with("(may be uncommitted)\n") && notes.contains("may be uncommitted"), "{output}{notes}");
     // No program of this build has the types of these commands.
     let (output, notes) = run(KV, &place.path().join("1/data"), "", 0);
     assert!(
         output.contains("filler") && notes.contains("a snapshot has replaced the entries through 55"),
         "{output}{notes}"
     );
-    assert!(output.ends_with("(may be uncommitted)\n") && notes.contains("may be uncommitted"), "{output}{notes}");
 }
