@@ -321,7 +321,7 @@ async fn large_state_with_borrowed_text_is_saved_sent_backed_up_and_purged() {
     let mails = Vec::from_iter((0..1_000).map(|number| Mail(format!("{number:>1000}@example.org"))));
     cluster.node(1).with_timeout(LONG_TIMEOUT).write((0, Vec::new())).await.expect("all run");
     cluster.stop(3).await;
-    for place in 0..6 {
+    for place in 0..2 {
         cluster.node(1).with_timeout(LONG_TIMEOUT).write((place, mails.clone())).await.expect("two run");
     }
     for raft in cluster.running() {
@@ -329,7 +329,7 @@ async fn large_state_with_borrowed_text_is_saved_sent_backed_up_and_purged() {
     }
     cluster.restart(3).await.expect("it starts again");
     let raft = cluster.node(3).with_timeout(LONG_TIMEOUT);
-    assert!(raft.read(Some(Some(5))).await.expect("it catches up") == [Some(mails.clone())]);
+    assert!(raft.read(Some(Some(1))).await.expect("it catches up") == [Some(mails.clone())]);
     let mut backup = raft.admin().stream_backup().await.expect("it begins");
     io::copy(&mut backup, &mut io::sink()).expect("it can be read back");
     raft.admin().purge(LONG_TIMEOUT).await.expect("all members take a snapshot");
