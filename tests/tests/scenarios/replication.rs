@@ -11,6 +11,9 @@ fn older_term_entry_on_majority_can_be_overwritten() {
     // With one entry in each message, an old entry can arrive without the one that would commit it.
     let one_by_one = Settings { append_batch_bytes_max: 1, ..settings() };
     run_led_by_1_on(&SimCluster::of(5).settings(one_by_one), |sim| {
+        sim.expect("all have the entry with the first revision", |sim| {
+            sim.ids().into_iter().all(|id| sim.status(id).is_some_and(|status| status.revision > 0))
+        })?;
         let committed = state_of(sim, 1).commit;
 
         // (a) S1 leads and replicates an entry to S2 only.
