@@ -85,7 +85,10 @@ impl PurgingHost {
             let left = names.iter().filter(|name| LEFT_BY_RECOVERY.iter().any(|prefix| name.starts_with(prefix)));
             let left = Vec::from_iter(left.map(|name| path.join(name).display().to_string())).join(" and ");
             if left.is_empty() {
-                Ok(())
+                // `rm` does not sync, so a power failure could bring back a file that the operator has just removed.
+                home.disk
+                    .sync_directory(&path)
+                    .map_err(|error| Failed(format!("cannot sync {}: {error}", path.display())))
             } else {
                 Err(Failed(format!("a recovery or a repair has left old data; remove {left}")))
             }
