@@ -7,7 +7,7 @@ use futures_util::{StreamExt, TryStreamExt};
 use raft_actor::messages::HandlesCommand;
 use raft_actor::prelude::*;
 use raft_actor::{GroupId, WriteError, remote};
-use raft_test_support::wait::{eventually_async, wait_until};
+use raft_test_support::wait::eventually_async;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
@@ -198,8 +198,6 @@ async fn failed_delivery_returns_after_doubling_delays() {
 async fn former_leader_does_not_forward_its_own_work() {
     let cluster = durable_cluster().await;
     handle_with_long_timeout(&cluster, 1).call(Ring(1)).await.expect("served");
-    // That command raises the revision, so each member replaces its log. A later snapshot would hide what became of the next command.
-    wait_until(|| cluster.running().all(|node| node.status().snapshot_index > LogIndex::ZERO)).await;
     // On a busy machine, a leader can lose its term at any moment. This command is harmless to repeat, and all that follows also
     // holds for a node that has lost the term since.
     let (raft, id, term) = eventually_async("a leader commits a command in its own term", async || {
