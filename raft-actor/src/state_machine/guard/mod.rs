@@ -183,12 +183,24 @@ impl StateGuard {
         std::mem::take(&mut self.ends_replay)
     }
 
-    /// The state is that of another member from this entry on, or the others take it. So earlier checks no longer count.
+    /// The others take this member's state at this entry. Its marks stay, because they guard the replay until it has a snapshot.
+    pub(super) fn on_state_chosen(&mut self, index: LogIndex) {
+        self.forget_checks(index);
+        if self.record.diverged.take().is_some() {
+            self.store_record();
+        }
+    }
+
+    fn forget_checks(&mut self, through: LogIndex) {
+        (self.judged_through, self.has_diverged) = (self.judged_through.max(through), false);
+        self.setup.digests.iter().for_each(|digests| digests.note_agreement(through));
+        self.trace.restart(through);
+    }
+
+    /// The state is that of another member from this entry on. So earlier checks and marks no longer count.
     pub(super) fn on_state_replaced(&mut self, index: LogIndex) {
-        (self.judged_through, self.has_diverged) = (self.judged_through.max(index), false);
+        self.forget_checks(index);
         self.replay = replay::ReplayCheck::default();
-        self.setup.digests.iter().for_each(|digests| digests.note_agreement(index));
-        self.trace.restart(index);
         let had_record = !self.record.marks.is_empty() || self.record.diverged.is_some();
         (self.record.marks, self.record.diverged) = (Vec::new(), None);
         self.forget_stop_state();

@@ -40,7 +40,7 @@ impl StateGuard {
             );
             return Err(UndecodableEntry::new(CannotApplyCause::AwaitsRepair, index, reason));
         }
-        self.on_state_replaced(index);
+        self.on_state_chosen(index);
         self.ends_replay = true;
         Ok(())
     }

@@ -132,7 +132,7 @@ impl<S: StateMachine> MachineRunner<S> {
         let position = self.covered.position;
         if self.halted.take_if(|halt| matches!(halt, Failure::CannotApply { index: at, .. } if *at == index)).is_none()
         {
-            self.with_guard(|guard, _| guard.on_state_replaced(position.index));
+            self.with_guard(|guard, _| guard.on_state_chosen(position.index));
             return self.follow_divergence();
         }
         self.with_guard(|guard, _| {
