@@ -220,6 +220,10 @@ impl StateGuard {
             return;
         }
         (self.judged_through, self.has_diverged) = (index, verdict != Verdict::Agreed);
+        if verdict != Verdict::Agreed && self.setup.file.as_ref().is_some_and(|file| file.has_failed()) {
+            // Otherwise a restart would forget that this member has diverged.
+            self.store_record();
+        }
         match verdict {
             Verdict::Agreed => self.record_agreement(machine, index),
             Verdict::Outvoted(reason) if self.setup.is_strict => {

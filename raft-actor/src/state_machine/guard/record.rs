@@ -98,6 +98,11 @@ impl RecordFile {
         self.writer.store(record);
     }
 
+    /// Returns whether the last attempt to store the record has failed.
+    pub(super) fn has_failed(&self) -> bool {
+        self.writer.has_failed.load(Ordering::Relaxed)
+    }
+
     /// Stores the record on another thread. Only the newest record waits for a slow disk.
     pub(super) fn store_soon(&self, record: &StateRecord) {
         if !self.writer.replace_waiting(record) {
