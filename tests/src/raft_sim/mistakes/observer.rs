@@ -34,6 +34,8 @@ pub(super) struct Observer {
     results: BTreeMap<u64, BTreeSet<u64>>,
     /// Whether a payment has got two results since the members were last equal.
     pub(super) has_differed: bool,
+    /// Whether a repair has begun since then. A member that waits for one keeps no state when it stops.
+    pub(super) is_repairing: bool,
     /// The payments of each till in their order, and how many of them are known to be committed.
     pub(super) order: BTreeMap<u64, (Vec<u64>, usize)>,
     /// The payments after which the states are compared.
@@ -80,13 +82,15 @@ pub(super) struct Process {
 impl Observer {
     pub(super) fn install(plan: Plan, nodes: &[NodeId], running: Rc<Cell<NodeId>>) {
         let servers = nodes.iter().map(|node| (*node, Server { installed: OLD_BUILD, ..Server::default() })).collect();
-        let (results, has_differed, order, probes, repaired_at, flaws, counts, violation) = Default::default();
+        let (results, has_differed, is_repairing, order, probes, repaired_at, flaws, counts, violation) =
+            Default::default();
         let observer = Self {
             plan,
             running,
             servers,
             results,
             has_differed,
+            is_repairing,
             order,
             probes,
             repaired_at,
@@ -130,9 +134,9 @@ impl Observer {
 
     /// This member has stopped cleanly, on a healthy disk.
     pub(super) fn on_clean_stop(&mut self, node: NodeId, till: u64) {
-        let (tills, has_differed) = (self.plan.tills, self.has_differed);
+        let (tills, is_in_doubt) = (self.plan.tills, self.has_differed || self.is_repairing);
         let Server { process, covered, .. } = self.server(node);
-        if !has_differed && process.past_replay.contains(&till) {
+        if !is_in_doubt && process.past_replay.contains(&till) {
             process.stopped.insert(till);
             covered.extend(process.applied.iter().filter(|id| *id % tills == till));
         }
@@ -145,7 +149,7 @@ impl Observer {
             server.covered.extend(bookings.iter().map(|booking| booking.id));
             server.outvoted.clear();
         }
-        self.has_differed = false;
+        (self.has_differed, self.is_repairing) = (false, false);
     }
 
     pub(super) fn on_applied(&mut self, bookings: &[Booking], is_constructed: bool) {

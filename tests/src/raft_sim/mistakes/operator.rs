@@ -277,6 +277,7 @@ impl<'a> Operator<'a> {
         self.world.note(source, "is the source of a repair");
         // The outvoted state may now become that of all members.
         observe(|seen| seen.server(source).outvoted.remove(&till));
+        observe(|seen| seen.is_repairing = true);
         let node = self.any_node();
         self.spawn(node, async move |shop| {
             let repair =
