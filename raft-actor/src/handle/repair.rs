@@ -122,6 +122,10 @@ impl Repair {
         if !members.contains(&source) {
             return Err(RepairError::Refused { reason: format!("node {source} is no member") });
         }
+        // All voters would stop at the entry, and none of them would lead only to bring a learner up to there.
+        if status.learners.contains(&source) {
+            return Err(RepairError::Refused { reason: format!("node {source} is a learner; promote it first") });
+        }
         let mut described = BTreeMap::new();
         for (member, outcome) in self.ask(members.iter().copied().map(Some), RepairStep::Describe).await? {
             if let (Some(member), Some(StepOutcome::Described(description))) = (member, outcome) {
@@ -230,6 +234,12 @@ fn may_begin(
         let reason = format!("node {source} cannot apply the log ({why})");
         if *awaits_repair { needs_force(reason)? } else { return refused(reason) }
     }
+    let is_in_majority = check.iter().flatten().any(|check| check.majority.contains(&source));
+    if described.get(&source).is_some_and(|its| its.is_outvoted) && !is_in_majority {
+        needs_force(format!(
+            "a check has found that most voters have another state than node {source}, which would replace it"
+        ))?;
+    }
     if let Some(silent) = members.iter().find(|member| !described.contains_key(member)) {
         needs_force(format!("node {silent} does not answer, so it could not keep its old state"))?;
     }
@@ -247,9 +257,6 @@ fn may_begin(
         (Some(_), _) if check.majority.contains(&source) => Ok(()),
         (Some(member), _) => {
             needs_force(format!("most voters have the state of node {member}, and node {source} would replace it"))
-        }
-        (None, _) if described[&source].is_outvoted => {
-            needs_force(format!("an earlier check has found that most voters have another state than node {source}"))
         }
         (None, Some((member, _))) => needs_force(format!(
             "it is unknown which state has a majority, because node {member} gives no digest or runs another build"

@@ -158,6 +158,8 @@ async fn no_advice_gives_up_a_majority_that_is_partly_absent() {
     cluster.stop(3).await;
     let advice = cluster.node(2).admin().with_timeout(PATIENCE).check_state().await.expect("served").advice;
     assert!(advice.as_ref().is_some_and(|text| text.contains("[3]") && !text.contains("repair --from")), "{advice:?}");
+    let refused = repair(&cluster, 2, 1, false).await.expect_err("it needs force").to_string();
+    assert!(refused.contains("most voters have another state"), "{refused}");
 }
 
 #[actix_rt::test]

@@ -224,6 +224,10 @@ impl StateGuard {
         // Without a majority, the operator chooses the state to keep. So a strict member keeps its own across a stop.
         self.has_diverged =
             if is_disputed && self.setup.is_strict { self.has_diverged } else { verdict != Verdict::Agreed };
+        if verdict != Verdict::Agreed && self.setup.file.as_ref().is_some_and(|file| file.has_failed()) {
+            // Otherwise a restart would forget that this member has diverged.
+            self.store_record();
+        }
         match verdict {
             Verdict::Agreed => self.record_agreement(machine, index),
             Verdict::Outvoted(reason) if self.setup.is_strict => {
