@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use raft_actor::handle::NotCompared;
 use raft_actor::test_counter::Counter;
-use raft_actor::{ApplyContext, BlockingRuntime, DesiredMembership, Digest, LocalCluster, NodeId, StateMachine};
+use raft_actor::{
+    ApplyContext, BlockingRuntime, DesiredMembership, Digest, LocalCluster, NodeId, RaftClient, StateMachine,
+};
 use serde::{Deserialize, Serialize};
 
 const PATIENCE: Duration = Duration::from_secs(60);
