@@ -62,6 +62,12 @@ impl StateHash {
         self.paths().any(|path| !earlier.has_path(path))
     }
 
+    /// Returns whether this state has other values than both of these, in a path where those agree.
+    pub(crate) fn departs_from_both(&self, one: &Self, other: &Self) -> bool {
+        let (Some(own), Some(one), Some(other)) = (&self.fields, &one.fields, &other.fields) else { return false };
+        own.iter().any(|(path, hash)| one.get(path).is_some_and(|its| its != hash && other.get(path) == Some(its)))
+    }
+
     fn paths(&self) -> impl Iterator<Item = &u64> {
         self.fields.iter().flat_map(BTreeMap::keys)
     }
@@ -123,6 +129,11 @@ impl Spot<'_> {
 
     pub(super) fn add_number(self, value: i128) {
         self.add(value as u64 ^ ((value >> 64) as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15));
+    }
+
+    /// Returns a spot that collects nothing, if this is the whole state. So a digest that takes another form has no path of the old one.
+    pub(super) fn inner(self) -> Self {
+        Self { hashes: self.hashes.filter(|_| self.path != 0 || self.place != 0 || self.identifies), ..self }
     }
 
     /// Returns the spot of a part that no field names, such as the content of a variant.

@@ -132,13 +132,14 @@ impl<'a> ValueHasher<'a> {
 
     /// The length is part of the path, because a digest that gains a part in its middle has other values at the later positions.
     fn tuple(self, name: &str, length: usize) -> Result<ItemHasher<'a>, Error> {
-        self.spot.add(1);
+        self.spot.inner().add(1);
         self.at(self.spot.part(length as u64)).items(name, true)
     }
 
     fn fields(self, name: &str) -> Result<ItemHasher<'a>, Error> {
-        self.spot.add(1);
-        self.items(name, false)
+        self.spot.inner().add(1);
+        let items = self.at(self.spot.inner()).items(name, false)?;
+        Ok(ItemHasher { outer: self, next: self.spot, inner: self.spot, ..items })
     }
 }
 

@@ -105,3 +105,19 @@ fn opaque_hashes_of_two_builds_prove_no_difference() {
     let compare = |is_same_build| StateHash::opaque(1).compare(&StateHash::opaque(2), is_same_build);
     assert_eq!((compare(false), compare(true)), (Unknown, Differs));
 }
+
+#[test]
+fn digest_of_another_form_shares_no_field_with_the_old_one() {
+    let forms = [hash(990), hash((990, 10)), hash((990, 10, 0)), hash(Old { price: 990 })];
+    for (at, old) in forms.iter().enumerate() {
+        assert!(forms[at + 1..].iter().all(|new| !new.shares_fields_with(old) && new.compare(old, false) != Differs));
+    }
+    assert!(hash(New { added: 1, price: 5 }).shares_fields_with(&forms[3]));
+}
+
+#[test]
+fn loaded_state_that_lacks_what_the_replay_got_right_is_found() {
+    let state = |added, price| hash(New { added, price });
+    assert!(state(0, 990).departs_from_both(&state(1, 990), &state(1, 950)));
+    assert!(!state(1, 9).departs_from_both(&state(1, 990), &state(1, 8)), "the build converts the price");
+}

@@ -185,7 +185,7 @@ impl Snapshots {
                 "the log is long, because this node takes no snapshots by itself. It fills the disk, and each start replays it. \
                  Make the program strict, or set snapshot_every; see docs/guide/STATE_MACHINES.md#snapshots");
         }
-        applied.plus(1_000)
+        applied.plus(100)
     }
 
     pub(super) fn end_taking(&mut self) {

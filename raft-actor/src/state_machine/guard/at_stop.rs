@@ -43,12 +43,18 @@ impl StateGuard {
             return None;
         }
         let (mut record, (digest, _), frozen) = (self.record.clone(), machine.digest(), machine.freeze());
+        let check = machine.check_of_saved();
         Some(Box::new(move || {
             let Ok(hash) = digest.compute(&|| !writer.files.is_closed()) else { return };
             // The mark comes first, because it still guards the replay if the state takes too long.
             record.add(Mark { position: meta.position, hash });
             writer.store(&record);
-            let write = |(format, write)| catch_panic(|| writer.files.write_stop_state(&meta, format, write));
+            let write = |(format, write)| {
+                catch_panic(|| {
+                    let id = writer.files.write_stop_state(&meta, format, write)?;
+                    check(&mut writer.files.body(&writer.files.open_stop_state(id)?)).map(|()| id)
+                })
+            };
             match frozen.map(write) {
                 Ok(Ok(Ok(id))) => {
                     record.at_stop = Some(id);
@@ -84,7 +90,8 @@ impl StateGuard {
         let sessions = machine.load(&mut snapshots.body(&file))?;
         let loaded = machine.digest().0.compute(&|| true)?;
         let may_convert = saved.is_some() && !self.replay.is_same_build;
-        if !may_convert && loaded.compare(&mark.hash, self.replay.is_same_build) == Comparison::Differs {
+        let differs = loaded.compare(&mark.hash, self.replay.is_same_build) == Comparison::Differs;
+        if (differs && !may_convert) || loaded.departs_from_both(&mark.hash, replayed) {
             return Err("load does not restore what save has written".into());
         }
         snapshots.adopt_stop_state(file)?;

@@ -17,8 +17,11 @@ impl StateGuard {
         if self.record.keeps_first_state || own.compare(&first.hash, is_same_build) == Comparison::Same {
             return Ok(());
         }
-        if is_same_build && self.has_first_state_of_its_own(machine, &first) {
-            if !self.setup.is_strict {
+        // A program may give each member its own values, such as its name. A strict one shows that by leaving them out of its digest.
+        let digest = || machine.digest().0.compute(&|| true).ok().map(|hash| hash.whole);
+        let has_same_digest = first.digest.is_some() && digest() == first.digest;
+        if has_same_digest || (is_same_build && !self.setup.is_strict) {
+            if !has_same_digest {
                 tracing::warn!(
                     "this node's first state differs from the one in the log, although the executable is the same. This program is not \
                     strict, so the node keeps its own"
@@ -35,12 +38,5 @@ impl StateGuard {
         machine.adopt_initial_state(saved).map_err(|error| {
             format!("the group's first state cannot be loaded ({error}); new fields need #[serde(default)]")
         })
-    }
-
-    /// Returns whether the constructor gives each member its own values on purpose, such as its name. A strict program shows that by
-    /// leaving them out of its digest. Any other may hold the time of its start.
-    fn has_first_state_of_its_own(&self, machine: &dyn Guarded, first: &FirstState) -> bool {
-        let digest = || machine.digest().0.compute(&|| true).ok().map(|hash| hash.whole);
-        !self.setup.is_strict || (first.digest.is_some() && digest() == first.digest)
     }
 }

@@ -54,6 +54,8 @@ pub(super) trait Guarded {
     fn commit(&mut self) -> Result<(), MachineError>;
     /// Returns the version of the snapshot's format, and the function that writes its content.
     fn freeze(&self) -> Result<(u32, WriteState), SnapshotError>;
+    /// Returns the function that reads such content back, as for every snapshot.
+    fn check_of_saved(&self) -> fn(&mut dyn Read) -> Result<(), SnapshotError>;
     /// Loads the content of a snapshot into another machine, and returns its digest. Only a state that serde saves can do that.
     fn digest_of_saved(&self, body: &mut dyn Read) -> Option<io::Result<Digest>>;
     /// Loads the state of a snapshot, and returns its sessions.

@@ -11,6 +11,7 @@ use raft_actor_core::LogIndex;
 use super::record::{Mark, StateRecord};
 use super::{GuardSetup, Guarded, StateGuard};
 use crate::callers::{CannotApplyCause, UndecodableEntry};
+use crate::encoding::skipped::take_skipped;
 use crate::encoding::{Comparison, StateHash};
 
 /// If a digest takes longer, only the last mark is compared.
@@ -146,8 +147,10 @@ impl StateGuard {
         {
             return comparison;
         }
+        take_skipped();
         match self.hash_of_stop_state(machine, mark) {
-            Ok(Some(saved)) => saved.compare(replayed, true),
+            // Only the replay has the values of a renamed field.
+            Ok(Some(saved)) if take_skipped().is_empty() => saved.compare(replayed, true),
             _ if shares_fields => Comparison::Same,
             _ => Comparison::Unknown,
         }

@@ -196,6 +196,10 @@ impl<S: StateMachine> Guarded for MachineRunner<S> {
         Ok((sessions.snapshot_format(), Box::new(move |out| sessions.save(out).and_then(|()| S::save(frozen, out)))))
     }
 
+    fn check_of_saved(&self) -> fn(&mut dyn Read) -> Result<(), SnapshotError> {
+        crate::state_machine::saving::check::<S>
+    }
+
     fn digest_of_saved(&self, body: &mut dyn Read) -> Option<io::Result<Digest>> {
         let load = S::loader_of_new_state()?;
         Some(catch_panic(|| Sessions::load(body).and_then(|_| Ok(Digest::of_machine(&load(body)?)))).flatten())
