@@ -39,7 +39,7 @@ const CALLS_MAX: usize = 256;
 /// The result of work that a repair has started.
 pub(crate) enum RepairNotice {
     Kept(u64, StepOutcome),
-    Received(ReceivedSnapshot),
+    Received(Box<ReceivedSnapshot>),
 }
 
 pub(crate) struct Repairs {
@@ -218,7 +218,7 @@ impl Repairs {
     pub(super) fn on_notice(&mut self, cx: &PartContext<'_>, apply: &mut ApplyProgress, notice: RepairNotice) {
         match notice {
             RepairNotice::Kept(id, outcome) => self.old_state.on_kept(id, outcome),
-            RepairNotice::Received(snapshot) => self.load(cx, apply, snapshot),
+            RepairNotice::Received(snapshot) => self.load(cx, apply, *snapshot),
         }
     }
 
@@ -327,7 +327,7 @@ struct ReceivedForRepair(MemberRecipient<RepairNotice>);
 
 impl Deliver<SnapshotReceived> for ReceivedForRepair {
     fn deliver(&self, received: SnapshotReceived) {
-        self.0.do_send(RepairNotice::Received(received.snapshot));
+        self.0.do_send(RepairNotice::Received(Box::new(received.snapshot)));
     }
 
     fn is_running(&self) -> bool {

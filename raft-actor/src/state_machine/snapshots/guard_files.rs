@@ -29,7 +29,7 @@ impl SnapshotStore {
         &self,
         meta: &SnapshotMeta,
         format: u32,
-        fill: Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>,
+        fill: impl FnOnce(&mut dyn Write) -> io::Result<()>,
     ) -> Result<SnapshotId, SnapshotError> {
         let (shared, path) = (&*self.shared, self.shared.directory.join(STOP_STATE_FILE));
         let file = shared.keep_open().and_then(|_open| shared.disk.create(&path).map_err(io_error("create", &path)))?;
