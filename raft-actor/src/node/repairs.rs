@@ -247,7 +247,10 @@ impl Repairs {
     }
 
     fn offer_state(&mut self, cx: &mut PartContext<'_>, peer: NodeId, from: LogIndex, through: LogIndex) {
-        if cx.condition.cannot_apply.is_some() || cx.raft.applied() < from {
+        // If a member that waits for a later repair gave nothing, the sources of two repairs would wait for each other.
+        let is_unfit =
+            cx.condition.cannot_apply.as_ref().is_some_and(|its| its.cause != CannotApplyCause::AwaitsRepair);
+        if is_unfit || cx.raft.applied() < from {
             return;
         }
         // The peer may have to learn of later entries first.

@@ -70,6 +70,8 @@ pub(super) struct MachineRunner<S: StateMachine> {
     pub(super) is_unchecked: bool,
     /// Set while the state differs from that of the majority. The state machine applies entries, but callers get this error.
     diverged: Option<Failure>,
+    /// Whether the last entry at which it has halted is that of a repair. The state before that entry is sound.
+    pub(super) has_halted_for_repair: bool,
     commits_each_command: bool,
     /// Responses of a state machine on disk wait for the end of their batch, because its commit may fail on every member.
     is_on_disk: bool,
@@ -116,6 +118,7 @@ impl<S: StateMachine> MachineRunner<S> {
             diverged: parts.guard.divergence().map(|entry| entry.failure(true)),
             guard: Some(parts.guard),
             is_unchecked: false,
+            has_halted_for_repair: false,
             commits_each_command: machine.on_disk().is_some_and(|disk| disk.commits_each_command()),
             is_on_disk: machine.on_disk().is_some(),
             has_deferred_commit: false,

@@ -34,14 +34,21 @@ impl<S: StateMachine> MachineRunner<S> {
         if in_memory.is_some() && (self.machine.on_disk().is_some() || self.machine.durable_through().is_some()) {
             return Err(SnapshotError::Over { reason: "a state on disk is not copied into memory" });
         }
+        // A member that waits for one repair may be the only one with the state of an earlier repair.
+        let awaits_repair = |runner: &Self| {
+            runner.has_halted_for_repair
+                && matches!(runner.halted, Some(Failure::CannotApply { .. }))
+                && in_memory.is_none()
+        };
         // Once the snapshot is written, the log is purged up to it. But after a restart, a state machine on disk
         // continues from its own state and needs all later entries. So its state has to be durable first.
-        if self.halted.is_none()
+        if (self.halted.is_none() || awaits_repair(self))
             && let Some(Err(error)) = self.machine.on_disk().map(on_disk::sync)
         {
             self.fail(error);
         }
-        let frozen = self.freeze_unless_halted()?;
+        let is_sound = awaits_repair(self) && !self.is_unproven();
+        let frozen = if is_sound { freeze(&self.machine) } else { self.freeze_unless_halted() }?;
         let snapshots = in_memory.unwrap_or_else(|| self.snapshots.clone());
         let (meta, sessions) = (self.covered.clone(), self.sessions.frozen());
         let save = Box::new(move || save::<S>(&snapshots, meta, &sessions, frozen));

@@ -91,6 +91,7 @@ impl<S: StateMachine> MachineRunner<S> {
             self.record_stop(entry.index, &format!("the command cannot be decoded: {}", entry.reason));
             self.undecodable = Some(entry.reason.to_string());
         }
+        self.has_halted_for_repair = entry.cause == CannotApplyCause::AwaitsRepair;
         let report = self.report();
         self.feedback.applied.do_send(report);
         self.halt(entry.failure(true), StateMachineStopped::Poisoned(entry));
