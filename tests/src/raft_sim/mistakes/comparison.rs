@@ -79,7 +79,7 @@ impl Operator<'_> {
     }
 
     /// Pays until all members have applied the same payment, and returns their states after it.
-    fn probe(&mut self, till: u64) -> Result<States, Violation> {
+    pub(super) fn probe(&mut self, till: u64) -> Result<States, Violation> {
         let (mut probe, mut ticks, mut states) = (0, 0_u32, States::new());
         self.wait_for("cluster_heals", |operator| {
             let probed = |node| observe(|seen| seen.server(node).process.probed.get(&till).cloned());
