@@ -122,6 +122,12 @@ mod tests {
         }
     }
 
+    /// In this run, one leader commits the entries of two repairs with different sources at once.
+    #[test]
+    fn two_repairs_in_a_row_end() {
+        report(89, false);
+    }
+
     #[test]
     fn same_seed_repeats_the_mistakes() {
         [false, true].into_iter().for_each(|entities| assert_eq!(report(1, entities), report(1, entities)));

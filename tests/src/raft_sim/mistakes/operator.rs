@@ -276,8 +276,11 @@ impl<'a> Operator<'a> {
     ) -> oneshot::Receiver<Option<Result<(), RepairError>>> {
         self.world.note(source, "is the source of a repair");
         // The outvoted state may now become that of all members.
-        observe(|seen| seen.server(source).outvoted.remove(&till));
-        observe(|seen| seen.is_repairing = true);
+        observe(|seen| {
+            let chosen = seen.server(source).outvoted.remove(&till);
+            seen.servers.values_mut().for_each(|its| its.outvoted.retain(|_, wrong| Some(&*wrong) != chosen.as_ref()));
+            seen.is_repairing = true;
+        });
         let node = self.any_node();
         self.spawn(node, async move |shop| {
             let repair =
