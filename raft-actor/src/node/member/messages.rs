@@ -124,9 +124,15 @@ impl Member {
             }
         }
         let cx = context!(self, turn);
-        if !matches!(message, PeerMessage::Raft(_))
-            && let Some(objection) = introductions::objection_to(cx.raft, from, &message)
-        {
+        let is_for_repair = matches!(&message, PeerMessage::SnapshotChunk(chunk)
+            if cx.condition.is_halted() && self.parts.repairs().wants(&self.machine.progress, chunk.id.position));
+        let objection = match message {
+            PeerMessage::Raft(_) => None,
+            // Any member may give the state of a repair, also one that has never campaigned.
+            _ if is_for_repair => cx.raft.objection_to_forwarder(from),
+            _ => introductions::objection_to(cx.raft, from, &message),
+        };
+        if let Some(objection) = objection {
             return match objection {
                 SenderObjection::NeedsIntroduction => self.parts.introductions().hold(cx, from, message),
                 _ => self.parts.introductions().ask(cx, from),
@@ -136,10 +142,7 @@ impl Member {
             PeerMessage::Raft(message) => self.receive_raft_message(from, message.into(), turn),
             PeerMessage::Forward(forward) => self.serve_forward(from, forward, turn),
             PeerMessage::ForwardReply(reply) => self.parts.forwarding().on_reply(cx, from, reply),
-            PeerMessage::SnapshotChunk(chunk)
-                if cx.condition.is_halted()
-                    && self.parts.repairs().wants(&self.machine.progress, chunk.id.position) =>
-            {
+            PeerMessage::SnapshotChunk(chunk) if is_for_repair => {
                 self.parts.repairs().receive_chunk(cx, from, chunk, credit)
             }
             PeerMessage::SnapshotChunk(chunk) => {
