@@ -105,7 +105,6 @@ pub(crate) struct Engine {
     pub(super) recovered: Option<RecoveredCluster>,
     pub(super) life: ClusterLifecycleState,
     pub(super) program: Option<Program>,
-    /// Whether the program's members compare their states when the library's default says so.
     pub(super) keeps_default_state_checks: bool,
     /// The server whose tasks run, or ran last.
     pub(super) running_server: Rc<Cell<NodeId>>,
@@ -477,11 +476,6 @@ impl Engine {
             self.schedule.add(next, Event::Alarm { node: self.nodes[at].id }, self.chance.rng());
         }
         next == self.now_us()
-    }
-
-    /// Returns whether there are more groups than a seed chooses by itself.
-    pub(super) fn has_many_groups(&self) -> bool {
-        self.setup.groups > 4
     }
 
     fn run_node(&mut self, at: usize) {

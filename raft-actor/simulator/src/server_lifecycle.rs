@@ -49,6 +49,11 @@ impl Engine {
         self.nodes.iter().map(|node| node.id).collect()
     }
 
+    /// Returns whether there are more groups than a seed chooses by itself.
+    pub(super) fn has_many_groups(&self) -> bool {
+        self.setup.groups > 4
+    }
+
     pub(crate) fn is_up(&self, node: impl Into<NodeId>) -> bool {
         self.node(node.into()).is_up()
     }
