@@ -147,6 +147,11 @@ impl StateCheck {
         Self { first_difference, advice: Some(advice), ..self }
     }
 
+    /// Returns whether more than half of all voters have this member's state.
+    pub(crate) fn confirms(&self, member: NodeId) -> bool {
+        self.majority.contains(&member)
+    }
+
     /// Returns whether more than half of all voters have one state that differs from this member's, all with its build.
     pub(crate) fn outvotes(
         &self,

@@ -258,10 +258,10 @@ impl Repairs {
     }
 
     fn offer_state(&mut self, cx: &mut PartContext<'_>, peer: NodeId, from: LogIndex, through: LogIndex) {
-        // A member that waits for a later repair has passed this one.
-        let is_wrong =
-            cx.condition.cannot_apply.as_ref().is_some_and(|entry| entry.cause != CannotApplyCause::AwaitsRepair);
-        if is_wrong || cx.raft.applied() < from {
+        // If a member that waits for a later repair gave nothing, the sources of two repairs would wait for each other.
+        let is_unfit =
+            cx.condition.cannot_apply.as_ref().is_some_and(|its| its.cause != CannotApplyCause::AwaitsRepair);
+        if is_unfit || cx.raft.applied() < from {
             return;
         }
         // The peer may have to learn of later entries first.
@@ -277,7 +277,6 @@ impl Repairs {
                 self.sendings.insert(peer, OutgoingTransfer::start(self.streams.clone(), order, file));
             }
             Some(_) => {}
-            None if cx.condition.is_halted() => {}
             None => cx.order(Order::CompactThrough(from)),
         }
     }

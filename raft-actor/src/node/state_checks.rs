@@ -218,7 +218,7 @@ impl StateChecks {
             return;
         }
         let result = self.result(cx, check);
-        let verdict = if result.majority.contains(&cx.node()) {
+        let verdict = if result.confirms(cx.node()) {
             Verdict::Agreed
         } else if result.outvotes(cx.node(), &check.digests, cx.raft.log().configuration()) {
             // The member stores this text, where no purge would find the command.

@@ -335,8 +335,12 @@ impl CommandVersions {
     }
 
     /// Returns whether these entries end a part of the log that a build with other types may apply in another way.
+    ///
+    /// A state that needs no revision has no such part. Only a late founder raises its revision, and a snapshot would then wipe the fields
+    /// that serde skips at the next start.
     pub(super) fn ends_rules_by_bytes(&self, applied: &Applied) -> bool {
         applied.had_commands_at_raise
+            && (self.followed.is_some() || self.needed_revision.max(applied.wanted_revision) > 0)
             && self.in_use.revision < revision::STABLE_SIZES
             && applied.version.revision >= revision::STABLE_SIZES
     }

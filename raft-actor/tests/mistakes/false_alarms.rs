@@ -198,6 +198,18 @@ async fn time_of_the_start_loads_no_first_state_in_a_program_that_is_not_strict(
 }
 
 #[actix_rt::test]
+async fn late_founder_causes_no_snapshot() {
+    let data = Data::new();
+    let mut cluster = data.start::<Till<1>>().await;
+    cluster.stop(3).await;
+    assert_eq!(pay_ten(&cluster).await, 990);
+    cluster.restart(3).await.expect("starts");
+    assert_sound(&cluster).await;
+    cluster.shutdown().await;
+    assert_sound(&data.start::<Till<1>>().await).await;
+}
+
+#[actix_rt::test]
 async fn zero_in_place_of_none_is_no_safe_change() {
     let data = Data::new();
     let old = data.start::<Undecided>().await;
