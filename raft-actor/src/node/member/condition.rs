@@ -12,9 +12,9 @@ impl Member {
     pub(super) fn on_guard_notice(&mut self, notice: GuardNotice, turn: &mut Turn) {
         match notice {
             GuardNotice::CheckReached(index) => {
- let cx = context!(self, turn);
- self.parts.state_checks().begin(cx, index);
-}
+                let cx = context!(self, turn);
+                self.parts.state_checks().begin(cx, index);
+            }
             GuardNotice::Diverged(entry) => self.stop_serving(entry, turn),
             GuardNotice::Agrees if self.condition.has_diverged() => {
                 let cx = context!(self, turn);
