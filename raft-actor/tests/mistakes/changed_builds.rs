@@ -5,6 +5,7 @@ use std::time::Duration;
 use raft_actor::handle::{CannotApplyCause, RepairError, RepairOptions};
 use raft_actor::{DesiredMembership, LocalCluster, RaftClient, ReadError, WriteError};
 use raft_test_support::wait::eventually_async;
+use raft_test_support::wait::wait_until;
 
 use crate::support::{Data, PATIENCE, Till, pay_ten, refusal, sums};
 
@@ -76,6 +77,7 @@ async fn changed_rule_after_a_crash_serves_nothing_and_the_old_build_finds_its_d
         assert!(matches!(raft.read_local(()).await, Err(ReadError::CannotApply { .. })));
         assert!(raft.admin().backup_local().await.is_err());
     }
+    wait_until(|| new.running().all(|raft| raft.status().role != raft_actor::Role::Leader)).await;
     let error = new.node(1).with_timeout(Duration::from_secs(5)).write(100).await.expect_err("no member can apply it");
     assert!(matches!(error, WriteError::CannotApply { .. }) && !error.maybe_applied(), "{error:?}");
     assert!(error.to_string().contains("no member that can apply the log leads"), "{error}");

@@ -13,6 +13,7 @@ use super::commit_times::CommitLatencyTracker;
 use super::new_sessions::UnappliedSessionStarts;
 use super::preambles::Preambles;
 use crate::callers::{Failure, WaitingCallers};
+use crate::handle::CannotApplyCause;
 use crate::handle::{BecameLeader, ClientQueue, StopReason, Subscriptions, WriteBatch};
 use crate::log_storage::LogCounters;
 use crate::node::MemberSetup;
@@ -85,7 +86,10 @@ impl Proposals {
     pub(in crate::node) fn must_wait(&self, cx: &PartContext<'_>, queue: &ClientQueue, batch: &WriteBatch) -> bool {
         // While leadership is transferred, commands wait until the next leader is known (dissertation 3.10). That takes
         // a minimum election timeout at most.
-        cx.raft.transfer_target().is_some() || self.must_wait_for_noop(cx, queue, batch)
+        cx.raft.transfer_target().is_some()
+            || self.must_wait_for_noop(cx, queue, batch)
+            // A member whose state may be wrong leads only to pass on its log.
+            || cx.condition.cannot_apply.as_ref().is_some_and(|entry| entry.cause != CannotApplyCause::Undecodable)
     }
 
     /// Returns whether commands have to wait until this leader has applied the entries of its predecessors. Before
