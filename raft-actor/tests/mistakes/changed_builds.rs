@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use raft_actor::handle::{CannotApplyCause, RepairError, RepairOptions};
 use raft_actor::{DesiredMembership, LocalCluster, RaftClient, ReadError, WriteError};
-use raft_test_support::wait::eventually_async;
-use raft_test_support::wait::wait_until;
+use raft_test_support::wait::{eventually_async, wait_until};
 
 use crate::support::{Data, PATIENCE, Till, pay_ten, refusal, sums};
 
