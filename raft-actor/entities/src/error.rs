@@ -12,7 +12,7 @@ use crate::shard::protocol::Refusal;
 #[non_exhaustive]
 pub enum EntityError {
     /// The entity's shard has not answered before the deadline.
-    #[error("shard {shard} has not answered in time; check with raftctl groups that it has a leader. {}", advice(*maybe_applied))]
+    #[error("shard {shard} has not answered in time; check with raftctl groups that it has a leader that can apply its log. {}", advice(*maybe_applied))]
     #[non_exhaustive]
     TimedOut {
         /// The entity's shard.

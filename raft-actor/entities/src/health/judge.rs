@@ -27,7 +27,8 @@ const DOWN_AFTER: u32 = 10;
 const OLD_MESSAGE_AFTER: u32 = 30;
 const OLD_MOVE_AFTER: u32 = 600;
 
-const WRONG_STATE: &str = "its state may be wrong, so it serves nothing. The log of that host says what to do";
+pub(super) const WRONG_STATE: &str =
+    "its state may be wrong, so it serves nothing. The log of that host says what to do";
 
 struct Judge<'a> {
     findings: &'a Findings,

@@ -147,6 +147,8 @@ pub(super) fn judge_host(
         && !others.clone().all(|host| !host.answers || host.problem == own.problem)
     {
         not_ready("member_failed", detail)
+    } else if serving == 0 && report.members.values().any(|member| member.has_wrong_state) {
+        not_ready("member_failed", super::judge::WRONG_STATE)
     } else if own.lacks_share && (report.share == Share::New || (report.share == Share::Restarted && !all_lack_share)) {
         not_ready(
             "rebuilding",

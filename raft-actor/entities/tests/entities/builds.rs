@@ -32,7 +32,7 @@ impl Site {
 
 pub(crate) async fn take_snapshots(host: &RaftHost) -> Outcome {
     for member in host.admins() {
-        member.snapshot().await?;
+        member.with_timeout(crate::office::PATIENCE).snapshot().await?;
     }
     Ok(())
 }

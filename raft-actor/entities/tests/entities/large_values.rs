@@ -56,12 +56,12 @@ async fn large_entity_with_borrowed_text_is_saved_loaded_and_restored() -> Outco
         let host = start(&site).await?;
         assert_eq!(subscribe(&host).await?, 5_000);
         take_snapshots(host.admin().host()).await?;
-        let backup = back_up(host.admin()).await?;
+        let backup = back_up(&host.admin().with_timeout(PATIENCE)).await?;
         host.shutdown().await;
         assert_eq!(subscribe(&start(&site).await?).await?, 10_000);
 
         let restored = start(&other_site).await?;
-        restored.admin().restore(stream::iter([Ok(backup.into())]), SystemTime::now()).await?;
+        restored.admin().with_timeout(PATIENCE).restore(stream::iter([Ok(backup.into())]), SystemTime::now()).await?;
         assert_eq!(subscribe(&restored).await?, 10_000);
     }
     Ok(())
