@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use raft_actor::test_counter::Counter;
-use raft_actor::{LocalCluster, QueueLimits, WriteError};
+use raft_actor::{LocalCluster, QueueLimits, Settings, WriteError};
 
 /// The new leader's log is shorter. It may take a long time until it reaches the indexes of the lost entries, so the
 /// callers must not have to wait for that.
@@ -11,8 +11,10 @@ use raft_actor::{LocalCluster, QueueLimits, WriteError};
 async fn deposed_leader_fails_callers_and_frees_capacity() {
     const CAPACITY: u64 = 64;
     let limits = QueueLimits { requests_max: CAPACITY, ..QueueLimits::default() };
-    let cluster =
-        LocalCluster::<Counter>::builder(3).queue_limits(limits).start(Counter::default).await.expect("starts");
+    // The first leader has to stay until it is cut off, also on a busy machine.
+    let settings = Settings { election_timeout_ms_min: 3_000, ..Settings::default() };
+    let builder = LocalCluster::<Counter>::builder(3).settings(settings).queue_limits(limits);
+    let cluster = builder.start(Counter::default).await.expect("starts");
     let leader = cluster.leader().await;
     let id = leader.status().node_id;
     leader.write(1).await.expect("a majority runs");

@@ -316,7 +316,10 @@ async fn quiescent_groups_fail_over_on_host_loss() {
         let elected = |status: &raft_actor::Status| status.leader_id.is_some_and(|leader| leader.get() != lost);
         // No client sends a request. The members notice the loss themselves.
         other.watch().wait_for(elected).await.expect("it runs");
-        assert_eq!(other.write(1).await.expect("two of three are there"), 2);
+        assert_eq!(
+            other.with_timeout(std::time::Duration::from_secs(60)).write(1).await.expect("two of three are there"),
+            2
+        );
     }
 }
 

@@ -17,7 +17,10 @@ const PATIENCE: Duration = Duration::from_secs(60);
 #[derive(Clone, Serialize, Deserialize)]
 struct Sum {
     value: u64,
+    /// These two stand for the build, and are no part of the first state.
+    #[serde(skip)]
     node: u64,
+    #[serde(skip)]
     version: u32,
     /// Digests wait while a test holds this lock.
     #[serde(skip)]

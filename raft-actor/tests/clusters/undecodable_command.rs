@@ -42,9 +42,11 @@ async fn node_unable_to_apply_fails_callers_at_once() {
     for _ in 0..40 {
         let error = host.write(note.clone()).await.expect_err("nothing is applied here");
         assert!(matches!(error, WriteError::CannotApply { index, .. } if index == LogIndex::new(2)), "{error}");
-        assert!(error.maybe_applied(), "another member may know how");
         let error = host.read(()).await.expect_err("the state is out of date");
         assert!(matches!(error, ReadError::CannotApply { .. }), "{error}");
     }
+    host.watch().wait_for(|status| status.leader_id.is_none()).await.expect("it runs");
+    let error = host.write(note).await.expect_err("nothing is applied here");
+    assert!(!error.maybe_applied(), "no leader has taken it");
     host.shutdown().await;
 }

@@ -181,6 +181,7 @@ impl Follower {
                 Ok(_) => Outcome::Success,
                 Err(WriteError::NoLeader { is_member, .. }) => no_leader(is_member),
                 Err(error) if error.maybe_applied() => Outcome::NoAnswer,
+                Err(WriteError::CannotApply { .. }) => Outcome::NoAnswer,
                 Err(WriteError::NodeStopped { .. }) => Outcome::Stopped,
                 Err(error) => panic!("{error}"),
             }
