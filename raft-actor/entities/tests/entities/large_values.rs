@@ -24,8 +24,10 @@ impl<'de> Deserialize<'de> for Mail {
 
 /// A hash table is written in another order after a load, so the check of a snapshot has to read the entity as a state.
 #[derive(Clone, Default, Serialize, Deserialize)]
+struct List(Mails);
+
 #[expect(clippy::disallowed_types, reason = "users have entities with a HashMap")]
-struct List(std::collections::HashMap<usize, Mail>);
+type Mails = std::collections::HashMap<usize, Mail>;
 
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "usize")]
