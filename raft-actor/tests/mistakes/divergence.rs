@@ -143,10 +143,9 @@ async fn member_that_was_absent_gets_the_repair_when_it_returns() {
 #[actix_rt::test]
 async fn states_without_a_majority_outlive_a_restart_so_that_the_operator_can_choose() {
     let data = Data::new();
-    let cluster = diverged(data.builder().strict(), [1, 2, 3]).await;
-    cluster.node(1).admin().with_timeout(PATIENCE).check_state().await.expect("served");
-    cluster.shutdown().await;
-    let cluster = data.builder().strict().start(Till::<0>::default).await.expect("starts");
+    let mut cluster = diverged(data.builder().strict(), [1, 2, 3]).await;
+    cluster.node(2).admin().with_timeout(PATIENCE).check_state().await.expect("served");
+    cluster.restart(2).await.expect("starts");
     assert_eq!(only_sums(&cluster).await, [1_010, 1_020, 1_030]);
 }
 

@@ -48,6 +48,9 @@ macro_rules! till {
     };
 }
 
+#[expect(clippy::disallowed_types, reason = "users have states with a HashSet")]
+type Notes = std::collections::HashSet<u8>;
+
 /// Stands for the time of day.
 fn clock() -> u64 {
     static NOW: AtomicU64 = AtomicU64::new(1);
@@ -61,7 +64,7 @@ till!(
     } | till
         | {}
 );
-till!(WithOption { limit: Option<u64> = Some(50), notes: std::collections::HashSet<u8> = (0..50).collect(), } |till| {});
+till!(WithOption { limit: Option<u64> = Some(50), notes: Notes = (0..50).collect(), } |till| {});
 till!(WithTime { paid_at: u64 = 0 } | till | { till.paid_at = clock() });
 till!(ShowsStartTime { started_at: u64 = clock() } | till | {});
 till!(NextShowsStartTime { started_at: u64 = clock() } | till | {});

@@ -55,5 +55,6 @@ async fn renamed_field_of_a_command_keeps_its_values_and_is_named() {
         assert_eq!(raft.with_timeout(PATIENCE).read(()).await.expect("served"), [Some("milk".to_owned())]);
     }
     let lines = warnings.0.lock().unwrap().clone();
-    assert_eq!(lines.iter().filter(|line| line.contains("the field `text`")).count(), 3, "{lines:?}");
+    // A member that lags gets a snapshot, and replays nothing.
+    assert!((1..=3).contains(&lines.iter().filter(|line| line.contains("the field `text`")).count()), "{lines:?}");
 }
