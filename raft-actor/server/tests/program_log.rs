@@ -67,7 +67,8 @@ fn dev_and_node_log_the_lines_of_the_program() {
         assert_eq!(client.served("POST", "/pay", "", &[]).text, "paid");
         expect(" INFO actix_web::middleware::logger: POST /pay HTTP/1.1 answers 200");
         expect(" INFO program_log: a customer pays");
-        expect("program_log: booked 5");
+        expect(" replay=false}: program_log: booked 5");
+        expect("apply{node=1 group=1 index=");
         assert!(!service.printed().contains(" detail"), "{command}");
         assert_eq!(service.printed().matches("the routes are built").count(), 1, "{command}");
 

@@ -1,5 +1,7 @@
 //! A new group begins with the newest revision that its founders share. An existing group rises only on demand.
 
+#![expect(clippy::disallowed_methods, reason = "these tests sleep in virtual time")]
+
 use std::time::Duration;
 
 use futures_util::future::join_all;
