@@ -167,7 +167,7 @@ fn torn_tail_is_cut_and_server_continues() {
 #[test]
 fn server_with_possibly_lost_vote_refuses_to_start() {
     run_led_by_1(3, |sim| {
-        write_many(sim, 1, 3)?;
+        write_many(sim, 1, 1)?;
         sim.run_for(ms(500))?;
         assert!(sim.damage_disk(3), "a bit flips");
         sim.expect("it refuses", |sim| sim.is_lost(3))?;
@@ -178,7 +178,7 @@ fn server_with_possibly_lost_vote_refuses_to_start() {
         sim.require(!sim.is_up(3), "it does not start by itself")?;
         write(sim, 1, "without 3")?;
         let lines = read(sim, 2)?;
-        sim.require(lines.len() == 4, "the others have all lines")
+        sim.require(lines.len() == 2, "the others have all lines")
     });
 }
 

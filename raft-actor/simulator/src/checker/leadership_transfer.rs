@@ -139,7 +139,7 @@ impl ClusterRecords {
         let run = run.filter(|run| run.state.leads() && run.state.term == term);
         let Some(run) = run else { return Ok(()) };
         // A leader whose state machine cannot apply entries gives up the leadership without a request.
-        let is_wanted = !run.handing_over.is_empty() || !run.state.can_apply;
+        let is_wanted = !run.handing_over.is_empty() || run.unable_in == Some(term);
         ensure!("leaders_hand_over", from, is_wanted, "n{from}@{term} tells n{to} to campaign without a request");
         let configuration = self.written.configuration(run.log.configurations().last().copied());
         let is_voter = configuration.voters.contains(&to);

@@ -93,6 +93,8 @@ pub(super) struct ProcessRunRecord {
     pub(super) reads: BTreeMap<ReadId, LogIndex>,
     /// Unanswered transfers of the leadership.
     pub(super) handing_over: BTreeSet<ProposalId>,
+    /// The last term in which the member could not apply its log. A repair may end that while the member hands over.
+    pub(super) unable_in: Option<Term>,
     pub(super) unheard: StaleLeaderBeliefs,
     pub(super) leadership: LeaderContactTimes,
     /// The indexes through which the server's state machine was told to apply entries (`apply_ordered`), has applied
@@ -262,6 +264,7 @@ impl ProcessRunRecord {
             windows: BTreeMap::new(),
             reads: BTreeMap::new(),
             handing_over: BTreeSet::new(),
+            unable_in: None,
             unheard: StaleLeaderBeliefs::default(),
             leadership: LeaderContactTimes::default(),
             apply_ordered: state.applied,

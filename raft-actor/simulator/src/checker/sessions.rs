@@ -204,7 +204,8 @@ impl ExpectedSessions {
             let due = self.expected_outcome(&numbered);
             situations.answered_from_memory += u64::from(due == ExpectedOutcome::Remembered);
             if due == ExpectedOutcome::Forgotten {
-                situations.came_when_forgotten += 1;
+                // The entry with the first state has the form of a keep-alive, but no client sends it.
+                situations.came_when_forgotten += u64::from(numbered.client != "\0first");
                 self.refused.insert((numbered.client, numbered.sequence));
             } else if matches!(due, ExpectedOutcome::Applied | ExpectedOutcome::Again) {
                 self.unanswered = Some((index, numbered.client, numbered.sequence));

@@ -56,6 +56,7 @@ impl ClusterRecords {
             run.inherited = None;
         }
         if !after.can_apply {
+            run.unable_in = Some(after.term);
             self.halted_through.entry(id).and_modify(|index| *index = after.commit.max(*index)).or_insert(after.commit);
         }
         run.state = after;

@@ -171,6 +171,11 @@ impl Operator<'_> {
             require(needs_force, "majority_needs_force", || format!("n{source} against {majority:?}: {outcome:?}"))?;
             observe(|seen| seen.counts.mistake_repaired_against_majority += 1);
             outcome = repair(true)?;
+        } else if majority.is_empty()
+            && matches!(&outcome, Some(Err(RepairError::NeedsForce { reason, .. })) if reason.contains("a check has found"))
+        {
+            // A majority had outvoted the source before its own members differed.
+            outcome = repair(true)?;
         }
         require(matches!(outcome, Some(Ok(()))), "repair_ends", || format!("the repair from n{source}: {outcome:?}"))?;
         let after = self.probe(till)?;
