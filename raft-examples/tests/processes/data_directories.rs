@@ -115,7 +115,7 @@ fn mid_log_damage_is_refused_with_file_and_advice() {
         cluster.write_until_accepted(&format!("k{turn}"), &value);
     }
     cluster.nodes[0].terminate();
-    let file = flip_a_byte_within(&cluster.data_dir(0), value.as_bytes());
+    let file = flip_a_byte_within(&cluster.data_dir(0).join("wal"), value.as_bytes());
     let printed = start_error(&cluster, &[]);
     assert!(printed.contains("damaged") && printed.contains(&file), "{printed}");
 }

@@ -34,7 +34,7 @@ impl StateMachine for Faulty {
     fn query(&self, (): ()) {}
 
     fn digest(&self) -> Option<Digest> {
-        Some(Digest::of(self.1))
+        Some(Digest::of(self.1).lenient())
     }
 }
 
@@ -95,7 +95,7 @@ fn tools_speak_for_the_whole_host() {
     let check = run(&["--node", first.base(), "check"]);
     assert_eq!(check.status.code(), Some(1));
     assert!(
-        String::from_utf8_lossy(&check.stderr).contains("group 49: the state has diverged on node 2:"),
+        String::from_utf8_lossy(&check.stderr).contains("group 49: the state has diverged on the nodes [2]."),
         "{check:?}"
     );
     assert!(

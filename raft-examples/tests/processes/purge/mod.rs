@@ -99,7 +99,10 @@ fn purge_names_the_node_that_cannot_confirm_it() {
     fs::create_dir(&copy).expect("a directory");
     let output = run(&["--node", node.base(), "purge", "--json"]);
     let printed = String::from_utf8_lossy(&output.stdout);
-    assert!(!output.status.success() && printed.contains("Node 2: a recovery has left old data"), "{output:?}");
+    assert!(
+        !output.status.success() && printed.contains("Node 2: a recovery or a repair has left old data"),
+        "{output:?}"
+    );
     fs::remove_dir(copy).expect("the purge has left it");
 
     assert_eq!(node.served("POST", "/raft/purge?group=1", "", &[]).status, 400);
