@@ -304,7 +304,7 @@ macro_rules! member_option_setters {
             self
         }
 
-        /// Takes a digest after each command, so that a [state check](crate::StateCheck::first_difference) can name the first command
+        /// Takes a digest after each command, so that a [state check](crate::handle::StateCheck::first_difference) can name the first command
         /// that members apply differently. That is slow, so the member spends at most this time on it between two checks. It is meant
         /// for development and tests, and its messages contain the command.
         pub fn compare_each_command(mut self, time_max: std::time::Duration) -> Self {
