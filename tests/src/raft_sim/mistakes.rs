@@ -87,7 +87,7 @@ pub(super) fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>>
 fn run_rounds(operator: &mut Operator<'_>, faults: &[Fault], round: Duration) -> Result<(), Violation> {
     let (first, second) = faults.split_at(faults.partition_point(|fault| u128::from(fault.at_us) < round.as_micros()));
     if operator.plan.keeps_log {
-        // A group whose founder is absent begins at an early revision, and takes a snapshot when that rises.
+        // A shard whose founder is absent begins at an early revision, and takes a snapshot when that rises.
         (0..operator.plan.tills).try_for_each(|till| operator.probe(till).map(drop))?;
     }
     operator.world.add_faults(first, operator.world.now());

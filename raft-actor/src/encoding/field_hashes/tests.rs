@@ -116,7 +116,7 @@ fn digest_of_another_form_shares_no_field_with_the_old_one() {
 }
 
 #[test]
-fn loaded_state_that_lacks_what_the_replay_got_right_is_found() {
+fn value_lost_by_load_is_found() {
     let state = |added, price| hash(New { added, price });
     assert!(state(0, 990).departs_from_both(&state(1, 990), &state(1, 950)));
     assert!(!state(1, 9).departs_from_both(&state(1, 990), &state(1, 8)), "the build converts the price");
