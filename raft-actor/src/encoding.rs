@@ -39,7 +39,7 @@ pub(crate) mod walk;
 mod writer;
 
 pub(crate) use content_size::content_size;
-pub(crate) use field_hashes::{Comparison, StateHash};
+pub(crate) use field_hashes::{Comparison, SizeInBuild, StateHash};
 use fingerprint::Fingerprint;
 use head::is_nested_less_than;
 pub(crate) use head::value_length;

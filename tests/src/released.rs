@@ -35,6 +35,7 @@ mod disk_archive;
 mod entity_fixture;
 mod fatal_entry_fixture;
 mod grown_cluster_fixtures;
+mod guard_fixture;
 mod jobs_fixture;
 mod join_handshake;
 mod keys_fixture;
@@ -53,6 +54,7 @@ pub use disk_archive::{pack, unpack, unpack_directory};
 pub use entity_fixture::continue_entities;
 pub use fatal_entry_fixture::continue_past_fatal_entry;
 pub use grown_cluster_fixtures::{IN_BACKUP, restore_backup};
+pub use guard_fixture::continue_guarded;
 pub use jobs_fixture::continue_jobs;
 pub use join_handshake::{LABELS, greeted_host, greeting};
 pub use keys_fixture::continue_keys;
@@ -89,11 +91,13 @@ pub enum Scenario {
     Jobs,
     /// Two hosts that have stopped at a fatal entry.
     FatalEntry,
+    /// One host with first states, a repair, marks and the states of a stop.
+    Guard,
 }
 
 impl Scenario {
     /// All scenarios for which data directories are written.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::Members,
         Self::Groups,
         Self::Grown,
@@ -104,6 +108,7 @@ impl Scenario {
         Self::Keys,
         Self::Jobs,
         Self::FatalEntry,
+        Self::Guard,
     ];
 
     /// Returns the name of the scenario's files, without `.pack` and `.json`.
@@ -119,6 +124,7 @@ impl Scenario {
             Self::Keys => "keys",
             Self::Jobs => "jobs",
             Self::FatalEntry => "fatal_entry",
+            Self::Guard => "guard",
         }
     }
 
@@ -135,6 +141,7 @@ impl Scenario {
             Self::Keys => (keys_fixture::write().await, BTreeMap::new()),
             Self::Jobs => (jobs_fixture::write().await, BTreeMap::new()),
             Self::FatalEntry => (fatal_entry_fixture::write().await, BTreeMap::new()),
+            Self::Guard => (guard_fixture::write().await, BTreeMap::new()),
         };
         let contents = disks.iter().map(|(node, disk)| (*node, contents(disk))).collect();
         (disks, Expected { contents, told })

@@ -167,7 +167,7 @@ fn describe(result: &Value) -> String {
 /// `group`: the group that a repair has to name, if the node has several.
 fn advice(diverged: &str, result: &Value, group: Option<&Value>) -> String {
     match (result["advice"].as_str(), group) {
-        (Some(advice), Some(group)) => format!("{advice}. Give that command --group {group}"),
+        (Some(advice), Some(group)) => format!("{advice}. A repair needs --group {group}"),
         (Some(advice), None) => advice.to_owned(),
         (None, _) => format!(
             "the state has diverged on node {diverged}: apply is not deterministic, or data was changed on the disk. Correct that, \

@@ -12,9 +12,18 @@ use crate::shard::protocol::Refusal;
 #[non_exhaustive]
 pub enum EntityError {
     /// The entity's shard has not answered before the deadline.
-    #[error("shard {shard} has not answered in time; check with raftctl groups that it has a leader that can apply its log. {}", advice(*maybe_applied))]
+    #[error("shard {shard} has not answered in time; check with raftctl groups that it has a leader. {}", advice(*maybe_applied))]
     #[non_exhaustive]
     TimedOut {
+        /// The entity's shard.
+        shard: u32,
+        /// Whether the call may have been applied, or may still be.
+        maybe_applied: bool,
+    },
+    /// The deadline has passed, while members of the entity's shard could not apply its log, and no other member led.
+    #[error("no member that can apply the log of shard {shard} leads; raftctl groups says why, and what to do. {}", advice(*maybe_applied))]
+    #[non_exhaustive]
+    CannotApply {
         /// The entity's shard.
         shard: u32,
         /// Whether the call may have been applied, or may still be.
@@ -140,6 +149,7 @@ impl EntityError {
     pub fn http_status_and_name(&self) -> (u16, &'static str) {
         match self {
             Self::TimedOut { .. } => (503, "timeout"),
+            Self::CannotApply { .. } => (503, "cannot_apply"),
             Self::NoShards {} => (503, "no_leader"),
             Self::QueueFull { .. } => (503, "queue_full"),
             Self::TooManyJobs {} => (503, "too_many_jobs"),
@@ -162,6 +172,7 @@ impl EntityError {
     pub fn maybe_applied(&self) -> bool {
         match self {
             Self::TimedOut { maybe_applied, .. }
+            | Self::CannotApply { maybe_applied, .. }
             | Self::BadResponse { maybe_applied }
             | Self::HostStopped { maybe_applied } => *maybe_applied,
             Self::Remote(error) => error.maybe_applied(),
@@ -192,6 +203,7 @@ impl RequestError for EntityError {
     fn is_temporary(&self) -> bool {
         match self {
             Self::TimedOut { .. }
+            | Self::CannotApply { .. }
             | Self::NoShards {}
             | Self::QueueFull { .. }
             | Self::Overloaded {}

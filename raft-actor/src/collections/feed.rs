@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::small::SmallQueue;
 use crate::clock::millis;
-use crate::encoding::{content_size, encoded_size};
+use crate::encoding::{SizeInBuild, content_size, encoded_size};
 use crate::revision;
 use crate::state_machine::ApplyContext;
 
@@ -51,7 +51,7 @@ pub struct Feed<E: Clone> {
     bytes_max: u64,
     /// The events, oldest first.
     events: SmallQueue<KeptEvent<E>>,
-    bytes: u64,
+    bytes: SizeInBuild,
     /// Events up to this index may be missing.
     compacted: LogIndex,
     /// `None` if events stay at any age.
@@ -62,7 +62,7 @@ pub struct Feed<E: Clone> {
 }
 
 /// An event with the index of its command and its size.
-type KeptEvent<E> = (LogIndex, u64, E);
+type KeptEvent<E> = (LogIndex, SizeInBuild, E);
 
 /// Events age in two generations, so that they need no times of their own. After each half of the maximum age, the old
 /// generation is forgotten, and the young one becomes the old one.
@@ -145,7 +145,7 @@ impl<E: Clone + Serialize> Feed<E> {
     /// events and 32 MiB. The limits are part of the state. The events of the latest command are kept in any case.
     pub fn with_limits(events_max: u64, bytes_max: u64) -> Self {
         let (events, reserve) = (SmallQueue::new(), Reserve::new());
-        Self { events_max, bytes_max, events, bytes: 0, compacted: LogIndex::ZERO, aging: None, reserve }
+        Self { events_max, bytes_max, events, bytes: SizeInBuild(0), compacted: LogIndex::ZERO, aging: None, reserve }
     }
 
     /// Returns the maximum number of events, and of their bytes.
@@ -219,18 +219,18 @@ impl<E: Clone + Serialize> Feed<E> {
             aging.young_since_ms = millis(ctx.time());
         }
         let bytes = bytes.min(u32::MAX.into());
-        self.bytes += bytes;
-        if self.bytes > UNSHARED_BYTES_MAX {
+        self.bytes.0 += bytes;
+        if self.bytes.0 > UNSHARED_BYTES_MAX {
             self.events.share();
         }
-        self.events.push_back((ctx.index(), bytes, event));
+        self.events.push_back((ctx.index(), SizeInBuild(bytes), event));
         self.push_out_oldest(ctx);
     }
 
     /// Removes the oldest events until the feed is within its limits. The events of the latest command stay.
     fn push_out_oldest(&mut self, ctx: &ApplyContext<'_>) {
         let latest = self.events.back().map_or(LogIndex::ZERO, |(index, ..)| *index);
-        while self.events.len() as u64 > self.events_max || self.bytes > self.bytes_max {
+        while self.events.len() as u64 > self.events_max || self.bytes.0 > self.bytes_max {
             let compacted = self.compacted;
             let Some(event) = self.pop_oldest_if(|index| index < latest) else { return };
             self.reserve.take(event, compacted, ctx.time());
@@ -240,7 +240,7 @@ impl<E: Clone + Serialize> Feed<E> {
     fn pop_oldest_if(&mut self, is_removed: impl Fn(LogIndex) -> bool) -> Option<KeptEvent<E>> {
         self.events.front().filter(|(index, ..)| is_removed(*index))?;
         let event = self.events.pop_front()?;
-        (self.bytes, self.compacted) = (self.bytes - event.1, event.0);
+        (self.bytes.0, self.compacted) = (self.bytes.0 - event.1.0, event.0);
         Some(event)
     }
 
@@ -297,7 +297,7 @@ impl<E: Clone + Serialize> Feed<E> {
         mut is_wanted: impl FnMut(&E) -> bool,
     ) -> bool {
         let (mut count, mut bytes) = (0, 0);
-        let mut add = |(_, size, event): &KeptEvent<E>| {
+        let mut add = |(_, SizeInBuild(size), event): &KeptEvent<E>| {
             if is_wanted(event) {
                 (count, bytes) = (count + 1, bytes + size);
             }
@@ -337,7 +337,7 @@ impl<E: Clone> PageBuilder<E> {
     /// Looks at the next event, unless the page is full and this event begins a command.
     fn add(
         &mut self,
-        (index, size, event): &KeptEvent<E>,
+        (index, SizeInBuild(size), event): &KeptEvent<E>,
         mut is_wanted: impl FnMut(&E) -> bool,
         searched_max: u64,
     ) -> ControlFlow<()> {

@@ -26,6 +26,15 @@ pub(crate) struct StateHash {
     fields: Option<BTreeMap<u64, u64>>,
 }
 
+/// A size in a state that may depend on the build's encoding. It has no path, so only members with one build compare it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename = "raft_actor::SizeInBuild")]
+pub(crate) struct SizeInBuild(pub(crate) u64);
+
+impl SizeInBuild {
+    pub(super) const NAME: &str = "raft_actor::SizeInBuild";
+}
+
 /// Whether two hashes are those of one state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Comparison {

@@ -11,7 +11,7 @@ use serde::de::value::Error;
 use serde::ser::{self, Error as _, Serialize, Serializer};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use super::field_hashes::{FieldHashes, Spot, StateHash};
+use super::field_hashes::{FieldHashes, SizeInBuild, Spot, StateHash};
 use super::{DEPTH_MAX, on_large_stack};
 
 /// Number of items of a list or a map after which the hasher asks whether its result is still needed.
@@ -279,8 +279,8 @@ impl<'a> Serializer for ValueHasher<'a> {
         self.serialize_str(variant)
     }
 
-    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &'static str, value: &T) -> Result<u64, Error> {
-        self.nested(value, 0)
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &'static str, value: &T) -> Result<u64, Error> {
+        if name == SizeInBuild::NAME { self.at(Spot::default()) } else { self }.nested(value, 0)
     }
 
     fn serialize_newtype_variant<T: Serialize + ?Sized>(

@@ -9,6 +9,7 @@ use tokio::sync::oneshot;
 use super::admin::wait_for_answer;
 use super::{DirectRequest, RaftAdmin, ReadError};
 use crate::envelope::MemberDigest;
+use crate::state_machine::guard::Verdict;
 
 /// The result of comparing the states of all members. It serializes to the JSON of `POST /raft/check`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -147,13 +148,30 @@ impl StateCheck {
         Self { first_difference, advice: Some(advice), ..self }
     }
 
-    /// Returns whether more than half of all voters have this member's state.
-    pub(crate) fn confirms(&self, member: NodeId) -> bool {
-        self.majority.contains(&member)
+    /// Returns what this check says of a member that has given a digest, or `None` while further answers could change that.
+    pub(crate) fn verdict_on(
+        self,
+        member: NodeId,
+        digests: &BTreeMap<NodeId, MemberDigest>,
+        configuration: &Configuration,
+        has_ended: bool,
+    ) -> Option<Verdict> {
+        if self.majority.contains(&member) {
+            Some(Verdict::Agreed)
+        } else if self.outvotes(member, digests, configuration) {
+            // The member stores this text, where no purge would find the command.
+            let place = self.first_difference.clone().map(|first| FirstDifference { command: None, ..first });
+            let advice = self.explained(place).advice.unwrap_or_default();
+            Some(Verdict::Outvoted(format!(
+                "this node serves nothing, because most voters have another state: {advice}"
+            )))
+        } else {
+            (has_ended && self.diverged.contains(&member)).then_some(Verdict::Disputed)
+        }
     }
 
     /// Returns whether more than half of all voters have one state that differs from this member's, all with its build.
-    pub(crate) fn outvotes(
+    fn outvotes(
         &self,
         member: NodeId,
         digests: &BTreeMap<NodeId, MemberDigest>,

@@ -189,7 +189,8 @@ impl HostActor {
             clock: clock.clone(),
         };
         let guard = StateGuard::new(guard, raft.applied());
-        let (divergence, unproven_before) = (guard.divergence(), guard.unproven_before());
+        let (divergence, unproven_before, is_unchecked) =
+            (guard.divergence(), guard.unproven_before(), guard.starts_unchecked());
         status.cannot_apply.clone_from(&divergence);
         let (publisher, status) = shared_status(status);
         let (subscriptions, events) = (Subscriptions::default(), EventPublisher::new(resources.node, group));
@@ -273,6 +274,7 @@ impl HostActor {
                 check_state_every: config.check_state_every,
                 divergence,
                 unproven_before,
+                is_unchecked,
                 data_dir: resources.data_dir.clone(),
                 run: seed,
             })

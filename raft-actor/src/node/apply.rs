@@ -211,7 +211,7 @@ impl MachineFeed {
                 ..ApplyProgress::new(setup.raft.applied())
             },
             guard: machine.guard.clone(),
-            is_unchecked: false,
+            is_unchecked: setup.is_unchecked,
             measures_log_at: LogIndex::ZERO,
             cache: Rc::clone(&streams.cache),
             reader: Arc::clone(&streams.reader),

@@ -33,6 +33,8 @@ use old_state::OldState;
 
 /// Time between two requests for a step, or for the state.
 const ASK_EVERY: Duration = Duration::from_millis(100);
+/// After this many requests for the state, a member asks a tenth as often.
+const QUICK_ATTEMPTS: usize = 600;
 /// Maximum number of steps that this member waits for.
 const CALLS_MAX: usize = 256;
 
@@ -250,7 +252,8 @@ impl Repairs {
 
     fn ask_for_state(&mut self, cx: &PartContext<'_>, apply: &ApplyProgress) {
         let Some(awaited) = self.awaited.as_mut().filter(|awaited| awaited.ask_at <= cx.now) else { return };
-        (awaited.ask_at, awaited.attempts, awaited.reception) = (cx.now.after(ASK_EVERY), awaited.attempts + 1, None);
+        let pause = if awaited.attempts < QUICK_ATTEMPTS { ASK_EVERY } else { 10 * ASK_EVERY };
+        (awaited.ask_at, awaited.attempts, awaited.reception) = (cx.now.after(pause), awaited.attempts + 1, None);
         let others = Vec::from_iter(cx.raft.log().configuration().members().into_iter().filter(|id| *id != cx.node()));
         if let Some(&member) = others.get(awaited.attempts % others.len().max(1)).filter(|_| self.loading.is_none()) {
             send(cx, member, RepairMessage::WantsState { from: awaited.index, through: apply.allowed() });

@@ -128,6 +128,8 @@ pub(crate) struct MemberSetup {
     pub(crate) divergence: Option<crate::handle::UndecodableEntry>,
     /// The entry before which the replayed state must be neither shown nor saved.
     pub(crate) unproven_before: LogIndex,
+    /// Whether the state needs a check even before a command changes it.
+    pub(crate) is_unchecked: bool,
     pub(crate) data_dir: Option<(Arc<dyn crate::log_storage::disk::Disk>, std::path::PathBuf)>,
     /// A number that differs each time the node starts.
     pub(crate) run: u64,

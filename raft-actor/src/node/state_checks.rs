@@ -2,7 +2,7 @@
 //!
 //! A check begins with an entry in the log, which any member may write like a command. Each state machine takes a digest when
 //! it reaches that entry. Each member then asks the others for theirs, so all of them learn the result. Each passes the
-//! [verdict](Verdict) on itself to its state machine, as soon as a majority has answered.
+//! [verdict](StateCheck::verdict_on) on itself to its state machine, as soon as a majority has answered.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,9 +17,9 @@ use super::parts::{Part, RoleChange};
 use super::status::StatusPublisher;
 use super::{MemberSetup, MembersChanged};
 use crate::envelope::{Carried, CommandDigest, ID_COUNTER_BITS, MemberDigest, PeerQuestion};
-use crate::handle::{ClientQueue, FirstDifference, ReadError, StateCheck, StateCheckError, StopReason};
+use crate::handle::{ClientQueue, ReadError, StateCheck, StateCheckError, StopReason};
 use crate::latency::Histogram;
-use crate::state_machine::guard::{GuardOrder, RecentDigests, Verdict};
+use crate::state_machine::guard::{GuardOrder, RecentDigests};
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::{HostBudget, command};
 
@@ -217,19 +217,8 @@ impl StateChecks {
         if check.is_judged || check.digests.get(&cx.node()).and_then(|own| own.ready()).is_none() {
             return;
         }
-        let result = self.result(cx, check);
-        let verdict = if result.confirms(cx.node()) {
-            Verdict::Agreed
-        } else if result.outvotes(cx.node(), &check.digests, cx.raft.log().configuration()) {
-            // The member stores this text, where no purge would find the command.
-            let place = result.first_difference.clone().map(|first| FirstDifference { command: None, ..first });
-            let advice = result.explained(place).advice.unwrap_or_default();
-            Verdict::Outvoted(format!("this node serves nothing, because most voters have another state: {advice}"))
-        } else if has_ended && result.diverged.contains(&cx.node()) {
-            Verdict::Disputed
-        } else {
-            return;
-        };
+        let (result, configuration) = (self.result(cx, check), cx.raft.log().configuration());
+        let Some(verdict) = result.verdict_on(cx.node(), &check.digests, configuration, has_ended) else { return };
         check.is_judged = true;
         self.guard.do_send(GuardOrder::Judged(check.index, verdict));
     }

@@ -116,8 +116,8 @@ impl<S: StateMachine> MachineRunner<S> {
             undecodable: None,
             watch: guarded::Watch::of(&parts.guard),
             diverged: parts.guard.divergence().map(|entry| entry.failure(true)),
+            is_unchecked: parts.guard.starts_unchecked(),
             guard: Some(parts.guard),
-            is_unchecked: false,
             has_halted_for_repair: false,
             commits_each_command: machine.on_disk().is_some_and(|disk| disk.commits_each_command()),
             is_on_disk: machine.on_disk().is_some(),
@@ -149,6 +149,12 @@ impl<S: StateMachine> MachineRunner<S> {
     /// Returns a value that makes a group that stops wait until it is dropped, as for the state machine itself.
     pub(super) fn existence_guard(&self) -> impl Send + use<S> {
         self.publisher.existence_guard()
+    }
+
+    fn follow_loaded_sessions(&mut self) {
+        self.variants.reset();
+        (self.time_ms, self.version) = self.sessions.time_and_version();
+        self.gaps = self.sessions.lock().gaps.clone();
     }
 
     fn query_context(&self) -> QueryContext {
@@ -491,9 +497,7 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
             Ok(position) => {
                 (self.halted, self.undecodable) = (None, None);
                 self.on_state_replaced();
-                self.variants.reset();
-                (self.time_ms, self.version) = self.sessions.time_and_version();
-                self.gaps = self.sessions.lock().gaps.clone();
+                self.follow_loaded_sessions();
                 self.waiters.state_replaced();
                 self.publish_view();
                 self.feedback.restored(position);

@@ -26,6 +26,8 @@ pub enum ClientNotice {
     GroupUnknown(u64),
     /// Reads of the message with this id wait for room for their answers. It shows that the node is at work.
     Postponed(u64),
+    /// The message with this id is refused by a member that cannot apply the log, and knows no leader that can.
+    CannotApply(u64),
 }
 
 impl ClientNotice {
@@ -60,12 +62,13 @@ mod tests {
 
     #[test]
     fn notices_have_their_documented_bytes() {
-        let notices: [(_, &[u8]); 5] = [
+        let notices: [(_, &[u8]); 6] = [
             (ClientNotice::Members([(NodeId::new(2), "b:1".to_owned())].into()), b"\x81\xa7Members\x81\x02\xa3b:1"),
             (ClientNotice::DiskFull(7), b"\x81\xa8DiskFull\x07"),
             (ClientNotice::GroupDestroyed(7), b"\x81\xaeGroupDestroyed\x07"),
             (ClientNotice::GroupUnknown(7), b"\x81\xacGroupUnknown\x07"),
             (ClientNotice::Postponed(7), b"\x81\xa9Postponed\x07"),
+            (ClientNotice::CannotApply(7), b"\x81\xabCannotApply\x07"),
         ];
         for (notice, bytes) in notices {
             assert_eq!(notice.to_reply(), reply(0xffff_ffff_ffff_fffc, bytes));

@@ -91,6 +91,57 @@ async fn changed_rule_after_a_crash_serves_nothing_and_the_old_build_finds_its_d
     assert_eq!(sums(&data.start::<Till<1>>().await).await, [(990, true); 3]);
 }
 
+/// The fee is larger than the old payments, so their replay panics.
+type Greedy = Till<500>;
+
+#[actix_rt::test]
+async fn rule_that_panics_at_an_old_command_acts_on_new_ones_after_a_clean_stop() {
+    let data = Data::new();
+    let old = data.start::<Till<1>>().await;
+    assert_eq!(old.node(1).with_timeout(PATIENCE).once(Some("bill 7")).apply_once(100).await.expect("served"), 99);
+    assert_eq!(pay_ten(&old).await, 1_089);
+    sums(&old).await;
+    old.shutdown().await;
+    let mut new = data.start::<Greedy>().await;
+    assert_eq!(new.node(1).with_timeout(PATIENCE).once(Some("bill 7")).apply_once(100).await.expect("served"), 99);
+    assert_eq!(new.node(1).with_timeout(PATIENCE).apply_once(600).await.expect("served"), 1_189);
+    new.restart(2).await.expect("starts");
+    assert_eq!(sums(&new).await, [(1_189, false); 3]);
+    new.assert_same_state().await;
+}
+
+#[actix_rt::test]
+async fn rule_that_panics_at_an_old_command_serves_nothing_after_a_crash() {
+    let data = crashed().await;
+    let new = data.start::<Greedy>().await;
+    for raft in new.running() {
+        let reason = refusal(raft, CannotApplyCause::ReplayDiffers).await.reason;
+        assert!(
+            reason.contains("apply has panicked: the fee") && reason.contains("Start the earlier build"),
+            "{reason}"
+        );
+    }
+    new.shutdown().await;
+    assert_eq!(sums(&data.start::<Till<1>>().await).await, [(990, true); 3]);
+}
+
+#[actix_rt::test]
+async fn member_that_was_down_learns_from_the_others_that_its_build_changes_results() {
+    let data = Data::new();
+    let mut old = data.start::<Till<1>>().await;
+    sums(&old).await;
+    old.stop(3).await;
+    assert_eq!(pay_ten(&old).await, 990);
+    let data = data.crash_after_check(old).await;
+    let new = data.builder().strict().start(Till::<5>::default).await.expect("starts");
+    refusal(new.node(3), CannotApplyCause::Diverged).await;
+    new.shutdown().await;
+
+    let old = data.builder().strict().start(Till::<1>::default).await.expect("starts");
+    wait_until(|| old.node(3).status().cannot_apply.is_none()).await;
+    assert_eq!(sums(&old).await, [(990, true); 3]);
+}
+
 #[actix_rt::test]
 async fn operator_accepts_the_new_results_by_the_name_of_the_old_build() {
     let data = crashed().await;

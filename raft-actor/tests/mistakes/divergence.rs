@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use raft_actor::handle::{CannotApplyCause, RepairError, RepairOptions, Repaired};
-use raft_actor::{LocalCluster, LocalClusterBuilder, NodeId, RaftClient, ReadError};
+use raft_actor::{DesiredMembership, LocalCluster, LocalClusterBuilder, NodeId, RaftClient, ReadError};
 use raft_test_support::wait::eventually_async;
 
 use crate::support::{Data, PATIENCE, Till, pay_ten, refusal, sums};
@@ -159,6 +159,17 @@ async fn no_advice_gives_up_a_majority_that_is_partly_absent() {
     assert!(advice.as_ref().is_some_and(|text| text.contains("[3]") && !text.contains("repair --from")), "{advice:?}");
     let refused = repair(&cluster, 2, 1, false).await.expect_err("it needs force").to_string();
     assert!(refused.contains("most voters have another state"), "{refused}");
+}
+
+#[actix_rt::test]
+async fn learner_is_refused_as_the_source() {
+    let data = Data::new();
+    let mut cluster = diverged(data.builder(), [0; 3]).await;
+    cluster.join(4).await.expect("starts");
+    let wanted = DesiredMembership::of_voters([1, 2, 3]).learners([4]).address(4, "local:4");
+    cluster.node(1).with_timeout(PATIENCE).change_membership(wanted).await.expect("served");
+    let refused = repair(&cluster, 1, 4, true).await.expect_err("no voter could lead").to_string();
+    assert!(refused.contains("promote it first"), "{refused}");
 }
 
 #[actix_rt::test]

@@ -3,8 +3,10 @@
 use std::io::{self, Read, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use raft_actor::prelude::Feed;
 use raft_actor::{ApplyContext, Digest, LocalCluster, Snapshot, StateMachine};
 use raft_test_support::wait::eventually_async;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::support::{AnyTill, Data, Till, pay_ten, sums};
@@ -220,4 +222,48 @@ async fn zero_in_place_of_none_is_no_safe_change() {
     old.assert_same_state().await;
     old.shutdown().await;
     assert_eq!(sums(&data.start::<Closed>().await).await, [(990, false); 3], "each member loads the state of its stop");
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Receipt {
+    number: u8,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct LongerReceipt {
+    number: u8,
+    #[serde(default)]
+    text: String,
+}
+
+/// Keeps an event for each payment.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct WithFeed<E: Clone + Serialize>(u64, Feed<E>);
+
+impl<E: Clone + Default + Serialize + DeserializeOwned + Send + Sync + 'static> StateMachine for WithFeed<E> {
+    type Command = u64;
+    type Response = u64;
+    type Query = ();
+    type Answer = (u64, bool);
+
+    fn apply(&mut self, ctx: &mut ApplyContext<'_>, cents: u64) -> u64 {
+        self.1.push(E::default(), ctx);
+        self.0 += cents - 1;
+        self.0
+    }
+
+    fn query(&self, (): ()) -> (u64, bool) {
+        (self.0, true)
+    }
+}
+
+/// Under the first revision, a feed stores the encoded size of each event.
+#[actix_rt::test]
+async fn new_field_of_an_event_is_no_difference() {
+    let data = Data::new();
+    let old = data.builder().commands_version_max(0).start(WithFeed::<Receipt>::default).await.expect("starts");
+    pay_ten(&old).await;
+    let data = data.crash_after_check(old).await;
+    let new = data.builder().commands_version_max(0).start(WithFeed::<LongerReceipt>::default).await.expect("starts");
+    assert_eq!(sums(&new).await, [(990, true); 3]);
 }

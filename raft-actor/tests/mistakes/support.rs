@@ -44,7 +44,7 @@ impl<const FEE: u64, const FIRST: u64> StateMachine for Till<FEE, FIRST> {
     type Answer = (u64, bool);
 
     fn apply(&mut self, _: &mut ApplyContext<'_>, cents: u64) -> u64 {
-        self.sum += cents - FEE + self.flaw.load(Ordering::Relaxed);
+        self.sum += cents.checked_sub(FEE).expect("the fee is covered") + self.flaw.load(Ordering::Relaxed);
         self.sum
     }
 
@@ -91,7 +91,10 @@ impl Data {
     /// Returns what a power failure would leave of an idle cluster, once each node has recorded a state by itself.
     pub(crate) async fn crash_after_check<S: StateMachine>(&self, cluster: LocalCluster<S>) -> Self {
         let has_record = |node| self.state_files(node).iter().any(|(name, _)| name == "written-state-record.tmp");
-        eventually_async("each node records the state", async || (1..=3).all(has_record).then_some(())).await;
+        eventually_async("each node records the state", async || {
+            cluster.running().all(|raft| has_record(raft.status().node_id.get())).then_some(())
+        })
+        .await;
         self.crash(cluster).await
     }
 

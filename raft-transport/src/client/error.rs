@@ -161,6 +161,9 @@ pub enum WaitingFor {
     /// The leader refused the command, because its disk or those of too many followers are nearly full.
     #[error("the disks of the members are nearly full; delete data, or give them more space")]
     DiskFull,
+    /// The node that was asked last cannot apply the log, and knows no leader that can.
+    #[error("no member that can apply the log leads; the status and the log of each node say why, and what to do")]
+    CannotApply,
 }
 
 /// Why a client could not connect: the result of the last attempt at each address.

@@ -300,7 +300,10 @@ impl PendingRequests {
     /// Keeps a notice about a message until the outcomes of its requests arrive.
     pub(super) fn on_notice(&mut self, notice: ClientNotice, now: Instant) {
         self.end_silence(now);
-        if let ClientNotice::DiskFull(id) | ClientNotice::GroupDestroyed(id) | ClientNotice::GroupUnknown(id) = &notice
+        if let ClientNotice::DiskFull(id)
+        | ClientNotice::GroupDestroyed(id)
+        | ClientNotice::GroupUnknown(id)
+        | ClientNotice::CannotApply(id) = &notice
             && let Some(flight) = self.flights.get_mut(id)
         {
             flight.notice = Some(notice);
@@ -331,7 +334,7 @@ impl PendingRequests {
         }
         match (request.attempts.on_error(error), error) {
             (Next::FindLeader(_), ForwardError::ShuttingDown) => self.on_group_missing(request, notice, now),
-            (Next::FindLeader(hint), _) => self.follow_redirect(hint, request, now),
+            (Next::FindLeader(hint), _) => self.follow_redirect(hint, request, notice, now),
             (Next::Pause, ForwardError::Overloaded) => {
                 let is_full = matches!(notice, Some(ClientNotice::DiskFull(_)));
                 self.retry_later(request, if is_full { WaitingFor::DiskFull } else { WaitingFor::Overloaded }, now);

@@ -1,4 +1,4 @@
-//! Clients of groups that move to other hosts, are destroyed, or have no disk space.
+//! Clients of groups that move to other hosts, are destroyed, have no disk space, or cannot apply their log.
 
 use std::time::Duration;
 
@@ -6,10 +6,13 @@ use raft_actor::client::RequestError;
 use raft_actor::consensus::DiskSpace;
 use raft_actor::log_storage::sim_disk::SimDisk;
 use raft_actor::test_counter::Counter;
-use raft_actor::{DesiredMembership, GroupOptions, HostBuilder, RaftClient, RaftHandle, RaftHost};
+use raft_actor::{
+    ApplyContext, DesiredMembership, GroupOptions, HostBuilder, RaftClient, RaftHandle, RaftHost, StateMachine,
+};
 use raft_test_clusters::TcpCluster;
 use raft_transport::RemoteClient;
 use raft_transport::client::{RemoteError, WaitingFor};
+use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
 use super::sum_hosts::{client_of, cluster_of, counter};
@@ -81,14 +84,48 @@ async fn refusal_for_lack_of_space_names_the_disks() {
     assert_eq!(client.with_timeout(LONG).write(1).await.unwrap(), 1);
     disk.set_quota(Some(disk.bytes()));
     raft.watch().wait_for(|status| status.disk_room != DiskSpace::Enough).await.unwrap();
-    let trouble = loop {
+    assert_eq!(trouble_of(&client).await, WaitingFor::DiskFull);
+    raft.shutdown().await;
+}
+
+/// Its build does not know the commands that it gets.
+#[derive(Clone, Serialize, Deserialize)]
+struct TooOld;
+
+impl StateMachine for TooOld {
+    type Command = u64;
+    type Response = u64;
+    type Query = ();
+    type Answer = u64;
+
+    fn apply(&mut self, ctx: &mut ApplyContext<'_>, _: u64) -> u64 {
+        ctx.halt_at_unknown_command("it is too new".to_owned());
+        0
+    }
+
+    fn query(&self, (): ()) -> u64 {
+        0
+    }
+}
+
+#[tokio::test]
+async fn client_learns_that_no_member_can_apply_the_log() {
+    let hosts = cluster_of(1).found(|host: HostBuilder| host.start(TooOld)).await;
+    let (raft, client) = (hosts.host(1), client_of(&hosts).await);
+    raft.with_timeout(LONG).write(1).await.unwrap_err();
+    raft.watch().wait_for(|status| status.cannot_apply.is_some() && status.leader_id.is_none()).await.unwrap();
+    assert_eq!(trouble_of(&client).await, WaitingFor::CannotApply);
+    hosts.shut_down().await;
+}
+
+/// Returns what a write has waited for until its deadline.
+async fn trouble_of(client: &RemoteClient<Counter>) -> WaitingFor {
+    loop {
         match client.with_timeout(Duration::from_millis(300)).write(1).await {
             // The deadline has passed in the middle of an attempt.
             Err(RemoteError::TimedOut { trouble: WaitingFor::Unanswered, .. }) => {}
             Err(RemoteError::TimedOut { trouble, .. }) => break trouble,
             other => panic!("{other:?}"),
         }
-    };
-    assert_eq!(trouble, WaitingFor::DiskFull);
-    raft.shutdown().await;
+    }
 }

@@ -128,6 +128,12 @@ mod tests {
         report(89, false);
     }
 
+    /// In this run, a member has stopped with a wrong state that it could not store, and no replay gives that state again.
+    #[test]
+    fn operator_accepts_a_replay_of_the_same_build() {
+        assert!(report(1584, false).situations.mistake_replay_accepted > 0);
+    }
+
     #[test]
     fn same_seed_repeats_the_mistakes() {
         [false, true].into_iter().for_each(|entities| assert_eq!(report(1, entities), report(1, entities)));

@@ -136,7 +136,9 @@ impl EntityAdmin {
         for (shard, outcome) in shards.into_iter().zip(outcomes) {
             match outcome {
                 Ok(()) => serving.push(shard),
-                Err(AdminError::Shard(EntityError::TimedOut { .. } | EntityError::DiskFull { .. })) => {}
+                Err(AdminError::Shard(
+                    EntityError::TimedOut { .. } | EntityError::CannotApply { .. } | EntityError::DiskFull { .. },
+                )) => {}
                 Err(error) => return Err(error),
             }
         }

@@ -19,7 +19,7 @@ use crate::shard::typed::Shard;
 pub(super) trait AnyShard {
     fn admin(&self) -> RaftAdmin;
     fn write(&self, command: ShardCommand, timeout: Duration) -> LocalBoxFuture<'static, Result<(), WriteError>>;
-    fn acknowledge(&self, cut: u64, received: Vec<(u32, u64)>) -> LocalBoxFuture<'static, Result<(), WriteError>>;
+    fn acknowledge(&self, command: ShardCommand) -> LocalBoxFuture<'static, Result<(), WriteError>>;
     fn read_local(&self, query: ShardQuery) -> LocalBoxFuture<'static, Result<ShardAnswer, ReadError>>;
 }
 
@@ -32,8 +32,8 @@ impl<T: EntityTypes> AnyShard for RaftHandle<Shard<T>> {
         self.with_timeout(timeout).write(command.into()).map_ok(drop).boxed_local()
     }
 
-    fn acknowledge(&self, cut: u64, received: Vec<(u32, u64)>) -> LocalBoxFuture<'static, Result<(), WriteError>> {
-        self.write(ShardCommand::Acknowledge { cut, received }.into()).map_ok(drop).boxed_local()
+    fn acknowledge(&self, command: ShardCommand) -> LocalBoxFuture<'static, Result<(), WriteError>> {
+        self.write(command.into()).map_ok(drop).boxed_local()
     }
 
     fn read_local(&self, query: ShardQuery) -> LocalBoxFuture<'static, Result<ShardAnswer, ReadError>> {

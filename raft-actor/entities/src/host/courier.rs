@@ -20,7 +20,7 @@ use super::members::ShardMember;
 use super::pacing::Pacing;
 use super::shipment::Shipment;
 use crate::shard::batch::MESSAGES_MAX;
-use crate::shard::protocol::{Receipt, ShardAnswer, ShardQuery};
+use crate::shard::protocol::{Receipt, ShardAnswer, ShardCommand, ShardQuery};
 
 /// How long receipts are collected for one entry in the sender's log.
 const ACKNOWLEDGE_AFTER: Duration = Duration::from_millis(50);
@@ -54,7 +54,7 @@ pub(super) async fn run(member: &ShardMember) {
 async fn deliver_all(member: &ShardMember, shards: u32) {
     let (state, router, clock) = (&member.state, &*member.router, member.router.host.clock());
     let (mut skipped, mut versions) = (vec![0; shards as usize], vec![0; shards as usize]);
-    let (mut deliveries, mut unacknowledged) = (FuturesUnordered::new(), BTreeMap::<u32, Receipt>::new());
+    let (mut deliveries, mut unacknowledged) = (FuturesUnordered::new(), BTreeMap::<u32, (Receipt, bool)>::new());
     let (mut acknowledging, mut pause) = (pin!(Fuse::terminated()), pin!(Fuse::terminated()));
     let mut pacing = Pacing::new(shards);
     let small_bytes = SMALL_BYTES.min(router.options.queue_bytes_max / SMALL_SHARE);
@@ -82,9 +82,9 @@ async fn deliver_all(member: &ShardMember, shards: u32) {
                     if waits {
                         router.wait_for_calls_to(shipment.batch.to).await;
                     }
-                    let began = router.now();
+                    let (began, end) = (router.now(), shipment.batch.first + shipment.batch.messages.len() as u64);
                     let (to, receipt) = shipment.deliver(is_new_version).await;
-                    (to, receipt, router.now().since(began))
+                    (to, receipt, receipt.received <= end, router.now().since(began))
                 });
             }
         }
@@ -108,10 +108,10 @@ async fn deliver_all(member: &ShardMember, shards: u32) {
                 Some(delivered) = deliveries.next() => Some(delivered),
                 () = member.signals.has_sent.notified(), if !is_thrifty => None,
             };
-            while let Some((to, receipt, took)) = delivered {
+            while let Some((to, receipt, were_sent, took)) = delivered {
                 pacing.record_delivery(took);
                 skipped[to as usize] = receipt.received;
-                unacknowledged.insert(to, receipt);
+                unacknowledged.insert(to, (receipt, were_sent));
                 delivered = deliveries.next().now_or_never().flatten();
             }
             if next_look.is_terminated() {
@@ -121,12 +121,14 @@ async fn deliver_all(member: &ShardMember, shards: u32) {
     }
 }
 
-/// Lets the shard forget the messages that have arrived, and waits until it is time for the next receipts.
-async fn acknowledge(member: &ShardMember, receipts: BTreeMap<u32, Receipt>) {
-    let cut = receipts.values().map(|receipt| receipt.cut).max().unwrap_or(0);
+/// Lets the shard forget the messages that have arrived, and waits until it is time for the next receipts. Each receipt says whether
+/// it covers only messages that this courier has seen.
+async fn acknowledge(member: &ShardMember, receipts: BTreeMap<u32, (Receipt, bool)>) {
+    let cut = receipts.values().map(|(receipt, _)| receipt.cut).max().unwrap_or(0);
+    let were_sent = receipts.values().all(|(_, were_sent)| *were_sent);
     loop {
-        let received = receipts.iter().map(|(to, receipt)| (*to, receipt.received)).collect();
-        let is_written = member.state.acknowledge(cut, received).await.is_ok();
+        let received = receipts.iter().map(|(to, (receipt, _))| (*to, receipt.received)).collect();
+        let is_written = member.state.acknowledge(ShardCommand::Acknowledge { cut, received, were_sent }).await.is_ok();
         member.router.sleep(ACKNOWLEDGE_AFTER).await;
         if is_written {
             return;

@@ -82,6 +82,10 @@ fn reply(message: &ClientRequest, first: u32, outcome: Outcome) {
             message.notify(ClientNotice::DiskFull);
             ForwardError::Overloaded
         }
+        AttemptError::CannotApply => {
+            message.notify(ClientNotice::CannotApply);
+            ForwardError::NotLeader { leader: None }
+        }
     });
     (message.replies)(ForwardReply { id: message.forward.id, first, outcomes: vec![outcome] });
 }

@@ -289,10 +289,10 @@ impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
     fn expire(&mut self) {
         let now = self.router.now();
         for SentBatch { shard, calls } in self.sent.values_mut() {
-            let timed_out = |maybe_applied| EntityError::TimedOut { shard: *shard, maybe_applied };
-            calls.iter_mut().for_each(|call| _ = call.expire(self.router, now, &timed_out(true)));
+            let [in_doubt, unsent] = [true, false].map(|maybe_applied| self.router.late(*shard, maybe_applied));
+            calls.iter_mut().for_each(|call| _ = call.expire(self.router, now, &in_doubt));
             // Calls wait only for a shard that has batches in flight.
-            self.shards[*shard as usize].waiting.expire(self.router, now, &timed_out(false));
+            self.shards[*shard as usize].waiting.expire(self.router, now, &unsent);
         }
     }
 }

@@ -23,6 +23,8 @@ const TURN_REQUESTS_MAX: usize = 1_024;
 pub(crate) enum AttemptError {
     Member(ForwardError),
     DiskFull,
+    /// Its member cannot apply the log, and knows no leader.
+    CannotApply,
 }
 
 pub(crate) type Outcome = Result<Bytes, AttemptError>;
@@ -48,7 +50,7 @@ pub(crate) struct Exchange {
 
 struct SentMessage {
     outcomes: Vec<Option<oneshot::Sender<Outcome>>>,
-    is_disk_full: bool,
+    notice: Option<ClientNotice>,
 }
 
 impl SentMessage {
@@ -82,7 +84,7 @@ impl Exchange {
                 let (requests, outcomes) =
                     rest.by_ref().take(length).map(|attempt| (attempt.request, Some(attempt.outcome))).unzip();
                 id += 1;
-                self.sent().insert((to, id), SentMessage { outcomes, is_disk_full: false });
+                self.sent().insert((to, id), SentMessage { outcomes, notice: None });
                 let timeout_ms = u32::try_from(timeout.as_millis() + 1).unwrap_or(u32::MAX);
                 host.send(to, group, Forward { id, timeout_ms, kind, term: None, requests });
             }
@@ -98,14 +100,17 @@ impl Exchange {
 impl ExtensionListener for Exchange {
     fn on_reply(&self, from: NodeId, reply: ForwardReply) {
         let mut sent = self.sent();
-        if let Some(ClientNotice::DiskFull(id)) = ClientNotice::from_reply(&reply) {
-            sent.entry((from, id)).and_modify(|message| message.is_disk_full = true);
+        if let Some(notice @ (ClientNotice::DiskFull(id) | ClientNotice::CannotApply(id))) =
+            ClientNotice::from_reply(&reply)
+        {
+            sent.entry((from, id)).and_modify(|message| message.notice = Some(notice));
         }
         let Some(message) = sent.get_mut(&(from, reply.id)) else { return };
         for (waiting, outcome) in message.outcomes.iter_mut().skip(reply.first as usize).zip(reply.outcomes) {
-            let explain = |error| match error {
-                ForwardError::Overloaded if message.is_disk_full => AttemptError::DiskFull,
-                other => AttemptError::Member(other),
+            let explain = |error| match (error, &message.notice) {
+                (ForwardError::Overloaded, Some(ClientNotice::DiskFull(_))) => AttemptError::DiskFull,
+                (ForwardError::NotLeader { .. }, Some(ClientNotice::CannotApply(_))) => AttemptError::CannotApply,
+                (other, _) => AttemptError::Member(other),
             };
             // The sender may have given up.
             let _ = waiting.take().map(|waiting| waiting.send(outcome.map_err(explain)));

@@ -75,6 +75,8 @@ pub(crate) struct Router {
     departures: Departures,
     /// The host to ask first, for each shard.
     leaders: Mutex<BTreeMap<u32, NodeId>>,
+    /// When a member of each shard has last said that it cannot apply the log, and knows no leader.
+    halted_at: Mutex<BTreeMap<u32, Time>>,
     sessions: AtomicU64,
 }
 
@@ -93,7 +95,9 @@ impl Request {
         match error {
             AttemptError::DiskFull => EntityError::DiskFull { shard: self.shard },
             AttemptError::Member(ForwardError::BadRequest) => EntityError::BadRequest {},
-            AttemptError::Member(_) => EntityError::BadResponse { maybe_applied: self.attempts.maybe_applied() },
+            AttemptError::Member(_) | AttemptError::CannotApply => {
+                EntityError::BadResponse { maybe_applied: self.attempts.maybe_applied() }
+            }
         }
     }
 }
@@ -107,7 +111,7 @@ impl Router {
         links: Arc<Links>,
         attempts: mpsc::Sender<Attempt>,
     ) -> Self {
-        let (health, leading, failed_calls, leaders) = Default::default();
+        let (health, leading, failed_calls, leaders, halted_at) = Default::default();
         Self {
             node,
             host,
@@ -121,6 +125,7 @@ impl Router {
             attempts,
             departures: Departures::default(),
             leaders,
+            halted_at,
             sessions: AtomicU64::new(1),
         }
     }
@@ -266,7 +271,17 @@ impl Router {
         let attempts = Attempts::new(repetition, Route::BetweenHosts);
         let mut request = Request { shard, group, kind, bytes, deadline, attempts };
         let outcome = self.within(deadline.since(self.now()), self.find_leader(&mut request)).await;
-        outcome.unwrap_or(Err(EntityError::TimedOut { shard, maybe_applied: request.attempts.maybe_applied() }))
+        outcome.unwrap_or_else(|| Err(self.late(shard, request.attempts.maybe_applied())))
+    }
+
+    /// Returns the error for a request whose deadline has passed.
+    pub(crate) fn late(&self, shard: u32, maybe_applied: bool) -> EntityError {
+        let halted_at = self.halted_at.lock().unwrap_or_else(PoisonError::into_inner).get(&shard).copied();
+        if halted_at.is_some_and(|at| self.now().since(at) < 2 * self.election_timeout()) {
+            EntityError::CannotApply { shard, maybe_applied }
+        } else {
+            EntityError::TimedOut { shard, maybe_applied }
+        }
     }
 
     async fn find_leader(&self, request: &mut Request) -> Result<(NodeId, Bytes), EntityError> {
@@ -285,6 +300,10 @@ impl Router {
             let next = match error {
                 AttemptError::Member(error) => request.attempts.on_error(error),
                 AttemptError::DiskFull => request.attempts.on_lasting_refusal(),
+                AttemptError::CannotApply => {
+                    self.halted_at.lock().unwrap_or_else(PoisonError::into_inner).insert(shard, self.now());
+                    request.attempts.on_error(ForwardError::NotLeader { leader: None })
+                }
             };
             match next {
                 Next::FindLeader(hint) => {

@@ -78,14 +78,26 @@ fn report_loss(ctx: &mut ApplyContext<'_>, proof: String) -> Refusal {
 
 impl ShardCore {
     /// A courier reads only committed messages, so every true receipt follows them in this log.
-    pub(super) fn acknowledge(&mut self, ctx: &mut ApplyContext<'_>, receipts: &[(u32, u64)]) -> Result<(), Refusal> {
+    ///
+    /// If the leader has messages that this member lacks, the two have diverged, and only a state check can tell which one is right. So
+    /// this member goes on, and skips the numbers that the receiver has used up.
+    pub(super) fn acknowledge(
+        &mut self,
+        ctx: &mut ApplyContext<'_>,
+        receipts: &[(u32, u64)],
+        were_sent: bool,
+    ) -> Result<(), Refusal> {
         let queues = &mut self.state.contents.queues;
         if let Some((to, received)) = receipts.iter().find(|(to, received)| *received > queues.sent_to(*to)) {
-            let sent = queues.sent_to(*to);
-            return Err(report_loss(
-                ctx,
-                format!("it has sent {sent} messages to shard {to}, which has received {received}"),
-            ));
+            let proof =
+                format!("it has sent {} messages to shard {to}, which has received {received}", queues.sent_to(*to));
+            if !were_sent {
+                return Err(report_loss(ctx, proof));
+            }
+            tracing::error!(
+                "the leader of this shard has delivered messages that this member's handlers have not sent: {proof}. A handler was \
+                 changed, or is not deterministic; see docs/operate/SHARDS.md#a-shard-that-has-diverged"
+            );
         }
         queues.acknowledge(receipts);
         Ok(())

@@ -314,9 +314,10 @@ impl ShardCore {
                 self.changed.add_all();
             }
             ShardCommand::Found(_) => {}
-            ShardCommand::Acknowledge { cut, received } => {
+            ShardCommand::Acknowledge { cut, received, were_sent } => {
                 self.state.make_cut(cut, ctx);
-                self.acknowledge(ctx, &received)?;
+                // Under the old rules, even a safe change of a message can undo a call that was answered.
+                self.acknowledge(ctx, &received, were_sent && !self.state.progress.has_old_rules())?;
             }
             ShardCommand::Alarm | ShardCommand::Upkeep(_) => {
                 self.check_serving()?;

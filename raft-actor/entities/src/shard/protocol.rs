@@ -34,6 +34,9 @@ pub(crate) enum ShardCommand {
     Acknowledge {
         cut: u64,
         received: Vec<(u32, u64)>,
+        /// Whether the courier has read all these messages in the state of its own member.
+        #[serde(default, skip_serializing_if = "is_default")]
+        were_sent: bool,
     },
     /// Under the old rules, fires the next timer that is due.
     Alarm,

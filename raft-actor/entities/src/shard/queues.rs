@@ -203,14 +203,15 @@ impl Queues {
 
     /// Forgets the messages that have arrived. `received` has their number for each shard.
     pub(crate) fn acknowledge(&mut self, received: &[(u32, u64)]) {
-        for (to, received) in received {
-            let Some(queue) = self.by_receiver.get_mut(to) else { continue };
+        for (to, received) in received.iter().filter(|(_, received)| *received > 0) {
+            let queue = self.by_receiver.entry(*to).or_default();
             while queue.first < *received
                 && let Some((_, message)) = queue.messages.pop_front()
             {
                 queue.first += 1;
                 queue.bytes = queue.bytes.saturating_sub(message.len() as u64 + MESSAGE_OVERHEAD_BYTES);
             }
+            queue.first = queue.first.max(*received);
             queue.messages.shrink_to(4 * queue.messages.len());
             while queue.forks.len() > queue.messages.len() || queue.forks.front() == Some(&0) {
                 queue.forks.pop_front();

@@ -225,10 +225,20 @@ fn old_log_with_pieces_that_do_not_fit_stops_no_shard() {
 fn numbers_that_prove_a_loss_stop_the_shard() {
     let (mut sender, mut receiver) = (Member::new(2), Member::new(2));
     sender.call("k", Act::Send(1));
-    sender.apply(ShardCommand::Acknowledge { cut: 0, received: vec![(1, 2)] });
+    sender.apply(ShardCommand::Acknowledge { cut: 0, received: vec![(1, 2)], were_sent: false });
     assert!(sender.failure.unwrap().contains("sent 1 messages to shard 1, which has received 2"));
     receiver.deliver(3, DeliveryContent::Batch(Bytes::new()));
     assert!(receiver.failure.unwrap().contains("confirmed 3 messages of shard 1, and knows of 0"));
+}
+
+#[test]
+fn member_skips_the_numbers_of_messages_that_only_its_leader_has_sent() {
+    let mut member = Member::new(2);
+    member.apply(ShardCommand::Acknowledge { cut: 0, received: vec![(1, 2)], were_sent: true });
+    member.call("k", Act::Send(1));
+    let pending = member.shard.query(ShardQuery::Pending { skipped: Vec::new(), only_full: false });
+    let ShardAnswer::Pending { batches, .. } = pending else { panic!("it is refused") };
+    assert_eq!((batches[0].first, batches[0].messages.len(), member.failure), (2, 1, None));
 }
 
 #[test]
@@ -281,7 +291,7 @@ fn blocked_timers_write_nothing_until_their_queue_has_room() {
         _ => panic!("it is refused"),
     };
     while sent(&member) < 300 {
-        member.apply(ShardCommand::Acknowledge { cut: 0, received: vec![(1, sent(&member))] });
+        member.apply(ShardCommand::Acknowledge { cut: 0, received: vec![(1, sent(&member))], were_sent: true });
         member.keep_up().expect("there is room");
     }
 }

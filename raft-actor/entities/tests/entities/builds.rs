@@ -28,6 +28,17 @@ impl Site {
         let host = host.settings(Settings { election_timeout_ms_min: 300, heartbeat_ms: 50, ..Settings::default() });
         host.transport(self.network.transport(id)).peers((1..=self.hosts).map(|peer| (peer, format!("local:{peer}"))))
     }
+
+    /// Removes the files beside the snapshots of a stopped host that have this text in their names.
+    pub(crate) fn remove_files(&self, id: u64, text: &str) -> Outcome {
+        for group in std::fs::read_dir(self.data.path().join(id.to_string()).join("snapshots"))? {
+            let files = std::fs::read_dir(group?.path())?.flatten();
+            for file in files.filter(|file| file.file_name().to_string_lossy().contains(text)) {
+                std::fs::remove_file(file.path())?;
+            }
+        }
+        Ok(())
+    }
 }
 
 pub(crate) async fn take_snapshots(host: &RaftHost) -> Outcome {

@@ -10,6 +10,7 @@ mod keys_and_jobs;
 mod large_values;
 mod like_an_actor;
 mod messages;
+mod mistakes;
 mod moves;
 mod office;
 mod outside;

@@ -53,6 +53,8 @@ async fn longer_messages_undo_no_answered_call() -> Outcome {
 async fn log_of_the_old_rules_stops_a_changed_build_and_is_purged_by_the_same_one() -> Outcome {
     let site = Site::of(1)?;
     let paid = overload(site.host(1).commands_version_max(0)).await?;
+    // The builds with the old rules have kept no record of their states.
+    site.remove_files(1, "state-record")?;
     let (host, _) = start::<second::Mall>(site.host(1), short_queue()).await?;
     let reason = in_time(host.admin().host().admins()[1].stopped()).await.to_string();
     assert!(reason.contains("has lost a part of its history"), "{reason}");

@@ -14,7 +14,10 @@ const SCHEMA: &str = "CREATE TABLE t (v); CREATE INDEX by_v ON t (v); CREATE VIR
 
 #[actix_rt::test]
 async fn member_stops_at_damage_and_stays_stopped_until_its_database_is_rebuilt() {
-    let mut cluster = Cluster::of_three(with_schema(SCHEMA)).await;
+    let mut cluster = Cluster::new(3);
+    // Otherwise a state check might meet the damage first.
+    cluster.adjust = |host| host.check_state_every(std::time::Duration::ZERO);
+    cluster.restart_all(with_schema(SCHEMA)).await;
     cluster.must("INSERT INTO t VALUES ('milk')").await;
     for meets in ["query", "pragma", "command", "check", "snapshot"] {
         cluster.select("SELECT 1").await;
@@ -64,15 +67,14 @@ async fn digest_shows_hidden_rowids_and_survives_a_failing_generated_column() {
     assert_refused(cluster.run("SELECT name FROM t").await, "malformed JSON");
     cluster.assert_agreement().await;
     cluster.must("ALTER TABLE t DROP COLUMN name").await;
+    cluster.assert_agreement().await;
     cluster.select("SELECT 1").await;
     cluster.hosts.stop(3).await;
     Connection::open(cluster.state_dir(3).join("state.db"))
         .and_then(|db| db.execute_batch("UPDATE t SET rowid = 7"))
         .expect("valid");
     cluster.restart(3, with_schema(SCHEMA)).await;
-    // The member serves until a check has found it, and a member that has just started takes no digest at an entry that its log had.
-    drop(cluster.node(3).read(Statement::new("SELECT 1")).await);
-    assert_eq!(cluster.any().admin().check_state().await.expect("served").diverged, [3.into()].into());
+    // No client writes, so the member has to ask for the check itself.
     eventually_async("node 3 stops serving", async || cluster.node(3).status().cannot_apply.clone()).await;
     assert!(cluster.node(3).read(Statement::new("SELECT 1")).await.is_err());
 

@@ -81,7 +81,7 @@ impl<E: Clone> Reserve<E> {
             }
             self.compacted = compacted;
         }
-        self.bytes += event.1;
+        self.bytes += event.1.0;
         self.events.share();
         self.events.push_back(event);
         self.forget_through(needed_after);
@@ -93,7 +93,7 @@ impl<E: Clone> Reserve<E> {
             && (index <= through || self.events.len() > EVENTS_MAX || self.bytes > BYTES_MAX)
         {
             self.events.pop_front();
-            (self.bytes, self.compacted) = (self.bytes - bytes, index);
+            (self.bytes, self.compacted) = (self.bytes - bytes.0, index);
         }
     }
 }

@@ -100,6 +100,9 @@ pub(in crate::node) fn accept_or_refuse(
         ClientNeed::Leader if !cx.is_leader() => {
             // The leader that this node knows may have failed. A quiescent group would not notice that.
             cx.wake_group();
+            if cx.condition.cannot_apply.is_some() && cx.raft.leader().is_none() {
+                request.notify(ClientNotice::CannotApply);
+            }
             ForwardError::NotLeader { leader: cx.raft.leader() }
         }
         ClientNeed::Leader | ClientNeed::LocalState => {

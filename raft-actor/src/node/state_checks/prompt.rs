@@ -36,7 +36,13 @@ pub(super) struct PromptChecks {
 impl PromptChecks {
     pub(super) fn new(setup: &MemberSetup) -> Self {
         let digests = setup.digests.clone().filter(|_| setup.check_state_every.is_none() && setup.data_dir.is_some());
-        Self { digests, is_unchecked: false, since: setup.links.streams.clock.now(), reserved: None, idle_checks: 0 }
+        Self {
+            digests,
+            is_unchecked: setup.is_unchecked,
+            since: setup.links.streams.clock.now(),
+            reserved: None,
+            idle_checks: 0,
+        }
     }
 
     pub(super) fn set_unchecked(&mut self, is_unchecked: bool, now: Time) {

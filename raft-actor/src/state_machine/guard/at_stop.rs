@@ -19,12 +19,14 @@ use tokio::sync::oneshot;
 use super::record::Mark;
 use super::{Guarded, StateGuard};
 use crate::encoding::{Comparison, StateHash};
-use crate::state_machine::StateMachineActor;
 use crate::state_machine::digest::catch_panic;
+use crate::state_machine::snapshots::SnapshotFile;
+use crate::state_machine::{Sessions, StateMachineActor};
 use crate::tasks::spawn_detached;
 
 /// How long a stopping host waits for the states of all its groups. Without its state, a member has only the marks.
 const WAIT_MAX: Duration = Duration::from_secs(2);
+const LOSSY: &str = "load does not restore what save has written";
 
 pub(in crate::state_machine) type SaveAtStop = Box<dyn FnOnce() + Send>;
 
@@ -92,19 +94,47 @@ impl StateGuard {
         let may_convert = saved.is_some() && !self.replay.is_same_build;
         let differs = loaded.compare(&mark.hash, self.replay.is_same_build) == Comparison::Differs;
         if (differs && !may_convert) || loaded.departs_from_both(&mark.hash, replayed) {
-            return Err("load does not restore what save has written".into());
+            return Err(LOSSY.into());
         }
-        snapshots.adopt_stop_state(file)?;
-        machine.replace_sessions(sessions);
+        self.continue_from_stop_state(machine, file, sessions).map(|()| true)
+    }
+
+    /// Loads the state of the stop in place of one that `apply` may have left half changed. No replay can vouch for it, so it has to
+    /// match its mark.
+    pub(super) fn replace_failed_replay(
+        &mut self,
+        machine: &mut dyn Guarded,
+        mark: &Mark,
+    ) -> Result<(), Box<dyn Error>> {
+        let id = self.record.at_stop.filter(|id| id.position == machine.covered().position);
+        let snapshots = machine.snapshots().clone();
+        let file = snapshots.open_stop_state(id.ok_or("it belongs to another log")?)?;
+        let sessions = machine.load(&mut snapshots.body(&file))?;
+        let loaded = machine.digest().0.compute(&|| true)?;
+        if loaded.compare(&mark.hash, false) != Comparison::Same || !loaded.shares_fields_with(&mark.hash) {
+            return Err(LOSSY.into());
+        }
+        self.continue_from_stop_state(machine, file, sessions)
+    }
+
+    fn continue_from_stop_state(
+        &mut self,
+        machine: &mut dyn Guarded,
+        file: SnapshotFile,
+        sessions: Sessions,
+    ) -> Result<(), Box<dyn Error>> {
+        let meta = file.meta().clone();
+        machine.snapshots().adopt_stop_state(file)?;
+        machine.continue_from(meta, sessions);
         tracing::warn!(
             "this build applies {} differently than they were applied before. The node continues from the state with which it \
              stopped at entry {}, so the change acts on later commands only",
             self.wrong_entries(),
-            mark.position.index
+            machine.covered().position.index
         );
         self.replay.confirmed.clear();
         self.ends_replay = true;
-        Ok(true)
+        Ok(())
     }
 
     /// Returns the hash of what this build reads from the state of the stop, if that is at `mark` and serde saves it.

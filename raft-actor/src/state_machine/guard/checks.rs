@@ -85,6 +85,11 @@ impl RecentDigests {
         self.lock().traced.retain(|command| command.digest.index > index);
     }
 
+    /// Gives a state of an earlier run as the one that this build should have had.
+    pub(super) fn recall(&self, mark: &Mark, build: u64) {
+        self.lock().by_index.insert(mark.position.index, MemberDigest::Ready { build, hash: mark.hash.whole });
+    }
+
     /// Records that a digest is being computed. Returns false if too many are.
     fn begin(&self, index: LogIndex) -> bool {
         let Digests { by_index, marks, .. } = &mut *self.lock();

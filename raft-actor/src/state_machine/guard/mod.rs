@@ -60,7 +60,8 @@ pub(super) trait Guarded {
     fn digest_of_saved(&self, body: &mut dyn Read) -> Option<io::Result<Digest>>;
     /// Loads the state of a snapshot, and returns its sessions.
     fn load(&mut self, body: &mut dyn Read) -> Result<Sessions, SnapshotError>;
-    fn replace_sessions(&mut self, sessions: Sessions);
+    /// Takes the rest of a snapshot whose state was loaded.
+    fn continue_from(&mut self, covered: SnapshotMeta, sessions: Sessions);
     fn describe_initial_state(&self) -> InitialState;
     fn adopt_initial_state(&mut self, saved: &[u8]) -> io::Result<()>;
 }
@@ -179,6 +180,11 @@ impl StateGuard {
 
     pub(super) fn replays_through(&self) -> LogIndex {
         self.setup.replays_through
+    }
+
+    /// Returns whether the state comes from a database, which another program may have changed since the last run.
+    pub(crate) fn starts_unchecked(&self) -> bool {
+        !self.setup.is_in_memory && self.judged_through > LogIndex::ZERO
     }
 
     pub(super) fn take_ends_replay(&mut self) -> bool {

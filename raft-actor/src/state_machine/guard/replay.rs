@@ -34,6 +34,8 @@ pub(super) struct ReplayCheck {
     wrong_at: Option<LogIndex>,
     /// The last mark, if another build applies the commands after it.
     unchecked_after: Option<LogIndex>,
+    /// How this build has failed at an entry that the earlier one has applied. The entries up to the last mark are then skipped.
+    failure: Option<String>,
 }
 
 impl ReplayCheck {
@@ -57,6 +59,7 @@ impl ReplayCheck {
             right_at: applied,
             wrong_at: None,
             unchecked_after: (has_changed && record.at_stop.is_none()).then_some(last),
+            failure: None,
         }
     }
 
@@ -82,6 +85,32 @@ impl StateGuard {
         self.replay.ahead.front().map(|mark| mark.position.index).or(end)
     }
 
+    /// Returns whether a failure of `apply` would now prove a changed rule, because another build has applied the same entries.
+    pub(in crate::state_machine) fn guards_against_failure(&self) -> bool {
+        self.replay.is_running() && !self.replay.is_same_build && !self.is_replay_accepted()
+    }
+
+    pub(in crate::state_machine) fn has_replay_failed(&self) -> bool {
+        self.replay.failure.is_some()
+    }
+
+    /// This build has panicked or failed at an entry before the last mark. Only the state of the stop lets the member go on.
+    pub(in crate::state_machine) fn on_replay_failure(
+        &mut self,
+        machine: &dyn Guarded,
+        index: LogIndex,
+        what: &str,
+    ) -> Result<(), UndecodableEntry> {
+        self.replay.ahead.drain(..self.replay.ahead.len().saturating_sub(1));
+        (self.replay.wrong_at, self.replay.failure) = (Some(index), Some(format!("fails at entry {index} ({what})")));
+        let last = self.replay.ahead.back().map(|mark| mark.position);
+        if self.record.at_stop.is_some_and(|id| Some(id.position) == last) {
+            Ok(())
+        } else {
+            Err(self.refuse(machine, None))
+        }
+    }
+
     /// Compares the present state with its mark. `has_unchecked`: whether a command has followed the last mark. Returns whether the
     /// state is now known to be right.
     pub(in crate::state_machine) fn reach_mark(
@@ -100,6 +129,12 @@ impl StateGuard {
             }
             return Ok(false);
         };
+        if self.has_replay_failed() {
+            self.replace_failed_replay(machine, &mark)
+                .map_err(|error| self.refuse(machine, Some(error.to_string())))?;
+            self.end_replay();
+            return Ok(false);
+        }
         let began = self.setup.clock.now();
         let hash = machine.digest().0.compute(&|| self.setup.notices.is_running()).ok();
         if self.setup.clock.now().since(began) > DIGEST_TIME_MAX {
@@ -126,6 +161,13 @@ impl StateGuard {
         if comparison != Comparison::Same {
             self.handle_difference(machine, &mark, hash.as_ref(), comparison)?;
         }
+        self.end_replay();
+        Ok(comparison == Comparison::Same)
+    }
+
+    /// Makes this build that of the record.
+    fn end_replay(&mut self) {
+        self.replay.failure = None;
         let marks = std::mem::take(&mut self.replay.confirmed);
         let has_changed = marks != self.record.marks || self.record.at_stop.is_some() || !self.replay.is_same_build;
         (self.record.marks, self.record.build) = (marks, self.setup.build.unwrap_or_default());
@@ -133,7 +175,6 @@ impl StateGuard {
         if has_changed {
             self.store_record();
         }
-        Ok(comparison == Comparison::Same)
     }
 
     /// The hashes of fields overlook some differences, such as that between `None` and `Some(0)`. The state of a stop shows those too,
@@ -161,6 +202,10 @@ impl StateGuard {
         format!("{}{}", self.record.build, if self.replay.is_same_build { "-same" } else { "" })
     }
 
+    fn is_replay_accepted(&self) -> bool {
+        self.setup.accepts_replay_of.as_deref().is_some_and(|name| name == self.name_to_accept())
+    }
+
     /// Decides how to go on if the last mark is not confirmed.
     fn handle_difference(
         &mut self,
@@ -170,7 +215,7 @@ impl StateGuard {
         mut comparison: Comparison,
     ) -> Result<(), UndecodableEntry> {
         let (index, entries) = (mark.position.index, self.wrong_entries());
-        let is_accepted = self.setup.accepts_replay_of.as_deref() == Some(&self.name_to_accept());
+        let is_accepted = self.is_replay_accepted();
         let mut problem = None;
         if let Some(replayed) = replayed.filter(|_| self.replay.is_binding && !is_accepted) {
             match self.return_to_stop_state(machine, (mark, replayed), &mut comparison) {
@@ -179,7 +224,7 @@ impl StateGuard {
                 Err(error) => problem = Some(error.to_string()),
             }
             if comparison == Comparison::Differs {
-                return Err(self.refusal(machine, problem));
+                return Err(self.refuse(machine, problem));
             }
         }
         if comparison == Comparison::Unknown {
@@ -205,6 +250,16 @@ impl StateGuard {
         format!("entries {} to {}", self.replay.right_at.next(), self.replay.wrong_at.unwrap_or_default())
     }
 
+    /// Like [`refusal`](Self::refusal), and shows the marks to the other members. One that was down applies the same entries for the
+    /// first time, so only these digests tell it that its build has changed their results.
+    fn refuse(&self, machine: &dyn Guarded, problem: Option<String>) -> UndecodableEntry {
+        if let Some((digests, build)) = self.setup.digests.as_ref().zip(self.setup.build) {
+            let wrong = self.record.marks.iter().filter(|mark| mark.position.index > self.replay.right_at);
+            wrong.for_each(|mark| digests.recall(mark, build.number()));
+        }
+        self.refusal(machine, problem)
+    }
+
     /// `problem`: why the state of the stop is of no use, if there is one.
     fn refusal(&self, machine: &dyn Guarded, problem: Option<String>) -> UndecodableEntry {
         let (entries, build) = (self.wrong_entries(), self.name_to_accept());
@@ -218,9 +273,15 @@ impl StateGuard {
         let problem = problem
             .map(|problem| format!(" The state of the last stop cannot be loaded: {problem}."))
             .unwrap_or_default();
+        let (what, otherwise) = match &self.replay.failure {
+            Some(failure) => (format!("the replay {failure}, which this node has applied before"), String::new()),
+            None => (
+                format!("the replay of {entries} gives another state than this node had before"),
+                format!(". To accept the new results instead, set the option accept_replay to {build}"),
+            ),
+        };
         let reason = format!(
-            "the replay of {entries} gives another state than this node had before, so it serves nothing and leaves its files as they \
-             are.{problem} {cause}. To accept the new results instead, set the option accept_replay to {build}; see \
+            "{what}, so it serves nothing and leaves its files as they are.{problem} {cause}{otherwise}; see \
              docs/operate/RECOVERY.md#a-replay-that-differs"
         );
         UndecodableEntry::new(CannotApplyCause::ReplayDiffers, machine.covered().position.index, reason)

@@ -70,14 +70,37 @@ impl<S: StateMachine> MachineRunner<S> {
         while let Some(mark) =
             self.watch.next_mark.filter(|mark| entries.last_position().is_some_and(|last| *mark <= last.index))
         {
-            self.apply(&entries.range(self.applied().next(), mark), replies)?;
+            self.replay(&entries.range(self.applied().next(), mark), replies)?;
             self.warn_of_skipped(before);
             let is_unchecked = self.is_unchecked;
             let reached = self.with_guard(|guard, machine| guard.reach_mark(machine, is_unchecked));
             self.is_unchecked &= !reached.map_err(|entry| HaltReason::Poison(Box::new(entry)))?;
             self.waiters.state_replaced();
         }
-        self.apply(entries, replies).map(|()| self.warn_of_skipped(before))
+        if self.watch.next_mark.is_some() { self.replay(entries, replies) } else { self.apply(entries, replies) }?;
+        self.warn_of_skipped(before);
+        Ok(())
+    }
+
+    /// Applies entries before a mark. If a changed build fails at one of them, the rest is skipped, and the guard loads a later state.
+    fn replay(&mut self, entries: &Entries, replies: &mut BatchReplies<S>) -> Result<(), HaltReason> {
+        let Some(guard) = self.guard.as_ref().filter(|guard| guard.guards_against_failure()) else {
+            return self.apply(entries, replies);
+        };
+        if !guard.has_replay_failed() {
+            let before = self.covered.position;
+            let (index, what) = match catch_panic(|| self.apply(entries, replies)) {
+                Err(panic) => (self.applied(), format!("apply has panicked: {panic}")),
+                Ok(Err(HaltReason::Failed(MachineError::Apply { index, source }))) => (index, source.to_string()),
+                Ok(outcome) => return outcome,
+            };
+            self.covered.position = before;
+            self.with_guard(|guard, machine| guard.on_replay_failure(machine, index, &what))
+                .map_err(|entry| HaltReason::Poison(Box::new(entry)))?;
+        }
+        self.covered.position =
+            entries.last_position().filter(|last| last.index > self.applied()).unwrap_or(self.covered.position);
+        Ok(())
     }
 
     /// Decodes the command of the entry at `index`.
@@ -210,9 +233,10 @@ impl<S: StateMachine> Guarded for MachineRunner<S> {
         load(&mut self.machine, known, body)
     }
 
-    fn replace_sessions(&mut self, sessions: Sessions) {
+    fn continue_from(&mut self, covered: SnapshotMeta, sessions: Sessions) {
+        self.covered = covered;
         self.sessions.replace(sessions);
-        self.variants.reset();
+        self.follow_loaded_sessions();
     }
 
     fn describe_initial_state(&self) -> InitialState {

@@ -60,7 +60,13 @@ impl PendingRequests {
     }
 
     /// Handles the answer of a node that is not the leader. The answer may name the leader.
-    pub(super) fn follow_redirect(&mut self, leader: Option<NodeId>, request: PendingRequest, now: Instant) {
+    pub(super) fn follow_redirect(
+        &mut self,
+        leader: Option<NodeId>,
+        request: PendingRequest,
+        notice: Option<&ClientNotice>,
+        now: Instant,
+    ) {
         self.record_refusal(Refusal::ForNow, now);
         let since = now.checked_sub(AVOID_FOR).unwrap_or(now);
         let leader = self.connected_node().and_then(|here| self.leader_search.useful_hint(here, leader));
@@ -75,7 +81,8 @@ impl PendingRequests {
             }
             None => {
                 self.leaderless = true;
-                self.retry_later(request, WaitingFor::NoLeader, now);
+                let is_halted = matches!(notice, Some(ClientNotice::CannotApply(_)));
+                self.retry_later(request, if is_halted { WaitingFor::CannotApply } else { WaitingFor::NoLeader }, now);
             }
         }
     }
@@ -93,7 +100,8 @@ impl PendingRequests {
             return self.complete_request(request, Err(error), now);
         }
         self.leaderless = true;
-        let trouble = request.trouble.filter(|trouble| *trouble == WaitingFor::NoLeader);
+        let trouble =
+            request.trouble.filter(|trouble| matches!(trouble, WaitingFor::NoLeader | WaitingFor::CannotApply));
         self.retry_later(request, trouble.unwrap_or(WaitingFor::NoSuchGroup), now);
     }
 

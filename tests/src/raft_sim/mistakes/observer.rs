@@ -121,6 +121,11 @@ impl Observer {
         if has_flaw { 1_000 * self.flaws } else { 0 }
     }
 
+    /// Only the first flaw sends a message. A shard stops if a leader delivers several such messages, and dies before it says so.
+    pub(super) fn sends_message_with(&self, flaw: u64) -> bool {
+        self.plan.has_entities && flaw == 1_000
+    }
+
     /// Returns the build of the new process, and the one whose results it gives up.
     pub(super) fn on_start(&mut self, node: NodeId, disk_failures: u64) -> (u64, Option<String>) {
         let server = self.server(node);

@@ -140,7 +140,7 @@ impl<'a> Operator<'a> {
                 Some(CannotApplyCause::Diverged) => has_differed && self.plan.is_strict,
                 Some(CannotApplyCause::ReplayDiffers) => {
                     // The build that has computed the results finds its data.
-                    let is_changed = refused_build(status) != Some(process.build);
+                    let is_changed = refused_build(status).map(|(build, _)| build) != Some(process.build);
                     process.has_other_result
                         && (is_changed || (self.plan.is_strict && self.plan.mistake == Mistake::Flaw))
                 }
@@ -218,7 +218,7 @@ impl<'a> Operator<'a> {
     pub(super) fn answer_refusals(&mut self) {
         for node in self.world.ids() {
             let refused = (0..self.plan.tills).find_map(|till| refused_build(&*self.status(node, till)?));
-            let Some(earlier) = refused else { continue };
+            let Some((earlier, name)) = refused else { continue };
             let accepts = self.chance.happens(400_000);
             self.world.note(node, if accepts { "accepts its replay" } else { "goes back" });
             let build = observe(|seen| {
@@ -227,7 +227,7 @@ impl<'a> Operator<'a> {
                 } else {
                     &mut seen.counts.mistake_went_back
                 }) += 1;
-                seen.server(node).accepts = accepts.then(|| format!("{earlier:08x}"));
+                seen.server(node).accepts = accepts.then_some(name);
                 if accepts { seen.server(node).installed } else { earlier }
             });
             self.restart_with(node, build, false);
@@ -332,8 +332,9 @@ fn shop(node: NodeId) -> Option<Rc<Shop>> {
     observe(|seen| seen.server(node).process.shop.upgrade())
 }
 
-/// Returns the build that a member names whose replay differs.
-fn refused_build(status: &Status) -> Option<u64> {
-    let (_, name) = status.cannot_apply.as_ref()?.reason.split_once("accept_replay to ")?;
-    u64::from_str_radix(name.get(..8)?, 16).ok()
+/// Returns the build that a member names whose replay differs, and the value that accepts the new results.
+fn refused_build(status: &Status) -> Option<(u64, String)> {
+    let (_, rest) = status.cannot_apply.as_ref()?.reason.split_once("accept_replay to ")?;
+    let (name, _) = rest.split_once(';')?;
+    Some((u64::from_str_radix(name.get(..8)?, 16).ok()?, name.to_owned()))
 }

@@ -6,6 +6,7 @@ use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 use raft_actor::consensus::GroupId;
 use raft_actor::{ApplyContext, HostBuilder, RaftAdmin, RaftClient, RaftHost, StartError, StateMachine};
+use raft_actor_entities::prelude::*;
 use raft_actor_entities::{Entity, EntityHost, EntityOptions, entities, shard_of};
 use serde::{Deserialize, Serialize};
 
@@ -29,8 +30,24 @@ pub(super) struct Booking {
     pub(super) cents: u64,
 }
 
+/// A message that only a member with a flaw sends.
+#[derive(actix::Message, Serialize, Deserialize)]
+#[rtype(result = "()")]
+pub(super) struct Ring;
+
 macro_rules! till {
-    ($name:ident { $($(#[$attribute:meta])* $field:ident: $type:ty = $value:expr),* }) => {
+    ($name:ident, $bell:ident { $($(#[$attribute:meta])* $field:ident: $type:ty = $value:expr),* }) => {
+        #[derive(Clone, Default, Serialize, Deserialize)]
+        pub(super) struct $bell(u64);
+
+        impl Update<Ring> for $bell {
+            fn update(&mut self, _: Ring, _: &mut ApplyContext<'_>) {
+                self.0 += 1;
+            }
+        }
+
+        replicated_actor!($bell { commands { ring: Ring } });
+
         #[derive(Clone, Serialize, Deserialize)]
         pub(super) struct $name {
             price: u64,
@@ -56,7 +73,11 @@ macro_rules! till {
 
             fn apply(&mut self, ctx: &mut ApplyContext<'_>, Payment { id, memo }: Payment) -> Booking {
                 let fee = observe(|seen| if seen.runs_new_build_with(Mistake::Rule) { 5 } else { 1 });
-                let cents = self.price - fee + observe(|seen| seen.take_flaw());
+                let flaw = observe(|seen| seen.take_flaw());
+                if observe(|seen| seen.sends_message_with(flaw)) {
+                    ctx.send::<$bell>("bell", Ring);
+                }
+                let cents = self.price - fee + flaw;
                 let booking = Booking { index: ctx.index().get(), id, cents };
                 self.bookings.push(booking);
                 self.memo = memo;
@@ -76,14 +97,17 @@ fn seven() -> u64 {
     7
 }
 
-till!(Till {
-    #[serde(default = "seven")]
-    removed: u64 = 7,
-    drawer: u32 = 3
-});
-till!(SafelyChangedTill { drawer: Option<u32> = Some(3), #[serde(default = "seven")] added: u64 = 7 });
-entities!(pub(super) Tills { till: Till });
-entities!(pub(super) SafelyChangedTills { till: SafelyChangedTill });
+till!(
+    Till,
+    Bell {
+        #[serde(default = "seven")]
+        removed: u64 = 7,
+        drawer: u32 = 3
+    }
+);
+till!(SafelyChangedTill, NewBell { drawer: Option<u32> = Some(3), #[serde(default = "seven")] added: u64 = 7 });
+entities!(pub(super) Tills { till: Till, bell: Bell });
+entities!(pub(super) SafelyChangedTills { till: SafelyChangedTill, bell: NewBell });
 
 /// A client of any build. `None` stands for an error.
 pub(super) trait TillClient {

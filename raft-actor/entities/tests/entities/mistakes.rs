@@ -1,0 +1,128 @@
+//! Handlers that are changed, or are not deterministic.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use actix::Message;
+use futures_util::future::try_join_all;
+use raft_actor::RaftAdmin;
+use raft_actor::handle::{CannotApplyCause, RepairOptions};
+use raft_actor_entities::prelude::*;
+use raft_actor_entities::{EntityHost, EntityTypes};
+use raft_test_support::wait::{eventually_async, wait_until};
+use serde::{Deserialize, Serialize};
+
+use crate::builds::{Site, Sum};
+use crate::office::{Outcome, PATIENCE, in_time};
+
+/// Moves one to another entity.
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "()")]
+struct Pay(String);
+
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "()")]
+struct Credit;
+
+/// `$pays` decides whether a payment happens.
+macro_rules! build {
+    ($types:ident, $name:ident, $pays:expr) => {
+        #[derive(Clone, Default, Serialize, Deserialize)]
+        struct $name(i64);
+
+        impl Update<Pay> for $name {
+            fn update(&mut self, Pay(to): Pay, ctx: &mut ApplyContext<'_>) {
+                if $pays(&*to) {
+                    self.0 -= 1;
+                    ctx.send::<Self>(to, Credit);
+                }
+            }
+        }
+
+        impl Update<Credit> for $name {
+            fn update(&mut self, _: Credit, _: &mut ApplyContext<'_>) {
+                self.0 += 1;
+            }
+        }
+
+        impl Answer<Sum> for $name {
+            fn answer(&self, _: Sum, _: &QueryContext) -> i64 {
+                self.0
+            }
+        }
+
+        replicated_actor!($name { commands { pay: Pay, credit: Credit } queries { sum: Sum } });
+        entities!($types { account: $name });
+    };
+}
+
+/// Only the first member that applies a payment to "lucky" makes it. That is nearly always the leader.
+static IS_LUCKY: AtomicBool = AtomicBool::new(true);
+
+build!(Bank, Account, |_| true);
+build!(FrozenBank, FrozenAccount, |_| false);
+build!(LuckyBank, LuckyAccount, |to| to != "lucky" || IS_LUCKY.swap(false, Ordering::Relaxed));
+
+async fn start<T: EntityTypes>(site: &Site, hosts: u64) -> Outcome<Vec<EntityHost<T>>> {
+    Ok(try_join_all((1..=hosts).map(|id| EntityHost::start(site.host(id).strict(), EntityOptions::new(1)))).await?)
+}
+
+async fn member<T: EntityTypes>(host: &EntityHost<T>) -> RaftAdmin {
+    eventually_async("the shard runs", async || host.admin().host().admins().get(1).cloned()).await
+}
+
+/// Returns a stopped host that has paid one from "a" to "b".
+async fn paid() -> Outcome<Site> {
+    let site = Site::of(1)?;
+    let host = start::<Bank>(&site, 1).await?.remove(0);
+    host.entities().with_timeout(PATIENCE).entity::<Account>("a").call(Pay("b".into())).await?;
+    host.admin().wait_until_delivered().await?;
+    host.shutdown().await;
+    Ok(site)
+}
+
+#[actix_rt::test]
+async fn handler_that_no_longer_sends_changes_nothing_after_a_clean_stop() -> Outcome {
+    let site = paid().await?;
+    let host = start::<FrozenBank>(&site, 1).await?.remove(0);
+    let [payer, payee] = ["a", "b"].map(|key| host.entities().with_timeout(PATIENCE).entity::<FrozenAccount>(key));
+    assert_eq!([payer.ask(Sum).await?, payee.ask(Sum).await?], [-1, 1]);
+    Ok(())
+}
+
+#[actix_rt::test]
+async fn calls_and_readiness_say_that_no_member_can_apply_the_log() -> Outcome {
+    let site = paid().await?;
+    site.remove_files(1, "state-at-stop")?;
+    let host = start::<FrozenBank>(&site, 1).await?.remove(0);
+    let shard = member(&host).await;
+    wait_until(|| shard.status().cannot_apply.is_some() && shard.status().leader_id.is_none()).await;
+    let payer = host.entities().with_timeout(Duration::from_secs(3)).entity::<FrozenAccount>("a");
+    for error in [payer.ask(Sum).await.map(drop), payer.call(Pay("b".into())).await].map(Result::unwrap_err) {
+        assert_eq!(error.http_status_and_name(), (503, "cannot_apply"), "{error}");
+    }
+    let not_ready = host.admin().with_timeout(PATIENCE).check_ready().await.expect_err("no shard serves");
+    assert_eq!(not_ready.error, "member_failed", "{not_ready}");
+    Ok(())
+}
+
+#[actix_rt::test]
+async fn majority_outvotes_a_leader_whose_message_it_has_not_sent() -> Outcome {
+    let site = Site::of(3)?;
+    let hosts = start::<LuckyBank>(&site, 3).await?;
+    let members = futures_util::future::join_all(hosts.iter().map(member)).await;
+    let account = |key: &str| hosts[0].entities().with_timeout(PATIENCE).entity::<LuckyAccount>(key);
+    account("a").call(Pay("lucky".into())).await?;
+    let is_outvoted = |member: &RaftAdmin| {
+        member.status().cannot_apply.as_ref().is_some_and(|its| its.cause == CannotApplyCause::Diverged)
+    };
+    wait_until(|| members.iter().any(is_outvoted)).await;
+    let healthy = members.iter().find(|member| !is_outvoted(member)).ok_or("two are a majority")?;
+    assert_eq!(account("a").ask(Sum).await?, 0);
+
+    healthy.with_timeout(PATIENCE).repair(healthy.status().node_id, RepairOptions::default()).await?;
+    account("a").call(Pay("b".into())).await?;
+    in_time(account("b").ask_until(Sum, |sum| *sum == 1)).await?;
+    assert!(healthy.with_timeout(PATIENCE).check_state().await?.agree);
+    Ok(())
+}
