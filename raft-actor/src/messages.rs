@@ -223,7 +223,7 @@ macro_rules! replicated_actor {
                 $(state.$feed.forget_due(ctx);)*
                 match __support::earliest_field(fields, |field| __next_deadline(state, field)) {
                     $(Some(__TimerField::$timers) => {
-                        if let Some(message) = state.$timers.pop_due(ctx) {
+                        if let Some(message) = state.$timers.pop_due(ctx).filter(|due| __support::begin_timer(ctx, ::core::stringify!($timers), due)) {
                             let _ = $crate::messages::Update::update(state, message, ctx);
                         }
                     })*
@@ -384,6 +384,11 @@ pub mod support {
     #[derive(Message)]
     #[rtype(result = "()")]
     pub enum NoMessage {}
+
+    /// Returns whether to run the handler of this timer, which the operator may have dropped.
+    pub fn begin_timer<M>(ctx: &mut ApplyContext<'_>, field: &'static str, _: &M) -> bool {
+        ctx.begin_timer(field, std::any::type_name::<M>())
+    }
 
     pub fn record_worker_step(ctx: &mut ApplyContext<'_>) {
         ctx.outboxes.has_stepped = true;

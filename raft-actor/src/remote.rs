@@ -24,6 +24,11 @@ pub const GROUP: GroupId = crate::host::GROUP;
 /// cluster remembers this many answers of each client.
 pub const SESSION_WINDOW: u64 = sessions::ANSWERS_MAX as u64;
 
+/// Returns whether an encoded response says that the handler of its command has [panicked](crate::WriteError::Panicked).
+pub fn is_panic(response: &[u8]) -> bool {
+    response == crate::callers::PANICKED
+}
+
 /// The error for a command, query or answer that cannot be encoded or decoded, and for a [`Sequence`] with impossible
 /// numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

@@ -48,5 +48,8 @@ pub const JOB_SIZES: u32 = 4;
 /// because older builds can load a repaired state.
 pub const REPAIRS: u32 = 5;
 
+/// Since 0.1.4. An entry can say that a handler of its command has [failed](crate::HostBuilder::supervised).
+pub const SUPERVISION: u32 = 5;
+
 /// The newest revision that this version of the library understands. It rises with later versions.
 pub const NEWEST: u32 = 5;

@@ -85,6 +85,7 @@ impl CommandLine {
             Some("init") => Some(|node, out| init::run(node, out, false)),
             Some("groups") => Some(groups::groups),
             Some("check") => Some(groups::check),
+            Some("drop-timer") => Some(groups::drop_timer),
             Some(name @ ("restore" | "recover" | "entities" | "locate" | "move" | "purge")) if group.is_some() => {
                 let message = format!("{name} acts on a whole data directory or cluster, so it takes no --group");
                 RaftCtl::command().error(clap::error::ErrorKind::ArgumentConflict, message).exit()

@@ -10,12 +10,14 @@ use super::{Failure, Printer, shard_table, shards};
 const GROUPS_AT_ONCE: usize = 16;
 
 /// Returns the subcommands.
-pub(super) fn commands() -> [clap::Command; 2] {
+pub(super) fn commands() -> [clap::Command; 3] {
     [
         clap::Command::new("groups")
             .about("Shows the Raft groups of the node given by --node, or all shards of its cluster, with their leaders and problems"),
         clap::Command::new("check")
             .about("Compares the states of all members at one index, in each group. The exit code is 1 if they differ, or if one could not be compared"),
+        clap::Command::new("drop-timer")
+            .about("Deletes the timer whose handler panics, for good. Give --node the leader, whose status shows that timer"),
     ]
 }
 
@@ -38,6 +40,11 @@ pub(super) fn groups(node: &NodeClient, out: Printer) -> Result<(), Failure> {
         lines.join("\n")
     };
     out.print(text, rows(&listing))
+}
+
+pub(super) fn drop_timer(node: &NodeClient, out: Printer) -> Result<(), Failure> {
+    let answer = node.post("/raft/drop-timer", &Value::Null)?;
+    out.print(|| format!("dropped {}", format_cell(&answer["dropped"])), [answer.clone()])
 }
 
 fn format_table(listing: &Value) -> String {

@@ -51,6 +51,12 @@ pub(super) fn format_status(status: &Value) -> String {
     if let Some(ids) = format_ids(&status["diverged"]) {
         row("diverged", format!("the state of node {ids} differed in the last check; raftctl check says more"));
     }
+    if let Some(count) = status["handler_panics"].as_u64() {
+        row("panics", format!("{count} since the start of this node; its log names the handlers"));
+    }
+    if let Some(timer) = status["failing_timer"].as_str() {
+        row("failing timer", format!("{timer} panics, and later timers wait. Correct it, or run raftctl drop-timer"));
+    }
     for slow in status["slow"].as_array().into_iter().flatten() {
         let (part, node, ms) = (format_cell(&slow["part"]).replace('_', " "), &slow["node_id"], &slow["delay_ms"]);
         let of = if part == "link" { "to" } else { "of" };

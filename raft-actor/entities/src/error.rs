@@ -108,6 +108,10 @@ pub enum EntityError {
         /// The limit.
         bytes_max: usize,
     },
+    /// The handler of the call has panicked in a [supervised](crate::EntityOptions::supervised) program.
+    #[error("the handler of this call has panicked; see the log of the shard's leader. Nothing was applied")]
+    #[non_exhaustive]
+    Panicked {},
     /// The handler of the query has panicked, or its answer cannot be encoded.
     #[error("the query has panicked, or its answer cannot be encoded; see the log of the shard's leader")]
     #[non_exhaustive]
@@ -164,6 +168,7 @@ impl EntityError {
             Self::TooLarge { .. } => (413, "too_large"),
             Self::KeyReused {} => (422, "key_reused"),
             Self::ResultErased {} => (410, "result_erased"),
+            Self::Panicked {} => (500, "handler_panicked"),
             Self::QueryFailed {} | Self::BadResponse { .. } | Self::NotAHost {} => (500, "bad_response"),
         }
     }
@@ -190,6 +195,7 @@ impl EntityError {
             | Self::Restoring {}
             | Self::BadRequest {}
             | Self::TooLarge { .. }
+            | Self::Panicked {}
             | Self::QueryFailed {} => false,
         }
     }
@@ -220,6 +226,7 @@ impl RequestError for EntityError {
             | Self::NotAHost {}
             | Self::TooLarge { .. }
             | Self::QueryFailed {}
+            | Self::Panicked {}
             | Self::BadResponse { .. }
             | Self::HostStopped { .. } => false,
         }
@@ -242,6 +249,7 @@ impl From<Refusal> for EntityError {
             Refusal::Restoring | Refusal::NotYet => Self::Restoring {},
             Refusal::BadResult => Self::BadResponse { maybe_applied: true },
             Refusal::QueryFailed => Self::QueryFailed {},
+            Refusal::Panicked => Self::Panicked {},
             Refusal::Malformed
             | Refusal::NotEmpty
             | Refusal::Superseded
@@ -445,6 +453,7 @@ impl From<Refusal> for AdminError {
             | Refusal::TooManyKeys
             | Refusal::Restoring
             | Refusal::QueryFailed
+            | Refusal::Panicked
             | Refusal::Malformed => Self::Shard(refusal.into()),
         }
     }

@@ -18,6 +18,7 @@ pub struct EntityOptions {
     pub(crate) moves_max: usize,
     pub(crate) queue_bytes_max: u64,
     pub(crate) awaits_restore: bool,
+    pub(crate) is_supervised: bool,
     pub(crate) awaited_hosts: Hosts,
     pub(crate) takes_spares: bool,
     /// A larger message travels in pieces. Simulations lower it.
@@ -37,6 +38,7 @@ impl EntityOptions {
             moves_max: 2,
             queue_bytes_max: 4 << 20,
             awaits_restore: false,
+            is_supervised: false,
             awaited_hosts: Hosts::new(),
             takes_spares: false,
             busy_batches: 32,
@@ -66,6 +68,12 @@ impl EntityOptions {
     /// counts with 64 bytes beyond its encoded size. Default: 4 MiB. It counts only when the cluster is founded.
     pub fn queue_bytes_max(mut self, bytes: u64) -> Self {
         self.queue_bytes_max = bytes;
+        self
+    }
+
+    /// Makes the hosts strict and [supervised](raft_actor::HostBuilder::supervised), as their builders or their `Server` can.
+    pub fn supervised(mut self) -> Self {
+        self.is_supervised = true;
         self
     }
 

@@ -211,6 +211,11 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
         self.host(|host, _| host.strict())
     }
 
+    /// Makes the program strict and [supervised](HostBuilder::supervised): a handler that panics fails its own call, and changes nothing.
+    pub fn supervised(self) -> Self {
+        self.host(|host, _| host.supervised())
+    }
+
     /// Changes the settings of each node, after the options have been applied. Leave its id, directory and transport as they are.
     pub fn host(mut self, adjust: impl Fn(HostBuilder, &O) -> HostBuilder + Send + Sync + 'static) -> Self {
         self.adjust_host.push(Box::new(adjust));

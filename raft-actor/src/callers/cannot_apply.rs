@@ -32,11 +32,22 @@ pub enum CannotApplyCause {
     Diverged,
     /// It waits for the state of another member, during a [repair](crate::RaftAdmin::repair).
     AwaitsRepair,
+    /// It is [supervised](crate::HostBuilder::supervised), and a handler has panicked that the leader has not marked as failed.
+    Panicked,
 }
 
 impl UndecodableEntry {
     pub(crate) fn new(cause: CannotApplyCause, index: LogIndex, reason: impl Into<Arc<str>>) -> Self {
         Self { index, reason: reason.into(), cause }
+    }
+
+    /// Callers see the reason, so it lacks the text of the panic.
+    pub(crate) fn of_panic(index: LogIndex) -> Self {
+        let reason = format!(
+            "a handler has panicked at entry {index}, so this node serves nothing, and only votes and stores the log. Its standard error \
+             has the panic. Start it with a corrected build; see docs/guide/STATE_MACHINES.md#supervision"
+        );
+        Self::new(CannotApplyCause::Panicked, index, reason)
     }
 
     /// Returns what has happened and what to do, in whole sentences.

@@ -182,6 +182,10 @@ pub enum WriteError {
     )]
     #[non_exhaustive]
     ResultErased {},
+    /// The handler of the command has panicked in a [supervised](crate::HostBuilder::supervised) program. Nothing was applied.
+    #[error("the handler of this command has panicked; see the log of the leader. Nothing was applied")]
+    #[non_exhaustive]
+    Panicked {},
 }
 
 impl WriteError {
@@ -205,6 +209,7 @@ impl WriteError {
             | Self::BadKey {}
             | Self::TooManyKeys {}
             | Self::KeysNeedUpgrade {}
+            | Self::Panicked {}
             | Self::TooLarge { .. } => false,
         }
     }
@@ -229,6 +234,7 @@ impl WriteError {
             Self::TooLarge { .. } => (413, "too_large"),
             Self::KeyReused {} => (422, "key_reused"),
             Self::BadResponse {} => (500, "bad_response"),
+            Self::Panicked {} => (500, "handler_panicked"),
         }
     }
 
@@ -254,6 +260,7 @@ impl WriteError {
             | Self::BadKey {}
             | Self::TooManyKeys {}
             | Self::KeysNeedUpgrade {}
+            | Self::Panicked {}
             | Self::TooLarge { .. } => Self::Unknown {},
         }
     }
@@ -279,6 +286,7 @@ impl WriteError {
             | Self::BadKey {}
             | Self::TooManyKeys {}
             | Self::KeysNeedUpgrade {}
+            | Self::Panicked {}
             | Self::ResultErased {}
             | Self::Unknown {} => None,
         }
@@ -416,6 +424,7 @@ impl From<Failure> for WriteError {
             Failure::TooLarge { bytes, bytes_max } => Self::TooLarge { bytes, bytes_max },
             Failure::CannotApply { index, reason, maybe_applied } => Self::CannotApply { index, reason, maybe_applied },
             Failure::SessionExpired => Self::SessionExpired {},
+            Failure::Panicked => Self::Panicked {},
             Failure::Key(KeyRefusal::Reused) => Self::KeyReused {},
             Failure::Key(KeyRefusal::TooMany) => Self::TooManyKeys {},
             Failure::Key(KeyRefusal::ResultErased) => Self::ResultErased {},
@@ -439,6 +448,7 @@ impl From<Failure> for ReadError {
             Failure::TimedOut { .. }
             | Failure::SessionExpired
             | Failure::Key(_)
+            | Failure::Panicked
             | Failure::Unknown
             | Failure::UnknownToLeader => Self::TimedOut {},
             Failure::ShuttingDown => Self::ShuttingDown {},

@@ -1,4 +1,4 @@
-//! Why a command with an idempotency key gets no response.
+//! Why a command in the log gets no response.
 
 use bytes::Bytes;
 
@@ -6,6 +6,9 @@ use crate::encoding::NOT_PLAIN;
 
 /// Stands in the place of the form of an encoded value. No value has this form.
 const NO_VALUE: u8 = 0xff;
+
+/// Stands for the response of a command whose handler has panicked, in a session and on the way to another node.
+pub(crate) const PANICKED: &[u8] = &[NOT_PLAIN, NO_VALUE, 4];
 
 /// [`ForwardError`](crate::envelope::ForwardError) cannot grow, so a refusal travels to another node as an answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

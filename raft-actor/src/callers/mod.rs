@@ -36,7 +36,7 @@ pub use transfer_error::TransferError;
 pub(crate) use answers::{AnswerSink, SingleCaller};
 pub(crate) use barrier::ReadBarrier;
 pub(crate) use failure::{DEFAULT_TIMEOUT, Failure};
-pub(crate) use key_refusal::KeyRefusal;
+pub(crate) use key_refusal::{KeyRefusal, PANICKED};
 pub(crate) use request::RequestKind;
 pub(crate) use slot_range::ReplySink;
 pub(crate) use waiting::WaitingCallers;

@@ -363,6 +363,7 @@ impl RequestError for WriteError {
             | Self::KeyReused {}
             | Self::BadKey {}
             | Self::ResultErased {}
+            | Self::Panicked {}
             | Self::BadResponse {} => false,
         }
     }

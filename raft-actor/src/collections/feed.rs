@@ -11,6 +11,7 @@ use crate::clock::millis;
 use crate::encoding::{SizeInBuild, content_size, encoded_size};
 use crate::revision;
 use crate::state_machine::ApplyContext;
+use crate::state_machine::supervision::is_rehearsing;
 
 mod reserve;
 
@@ -233,7 +234,10 @@ impl<E: Clone + Serialize> Feed<E> {
         while self.events.len() as u64 > self.events_max || self.bytes.0 > self.bytes_max {
             let compacted = self.compacted;
             let Some(event) = self.pop_oldest_if(|index| index < latest) else { return };
-            self.reserve.take(event, compacted, ctx.time());
+            // A fork shares with its state what the consumers have asked for, and would use that up.
+            if !is_rehearsing() {
+                self.reserve.take(event, compacted, ctx.time());
+            }
         }
     }
 

@@ -24,6 +24,8 @@ pub(crate) enum DirectRequest {
     Wait(Waiter),
     Purge(super::MemberPurgeRequest),
     Repair(super::RepairCall),
+    /// Drop the timer that fails, within this time.
+    DropTimer(Duration, OneshotSender<Result<String, super::DropTimerError>>),
     /// Write the command only if this node leads in this term.
     WriteAsLeader(Term, WriteBatch),
     /// Compare the states of all members.

@@ -63,6 +63,8 @@ impl Metrics {
         ] {
             self.counter(name, help, count);
         }
+        let help = "Panics of handlers in the groups that this node has led. Each has failed one call, or lets a message or a timer wait.";
+        self.counter("raft_handler_panics_total", help, groups.iter().map(|group| group.status().handler_panics).sum());
         let help = "Nodes that refuse this one or are refused by it, because they belong to another cluster.";
         self.gauge("raft_nodes_of_other_clusters", help, node.conflicts().len() as u64);
         let commit = Latency::sum_of(groups.iter().map(|group| &*group.node.latencies.commit));

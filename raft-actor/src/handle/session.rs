@@ -276,6 +276,10 @@ impl RetriedCommand {
 
     /// Begins the next attempt, or returns the error for the caller.
     fn retry(&mut self, error: WriteError, now: Time) -> Result<(), WriteError> {
+        // The session remembers this failure, so it is also that of all earlier attempts.
+        if matches!(error, WriteError::Panicked {}) {
+            return Err(error);
+        }
         self.attempts.on_write_error(error, (self.attempt_deadline..self.deadline).contains(&now))?;
         let could_open = command::client_opening_session(&self.framed).is_some();
         let may_open = could_open && self.may_still_open(now).ok_or(WriteError::SessionExpired {})?;
@@ -300,7 +304,9 @@ impl RetriedCommand {
     fn finish(&mut self, error: Option<&WriteError>) {
         let Some(own) = self.outstanding.take() else { return };
         match error {
-            None => own.record_answer(self.attempts.first_sent_at().unwrap_or_default()),
+            None | Some(WriteError::Panicked {}) => {
+                own.record_answer(self.attempts.first_sent_at().unwrap_or_default())
+            }
             // The other commands in progress under the old name will fail in the same way.
             Some(WriteError::SessionExpired {}) => {
                 _ = own.with_session(|session| *session = own.client.names.new_session())

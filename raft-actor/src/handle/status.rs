@@ -15,6 +15,10 @@ use crate::clock::millis;
 /// Maximum length of [`Status::log_terms`].
 const LOG_TERMS_MAX: usize = 16;
 
+fn is_zero(count: &u64) -> bool {
+    *count == 0
+}
+
 /// The state of a group member, as the member itself sees it. All fields are from the same moment.
 ///
 /// It serializes to the JSON of `GET /raft/status`.
@@ -100,6 +104,12 @@ pub struct Status {
     /// them. The JSON leaves out an empty list.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub diverged: Vec<NodeId>,
+    /// How often a handler has [panicked](crate::HostBuilder::supervised) while this node led, since its start. The JSON leaves out 0.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub handler_panics: u64,
+    /// The timer that waits because its handler panics. Only the leader knows it, and can [drop](super::RaftAdmin::drop_failing_timer) it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failing_timer: Option<String>,
     /// The members, possibly including this one, whose present process counts towards no majority although the configuration
     /// names its node. The JSON leaves out an empty list.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -248,6 +258,8 @@ impl Status {
             longest_silence: core.longest_silence,
             slow: Vec::new(),
             diverged: Vec::new(),
+            handler_panics: 0,
+            failing_timer: None,
             uncounted: Vec::new(),
             awaited_founders: Vec::new(),
         }

@@ -57,6 +57,7 @@ pub(super) struct MachineTraits {
     pub(super) has_digest: bool,
     pub(super) is_strict: bool,
     pub(super) is_in_memory: bool,
+    pub(super) can_fork: bool,
 }
 
 /// The [`RequestQueue`] of any state machine.
@@ -113,6 +114,7 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
             has_digest: own.is_some() || (is_in_memory && S::loader_of_new_state().is_some()),
             is_strict: own.is_some_and(|digest| digest.makes_strict()),
             is_in_memory,
+            can_fork: is_in_memory && self.0.fork().is_some(),
         }
     }
 

@@ -175,6 +175,12 @@ impl HostActor {
         let MemberPlace { thread, address, machines } = self.group_threads.place_member();
         let build = resources.executable.map(|executable| Build::new(executable, traits.type_name, machine.version));
         let digests = traits.has_digest.then(|| Arc::new(RecentDigests::new(config.command_comparison_time)));
+        let (halts_at_panic, is_supervised) =
+            (config.is_supervised && traits.is_in_memory, config.is_supervised && traits.can_fork);
+        if config.is_supervised && !is_supervised {
+            tracing::warn!(node = %resources.node, %group,
+                "this state is on disk or has no Snapshot::fork, so its commands cannot be rehearsed, and a panic in apply ends the service");
+        }
         let guard = GuardSetup {
             node: Some(resources.node),
             build,
@@ -218,6 +224,7 @@ impl HostActor {
                 sessions: sessions.clone(),
                 stored: loaded.stored,
                 limit: apply_limit,
+                halts_at_panic,
                 feedback: MachineReportRecipients { applied, stopped, snapshots: node.recipient() },
                 snapshots,
                 saves_here: resources.is_on_one_thread,
@@ -227,7 +234,8 @@ impl HostActor {
                 apply_times,
                 exists,
             };
-            let needed_revision = machine.initial.needed_revision;
+            let needed_revision =
+                machine.initial.needed_revision.max(if is_supervised { crate::revision::SUPERVISION } else { 0 });
             let initial_digest = machine.initial_digest.and_then(|digest| digest.compute(&|| true).ok());
             let initial_state_entry = machine.initial.into_entry(build, initial_digest.map(|hash| hash.whole));
             let preamble_note = machine.preamble_note;
@@ -275,6 +283,7 @@ impl HostActor {
                 divergence,
                 unproven_before,
                 is_unchecked,
+                is_supervised,
                 data_dir: resources.data_dir.clone(),
                 run: seed,
             })
@@ -398,6 +407,7 @@ fn start_machine(
         take_snapshot: addr.clone().recipient(),
         record_limit: addr.clone().recipient(),
         guard: addr.clone().recipient(),
+        rehearse: addr.clone().recipient(),
         erase: addr.clone().recipient(),
         restore: addr.recipient(),
     }

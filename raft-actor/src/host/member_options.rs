@@ -42,6 +42,7 @@ pub(crate) struct MemberOptions {
     pub(crate) spreads_leaders: Option<bool>,
     pub(crate) check_state_every: Option<Duration>,
     pub(crate) is_strict: bool,
+    pub(crate) is_supervised: bool,
     pub(crate) accepts_replay_of: Option<Arc<str>>,
     pub(crate) command_comparison_time: Option<Duration>,
     pub(crate) log_tail_entries: Option<u64>,
@@ -78,6 +79,7 @@ pub(super) struct MemberConfig {
     pub(super) spreads_leaders: bool,
     pub(super) check_state_every: Option<Duration>,
     pub(super) is_strict: bool,
+    pub(super) is_supervised: bool,
     pub(super) accepts_replay_of: Option<Arc<str>>,
     pub(super) command_comparison_time: Duration,
     pub(super) queue_limits: QueueLimits,
@@ -112,6 +114,7 @@ impl MemberOptions {
             spreads_leaders: self.spreads_leaders.or(host.spreads_leaders),
             check_state_every: self.check_state_every.or(host.check_state_every),
             is_strict: self.is_strict || host.is_strict,
+            is_supervised: self.is_supervised || host.is_supervised,
             accepts_replay_of: self.accepts_replay_of.clone().or_else(|| host.accepts_replay_of.clone()),
             command_comparison_time: self.command_comparison_time.or(host.command_comparison_time),
             snapshot_entries: self.snapshot_entries.or(host.snapshot_entries),
@@ -158,6 +161,7 @@ impl MemberOptions {
             spreads_leaders: self.spreads_leaders.unwrap_or(false),
             check_state_every: self.check_state_every,
             is_strict: self.is_strict,
+            is_supervised: self.is_supervised,
             accepts_replay_of: self.accepts_replay_of.clone(),
             command_comparison_time: self.command_comparison_time.unwrap_or_default(),
             queue_limits: self.queue_limits,
@@ -295,6 +299,15 @@ macro_rules! member_option_setters {
         pub fn strict(mut self) -> Self {
             self.member.is_strict = true;
             self
+        }
+
+        /// Makes the program [strict](Self::strict) and *supervised*: a handler that panics fails its own call, and changes nothing.
+        ///
+        /// The leader first runs each command on a clone of the state. So a handler must change nothing outside the state, and clones
+        /// must share no mutable data. See [STATE_MACHINES](crate::manual::guide::state_machines#supervision).
+        pub fn supervised(mut self) -> Self {
+            self.member.is_supervised = true;
+            self.strict()
         }
 
         /// Lets the member go on if its replay of the log gives another state than the build with this name had. **The results of past

@@ -97,6 +97,8 @@ pub(super) enum Order {
     ProposeAsLeader(Term, WriteBatch),
     /// Propose an entry for which no caller waits.
     Propose(OwnEntry),
+    /// Begin the next rehearsal, or pass on the commands that wait for one.
+    Rehearse,
     /// Answer these reads once the entries through this index are applied.
     ReadAt(LogIndex, WaitingCallers),
     /// The state machine has applied entries within a function call.

@@ -21,6 +21,7 @@ use crate::handle::{
 use crate::log_storage::{DiskSpaceNotice, StorageFailed};
 use crate::replication::{DataForPeerUnreadable, PeerUnreachable, SnapshotReceived};
 use crate::state_machine::guard::GuardNotice;
+use crate::state_machine::supervision::Rehearsed;
 use crate::state_machine::{Applied, SnapshotDone, StateMachineStopped};
 use crate::transport::{ClientRequest, DirectoryId, FlowControlCredit, Outbound};
 
@@ -58,7 +59,7 @@ member_messages! {
         DirectRequest, TransferLeadership, RequestSnapshot, RequestSnapshotFile, RequestSnapshotStream, SubscribeWithStatus,
         // From work that the member has started on other threads.
         SendReply, EntriesRead, AlarmAnswered, SnapshotCopied, SnapshotDamaged;
-    boxed: ChangeMembership, SnapshotReceived, RepairMessage, RepairNotice;
+    boxed: ChangeMembership, SnapshotReceived, RepairMessage, RepairNotice, Rehearsed;
 }
 
 /// Another member of the group has sent a message.

@@ -201,6 +201,7 @@ parts! {
     removal: membership::removal::OwnRemovalState => run(status),
     leader_only: requests::leader_only::WritesHeldAtLeader => run(),
     machine_alarm: time::alarm::MachineAlarm => run(log_time),
+    rehearsals: requests::rehearsals::Rehearsals => run(status),
     waiting_reads: requests::waiting_reads::WaitingReads => run(leader_has),
     speeds: speed::Speeds => run(own_speed, status),
     leader_spread: membership::leader_spread::LeaderSpread => run(),

@@ -165,7 +165,10 @@ impl Repairs {
                     StepOutcome::Failed(entry.explanation().to_string())
                 }
                 // This member will never reach the entry by itself.
-                Some(entry) if entry.cause == CannotApplyCause::ReplayDiffers && self.awaited.is_none() => {
+                Some(entry)
+                    if matches!(entry.cause, CannotApplyCause::ReplayDiffers | CannotApplyCause::Panicked)
+                        && self.awaited.is_none() =>
+                {
                     self.await_state(cx, index);
                     StepOutcome::Pending
                 }

@@ -36,6 +36,7 @@ pub(crate) struct MachineAddresses {
     pub(crate) restore: Recipient<RestoreSnapshot>,
     pub(crate) record_limit: Recipient<RecordApplyLimit>,
     pub(crate) guard: Recipient<GuardOrder>,
+    pub(crate) rehearse: Recipient<crate::state_machine::supervision::Rehearse>,
     pub(crate) erase: Recipient<crate::state_machine::purge::EraseDeleted>,
 }
 
@@ -130,6 +131,8 @@ pub(crate) struct MemberSetup {
     pub(crate) unproven_before: LogIndex,
     /// Whether the state needs a check even before a command changes it.
     pub(crate) is_unchecked: bool,
+    /// Whether the member rehearses commands while it leads.
+    pub(crate) is_supervised: bool,
     pub(crate) data_dir: Option<(Arc<dyn crate::log_storage::disk::Disk>, std::path::PathBuf)>,
     /// A number that differs each time the node starts.
     pub(crate) run: u64,

@@ -40,6 +40,8 @@ pub(super) struct StatusPublisher {
     losses_reported: u64,
     slow: Vec<Slowness>,
     diverged: Box<[NodeId]>,
+    handler_panics: u64,
+    failing_timer: Option<Box<str>>,
     uncounted: Box<[UncountedMember]>,
     awaited_founders: Box<[NodeId]>,
     /// The term that this member leads.
@@ -61,6 +63,8 @@ impl StatusPublisher {
             losses_reported: 0,
             slow: Vec::new(),
             diverged: Box::default(),
+            handler_panics: 0,
+            failing_timer: None,
             uncounted: Box::default(),
             awaited_founders: Box::default(),
             led_term: None,
@@ -87,6 +91,13 @@ impl StatusPublisher {
     pub(super) fn set_diverged(&mut self, members: &BTreeSet<NodeId>) {
         if !members.iter().eq(&self.diverged) {
             self.diverged = members.iter().copied().collect();
+            self.mark_urgent();
+        }
+    }
+
+    pub(super) fn set_failing_handlers(&mut self, panics: u64, timer: Option<&str>) {
+        if (self.handler_panics, self.failing_timer.as_deref()) != (panics, timer) {
+            (self.handler_panics, self.failing_timer) = (panics, timer.map(Box::from));
             self.mark_urgent();
         }
     }
@@ -197,6 +208,8 @@ impl StatusPublisher {
         status.was_removed = self.was_removed;
         status.slow.clone_from(&self.slow);
         status.diverged = self.diverged.to_vec();
+        (status.handler_panics, status.failing_timer) =
+            (self.handler_panics, self.failing_timer.as_deref().map(String::from));
         status.uncounted = self.uncounted.to_vec();
         status.awaited_founders = self.awaited_founders.to_vec();
         Arc::new(status)

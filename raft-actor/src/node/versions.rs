@@ -130,6 +130,11 @@ impl CommandVersions {
         self.own.revision
     }
 
+    /// Returns the revision of the next entry of a leader that has applied its no-op.
+    pub(super) fn revision_at_end_of_log(&self) -> u32 {
+        self.in_use.revision.max(self.appended.revision)
+    }
+
     pub(super) fn delays_first_command(&self) -> bool {
         self.first_waits_until != Time::NEVER
     }

@@ -17,6 +17,7 @@ use crate::log_storage::directory::{WAL_DIRECTORY, read_identity};
 use crate::log_storage::disk::{Disk, ReadOnlyDisk};
 use crate::log_storage::{LogError, LogWindow, WindowReader};
 use crate::state_machine::command::{self, keyed};
+use crate::state_machine::supervision::mark;
 
 /// Maximum number of entries whose locations are in memory. They take about 30 MB.
 const WINDOW_ENTRIES_MAX: usize = 1 << 19;
@@ -70,6 +71,8 @@ pub struct StoredCommand {
     pub session: Option<(String, u64)>,
     /// The hash of its idempotency key, if it has one. The key itself is not stored.
     pub key_hash: Option<u128>,
+    /// If handlers have [panicked](crate::HostBuilder::supervised), their numbers within the command. Empty if all of it has failed.
+    pub failed_handlers: Option<Vec<u16>>,
 }
 
 impl StoredCommand {
@@ -80,11 +83,13 @@ impl StoredCommand {
 
     /// Returns `None` for an entry of the library itself.
     fn parse(index: LogIndex, term: Term, framed: &[u8]) -> Option<Self> {
+        let (failed_handlers, framed) =
+            mark::split(framed).map_or((None, framed), |(marked, framed)| (Some(marked), framed));
         let parsed = command::parse_past_key(framed)?;
         let bytes = parsed.command?.to_vec();
         let session = parsed.once.map(|(header, _)| (header.client.to_owned(), header.sequence));
         let key_hash = keyed::parse(framed).map(|keyed| u128::from_le_bytes(keyed.key));
-        Some(Self { index, term, bytes, session, key_hash })
+        Some(Self { index, term, bytes, session, key_hash, failed_handlers })
     }
 }
 

@@ -17,8 +17,9 @@ use super::saving::SnapshotFuture;
 use super::sessions::SharedSessions;
 use super::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore};
 use super::streaming::StreamedSnapshot;
+use super::supervision::{Fork, Rehearser};
 use super::waiters::Waiters;
-use super::{ApplyLimit, DueAlarm, HostBudget, StateMachine, Versions};
+use super::{ApplyLimit, Digest, DueAlarm, HostBudget, StateMachine, Versions};
 use crate::callers::{AnswerSink, Failure, StopReason, UndecodableEntry};
 use crate::clock::{Clock, SimulatedWork};
 use crate::latency::Histogram;
@@ -135,6 +136,8 @@ pub(crate) struct MachineActorSetup {
     pub(crate) stored: Option<StoredRecordTracker>,
     /// Records how far the member has ever applied its log. `None` if the member keeps no such record.
     pub(crate) limit: Option<Box<ApplyLimit>>,
+    /// Whether a panic in `apply` only halts the state machine, and does not stop the group.
+    pub(crate) halts_at_panic: bool,
     /// The group's snapshots.
     pub(crate) snapshots: SnapshotStore,
     /// Whether snapshots are written on this actor's thread, because no other thread may be started.
@@ -163,6 +166,9 @@ pub(crate) struct StateMachineActor {
     pub(super) budget: Arc<HostBudget>,
     /// The task of a snapshot that waits for its place in the budget.
     pub(super) waiting_snapshot: Option<SpawnHandle>,
+    pub(super) rehearser: Rehearser,
+    /// The fork has to see all entries, so the node must not bypass this actor.
+    takes_only_messages: bool,
 }
 
 /// The state machine. `None` while it loads a snapshot on another thread: messages to the actor then wait, and the node
@@ -233,6 +239,11 @@ pub(super) trait TypeErasedMachine: Send {
     fn on_verdict(&mut self, index: LogIndex, verdict: Verdict);
     fn resume(&mut self, index: LogIndex);
     fn freeze_at_stop(&mut self) -> Option<SaveAtStop>;
+
+    /// See [`Rehearser`] for these three.
+    fn fork(&self) -> Option<Box<dyn Fork>>;
+    fn digest(&self) -> Digest;
+    fn stop_group(&mut self, reason: StopReason);
 }
 
 /// A state machine on the node's own thread, if `apply` was declared cheap. The node applies committed entries with a
@@ -254,7 +265,7 @@ impl StateMachineActor {
     /// Creates the actor. `views`: where it publishes views of the state for callers on other threads.
     pub(crate) fn new<S: StateMachine>(machine: S, views: Arc<Views<S>>, parts: MachineActorSetup) -> Self {
         let (feedback, clock, saves_here) = (parts.feedback.clone(), parts.clock.clone(), parts.saves_here);
-        let budget = Arc::clone(&parts.budget);
+        let (budget, takes_only_messages) = (Arc::clone(&parts.budget), parts.halts_at_panic);
         let mut owned = Box::new(MachineRunner::new(machine, views, parts));
         owned.publish_view();
         Self {
@@ -265,13 +276,16 @@ impl StateMachineActor {
             has_waiter_task: false,
             budget,
             waiting_snapshot: None,
+            rehearser: Rehearser::default(),
+            takes_only_messages,
         }
     }
 
     /// Lets a node on this thread apply entries with a function call. Returns `None` if applying has to take virtual
     /// time in a simulation.
     pub(crate) fn inline_handle(&self) -> Option<Rc<dyn InlineMachine>> {
-        self.clock.takes_no_time().then(|| Rc::clone(&self.owned) as Rc<dyn InlineMachine>)
+        (self.clock.takes_no_time() && !self.takes_only_messages)
+            .then(|| Rc::clone(&self.owned) as Rc<dyn InlineMachine>)
     }
 
     /// Returns whether the node still runs. Once it has stopped, messages that still wait here must be ignored: the
@@ -302,6 +316,7 @@ impl Handler<Apply> for StateMachineActor {
             return;
         }
         self.simulate_delay(SimulatedWork::Apply { entries: apply.entries.len() }, ctx);
+        self.rehearser.follow(&apply.entries);
         let applied = self.owned.apply_now(apply);
         if let Some(applied) = applied {
             self.feedback.applied.do_send(applied);

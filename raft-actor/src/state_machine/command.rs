@@ -9,6 +9,7 @@
 //! | 3 | a [preamble](super::on_disk::preamble), and no command |
 //! | 5 | the index of a [purge](super::purge) (u64), and no command |
 //! | 6 | the source of a [repair](super::guard::repair) (u64), and no command |
+//! | 7 | the [marks](super::supervision::mark) of failed handlers, then a command of kind 0 or 1 |
 //!
 //! Flags: 1 means that the client may be new. 2 means that no command follows, because the client only extends its
 //! session. The other six bits say how far the leader had committed; see [`note_commit_lag`].

@@ -39,6 +39,7 @@ pub(crate) mod sessions;
 mod snapshot;
 pub(crate) mod snapshots;
 mod streaming;
+pub(crate) mod supervision;
 mod topics;
 mod variants;
 mod versions;
@@ -384,6 +385,9 @@ pub struct ApplyContext<'a> {
     /// Only the framework's own contexts have it.
     variants: Option<&'a mut variants::VariantRecorder>,
     pub(crate) outboxes: nesting::OutboxUse,
+    /// `None` unless the entry has marks, or is rehearsed.
+    handlers: Option<&'a mut supervision::Handlers>,
+    drops_timer: bool,
 }
 
 impl ApplyContext<'_> {
@@ -398,6 +402,8 @@ impl ApplyContext<'_> {
             extension: None,
             variants: None,
             outboxes: nesting::OutboxUse::new(),
+            handlers: None,
+            drops_timer: false,
         }
     }
 

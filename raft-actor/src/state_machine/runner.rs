@@ -20,9 +20,10 @@ use super::saving::{self, SnapshotFuture};
 use super::sessions::{DuplicateCheck, SharedSessions};
 use super::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore};
 use super::streaming::StreamedSnapshot;
+use super::supervision::{Fork, Handlers, mark};
 use super::variants::{ProbeDecoder, VariantRecorder};
 use super::waiters::Waiters;
-use super::{ApplyContext, ApplyLimit, DueAlarm, QueryContext, ReadRequests, StateMachine, Versions, alarm};
+use super::{ApplyContext, ApplyLimit, Digest, DueAlarm, QueryContext, ReadRequests, StateMachine, Versions, alarm};
 use crate::callers::{AnswerSink, CannotApplyCause, Failure, StopReason, UndecodableEntry};
 use crate::clock::Clock;
 use crate::encoding::bytes_to_remember;
@@ -33,6 +34,7 @@ use crate::state_machine::views::{ViewPublisher, Views};
 mod batch;
 mod guarded;
 mod keyed;
+mod supervised;
 
 /// The user's state machine, with its sessions, snapshots and views.
 pub(super) struct MachineRunner<S: StateMachine> {
@@ -73,6 +75,9 @@ pub(super) struct MachineRunner<S: StateMachine> {
     /// Whether the last entry at which it has halted is that of a repair. The state before that entry is sound.
     pub(super) has_halted_for_repair: bool,
     commits_each_command: bool,
+    halts_at_panic: bool,
+    /// `None` unless this is a fork, or the entry that is being applied has marks.
+    handlers: Option<Box<Handlers>>,
     /// Responses of a state machine on disk wait for the end of their batch, because its commit may fail on every member.
     is_on_disk: bool,
     /// Whether it has [deferred](super::OnDisk::commit_or_defer) its last commit.
@@ -119,6 +124,8 @@ impl<S: StateMachine> MachineRunner<S> {
             is_unchecked: parts.guard.starts_unchecked(),
             guard: Some(parts.guard),
             has_halted_for_repair: false,
+            halts_at_panic: parts.halts_at_panic,
+            handlers: None,
             commits_each_command: machine.on_disk().is_some_and(|disk| disk.commits_each_command()),
             is_on_disk: machine.on_disk().is_some(),
             has_deferred_commit: false,
@@ -210,7 +217,10 @@ impl<S: StateMachine> MachineRunner<S> {
             return match (super::purge::index_in_entry(command), repair::source_in_entry(command)) {
                 (Some(through), _) => self.apply_purge(through).map_err(HaltReason::Failed),
                 (None, Some(source)) => self.apply_repair(position.index, source),
-                (None, None) => self.apply_preamble(position.index, command),
+                (None, None) => match mark::split(command) {
+                    Some(parts) => self.apply_marked(position, parts, replies),
+                    None => self.apply_preamble(position.index, command),
+                },
             };
         };
         // Log time is 0 before the first entry with a time stamp. Later, an initial state would undo commands.
@@ -304,6 +314,7 @@ impl<S: StateMachine> MachineRunner<S> {
         self.variants.record(&command);
         let mut ctx = ApplyContext::new(position, Duration::from_millis(self.time_ms), self.version.commands);
         (ctx.revision, ctx.variants) = (self.version.revision, Some(&mut self.variants));
+        ctx.handlers = self.handlers.as_deref_mut();
         self.is_unchecked = true;
         let span = self.watch.enter_span(self.owner.group, position.index);
         let response = self.machine.apply(&mut ctx, command);
@@ -528,6 +539,18 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
 
     fn freeze_at_stop(&mut self) -> Option<SaveAtStop> {
         self.halted.is_none().then(|| self.with_guard(|guard, machine| guard.freeze_at_stop(machine)))?
+    }
+
+    fn fork(&self) -> Option<Box<dyn Fork>> {
+        self.new_fork()
+    }
+
+    fn digest(&self) -> Digest {
+        Digest::of_machine(&self.machine)
+    }
+
+    fn stop_group(&mut self, reason: StopReason) {
+        self.stop(reason);
     }
 }
 

@@ -102,6 +102,12 @@ pub trait Snapshot: Sized {
     fn adopt_initial_state(&mut self, saved: &[u8]) -> io::Result<()> {
         initial_state::adopt(self, saved)
     }
+
+    /// Returns a copy whose changes do not affect this state, on which a [supervised](crate::HostBuilder::supervised) leader rehearses
+    /// commands. Without one, a panic halts the members. A state that gets its snapshots from serde returns its clone.
+    fn fork(&self) -> Option<Self> {
+        None
+    }
 }
 
 impl<T> Snapshot for T
@@ -129,6 +135,10 @@ where
 
     fn loader_of_new_state() -> Option<LoadNew<T>> {
         Some(|input| encoding::read_state(input))
+    }
+
+    fn fork(&self) -> Option<T> {
+        Some(self.clone())
     }
 
     fn digest_by_serde(&self) -> Option<Digest> {

@@ -1,4 +1,4 @@
-//! `GET /raft/groups`, `GET /raft/metrics` and `POST /raft/check`.
+//! `GET /raft/groups`, `GET /raft/metrics`, `POST /raft/check` and `POST /raft/drop-timer`.
 
 use actix_web::body::BoxBody;
 use actix_web::{HttpRequest, HttpResponse, Responder};
@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::{Metrics, Target, explained, request_timeout};
 use crate::RaftAdmin;
-use crate::handle::GroupProblem;
+use crate::handle::{DropTimerError, GroupProblem};
 
 /// Default timeout of a check, which reads the whole state.
 const CHECK_TIMEOUT_MS_DEFAULT: u64 = 60_000;
@@ -46,4 +46,19 @@ impl Responder for Metrics {
 pub(super) async fn check(http: HttpRequest, target: Target) -> actix_web::Result<HttpResponse> {
     let node = target.chosen_group()?.with_timeout(request_timeout(&http, CHECK_TIMEOUT_MS_DEFAULT)?);
     Ok(HttpResponse::Ok().json(node.check_state().await.map_err(explained(&node))?))
+}
+
+/// `POST /raft/drop-timer`: drops the timer whose handler panics, and returns its name.
+pub(super) async fn drop_timer(http: HttpRequest, target: Target) -> actix_web::Result<HttpResponse> {
+    let node = target.chosen_group()?.with_timeout(request_timeout(&http, 5_000)?);
+    let error = match node.drop_failing_timer().await {
+        Ok(name) => return Ok(HttpResponse::Ok().json(json!({ "dropped": name }))),
+        Err(error) => error,
+    };
+    let (mut response, name) = match error {
+        DropTimerError::NotLeader { .. } => (HttpResponse::Conflict(), "not_leading"),
+        DropTimerError::NoneFails {} | DropTimerError::Handwritten {} => (HttpResponse::Conflict(), "not_dropped"),
+        DropTimerError::Unknown {} => (HttpResponse::ServiceUnavailable(), "timeout"),
+    };
+    Ok(response.json(json!({ "error": name, "detail": error.to_string() })))
 }

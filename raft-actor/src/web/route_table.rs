@@ -102,6 +102,8 @@ pub enum AdminRoute {
     Purge,
     /// `POST /raft/repair`
     Repair,
+    /// `POST /raft/drop-timer`
+    DropTimer,
 }
 
 impl AdminRoute {
@@ -121,6 +123,7 @@ impl AdminRoute {
         Self::Transfer,
         Self::Purge,
         Self::Repair,
+        Self::DropTimer,
     ];
 
     /// Returns the path, without a slash at its end.
@@ -140,6 +143,7 @@ impl AdminRoute {
             Self::Transfer => "/raft/transfer",
             Self::Purge => "/raft/purge",
             Self::Repair => "/raft/repair",
+            Self::DropTimer => "/raft/drop-timer",
         }
     }
 
@@ -150,9 +154,13 @@ impl AdminRoute {
                 Methods::SharedGet
             }
             Self::Backup => Methods::Get,
-            Self::Membership | Self::Check | Self::Snapshot | Self::Transfer | Self::Purge | Self::Repair => {
-                Methods::Post
-            }
+            Self::Membership
+            | Self::Check
+            | Self::Snapshot
+            | Self::Transfer
+            | Self::Purge
+            | Self::Repair
+            | Self::DropTimer => Methods::Post,
         }
     }
 
@@ -178,6 +186,7 @@ impl AdminRoute {
                 Self::Transfer => transfer::transfer(http, target, body).await,
                 Self::Purge => purge::purge(http, target).await,
                 Self::Repair => repair::repair(http, target, body).await,
+                Self::DropTimer => groups::drop_timer(http, target).await,
             }
         })
     }

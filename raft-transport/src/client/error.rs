@@ -65,6 +65,10 @@ pub enum RemoteError {
         /// Whether the request was a command. If so, the command was applied.
         maybe_applied: bool,
     },
+    /// The handler of the command has panicked in a [supervised](raft_actor::HostBuilder::supervised) program. Nothing was applied.
+    #[error("the handler of this command has panicked; see the log of the leader. Nothing was applied")]
+    #[non_exhaustive]
+    Panicked {},
     /// The runtime of this client has ended.
     #[error("the runtime of this client has ended; connect again; {}", retry_advice(*maybe_applied))]
     #[non_exhaustive]
@@ -100,6 +104,7 @@ impl RequestError for RemoteError {
             Self::BadRequest {}
             | Self::TooLarge { .. }
             | Self::BadAnswer { .. }
+            | Self::Panicked {}
             | Self::Closed { .. }
             | Self::GroupDestroyed { .. } => false,
         }
@@ -121,7 +126,11 @@ impl RemoteError {
             | Self::BadAnswer { maybe_applied }
             | Self::GroupDestroyed { maybe_applied }
             | Self::Closed { maybe_applied } => *maybe_applied,
-            Self::Overloaded {} | Self::BadRequest {} | Self::TooLarge { .. } | Self::TooManyWaiters {} => false,
+            Self::Overloaded {}
+            | Self::BadRequest {}
+            | Self::TooLarge { .. }
+            | Self::TooManyWaiters {}
+            | Self::Panicked {} => false,
         }
     }
 }

@@ -66,8 +66,12 @@ impl<T: DeserializeOwned> Future for RemoteAnswer<T> {
             }
             AnswerFutureState::Refused(error) => Err(error.take().expect("a future is not polled after it was ready")),
         };
-        let decode =
-            |answer: bytes::Bytes| (this.decode)(&answer).map_err(|_| RemoteError::BadAnswer { maybe_applied });
+        let decode = |answer: bytes::Bytes| {
+            if raft_actor::remote::is_panic(&answer) {
+                return Err(RemoteError::Panicked {});
+            }
+            (this.decode)(&answer).map_err(|_| RemoteError::BadAnswer { maybe_applied })
+        };
         Poll::Ready(outcome.and_then(decode))
     }
 }

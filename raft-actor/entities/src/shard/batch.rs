@@ -57,6 +57,11 @@ pub(crate) fn take_message<'a>(batch: &mut &'a [u8]) -> Option<&'a [u8]> {
     Some(message)
 }
 
+/// Returns the message at this position of a batch, or nothing.
+pub(super) fn nth_message(mut batch: &[u8], at: usize) -> &[u8] {
+    std::iter::from_fn(|| take_message(&mut batch)).nth(at).unwrap_or_default()
+}
+
 /// The receiver of a message and the name of its command. Any build reads the same from the same bytes.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Address<'a> {

@@ -129,7 +129,7 @@ impl ShardCore {
                 for (at, message) in std::iter::from_fn(|| take_message(&mut rest)).enumerate() {
                     if first + at as u64 == inbox.received {
                         turn.forks = forks_of(at);
-                        inbox.record(turn.shard.hold(message).unwrap_or_else(|| messages.handle(at, &mut turn)), &turn);
+                        inbox.record(turn.deliver(message, |turn| messages.handle(at, turn)), &turn);
                     }
                 }
             }
@@ -147,7 +147,7 @@ impl ShardCore {
             },
             (DeliveryContent::HashedPiece(hash, piece), _) => inbox.add_piece(hash, piece),
             (DeliveryContent::Readable, Some(whole)) => {
-                inbox.record(turn.shard.hold(&whole).unwrap_or_else(|| turn.handle_encoded(&whole, messages)), &turn);
+                inbox.record(turn.deliver(&whole, |turn| turn.handle_encoded(&whole, messages)), &turn);
             }
             (DeliveryContent::Unreadable, Some(whole)) => inbox.record(turn.shard.set_aside_unreadable(&whole), &turn),
             // The courier looks at the inbox, and begins again.
@@ -157,12 +157,6 @@ impl ShardCore {
         let receipt = Receipt { received: inbox.received, cut: self.state.cut };
         self.state.contents.inboxes.insert(from, inbox);
         Ok(receipt)
-    }
-
-    /// Sets a message aside, if the operator has asked for that.
-    fn hold(&mut self, message: &[u8]) -> Option<Result<(), Refusal>> {
-        let set_aside = &mut self.state.contents.set_aside;
-        Some(set_aside.add(set_aside.shelf_for(message)?, message, self.state.layout))
     }
 
     fn set_aside_unreadable(&mut self, message: &[u8]) -> Result<(), Refusal> {

@@ -303,7 +303,7 @@ impl ShardCore {
         &mut self,
         entry: &mut ApplyContext<'_>,
         id: (EntityId, u64),
-        result: &mut dyn Messages,
+        (result, encoded): (&mut dyn Messages, &[u8]),
     ) -> Result<(), Refusal> {
         let Some(&PendingJob { kind, state: JobState::Due(in_outbox), is_orphan }) =
             self.state.contents.outside.jobs.pending.get(&id)
@@ -311,7 +311,7 @@ impl ShardCore {
             return Ok(());
         };
         if !is_orphan && result.count() > 0 {
-            result.handle(0, &mut Turn::new(self, entry, Cause::Result))?;
+            Turn::new(self, entry, Cause::Result).handle_result(id.0, result, encoded)?;
         }
         let ctx = self.context_of_jobs(entry);
         let jobs = &mut self.state.contents.outside.jobs;

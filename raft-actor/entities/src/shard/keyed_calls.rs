@@ -129,7 +129,8 @@ impl Turn<'_, '_> {
             Some(_) => calls.add_result(Err(Refusal::KeyReused)),
             None if known.is_full => calls.add_result(Err(Refusal::TooManyKeys)),
             None => {
-                let Ok(()) = calls.handle(at, self) else { return };
+                let outcome = calls.handle(at, self);
+                let Ok(()) = self.name_if_failed(outcome, || message) else { return };
                 let is_small = message.len() <= MESSAGE_BYTES_MAX;
                 let message = if is_small {
                     FirstMessage::Encoded(Bytes::copy_from_slice(message))

@@ -10,6 +10,7 @@ pub(crate) mod batch;
 mod blank;
 pub(crate) mod changes;
 pub(crate) mod cut;
+mod failing;
 mod inbox;
 pub(crate) mod job_report;
 pub(crate) mod jobs;
@@ -51,9 +52,10 @@ use tokio::sync::Notify;
 
 use crate::routing::encode;
 use crate::types::{EntityId, Key};
-use batch::{Assembly, take_message};
+use batch::{Assembly, nth_message, take_message};
 use changes::ChangeFeed;
 use cut::{CutCopy, Exporter};
+use failing::FailingWork;
 use inbox::Inbox;
 use jobs::{FIRST_KIND, Jobs};
 use keyed_calls::KeyedCalls;
@@ -109,6 +111,7 @@ struct ShardCore {
     /// How often in a row the alarm of an entity has left itself due.
     repeats: BTreeMap<EntityId, u32>,
     exporter: Exporter,
+    failing: FailingWork,
     signals: Arc<Signals>,
     /// The number of calls that this member has applied since its start.
     calls: u64,
@@ -216,10 +219,16 @@ impl ShardCore {
             schedule: Schedule::default(),
             repeats: BTreeMap::new(),
             exporter,
+            failing: FailingWork::default(),
             signals,
             calls: 0,
             changed: ChangedTopics::default(),
         }
+    }
+
+    /// Returns a copy for rehearsals. It tells no task anything, and needs no schedule, because it chooses no timers.
+    fn fork(&self) -> Self {
+        Self { state: self.state.clone(), ..Self::new(self.types, Arc::default(), false) }
     }
 
     fn check_serving(&self) -> Result<(), Refusal> {
@@ -280,11 +289,14 @@ impl ShardCore {
         messages: &mut dyn Messages,
     ) -> Result<ShardResponse, Refusal> {
         match command {
-            ShardCommand::Calls(_) => {
+            ShardCommand::Calls(batch) => {
                 self.mark_used()?;
                 self.calls += messages.count() as u64;
                 let mut turn = Turn::new(self, ctx, Cause::Call);
-                (0..messages.count()).for_each(|at| _ = messages.handle(at, &mut turn));
+                for at in 0..messages.count() {
+                    let outcome = messages.handle(at, &mut turn);
+                    _ = turn.name_if_failed(outcome, || nth_message(&batch, at));
+                }
             }
             ShardCommand::KeyedCalls(batch, keys) => {
                 self.mark_used()?;
@@ -294,7 +306,10 @@ impl ShardCore {
                 for (at, message) in std::iter::from_fn(|| take_message(&mut rest)).enumerate() {
                     match keys.next().flatten() {
                         Some(key) => turn.handle_once(messages, at, key, message),
-                        None => _ = messages.handle(at, &mut turn),
+                        None => {
+                            let outcome = messages.handle(at, &mut turn);
+                            _ = turn.name_if_failed(outcome, || message);
+                        }
                     }
                 }
             }
@@ -302,9 +317,9 @@ impl ShardCore {
                 self.check_serving()?;
                 return self.step_jobs(ctx, &name, &command).map(ShardResponse::Stepped);
             }
-            ShardCommand::FinishJob(entity, number, _) => {
+            ShardCommand::FinishJob(entity, number, batch) => {
                 self.check_serving()?;
-                self.finish_job(ctx, (entity, number), messages)?;
+                self.finish_job(ctx, (entity, number), (messages, nth_message(&batch, 0)))?;
             }
             ShardCommand::Deliver(delivery) => {
                 return self.receive(ctx, delivery, messages).map(ShardResponse::Receipt);
@@ -333,9 +348,10 @@ impl ShardCore {
             }
             ShardCommand::Order(order, filter) => {
                 self.check_serving()?;
+                let timers = self.obey_for_timers(order, &filter);
                 let contents = &mut self.state.contents;
                 contents.inboxes.values_mut().for_each(|inbox| (inbox.blocked_by, inbox.needs_shelf) = (None, None));
-                return contents.set_aside.obey(order, filter).map(ShardResponse::Count);
+                return contents.set_aside.obey(order, filter).map(|messages| ShardResponse::Count(messages + timers));
             }
             ShardCommand::Cut(cut) => {
                 self.check_serving()?;

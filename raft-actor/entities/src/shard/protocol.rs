@@ -96,6 +96,12 @@ pub(crate) struct Upkeep {
     /// Kinds of jobs, and how many times each has reached its limit in bytes.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) job_fills: Vec<(usize, u64)>,
+    /// Whether to try the messages again whose handlers have panicked.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) retries: bool,
+    /// The entities whose next timer is dropped if it has panicked.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) dropped_timers: Vec<EntityId>,
 }
 
 /// What a shard knows of its cluster. It never changes.
@@ -219,6 +225,8 @@ pub enum Refusal {
     ResultErased,
     /// The shard remembers too many idempotency keys.
     TooManyKeys,
+    /// The handler has panicked in its rehearsal, and has not run.
+    Panicked,
 }
 
 /// What a shard has for each kind of jobs, and for each kind of changes. Both answer like replicated actors.

@@ -94,7 +94,7 @@ impl ShardCore {
                 ShardAnswer::Queue { bytes: queues.size(to).expected, sent: queues.sent_to(to) }
             }
             ShardQuery::Inbox { from } => ShardAnswer::Inbox(self.inbox_status(from)),
-            ShardQuery::Messages => ShardAnswer::Messages(state.report()),
+            ShardQuery::Messages => ShardAnswer::Messages(state.report(self.failing.timers())),
             ShardQuery::Jobs(shard) => ShardAnswer::Jobs(outside.jobs.report(shard)),
             ShardQuery::JobOwner(number) => ShardAnswer::JobOwner(outside.jobs.owner_of_due(number)),
             ShardQuery::Backlog => {

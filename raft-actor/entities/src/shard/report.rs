@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::ShardState;
@@ -63,10 +64,16 @@ pub enum MessageState {
     Unreadable,
     /// They were set aside, and are being delivered.
     Released,
+    /// Their handlers have panicked, so they are set aside, and tried again every few seconds.
+    Panicked,
+    /// They wait behind such a message to the same entity.
+    BehindPanicked,
+    /// These timers are due, but their handlers have panicked. They are tried again every few seconds.
+    TimerPanicked,
 }
 
 impl ShardState {
-    pub(super) fn report(&self) -> MessageReport {
+    pub(super) fn report<'a>(&'a self, failing_timers: impl ExactSizeIterator<Item = &'a Bytes>) -> MessageReport {
         let (queues, set_aside) = (&self.contents.queues, &self.contents.set_aside);
         let queued = queues.all().flat_map(|(to, messages)| {
             let state = if queues.is_full(to, self.limit(Cause::Call)) {
@@ -80,9 +87,13 @@ impl ShardState {
             Shelf::Held => (MessageState::SetAside, None, message),
             Shelf::Unreadable => (MessageState::Unreadable, None, message),
             Shelf::Released => (MessageState::Released, None, message),
+            Shelf::Panicked => (MessageState::Panicked, None, message),
+            Shelf::Behind => (MessageState::BehindPanicked, None, message),
         });
+        let shelved_count = set_aside.count() + failing_timers.len() as u64;
+        let shelved = shelved.chain(failing_timers.map(|message| (MessageState::TimerPanicked, None, message)));
         // An odd step is less likely to meet only one of the kinds that take turns.
-        let steps = [queues.message_count(), set_aside.count()].map(|count| count.div_ceil(READ_MAX) | 1);
+        let steps = [queues.message_count(), shelved_count].map(|count| count.div_ceil(READ_MAX) | 1);
         let mut found = BTreeMap::<_, (u64, BTreeMap<&str, u64>)>::new();
         for (state, to, message) in queued.step_by(steps[0] as usize).chain(shelved.step_by(steps[1] as usize)) {
             let (Address { key, entity_type, kind }, step) = (Address::of(message), steps[usize::from(to.is_none())]);

@@ -2,14 +2,16 @@
 //!
 //! They count as received, so their queues go on. Their bytes come from this shard's log, so all members have the same ones. When the
 //! operator releases them, later messages to the same entities are put behind them. So the messages that one hold has taken keep their order.
+//!
+//! Messages whose handlers have [panicked](super::failing) wait here too.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::batch::Address;
-use super::protocol::{Layout, Refusal};
+use super::protocol::{Layout, Refusal, is_default};
 use super::queues::MESSAGE_OVERHEAD_BYTES;
 use crate::types::EntityId;
 
@@ -57,7 +59,7 @@ impl MessageFilter {
         self.parts().into_iter().zip(parts).all(|(wanted, part)| wanted.is_none() || wanted == part)
     }
 
-    fn matches(&self, message: &[u8]) -> bool {
+    pub(super) fn matches(&self, message: &[u8]) -> bool {
         let Address { entity_type, key, kind } = Address::of(message);
         self.covers([entity_type, key, kind].map(Some))
     }
@@ -77,6 +79,9 @@ pub(super) enum Shelf {
     Held,
     Unreadable,
     Released,
+    Panicked,
+    /// An earlier message to the same entity has panicked.
+    Behind,
 }
 
 /// The leader's verdict on the first released messages.
@@ -105,6 +110,12 @@ pub(super) struct SetAside {
     pub(super) blocked_by: Option<u32>,
     pub(super) bytes: u64,
     arrivals: u64,
+    /// The receivers of the waiting messages that have panicked.
+    #[serde(default, skip_serializing_if = "is_default")]
+    stalled: BTreeSet<EntityId>,
+    /// The results of jobs among the messages, by their receivers and arrivals. `true` if the receiver was deleted since.
+    #[serde(default, skip_serializing_if = "is_default")]
+    results: BTreeMap<(EntityId, u64), bool>,
 }
 
 fn receiver(message: &[u8]) -> EntityId {
@@ -139,7 +150,62 @@ impl SetAside {
         if self.holds.iter().any(|hold| hold.matches(message)) {
             return Some(Shelf::Held);
         }
-        (!self.released.is_empty() && self.backlogs.contains_key(&receiver(message))).then_some(Shelf::Released)
+        (!self.released.is_empty() || self.has_stalled()).then(|| self.shelf_in_order(receiver(message)))?
+    }
+
+    /// Returns where a message to this entity has to wait for earlier ones.
+    fn shelf_in_order(&self, receiver: EntityId) -> Option<Shelf> {
+        if self.stalled.contains(&receiver) {
+            Some(Shelf::Behind)
+        } else {
+            self.backlogs.contains_key(&receiver).then_some(Shelf::Released)
+        }
+    }
+
+    /// Returns where the result of a job has to wait for an earlier result, or for a message that has panicked.
+    pub(super) fn shelf_for_result(&self, receiver: EntityId) -> Option<Shelf> {
+        let has_results = self.results.range((receiver, 0)..=(receiver, u64::MAX)).next().is_some();
+        self.shelf_in_order(receiver).filter(|shelf| *shelf == Shelf::Behind || has_results)
+    }
+
+    /// The message that was added last is the result of a job.
+    pub(super) fn note_result(&mut self, receiver: EntityId) {
+        self.results.insert((receiver, self.arrivals), false);
+    }
+
+    /// The entity was deleted, so its results must not reach a later life.
+    pub(super) fn orphan_results(&mut self, receiver: EntityId) {
+        self.results.range_mut((receiver, 0)..=(receiver, u64::MAX)).for_each(|(_, is_orphan)| *is_orphan = true);
+    }
+
+    pub(super) fn has_stalled(&self) -> bool {
+        !self.stalled.is_empty()
+    }
+
+    /// Tries the messages again that have panicked, and those behind them.
+    pub(super) fn release_stalled(&mut self) {
+        self.stalled.clear();
+        self.release_unstalled();
+    }
+
+    fn release_unstalled(&mut self) {
+        let is_chosen = |(shelf, message, _): &Kept| {
+            matches!(shelf, Shelf::Panicked | Shelf::Behind) && !self.stalled.contains(&receiver(message))
+        };
+        let chosen = take(&mut self.waiting, Shelf::Released, is_chosen);
+        self.release(chosen);
+    }
+
+    /// Removes the first released message if its handler must not run now. Returns whether it has.
+    pub(super) fn skip_released(&mut self) -> bool {
+        let Some((_, message, arrival)) = self.released.front() else { return false };
+        let receiver = receiver(message);
+        let (is_orphan, is_behind) =
+            (self.results.get(&(receiver, *arrival)) == Some(&true), self.stalled.contains(&receiver));
+        if is_orphan || is_behind {
+            self.pop_released((!is_orphan).then_some(Shelf::Behind));
+        }
+        is_orphan || is_behind
     }
 
     pub(super) fn add(&mut self, shelf: Shelf, message: &[u8], layout: Layout) -> Result<(), Refusal> {
@@ -157,13 +223,15 @@ impl SetAside {
             *self.backlogs.entry(receiver(&message)).or_default() += 1;
             self.released.push_back((shelf, message, arrival));
         } else {
+            self.stalled.extend((shelf == Shelf::Panicked).then(|| receiver(&message)));
             self.waiting.push_back((shelf, message, arrival));
         }
     }
 
     /// Carries out an order, and returns the number of messages that it has moved or dropped.
     pub(super) fn obey(&mut self, order: Order, filter: MessageFilter) -> Result<u64, Refusal> {
-        let is_chosen = |(_, message, _): &Kept| filter.matches(message);
+        // A message behind one that has panicked follows that one, and is not dropped with it.
+        let is_chosen = |(shelf, message, _): &Kept| *shelf != Shelf::Behind && filter.matches(message);
         let count = match order {
             Order::Hold => {
                 self.holds.retain(|other| *other != filter);
@@ -186,9 +254,17 @@ impl SetAside {
             Order::Drop => {
                 let dropped = take(&mut self.waiting, Shelf::Held, is_chosen);
                 self.bytes -= dropped.iter().map(|(_, message, _)| size(message)).sum::<u64>();
+                dropped
+                    .iter()
+                    .for_each(|(_, message, arrival)| _ = self.results.remove(&(receiver(message), *arrival)));
                 dropped.len()
             }
         };
+        if self.has_stalled() {
+            let panicked = self.waiting.iter().filter(|(shelf, ..)| *shelf == Shelf::Panicked);
+            self.stalled = panicked.map(|(_, message, _)| receiver(message)).collect();
+            self.release_unstalled();
+        }
         self.blocked_by = None;
         Ok(count as u64)
     }
@@ -211,11 +287,15 @@ impl SetAside {
         count
     }
 
-    /// Removes the first released message, because it was applied or cannot be read.
-    pub(super) fn pop_released(&mut self, is_applied: bool) {
+    /// Removes the first released message, because it was applied, or has to wait on another shelf.
+    pub(super) fn pop_released(&mut self, to: Option<Shelf>) {
         let Some((_, message, arrival)) = self.released.pop_front() else { return };
         self.note_removal(&message);
-        if is_applied { self.bytes -= size(&message) } else { self.push((Shelf::Unreadable, message, arrival)) }
+        if let Some(shelf) = to {
+            return self.push((shelf, message, arrival));
+        }
+        self.bytes -= size(&message);
+        self.results.remove(&(receiver(&message), arrival));
     }
 
     /// A message has left `released`.

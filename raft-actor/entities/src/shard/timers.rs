@@ -11,7 +11,7 @@ use bytes::Bytes;
 use raft_actor::{ApplyContext, QueryContext};
 
 use super::ShardCore;
-use super::batch::{BYTES_MAX, join};
+use super::batch::{BYTES_MAX, join, nth_message};
 use super::protocol::{Refusal, Upkeep};
 use super::queues::Cause;
 use super::schedule::{Schedule, Slot};
@@ -55,8 +55,13 @@ impl ShardCore {
                 planned == deadline || (planned.max(deadline) <= ctx.time() && !self.state.progress.has_old_rules())
             })
         };
-        match self.ask(place, |entity| entity.deadline(ctx)) {
-            Some(deadline) if keeps_turn(deadline) => {}
+        let deadline = self.ask(place, |entity| entity.deadline(ctx));
+        let (table, is_due) = (&self.state.contents.tables[place.table], deadline.is_some_and(|at| at <= ctx.time()));
+        let keeps_turn = deadline.is_some_and(keeps_turn);
+        let waits_for_retry =
+            self.failing.follow_timer(|| EntityId::of(table.name(), table.keys().at(place.position)), is_due);
+        match deadline {
+            Some(_) if keeps_turn || (waits_for_retry && planned.is_some()) => {}
             Some(deadline) => self.schedule.set(place, deadline, None),
             None => _ = self.schedule.cancel(place),
         }
@@ -98,6 +103,7 @@ impl ShardCore {
                     let wanted = self.ask(place, |entity| Some(entity.count_due(time))).unwrap_or(1);
                     let copies = wanted.min(room.min(BYTES_MAX / message.len()) / due.len()).max(1);
                     (bytes, latest) = (bytes + copies * message.len(), latest.max(deadline));
+                    entry.dropped_timers.extend(self.failing.dropped_timer(&message));
                     messages.extend(std::iter::repeat_n(message, copies));
                 }
                 Some(_) | None => {
@@ -152,17 +158,26 @@ impl ShardCore {
 
 impl Turn<'_, '_> {
     /// Applies the timers that the leader has chosen. Those of one entity follow each other.
-    pub(super) fn fire_timers(&mut self, timers: &mut dyn Messages) {
+    pub(super) fn fire_timers(&mut self, timers: &mut dyn Messages, batch: &[u8], dropped: &[EntityId]) {
         let (ctx, mut first) = (self.shard.state.query_context(), 0);
         while first < timers.count() {
             let (name, key) = timers.receiver(first);
             let end = (first..timers.count()).find(|at| timers.receiver(*at) != (name, key)).unwrap_or(timers.count());
             let (key, id, before) = (Key::from(key), EntityId::of(name, key), self.shard.due_alarm(name, key, &ctx));
-            let outcome = (std::mem::replace(&mut first, end)..end).try_for_each(|at| timers.handle(at, self));
+            let start = std::mem::replace(&mut first, end);
+            self.drops_timer = dropped.contains(&id);
+            let outcome = (start..end).try_for_each(|at| timers.handle(at, self));
+            let outcome = self.name_if_failed(outcome, || nth_message(batch, start));
+            self.drops_timer = false;
+            self.shard.failing.forget_timer(id);
             let repeats = self.shard.repeats.remove(&id).unwrap_or(0);
             let Some((place, deadline, count)) = self.shard.due_alarm(name, &key, &ctx) else { continue };
             if let Err(Refusal::QueueFull(to)) = outcome {
                 self.shard.schedule.set(place, ctx.time(), Some(to));
+                continue;
+            } else if outcome == Err(Refusal::Panicked) {
+                let delay = self.shard.failing.add_timer(id, nth_message(batch, start));
+                self.shard.schedule.set(place, ctx.time() + delay, None);
                 continue;
             }
             let is_repeated = before.is_some_and(|(_, earlier, earlier_count)| {

@@ -46,6 +46,8 @@ pub struct Turn<'a, 'b> {
     pub(super) cause: Cause,
     /// The number of forks that have led to the next message.
     pub(super) forks: u8,
+    /// Whether to drop the next timer if it has panicked.
+    pub(super) drops_timer: bool,
     /// What queries see after this entry.
     after: QueryContext,
     handled: u64,
@@ -64,6 +66,7 @@ impl<'a, 'b> Turn<'a, 'b> {
             entry,
             cause,
             forks: 0,
+            drops_timer: false,
             handled: 0,
             scope: None,
             has_sent: false,
@@ -89,7 +92,15 @@ impl<'a, 'b> Turn<'a, 'b> {
     }
 
     fn run(&mut self, name: &'static str, key: &str, handler: &mut Handler<'_>) -> Result<(), Refusal> {
+        let has_panicked = !self.entry.begin_handler(self.handled as u16);
+        if has_panicked && !std::mem::take(&mut self.drops_timer) {
+            self.handled += 1;
+            return Err(Refusal::Panicked);
+        }
         let mut ctx = self.begin(key);
+        if has_panicked {
+            ctx.drop_next_timer();
+        }
         let state = &mut self.shard.state;
         let (limit, shards, id) = (state.limit(self.cause), state.layout.shards, || EntityId::of(name, key));
         let number = table_number(&state.contents.tables, name).expect("each type has a table");
@@ -173,6 +184,8 @@ impl<'a, 'b> Turn<'a, 'b> {
         }
         if deletes {
             contents.outside.jobs.orphan(id);
+            contents.set_aside.orphan_results(id);
+            self.shard.failing.forget_timer(id);
         }
         (self.scope, contents.last_job) = (ctx.extension_mut().take(), *ctx.last_outbox_id_mut());
         if is_new {

@@ -267,6 +267,10 @@ impl<T: EntityTypes> Snapshot for Shard<T> {
         })
     }
 
+    fn fork(&self) -> Option<Self> {
+        Some(Self(self.0.fork(), PhantomData))
+    }
+
     fn check_saved(saved: &mut dyn Read) -> io::Result<()> {
         snapshot::check(saved, &Self::erase(T::default()), FirstFormat::<T>::check_saved)
     }

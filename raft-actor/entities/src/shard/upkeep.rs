@@ -11,7 +11,7 @@ use super::ShardCore;
 use super::batch::{MESSAGES_MAX, batch_length};
 use super::protocol::{Refusal, ShardCommand, Upkeep};
 use super::queues::Cause;
-use super::set_aside::Redelivery;
+use super::set_aside::{Redelivery, Shelf};
 use super::table::Tables;
 use super::timeline::Progress;
 use super::timers::COUNTED_MAX;
@@ -67,10 +67,18 @@ impl ShardCore {
         let copy = self.state.copy.as_ref().map(|copy| copy.expires);
         let [jobs, keys] = [contents.outside.jobs.next_deadline(), contents.outside.keyed_calls.next_deadline()]
             .map(|deadline| Some(contents.timeline.log_time(deadline?)));
-        [is_due_now.then_some(Duration::ZERO), self.next_timer(), copy, contents.lives.next_deadline(), jobs, keys]
-            .into_iter()
-            .flatten()
-            .min()
+        [
+            is_due_now.then_some(Duration::ZERO),
+            self.next_timer(),
+            self.next_retry(),
+            copy,
+            contents.lives.next_deadline(),
+            jobs,
+            keys,
+        ]
+        .into_iter()
+        .flatten()
+        .min()
     }
 
     /// Returns the entry for this log time, and the log time before which it must not be applied.
@@ -96,6 +104,7 @@ impl ShardCore {
         let are_keys_full = contents.outside.keyed_calls.better_verdict();
         let mut entry = Upkeep { after: ctx.index(), initial, redelivery, gauges, are_keys_full, ..Upkeep::default() };
         entry.job_fills = contents.outside.jobs.better_fills(ctx.revision()).collect();
+        entry.retries = self.next_retry().is_some_and(|at| at <= time);
         let room = MESSAGES_MAX - redelivery.map_or(0, |redelivery| redelivery.readable);
         Some((self.choose_timers(time, room, &mut entry), ShardCommand::Upkeep(Box::new(entry))))
     }
@@ -128,20 +137,28 @@ impl ShardCore {
             self.state.contents.outside.keyed_calls.is_full = is_full;
         }
         entry.unwritable.iter().for_each(|(name, position)| self.postpone(name, *position));
+        if entry.retries {
+            self.retry_messages(ctx.time());
+        }
         let mut turn = Turn::new(self, ctx, Cause::Timer);
-        turn.fire_timers(messages);
+        turn.fire_timers(messages, &entry.timers, &entry.dropped_timers);
         let changes = turn.shard.state.contents.set_aside.changes;
         let Some(Redelivery { readable, .. }) = entry.redelivery.filter(|verdict| verdict.changes == changes) else {
             return;
         };
         if readable == 0 {
-            turn.shard.state.contents.set_aside.pop_released(false);
+            turn.shard.state.contents.set_aside.pop_released(Some(Shelf::Unreadable));
         }
         turn.cause = Cause::Message;
         for _ in 0..readable.min(MESSAGES_MAX.saturating_sub(messages.count())) {
             let Some((_, message, _)) = turn.shard.state.contents.set_aside.released.front().cloned() else { return };
-            match turn.handle_encoded(&message, messages) {
-                Ok(()) => turn.shard.state.contents.set_aside.pop_released(true),
+            if turn.shard.state.contents.set_aside.skip_released() {
+                continue;
+            }
+            let outcome = turn.handle_encoded(&message, messages);
+            match turn.name_if_failed(outcome, || &message) {
+                Ok(()) => turn.shard.state.contents.set_aside.pop_released(None),
+                Err(Refusal::Panicked) => turn.shard.state.contents.set_aside.pop_released(Some(Shelf::Panicked)),
                 Err(Refusal::QueueFull(to)) => return turn.shard.state.contents.set_aside.blocked_by = Some(to),
                 Err(_) => return,
             }

@@ -36,7 +36,7 @@ impl Member {
         match entry.cause {
             CannotApplyCause::Undecodable => tracing::error!(%node, %group, %index,
                 "{explanation}. If no build can decode it, the entry can be dropped: raftctl recover --fatal-entry"),
-            CannotApplyCause::ReplayDiffers | CannotApplyCause::Diverged => {
+            CannotApplyCause::ReplayDiffers | CannotApplyCause::Diverged | CannotApplyCause::Panicked => {
                 tracing::error!(%node, %group, %index, "{explanation}")
             }
             CannotApplyCause::AwaitsRepair => {

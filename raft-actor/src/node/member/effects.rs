@@ -82,9 +82,22 @@ impl Member {
     fn on_proposed(&mut self, outcome: ProposalOutcome, turn: &mut Turn) {
         let cx = context!(self, turn);
         let Some((proposer, first)) = self.proposals.on_core_decision(cx, &mut self.log_time, outcome) else { return };
+        if first.is_err() && self.proposals.is_supervised {
+            self.parts.rehearsals().on_refused();
+        }
         match (proposer, first) {
             (Proposer::Callers(waiting), Ok(first)) => self.pending.propose(first, waiting),
             (Proposer::Callers(waiting), Err(failure)) => waiting.fail(failure),
+            (Proposer::Rehearsed(batches), Ok(mut first)) => {
+                for waiting in batches {
+                    let next = first.index.plus(waiting.len() as u64);
+                    self.pending.propose(first, waiting);
+                    first.index = next;
+                }
+            }
+            (Proposer::Rehearsed(batches), Err(failure)) => {
+                batches.into_iter().for_each(|waiting| waiting.fail(failure.clone()))
+            }
             (Proposer::Own(OwnEntry::Version(version)), first) => self.versions.on_proposed(version, first.is_ok()),
             (Proposer::Own(OwnEntry::Time), Ok(_)) => self.log_time.on_recorded(cx.now),
             (Proposer::Own(OwnEntry::Purge(_, answer)), Ok(position)) => drop(answer.send(position)),

@@ -76,6 +76,7 @@ impl Member {
             MemberMessage::StateMachineStopped(StateMachineStopped::Failed(reason)) => cx.stop(reason),
             MemberMessage::StateMachineStopped(StateMachineStopped::Poisoned(entry)) => self.stop_serving(entry, turn),
             MemberMessage::GuardNotice(notice) => self.on_guard_notice(notice, turn),
+            MemberMessage::Rehearsed(rehearsed) => self.on_rehearsed(*rehearsed, turn),
             MemberMessage::RepairMessage(own) => {
                 self.parts.repairs().receive(cx, &mut self.machine.progress, cx.node(), *own)
             }
@@ -337,6 +338,10 @@ impl Member {
             DirectRequest::Read(waiting) => cx.order(read(waiting)),
             DirectRequest::Purge(request) => self.on_purge_request(request, turn),
             DirectRequest::Repair(call) => self.parts.repairs().add_call(cx, call),
+            DirectRequest::DropTimer(timeout, answer) => {
+                self.parts.rehearsals().failing.drop_timer(cx, timeout, answer);
+                self.parts.machine_alarm().retry_at_once();
+            }
             DirectRequest::Wait(waiter) => self.parts.waiting_reads().add(vec![waiter]),
             DirectRequest::WriteAsLeader(term, batch) => self.parts.leader_only().push(term, batch),
             DirectRequest::CheckState { timeout, answer } => {

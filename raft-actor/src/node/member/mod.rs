@@ -57,6 +57,7 @@ mod messages;
 mod orders;
 mod prefetch;
 mod purge;
+mod rehearsals;
 mod senders;
 mod work;
 
@@ -252,7 +253,8 @@ impl Member {
             }
         }
         if self.condition.is_shutting_down {
-            let is_answered = self.parts.forwarding().is_empty() && self.pending.is_empty();
+            let is_answered =
+                self.parts.forwarding().is_empty() && self.parts.rehearsals().is_empty() && self.pending.is_empty();
             self.parts.shutdown().stop_if_complete(context!(self, turn), &self.log_time, is_answered);
             self.work(turn);
         }

@@ -1,6 +1,6 @@
 //! Passes each order to the part that it is meant for, and each request to the part that serves it.
 
-use raft_actor_core::{Input, ReadId, Role};
+use raft_actor_core::{Input, ReadId, Role, Term};
 
 use super::Member;
 use crate::callers::Failure;
@@ -9,19 +9,24 @@ use crate::node::Turn;
 use crate::node::context::Order;
 use crate::node::membership::{autopilot, removal};
 use crate::node::requests::leader_request::LeaderRequest;
+use crate::node::requests::proposals::OwnEntry;
 use crate::state_machine::Applied;
 
 impl Member {
     pub(super) fn carry_out(&mut self, order: Order, turn: &mut Turn) {
         let cx = context!(self, turn);
         match order {
+            Order::Propose(OwnEntry::Alarm(due)) if self.proposals.are_rehearsed(&self.versions) => {
+                self.parts.rehearsals().add_alarm(due)
+            }
+            Order::Rehearse => self.advance_rehearsals(turn),
             Order::Dispatch(request) => self.dispatch(request, turn),
             Order::ParkForRetry(request) => self.parts.forwarding().park_for_retry(cx, request),
             Order::RetryParked => self.parts.forwarding().retry_at_once(),
             Order::ProposeAsLeader(term, batch) => {
                 if !cx.is_leader() || cx.raft.term() != term {
                     batch.waiting.fail(Failure::NotLeading { term });
-                } else if let Some(batch) = self.propose(batch, turn) {
+                } else if let Some(batch) = self.propose(batch, Some(term), turn) {
                     self.parts.leader_only().push(term, batch);
                 }
             }
@@ -106,7 +111,7 @@ impl Member {
         let cx = context!(self, turn);
         match request {
             LeaderRequest::Write(batch) => {
-                if let Some(batch) = self.propose(batch, turn) {
+                if let Some(batch) = self.propose(batch, None, turn) {
                     self.parts.forwarding().keep_parked(LeaderRequest::Write(batch));
                 }
             }
@@ -121,12 +126,16 @@ impl Member {
     }
 
     /// Proposes the commands of callers. Returns them if this leader cannot take them at the moment.
-    fn propose(&mut self, batch: WriteBatch, turn: &mut Turn) -> Option<WriteBatch> {
+    fn propose(&mut self, batch: WriteBatch, only_in: Option<Term>, turn: &mut Turn) -> Option<WriteBatch> {
         let cx = context!(self, turn);
         if self.proposals.must_wait(cx, &self.links.handles.queue, &batch) || self.versions.delays_first_command() {
             return Some(batch);
         }
-        self.proposals.propose(cx, &self.links.handles.queue, &mut self.log_time, batch);
+        if self.proposals.are_rehearsed(&self.versions) {
+            self.parts.rehearsals().add_batch(batch, only_in);
+        } else {
+            self.proposals.propose(cx, &self.links.handles.queue, &mut self.log_time, batch);
+        }
         None
     }
 
@@ -137,6 +146,7 @@ impl Member {
         self.machine.progress.applied(applied.through);
         if self.log_time.on_applied(applied, cx.now) {
             self.parts.machine_alarm().set_deadline(applied.alarm_ms);
+            self.parts.rehearsals().failing.on_alarm_moved();
         }
         if applied.ends_replay || self.versions.ends_rules_by_bytes(applied) {
             self.parts.snapshots().purge_through(applied.through);

@@ -153,6 +153,7 @@ impl Member {
                 // No caller waits for these.
                 Order::RetryParked
                 | Order::Propose(_)
+                | Order::Rehearse
                 | Order::Applied(_)
                 | Order::CheckChanges
                 | Order::ChangeAutomatically(_)

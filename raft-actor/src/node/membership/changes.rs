@@ -406,6 +406,7 @@ impl From<Failure> for MembershipError {
             | Failure::TooLarge { .. }
             | Failure::QueryPanicked
             | Failure::Key(_)
+            | Failure::Panicked
             | Failure::SessionExpired => Self::Unknown {},
         }
     }

@@ -168,6 +168,7 @@ impl From<Failure> for TransferError {
             | Failure::TooLarge { .. }
             | Failure::QueryPanicked
             | Failure::Key(_)
+            | Failure::Panicked
             | Failure::SessionExpired => Self::TimedOut {},
         }
     }

@@ -13,6 +13,7 @@ use crate::envelope::ID_COUNTER_BITS;
 
 mod commit_times;
 mod duplicates;
+pub(super) mod failing_handlers;
 pub(super) mod forwarding;
 pub(super) mod incoming;
 pub(super) mod leader_only;
@@ -22,6 +23,7 @@ pub(super) mod pending;
 mod preambles;
 pub(super) mod proposals;
 pub(super) mod reads;
+pub(super) mod rehearsals;
 mod reply_timeouts;
 pub(super) mod waiting_reads;
 

@@ -20,6 +20,8 @@ use crate::node::context::PartContext;
 use crate::node::parts::RoleChange;
 use crate::node::snapshots::disk_space;
 use crate::node::time::log_time::LogTime;
+use crate::node::versions::CommandVersions;
+use crate::revision;
 use crate::state_machine::guard::repair;
 use crate::state_machine::{DueAlarm, Versions, command, purge};
 
@@ -39,6 +41,7 @@ pub(in crate::node) struct Proposals {
     pub(in crate::node) commit_times: CommitLatencyTracker,
     /// Has the free space of the disk, for the error that it is full.
     log_counters: Arc<LogCounters>,
+    pub(in crate::node) is_supervised: bool,
 }
 
 /// An entry for which no caller waits.
@@ -55,6 +58,8 @@ pub(in crate::node) enum OwnEntry {
 /// Who has to learn whether commands were appended.
 pub(in crate::node) enum Proposer {
     Callers(WaitingCallers),
+    /// The callers of the consecutive batches of one [rehearsal](super::rehearsals).
+    Rehearsed(Vec<WaitingCallers>),
     Own(OwnEntry),
 }
 
@@ -73,12 +78,18 @@ impl Proposals {
             new_sessions: UnappliedSessionStarts::new(setup.sessions.clone()),
             commit_times: CommitLatencyTracker::new(Arc::clone(&setup.commit_times)),
             log_counters: Arc::clone(&setup.log_counters),
+            is_supervised: setup.is_supervised,
         }
     }
 
     /// Returns whether this node leads, and has yet to apply the entries of its predecessors.
     pub(in crate::node) fn has_unapplied_noop(&self) -> bool {
         self.unapplied_noop.is_some()
+    }
+
+    /// Returns whether commands have to be rehearsed. Before that revision, a member might not understand a mark.
+    pub(in crate::node) fn are_rehearsed(&self, versions: &CommandVersions) -> bool {
+        self.is_supervised && versions.revision_at_end_of_log() >= revision::SUPERVISION
     }
 
     /// Returns whether this leader cannot take these commands at the moment.
@@ -88,7 +99,7 @@ impl Proposals {
         cx.raft.transfer_target().is_some()
             || self.must_wait_for_noop(cx, queue, batch)
             // A member whose state may be wrong leads only to pass on its log.
-            || cx.condition.cannot_apply.as_ref().is_some_and(|entry| entry.cause != CannotApplyCause::Undecodable)
+            || cx.condition.cannot_apply.as_ref().is_some_and(|entry| entry.cause != CannotApplyCause::Undecodable || self.is_supervised)
     }
 
     /// Returns whether commands have to wait until this leader has applied the entries of its predecessors. Before
@@ -108,21 +119,62 @@ impl Proposals {
         log_time: &mut LogTime,
         batch: WriteBatch,
     ) {
-        let Some(WriteBatch { mut commands, waiting }) =
-            disk_space::refuse_if_full(cx, queue, &self.log_counters, batch)
-        else {
-            return;
-        };
+        let Some(WriteBatch { mut commands, waiting }) = self.refuse_if_full(cx, queue, batch) else { return };
+        let has_own_entry = self.stamp(cx, queue, log_time, &mut commands);
+        self.queue_input(cx, commands, Proposer::Callers(waiting), has_own_entry);
+    }
+
+    #[inline(always)]
+    pub(super) fn refuse_if_full(
+        &self,
+        cx: &mut PartContext<'_>,
+        queue: &ClientQueue,
+        batch: WriteBatch,
+    ) -> Option<WriteBatch> {
+        disk_space::refuse_if_full(cx, queue, &self.log_counters, batch)
+    }
+
+    /// Prepares the commands of callers for the end of the log. Returns whether it has put an entry before them. No other commands may
+    /// be stamped until the core has decided on these, or they are [forgotten](Self::forget_stamped).
+    #[inline(always)]
+    pub(super) fn stamp(
+        &mut self,
+        cx: &PartContext<'_>,
+        queue: &ClientQueue,
+        log_time: &mut LogTime,
+        commands: &mut Commands,
+    ) -> bool {
         let own_entry = self.entry_before_commands(cx, queue, log_time);
         let is_applying = !cx.condition.is_halted();
         // A tick may precede the commands, unless the first one has a stamp itself.
         let may_tick = commands.iter().next().is_some_and(|first| !command::needs_time_stamp(first));
         let lag = uncommitted(cx) + commands.len() as u64 + u64::from(may_tick || own_entry.is_some());
-        log_time.stamp(&mut commands, cx.now, |framed, time_ms| {
+        log_time.stamp(commands, cx.now, |framed, time_ms| {
             self.new_sessions.check(framed, time_ms, is_applying);
             command::note_commit_lag(framed, lag);
         });
-        self.propose_with_time(cx, log_time, commands, own_entry, Proposer::Callers(waiting));
+        add_time(cx, log_time, commands, own_entry)
+    }
+
+    /// Like [`stamp`](Self::stamp), and first fills `commands` with those of the alarm.
+    pub(super) fn stamp_alarm(
+        &mut self,
+        cx: &PartContext<'_>,
+        queue: &ClientQueue,
+        log_time: &mut LogTime,
+        due: &DueAlarm,
+        commands: &mut Commands,
+    ) -> bool {
+        *commands = Commands::from(vec![due.command.clone(); due.copies]);
+        log_time.forget_last_stamp();
+        let own_entry = self.entry_before_commands(cx, queue, log_time);
+        add_time(cx, log_time, commands, own_entry)
+    }
+
+    /// The commands that were stamped last are not appended.
+    pub(super) fn forget_stamped(&mut self, log_time: &mut LogTime) {
+        self.new_sessions.proposed(None);
+        log_time.forget_last_stamp();
     }
 
     pub(in crate::node) fn propose_own(
@@ -158,10 +210,9 @@ impl Proposals {
                 self.queue_input(cx, commands, Proposer::Own(entry), false);
             }
             OwnEntry::Alarm(due) => {
-                let commands = Commands::from(vec![due.command.clone(); due.copies]);
-                log_time.forget_last_stamp();
-                let own_entry = self.entry_before_commands(cx, queue, log_time);
-                self.propose_with_time(cx, log_time, commands, own_entry, Proposer::Own(entry));
+                let mut commands = Commands::default();
+                let has_own_entry = self.stamp_alarm(cx, queue, log_time, due, &mut commands);
+                self.queue_input(cx, commands, Proposer::Own(entry), has_own_entry);
             }
         }
     }
@@ -198,22 +249,13 @@ impl Proposals {
         Some(commands)
     }
 
-    /// Proposes commands after a tick, if they need one. Another entry of the leader takes the place of the tick.
-    fn propose_with_time(
+    pub(super) fn queue_input(
         &mut self,
         cx: &mut PartContext<'_>,
-        log_time: &mut LogTime,
-        mut commands: Commands,
-        own_entry: Option<Commands>,
+        commands: Commands,
         proposer: Proposer,
+        has_own_entry: bool,
     ) {
-        own_entry.iter().flat_map(Commands::iter).for_each(|entry| commands.prepend(entry));
-        let uncommitted = uncommitted(cx);
-        let has_tick = log_time.tick(&mut commands, cx.now, uncommitted);
-        self.queue_input(cx, commands, proposer, has_tick || own_entry.is_some());
-    }
-
-    fn queue_input(&mut self, cx: &mut PartContext<'_>, commands: Commands, proposer: Proposer, has_own_entry: bool) {
         self.proposing = Some((proposer, has_own_entry));
         cx.input(Input::Propose { id: ProposalId(0), commands });
     }
@@ -238,21 +280,25 @@ impl Proposals {
         };
         self.preambles.iter_mut().for_each(|preambles| preambles.on_proposed(first.is_ok()));
         match (&proposer, &first) {
-            (Proposer::Callers(waiting), Ok(first)) => {
-                let count = waiting.len() as u64;
-                let last = first.index.plus(count).prev();
-                self.new_sessions.proposed(Some(last));
-                self.commit_times.appended(last, count, cx.now);
-                self.has_appended = true;
+            (Proposer::Callers(waiting), Ok(first)) => self.on_appended(cx, first.index, waiting.len()),
+            (Proposer::Rehearsed(batches), Ok(first)) => {
+                self.on_appended(cx, first.index, batches.iter().map(WaitingCallers::len).sum())
             }
             (Proposer::Own(OwnEntry::Time | OwnEntry::Alarm(_)), Ok(_)) => self.has_appended = true,
             (Proposer::Own(OwnEntry::Version(_) | OwnEntry::Purge(..) | OwnEntry::Repair(_)), Ok(_)) => {}
-            (_, Err(_)) => {
-                self.new_sessions.proposed(None);
-                log_time.forget_last_stamp();
-            }
+            (Proposer::Callers(_) | Proposer::Rehearsed(_), Err(_)) => self.forget_stamped(log_time),
+            // The commands of callers may be in a rehearsal.
+            (Proposer::Own(_), Err(_)) => log_time.forget_last_stamp(),
         }
         Some((proposer, first))
+    }
+
+    #[inline(always)]
+    fn on_appended(&mut self, cx: &PartContext<'_>, first: LogIndex, count: usize) {
+        let last = first.plus(count as u64).prev();
+        self.new_sessions.proposed(Some(last));
+        self.commit_times.appended(last, count as u64, cx.now);
+        self.has_appended = true;
     }
 
     /// Measures how long the commands up to index `through` took, which are committed now.
@@ -286,10 +332,27 @@ impl Proposals {
     }
 
     pub(in crate::node) fn on_stop(&mut self, reason: &StopReason) {
-        if let Some((Proposer::Callers(waiting), _)) = self.proposing.take() {
-            waiting.fail(Failure::NodeStopped { reason: reason.clone(), maybe_applied: true });
+        let fail = |waiting: WaitingCallers| {
+            waiting.fail(Failure::NodeStopped { reason: reason.clone(), maybe_applied: true })
+        };
+        match self.proposing.take() {
+            Some((Proposer::Callers(waiting), _)) => fail(waiting),
+            Some((Proposer::Rehearsed(batches), _)) => batches.into_iter().for_each(fail),
+            Some((Proposer::Own(_), _)) | None => {}
         }
     }
+}
+
+/// Puts a tick before commands that need one. Another entry of the leader takes its place. Returns whether there is either.
+#[inline(always)]
+fn add_time(
+    cx: &PartContext<'_>,
+    log_time: &mut LogTime,
+    commands: &mut Commands,
+    own_entry: Option<Commands>,
+) -> bool {
+    own_entry.iter().flat_map(Commands::iter).for_each(|entry| commands.prepend(entry));
+    log_time.tick(commands, cx.now, uncommitted(cx)) || own_entry.is_some()
 }
 
 /// Returns whether this leader may append an entry of its own: it is not transferring its leadership, and has space.
@@ -298,6 +361,6 @@ pub(in crate::node) fn may_propose_own(cx: &PartContext<'_>) -> bool {
 }
 
 /// Returns the number of entries in the log that are not known to be committed.
-fn uncommitted(cx: &PartContext<'_>) -> u64 {
+pub(super) fn uncommitted(cx: &PartContext<'_>) -> u64 {
     cx.raft.log().last().index.get().saturating_sub(cx.raft.commit().get())
 }

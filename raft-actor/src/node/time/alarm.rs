@@ -24,6 +24,8 @@ use crate::state_machine::{DueAlarm, GetDueAlarm};
 
 /// How long the leader waits after an alarm that it could not write, or whose command has no effect.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
+/// How long it waits after an alarm whose handler has panicked.
+const RETRY_FAILED_AFTER: Duration = Duration::from_secs(5);
 /// How often an alarm that its own command has left or made due is written again at once.
 const REPEATS_MAX: u32 = 100;
 /// How often the leader looks for other timers that have become due, while it delays such an alarm.
@@ -200,6 +202,15 @@ impl MachineAlarm {
                  alarms_due");
         }
         self.last = Some(WrittenAlarm { due, at: cx.now, time_ms, last, repeats });
+    }
+
+    /// The first command of this alarm has panicked in its rehearsal, so nothing was written.
+    pub(in crate::node) fn on_failed(&mut self, now: Time) {
+        (self.phase, self.not_before) = (Phase::Waiting, now.after(RETRY_FAILED_AFTER));
+    }
+
+    pub(in crate::node) fn retry_at_once(&mut self) {
+        self.not_before = Time::ZERO;
     }
 
     pub(in crate::node) fn run(&mut self, cx: &PartContext<'_>, log_time: &LogTime) {

@@ -74,9 +74,14 @@ impl<S: StateMachine> MachineRunner<S> {
                 (Ok(Err(HaltReason::Poison(entry))), Ok(())) => self.halt_at(*entry),
                 (Err(panic), Ok(())) => {
                     let (index, message) = (self.applied(), Arc::from(panic_message(&*panic)));
-                    tracing::error!(%index, %message, "the state machine panicked in apply; this group stops");
                     self.record_stop(index, &format!("the state machine panicked: {message}"));
-                    self.stop(StopReason::ApplyPanicked { index, message });
+                    if self.halts_at_panic {
+                        self.covered.position = visible;
+                        self.halt_at(UndecodableEntry::of_panic(index));
+                    } else {
+                        tracing::error!(%index, %message, "the state machine panicked in apply; this group stops");
+                        self.stop(StopReason::ApplyPanicked { index, message });
+                    }
                 }
             }
         }

@@ -21,11 +21,8 @@ impl<S: StateMachine> MachineRunner<S> {
             self.wanted_revision = self.wanted_revision.max(revision::IDEMPOTENCY_KEYS);
             return Ok(CommandOutcome::Failed(Failure::SessionExpired));
         }
-        let first = self.sessions.lock().look_up_key(keyed);
-        match first {
-            Ok(None) => {}
-            Ok(Some(first)) => return Ok(CommandOutcome::repeated(&first, Failure::Key(KeyRefusal::ResultErased))),
-            Err(refusal) => return Ok(CommandOutcome::Failed(Failure::Key(refusal))),
+        if let Some(outcome) = self.look_up_key(keyed) {
+            return Ok(outcome);
         }
         let mut response = match self.decode(position.index, keyed.command) {
             Ok(command) => self.apply_to_machine(position, command)?,
@@ -37,5 +34,14 @@ impl<S: StateMachine> MachineRunner<S> {
             self.commit_or_defer().map_err(HaltReason::Failed)?;
         }
         Ok(CommandOutcome::Response(response, encoded))
+    }
+
+    /// Returns the outcome of a command that its key keeps from being applied.
+    pub(super) fn look_up_key(&self, keyed: &KeyedCommand<'_>) -> Option<CommandOutcome<S>> {
+        let first = self.sessions.lock().look_up_key(keyed);
+        match first {
+            Ok(first) => Some(CommandOutcome::repeated(&first?, Failure::Key(KeyRefusal::ResultErased))),
+            Err(refusal) => Some(CommandOutcome::Failed(Failure::Key(refusal))),
+        }
     }
 }

@@ -1,0 +1,26 @@
+//! Passes the commands of a supervised leader through its rehearsals.
+
+use super::Member;
+use crate::node::Turn;
+use crate::node::requests::rehearsals::Leader;
+use crate::state_machine::supervision::Rehearsed;
+
+impl Member {
+    pub(super) fn advance_rehearsals(&mut self, turn: &mut Turn) {
+        let cx = context!(self, turn);
+        let leader =
+            Leader { proposals: &mut self.proposals, log_time: &mut self.log_time, queue: &self.links.handles.queue };
+        if let Some(due) = self.parts.rehearsals().advance(cx, leader) {
+            self.parts.machine_alarm().on_proposed(cx, &self.log_time, due, false);
+        }
+    }
+
+    pub(super) fn on_rehearsed(&mut self, rehearsed: Rehearsed, turn: &mut Turn) {
+        let cx = context!(self, turn);
+        let leader =
+            Leader { proposals: &mut self.proposals, log_time: &mut self.log_time, queue: &self.links.handles.queue };
+        if self.parts.rehearsals().on_rehearsed(cx, leader, rehearsed).is_some() {
+            self.parts.machine_alarm().on_failed(cx.now);
+        }
+    }
+}

@@ -1,0 +1,76 @@
+//! Lets a handler's panic fail its own call, and nothing else.
+//!
+//! **The rule: whether a handler has failed is in the log, in the entry of its command.** A member that caught the panic and went on
+//! would differ from a corrected build, which replays the same command with success.
+//!
+//! 1. Before the leader appends commands, it [rehearses](rehearsal) them on a *fork*, which is a copy of its state and its sessions.
+//! 2. If a handler panics there, the leader [marks](mark) it in the entry, and continues with a new fork.
+//! 3. No member ever runs a marked handler, whatever its build or its options.
+//!
+//! **Safety.** The state stays a function of the committed log. A command and its mark are committed or lost together, so a failover, an
+//! absent member and a later build need no further rule. Only a fork is ever half changed. A wrong rehearsal either fails a good call on
+//! all members alike, or lets a panic through. The members that meet such a panic halt, and keep their votes.
+//!
+//! **Progress.** By log matching (§5.3), an entry is applied after exactly the entries after which it was rehearsed. So a deterministic
+//! handler of the leader's build cannot panic there.
+
+use raft_actor_core::LogIndex;
+
+use super::ApplyContext;
+
+pub(crate) mod mark;
+mod rehearsal;
+mod silence;
+
+pub(super) use rehearsal::{Fork, Rehearser};
+pub(crate) use rehearsal::{HandlerPanic, Purpose, Rehearse, Rehearsed};
+pub(crate) use silence::is_rehearsing;
+
+/// An entry, and the number of a handler within it.
+type HandlerId = (LogIndex, u16);
+
+/// What a state machine and its runner tell each other about the handlers within commands.
+#[derive(Debug, Default)]
+pub(super) struct Handlers {
+    /// The handlers that are marked in the entry that is being applied.
+    pub(super) marked: Vec<u16>,
+    /// The handler that has begun last.
+    last: Option<HandlerId>,
+    /// The names of the marked handlers that were skipped.
+    names: Vec<(HandlerId, String)>,
+    /// The last entry that has fired a timer of a plain actor, with the timer's field and the type of its message.
+    timer: Option<(LogIndex, &'static str, &'static str)>,
+}
+
+/// For a state machine whose commands run several handlers, each of which may fail alone. Applications do not need these methods.
+impl ApplyContext<'_> {
+    /// Returns whether to run the handler with this number, which must be the same on all members, and unique within this command.
+    /// `false` means that it has panicked in the [rehearsal](crate::HostBuilder::supervised).
+    pub fn begin_handler(&mut self, number: u16) -> bool {
+        let index = self.index();
+        self.handlers.as_deref_mut().is_none_or(|handlers| {
+            handlers.last = Some((index, number));
+            !handlers.marked.contains(&number)
+        })
+    }
+
+    /// Says for the log which handler [`begin_handler`](Self::begin_handler) has just refused.
+    pub fn name_failed_handler(&mut self, name: String) {
+        self.handlers.iter_mut().for_each(|handlers| handlers.names.extend(handlers.last.map(|id| (id, name.clone()))));
+    }
+
+    /// Lets the alarm of a [`replicated_actor!`](crate::replicated_actor) remove its next due timer without running the handler.
+    pub fn drop_next_timer(&mut self) {
+        self.drops_timer = true;
+    }
+
+    /// Returns whether to run the handler of a timer that was just removed. In an alarm, a mark of handler 0 drops the timer.
+    pub(crate) fn begin_timer(&mut self, field: &'static str, message: &'static str) -> bool {
+        let index = self.index();
+        let is_marked = self.handlers.as_deref_mut().is_some_and(|handlers| {
+            handlers.timer = Some((index, field, message));
+            handlers.marked.contains(&0)
+        });
+        !is_marked && !self.drops_timer
+    }
+}

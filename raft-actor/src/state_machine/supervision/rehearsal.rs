@@ -1,0 +1,225 @@
+//! Applies commands to a fork of the leader's state, and marks the handlers that panic.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::prelude::{Context, Handler, Message};
+use raft_actor_core::{Commands, Entries, LogIndex, LogPosition, Term, Time};
+
+use super::silence::{CaughtPanic, silently};
+use super::{HandlerId, Handlers, mark};
+use crate::callers::StopReason;
+use crate::clock::{Clock, SimulatedWork};
+use crate::encoding::to_json;
+use crate::member_recipient::MemberRecipient;
+use crate::state_machine::actor::TypeErasedMachine;
+use crate::state_machine::{MachineError, StateMachineActor, command};
+
+/// A fork shares its memory with the state until one of them changes it. So it is replaced after this many rehearsals, if it is also a
+/// second old, and this many times as old as its creation took.
+const RENEW_AFTER: u32 = 1_000;
+/// The rehearsals of the entries before this one are checked for changes of the real state, for at most this long in all.
+const WATCHED_BEFORE: LogIndex = LogIndex::new(1_000);
+const WATCH_TIME_MAX: Duration = Duration::from_millis(100);
+
+/// Asks for the marks of commands that the leader is about to append. The node always gets [`Rehearsed`], unless the group stops.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(crate) struct Rehearse {
+    /// The log from the first entry that may not be applied yet.
+    pub(crate) unapplied: Entries,
+    /// The position after that log.
+    pub(crate) first: LogPosition,
+    pub(crate) commands: Commands,
+    pub(crate) purpose: Purpose,
+    /// Whether the commands of the last rehearsal were not appended as rehearsed.
+    pub(crate) is_fork_wrong: bool,
+    pub(crate) reply_to: MemberRecipient<Rehearsed>,
+}
+
+pub(crate) enum Purpose {
+    Calls,
+    /// No caller waits, and the alarm stays due. So a command that fails as a whole is left out, with all after it.
+    Alarm {
+        /// The name of a timer to drop if it fails.
+        dropped: Option<String>,
+    },
+}
+
+#[derive(Default)]
+pub(crate) struct Rehearsed {
+    pub(crate) commands: Commands,
+    pub(crate) panics: Vec<HandlerPanic>,
+    /// The name of the timer whose command was left out.
+    pub(crate) failing_timer: Option<String>,
+    pub(crate) has_dropped_timer: bool,
+}
+
+pub(crate) struct HandlerPanic {
+    pub(crate) index: LogIndex,
+    /// The actor and the message.
+    pub(crate) name: String,
+    pub(crate) text: String,
+    pub(crate) place: Option<String>,
+}
+
+/// A copy of a state machine with its sessions, which no caller sees.
+pub(in crate::state_machine) trait Fork {
+    /// Applies those entries that it lacks. Returns `false` if it cannot go on. A panic propagates.
+    fn apply(&mut self, entries: &Entries) -> bool;
+    /// Returns the last entry that it has applied, or begun to apply.
+    fn position(&self) -> LogPosition;
+    fn handlers(&mut self) -> &mut Handlers;
+    fn type_name(&self) -> &'static str;
+}
+
+struct CurrentFork {
+    machine: Box<dyn Fork>,
+    term: Term,
+    rehearsals: u32,
+    renew_at: Time,
+}
+
+/// Keeps the fork of a leader.
+#[derive(Default)]
+pub(in crate::state_machine) struct Rehearser {
+    fork: Option<CurrentFork>,
+    watch_time: Duration,
+}
+
+impl Rehearser {
+    /// Gives the fork the entries that run no handler and so were not rehearsed. An entry of another term ends the leadership.
+    pub(in crate::state_machine) fn follow(&mut self, entries: &Entries) {
+        let Some((fork, last)) = self.fork.as_mut().zip(entries.last_position()) else { return };
+        let is_behind = fork.machine.position().index < last.index;
+        if last.term > fork.term || (is_behind && silently(|| fork.machine.apply(entries)) != Ok(true)) {
+            self.fork = None;
+        }
+    }
+
+    /// Returns a fork at the end of the log, unless the log has an entry that this build cannot apply.
+    fn take_fork(&mut self, real: &dyn TypeErasedMachine, request: &Rehearse, clock: &Clock) -> Option<CurrentFork> {
+        let (term, now) = (request.first.term, clock.now());
+        let is_fit = |fork: &CurrentFork| fork.term == term && (fork.rehearsals < RENEW_AFTER || now < fork.renew_at);
+        let mut fork = self.fork.take().filter(is_fit).or_else(|| {
+            let machine = silently(|| real.fork()).ok()??;
+            let renew_at = now.after((clock.now().since(now) * RENEW_AFTER).max(Duration::from_secs(1)));
+            Some(CurrentFork { machine, term, rehearsals: 0, renew_at })
+        })?;
+        let is_behind = fork.machine.position().index.next() < request.first.index;
+        let is_current = !is_behind || silently(|| fork.machine.apply(&request.unapplied)) == Ok(true);
+        fork.machine.handlers().names.clear();
+        is_current.then_some(fork)
+    }
+
+    fn run(&mut self, real: &dyn TypeErasedMachine, request: &Rehearse, clock: &Clock) -> Rehearsed {
+        let mut result = Rehearsed { commands: request.commands.clone(), ..Rehearsed::default() };
+        // The handler of each panic, unless its whole command has failed.
+        let mut failed: Vec<Option<HandlerId>> = Vec::new();
+        self.fork.take_if(|_| request.is_fork_wrong);
+        while let Some(mut fork) = self.take_fork(real, request, clock) {
+            let entries = Entries::of_commands(request.first, result.commands.clone());
+            match silently(|| fork.machine.apply(&entries)) {
+                Ok(goes_on) => {
+                    for (id, name) in fork.machine.handlers().names.drain(..) {
+                        let panics = result.panics.iter_mut().zip(&failed).filter(|(_, its)| **its == Some(id));
+                        panics.for_each(|(panic, _)| panic.name.clone_from(&name));
+                    }
+                    self.fork = goes_on.then(|| CurrentFork { rehearsals: fork.rehearsals.saturating_add(1), ..fork });
+                    break;
+                }
+                Err(panic) => match result.mark(request, &mut *fork.machine, panic) {
+                    Some(handler) => failed.push(handler),
+                    None => break,
+                },
+            }
+        }
+        result
+    }
+
+    /// Returns the digest of the real state, if this rehearsal is watched.
+    fn watch(&mut self, real: &dyn TypeErasedMachine, first: LogIndex, clock: &Clock) -> Option<u64> {
+        let began = (first < WATCHED_BEFORE && self.watch_time < WATCH_TIME_MAX).then(|| clock.now())?;
+        let hash = real.digest().compute(&|| true).ok();
+        self.watch_time += clock.now().since(began);
+        hash.map(|hash| hash.whole)
+    }
+}
+
+impl Rehearsed {
+    /// Marks what has panicked on this fork. Returns `None` if the rehearsal ends here, and otherwise the handler that is marked now.
+    fn mark(
+        &mut self,
+        request: &Rehearse,
+        fork: &mut dyn Fork,
+        (text, place): CaughtPanic,
+    ) -> Option<Option<HandlerId>> {
+        let (index, actor) = (fork.position().index, fork.type_name());
+        let at = usize::try_from(index.get().checked_sub(request.first.index.get())?).ok()?;
+        let entry = self.commands.each().nth(at)?;
+        let (mut marked, framed) = match mark::split(&entry) {
+            // No code of the user has run.
+            Some((marked, _)) if marked.is_empty() => return None,
+            Some(parts) => parts,
+            None => (Vec::new(), &entry[..]),
+        };
+        let Handlers { last, timer, .. } = *fork.handlers();
+        let handler = last.filter(|(its, number)| *its == index && !marked.contains(number));
+        let name = match timer.filter(|(its, ..)| *its == index) {
+            Some((_, field, message)) => format!("the timer {message} in the field {field} of {actor}"),
+            None => format!("{} of {actor}", name_of_command(framed)),
+        };
+        self.panics.push(HandlerPanic { index, name: name.clone(), text, place });
+        let mut rest = self.commands.split_off(at);
+        match (handler, &request.purpose) {
+            (Some((_, number)), _) => marked.push(number),
+            (None, Purpose::Calls) => marked.clear(),
+            (None, Purpose::Alarm { dropped })
+                if dropped.as_ref() == Some(&name) && marked.is_empty() && !self.has_dropped_timer =>
+            {
+                (marked, self.has_dropped_timer) = (vec![0], true);
+            }
+            (None, Purpose::Alarm { .. }) => {
+                // The mark of a dropped timer has not kept the handler of a handwritten alarm from running.
+                self.has_dropped_timer &= marked.is_empty();
+                self.failing_timer = Some(name);
+                return None;
+            }
+        }
+        self.commands.append(Commands::from(vec![mark::entry(&marked, framed)]));
+        self.commands.append(rest.split_off(1));
+        Some(handler)
+    }
+}
+
+/// Returns the variant of a command. Its values may be secret, so they stay out of the program's output.
+fn name_of_command(framed: &[u8]) -> String {
+    let json =
+        command::parse_past_key(framed).and_then(|parsed| parsed.command).map(|stored| to_json(stored, &|_, _| None));
+    let variant = json.as_deref().and_then(|json| Some(json.strip_prefix("{\"")?.split_once('"')?.0));
+    variant.map_or("a command".to_owned(), |variant| format!("the command {variant:.100}"))
+}
+
+impl Handler<Rehearse> for StateMachineActor {
+    type Result = ();
+
+    fn handle(&mut self, request: Rehearse, ctx: &mut Context<Self>) {
+        self.simulate_delay(SimulatedWork::Apply { entries: request.commands.len() }, ctx);
+        let (mut slot, clock) = (self.owned.borrow_mut(), &self.clock);
+        let Some(real) = slot.as_deref_mut() else { return };
+        let before = self.rehearser.watch(real, request.first.index, clock);
+        let rehearsed = self.rehearser.run(real, &request, clock);
+        if before.is_some()
+            && self.rehearser.watch(real, request.first.index, clock).is_some_and(|after| Some(after) != before)
+        {
+            let source = io::Error::other(
+                "a clone of the state shares data with it, as behind an Arc<Mutex<_>>, so each command would change that twice. Let the \
+                 state own its data, or call strict() in place of supervised(). The command was not written",
+            );
+            return real
+                .stop_group(StopReason::Machine(Arc::new(MachineError::Failed { action: "be supervised", source })));
+        }
+        request.reply_to.do_send(rehearsed);
+    }
+}

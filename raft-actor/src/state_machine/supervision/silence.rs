@@ -1,0 +1,70 @@
+//! Keeps a rehearsal out of the program's output, and learns the place of its panic.
+
+use std::cell::{Cell, RefCell};
+use std::panic::{self, AssertUnwindSafe};
+use std::sync::LazyLock;
+
+use tracing::level_filters::LevelFilter;
+use tracing::span::{Attributes, Id, Record};
+use tracing::{Dispatch, Event, Metadata, Subscriber};
+
+use crate::state_machine::panic_message;
+
+thread_local! {
+    static IS_REHEARSING: Cell<bool> = const { Cell::new(false) };
+    static PLACE: RefCell<Option<String>> = const { RefCell::new(None) };
+}
+
+/// Only the hook of a process sees the place of a panic. It passes all other panics to the hook that was there before.
+static SILENCE: LazyLock<Dispatch> = LazyLock::new(|| {
+    let earlier = panic::take_hook();
+    panic::set_hook(Box::new(move |info| {
+        // A panic that cannot unwind ends the process, and these are its last words.
+        if is_rehearsing() && cfg!(panic = "unwind") {
+            PLACE.set(info.location().map(ToString::to_string))
+        } else {
+            earlier(info)
+        }
+    }));
+    Dispatch::new(NoOutput)
+});
+
+pub(crate) fn is_rehearsing() -> bool {
+    IS_REHEARSING.get()
+}
+
+/// The text of a panic, and its place unless the program has replaced the hook.
+pub(super) type CaughtPanic = (String, Option<String>);
+
+pub(super) fn silently<T>(work: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
+    tracing::dispatcher::with_default(&SILENCE, || {
+        IS_REHEARSING.set(true);
+        let outcome = panic::catch_unwind(AssertUnwindSafe(work));
+        IS_REHEARSING.set(false);
+        let place = PLACE.take();
+        outcome.map_err(|panic| (panic_message(&*panic).to_owned(), place))
+    })
+}
+
+/// `Dispatch::none` would not do: a log line that first runs under it stays turned off for good.
+struct NoOutput;
+
+impl Subscriber for NoOutput {
+    fn enabled(&self, _: &Metadata<'_>) -> bool {
+        false
+    }
+
+    fn max_level_hint(&self) -> Option<LevelFilter> {
+        Some(LevelFilter::OFF)
+    }
+
+    fn new_span(&self, _: &Attributes<'_>) -> Id {
+        Id::from_u64(1)
+    }
+
+    fn record(&self, _: &Id, _: &Record<'_>) {}
+    fn record_follows_from(&self, _: &Id, _: &Id) {}
+    fn event(&self, _: &Event<'_>) {}
+    fn enter(&self, _: &Id) {}
+    fn exit(&self, _: &Id) {}
+}
