@@ -24,6 +24,13 @@ pub(crate) struct StateHash {
     pub(crate) whole: u64,
     /// The hash of the values by the hash of their path.
     fields: Option<BTreeMap<u64, u64>>,
+    /// The sum over the names of all types and fields, or 0. If two builds have the same one, no change of a type explains another `whole`.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    types: u64,
+}
+
+fn is_zero(types: &u64) -> bool {
+    *types == 0
 }
 
 /// A size in a state that may depend on the build's encoding. It has no path, so only members with one build compare it.
@@ -47,13 +54,13 @@ pub(crate) enum Comparison {
 impl StateHash {
     /// Returns a hash that only the same build can compare.
     pub(crate) fn opaque(whole: u64) -> Self {
-        Self { whole, fields: None }
+        Self { whole, fields: None, types: 0 }
     }
 
     pub(crate) fn compare(&self, other: &Self, is_same_build: bool) -> Comparison {
         match (&self.fields, &other.fields) {
             _ if self.whole == other.whole => Comparison::Same,
-            _ if is_same_build => Comparison::Differs,
+            _ if is_same_build || (self.types != 0 && self.types == other.types) => Comparison::Differs,
             (Some(own), Some(other)) => {
                 let differs = own.iter().any(|(path, hash)| other.get(path).is_some_and(|its| its != hash));
                 if differs { Comparison::Differs } else { Comparison::Same }
@@ -102,8 +109,8 @@ impl FieldHashes {
         Spot { hashes: Some(self), ..Spot::default() }
     }
 
-    pub(super) fn finish(self, whole: u64) -> StateHash {
-        StateHash { whole, fields: Some(self.0.into_inner().by_path).filter(|all| all.len() <= PATHS_MAX) }
+    pub(super) fn finish(self, whole: u64, types: u64) -> StateHash {
+        StateHash { whole, types, fields: Some(self.0.into_inner().by_path).filter(|all| all.len() <= PATHS_MAX) }
     }
 }
 

@@ -12,7 +12,6 @@ use super::{NOT_PLAIN, SHALLOW};
 /// Maximum number of names that are noted, and their maximum size in bytes.
 pub(crate) const NAMES_MAX: usize = 64;
 const NAME_BYTES_MAX: usize = 128;
-const FALSE: u8 = 0xc2;
 
 thread_local! {
     static SKIPPED: Cell<BTreeSet<String>> = const { Cell::new(BTreeSet::new()) };
@@ -23,10 +22,10 @@ pub(crate) fn take_skipped() -> BTreeSet<String> {
     SKIPPED.take()
 }
 
-/// Notes a field whose value begins with this byte. A value that is empty or zero is no loss.
+/// Notes a field whose value begins with this byte. A value that is absent or empty is no loss.
 #[cold]
 pub(super) fn note(name: &[u8], value: Option<u8>) {
-    if matches!(value, Some(NIL | FALSE | 0 | EMPTY_TEXT | EMPTY_LIST | EMPTY_MAP)) || name.len() > NAME_BYTES_MAX {
+    if matches!(value, Some(NIL | EMPTY_TEXT | EMPTY_LIST | EMPTY_MAP)) || name.len() > NAME_BYTES_MAX {
         return;
     }
     let mut names = SKIPPED.take();

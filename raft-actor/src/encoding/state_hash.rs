@@ -4,6 +4,7 @@
 //! only where it is known to mean something: in tuples, arrays, slices, `Vec` and `VecDeque`.
 
 use std::any::{type_name, type_name_of_val};
+use std::cell::Cell;
 use std::collections::VecDeque;
 use std::io;
 
@@ -25,9 +26,16 @@ pub(crate) fn hash_value(value: impl Serialize + Send) -> io::Result<u64> {
 /// Like [`hash_value`], with the hashes of the fields. Fails early once `is_needed` returns false.
 pub(crate) fn hash_state(value: impl Serialize + Send, is_needed: &(dyn Fn() -> bool + Sync)) -> io::Result<StateHash> {
     let hash = move || {
-        let fields = FieldHashes::default();
-        let whole = value.serialize(ValueHasher::new(Purpose::State, is_needed).at(fields.root()));
-        whole.map(|whole| fields.finish(whole))
+        let (fields, types, root) = (FieldHashes::default(), Cell::new(0), type_name_of_val(&value));
+        let hasher =
+            ValueHasher { types: Some(&types), ..ValueHasher::new(Purpose::State, is_needed).at(fields.root()) };
+        // The fields of a struct say more than its name.
+        hasher.note_name(if root.starts_with("core::") || root.starts_with("alloc::") || !root.contains("::") {
+            root
+        } else {
+            ""
+        });
+        value.serialize(hasher).map(|whole| fields.finish(whole, types.get()))
     };
     on_large_stack(hash)?.map_err(io::Error::other)
 }
@@ -86,6 +94,8 @@ struct ValueHasher<'a> {
     presumes_order: bool,
     is_needed: &'a dyn Fn() -> bool,
     spot: Spot<'a>,
+    /// See [`StateHash`].
+    types: Option<&'a Cell<u64>>,
 }
 
 /// Hashes the items of a list, a map or a struct.
@@ -105,7 +115,7 @@ struct ItemHasher<'a> {
 
 impl<'a> ValueHasher<'a> {
     fn new(purpose: Purpose, is_needed: &'a dyn Fn() -> bool) -> Self {
-        Self { depth: 0, purpose, presumes_order: false, is_needed, spot: Spot::default() }
+        Self { depth: 0, purpose, presumes_order: false, is_needed, spot: Spot::default(), types: None }
     }
 
     fn at(self, spot: Spot<'a>) -> Self {
@@ -116,7 +126,16 @@ impl<'a> ValueHasher<'a> {
         Self { presumes_order: self.purpose == Purpose::Change && !is_hash_table(name), ..self }
     }
 
+    fn note_name(self, name: &str) {
+        self.types.iter().for_each(|sum| sum.set(sum.get().wrapping_add(xxh3_64(name.as_bytes()))));
+    }
+
     fn nested(self, value: &(impl Serialize + ?Sized), seed: u64) -> Result<u64, Error> {
+        self.note_name(type_name_of_val(value));
+        self.nested_unnamed(value, seed)
+    }
+
+    fn nested_unnamed(self, value: &(impl Serialize + ?Sized), seed: u64) -> Result<u64, Error> {
         if self.depth > DEPTH_MAX {
             return Err(Error::custom("the state is nested too deeply"));
         }
@@ -191,6 +210,7 @@ impl ItemHasher<'_> {
     }
 
     fn begin_field(&mut self, name: &str, type_name: &str) {
+        self.outer.note_name(name);
         self.key = xxh3_64(name.as_bytes());
         self.next = self.inner.field(self.key);
         if self.outer.purpose == Purpose::Command {
@@ -264,7 +284,8 @@ impl<'a> Serializer for ValueHasher<'a> {
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<u64, Error> {
-        self.nested(value, 0)
+        // The name of the option has that of its content, whether or not there is one.
+        self.nested_unnamed(value, 0)
     }
 
     fn serialize_unit(self) -> Result<u64, Error> {

@@ -29,6 +29,7 @@ pub(super) trait UnstartedMachine: Send {
     fn durable_through(&self) -> Option<LogIndex>;
     /// Call this before a state is loaded, because the machine's answer may be a copy of it.
     fn describe(&mut self) -> MachineTraits;
+    fn digest(&self) -> Digest;
     /// See [`check_stored`].
     fn check_stored(&self, sessions: &mut Sessions) -> io::Result<()>;
     /// See [`load`].
@@ -54,6 +55,7 @@ pub(super) trait UnstartedMachine: Send {
 /// What the guard of a state has to know of its machine.
 pub(super) struct MachineTraits {
     pub(super) type_name: &'static str,
+    pub(super) version: u32,
     pub(super) has_digest: bool,
     pub(super) is_strict: bool,
     pub(super) is_in_memory: bool,
@@ -111,11 +113,16 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
         let (own, is_in_memory) = (self.0.digest(), self.0.on_disk().is_none() && self.0.durable_through().is_none());
         MachineTraits {
             type_name: std::any::type_name::<S>(),
+            version: self.0.version(),
             has_digest: own.is_some() || (is_in_memory && S::loader_of_new_state().is_some()),
             is_strict: own.is_some_and(|digest| digest.makes_strict()),
             is_in_memory,
             can_fork: is_in_memory && self.0.fork().is_some(),
         }
+    }
+
+    fn digest(&self) -> Digest {
+        Digest::of_machine(&self.0)
     }
 
     fn check_stored(&self, sessions: &mut Sessions) -> io::Result<()> {

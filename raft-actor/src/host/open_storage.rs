@@ -21,6 +21,7 @@ use crate::log_storage::disk::Disk;
 use crate::log_storage::{
     DataDirectory, GroupWrite, Identity, LogError, LogStorage, MemoryLog, RecoveredGroup, Wal, WalOptions, io_error,
 };
+use crate::state_machine::guard::EarlierStates;
 use crate::state_machine::snapshots::{SnapshotFile, SnapshotStore};
 use crate::state_machine::{ApplyLimit, SnapshotError, StateOwner};
 use crate::transport::{ClusterIncarnationId, DirectoryId, Founding};
@@ -255,6 +256,13 @@ impl StorageLocation {
     pub(super) fn newest_snapshot(&self, group: GroupId) -> Result<Option<SnapshotFile>, SnapshotError> {
         let Some(path) = &self.path else { return Ok(None) };
         SnapshotStore::open_newest(&*self.disk, &DataDirectory::snapshot_directory(path, group), group)
+    }
+
+    pub(super) fn earlier_states(&self, group: GroupId) -> EarlierStates {
+        let read = |path| {
+            EarlierStates::read(&*self.disk, &DataDirectory::snapshot_directory(path, group), group, self.directory)
+        };
+        self.path.as_deref().map(read).unwrap_or_default()
     }
 
     /// Reads what the newest snapshot of a group covers, without reading the state.

@@ -2,6 +2,8 @@
 //!
 //! Only a leader can tell which entries are committed. So a member without one has applied less than its group may have acknowledged, and
 //! after a restart nothing but its snapshot. This applies the whole log to another state machine, and changes nothing on the disk.
+//!
+//! As at a start, a changed build must not change the past. So it continues from the state of the last stop, or has to reach the last mark.
 
 use std::io;
 use std::pin::pin;
@@ -11,11 +13,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, Either, select};
-use raft_actor_core::{CommandPacker, Entries, GroupId, Log, LogIndex, LogPosition, LogSnapshotRelation, SnapshotMeta};
+use raft_actor_core::{Entries, GroupId, Log, LogIndex, LogPosition, LogSnapshotRelation, SnapshotMeta};
 
 use super::any_machine::{AnyMachine, erase};
 use super::{GroupError, HostExtension, RaftHost, StartError};
 use crate::clock::Clock;
+use crate::encoding::{Comparison, StateHash};
+use crate::executable::Build;
 use crate::log_storage::LogReader;
 use crate::state_machine::snapshots::{SnapshotFile, SnapshotStore};
 use crate::state_machine::{LoadedMachineProgress, MachineError, StateMachine, StateOwner};
@@ -46,7 +50,8 @@ impl HostExtension {
     /// It ends early in front of an entry that is damaged, or at which the state machine panics, halts or does not return.
     ///
     /// # Errors
-    /// [`GroupError::Unknown`] if the host has no such member. [`GroupError::Start`] if the snapshot is needed and cannot be loaded.
+    /// [`GroupError::Unknown`] if the host has no such member. [`GroupError::Start`] if the snapshot is needed and cannot be loaded, or
+    /// if this build gives other results than the one that has applied the log.
     pub async fn salvage<S: StateMachine>(
         host: &RaftHost,
         group: GroupId,
@@ -69,7 +74,31 @@ fn salvage<'a>(
     finish: Bytes,
 ) -> BoxFuture<'a, Result<SalvagedState<AnyMachine>, GroupError>> {
     Box::pin(async move {
-        let stored = Arc::new(StoredMember::open(host, group, finish).await?);
+        let mut machine = new();
+        let (mut stored, mark) = StoredMember::open(host, group, &mut machine).await?;
+        if let Some((position, hash)) = mark {
+            let replayed = Arc::new(stored.clone()).replay_on_thread(host, machine, position.index).await?;
+            let differs = move || match replayed {
+                Ok((machine, end)) => {
+                    end == position
+                        && machine
+                            .digest()
+                            .compute(&|| true)
+                            .is_ok_and(|own| own.compare(&hash, false) == Comparison::Differs)
+                }
+                Err(_) => true,
+            };
+            if host.run_blocking(true, differs).await? {
+                let source = io::Error::other(format!(
+                    "this build applies the entries up to {} differently than they were applied before. Start the earlier build, and \
+                     salvage with that",
+                    position.index
+                ));
+                return Err(StartError::from(MachineError::Failed { action: "apply its log", source }).into());
+            }
+        }
+        stored.finish = Some(finish);
+        let stored = Arc::new(stored);
         let last = last.min(stored.log.last().index);
         let (machine, end, failure) = match stored.replay_on_thread(host, new(), last).await? {
             Ok((machine, end)) => (machine, end, None),
@@ -90,31 +119,45 @@ fn salvage<'a>(
 /// A state machine and its last entry, or the entry that has failed and why.
 type Replayed = Result<(AnyMachine, LogPosition), (LogIndex, StartError)>;
 
+#[derive(Clone)]
 struct StoredMember {
     owner: StateOwner,
     snapshot: Option<SnapshotFile>,
     log: Log,
     reader: Arc<dyn LogReader>,
     clock: Clock,
-    finish: Bytes,
+    finish: Option<Bytes>,
 }
 
 impl StoredMember {
-    async fn open(host: &RaftHost, group: GroupId, finish: Bytes) -> Result<Self, GroupError> {
+    /// Also returns the last mark, if another build has made it and a replay leads there. `machine` only shows the build.
+    async fn open(
+        host: &RaftHost,
+        group: GroupId,
+        machine: &mut AnyMachine,
+    ) -> Result<(Self, Option<(LogPosition, StateHash)>), GroupError> {
         if host.shared.groups.lacks(group) {
             return Err(GroupError::Unknown { group });
         }
-        let (clock, of_member) = host
+        let (clock, executable, of_member) = host
             .run_on_host(move |actor, _| {
-                (actor.resources.clock.clone(), actor.groups.get(&group).and_then(|member| member.snapshots.newest()))
+                (
+                    actor.resources.clock.clone(),
+                    actor.resources.executable,
+                    actor.groups.get(&group).and_then(|member| member.snapshots.newest()),
+                )
             })
             .await?;
         let (home, owner) = (host.shared.home.clone(), host.shared.home.owner(group));
-        let open = move || match of_member {
-            Some(file) => file.verify().map(|()| Some(file)),
-            None => home.newest_snapshot(group),
+        let open = move || {
+            // A member that starts meanwhile makes the state of its stop a snapshot, and only then forgets it.
+            let earlier = home.earlier_states(group);
+            match of_member {
+                Some(file) => (earlier, file.verify().map(|()| Some(file))),
+                None => (earlier, home.newest_snapshot(group)),
+            }
         };
-        let snapshot = host.run_blocking(true, open).await?;
+        let (earlier, snapshot) = host.run_blocking(true, open).await?;
         let (recovered, reader) = host.run_on_log(move |log| (log.recover(group), log.reader())).await?;
         let mut log = recovered.map_err(StartError::from)?.log;
         // A log that was never purged needs no snapshot.
@@ -127,7 +170,13 @@ impl StoredMember {
         if let LogSnapshotRelation::LacksSnapshot { reset_to } = LogSnapshotRelation::of(&log, covered) {
             log = Log::new(reset_to, Default::default());
         }
-        Ok(Self { owner, snapshot, log, reader, clock, finish })
+        let (after, traits) = (covered.map_or(LogIndex::ZERO, |meta| meta.position.index), machine.describe());
+        let is_changed = executable
+            .is_some_and(|executable| Build::new(executable, traits.type_name, traits.version) != earlier.build);
+        let counts = |position: LogPosition| is_changed && position.index > after && log.contains(position);
+        let at_stop = earlier.at_stop.filter(|file| counts(file.meta().position));
+        let mark = earlier.last.filter(|(position, _)| at_stop.is_none() && counts(*position));
+        Ok((Self { owner, snapshot: at_stop.or(snapshot), log, reader, clock, finish: None }, mark))
     }
 
     /// A thread whose state machine does not return is left behind, like that of the member itself.
@@ -172,10 +221,10 @@ impl StoredMember {
             (covered.position, if self.log.contains(covered.position) { last } else { LogIndex::ZERO });
         let loaded = LoadedMachineProgress { covered, sessions: sessions.unwrap_or_default(), stored: None };
         let setup = loaded.into_replay_setup(self.owner.clone(), SnapshotStore::in_memory(group), self.clock.clone());
-        let (mut batch, mut finish) = (Entries::default(), Some(self.finish.clone()));
+        let (mut batch, mut has_ended) = (Entries::default(), false);
         let (machine, _) = machine.replay(setup, &mut || {
             let next = reached.index.next();
-            if finish.is_none() {
+            if has_ended {
                 return Ok(None);
             }
             if next <= last && batch.last_position().is_none_or(|end| end.index < next) {
@@ -190,9 +239,11 @@ impl StoredMember {
                 reached = position;
                 return Ok(Some(entry));
             }
-            let mut commands = CommandPacker::default();
-            finish.take().into_iter().for_each(|command| commands.push(command));
-            Ok(Some(Entries::of_commands(LogPosition::new(reached.term, next), commands.take())))
+            has_ended = true;
+            Ok(self
+                .finish
+                .clone()
+                .map(|finish| Entries::of_commands(LogPosition::new(reached.term, next), vec![finish].into())))
         })?;
         Ok((machine, reached))
     }

@@ -123,6 +123,15 @@ pub(crate) fn check_entry() -> Vec<u8> {
     framed
 }
 
+/// The client's name in the entry with which a member says that it keeps a first state of its own.
+pub(crate) const OWN_FIRST: &str = "\0own";
+
+pub(crate) fn own_first_state_entry() -> Vec<u8> {
+    let mut framed = Vec::new();
+    keep_alive(OWN_FIRST, 0, &mut framed).expect("the name is short");
+    framed
+}
+
 /// Creates a tick with the state machine's initial state. The leader has to stamp it.
 pub(crate) fn initial_state_entry(saved: &[u8]) -> Vec<u8> {
     [&tick(LeaderStamp::default())[..], saved].concat()

@@ -66,7 +66,7 @@ impl Digest {
     }
 
     /// Returns the machine's own digest, or else that of what serde saves of it. A panic in the user's code makes the digest fail.
-    pub(super) fn of_machine<S: StateMachine>(machine: &S) -> Self {
+    pub(crate) fn of_machine<S: StateMachine>(machine: &S) -> Self {
         Self::or_failure(catch_panic(|| machine.digest().or_else(|| machine.digest_by_serde())))
     }
 

@@ -246,6 +246,8 @@ impl<S: StateMachine> MachineRunner<S> {
                 (false, None) => {
                     if once.client == command::CHECK {
                         self.begin_check()?;
+                    } else if once.client == command::OWN_FIRST {
+                        self.with_guard(|guard, _| guard.on_own_first_state());
                     }
                     CommandOutcome::Failed(Failure::SessionExpired)
                 }

@@ -3,13 +3,14 @@
 use std::io::{self, Read, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use raft_actor::handle::CannotApplyCause;
 use raft_actor::prelude::Feed;
 use raft_actor::{ApplyContext, Digest, LocalCluster, Snapshot, StateMachine};
 use raft_test_support::wait::eventually_async;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::support::{AnyTill, Data, Till, pay_ten, sums};
+use crate::support::{AnyTill, Data, Till, pay_ten, refusal, sums};
 
 /// Defines a build of [`Till<1>`] with other fields. `$more` runs for each payment.
 macro_rules! till {
@@ -68,6 +69,18 @@ till!(
 );
 till!(WithOption { limit: Option<u64> = Some(50), notes: Notes = (0..50).collect(), } |till| {});
 till!(WithTime { paid_at: u64 = 0 } | till | { till.paid_at = clock() });
+till!(
+    WithSeats { paid_at: u64 = 0, seats: u64 = 0 } | till | {
+        till.paid_at = clock();
+        till.sum += till.seats
+    }
+);
+till!(
+    WithOtherSeats { paid_at: u64 = 0, seats: u64 = 5 } | till | {
+        till.paid_at = clock();
+        till.sum += till.seats
+    }
+);
 till!(ShowsStartTime { started_at: u64 = clock() } | till | {});
 till!(NextShowsStartTime { started_at: u64 = clock() } | till | {});
 till!(Undecided { is_open: Option<bool> = None, } |till| {});
@@ -266,4 +279,25 @@ async fn new_field_of_an_event_is_no_difference() {
     let data = data.crash_after_check(old).await;
     let new = data.builder().commands_version_max(0).start(WithFeed::<LongerReceipt>::default).await.expect("starts");
     assert_eq!(sums(&new).await, [(990, true); 3]);
+}
+
+#[actix_rt::test]
+async fn zero_in_place_of_none_is_found_after_a_crash() {
+    let data = Data::new();
+    let old = data.start::<Undecided>().await;
+    pay_ten(&old).await;
+    let data = data.crash_after_check(old).await;
+    refusal(data.start::<Closed>().await.node(1), CannotApplyCause::ReplayDiffers).await;
+}
+
+#[actix_rt::test]
+async fn clock_in_apply_does_not_let_a_changed_default_through() {
+    let data = Data::new();
+    let old = data.start::<WithSeats>().await;
+    assert_eq!(pay_ten(&old).await, 990);
+    for raft in old.running() {
+        eventually_async("the alert fires", async || (raft.status().diverged.len() == 3).then_some(())).await;
+    }
+    old.shutdown().await;
+    assert_eq!(sums(&data.start::<WithOtherSeats>().await).await, [(990, false); 3]);
 }

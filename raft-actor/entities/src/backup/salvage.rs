@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::{join_all, try_join_all};
 use futures_util::stream::BoxStream;
-use raft_actor::{GroupId, NodeId};
+use raft_actor::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::export::{Export, Source};
@@ -77,8 +77,7 @@ impl EntityAdmin {
         for (shard, placement) in (0..).zip(&findings.directory.shards) {
             if !serving.contains(&shard) {
                 let holders = holders_of(&findings, shard)?;
-                export.sources[shard as usize] =
-                    best_replica(&export, shard, placement.group, holders, &mut report).await?;
+                export.sources[shard as usize] = best_replica(&export, &findings, shard, holders, &mut report).await?;
             }
             export.keep_copies(0).await?;
             let is_committed = match export.sources[shard as usize] {
@@ -162,16 +161,18 @@ fn holders_of(findings: &Findings, shard: u32) -> Result<Vec<NodeId>, AdminError
 
 async fn best_replica(
     export: &Export,
+    findings: &Findings,
     shard: u32,
-    group: GroupId,
     holders: Vec<NodeId>,
     report: &mut SalvageReport,
 ) -> Result<Source, AdminError> {
+    let group = findings.directory.shards[shard as usize].group;
+    let is_sound = |host| !findings.members_of(group).any(|(other, member)| other == host && member.has_wrong_state);
     let try_replica = async |host: NodeId| match export
         .read_page(shard, Source::Replica { host, group, end: None, has_failed: false }, PageStart::Head)
         .await
     {
-        Ok(page) => Ok(Ok((page.replica, host))),
+        Ok(page) => Ok(Ok((page.replica, is_sound(host), host))),
         Err(error @ AdminError::UnusableReplica { .. }) => Ok(Err(error.to_string())),
         Err(error) => Err(error),
     };
@@ -182,12 +183,18 @@ async fn best_replica(
             Err(reason) => report.notes.push(reason),
         }
     }
-    let Some((Some(Replica { end, remark }), host)) = best else {
+    let Some((Some(Replica { end, remark }), is_sound, host)) = best else {
         report.shards_lost.push(shard);
         return Ok(Source::Lost);
     };
     report.shards_possibly_old.push(shard);
     let sequel = remark.as_ref().map(|remark| format!("; {remark}")).unwrap_or_default();
     report.notes.push(format!("shard {shard} comes from host {host}, through entry {} of its log{sequel}", end.index));
+    if !is_sound {
+        report.notes.push(format!(
+            "host {host} has refused to serve shard {shard}, so its entities may differ from those that callers have seen. No other replica \
+             reaches as far"
+        ));
+    }
     Ok(Source::Replica { host, group, end: Some(end), has_failed: remark.is_some() })
 }

@@ -94,7 +94,7 @@ impl ShardCore {
             if !were_sent {
                 return Err(report_loss(ctx, proof));
             }
-            tracing::error!(
+            tracing::warn!(
                 "the leader of this shard has delivered messages that this member's handlers have not sent: {proof}. A handler was \
                  changed, or is not deterministic; see docs/operate/SHARDS.md#a-shard-that-has-diverged"
             );

@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use actix::Message;
+use futures_util::TryStreamExt;
 use futures_util::future::try_join_all;
 use raft_actor::RaftAdmin;
 use raft_actor::handle::{CannotApplyCause, RepairOptions};
@@ -103,6 +104,43 @@ async fn calls_and_readiness_say_that_no_member_can_apply_the_log() -> Outcome {
     }
     let not_ready = host.admin().with_timeout(PATIENCE).check_ready().await.expect_err("no shard serves");
     assert_eq!(not_ready.error, "member_failed", "{not_ready}");
+    Ok(())
+}
+
+#[actix_rt::test]
+async fn salvage_with_a_changed_handler_keeps_the_results_or_refuses() -> Outcome {
+    for is_clean in [true, false] {
+        let site = Site::of(3)?;
+        let hosts = start::<Bank>(&site, 3).await?;
+        hosts[0].entities().with_timeout(PATIENCE).entity::<Account>("a").call(Pay("b".into())).await?;
+        hosts[0].admin().wait_until_delivered().await?;
+        member(&hosts[0]).await.with_timeout(PATIENCE).read_barrier().await?;
+        for host in hosts {
+            host.shutdown().await;
+        }
+        if !is_clean {
+            site.remove_files(1, "state-at-stop")?;
+        }
+        let alone = start::<FrozenBank>(&site, 1).await?.remove(0);
+        member(&alone).await;
+        let backup: Vec<_> = alone.admin().with_timeout(PATIENCE).salvage().await?.try_collect().await?;
+        let new = Site::of(1)?;
+        let restored = start::<FrozenBank>(&new, 1).await?.remove(0);
+        let bytes = futures_util::stream::iter(backup.into_iter().map(Ok::<_, std::io::Error>));
+        let report = restored
+            .admin()
+            .with_timeout(PATIENCE)
+            .restore(bytes, std::time::SystemTime::now())
+            .await?
+            .salvage
+            .ok_or("it is salvaged")?;
+        if is_clean {
+            assert_eq!(restored.entities().with_timeout(PATIENCE).entity::<FrozenAccount>("b").ask(Sum).await?, 1);
+            assert_eq!(restored.entities().with_timeout(PATIENCE).entity::<FrozenAccount>("a").ask(Sum).await?, -1);
+        } else {
+            assert!(report.shards_lost == [0] && report.notes[0].contains("Start the earlier build"), "{report:?}");
+        }
+    }
     Ok(())
 }
 

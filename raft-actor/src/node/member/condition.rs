@@ -3,9 +3,11 @@
 use raft_actor_core::{Input, LocalChange, LogPosition};
 
 use super::Member;
+use crate::callers::DEFAULT_TIMEOUT;
 use crate::events::EventKind;
 use crate::handle::{CannotApplyCause, UndecodableEntry};
 use crate::node::Turn;
+use crate::state_machine::command;
 use crate::state_machine::guard::GuardNotice;
 
 impl Member {
@@ -24,6 +26,11 @@ impl Member {
                 self.status.mark_urgent();
             }
             GuardNotice::Agrees => {}
+            GuardNotice::KeepsFirstState => self
+                .links
+                .handles
+                .queue
+                .write_unanswered(command::own_first_state_entry().into(), turn.now.after(DEFAULT_TIMEOUT)),
             GuardNotice::Resumed(position) => self.continue_after_repair(position, turn),
         }
     }

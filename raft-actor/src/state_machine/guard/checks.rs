@@ -244,11 +244,7 @@ impl StateGuard {
             Verdict::Disputed if self.setup.is_strict => {}
             // This program may store what differs from run to run. Its members have then agreed only by chance.
             Verdict::Outvoted(_) | Verdict::Disputed => {
-                let has_agreed = !std::mem::take(&mut self.record.marks).is_empty();
-                // The member that has written the first state learns only here that each constructor may give another one.
-                let keeps_first_state = is_disputed && !has_agreed && !self.record.keeps_first_state;
-                self.record.keeps_first_state |= keeps_first_state;
-                if has_agreed || keeps_first_state {
+                if !std::mem::take(&mut self.record.marks).is_empty() {
                     self.store_record();
                 }
             }

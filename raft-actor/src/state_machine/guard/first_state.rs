@@ -1,6 +1,6 @@
 //! Continues from the first state that the group's first leader has written into the log.
 
-use super::{Guarded, StateGuard};
+use super::{GuardNotice, Guarded, StateGuard};
 use crate::encoding::Comparison;
 use crate::state_machine::initial_state::FirstState;
 
@@ -26,9 +26,9 @@ impl StateGuard {
                     "this node's first state differs from the one in the log, although the executable is the same. This program is not \
                     strict, so the node keeps its own"
                 );
+                self.notify(GuardNotice::KeepsFirstState);
             }
-            self.record.keeps_first_state = true;
-            self.store_record();
+            self.keep_first_state();
             return Ok(());
         }
         tracing::warn!(
@@ -38,5 +38,19 @@ impl StateGuard {
         machine.adopt_initial_state(saved).map_err(|error| {
             format!("the group's first state cannot be loaded ({error}); new fields need #[serde(default)]")
         })
+    }
+
+    /// Each run of the constructor may give another state.
+    fn keep_first_state(&mut self) {
+        if !std::mem::replace(&mut self.record.keeps_first_state, true) {
+            self.store_record();
+        }
+    }
+
+    /// Another member has kept its own first state. Only so does the member that has written the first state learn of the difference.
+    pub(in crate::state_machine) fn on_own_first_state(&mut self) {
+        if !self.setup.is_strict {
+            self.keep_first_state();
+        }
     }
 }

@@ -39,7 +39,7 @@ pub(super) mod skipped_fields;
 
 pub(super) use at_stop::SaveAtStop;
 pub(crate) use checks::{RecentDigests, TracedCommand, Verdict};
-pub(crate) use record::RecordFile;
+pub(crate) use record::{EarlierStates, RecordFile};
 
 /// Writes the sessions and the state that were frozen together.
 pub(super) type WriteState = Box<dyn FnOnce(&mut dyn io::Write) -> io::Result<()> + Send>;
@@ -115,6 +115,8 @@ pub(crate) enum GuardNotice {
     Diverged(UndecodableEntry),
     /// It may serve again.
     Agrees,
+    /// Its first state differs from the one in the log, which the other members have to know.
+    KeepsFirstState,
     /// It has stopped waiting for a repair, and continues after this entry.
     Resumed(LogPosition),
 }

@@ -3,16 +3,18 @@
 //! Builds that do not know the file would not keep it true. So it has a name that they all take for an unfinished snapshot, which
 //! they remove when they start. A damaged file counts as none, because a replay that is not checked is better than a false alarm.
 
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use raft_actor_core::{DirectoryId, LogIndex, LogPosition};
+use raft_actor_core::{DirectoryId, GroupId, LogIndex, LogPosition};
 use serde::{Deserialize, Serialize};
 
 use crate::encoding::StateHash;
 use crate::executable::Build;
 use crate::log_storage::SealedFile;
-use crate::state_machine::snapshots::{SnapshotId, SnapshotStore};
+use crate::log_storage::disk::Disk;
+use crate::state_machine::snapshots::{STATE_RECORD_FILE, STOP_STATE_FILE, SnapshotFile, SnapshotId, SnapshotStore};
 use crate::tasks::start_blocking;
 
 /// Maximum number of marks. The last one decides, and the others say where a difference arose.
@@ -56,6 +58,32 @@ impl StateRecord {
             let index = |at: usize| self.marks[at].position.index;
             let gap_per_age = |at: &usize| index(at + 1).since(index(at - 1)) * 64 / newest.since(index(*at));
             self.marks.remove((1..MARKS_MAX).min_by_key(gap_per_age).unwrap_or_default());
+        }
+    }
+}
+
+/// What the record of a member says of its past, for a replay without that member.
+#[derive(Default)]
+pub(crate) struct EarlierStates {
+    pub(crate) build: Build,
+    /// The last mark.
+    pub(crate) last: Option<(LogPosition, StateHash)>,
+    /// The state of the last stop, if the member has not replayed its log up to there since.
+    pub(crate) at_stop: Option<SnapshotFile>,
+}
+
+impl EarlierStates {
+    /// `path`: the directory of the group's snapshots. This changes no file.
+    pub(crate) fn read(disk: &dyn Disk, path: &Path, group: GroupId, directory: DirectoryId) -> Self {
+        let record = StateRecord::read(disk, &path.join(STATE_RECORD_FILE)).unwrap_or_default();
+        let Some(mut record) = record.filter(|record| record.directory == Some(directory)) else {
+            return Self::default();
+        };
+        let open = |id| SnapshotFile::open(disk, &path.join(STOP_STATE_FILE), group, id).ok();
+        Self {
+            build: record.build,
+            last: record.marks.pop().map(|mark| (mark.position, mark.hash)),
+            at_stop: record.at_stop.and_then(open),
         }
     }
 }

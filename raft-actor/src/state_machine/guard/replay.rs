@@ -45,7 +45,8 @@ impl ReplayCheck {
             record.marks.clear();
         }
         let is_same_build = setup.build == Some(record.build);
-        let has_changed = can_compare && record.directory.is_some() && !is_same_build;
+        // Without a record, any build may have applied the log.
+        let has_changed = can_compare && setup.file.is_some() && !is_same_build;
         let last = record.marks.last().map_or(applied, |mark| mark.position.index);
         if record.marks.is_empty() {
             record.build = setup.build.unwrap_or_default();
@@ -121,11 +122,12 @@ impl StateGuard {
         let Some(mark) = self.replay.ahead.pop_front() else {
             if let Some(last) = self.replay.unchecked_after.take().filter(|_| has_unchecked) {
                 tracing::warn!(
-                    "this node did not stop cleanly, and another build has now applied entries {} to {}, for which no \
-                    earlier state is known. If apply has changed, so have their results",
+                    "this node has replayed entries {} to {}, for which it has recorded no state. If a build with another apply has run \
+                    before, their results have changed",
                     last.next(),
                     self.setup.replays_through
                 );
+                self.store_record();
             }
             return Ok(false);
         };

@@ -56,7 +56,7 @@ impl SnapshotFile {
     }
 
     /// Opens a file, and reads all of it to verify it.
-    pub(super) fn open(disk: &dyn Disk, path: &Path, group: GroupId, id: SnapshotId) -> Result<Self, SnapshotError> {
+    pub(crate) fn open(disk: &dyn Disk, path: &Path, group: GroupId, id: SnapshotId) -> Result<Self, SnapshotError> {
         let file = disk.open(path).map_err(io_error("open", path))?;
         let meta = verify(file.as_ref(), path, group, id)?;
         Ok(Self::new(id, meta, path.to_owned(), group, file))

@@ -69,8 +69,8 @@ impl SnapshotFileName {
 pub(crate) const APPLY_RECORD_FILE: &str = "written-apply-limit.tmp";
 
 /// The files of the [guard](crate::state_machine::guard). Builds up to version 0.1.3 have to remove them.
-pub(super) const STATE_RECORD_FILE: &str = "written-state-record.tmp";
-pub(super) const STOP_STATE_FILE: &str = "written-state-at-stop.tmp";
+pub(crate) const STATE_RECORD_FILE: &str = "written-state-record.tmp";
+pub(crate) const STOP_STATE_FILE: &str = "written-state-at-stop.tmp";
 
 /// Returns the temporary name of the `n`th file that this process writes.
 pub(super) fn name_while_writing(n: u64) -> String {
