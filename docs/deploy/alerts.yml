@@ -175,6 +175,13 @@ groups:
         annotations:
           summary: "Node {{ $labels.node }} of {{ $labels.cluster }} serves nothing: its build does not know a command, or its state is wrong. Run raftctl status."
           what_to_do: docs/reference/METRICS.md#cannot-apply
+      - alert: Handler panics
+        expr: increase(raft_handler_panics_total[10m]) > 0
+        for: 0s
+        labels: {severity: ticket}
+        annotations:
+          summary: "A handler has panicked on node {{ $labels.node }} of {{ $labels.cluster }}. Its log names it."
+          what_to_do: docs/reference/METRICS.md#handler-panics
       - alert: No snapshots
         expr: raft_last_applied - raft_snapshot_index > 500000 unless raft_snapshot_postponed == 1
         for: 10m

@@ -50,6 +50,10 @@ export const ALERTS = new Map(
     "Disk filling up": [(m) => m.predict("raft_disk_free_bytes", DAY / 4, DAY) < 0, "Free space ends within a day."],
     "Log damaged": [(m) => m("raft_log_damaged") === 1, "The node has no vote until its log is repaired."],
     "Cannot apply": [(m) => m("raft_cannot_apply") === 1, "The node serves nothing. raftctl status says why."],
+    "Handler panics": [
+      (m) => m.increase("raft_handler_panics_total", 10 * MINUTE) > 0,
+      "Calls fail, or messages and timers wait. The node's log names the handler.",
+    ],
     "No snapshots": [lacksSnapshot, "The log grows. Check the free space, and try raftctl snapshot."],
     "Certificate expires": [expiresSoon, "A certificate or its CA ends within 14 days. Replace it."],
     "Frequent elections": [(m) => m.changes("raft_term", 15 * MINUTE) > 3, "Look for a busy machine."],

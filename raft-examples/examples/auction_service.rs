@@ -87,7 +87,7 @@ async fn send_invoice(sale: Delivery<Bid>) -> Result<(), Retry> {
 
 fn main() -> std::process::ExitCode {
     Server::new("auction_service", |_| Ok(Auctions::default()))
-        .strict()
+        .supervised()
         .routes(|app| app.route("/auctions/{item}/bids", web::post().to(bid)))
         .routes(|app| app.route("/auctions/{item}", web::get().to(best)))
         .multi_threaded_http()

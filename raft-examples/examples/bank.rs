@@ -88,7 +88,7 @@ struct Options {
 
 fn main() -> std::process::ExitCode {
     raft_actor_server::Server::entities_with_options::<Bank, Options>("bank", |args| EntityOptions::new(args.shards))
-        .strict()
+        .supervised()
         .example(|one, two| format!("curl {one}/accounts/ada/deposit -d '{{\"amount\":5}}'\ncurl {two}/accounts/ada"))
         .routes(|app| app.route("/accounts/{name}/deposit", web::post().to(deposit)))
         .routes(|app| app.route("/accounts/{name}/transfer", web::post().to(transfer)))

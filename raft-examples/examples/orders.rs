@@ -116,7 +116,7 @@ struct Options {
 
 fn main() -> std::process::ExitCode {
     Server::entities_with_options::<Shop, Options>("orders", |_| EntityOptions::new(16))
-        .strict()
+        .supervised()
         .routes(|app| app.route("/orders", web::get().to(list)))
         .routes(|app| app.route("/orders/{id}", web::post().to(place)).route("/orders/{id}", web::get().to(show)))
         .multi_threaded_http()

@@ -46,7 +46,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         .node(id)
         .cluster("chat")
         .in_memory()
-        .strict()
+        .supervised()
         .transport(Tcp::bind(own)?)
         .peers((1_u64..).zip(addresses.iter().cloned()))
         .start(Chat::default())

@@ -60,7 +60,7 @@ async fn main() -> std::result::Result<(), Box<dyn std::error::Error>> {
         .data_dir(format!("seats-{id}")) // an answered write is on the disks of a majority
         .transport(Tcp::bind(own)?)
         .peers((1_u64..).zip(nodes.iter().cloned())) // founds only when all of them meet with empty directories
-        .strict() // a node whose state is proven wrong serves nothing; also turns on snapshots
+        .supervised() // a panic fails only its call, and a wrong state is not served; also turns on snapshots
         .start(Seats::default())
         .await?;
     let data = raft.clone();

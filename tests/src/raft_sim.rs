@@ -7,6 +7,7 @@ mod idempotency_keys;
 mod member_replacement;
 mod mistakes;
 mod options;
+mod panics;
 mod remote_clients;
 mod replicated_actor;
 mod returning_hosts;

@@ -160,7 +160,7 @@ impl Printer<'_> {
     }
 
     fn print_command(&mut self, group: GroupId, stored: &StoredCommand, may_be_uncommitted: bool) -> io::Result<()> {
-        let (StoredCommand { index, term, session, key_hash, .. }, out) = (stored, &mut self.out);
+        let (StoredCommand { index, term, session, key_hash, failed_handlers, .. }, out) = (stored, &mut self.out);
         let command = self.service.command_to_json(stored);
         if self.options.json {
             write!(out, r#"{{"index":{index},"term":{term},"command":{command},"group":{group}"#)?;
@@ -169,6 +169,9 @@ impl Printer<'_> {
             }
             if let Some(hash) = key_hash {
                 write!(out, r#","key_hash":"{hash:032x}""#)?;
+            }
+            if let Some(handlers) = failed_handlers {
+                write!(out, r#","failed_handlers":{handlers:?}"#)?;
             }
             return writeln!(out, r#","maybe_uncommitted":{may_be_uncommitted}}}"#);
         }
@@ -181,6 +184,11 @@ impl Printer<'_> {
         }
         if let Some(hash) = key_hash {
             write!(out, "  idempotency key with hash {hash:032x}")?;
+        }
+        match failed_handlers.as_deref() {
+            Some([]) => write!(out, "  (has panicked, and was not applied)")?,
+            Some(handlers) => write!(out, "  (the handlers {handlers:?} have panicked, and were not applied)")?,
+            None => {}
         }
         writeln!(out, "{}", if may_be_uncommitted { "  (may be uncommitted)" } else { "" })
     }

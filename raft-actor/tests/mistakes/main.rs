@@ -4,6 +4,7 @@ mod changed_builds;
 mod divergence;
 mod false_alarms;
 mod long_logs;
+mod panics;
 mod renamed_fields;
 mod support;
 #[path = "../clusters/warnings.rs"]

@@ -66,6 +66,9 @@ pub struct Options {
     /// upgrades, repairs and purges. With --entities, the state is in shards. --virtual-seconds is 12 by default
     #[arg(long, conflicts_with_all = ["on_disk", "actors", "disks", "replace", "groups", "clients", "events"])]
     pub mistakes: bool,
+    /// With --mistakes: run a supervised program instead, whose old build panics, while an operator upgrades and rolls back
+    #[arg(long, requires = "mistakes")]
+    pub panics: bool,
     /// Run only the main cluster. Otherwise, some seeds also run scripts with replaced members, returning hosts, slow parts or
     /// remote clients, which ignore --nodes and --virtual-seconds. It has no effect with --actors or --entities
     #[arg(long)]
@@ -219,6 +222,7 @@ impl Options {
             entities: self.entities,
             disks: self.disks,
             mistakes: self.mistakes,
+            panics: self.panics,
             no_scripts: self.no_scripts,
             only_faults: self.only_faults.clone().map(|FaultNumbers(numbers)| numbers),
         }

@@ -37,6 +37,8 @@ pub struct RunConfig {
     pub disks: bool,
     /// Whether the user's code has mistakes, and an operator upgrades, repairs and purges. The number of clients does not apply.
     pub mistakes: bool,
+    /// Whether those mistakes are panics in a supervised program.
+    pub panics: bool,
     /// Whether to leave out the scripted clusters that follow the main one for some seeds.
     pub no_scripts: bool,
     /// If set, only the planned faults with these numbers occur.
@@ -130,6 +132,7 @@ impl RunConfig {
             entities: false,
             disks: false,
             mistakes: false,
+            panics: false,
             no_scripts: false,
             only_faults: None,
         }
@@ -242,6 +245,7 @@ impl fmt::Display for RunConfig {
             entities,
             disks,
             mistakes,
+            panics,
             no_scripts,
             only_faults,
         } = self;
@@ -250,6 +254,7 @@ impl fmt::Display for RunConfig {
         write!(f, "{}", if *replaces { " --replace" } else { "" })?;
         write!(f, "{}", if *actors { " --actors" } else { "" })?;
         write!(f, "{}", if *mistakes { " --mistakes" } else { "" })?;
+        write!(f, "{}", if *panics { " --panics" } else { "" })?;
         write!(f, "{}", if *entities { " --entities" } else { "" })?;
         write!(f, "{}", if *disks { " --disks" } else { "" })?;
         write!(f, "{}", if *no_scripts { " --no-scripts" } else { "" })?;

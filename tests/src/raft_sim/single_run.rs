@@ -80,7 +80,9 @@ pub fn attempt_recorded<S: Machine>(run: &RunConfig, traced: bool, recording: Op
     let attempt = |report, failed| RunResult { run: run.clone(), report, failed, judged };
     // A panic counts as a violation, and does not end the other runs.
     let simulate = || {
-        if run.mistakes {
+        if run.panics {
+            return super::panics::run(run, traced);
+        } else if run.mistakes {
             return super::mistakes::run(run, traced);
         }
         if run.entities {

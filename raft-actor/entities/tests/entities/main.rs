@@ -14,6 +14,7 @@ mod mistakes;
 mod moves;
 mod office;
 mod outside;
+mod panics;
 mod remote_clients;
 mod results;
 mod storms;

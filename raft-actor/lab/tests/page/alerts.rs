@@ -34,6 +34,11 @@ const SCENES: &[(&str, &str, &str)] = &[
     ("Slow link", "warning", r#"one['raft_slow_link_seconds,peer="2"'] = 2.1"#),
     ("Disks full", "bad", "one.raft_disk_full = two.raft_disk_full = 1"),
     ("Disk filling up", "warning", "past.raft_disk_free_bytes = [[7200, 14e9], [3600, 13e9], [1800, 12.5e9]]"),
+    (
+        "Handler panics",
+        "warning",
+        "past.raft_handler_panics_total = [[700, 0], [500, 4]]; two.raft_handler_panics_total = 4",
+    ),
     ("No snapshots", "warning", "two.raft_last_applied = 500_001"),
     (
         "Certificate expires",

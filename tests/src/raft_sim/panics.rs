@@ -1,0 +1,272 @@
+//! The runs of `--mistakes --panics`: a supervised program whose old build panics in calls, timers and messages, and whose new build
+//! does not. Amid the faults, an operator upgrades, rolls back, and moves shards.
+//!
+//! The checks see only what callers are told, and what the members answer.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::{Rc, Weak};
+use std::time::Duration;
+
+use raft_actor::HostBuilder;
+use raft_actor::consensus::{NodeId, Settings};
+use raft_simulator::programs::{NoMachine, World};
+use raft_simulator::{Failure, FaultKind, Report, SimCluster, SimRng, Violation};
+
+use super::RunConfig;
+use purses::{Ledger, Outcome, Process, panics_in_call};
+
+mod purses;
+
+const TICK: Duration = Duration::from_millis(100);
+/// Maximum time for each step after the faults.
+const PATIENCE: Duration = Duration::from_secs(90);
+
+#[derive(Default)]
+struct Seen {
+    /// The servers whose next start has the new build.
+    corrected: BTreeSet<NodeId>,
+    processes: BTreeMap<NodeId, Weak<Process>>,
+    outcomes: BTreeMap<u64, Outcome>,
+    /// The longest list of payments that any member has shown.
+    paid: Vec<u64>,
+    violation: Option<Violation>,
+}
+
+impl Seen {
+    fn require(&mut self, holds: bool, invariant: &'static str, what: impl FnOnce() -> String) {
+        self.violation =
+            self.violation.take().or_else(|| (!holds).then(|| Violation { invariant, node: None, what: what() }));
+    }
+
+    fn on_outcome(&mut self, id: u64, outcome: Outcome) {
+        self.require(outcome != Outcome::Panicked || panics_in_call(id), "other_calls_go_on", || {
+            format!("payment {id} has failed")
+        });
+        self.outcomes.insert(id, outcome);
+        self.check_failed_calls();
+    }
+
+    fn on_ledger(&mut self, node: NodeId, Ledger { paid, fired, .. }: &Ledger) {
+        let (known, what) = (self.paid.clone(), || format!("n{node} has paid {paid:?}, and fired {fired:?}"));
+        self.require(paid.starts_with(&known) || known.starts_with(paid), "members_agree", || {
+            format!("{} after {known:?}", what())
+        });
+        self.require(BTreeSet::from_iter(paid).len() == paid.len(), "applied_once", what);
+        self.require(paid.starts_with(fired), "waiting_work_keeps_its_order", what);
+        if paid.len() > known.len() {
+            self.paid.clone_from(paid);
+            self.check_failed_calls();
+        }
+    }
+
+    fn check_failed_calls(&mut self) {
+        let has_failed = |id: &u64| matches!(self.outcomes.get(id), Some(Outcome::Panicked | Outcome::Refused));
+        let wrong = self.paid.iter().copied().find(has_failed);
+        self.require(wrong.is_none(), "failed_call_has_no_effect", || {
+            format!("payment {wrong:?} has failed, and was made")
+        });
+    }
+}
+
+struct Operator<'a> {
+    world: &'a mut World,
+    chance: SimRng,
+    seen: Rc<RefCell<Seen>>,
+    payments: u64,
+}
+
+/// Runs the cluster of this seed. If `traced`, every event goes to standard output.
+pub(super) fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
+    let mut chance = SimRng::new(run.seed ^ u64::from_be_bytes(*b"handlers"));
+    let settings = Settings {
+        election_timeout_ms_min: 300,
+        heartbeat_ms: 100,
+        snapshot_entries: *chance.pick(&[15, 40, 10_000]),
+        log_tail_entries: *chance.pick(&[0, 10]),
+        ..Settings::default()
+    };
+    let cluster = SimCluster::<NoMachine>::of(run.nodes).settings(settings).work_takes_no_time(run.no_time);
+    let (mut faults, has_entities) = (run.planned(), run.entities);
+    // No operator changes the members or replaces a disk here.
+    faults
+        .retain(|fault| !matches!(fault.kind, FaultKind::BitFlip | FaultKind::WipedDisk | FaultKind::MembershipChange));
+    if traced { cluster.traced() } else { cluster }.run_program(run.seed, |world| {
+        let mut operator = Operator::install(world, chance, has_entities);
+        operator.pay_until(Outcome::Paid)?;
+        operator.pay_until(Outcome::Panicked)?;
+        operator.world.add_faults(&faults, operator.world.now());
+        operator.work_amid_faults(run.lasting)?;
+        operator.heal(has_entities)
+    })
+}
+
+impl<'a> Operator<'a> {
+    fn install(world: &'a mut World, chance: SimRng, has_entities: bool) -> Self {
+        let seen = Rc::new(RefCell::new(Seen::default()));
+        let of_program = Rc::clone(&seen);
+        let program = move |node, builder: HostBuilder| -> futures_util::future::LocalBoxFuture<'static, _> {
+            let (seen, is_corrected) = (Rc::clone(&of_program), of_program.borrow().corrected.contains(&node));
+            Box::pin(async move {
+                let process = Rc::new(
+                    purses::start(
+                        builder.executable(1 + u64::from(is_corrected)).supervised(),
+                        is_corrected,
+                        has_entities,
+                    )
+                    .await?,
+                );
+                seen.borrow_mut().processes.insert(node, Rc::downgrade(&process));
+                let host = process.host.clone();
+                tokio::task::spawn_local(async move { process.host.stopped().await });
+                Ok(host)
+            })
+        };
+        world.keep_default_state_checks();
+        world.install_program(Box::new(program), &[]);
+        Self { world, chance, seen, payments: 0 }
+    }
+
+    fn spawn(&mut self, node: NodeId, request: impl AsyncFnOnce(Rc<Process>, Rc<RefCell<Seen>>) + 'static) {
+        let process = self.seen.borrow().processes.get(&node).and_then(Weak::upgrade);
+        if let Some(process) = process {
+            self.world.spawn_on(node, Box::pin(request(process, Rc::clone(&self.seen))));
+        }
+    }
+
+    fn any_node(&mut self) -> NodeId {
+        *self.chance.pick(&self.world.ids())
+    }
+
+    fn pay(&mut self) {
+        self.payments += 1;
+        let (node, id, has_key) = (self.any_node(), self.payments, self.chance.happens(300_000));
+        self.spawn(node, async move |process, seen| {
+            let outcome = process.client.pay(id, has_key).await;
+            seen.borrow_mut().on_outcome(id, outcome);
+        });
+    }
+
+    fn pay_until(&mut self, wanted: Outcome) -> Result<(), Violation> {
+        let first = self.payments + 1;
+        self.wait_for("cluster_serves", |operator| {
+            operator.pay();
+            operator.seen.borrow().outcomes.range(first..).any(|(_, outcome)| *outcome == wanted)
+        })
+    }
+
+    fn install_build(&mut self, node: NodeId, is_corrected: bool) {
+        self.seen.borrow_mut().corrected.remove(&node);
+        self.seen.borrow_mut().corrected.extend(is_corrected.then_some(node));
+        self.world.note(node, if is_corrected { "gets the new build" } else { "gets the old build" });
+        if !(self.chance.happens(500_000) && self.world.shut_down(node)) {
+            self.world.crash(node);
+            self.world.start(node);
+        }
+    }
+
+    fn work_amid_faults(&mut self, duration: Duration) -> Result<(), Violation> {
+        let ticks = (duration.as_millis() / TICK.as_millis()) as u64;
+        let (upgrades_from, rollback_parts) =
+            (self.chance.between(0..=ticks), *self.chance.pick(&[0, 200_000, 500_000]));
+        for tick in 0..ticks {
+            (0..self.chance.between(0..=3)).for_each(|_| self.pay());
+            let (node, other) = (self.any_node(), self.any_node());
+            self.spawn(node, async move |process, seen| {
+                process.client.ledger(true).await.iter().for_each(|ledger| seen.borrow_mut().on_ledger(node, ledger));
+            });
+            if tick >= upgrades_from && self.chance.happens(80_000) {
+                let is_rollback = self.chance.happens(rollback_parts);
+                self.install_build(node, !is_rollback);
+            } else if self.chance.happens(30_000) {
+                self.spawn(node, async move |process, _| process.move_shard(tick as u32, node, other).await);
+            }
+            self.pause()?;
+        }
+        Ok(())
+    }
+
+    /// Ends the faults, checks that one corrected member is enough, and then that a corrected cluster finishes all waiting work.
+    fn heal(&mut self, has_entities: bool) -> Result<(), Violation> {
+        self.world.heal_all();
+        self.wait_for("cluster_heals", |operator| {
+            operator.world.is_calm() && operator.world.ids().into_iter().all(|node| operator.world.is_up(node))
+        })?;
+        let nodes = self.world.ids();
+        for (count, node) in nodes.iter().enumerate() {
+            self.install_build(*node, true);
+            // A shard has only three members.
+            if !has_entities || count + 3 >= nodes.len() {
+                self.pay_until(Outcome::Paid)?;
+            }
+        }
+        // Every payment has ended by then.
+        (0..60).try_for_each(|_| self.pause())?;
+        let finished = Rc::new(RefCell::new(BTreeSet::new()));
+        self.wait_for("waiting_work_runs", |operator| {
+            let (node, finished_here) = (operator.any_node(), Rc::clone(&finished));
+            operator.spawn(node, async move |process, seen| {
+                let Some(ledger) = process.client.ledger(false).await else { return };
+                seen.borrow_mut().on_ledger(node, &ledger);
+                let is_done = ledger.fired == ledger.paid && (!has_entities || ledger.credited == ledger.paid);
+                if is_done && !finished_here.borrow().contains(&node) && process.agrees().await {
+                    finished_here.borrow_mut().insert(node);
+                }
+            });
+            finished.borrow().len() == nodes.len()
+        })?;
+        let mut seen = self.seen.borrow_mut();
+        let lost = seen
+            .outcomes
+            .iter()
+            .find(|(id, outcome)| **outcome == Outcome::Paid && !seen.paid.contains(id))
+            .map(|(id, _)| *id);
+        seen.require(lost.is_none(), "nothing_is_lost", || format!("payment {lost:?} was acknowledged"));
+        seen.violation.take().map_or(Ok(()), Err)
+    }
+
+    fn pause(&mut self) -> Result<(), Violation> {
+        self.world.run_for(TICK)?;
+        self.seen.borrow_mut().violation.take().map_or(Ok(()), Err)
+    }
+
+    fn wait_for(&mut self, invariant: &'static str, mut holds: impl FnMut(&mut Self) -> bool) -> Result<(), Violation> {
+        let end = self.world.now() + PATIENCE;
+        while !holds(self) {
+            if self.world.now() >= end {
+                let seen = self.seen.borrow();
+                let members =
+                    seen.processes.values().filter_map(Weak::upgrade).flat_map(|process| process.host.admins());
+                let members = members.map(|member| {
+                    let status = member.status();
+                    (
+                        status.node_id.get(),
+                        member.group().get(),
+                        status.role,
+                        status.cannot_apply.as_ref().map(|entry| entry.cause),
+                    )
+                });
+                return Err(Violation {
+                    invariant,
+                    node: None,
+                    what: format!("long after the faults: {:?}", Vec::from_iter(members)),
+                });
+            }
+            self.pause()?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn panic_fails_its_call_and_nothing_else() {
+        for seed in 0..crate::length::scaled(16) {
+            let config = RunConfig { panics: true, ..RunConfig::of_mistakes(seed, seed % 4 == 1) };
+            run(&config, false).unwrap_or_else(|failure| panic!("{config}: {failure}"));
+        }
+    }
+}
