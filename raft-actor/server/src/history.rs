@@ -76,6 +76,7 @@ impl Past {
             ("raft_disk_free_bytes", node.log_counts().disk_free_bytes),
             ("raft_log_sync_duration_seconds_count", Some(syncs.count)),
             ("slow_syncs", fast_syncs.map(|fast| syncs.count.saturating_sub(fast))),
+            ("raft_handler_panics_total", Some(status.handler_panics)),
             ("raft_stderr_lines_dropped_total", log.map(LineSender::dropped)),
         ] {
             if let Some(value) = value {

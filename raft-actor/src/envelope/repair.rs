@@ -18,6 +18,9 @@ pub(crate) enum RepairMessage {
     WantsState {
         from: LogIndex,
         through: LogIndex,
+        /// The source that the entry names.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        source: Option<NodeId>,
     },
 }
 

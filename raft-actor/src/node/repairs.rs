@@ -51,6 +51,8 @@ pub(crate) struct Repairs {
     /// The last entry that this member has proposed.
     last_entry: LogPosition,
     awaited: Option<AwaitedState>,
+    /// The source of the entry at which the state machine has stopped.
+    source: Option<NodeId>,
     /// The snapshot that the state machine loads.
     loading: Option<SnapshotMeta>,
     sendings: LiteMap<NodeId, OutgoingTransfer>,
@@ -123,7 +125,12 @@ impl Repairs {
                     |call: &&mut Call| call.id == id && matches!(call.outcome, None | Some(StepOutcome::Pending));
                 self.calls.iter_mut().find(is_open).into_iter().for_each(|call| call.outcome = Some(outcome.clone()));
             }
-            RepairMessage::WantsState { from: first, through } => self.offer_state(cx, from, first, through),
+            RepairMessage::WantsState { from: first, through, source } => {
+                if source == Some(cx.node()) && cx.raft.applied() < first && cx.raft.leader().is_none() {
+                    self.resume_as_source(cx);
+                }
+                self.offer_state(cx, from, first, through);
+            }
         }
     }
 
@@ -253,13 +260,28 @@ impl Repairs {
         self.awaited = Some(AwaitedState { index, ask_at: cx.now, attempts: 0, reception: None });
     }
 
+    pub(super) fn set_source(&mut self, source: NodeId) {
+        self.source = Some(source);
+    }
+
+    /// A source that was outvoted may not know that its entry is committed. All other members wait at that entry, so it has to lead.
+    fn resume_as_source(&self, cx: &PartContext<'_>) {
+        if let Some(entry) = cx.condition.cannot_apply.as_ref().filter(|_| cx.condition.has_diverged()) {
+            self.guard.do_send(GuardOrder::Resume(entry.index));
+        }
+    }
+
     fn ask_for_state(&mut self, cx: &PartContext<'_>, apply: &ApplyProgress) {
         let Some(awaited) = self.awaited.as_mut().filter(|awaited| awaited.ask_at <= cx.now) else { return };
         let pause = if awaited.attempts < QUICK_ATTEMPTS { ASK_EVERY } else { 10 * ASK_EVERY };
         (awaited.ask_at, awaited.attempts, awaited.reception) = (cx.now.after(pause), awaited.attempts + 1, None);
         let others = Vec::from_iter(cx.raft.log().configuration().members().into_iter().filter(|id| *id != cx.node()));
         if let Some(&member) = others.get(awaited.attempts % others.len().max(1)).filter(|_| self.loading.is_none()) {
-            send(cx, member, RepairMessage::WantsState { from: awaited.index, through: apply.allowed() });
+            send(
+                cx,
+                member,
+                RepairMessage::WantsState { from: awaited.index, through: apply.allowed(), source: self.source },
+            );
         }
     }
 
@@ -322,7 +344,7 @@ impl Repairs {
 
     /// The state machine has loaded a snapshot. Returns what it covers, if it is that of a repair.
     pub(super) fn on_restored(&mut self) -> Option<SnapshotMeta> {
-        self.awaited = None;
+        (self.awaited, self.source) = (None, None);
         self.loading.take()
     }
 }
@@ -348,6 +370,7 @@ impl Part for Repairs {
             proposal: None,
             last_entry: LogPosition::default(),
             awaited: None,
+            source: None,
             loading: None,
             sendings: LiteMap::new(),
             streams: setup.links.streams.clone(),

@@ -8,6 +8,7 @@ use actix::Message;
 use futures_util::future::join_all;
 use raft_actor::handle::{CannotApplyCause, DropTimerError};
 use raft_actor::prelude::*;
+use raft_actor::transport::LocalNetwork;
 use raft_actor::{StopReason, WriteError};
 use raft_test_support::wait::{eventually_async, wait_until};
 use serde::{Deserialize, Serialize};
@@ -75,6 +76,10 @@ async fn start(data: &Data) -> (LocalCluster<Purse>, Arc<AtomicU64>) {
         .await
         .expect("starts");
     (cluster, corrected)
+}
+
+fn alone() -> raft_actor::HostBuilder {
+    RaftHost::builder().node(1).in_memory().transport(LocalNetwork::default().transport(1)).peers([(1, "local:1")])
 }
 
 async fn sums(cluster: &LocalCluster<Purse>) -> Vec<u64> {
@@ -177,8 +182,7 @@ async fn timer_waits_with_later_ones_until_it_is_dropped_or_corrected() {
 async fn log_names_the_panic_once_and_has_no_line_of_a_rehearsal() {
     let warnings = Warnings::default();
     let _subscribed = tracing::subscriber::set_default(warnings.clone());
-    let builder =
-        RaftHost::builder().node(1).in_memory().placement(raft_actor::Placement::current_thread()).supervised();
+    let builder = alone().placement(raft_actor::Placement::current_thread()).supervised();
     let raft = builder.start(Purse::default()).await.expect("starts").with_timeout(PATIENCE);
     for amount in [UNLUCKY, 1, UNLUCKY] {
         assert_eq!(has_panicked(&raft.call(Add(amount)).await), amount == UNLUCKY);
@@ -196,7 +200,7 @@ async fn log_names_the_panic_once_and_has_no_line_of_a_rehearsal() {
 
 #[actix_rt::test]
 async fn program_that_is_only_strict_stops() {
-    let raft = RaftHost::builder().node(1).in_memory().strict().start(Purse::default()).await.expect("starts");
+    let raft = alone().strict().start(Purse::default()).await.expect("starts");
     assert!(raft.with_timeout(PATIENCE).call(Add(UNLUCKY)).await.is_err());
     assert!(matches!(raft.stopped().await, StopReason::ApplyPanicked { .. }));
 }
@@ -219,7 +223,7 @@ impl StateMachine for Shared {
 
 #[actix_rt::test]
 async fn state_whose_clones_share_data_is_refused() {
-    let raft = RaftHost::builder().node(1).in_memory().supervised().start(Shared::default()).await.expect("starts");
+    let raft = alone().supervised().start(Shared::default()).await.expect("starts");
     let error = raft.with_timeout(PATIENCE).write(1).await.expect_err("it would add twice");
     assert!(!error.maybe_applied() && error.to_string().contains("shares data"), "{error}");
 }

@@ -134,6 +134,18 @@ mod tests {
         assert!(report(1584, false).situations.mistake_replay_accepted > 0);
     }
 
+    /// In these runs, an outvoted source loses its leader before it has applied the entry of its repair.
+    #[test]
+    fn outvoted_source_finishes_its_repair() {
+        [71107, 71240].into_iter().for_each(|seed| drop(report(seed, false)));
+    }
+
+    /// In this run, a failed sync leaves the temporary file of a record.
+    #[test]
+    fn unfinished_record_holds_up_no_purge() {
+        assert!(report(71123, false).situations.mistake_purged > 0);
+    }
+
     #[test]
     fn same_seed_repeats_the_mistakes() {
         [false, true].into_iter().for_each(|entities| assert_eq!(report(1, entities), report(1, entities)));

@@ -1,10 +1,10 @@
-//! One host with what guards its states against a changed build: the first state and a repair in the log, the record of the marks,
+//! One host with what guards its states against a changed build: the first state and a repair and a failed command in the log, the record of the marks,
 //! and the state of a stop. Builds have written data with these commands, so they must never change.
 
 use raft_actor::handle::RepairOptions;
 use raft_actor::log_storage::sim_disk::SimDisk;
 use raft_actor::transport::LocalNetwork;
-use raft_actor::{ApplyContext, GroupOptions, RaftHost, StateMachine};
+use raft_actor::{ApplyContext, GroupOptions, RaftHost, StateMachine, WriteError};
 use serde::{Deserialize, Serialize};
 
 use super::Disks;
@@ -28,7 +28,8 @@ impl<const FIRST: u64, const FEE: u64> StateMachine for Till<FIRST, FEE> {
     type Answer = u64;
 
     fn apply(&mut self, _: &mut ApplyContext<'_>, cents: u64) {
-        self.sum += cents - FEE;
+        self.sum += cents;
+        self.sum -= if cents < FEE { std::panic::resume_unwind(Box::new("it is too little")) } else { FEE };
     }
 
     fn query(&self, (): ()) -> u64 {
@@ -40,17 +41,23 @@ async fn start(disks: &Disks) -> RaftHost {
     host_builder(1, disks, &LocalNetwork::default()).start_host().await.expect("the host starts")
 }
 
+fn options(group: u64) -> GroupOptions {
+    if group == 3 { GroupOptions::default().supervised() } else { GroupOptions::default() }
+}
+
 pub(super) async fn write() -> Disks {
     let disks = Disks::from([(1, SimDisk::new(1))]);
     // A group whose last handle is dropped stops as in a crash.
     let (host, mut handles) = (start(&disks).await, Vec::new());
-    for group in [1, 2] {
-        let raft = host.create_group(group, Till::<7, 1>::NEW, GroupOptions::default()).await.expect("it is new");
+    for group in [1, 2, 3] {
+        let raft = host.create_group(group, Till::<7, 1>::NEW, options(group)).await.expect("it is new");
         let raft = raft.with_timeout(WAIT_MAX);
         raft.write(100).await.expect("it is answered");
         if group == 2 {
             raft.admin().repair(1, RepairOptions::default()).await.expect("there is one state");
             raft.write(100).await.expect("it is answered");
+        } else if group == 3 {
+            raft.write_once("till", 1, 0).await.expect_err("it panics");
         }
         handles.push(raft);
     }
@@ -63,10 +70,13 @@ pub(super) async fn write() -> Disks {
 /// # Panics
 /// If a sum has changed, or a request fails.
 pub async fn continue_guarded(disks: &Disks) {
-    let (host, options) = (start(disks).await, GroupOptions::default);
-    let first = host.open_group(1, Till::<500, 1>::NEW, options()).await.expect("it opens");
-    let second = host.open_group(2, Till::<7, 5>::NEW, options()).await.expect("it opens");
+    let host = start(disks).await;
+    let first = host.open_group(1, Till::<500, 1>::NEW, options(1)).await.expect("it opens");
+    let second = host.open_group(2, Till::<7, 5>::NEW, options(2)).await.expect("it opens");
     assert_eq!(first.with_timeout(WAIT_MAX).read(()).await.expect("it is answered"), 106);
     assert_eq!(second.with_timeout(WAIT_MAX).read(()).await.expect("it is answered"), 205);
+    let third = host.open_group(3, Till::<7, 1>::NEW, options(1)).await.expect("it opens").with_timeout(WAIT_MAX);
+    assert!(matches!(third.write_once("till", 1, 0).await, Err(WriteError::Panicked { .. })));
+    assert_eq!(third.read(()).await.expect("it is answered"), 106);
     host.shutdown().await;
 }

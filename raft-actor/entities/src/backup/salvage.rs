@@ -74,7 +74,7 @@ impl EntityAdmin {
         let mut export = Export::new(self.clone(), cut, vec![Source::Lost; view.shards.len()]);
         let (mut numbers, mut report) = (MessageNumbers::default(), SalvageReport::default());
         serving.iter().for_each(|shard| export.sources[*shard as usize] = Source::Leader);
-        for (shard, placement) in (0..).zip(&findings.directory.shards) {
+        for shard in 0..findings.directory.shard_count() {
             if !serving.contains(&shard) {
                 let holders = holders_of(&findings, shard)?;
                 export.sources[shard as usize] = best_replica(&export, &findings, shard, holders, &mut report).await?;

@@ -31,6 +31,7 @@ impl Member {
                 .handles
                 .queue
                 .write_unanswered(command::own_first_state_entry().into(), turn.now.after(DEFAULT_TIMEOUT)),
+            GuardNotice::AwaitsStateOf(source) => self.parts.repairs().set_source(source),
             GuardNotice::Resumed(position) => self.continue_after_repair(position, turn),
         }
     }

@@ -117,6 +117,8 @@ pub(crate) enum GuardNotice {
     Agrees,
     /// Its first state differs from the one in the log, which the other members have to know.
     KeepsFirstState,
+    /// It is about to stop at the entry of a repair from this member.
+    AwaitsStateOf(NodeId),
     /// It has stopped waiting for a repair, and continues after this entry.
     Resumed(LogPosition),
 }

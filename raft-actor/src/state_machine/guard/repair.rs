@@ -11,7 +11,7 @@
 
 use raft_actor_core::{LogIndex, NodeId};
 
-use super::StateGuard;
+use super::{GuardNotice, StateGuard};
 use crate::callers::{CannotApplyCause, UndecodableEntry};
 
 /// The first byte of the entry.
@@ -38,6 +38,7 @@ impl StateGuard {
                 "this node waits for the state of node {source}, which a repair gives to all members at entry {index}. If that \
                  node is lost, choose another one with raftctl repair --from ID --force"
             );
+            self.notify(GuardNotice::AwaitsStateOf(source));
             return Err(UndecodableEntry::new(CannotApplyCause::AwaitsRepair, index, reason));
         }
         self.on_state_chosen(index);

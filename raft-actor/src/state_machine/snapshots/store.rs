@@ -350,6 +350,8 @@ impl SnapshotStore {
                 SnapshotFileName::Whole(_) | SnapshotFileName::Received(_) => {
                     disk.remove(&path).map_err(io_error("remove", &path))?
                 }
+                // A record whose write has failed is no snapshot.
+                SnapshotFileName::Written if name.ends_with(".tmp.tmp") => {}
                 SnapshotFileName::Written => in_use.push(name),
                 SnapshotFileName::Foreign if name == STOP_STATE_FILE => {
                     disk.remove(&path).map_err(io_error("remove", &path))?
