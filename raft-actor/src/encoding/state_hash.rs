@@ -96,6 +96,8 @@ struct ValueHasher<'a> {
     spot: Spot<'a>,
     /// See [`StateHash`].
     types: Option<&'a Cell<u64>>,
+    /// Whether the value is an `Option` of a number, a `bool` or a `String`.
+    is_plain_option: bool,
 }
 
 /// Hashes the items of a list, a map or a struct.
@@ -115,7 +117,15 @@ struct ItemHasher<'a> {
 
 impl<'a> ValueHasher<'a> {
     fn new(purpose: Purpose, is_needed: &'a dyn Fn() -> bool) -> Self {
-        Self { depth: 0, purpose, presumes_order: false, is_needed, spot: Spot::default(), types: None }
+        Self {
+            depth: 0,
+            purpose,
+            presumes_order: false,
+            is_needed,
+            spot: Spot::default(),
+            types: None,
+            is_plain_option: false,
+        }
     }
 
     fn at(self, spot: Spot<'a>) -> Self {
@@ -123,7 +133,10 @@ impl<'a> ValueHasher<'a> {
     }
 
     fn for_type(self, name: &str) -> Self {
-        Self { presumes_order: self.purpose == Purpose::Change && !is_hash_table(name), ..self }
+        let content = name.trim_start_matches('&').strip_prefix("core::option::Option<");
+        let is_plain_option =
+            content.is_some_and(|content| content == "alloc::string::String>" || !content.contains(':'));
+        Self { presumes_order: self.purpose == Purpose::Change && !is_hash_table(name), is_plain_option, ..self }
     }
 
     fn note_name(self, name: &str) {
@@ -132,10 +145,6 @@ impl<'a> ValueHasher<'a> {
 
     fn nested(self, value: &(impl Serialize + ?Sized), seed: u64) -> Result<u64, Error> {
         self.note_name(type_name_of_val(value));
-        self.nested_unnamed(value, seed)
-    }
-
-    fn nested_unnamed(self, value: &(impl Serialize + ?Sized), seed: u64) -> Result<u64, Error> {
         if self.depth > DEPTH_MAX {
             return Err(Error::custom("the state is nested too deeply"));
         }
@@ -145,6 +154,7 @@ impl<'a> ValueHasher<'a> {
 
     fn items(self, name: &str, is_ordered: bool) -> Result<ItemHasher<'a>, Error> {
         let (sum, spot) = (xxh3_64(name.as_bytes()), self.spot);
+        self.types.iter().for_each(|types| types.set(types.get().wrapping_add(sum ^ u64::from(is_ordered))));
         spot.add(0);
         Ok(ItemHasher { outer: self, is_ordered, count: 0, sum, key: 0, skipped: None, next: spot, inner: spot })
     }
@@ -238,6 +248,8 @@ fn float_bits(value: impl Into<f64>) -> i128 {
 macro_rules! hash_numbers {
     ($widen:expr; $($method:ident: $number:ty),*) => {$(
         fn $method(self, value: $number) -> Result<u64, Error> {
+            // A handwritten `Serialize` may change the width without any name.
+            self.note_name(stringify!($number));
             self.spot.add_number($widen(value));
             Ok(xxh3_64(&value.to_le_bytes()))
         }
@@ -284,8 +296,8 @@ impl<'a> Serializer for ValueHasher<'a> {
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<u64, Error> {
-        // The name of the option has that of its content, whether or not there is one.
-        self.nested_unnamed(value, 0)
+        // The name of a plain option says all about its content, whether or not there is one.
+        Self { types: self.types.filter(|_| !self.is_plain_option), ..self }.nested(value, 0)
     }
 
     fn serialize_unit(self) -> Result<u64, Error> {

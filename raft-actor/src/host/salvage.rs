@@ -173,7 +173,9 @@ impl StoredMember {
         let (after, traits) = (covered.map_or(LogIndex::ZERO, |meta| meta.position.index), machine.describe());
         let is_changed = executable
             .is_some_and(|executable| Build::new(executable, traits.type_name, traits.version) != earlier.build);
-        let counts = |position: LogPosition| is_changed && position.index > after && log.contains(position);
+        let is_accepted = host.shared.defaults.member.accepts_replay_of.as_deref() == Some(&*earlier.build.to_string());
+        let counts =
+            |position: LogPosition| is_changed && !is_accepted && position.index > after && log.contains(position);
         let at_stop = earlier.at_stop.filter(|file| counts(file.meta().position));
         let mark = earlier.last.filter(|(position, _)| at_stop.is_none() && counts(*position));
         Ok((Self { owner, snapshot: at_stop.or(snapshot), log, reader, clock, finish: None }, mark))

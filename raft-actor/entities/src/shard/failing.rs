@@ -27,7 +27,7 @@ const TIMERS: &str = "$timers";
 pub(super) struct FailingWork {
     /// The alarm of each entity whose timer has panicked, and whether the operator has dropped that timer.
     timers: BTreeMap<EntityId, (Bytes, bool)>,
-    /// The log time of the first message that has panicked, or of the last retry.
+    /// The log time of the first message that has panicked, or of the last step of a retry.
     tried_at: Duration,
 }
 
@@ -74,9 +74,10 @@ impl ShardCore {
             .then(|| self.failing.tried_at + delay(set_aside.count()))
     }
 
-    pub(super) fn retry_messages(&mut self, log_time: Duration) {
+    /// The first released message has panicked again.
+    pub(super) fn stall_released(&mut self, log_time: Duration) {
         self.failing.tried_at = log_time;
-        self.state.contents.set_aside.release_stalled();
+        self.state.contents.set_aside.pop_released(Some(Shelf::Panicked));
     }
 
     /// Lets the chosen timers fire at once, and drops them if they fail again and that is the order. Returns their number.

@@ -113,6 +113,9 @@ pub(super) struct SetAside {
     /// The receivers of the waiting messages that have panicked.
     #[serde(default, skip_serializing_if = "is_default")]
     stalled: BTreeSet<EntityId>,
+    /// The receivers whose released messages have waited because of a panic.
+    #[serde(default, skip_serializing_if = "is_default")]
+    retried: BTreeSet<EntityId>,
     /// The results of jobs among the messages, by their receivers and arrivals. `true` if the receiver was deleted since.
     #[serde(default, skip_serializing_if = "is_default")]
     results: BTreeMap<(EntityId, u64), bool>,
@@ -164,8 +167,7 @@ impl SetAside {
 
     /// Returns where the result of a job has to wait for an earlier result, or for a message that has panicked.
     pub(super) fn shelf_for_result(&self, receiver: EntityId) -> Option<Shelf> {
-        let has_results = self.results.range((receiver, 0)..=(receiver, u64::MAX)).next().is_some();
-        self.shelf_in_order(receiver).filter(|shelf| *shelf == Shelf::Behind || has_results)
+        self.shelf_in_order(receiver).filter(|shelf| *shelf == Shelf::Behind || self.retried.contains(&receiver))
     }
 
     /// The message that was added last is the result of a job.
@@ -193,6 +195,7 @@ impl SetAside {
             matches!(shelf, Shelf::Panicked | Shelf::Behind) && !self.stalled.contains(&receiver(message))
         };
         let chosen = take(&mut self.waiting, Shelf::Released, is_chosen);
+        self.retried.extend(chosen.iter().map(|(_, message, _)| receiver(message)));
         self.release(chosen);
     }
 
@@ -303,6 +306,8 @@ impl SetAside {
         (self.changes, self.blocked_by) = (self.changes + 1, None);
         if let Some(backlog @ 2..) = self.backlogs.remove(&receiver(message)) {
             self.backlogs.insert(receiver(message), backlog - 1);
+        } else if !self.retried.is_empty() {
+            self.retried.remove(&receiver(message));
         }
         self.released.shrink_to(self.released.len().next_power_of_two() * 2);
     }

@@ -168,7 +168,6 @@ impl Turn<'_, '_> {
             self.drops_timer = dropped.contains(&id);
             let outcome = (start..end).try_for_each(|at| timers.handle(at, self));
             let outcome = self.name_if_failed(outcome, || nth_message(batch, start));
-            self.drops_timer = false;
             self.shard.failing.forget_timer(id);
             let repeats = self.shard.repeats.remove(&id).unwrap_or(0);
             let Some((place, deadline, count)) = self.shard.due_alarm(name, &key, &ctx) else { continue };

@@ -19,7 +19,7 @@ use super::jobs::DueJob;
 use super::lives::{Deletion, bucket_topic};
 use super::protocol::{Part, Refusal};
 use super::queues::Cause;
-use super::table::{Place, SAME_TYPE, table_number};
+use super::table::{AnyTable, Place, SAME_TYPE, SharedEntity, table_number};
 use super::{ShardCore, Signals};
 use crate::context::HandlerScope;
 use crate::types::{Entity, EntityId};
@@ -92,8 +92,9 @@ impl<'a, 'b> Turn<'a, 'b> {
     }
 
     fn run(&mut self, name: &'static str, key: &str, handler: &mut Handler<'_>) -> Result<(), Refusal> {
-        let has_panicked = !self.entry.begin_handler(self.handled as u16);
-        if has_panicked && !std::mem::take(&mut self.drops_timer) {
+        let (has_panicked, drops_timer) =
+            (!self.entry.begin_handler(self.handled as u16), std::mem::take(&mut self.drops_timer));
+        if has_panicked && !drops_timer {
             self.handled += 1;
             return Err(Refusal::Panicked);
         }
@@ -112,12 +113,20 @@ impl<'a, 'b> Turn<'a, 'b> {
             return Err(Refusal::Superseded);
         }
         let can_undo = has_full && (found.is_none() || limit.has_old_rules || state.senders.needs_clone(name, id()));
-        let before = found.filter(|_| can_undo).map(|position| table.share(position));
+        let undoes_panic = self.entry.undoes_panics() && !drops_timer;
+        let before = found.filter(|_| can_undo || undoes_panic).map(|position| table.share(position));
         let position = found.unwrap_or_else(|| table.push(key.into(), table.new_entity()));
         let may_stay_blank = found.is_none() && state.progress.revision >= revision::NO_BLANK_ENTITIES;
         let blank_hash = may_stay_blank.then(|| table.get(position).state_hash()).flatten();
-        catch_unwind(AssertUnwindSafe(|| handler(table.get_mut(position), &mut ctx)))
-            .unwrap_or_else(|panic| resume_with_name(&*panic, (name, key), self.cause, &self.shard.signals));
+        match catch_unwind(AssertUnwindSafe(|| handler(table.get_mut(position), &mut ctx))) {
+            Ok(()) => {}
+            Err(panic) if undoes_panic => {
+                undo(&mut **table, position, before);
+                self.entry.report_undone_panic(&*panic);
+                return Err(Refusal::Panicked);
+            }
+            Err(panic) => resume_with_name(&*panic, (name, key), self.cause, &self.shard.signals),
+        }
         ctx.take_failure().into_iter().for_each(|error| self.entry.fail(error));
         let scope = HandlerScope::of(&mut ctx);
         let forks = if limit.has_old_rules { 0 } else { self.forks.saturating_add(u8::from(scope.sent().len() > 1)) };
@@ -129,10 +138,7 @@ impl<'a, 'b> Turn<'a, 'b> {
             );
             match queues.obstacle(scope.sent().iter().map(|(to, _)| to.shard(shards)), forks, limit).or(of_jobs) {
                 Some(full) if can_undo => {
-                    match before {
-                        Some(before) => table.put(position, before),
-                        None => table.swap_remove(position),
-                    }
+                    undo(&mut **table, position, before);
                     state.senders.record_refusal(id());
                     return Err(Refusal::QueueFull(full));
                 }
@@ -246,6 +252,14 @@ impl Drop for Turn<'_, '_> {
         if self.has_sent {
             self.shard.signals.has_sent.notify_one();
         }
+    }
+}
+
+/// `before`: the entity before its handler, or `None` if it was created for that.
+fn undo(table: &mut dyn AnyTable, position: u32, before: Option<SharedEntity>) {
+    match before {
+        Some(before) => table.put(position, before),
+        None => table.swap_remove(position),
     }
 }
 

@@ -138,7 +138,7 @@ impl ShardCore {
         }
         entry.unwritable.iter().for_each(|(name, position)| self.postpone(name, *position));
         if entry.retries {
-            self.retry_messages(ctx.time());
+            self.state.contents.set_aside.release_stalled();
         }
         let mut turn = Turn::new(self, ctx, Cause::Timer);
         turn.fire_timers(messages, &entry.timers, &entry.dropped_timers);
@@ -158,7 +158,7 @@ impl ShardCore {
             let outcome = turn.handle_encoded(&message, messages);
             match turn.name_if_failed(outcome, || &message) {
                 Ok(()) => turn.shard.state.contents.set_aside.pop_released(None),
-                Err(Refusal::Panicked) => turn.shard.state.contents.set_aside.pop_released(Some(Shelf::Panicked)),
+                Err(Refusal::Panicked) => turn.shard.stall_released(turn.entry.time()),
                 Err(Refusal::QueueFull(to)) => return turn.shard.state.contents.set_aside.blocked_by = Some(to),
                 Err(_) => return,
             }

@@ -1,6 +1,7 @@
 //! In a supervised program, a panic fails its call, and work without a caller waits.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -19,6 +20,9 @@ static CORRECTED: Mutex<BTreeSet<u64>> = Mutex::new(BTreeSet::new());
 fn correct(number: u64) {
     CORRECTED.lock().unwrap_or_else(PoisonError::into_inner).insert(number);
 }
+
+/// How often a handler has got one of the numbers of the burst, which are those from 1 000 on and 77.
+static BURST_RUNS: AtomicU64 = AtomicU64::new(0);
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Pad {
@@ -50,11 +54,12 @@ impl Update<Act> for Pad {
         match act {
             Act::Note(number) => {
                 self.notes.push(number);
+                BURST_RUNS.fetch_add(u64::from(number == 77 || number >= 1_000), Ordering::Relaxed);
                 let is_good =
                     number < 100 || CORRECTED.lock().unwrap_or_else(PoisonError::into_inner).contains(&number);
                 if !is_good {
                     ctx.send::<Self>("leaks", Act::Note(1));
-                    panic!("a planted panic");
+                    std::panic::resume_unwind(Box::new("a planted panic"));
                 }
             }
             Act::Tell(to, numbers) => numbers.into_iter().for_each(|number| ctx.send::<Self>(&*to, Act::Note(number))),
@@ -146,6 +151,18 @@ async fn call_fails_alone_and_leaves_nothing() -> Outcome {
     correct(100);
     keyed().await?;
     desk.wait_for("a", &[1, 2, 3, 100]).await?;
+    desk.finish().await
+}
+
+#[actix_rt::test]
+async fn burst_of_panics_repeats_few_handlers() -> Outcome {
+    let desk = Desk::start().await?;
+    let numbers = (0..600).map(|at| if at % 2 == 0 { 77 } else { 1_000 });
+    let results = join_all(numbers.map(|number| desk.act("a", Act::Note(number)))).await;
+    assert!(results.chunks(2).all(|pair| matches!(pair, [Ok(()), Err(EntityError::Panicked { .. })])), "{results:?}");
+    desk.wait_for("a", &[77; 300]).await?;
+    // The fork runs 600, and each member 300. A new fork for each panic would run tens of thousands.
+    assert!(BURST_RUNS.load(Ordering::Relaxed) < 4_000, "{BURST_RUNS:?}");
     desk.finish().await
 }
 

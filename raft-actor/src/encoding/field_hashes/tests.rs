@@ -121,3 +121,24 @@ fn value_lost_by_load_is_found() {
     assert!(state(0, 990).departs_from_both(&state(1, 990), &state(1, 950)));
     assert!(!state(1, 9).departs_from_both(&state(1, 990), &state(1, 8)), "the build converts the price");
 }
+
+#[test]
+fn option_or_width_behind_a_handwritten_serializer_is_no_difference() {
+    #[derive(Serialize)]
+    struct State {
+        #[serde(serialize_with = "write")]
+        form: u8,
+    }
+
+    fn write<S: serde::Serializer>(form: &u8, out: S) -> Result<S::Ok, S::Error> {
+        match form {
+            0 => out.serialize_u32(7),
+            1 => out.serialize_some(&7_u32),
+            _ => out.serialize_u64(7),
+        }
+    }
+
+    for form in [1, 2] {
+        assert_eq!(hash(State { form: 0 }).compare(&hash(State { form }), false), Comparison::Same);
+    }
+}

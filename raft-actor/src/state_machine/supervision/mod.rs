@@ -4,7 +4,8 @@
 //! would differ from a corrected build, which replays the same command with success.
 //!
 //! 1. Before the leader appends commands, it [rehearses](rehearsal) them on a *fork*, which is a copy of its state and its sessions.
-//! 2. If a handler panics there, the leader [marks](mark) it in the entry, and continues with a new fork.
+//! 2. If a handler panics there, the leader [marks](mark) it in the entry, and continues with a new fork. For a
+//!    while, a state machine with several handlers then undoes further panics on the fork itself.
 //! 3. No member ever runs a marked handler, whatever its build or its options.
 //!
 //! **Safety.** The state stays a function of the committed log. A command and its mark are committed or lost together, so a failover, an
@@ -13,6 +14,8 @@
 //!
 //! **Progress.** By log matching (§5.3), an entry is applied after exactly the entries after which it was rehearsed. So a deterministic
 //! handler of the leader's build cannot panic there.
+
+use std::any::Any;
 
 use raft_actor_core::LogIndex;
 
@@ -38,6 +41,9 @@ pub(super) struct Handlers {
     last: Option<HandlerId>,
     /// The names of the marked handlers that were skipped.
     names: Vec<(HandlerId, String)>,
+    /// Whether the state machine should undo a handler that panics. That costs a copy for each handler, but saves a fork.
+    undoes_panics: bool,
+    undone: Vec<(HandlerId, silence::CaughtPanic)>,
     /// The last entry that has fired a timer of a plain actor, with the timer's field and the type of its message.
     timer: Option<(LogIndex, &'static str, &'static str)>,
 }
@@ -52,6 +58,19 @@ impl ApplyContext<'_> {
             handlers.last = Some((index, number));
             !handlers.marked.contains(&number)
         })
+    }
+
+    /// Returns whether this is a rehearsal in which to keep a copy of what the next handler may change. If the handler panics, put that
+    /// back, [report](Self::report_undone_panic) the panic, and continue as if [`begin_handler`](Self::begin_handler) had refused it.
+    pub fn undoes_panics(&self) -> bool {
+        self.handlers.as_deref().is_some_and(|handlers| handlers.undoes_panics)
+    }
+
+    /// See [`undoes_panics`](Self::undoes_panics).
+    pub fn report_undone_panic(&mut self, panic: &(dyn Any + Send)) {
+        self.handlers
+            .iter_mut()
+            .for_each(|handlers| handlers.undone.extend(handlers.last.map(|id| (id, silence::describe(panic)))));
     }
 
     /// Says for the log which handler [`begin_handler`](Self::begin_handler) has just refused.

@@ -1,5 +1,6 @@
 //! Applies commands to a fork of the leader's state, and marks the handlers that panic.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,6 +20,8 @@ use crate::state_machine::{MachineError, StateMachineActor, command};
 /// A fork shares its memory with the state until one of them changes it. So it is replaced after this many rehearsals, if it is also a
 /// second old, and this many times as old as its creation took.
 const RENEW_AFTER: u32 = 1_000;
+/// How long after a panic the fork undoes further ones.
+const UNDOES_FOR: Duration = Duration::from_secs(1);
 /// The rehearsals of the entries before this one are checked for changes of the real state, for at most this long in all.
 const WATCHED_BEFORE: LogIndex = LogIndex::new(1_000);
 const WATCH_TIME_MAX: Duration = Duration::from_millis(100);
@@ -86,6 +89,7 @@ struct CurrentFork {
 pub(in crate::state_machine) struct Rehearser {
     fork: Option<CurrentFork>,
     watch_time: Duration,
+    undoes_until: Time,
 }
 
 impl Rehearser {
@@ -120,20 +124,30 @@ impl Rehearser {
         self.fork.take_if(|_| request.is_fork_wrong);
         while let Some(mut fork) = self.take_fork(real, request, clock) {
             let entries = Entries::of_commands(request.first, result.commands.clone());
-            match silently(|| fork.machine.apply(&entries)) {
+            fork.machine.handlers().undoes_panics = !failed.is_empty() || clock.now() < self.undoes_until;
+            let outcome = silently(|| fork.machine.apply(&entries));
+            fork.machine.handlers().undoes_panics = false;
+            for (handler, panic) in std::mem::take(&mut fork.machine.handlers().undone) {
+                failed.extend(result.mark(request, &mut *fork.machine, (handler.0, Some(handler)), panic));
+            }
+            let last = (fork.machine.position().index, fork.machine.handlers().last);
+            match outcome {
                 Ok(goes_on) => {
-                    for (id, name) in fork.machine.handlers().names.drain(..) {
-                        let panics = result.panics.iter_mut().zip(&failed).filter(|(_, its)| **its == Some(id));
-                        panics.for_each(|(panic, _)| panic.name.clone_from(&name));
+                    let mut names = BTreeMap::from_iter(fork.machine.handlers().names.drain(..));
+                    for (panic, handler) in result.panics.iter_mut().zip(&failed) {
+                        handler.and_then(|id| names.remove(&id)).into_iter().for_each(|name| panic.name = name);
                     }
                     self.fork = goes_on.then(|| CurrentFork { rehearsals: fork.rehearsals.saturating_add(1), ..fork });
                     break;
                 }
-                Err(panic) => match result.mark(request, &mut *fork.machine, panic) {
+                Err(panic) => match result.mark(request, &mut *fork.machine, last, panic) {
                     Some(handler) => failed.push(handler),
                     None => break,
                 },
             }
+        }
+        if !failed.is_empty() {
+            self.undoes_until = clock.now().after(UNDOES_FOR);
         }
         result
     }
@@ -148,14 +162,16 @@ impl Rehearser {
 }
 
 impl Rehearsed {
-    /// Marks what has panicked on this fork. Returns `None` if the rehearsal ends here, and otherwise the handler that is marked now.
+    /// Marks the entry at `index`, or the handler that has begun `last` if it is one of that entry. Returns `None` if the rehearsal ends here,
+    /// and otherwise the handler that is marked now.
     fn mark(
         &mut self,
         request: &Rehearse,
         fork: &mut dyn Fork,
+        (index, last): (LogIndex, Option<HandlerId>),
         (text, place): CaughtPanic,
     ) -> Option<Option<HandlerId>> {
-        let (index, actor) = (fork.position().index, fork.type_name());
+        let (actor, timer) = (fork.type_name(), fork.handlers().timer);
         let at = usize::try_from(index.get().checked_sub(request.first.index.get())?).ok()?;
         let entry = self.commands.each().nth(at)?;
         let (mut marked, framed) = match mark::split(&entry) {
@@ -164,7 +180,6 @@ impl Rehearsed {
             Some(parts) => parts,
             None => (Vec::new(), &entry[..]),
         };
-        let Handlers { last, timer, .. } = *fork.handlers();
         let handler = last.filter(|(its, number)| *its == index && !marked.contains(number));
         let name = match timer.filter(|(its, ..)| *its == index) {
             Some((_, field, message)) => format!("the timer {message} in the field {field} of {actor}"),

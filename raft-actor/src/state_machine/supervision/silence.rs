@@ -1,5 +1,6 @@
 //! Keeps a rehearsal out of the program's output, and learns the place of its panic.
 
+use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::LazyLock;
@@ -12,6 +13,8 @@ use crate::state_machine::panic_message;
 
 thread_local! {
     static IS_REHEARSING: Cell<bool> = const { Cell::new(false) };
+    /// Whether the program has a subscriber for the line with which the leader reports a panic.
+    static IS_REPORTED: Cell<bool> = const { Cell::new(false) };
     static PLACE: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
@@ -19,11 +22,12 @@ thread_local! {
 static SILENCE: LazyLock<Dispatch> = LazyLock::new(|| {
     let earlier = panic::take_hook();
     panic::set_hook(Box::new(move |info| {
+        if is_rehearsing() {
+            PLACE.set(info.location().map(ToString::to_string));
+        }
         // A panic that cannot unwind ends the process, and these are its last words.
-        if is_rehearsing() && cfg!(panic = "unwind") {
-            PLACE.set(info.location().map(ToString::to_string))
-        } else {
-            earlier(info)
+        if !is_rehearsing() || !IS_REPORTED.get() || cfg!(panic = "abort") {
+            earlier(info);
         }
     }));
     Dispatch::new(NoOutput)
@@ -37,13 +41,18 @@ pub(crate) fn is_rehearsing() -> bool {
 pub(super) type CaughtPanic = (String, Option<String>);
 
 pub(super) fn silently<T>(work: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
+    IS_REPORTED.set(tracing::enabled!(tracing::Level::ERROR));
     tracing::dispatcher::with_default(&SILENCE, || {
         IS_REHEARSING.set(true);
         let outcome = panic::catch_unwind(AssertUnwindSafe(work));
         IS_REHEARSING.set(false);
-        let place = PLACE.take();
-        outcome.map_err(|panic| (panic_message(&*panic).to_owned(), place))
+        outcome.map_err(|panic| describe(&*panic)).inspect(|_| PLACE.set(None))
     })
+}
+
+/// Describes the last panic of this thread.
+pub(super) fn describe(panic: &(dyn Any + Send)) -> CaughtPanic {
+    (panic_message(panic).to_owned(), PLACE.take())
 }
 
 /// `Dispatch::none` would not do: a log line that first runs under it stays turned off for good.
