@@ -115,6 +115,8 @@ async fn salvage_with_a_changed_handler_keeps_the_results_or_refuses() -> Outcom
         hosts[0].entities().with_timeout(PATIENCE).entity::<Account>("a").call(Pay("b".into())).await?;
         hosts[0].admin().wait_until_delivered().await?;
         member(&hosts[0]).await.with_timeout(PATIENCE).read_barrier().await?;
+        // A host that restarts alone knows the shards from the directory's snapshot.
+        hosts[0].admin().directory().with_timeout(PATIENCE).snapshot().await?;
         for host in hosts {
             host.shutdown().await;
         }
