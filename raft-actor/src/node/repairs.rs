@@ -126,7 +126,7 @@ impl Repairs {
                 self.calls.iter_mut().find(is_open).into_iter().for_each(|call| call.outcome = Some(outcome.clone()));
             }
             RepairMessage::WantsState { from: first, through, source } => {
-                if source == Some(cx.node()) && cx.raft.applied() < first && cx.raft.leader().is_none() {
+                if source == Some(cx.node()) && cx.raft.applied() < first {
                     self.resume_as_source(cx);
                 }
                 self.offer_state(cx, from, first, through);

@@ -146,6 +146,12 @@ mod tests {
         assert!(report(71123, false).situations.mistake_purged > 0);
     }
 
+    /// In these runs, a member that lags during a purge sends the commands of its callers again.
+    #[test]
+    fn lagging_member_brings_no_purged_command_back() {
+        [72257, 72461].into_iter().for_each(|seed| drop(report(seed, false)));
+    }
+
     #[test]
     fn same_seed_repeats_the_mistakes() {
         [false, true].into_iter().for_each(|entities| assert_eq!(report(1, entities), report(1, entities)));

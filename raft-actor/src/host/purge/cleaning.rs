@@ -60,6 +60,10 @@ fn not_running(group: GroupId) -> PurgeProgress {
     Waiting(format!("its member of group {group} does not run; start or destroy it"))
 }
 
+pub(super) fn has_not_applied(group: GroupId) -> String {
+    format!("its member of group {group} has not applied the purge; if it was removed, destroy it")
+}
+
 fn stopping() -> PurgeProgress {
     Waiting("it is stopping".to_owned())
 }
@@ -175,9 +179,7 @@ impl PurgingHost {
     ) -> Step<(GroupId, LogIndex, MemberForPurge)> {
         let member = member.ok_or_else(|| not_running(group))?;
         let Some(&through) = entries.get(&group).filter(|entry| **entry <= member.applied) else {
-            return Err(Waiting(format!(
-                "its member of group {group} has not applied the purge; if it was removed, destroy it"
-            )));
+            return Err(Waiting(has_not_applied(group)));
         };
         if member.base < through {
             self.tell_member(group, MemberPurgeRequest::Compact(through));

@@ -4,8 +4,11 @@
 //! snapshot. But a new member on a clean host may get old entries from a host that is not clean yet. So the purge ends only when
 //! all hosts are clean in two rounds in a row, and none has started a member in between. At the end of the first of these rounds,
 //! no member had old data to pass on.
+//!
+//! **A member that lags brings no old data back.** If a snapshot replaces the entries for which its callers wait, it sends their
+//! commands again. So the pause before the second entry begins when all members have the first.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -55,7 +58,8 @@ struct KnownHost {
     route: Vec<NodeId>,
     heard_at: Time,
     is_surveyed: bool,
-    groups: BTreeSet<GroupId>,
+    /// The commit index of each of its members.
+    groups: BTreeMap<GroupId, LogIndex>,
     /// Its answer in the last round, and its count of starts if it was clean then.
     progress: Option<PurgeProgress>,
     clean: Option<u64>,
@@ -63,7 +67,7 @@ struct KnownHost {
 
 impl KnownHost {
     fn new(route: Vec<NodeId>, now: Time) -> Self {
-        Self { route, heard_at: now, is_surveyed: false, groups: BTreeSet::new(), progress: None, clean: None }
+        Self { route, heard_at: now, is_surveyed: false, groups: BTreeMap::new(), progress: None, clean: None }
     }
 }
 
@@ -83,7 +87,7 @@ impl Coordinator {
 
     /// Returns the groups that any host still runs.
     fn groups(&self) -> BTreeMap<GroupId, GroupEntries> {
-        self.hosts.values().flat_map(|host| &host.groups).map(|group| (*group, self.entries[group])).collect()
+        self.hosts.values().flat_map(|host| host.groups.keys()).map(|group| (*group, self.entries[group])).collect()
     }
 
     fn next_step(&self, now: Time, left: Duration) -> PurgeStep {
@@ -121,7 +125,8 @@ impl Coordinator {
             let was_clean = host.clean.take();
             host.progress = report.as_ref().map(|report| report.progress.clone());
             let Some(report) = report else { continue };
-            (host.heard_at, host.groups) = (now, report.groups.into_keys().collect());
+            (host.heard_at, host.groups) =
+                (now, report.groups.into_iter().map(|(group, (_, commit))| (group, commit)).collect());
             if let PurgeProgress::Done(starts) = report.progress {
                 (host.is_surveyed, host.clean) = (true, matches!(step, PurgeStep::Clean { .. }).then_some(starts));
                 still_clean += usize::from(was_clean.is_some() && was_clean == host.clean);
@@ -131,7 +136,16 @@ impl Coordinator {
                 self.hosts.entry(peer).or_insert_with(|| KnownHost::new([&route[..], &[peer]].concat(), now));
             }
         }
+        for group in Vec::from_iter(self.hosts.values().flat_map(|host| self.lagging_groups(host))) {
+            self.entries.entry(group).or_default().first.iter_mut().for_each(|(_, since)| *since = now);
+        }
         still_clean == self.hosts.len()
+    }
+
+    /// Returns the groups whose member on this host lacks the first entry.
+    fn lagging_groups(&self, host: &KnownHost) -> Vec<GroupId> {
+        let lags = |group, commit| self.entries[group].first.is_some_and(|(first, _)| commit < first);
+        host.groups.iter().filter(|(group, commit)| lags(*group, **commit)).map(|(group, _)| *group).collect()
     }
 
     fn record_commits(&mut self, report: &PurgeReport, now: Time) {
@@ -164,13 +178,17 @@ impl Coordinator {
             Some(PurgeProgress::Done(_)) => None,
             None => Some(SILENT.to_owned()),
         });
+        let lagging = self.problems(&|host| {
+            let group = *self.lagging_groups(host).first()?;
+            Some(format!("the time is over, and {}", super::cleaning::has_not_applied(group)))
+        });
         let uncommitted = self.problems(&|host| {
-            let group = host.groups.iter().find(|group| self.entries[group].second.is_none())?;
+            let group = host.groups.keys().find(|group| self.entries[group].second.is_none())?;
             Some(format!(
                 "group {group} has not committed the purge; it needs a leader, space on its disks, or a longer timeout"
             ))
         });
-        let known = [reported, uncommitted].into_iter().find(|problems| !problems.is_empty());
+        let known = [reported, lagging, uncommitted].into_iter().find(|problems| !problems.is_empty());
         known
             .unwrap_or_else(|| self.problems(&|_| Some("it has not been checked yet; use a longer timeout".to_owned())))
     }
@@ -204,6 +222,24 @@ mod tests {
         assert_eq!([5, 5, 6, 6].map(|starts| round(&mut purge, report(starts))), [false, false, false, true]);
         assert!(!round(&mut purge, PurgeReport { peers: [NodeId::new(2)].into(), ..report(6) }));
         assert_eq!(purge.next_step(Time::ZERO, GRACE), PurgeStep::Survey);
+    }
+
+    #[test]
+    fn second_entry_waits_until_all_members_have_the_first() {
+        let (mut purge, other, later) =
+            (Coordinator::new(NODE, 0, Time::ZERO), NodeId::new(2), Time::ZERO.after(GRACE));
+        let at = |commit| PurgeReport {
+            peers: [other].into(),
+            groups: [(GROUP, (Term::new(1), LogIndex::new(commit)))].into(),
+            ..report(0)
+        };
+        let proposed = [(GROUP, LogPosition::new(Term::new(1), LogIndex::new(9)))].into();
+        round(&mut purge, PurgeReport { proposed, ..at(9) });
+        purge.end_round(&PurgeStep::Survey, vec![(other, Some(at(8)))], later);
+        assert_eq!(purge.next_step(later, GRACE), PurgeStep::Propose(GroupIndexes::new()));
+        assert_eq!(Vec::from_iter(purge.unfinished().into_keys()), [other]);
+        purge.end_round(&PurgeStep::Survey, vec![(other, Some(at(9)))], later);
+        assert_eq!(purge.next_step(later.after(GRACE), GRACE), PurgeStep::Propose([(GROUP, LogIndex::new(9))].into()));
     }
 
     #[test]
