@@ -152,6 +152,12 @@ mod tests {
         [72257, 72461].into_iter().for_each(|seed| drop(report(seed, false)));
     }
 
+    /// In this run, the leader's snapshot ends the replay of a new build, and the operator then goes back to the old one.
+    #[test]
+    fn marks_after_a_snapshot_name_their_build() {
+        report(73162, true);
+    }
+
     #[test]
     fn same_seed_repeats_the_mistakes() {
         [false, true].into_iter().for_each(|entities| assert_eq!(report(1, entities), report(1, entities)));

@@ -215,6 +215,8 @@ impl StateGuard {
         self.replay = replay::ReplayCheck::default();
         let had_record = !self.record.marks.is_empty() || self.record.diverged.is_some();
         (self.record.marks, self.record.diverged) = (Vec::new(), None);
+        // The replay may not have ended, and the next marks are those of this build.
+        self.record.build = self.setup.build.unwrap_or_default();
         self.forget_stop_state();
         if had_record {
             self.store_record();
