@@ -8,6 +8,7 @@ use raft_actor::transport::LocalNetwork;
 use raft_actor::{ApplyContext, DesiredMembership, HostBuilder, RaftClient, RaftHandle, StateMachine};
 use raft_actor_sqlite::{Rows, SqlError, Sqlite, Statement, Value};
 use raft_test_clusters::TcpCluster;
+use raft_test_support::wait::wait_until;
 use tempfile::TempDir;
 
 pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
@@ -81,6 +82,8 @@ impl Cluster {
 
     pub(crate) async fn lead_with(&self, id: u64) {
         self.node(id).read(Statement::new("SELECT 1")).await.expect("served").expect("valid");
+        // A leader refuses to hand over to a member that has just been slow, as any may be on a busy machine.
+        wait_until(|| self.hosts.running.values().all(|node| node.status().slow.is_empty())).await;
         self.node(id).transfer_leadership(Some(id.into())).await.expect("served");
     }
 
