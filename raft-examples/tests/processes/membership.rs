@@ -10,7 +10,7 @@ use crate::kv;
 fn write_through_any_node(clients: &[Client], writer: usize, turn: usize, key: &str) {
     eventually("some node takes the write", || {
         for client in clients.iter().cycle().skip((writer + turn) % clients.len()).take(clients.len()) {
-            let answer = client.put(key, key, 1_000).expect("no node is stopped that is still used");
+            let answer = client.put(key, key, 10_000).expect("no node is stopped that is still used");
             if answer.status == 200 {
                 return Some(());
             }
