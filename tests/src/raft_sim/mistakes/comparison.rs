@@ -71,7 +71,8 @@ impl Operator<'_> {
             })?;
             (0..self.plan.tills).try_for_each(|till| self.probe(till).map(drop))?;
             let old = self.nodes_to_upgrade();
-            if old.is_empty() {
+            // The build that one till has asked for may be refused by a till that was probed before.
+            if old.is_empty() && self.world.ids().into_iter().all(|node| self.refusal_of(node).is_none()) {
                 return Ok(());
             }
             old.into_iter().for_each(|node| self.restart_with(node, NEW_BUILD, true));

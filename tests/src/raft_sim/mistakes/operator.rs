@@ -214,11 +214,14 @@ impl<'a> Operator<'a> {
         }
     }
 
+    pub(super) fn refusal_of(&self, node: NodeId) -> Option<(u64, String)> {
+        (0..self.plan.tills).find_map(|till| refused_build(&*self.status(node, till)?))
+    }
+
     /// Does what a member advises whose replay differs: starts the earlier build, or accepts the new results.
     pub(super) fn answer_refusals(&mut self) {
         for node in self.world.ids() {
-            let refused = (0..self.plan.tills).find_map(|till| refused_build(&*self.status(node, till)?));
-            let Some((earlier, name)) = refused else { continue };
+            let Some((earlier, name)) = self.refusal_of(node) else { continue };
             let accepts = self.chance.happens(400_000);
             self.world.note(node, if accepts { "accepts its replay" } else { "goes back" });
             let build = observe(|seen| {
