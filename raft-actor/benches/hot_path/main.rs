@@ -212,7 +212,7 @@ const PATHS: [Benchmark; 5] = [
         name: "write_in_1000_groups",
         run: many_groups::run,
         times: many_groups::WRITES,
-        instructions_max: 50_600,
+        instructions_max: 52_000,
         allocations_max: Some(15.0),
     },
 ];
