@@ -244,9 +244,9 @@ pub enum Failure {
     RecoveryOfShards,
     /// A fatal entry was to be dropped on a host of entities.
     #[error(
-        "this host has shards of entities, and dropping an entry here would lose or repeat messages between them. Nothing \
-         was changed. Start the hosts, and run raftctl backup --salvage, which takes the shard as it was before the \
-         entry; see docs/operate/SHARDS.md#a-handler-that-panics"
+        "this host has shards of entities, so nothing proves that an entry can be dropped. Nothing was changed. If the hosts run, \
+         raftctl backup --salvage takes the shard as it was before the entry. Otherwise --without-proof INDEX skips the entry that \
+         their starts name; see docs/operate/RECOVERY.md#an-entry-that-aborts-or-hangs"
     )]
     FatalEntryOfShard,
     /// A fatal entry can be dropped only with the evidence of further members.
@@ -254,6 +254,13 @@ pub enum Failure {
     #[non_exhaustive]
     EvidenceMissing {
         /// Which evidence is missing, and the commands that gather it.
+        steps: String,
+    },
+    /// A fatal entry can be dropped only without a proof, or with further options.
+    #[error("{steps}")]
+    #[non_exhaustive]
+    ProofMissing {
+        /// Why, and the next command.
         steps: String,
     },
     /// A backup of entities is damaged or incomplete.

@@ -90,6 +90,10 @@ fn format_inspection(found: &Inspection) -> String {
     let is_intact = found.damage.is_empty() && !found.groups.iter().any(has_lost);
     parts.push(if is_intact { "Nothing is damaged.".to_owned() } else { format_damage(found) });
     parts.extend(found.ends_abruptly.then(|| ENDS_ABRUPTLY.to_owned()));
+    let unfinished = found.groups.iter().filter_map(|found| Some((found.group, found.unfinished_entry?)));
+    parts.extend(
+        unfinished.map(|(group, index)| format!("The last run has not finished entry {index} of group {group}.")),
+    );
     parts.retain(|part| !part.is_empty());
     parts.join("\n\n")
 }

@@ -63,6 +63,7 @@ mod tables;
 pub mod token;
 mod unfinished_file;
 mod watch_events;
+mod without_proof;
 
 use command_line::CommandExtras;
 pub use command_line::CommandLine;

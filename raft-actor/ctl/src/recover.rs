@@ -11,7 +11,7 @@ use serde_json::json;
 use super::file_owner::run_preserving_owner;
 use super::inspect::ENDS_ABRUPTLY;
 use super::new_cluster_commands::{NewClusterPlan, shell_quote};
-use super::{Failure, Printer, tables};
+use super::{Failure, Printer, tables, without_proof};
 
 /// Options of `raftctl recover`.
 #[derive(Debug, Args)]
@@ -24,26 +24,41 @@ Example, after two of three nodes were lost for good:
 Example, after all members have stopped at entry 57:
   raftctl recover --data-dir d1 --fatal-entry             # says which evidence it needs
   raftctl recover --data-dir d2 --evidence-for 57 --yes   # on each other member
-  raftctl recover --data-dir d1 --fatal-entry --evidence evidence-2 evidence-3 --yes")]
+  raftctl recover --data-dir d1 --fatal-entry --evidence evidence-2 evidence-3 --yes
+
+If they abort or hang there, add --without-proof 57 to the first and the last of these commands.")]
 pub struct RecoverOptions {
     /// The data directory of the node, which must not run
     #[arg(long, value_name = "DIR")]
-    data_dir: PathBuf,
+    pub(super) data_dir: PathBuf,
     /// Drop the entry at which this node has stopped, and all later ones. Refuses unless it is certain that no member has
     /// ever applied it
     #[arg(long)]
     fatal_entry: bool,
     /// The files that --evidence-for has written on the other members
     #[arg(long, value_name = "FILE", num_args = 1.., requires = "fatal_entry")]
-    evidence: Vec<PathBuf>,
+    pub(super) evidence: Vec<PathBuf>,
+    /// Drop this entry although nothing proves that no member has applied it, and list the entries that are lost. Still refuses if a
+    /// member is known to have applied one
+    #[arg(long, value_name = "INDEX", requires = "fatal_entry")]
+    without_proof: Option<u64>,
+    /// The group of that entry, on a host with several
+    #[arg(long, value_name = "N", requires = "without_proof")]
+    pub(super) group: Option<u64>,
+    /// The members that give no evidence, because their disks are lost
+    #[arg(long, value_name = "ID", num_args = 1.., requires = "without_proof")]
+    pub(super) lost: Vec<u64>,
     /// Recover nothing, but write this member's evidence about a fatal entry into its data directory. The node does not
     /// start while that file is there
     #[arg(long, value_name = "INDEX", conflicts_with = "fatal_entry")]
     evidence_for: Option<u64>,
     /// Do it. Without this, the command only says what it would do, and what may be lost
     #[arg(long)]
-    yes: bool,
+    pub(super) yes: bool,
 }
+
+/// What the copy of a data directory has of the server's own files.
+pub(super) const COPIED: &[&str] = &[STATE_DIRECTORY, PROGRAM_FILE];
 
 pub(super) fn run(options: &RecoverOptions, out: Printer) -> Result<(), Failure> {
     let path = &options.data_dir;
@@ -52,14 +67,18 @@ pub(super) fn run(options: &RecoverOptions, out: Printer) -> Result<(), Failure>
     if record.exists() {
         std::fs::read(&record).map_err(super::backup_file::file_error("read", &record))?;
     }
-    if ProgramRecord::read(path).has_entities {
-        let is_about_entry = options.fatal_entry || options.evidence_for.is_some();
-        return Err(if is_about_entry { Failure::FatalEntryOfShard } else { Failure::RecoveryOfShards });
-    }
     if let Some(entry) = options.evidence_for {
         return write_evidence(options, LogIndex::new(entry), out);
     }
-    let (copied, evidence) = (&[STATE_DIRECTORY, PROGRAM_FILE], &options.evidence);
+    if let Some(index) = options.without_proof {
+        return without_proof::run(options, LogIndex::new(index), out);
+    }
+    match (ProgramRecord::read(path).has_entities, options.fatal_entry) {
+        (true, true) => return Err(without_proof::offer(Failure::FatalEntryOfShard, options)),
+        (true, false) => return Err(Failure::RecoveryOfShards),
+        (false, _) => {}
+    }
+    let (copied, evidence) = (COPIED, &options.evidence);
     let explain = |error| explain_refusal(error, options);
     let (recovery, note) = match (options.yes, options.fatal_entry) {
         (true, false) => run_preserving_owner(path, || Ok(recovery::recover_copying(path, copied)?))?,
@@ -79,7 +98,7 @@ pub(super) fn run(options: &RecoverOptions, out: Printer) -> Result<(), Failure>
         ),
         (true, false) if options.fatal_entry => describe_cut(&recovery, options),
         (true, false) => describe_plan(&recovery, path),
-        (true, true) => describe_result(&recovery, path, &note),
+        (true, true) => describe_result(&recovery, path, &note, &describe_fatal_entry(&recovery)),
     };
     out.print(text, [object])
 }
@@ -106,30 +125,52 @@ fn write_evidence(options: &RecoverOptions, entry: LogIndex, out: Printer) -> Re
     out.print(|| text, [json!({ "file": file.to_string_lossy(), "done": true })])
 }
 
-fn quote_path(path: &Path) -> String {
+pub(super) fn quote_path(path: &Path) -> String {
     shell_quote(&path.to_string_lossy())
 }
 
 /// Returns the command that drops the fatal entry, with the files that were given and with `more`.
-fn cut_command(options: &RecoverOptions, more: impl Iterator<Item = String>) -> String {
-    let files: Vec<String> = options.evidence.iter().map(|file| quote_path(file)).chain(more).collect();
-    let evidence = if files.is_empty() { String::new() } else { format!(" --evidence {}", files.join(" ")) };
-    format!("raftctl recover --data-dir {} --fatal-entry{evidence}", quote_path(&options.data_dir))
+pub(super) fn cut_command(options: &RecoverOptions, more: impl IntoIterator<Item = String>) -> String {
+    let list = |name: &str, values: Vec<String>| {
+        if values.is_empty() { String::new() } else { format!(" --{name} {}", values.join(" ")) }
+    };
+    let numbers = |name, values: &[u64]| list(name, values.iter().map(u64::to_string).collect());
+    format!(
+        "raftctl recover --data-dir {} --fatal-entry{}{}{}{}",
+        quote_path(&options.data_dir),
+        numbers("without-proof", options.without_proof.as_slice()),
+        numbers("group", options.group.as_slice()),
+        numbers("lost", &options.lost),
+        list("evidence", options.evidence.iter().map(|file| quote_path(file)).chain(more).collect()),
+    )
 }
 
-/// Adds the commands that gather missing evidence to an error.
-fn explain_refusal(error: RecoveryError, options: &RecoverOptions) -> Failure {
-    let RecoveryError::Cut(CutRefusal::EvidenceMissing { index, nodes, .. }) = &error else { return error.into() };
-    Failure::EvidenceMissing {
-        steps: format!(
-            "{error}. Nothing was changed.\n\
-             1. Stop each of these nodes with SIGTERM if it still runs, and run this on its machine:\n     \
-             raftctl recover --data-dir ITS_DIRECTORY --evidence-for {index} --yes\n\
-             2. Copy the files that this writes to here, and run:\n     {}\n\
-             If the directory of one of them is lost, the entry cannot be dropped. Start the members with a build that can \
-             apply it, or restore a backup.",
-            cut_command(options, nodes.iter().map(|node| format!("evidence-{node}")))
-        ),
+/// Adds the next commands to an error.
+pub(super) fn explain_refusal(error: RecoveryError, options: &RecoverOptions) -> Failure {
+    use CutRefusal::{EvidenceMissing, MayHaveApplied, MembersUnknown, NotStopped, OtherDirectory, SeveralGroups};
+    let if_lost = match options.without_proof {
+        Some(_) => "If the disk of a member is lost, name that member with --lost ID.",
+        None => {
+            "If the disk of a member is lost, nothing proves what it has applied. Use --without-proof INDEX --lost ID then."
+        }
+    };
+    match &error {
+        RecoveryError::Cut(EvidenceMissing { index, nodes, .. }) => Failure::EvidenceMissing {
+            steps: format!(
+                "{error}. Nothing was changed.\n\
+                 1. Stop each of these nodes with SIGTERM if it still runs, and run this on its machine:\n     \
+                 raftctl recover --data-dir ITS_DIRECTORY --evidence-for {index} --yes\n\
+                 2. Copy the files that this writes to here, and run:\n     {}\n{if_lost}",
+                cut_command(options, nodes.iter().map(|node| format!("evidence-{node}")))
+            ),
+        },
+        RecoveryError::Cut(OtherDirectory { .. }) => Failure::ProofMissing { steps: format!("{error}. {if_lost}") },
+        RecoveryError::Cut(NotStopped { .. } | MayHaveApplied { .. } | MembersUnknown { .. } | SeveralGroups)
+            if options.without_proof.is_none() =>
+        {
+            without_proof::offer(error.into(), options)
+        }
+        _ => error.into(),
     }
 }
 
@@ -141,7 +182,7 @@ fn describe_cut(recovery: &RecoveryReport, options: &RecoverOptions) -> String {
         recovery.node_id,
         recovery.cluster,
         describe_fatal_entry(recovery),
-        cut_command(options, std::iter::empty()),
+        cut_command(options, []),
     )
 }
 
@@ -229,7 +270,7 @@ fn describe_damage(recovery: &RecoveryReport) -> String {
 const PLACES_MAX: usize = 10;
 
 /// Returns a description of the completed recovery, and the operator's next steps.
-fn describe_result(recovery: &RecoveryReport, path: &Path, note: &str) -> String {
+pub(super) fn describe_result(recovery: &RecoveryReport, path: &Path, note: &str, fatal_entry: &str) -> String {
     let RecoveryReport { node_id, cluster, groups, copy, .. } = recovery;
     let mut text = format!("Node {node_id} is the only member of cluster {cluster:?} now.\n");
     for group in groups {
@@ -237,7 +278,7 @@ fn describe_result(recovery: &RecoveryReport, path: &Path, note: &str) -> String
         text.push_str(&format!("It has the log{of_group} through entry {}.\n", group.last_log_index));
         text.push_str(&describe_losses(group));
     }
-    text.push_str(&describe_fatal_entry(recovery));
+    text.push_str(fatal_entry);
     text.push_str(&describe_damage(recovery));
     text.push_str(
         "Its indexes will continue above all that the cluster has used. Recover no other node of this cluster.\n",

@@ -110,6 +110,10 @@ pub struct Status {
     /// The timer that waits because its handler panics. Only the leader knows it, and can [drop](super::RaftAdmin::drop_failing_timer) it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failing_timer: Option<String>,
+    /// Whether this run began with entries that another build may have applied, and for which the member has recorded no state. The
+    /// JSON leaves it out.
+    #[serde(skip)]
+    pub has_unchecked_replay: bool,
     /// The members, possibly including this one, whose present process counts towards no majority although the configuration
     /// names its node. The JSON leaves out an empty list.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -260,6 +264,7 @@ impl Status {
             diverged: Vec::new(),
             handler_panics: 0,
             failing_timer: None,
+            has_unchecked_replay: false,
             uncounted: Vec::new(),
             awaited_founders: Vec::new(),
         }

@@ -35,7 +35,8 @@ use crate::state_machine::guard::{GuardSetup, RecentDigests, RecordFile, StateGu
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::waiters::WaiterLimit;
 use crate::state_machine::{
-    ApplyLimit, LoadedMachineProgress, MachineActorSetup, MachineReportRecipients, SharedSessions, StateMachineActor,
+    ApplyLimit, LoadedMachineProgress, MachineActorSetup, MachineReportRecipients, NoteWriter, SharedSessions,
+    StateMachineActor,
 };
 use crate::transport::Outbound;
 
@@ -45,6 +46,7 @@ pub(super) struct GroupToStart<S> {
     pub(super) opened: OpenedGroup<S>,
     pub(super) loaded: LoadedMachineProgress,
     pub(super) apply_limit: Option<Box<ApplyLimit>>,
+    pub(super) notes: Option<Box<NoteWriter>>,
     pub(super) config: MemberConfig,
     pub(super) traits: MachineTraits,
     pub(super) record: Option<RecordFile>,
@@ -70,13 +72,15 @@ struct StartedNode {
 impl HostActor {
     /// Starts a group, and returns its handle.
     pub(super) fn add_group(&mut self, host: &Addr<Self>, new: GroupToStart<AnyMachine>) -> StartedGroup {
-        let GroupToStart { group, opened, loaded, apply_limit, config, traits, record, seed, lifetime, hold } = new;
+        let GroupToStart { group, opened, loaded, apply_limit, notes, config, traits, record, seed, lifetime, hold } =
+            new;
         let OpenedGroup { machine, owner, recovered, snapshots } = opened;
         let is_new = loaded.covered.position == LogPosition::ZERO;
         let (machine, queue) = machine.prepare(config.queue_limits, self.resources.clock.clone(), is_new);
         let opened = OpenedGroup { machine, owner, recovered, snapshots };
         let session = SessionState::shared(seed, config.session_lifetime);
-        let new = GroupToStart { group, opened, loaded, apply_limit, config, traits, record, seed, lifetime, hold };
+        let new =
+            GroupToStart { group, opened, loaded, apply_limit, notes, config, traits, record, seed, lifetime, hold };
         StartedGroup { queue, node: self.run_group(host, new), session }
     }
 
@@ -147,7 +151,9 @@ impl HostActor {
 
     /// Starts a group's member on one of the host's nodes, and the actor of its state machine.
     fn start_node(&mut self, host: &Addr<Self>, new: GroupToStart<MachineToStart>) -> StartedNode {
-        let GroupToStart { group, opened, loaded, apply_limit, config, traits, record, seed, lifetime, .. } = new;
+        let GroupToStart {
+            group, opened, loaded, apply_limit, mut notes, config, traits, record, seed, lifetime, ..
+        } = new;
         let OpenedGroup { machine, owner, recovered, snapshots } = opened;
         let (resources, gate) = (Arc::clone(&self.resources), &self.inbound.gate);
         let clock = resources.clock.clone();
@@ -197,6 +203,11 @@ impl HostActor {
         let guard = StateGuard::new(guard, raft.applied());
         let (divergence, unproven_before, is_unchecked) =
             (guard.divergence(), guard.unproven_before(), guard.starts_unchecked());
+        let has_unchecked_replay = guard.has_unchecked_replay();
+        status.has_unchecked_replay = has_unchecked_replay;
+        // The thread of a node writes no notes while it serves, because a write may wait for the disk.
+        let budget = machines.is_some().then(|| Arc::clone(&resources.budget));
+        notes.iter_mut().for_each(|notes| notes.begin_run((resources.node, group), raft.applied(), budget.clone()));
         status.cannot_apply.clone_from(&divergence);
         let (publisher, status) = shared_status(status);
         let (subscriptions, events) = (Subscriptions::default(), EventPublisher::new(resources.node, group));
@@ -224,6 +235,7 @@ impl HostActor {
                 sessions: sessions.clone(),
                 stored: loaded.stored,
                 limit: apply_limit,
+                notes,
                 halts_at_panic,
                 feedback: MachineReportRecipients { applied, stopped, snapshots: node.recipient() },
                 snapshots,
@@ -283,6 +295,7 @@ impl HostActor {
                 divergence,
                 unproven_before,
                 is_unchecked,
+                has_unchecked_replay,
                 is_supervised,
                 data_dir: resources.data_dir.clone(),
                 run: seed,

@@ -23,7 +23,7 @@ use crate::log_storage::{
 };
 use crate::state_machine::guard::EarlierStates;
 use crate::state_machine::snapshots::{SnapshotFile, SnapshotStore};
-use crate::state_machine::{ApplyLimit, SnapshotError, StateOwner};
+use crate::state_machine::{ApplyLimit, NoteWriter, SnapshotError, StateOwner};
 use crate::transport::{ClusterIncarnationId, DirectoryId, Founding};
 
 /// The only group of a host that is started with a state machine.
@@ -250,6 +250,11 @@ impl StorageLocation {
         let Some(path) = &self.path else { return Ok(None) };
         let place = (Arc::clone(&self.disk), DataDirectory::snapshot_directory(path, GROUP));
         ApplyLimit::open(place, self.directory, recovered, loaded)
+    }
+
+    pub(super) fn apply_notes(&self, group: GroupId, log_end: LogPosition) -> Option<Box<NoteWriter>> {
+        let place = (Arc::clone(&self.disk), DataDirectory::snapshot_directory(self.path.as_ref()?, group));
+        NoteWriter::open(place, self.directory, log_end.index)
     }
 
     /// Opens the newest snapshot of a group on the disk, whether or not the group runs.

@@ -85,19 +85,23 @@ impl RaftHost {
         } else {
             (opened, claim, None)
         };
-        let (opened, claim, record) = if home.is_memory() {
-            (opened, claim, None)
+        let (opened, claim, record, notes) = if home.is_memory() {
+            (opened, claim, None, None)
         } else {
-            let directory = home.directory;
-            let open = move || (Some(RecordFile::open(&opened.snapshots, directory)), opened, claim);
-            let (record, opened, claim) = self.run_blocking(true, open).await?;
-            (opened, claim, record)
+            let home = home.clone();
+            let open = move || {
+                let notes = home.apply_notes(group, opened.recovered.log.last());
+                let record = Some(RecordFile::open(&opened.snapshots, home.directory));
+                (opened, claim, record, notes)
+            };
+            self.run_blocking(true, open).await?
         };
         // Give every start another seed. An odd factor maps different counts to different numbers.
         let starts = self.shared.starts.fetch_add(1, Ordering::Relaxed);
         let seed = self.shared.defaults.seed.wrapping_add(starts.wrapping_mul(0x9e37_79b9_7f4a_7c15));
         let hold = Arc::clone(&self.shared.hold);
-        let new = GroupToStart { group, opened, loaded, apply_limit, config, traits, record, seed, lifetime, hold };
+        let new =
+            GroupToStart { group, opened, loaded, apply_limit, notes, config, traits, record, seed, lifetime, hold };
         let run = move |host: &mut HostActor, ctx: &mut Context<HostActor>| {
             // A host with only one group connects to others here, when that group is ready to run.
             host.connect()?;

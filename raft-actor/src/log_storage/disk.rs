@@ -77,6 +77,16 @@ pub trait Disk: fmt::Debug + Send + Sync + 'static {
         self.open(path)
     }
 
+    /// Like [`open`](Disk::open), for a file that only helps to find a fault: fails at once if the process has no free file
+    /// descriptor. The default fails with [`ErrorKind::Unsupported`], so a node keeps no such file.
+    ///
+    /// # Errors
+    /// Fails if the operating system cannot open the file.
+    fn open_without_waiting(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
+        let _ = path;
+        Err(ErrorKind::Unsupported.into())
+    }
+
     /// Renames a file. Replaces the file that had the new name.
     ///
     /// # Errors

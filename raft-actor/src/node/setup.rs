@@ -131,6 +131,8 @@ pub(crate) struct MemberSetup {
     pub(crate) unproven_before: LogIndex,
     /// Whether the state needs a check even before a command changes it.
     pub(crate) is_unchecked: bool,
+    /// See [`Status::has_unchecked_replay`](crate::handle::Status::has_unchecked_replay).
+    pub(crate) has_unchecked_replay: bool,
     /// Whether the member rehearses commands while it leads.
     pub(crate) is_supervised: bool,
     pub(crate) data_dir: Option<(Arc<dyn crate::log_storage::disk::Disk>, std::path::PathBuf)>,

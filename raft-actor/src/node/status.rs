@@ -36,6 +36,7 @@ pub(super) struct StatusPublisher {
     versions: (u32, u32),
     revision: u32,
     was_removed: bool,
+    has_unchecked_replay: bool,
     /// The core numbers each case in which another member has lost entries. This is the last one that was reported.
     losses_reported: u64,
     slow: Vec<Slowness>,
@@ -49,7 +50,13 @@ pub(super) struct StatusPublisher {
 }
 
 impl StatusPublisher {
-    pub(super) fn new(writer: StatusWriter, cluster: Arc<str>, in_use: Versions, commands_version_max: u32) -> Self {
+    pub(super) fn new(
+        writer: StatusWriter,
+        cluster: Arc<str>,
+        in_use: Versions,
+        commands_version_max: u32,
+        has_unchecked_replay: bool,
+    ) -> Self {
         Self {
             writer,
             cluster,
@@ -60,6 +67,7 @@ impl StatusPublisher {
             versions: (in_use.commands, commands_version_max),
             revision: in_use.revision,
             was_removed: false,
+            has_unchecked_replay,
             losses_reported: 0,
             slow: Vec::new(),
             diverged: Box::default(),
@@ -206,6 +214,7 @@ impl StatusPublisher {
         status.set_log_terms(cx.raft.log());
         status.cannot_apply = cx.condition.cannot_apply.clone();
         status.was_removed = self.was_removed;
+        status.has_unchecked_replay = self.has_unchecked_replay;
         status.slow.clone_from(&self.slow);
         status.diverged = self.diverged.to_vec();
         (status.handler_panics, status.failing_timer) =

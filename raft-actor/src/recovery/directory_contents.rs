@@ -16,8 +16,9 @@ use super::plan::awaits_repair;
 use crate::log_storage::directory::{LOCK_FILE, SNAPSHOTS_DIRECTORY, WAL_DIRECTORY, read_identity};
 use crate::log_storage::disk::{Disk, Lock, ReadOnlyDisk};
 use crate::log_storage::{DataDirectory, Identity, LogError, SalvagedGroup, SalvagedLog};
+use crate::state_machine::guard::EarlierStates;
 use crate::state_machine::snapshots::{FoundSnapshot, list_snapshots};
-use crate::state_machine::{ApplyRecord, SnapshotError};
+use crate::state_machine::{ApplyNote, ApplyRecord, SnapshotError};
 
 /// Shows what the data directory of a stopped node holds: who owns it, the groups with their terms, members and
 /// entries, the files of the log, the snapshots, and everything that is damaged.
@@ -72,6 +73,8 @@ pub(super) struct DirectoryContents {
     pub(super) snapshots: LiteMap<GroupId, Vec<FoundSnapshot>>,
     /// How far the member of a host's only group has ever applied its log, if it has recorded that.
     pub(super) apply_record: Option<ApplyRecord>,
+    /// The apply note of each group, completed by the states that the member has recorded.
+    pub(super) notes: LiteMap<GroupId, ApplyNote>,
 }
 
 impl DirectoryContents {
@@ -110,7 +113,16 @@ impl DirectoryContents {
             Ok(Some(identity)) => super::evidence::read_record(disk, path, identity)?,
             Ok(None) | Err(_) => None,
         };
-        Ok(Self { path: path.to_owned(), identity, log, before_repair, snapshots, apply_record })
+        let mut notes = LiteMap::new_vec();
+        if let Ok(Some(Identity { directory, .. })) = identity {
+            for group in log.groups.keys() {
+                let files = DataDirectory::snapshot_directory(path, *group);
+                let note = ApplyNote::read(disk, &files, directory).unwrap_or_default();
+                let marked = EarlierStates::read(disk, &files, *group, directory).last.map(|(at, _)| at.index);
+                notes.insert(*group, ApplyNote { applied: note.applied.max(marked.unwrap_or_default()), ..note });
+            }
+        }
+        Ok(Self { path: path.to_owned(), identity, log, before_repair, snapshots, apply_record, notes })
     }
 
     /// Returns what the newest readable snapshot of a group covers.
@@ -188,6 +200,7 @@ impl DirectoryContents {
             lost: if remains.is_destroyed() { Vec::new() } else { lost },
             may_have_lost_more: may_have_lost_more && !remains.is_destroyed(),
             awaits_repair: awaits_repair(remains.hard_state),
+            unfinished_entry: super::evidence::Progress::of(self, group, remains).unfinished.map(|entry| entry.index),
         }
     }
 }

@@ -125,8 +125,8 @@ pub enum CutRefusal {
     /// The node has no record of a failure of its state machine.
     #[error(
         "node {node} has no record that it has stopped at an entry. Recover a member that has, or start the members \
-         again until this one stops there. A process that is aborted or hangs in an entry leaves no record, and that \
-         entry cannot be dropped. {OTHER_WAYS} in that case"
+         again until this one stops there. A process that is aborted or hangs in an entry leaves no record, so that \
+         entry can be dropped only without a proof"
     )]
     #[non_exhaustive]
     NotStopped {
@@ -160,7 +160,7 @@ pub enum CutRefusal {
     /// The evidence of a member comes from another data directory than the one with which it was a member.
     #[error(
         "the evidence of node {node} is not from the data directory with which it was a member, and only that directory \
-         shows what it has acknowledged. If it is lost, the entry cannot be dropped. {OTHER_WAYS} in that case"
+         shows what it has acknowledged. Write the evidence there"
     )]
     #[non_exhaustive]
     OtherDirectory {
@@ -213,9 +213,47 @@ pub enum CutRefusal {
     },
     /// The host has several groups. A recovery acts on all of them, and the others would lose writes.
     #[error(
-        "this host has several groups, and a recovery would lose writes of those that still work. Start the hosts with a \
-         build that can apply the entry, or restore a backup of the group. For entities, raftctl backup --salvage takes \
-         a shard as it was before the entry"
+        "a host has several groups, and a recovery would lose writes of those that still work. Such a host can only skip one \
+         entry, without a proof. {OTHER_WAYS} otherwise"
     )]
     SeveralGroups,
+    /// The log has no command that could be dropped at this index.
+    #[error(
+        "the log of node {node} has no command at entry {index}; check the index, or recover a member that has the entry"
+    )]
+    #[non_exhaustive]
+    NoCommand {
+        /// The node that was to be recovered.
+        node: NodeId,
+        /// The index that the operator has named.
+        index: LogIndex,
+    },
+    /// Another member may have acknowledged entries before the fatal one that this node lacks.
+    #[error("the log of node {node} may lack acknowledged entries before the fatal one; recover node {ahead} instead")]
+    #[non_exhaustive]
+    Behind {
+        /// The node that was to be recovered.
+        node: NodeId,
+        /// The member with the most recent log.
+        ahead: NodeId,
+    },
+    /// The members that give evidence are no majority of the voters.
+    #[error(
+        "a majority of the voters has to give evidence, so that the others cannot go on with the entry. {OTHER_WAYS}"
+    )]
+    #[non_exhaustive]
+    NoMajority {},
+    /// On a host with several groups, no group or more than one has left this entry unfinished.
+    #[error("{}", if groups.is_empty() {
+        format!("no member shows that it has begun to apply entry {index}. Start the hosts again, until one of them names its entry")
+    } else {
+        format!("several groups have not finished their entry {index}; {}", list_groups(groups))
+    })]
+    #[non_exhaustive]
+    GroupUnknown {
+        /// The index that the operator has named.
+        index: LogIndex,
+        /// The groups that have not finished an entry with this index.
+        groups: BTreeSet<GroupId>,
+    },
 }

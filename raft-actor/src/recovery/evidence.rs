@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use raft_actor_core::{Configuration, GroupId, LogIndex, LogPosition, NodeId};
+use raft_actor_core::{Configuration, GroupId, LogIndex, LogPosition, NodeId, Term};
 use serde::{Deserialize, Serialize};
 
 use super::directory_contents::DirectoryContents;
@@ -39,6 +39,34 @@ pub(super) struct Evidence {
     pub(super) record: ApplyRecord,
     /// The members of each configuration that follows the last applied entry, with the index of the configuration.
     pub(super) later_members: Vec<(LogIndex, BTreeSet<MemberDisk>)>,
+    /// Version 0.1.3 has left this out.
+    #[serde(default)]
+    pub(super) groups: Vec<Progress>,
+}
+
+/// How far a member is known to have got in one group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Progress {
+    pub(super) group: GroupId,
+    /// The end of the log.
+    pub(super) last: LogPosition,
+    /// The member has applied at least the entries up to this one.
+    pub(super) applied: LogIndex,
+    /// A later entry that it has begun to apply, and that is therefore committed.
+    pub(super) unfinished: Option<LogPosition>,
+}
+
+impl Progress {
+    pub(super) fn of(survey: &DirectoryContents, group: GroupId, log: &SalvagedGroup) -> Self {
+        let note = survey.notes.get(&group).copied().unwrap_or_default();
+        let record = survey.apply_record.as_ref().filter(|_| group == GROUP);
+        let snapshots = survey.snapshots.get(&group).into_iter().flatten().map(|snapshot| snapshot.id.position.index);
+        let applied = snapshots.chain(record.map(|record| record.applied)).fold(note.applied, LogIndex::max);
+        let stop = record.and_then(|record| log.position_at(record.stop.as_ref()?.index));
+        let unfinished = note.unfinished.or(stop).filter(|entry| entry.index > applied);
+        let last = GroupRecoveryOutcome::of(survey, group, log).choice.map_or(log.base, |kept| kept.last());
+        Self { group, last, applied, unfinished }
+    }
 }
 
 impl SealedFile for Evidence {
@@ -53,7 +81,7 @@ impl SealedFile for Evidence {
 /// the file and its copies.
 ///
 /// # Errors
-/// If the directory is in use or cannot be written to, if it is damaged, or if the host has several groups.
+/// If the directory is in use or cannot be written to, or if it is damaged.
 pub fn write_evidence(path: impl AsRef<Path>, entry: LogIndex) -> Result<PathBuf, RecoveryError> {
     let (path, disk): (_, Arc<dyn Disk>) = (path.as_ref(), Arc::new(HostDisk::default()));
     let (_lock, identity) = super::recover::open(&disk, path)?;
@@ -72,8 +100,16 @@ impl Evidence {
     /// Returns the evidence of a data directory, about the entry after the last one that it has applied.
     pub(super) fn of(survey: &DirectoryContents, identity: &Identity) -> Result<Self, CutRefusal> {
         let Identity { node, directory, incarnation, .. } = *identity;
-        if survey.log.groups.iter().any(|(id, group)| *id != GROUP && !group.is_destroyed()) {
-            return Err(CutRefusal::SeveralGroups);
+        let live = || survey.log.groups.iter().filter(|(_, log)| !log.is_destroyed());
+        let groups = live().map(|(group, log)| Progress::of(survey, *group, log)).collect();
+        let (cluster, later_members) = (identity.cluster.clone(), Vec::new());
+        // This record proves nothing, because its member may have applied any entry.
+        let limit = LogPosition::new(Term::new(u64::MAX), LogIndex::new(u64::MAX));
+        let record = ApplyRecord { directory, applied: LogIndex::ZERO, limit, stop: None };
+        let evidence = Self { cluster, incarnation, node, entry: LogIndex::ZERO, record, later_members, groups };
+        if evidence.has_several_groups() {
+            let is_intact = survey.log.damage.is_empty() && !live().any(|(_, log)| awaits_repair(log.hard_state));
+            return if is_intact { Ok(evidence) } else { Err(CutRefusal::Damaged { node }) };
         }
         let blank = SalvagedGroup::default();
         let log = survey.log.groups.get(&GROUP).unwrap_or(&blank);
@@ -88,7 +124,25 @@ impl Evidence {
         let entry = record.applied.next();
         let later = log.configurations().range(entry..);
         let later_members = later.map(|(index, later)| (*index, disks(later.members(), later, identity))).collect();
-        Ok(Self { cluster: identity.cluster.clone(), incarnation, node, entry, record, later_members })
+        Ok(Self { entry, record, later_members, ..evidence })
+    }
+
+    pub(super) fn has_several_groups(&self) -> bool {
+        self.groups.iter().any(|progress| progress.group != GROUP)
+    }
+
+    /// Checks that this evidence belongs to the cluster of `own`, which has not applied the entries from `first` on.
+    pub(super) fn check_is_current(&self, own: &Self, first: LogIndex) -> Result<(), CutRefusal> {
+        // A node that has never heard a leader does not know the incarnation.
+        let is_blank = self.record.limit == LogPosition::ZERO && self.incarnation == Default::default();
+        if self.cluster != own.cluster || (self.incarnation != own.incarnation && !is_blank) {
+            return Err(CutRefusal::OtherCluster { node: self.node });
+        }
+        // The cluster has passed the entry that this evidence is about, so its member may have run again.
+        if self.entry < first {
+            return Err(CutRefusal::Outdated { node: self.node, index: self.entry });
+        }
+        Ok(())
     }
 }
 
@@ -126,7 +180,11 @@ pub(super) fn members_at(
 }
 
 /// Returns these members of a configuration with their data directories.
-fn disks(members: BTreeSet<NodeId>, configuration: &Configuration, identity: &Identity) -> BTreeSet<MemberDisk> {
+pub(super) fn disks(
+    members: BTreeSet<NodeId>,
+    configuration: &Configuration,
+    identity: &Identity,
+) -> BTreeSet<MemberDisk> {
     // A configuration may lack the directory of a founder, but the founders have recorded each other's.
     let of_founder = |node| identity.peers.get(&node).filter(|_| configuration.is_voter(node));
     members.into_iter().map(|node| (node, configuration.directories.get(&node).or(of_founder(node)).copied())).collect()

@@ -50,15 +50,7 @@ pub(super) fn decide(
 ) -> Result<LogIndex, CutRefusal> {
     let stop = own.record.stop.as_ref().ok_or(CutRefusal::NotStopped { node: own.node })?.index;
     for other in others {
-        // A node that has never heard a leader does not know the incarnation.
-        let is_blank = other.record.limit == LogPosition::ZERO && other.incarnation == Default::default();
-        if other.cluster != own.cluster || (other.incarnation != own.incarnation && !is_blank) {
-            return Err(CutRefusal::OtherCluster { node: other.node });
-        }
-        // The cluster has passed the entry that this evidence is about, so its member may have run again.
-        if other.entry < first.index {
-            return Err(CutRefusal::Outdated { node: other.node, index: other.entry });
-        }
+        other.check_is_current(own, first.index)?;
     }
     let all = || others.iter().chain([own]);
     if let Some(ahead) = all().find(|member| member.record.applied >= stop) {

@@ -81,6 +81,8 @@ pub struct InspectedGroup {
     pub may_have_lost_more: bool,
     /// Whether the node waits for its peers to repair the log after an earlier damage.
     pub awaits_repair: bool,
+    /// The entry that the member was applying when it last failed, aborted, hung or was killed, if it has noted that.
+    pub unfinished_entry: Option<LogIndex>,
 }
 
 /// A snapshot in a data directory.

@@ -13,6 +13,8 @@
 //! | `kept_range` | which entries of a group can be kept, and which are lost |
 //! | `evidence` | what a member can show about a fatal entry |
 //! | `fatal_entry` | whether the log can be cut there without a loss |
+//! | `unproven_entry` | whether an entry may be dropped without that proof |
+//! | `without_proof` | dropping it, on a host with one group or with several |
 //! | `plan` | how all groups of a host go on |
 //! | `recover` | carrying that out, step by step |
 //! | `directory_copy` | the copy of the data directory |
@@ -31,6 +33,8 @@ mod recover;
 mod stored_log;
 #[cfg(test)]
 mod tests;
+mod unproven_entry;
+mod without_proof;
 
 pub use directory_contents::{inspect, inspect_on};
 pub use error::{CutRefusal, RecoveryError};
@@ -41,6 +45,8 @@ pub use inspection::{
 pub use plan::{FatalEntry, GroupRecovery, RecoveryReport};
 pub use recover::{plan, plan_past_fatal_entry, recover, recover_copying, recover_on, recover_past_fatal_entry};
 pub use stored_log::{StoredCommand, StoredLog};
+pub use unproven_entry::UnprovenEntry;
+pub use without_proof::{DroppedEntries, drop_without_proof, plan_without_proof};
 
 #[doc(hidden)]
 #[deprecated(note = "use `RecoveryReport`")]

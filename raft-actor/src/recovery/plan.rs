@@ -12,7 +12,8 @@ use super::directory_contents::DirectoryContents;
 use super::evidence::{Evidence, GROUP, members_at};
 use super::fatal_entry::{decide, first_unapplied};
 use super::kept_range::{GroupRecoveryOutcome, KeptRange};
-use super::{InspectedDamage, RecoveryError};
+use super::unproven_entry::{Case, UnprovenEntry};
+use super::{CutRefusal, InspectedDamage, RecoveryError};
 use crate::history::term_above;
 use crate::log_storage::directory::DiskOrigin;
 use crate::log_storage::{Identity, KeptGroup, SalvagedGroup, TOMBSTONE};
@@ -83,6 +84,13 @@ pub(super) fn awaits_repair(hard_state: HardState) -> bool {
     hard_state.damage.is_some_and(|damage| damage != DamageId::GIVEN_UP && damage.is_fault())
 }
 
+/// A cut in front of a fatal entry, with the evidence of the other members.
+#[derive(Clone, Copy)]
+pub(super) enum Cut<'a> {
+    Proven(&'a [Evidence]),
+    Unproven(&'a [Evidence], &'a UnprovenEntry),
+}
+
 /// The recovery plan for all groups of a host.
 pub(super) struct RecoveryPlan<'a> {
     survey: &'a DirectoryContents,
@@ -137,17 +145,29 @@ impl<'a> RecoveryPlan<'a> {
         Ok(Self { survey, identity, groups, begun_with, is_stopped: origin.stopped_by.is_some(), dropped: None })
     }
 
-    /// Cuts the log in front of the fatal entry, if the evidence of the `others` shows that this loses nothing.
-    pub(super) fn drop_fatal_entry(&mut self, others: &[Evidence]) -> Result<(), RecoveryError> {
+    /// Cuts the log in front of the fatal entry, if the rule of this kind of cut allows it.
+    pub(super) fn drop_fatal_entry(&mut self, cut: Cut<'_>) -> Result<(), RecoveryError> {
         let own = Evidence::of(self.survey, self.identity)?;
+        let (Cut::Proven(others) | Cut::Unproven(others, _)) = cut;
+        if others.iter().chain([&own]).any(Evidence::has_several_groups) {
+            return Err(CutRefusal::SeveralGroups.into());
+        }
         let Some(group) = self.groups.get_mut(&GROUP) else { return Err(RecoveryError::Empty { node: own.node }) };
         if group.has_given_up && group.is_alone {
             // An earlier recovery has cut the log, and the node has not run since.
             return Ok(());
         }
-        let first = members_at(self.survey, self.identity, first_unapplied(&own)?)?;
-        let index = decide(&own, first, others)?;
-        self.dropped = Some((index, group.choice.through));
+        let (index, last) = match cut {
+            Cut::Proven(_) => {
+                let first = members_at(self.survey, self.identity, first_unapplied(&own)?)?;
+                (decide(&own, first, others)?, group.choice.through)
+            }
+            Cut::Unproven(_, entry) => {
+                let case = Case::new((self.survey, self.identity), &own, others, entry)?;
+                (entry.index, case.last_lost_by_cut()?)
+            }
+        };
+        self.dropped = Some((index, last));
         (group.choice.through, group.has_given_up) = (index.prev(), true);
         Ok(())
     }
@@ -184,17 +204,17 @@ impl<'a> RecoveryPlan<'a> {
     pub(super) fn new_log(&self, directory: DirectoryId) -> LiteMap<GroupId, KeptGroup<'a>> {
         let log = &self.survey.log;
         let all = log.groups.iter().map(|(id, remains)| {
+            // The group was destroyed, or has no entries yet.
             let Some(group) = self.groups.get(id) else {
-                // The group was destroyed, or has no entries yet.
                 let base = if remains.is_destroyed() { TOMBSTONE } else { remains.base };
                 let through = base.index;
                 let damage = remains.hard_state.damage.filter(|damage| !damage.is_fault());
-                let hard_state = HardState { damage, ..remains.hard_state };
-                return (*id, KeptGroup { hard_state, base, source: (log, remains), through, configuration: None });
+                let (hard_state, source) = (HardState { damage, ..remains.hard_state }, (log, remains));
+                return (*id, KeptGroup { hard_state, base, source, through, configuration: None, replaced: None });
             };
             let KeptRange { source, base, through } = group.choice;
             let configuration = Some(group.configuration(self.identity.node, directory));
-            (*id, KeptGroup { hard_state: group.hard_state(), base, source, through, configuration })
+            (*id, KeptGroup { hard_state: group.hard_state(), base, source, through, configuration, replaced: None })
         });
         let mut kept = LiteMap::new();
         all.for_each(|(id, group)| drop(kept.insert(id, group)));
@@ -218,8 +238,10 @@ impl<'a> RecoveryPlan<'a> {
         let stop = self.survey.apply_record.as_ref().and_then(|record| record.stop.clone());
         // An interrupted recovery may have dropped the entry already.
         let stop = stop.filter(|_| self.begun_with.is_none());
+        let named = self.dropped.map(|(index, _)| (index, "the operator has named the entry".to_owned()));
+        let stop = stop.map(|stop| (stop.index, stop.reason)).or(named);
         RecoveryReport {
-            fatal_entry: stop.map(|stop| FatalEntry { index: stop.index, reason: stop.reason, dropped: self.dropped }),
+            fatal_entry: stop.map(|(index, reason)| FatalEntry { index, reason, dropped: self.dropped }),
             node_id: self.identity.node,
             cluster: self.identity.cluster.clone(),
             is_needed: self.is_needed(),

@@ -22,10 +22,10 @@ use raft_actor_core::{Entries, Entry, LogPosition, LogWrite, Payload};
 use super::directory_contents::DirectoryContents;
 use super::evidence::{Evidence, GROUP};
 use super::identity::new_cluster_identity;
-use super::plan::{RecoveryPlan, RecoveryReport};
+use super::plan::{Cut, RecoveryPlan, RecoveryReport};
 use super::{RecoveryError, directory_copy};
-use crate::log_storage::directory::{evidence_file, read_identity_file};
-use crate::log_storage::disk::{Disk, HostDisk, ReadOnlyDisk};
+use crate::log_storage::directory::{DiskOrigin, evidence_file, read_identity_file};
+use crate::log_storage::disk::{Disk, HostDisk, Lock, ReadOnlyDisk};
 use crate::log_storage::{
     DataDirectory, GroupWrite, Identity, LogError, LogStorage, Wal, WalOptions, io_error, rewrite,
 };
@@ -49,23 +49,27 @@ pub fn plan(path: impl AsRef<Path>) -> Result<RecoveryReport, RecoveryError> {
 /// # Errors
 /// As for [`recover_past_fatal_entry`].
 pub fn plan_past_fatal_entry(path: impl AsRef<Path>, evidence: &[PathBuf]) -> Result<RecoveryReport, RecoveryError> {
-    plan_with(path.as_ref(), Some(&Evidence::read_all(evidence)?))
+    plan_with(path.as_ref(), Some(Cut::Proven(&Evidence::read_all(evidence)?)))
 }
 
-/// Plans a recovery. With the `evidence` of the other members, it drops a fatal entry.
-fn plan_with(path: &Path, evidence: Option<&[Evidence]>) -> Result<RecoveryReport, RecoveryError> {
-    let disk = ReadOnlyDisk;
-    if !DirectoryContents::has_node_data(&disk, path)? {
-        return Err(RecoveryError::NoData { path: path.to_owned() });
-    }
-    let _lock =
-        super::directory_contents::lock(&disk, path)?.ok_or_else(|| LogError::Locked { path: path.to_owned() })?;
-    let (identity, origin) =
-        read_identity_file(&disk, path)?.ok_or_else(|| RecoveryError::NoData { path: path.to_owned() })?;
-    let survey = DirectoryContents::read(&disk, path)?;
+fn plan_with(path: &Path, cut: Option<Cut<'_>>) -> Result<RecoveryReport, RecoveryError> {
+    let (_lock, identity, origin) = open_to_read(path)?;
+    let survey = DirectoryContents::read(&ReadOnlyDisk, path)?;
     let mut plan = RecoveryPlan::of(&survey, (&identity, &origin), None)?;
-    evidence.map_or(Ok(()), |others| plan.drop_fatal_entry(others))?;
+    cut.map_or(Ok(()), |cut| plan.drop_fatal_entry(cut))?;
     Ok(plan.report())
+}
+
+/// Locks the data directory of a node without changing it.
+pub(super) fn open_to_read(path: &Path) -> Result<(Box<dyn Lock>, Identity, DiskOrigin), RecoveryError> {
+    let no_data = || RecoveryError::NoData { path: path.to_owned() };
+    if !DirectoryContents::has_node_data(&ReadOnlyDisk, path)? {
+        return Err(no_data());
+    }
+    let lock = super::directory_contents::lock(&ReadOnlyDisk, path)?;
+    let lock = lock.ok_or_else(|| LogError::Locked { path: path.to_owned() })?;
+    let (identity, origin) = read_identity_file(&ReadOnlyDisk, path)?.ok_or_else(no_data)?;
+    Ok((lock, identity, origin))
 }
 
 /// Lets a stopped node serve alone, after a majority of its cluster was lost for good. In every group of the host, the
@@ -114,7 +118,7 @@ pub fn recover_past_fatal_entry(
     names: &[&str],
 ) -> Result<RecoveryReport, RecoveryError> {
     let (disk, others): (Arc<dyn Disk>, _) = (Arc::new(HostDisk::default()), Evidence::read_all(evidence)?);
-    recover_at(&disk, path.as_ref(), rand::random(), Some(SystemTime::now()), names, Some(&others))
+    recover_at(&disk, path.as_ref(), rand::random(), Some(SystemTime::now()), names, Some(Cut::Proven(&others)))
 }
 
 /// Like [`recover`], on a given disk instead of the machine's file system, and without its clock. `seed` must be a new
@@ -143,12 +147,12 @@ pub(super) fn recover_at(
     seed: u64,
     now: Option<SystemTime>,
     copied: &[&str],
-    evidence: Option<&[Evidence]>,
+    cut: Option<Cut<'_>>,
 ) -> Result<RecoveryReport, RecoveryError> {
     let (mut directory, identity) = open(disk, path)?;
     let survey = DirectoryContents::read(disk.as_ref(), path)?;
     let mut plan = RecoveryPlan::of(&survey, (&identity, directory.origin()), now)?;
-    evidence.map_or(Ok(()), |others| plan.drop_fatal_entry(others))?;
+    cut.map_or(Ok(()), |cut| plan.drop_fatal_entry(cut))?;
     let mut recovery = plan.report();
     if !plan.is_needed() {
         return Ok(recovery);
@@ -172,15 +176,18 @@ pub(super) fn recover_at(
         append(disk, &directory, &plan, next.directory)?;
     }
     // These files describe a member of the old cluster.
-    for file in [directory.snapshots_path(GROUP).join(APPLY_RECORD_FILE), path.join(evidence_file(identity.node))] {
-        match disk.remove(&file) {
-            Err(error) if error.kind() != ErrorKind::NotFound => return Err(io_error("remove", &file)(error).into()),
-            Ok(()) | Err(_) => {}
-        }
-    }
+    remove_if_present(disk.as_ref(), &directory.snapshots_path(GROUP).join(APPLY_RECORD_FILE))?;
+    remove_if_present(disk.as_ref(), &path.join(evidence_file(identity.node)))?;
     directory.store(&next)?;
     directory.claim_log(&next);
     Ok(recovery)
+}
+
+pub(super) fn remove_if_present(disk: &dyn Disk, file: &Path) -> Result<(), LogError> {
+    match disk.remove(file) {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(io_error("remove", file)(error)),
+        Ok(()) | Err(_) => Ok(()),
+    }
 }
 
 /// Appends the new configurations to an intact log.

@@ -20,6 +20,7 @@ mod cut_log;
 mod lost_sectors;
 mod stored_commands;
 mod truncated_log;
+mod without_proof;
 
 const DATA: &str = "/data";
 const CLUSTER: &str = "demo";

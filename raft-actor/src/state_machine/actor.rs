@@ -19,7 +19,7 @@ use super::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore};
 use super::streaming::StreamedSnapshot;
 use super::supervision::{Fork, Rehearser};
 use super::waiters::Waiters;
-use super::{ApplyLimit, Digest, DueAlarm, HostBudget, StateMachine, Versions};
+use super::{ApplyLimit, Digest, DueAlarm, HostBudget, NoteWriter, StateMachine, Versions};
 use crate::callers::{AnswerSink, Failure, StopReason, UndecodableEntry};
 use crate::clock::{Clock, SimulatedWork};
 use crate::latency::Histogram;
@@ -136,6 +136,8 @@ pub(crate) struct MachineActorSetup {
     pub(crate) stored: Option<StoredRecordTracker>,
     /// Records how far the member has ever applied its log. `None` if the member keeps no such record.
     pub(crate) limit: Option<Box<ApplyLimit>>,
+    /// `None` if the member notes no entries.
+    pub(crate) notes: Option<Box<NoteWriter>>,
     /// Whether a panic in `apply` only halts the state machine, and does not stop the group.
     pub(crate) halts_at_panic: bool,
     /// The group's snapshots.

@@ -25,6 +25,8 @@ pub(crate) struct HostBudget {
     pub(crate) stops: Arc<Semaphore>,
     /// When the next automatic check may begin, in microseconds.
     next_check_us: AtomicU64,
+    /// The time through which the budget for apply notes is spent, in microseconds.
+    notes_spent_us: AtomicU64,
 }
 
 impl HostBudget {
@@ -32,6 +34,17 @@ impl HostBudget {
     pub(crate) const HOLD_MAX: Duration = Duration::from_secs(300);
     /// Minimum time between two automatic checks that a host begins, because each costs every member an entry and a small file.
     const CHECK_SPACING: Duration = Duration::from_millis(200);
+    /// A host may write one apply note in this time, which takes about a thousandth of it, and may save up for this many notes.
+    const NOTE_SPACING_US: u64 = 1_000;
+    const NOTES_SAVED_MAX: u64 = 250;
+
+    /// Returns whether the caller may write this many [apply notes](super::apply_note) now.
+    pub(super) fn spend_on_notes(&self, now: Time, notes: u64) -> bool {
+        let (now_us, cost_us) = (now.as_micros(), notes.saturating_mul(Self::NOTE_SPACING_US));
+        let limit_us = now_us + Self::NOTES_SAVED_MAX * Self::NOTE_SPACING_US;
+        let spend = |spent_us: u64| Some(spent_us.max(now_us).saturating_add(cost_us)).filter(|us| *us <= limit_us);
+        self.notes_spent_us.fetch_update(Ordering::Relaxed, Ordering::Relaxed, spend).is_ok()
+    }
 
     /// Returns when the caller may begin an automatic check.
     pub(crate) fn reserve_check(&self, now: Time) -> Time {
@@ -44,7 +57,7 @@ impl HostBudget {
 impl Default for HostBudget {
     fn default() -> Self {
         let [snapshots, checks, stops] = [2, 1, 8].map(|permits| Arc::new(Semaphore::new(permits)));
-        Self { snapshots, checks, stops, next_check_us: AtomicU64::new(0) }
+        Self { snapshots, checks, stops, next_check_us: AtomicU64::new(0), notes_spent_us: AtomicU64::new(0) }
     }
 }
 

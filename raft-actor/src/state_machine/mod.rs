@@ -18,6 +18,7 @@ use serde::de::DeserializeOwned;
 mod actor;
 mod alarm;
 mod apply_limit;
+mod apply_note;
 mod background;
 mod blocking_runtime;
 pub(crate) mod command;
@@ -58,6 +59,7 @@ pub(crate) use alarm::{DueAlarm, GetDueAlarm};
 #[cfg(test)]
 pub(crate) use apply_limit::ApplyStop;
 pub(crate) use apply_limit::{ApplyLimit, ApplyRecord, RecordApplyLimit, covers};
+pub(crate) use apply_note::{ApplyNote, NoteWriter};
 pub(crate) use background::HostBudget;
 pub use blocking_runtime::BlockingRuntime;
 pub use context::{QueryContext, Stamped};

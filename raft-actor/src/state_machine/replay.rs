@@ -48,6 +48,7 @@ impl LoadedMachineProgress {
             sessions: sessions.into(),
             stored,
             limit: None,
+            notes: None,
             halts_at_panic: false,
             snapshots,
             saves_here: true,

@@ -83,6 +83,7 @@ pub(super) struct MachineRunner<S: StateMachine> {
     /// Whether it has [deferred](super::OnDisk::commit_or_defer) its last commit.
     has_deferred_commit: bool,
     limit: Option<Box<ApplyLimit>>,
+    notes: Option<Box<super::NoteWriter>>,
     /// Set when the state machine must not be used any more. Every later caller gets this error.
     pub(super) halted: Option<Failure>,
     pub(super) feedback: MachineReportRecipients,
@@ -130,6 +131,7 @@ impl<S: StateMachine> MachineRunner<S> {
             is_on_disk: machine.on_disk().is_some(),
             has_deferred_commit: false,
             limit,
+            notes: parts.notes,
             owner,
             machine,
             covered,

@@ -230,6 +230,7 @@ fn parts(node: &Addr<FakeNode>, applied: LogIndex, snapshots: SnapshotStore) -> 
         sessions: Sessions::default().into(),
         stored: None,
         limit: None,
+        notes: None,
         halts_at_panic: false,
         snapshots,
         saves_here: false,

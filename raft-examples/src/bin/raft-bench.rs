@@ -44,9 +44,18 @@ async fn run_command() -> Result<(), Box<dyn std::error::Error>> {
     }
 }
 
+fn main() -> ExitCode {
+    // `raft-bench entities --only supervision` starts its hosts with this command.
+    if std::env::args_os().nth(1).is_some_and(|command| command == "node") {
+        entities::run_bank_host()
+    } else {
+        measure()
+    }
+}
+
 /// The clients run on this thread, and the nodes on threads of their own.
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> ExitCode {
+async fn measure() -> ExitCode {
     let log = log_to_stderr("warn");
     // Run in a LocalSet, because it makes wake-ups from other threads cheap: each only adds a task to a queue, and
     // only the first of many wakes this thread.

@@ -58,6 +58,13 @@ fn entities_benchmark_compares_and_moves_shards() {
     assert!(moved["moved_shards"] == 3 && moved["entities"] == 500, "{moved}");
 }
 
+#[test]
+fn supervision_benchmark_compares_each_request_with_and_without_panics() {
+    crate::bank::wait_for_turn();
+    let rows = rows_of("entities --only supervision --entities 100 --shards 2 --connections 3 --seconds 1 --repeat 1");
+    assert!(rows.len() == 6 && rows.iter().all(|row| row["ratio"].is_f64()), "{rows:?}");
+}
+
 /// The benchmark issues its own certificates, and has its own types for the requests of `raft-kv`.
 #[test]
 fn benchmark_reads_and_writes_processes_over_tls() {

@@ -18,7 +18,7 @@ use crate::kv;
 use crate::raftctl::{expect_success_on, run_expecting_failure, run_expecting_success};
 
 const TEST: &str = "fatal_entry::panic_is_dropped";
-/// Has the fault of the service's build: `panic` or `decode` in memory, `fail` or `commit` on disk, or `none`.
+/// Has the fault of the service's build: `panic`, `decode`, `abort`, `overflow` or `hang` in memory, `fail` or `commit` on disk, or `none`.
 const FAULT_VARIABLE: &str = "FATAL_ENTRY_FAULT";
 /// The word at which the fault shows.
 const FATAL: &str = "fatal";
@@ -64,6 +64,9 @@ impl StateMachine for Words {
 
     fn apply(&mut self, ctx: &mut ApplyContext<'_>, Word(word): Word) {
         assert!(word != FATAL || self.fault != "panic", "a bad word");
+        if word == FATAL {
+            end_process(&self.fault);
+        }
         if word == FATAL && self.fault == "fail" {
             ctx.fail(io::Error::other("a bad word"));
         }
@@ -76,6 +79,21 @@ impl StateMachine for Words {
 
     fn on_disk(&mut self) -> Option<&mut dyn OnDisk> {
         self.file.is_some().then_some(self)
+    }
+}
+
+/// Does not return if this is the fault `abort`, `overflow` or `hang`.
+pub(crate) fn end_process(fault: &str) {
+    match fault {
+        "abort" => std::process::abort(),
+        "overflow" => {
+            end_process(std::hint::black_box(fault));
+            std::hint::black_box(fault);
+        }
+        "hang" => loop {
+            std::thread::park();
+        },
+        _ => {}
     }
 }
 
@@ -131,6 +149,7 @@ async fn list(raft: RaftHandle<Words>) -> actix_web::Result<Json<Vec<String>>> {
 }
 
 fn run_service(args: Vec<std::ffi::OsString>) {
+    tracing::subscriber::set_global_default(crate::mistakes::Log).expect("there is no other");
     let server = Server::new("words", Words::open)
         .routes(|app| app.route("/words", web::post().to(add)).route("/words", web::get().to(list)));
     let (config, options) = server.read_config(args, Vec::new()).expect("valid");
@@ -227,7 +246,10 @@ impl Site {
         let done = run_expecting_success(&[&command[..], &[&files[1], "--yes", "--json"]].concat());
         let done: Value = serde_json::from_str(&done).expect("one object");
         assert!(done["fatal_entry"]["dropped"].is_array() && done["copy"].is_string(), "{done}");
+        self.join_recovered(at, &done);
+    }
 
+    fn join_recovered(&mut self, at: usize, done: &Value) {
         self.start(at, &["--join"]);
         self.await_words(at, &["a", "b", "c"]);
         let status = self.cluster.ports.client(at).status().expect("an answer");
@@ -347,6 +369,65 @@ fn entry_that_an_earlier_run_has_applied_is_not_dropped() {
     (0..3).for_each(|at| site.start(at, &[]));
     site.restart_until_all_have_stopped(&[0, 1, 2]);
     (0..3).for_each(|at| assert!(site.refusal(at).contains("may have applied entry")));
+}
+
+/// The leader ends or hangs in the entry.
+fn drop_without_proof(fault: &'static str) {
+    let mut site = Site::found(fault, kv::STEADY_TIMEOUT_MS);
+    let at = eventually("a node leads", || site.cluster.leader());
+    let (client, data_dir) = (site.cluster.ports.client(at), site.data_dir(at));
+    let index = std::thread::scope(|scope| {
+        scope.spawn(|| assert!(!client.send("POST", "/words", FATAL.as_bytes()).is_ok_and(|a| a.status == 200)));
+        let unfinished = || {
+            let note = fs::read(format!("{data_dir}/snapshots/1/written-apply-note.tmp")).ok()?;
+            let index = u64::from_le_bytes(note.get(40..48)?.try_into().ok()?);
+            let log = raft_actor::recovery::StoredLog::open(&data_dir, 1.into(), raft_actor::LogIndex::new(index))
+                .ok()?
+                .next()?
+                .ok()?;
+            (log.index.get() == index && log.to_json().contains(FATAL)).then_some(index)
+        };
+        let index = eventually("the leader has begun the entry", unfinished);
+        site.cluster.nodes.iter_mut().for_each(Process::kill);
+        index
+    });
+    site.start(at, &[]);
+    let named = format!("has not finished entry {index}.");
+    eventually("the next start names the entry", || site.cluster.nodes[at].printed().contains(&named).then_some(()));
+    site.cluster.nodes[at].kill();
+    assert!(site.refusal(at).contains(&format!("--without-proof {index}")), "{}", site.refusal(at));
+
+    let (fatal, acknowledged) = (index.to_string(), (index - 1).to_string());
+    let mut command = vec!["recover", "--data-dir", &data_dir, "--fatal-entry", "--without-proof", &fatal];
+    assert!(run_expecting_failure(&command).contains(&format!("--evidence-for {index}")));
+    let files = Vec::from_iter((0..3).filter(|other| *other != at).map(|other| {
+        run_expecting_success(&["recover", "--data-dir", &site.data_dir(other), "--evidence-for", &fatal, "--yes"]);
+        format!("{}/evidence-{}", site.data_dir(other), other + 1)
+    }));
+    command.extend(["--evidence", &files[0], &files[1]]);
+    let too_early = [&command[..5], &[&acknowledged], &command[6..], &["--yes"]].concat();
+    assert!(run_expecting_failure(&too_early).contains(&format!("has applied entry {acknowledged}")));
+    let intended = run_expecting_success(&command);
+    assert!(intended.contains("would be LOST") && intended.contains("Nothing was changed yet"), "{intended}");
+    let done = run_expecting_success(&[&command[..], &["--yes", "--json"]].concat());
+    let done: Value = serde_json::from_str(&done).expect("one object");
+    assert_eq!((&done["dropped"][0], &done["done"]), (&json!(index), &json!(true)), "{done}");
+    site.join_recovered(at, &done);
+}
+
+#[test]
+fn abort_is_dropped_without_a_proof() {
+    drop_without_proof("abort");
+}
+
+#[test]
+fn stack_overflow_is_dropped_without_a_proof() {
+    drop_without_proof("overflow");
+}
+
+#[test]
+fn endless_loop_is_dropped_without_a_proof() {
+    drop_without_proof("hang");
 }
 
 #[test]

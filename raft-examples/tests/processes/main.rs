@@ -27,6 +27,7 @@ mod majority_loss_recovery;
 mod membership;
 mod mistakes;
 mod nemesis;
+mod panics;
 mod protections;
 mod published_packages;
 mod purge;

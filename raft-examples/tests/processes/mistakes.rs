@@ -50,7 +50,7 @@ replicated_actor!(Till { commands { pay: Pay } queries { sum: Sum } });
 entities!(Tills { till: Till });
 
 /// Prints warnings and errors, because only `Server::main` sets up a log.
-struct Log;
+pub(crate) struct Log;
 
 impl tracing::Subscriber for Log {
     fn enabled(&self, metadata: &tracing::Metadata<'_>) -> bool {

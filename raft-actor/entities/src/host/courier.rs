@@ -123,9 +123,12 @@ async fn deliver_all(member: &ShardMember, shards: u32) {
 
 /// Lets the shard forget the messages that have arrived, and waits until it is time for the next receipts. Each receipt says whether
 /// it covers only messages that this courier has seen.
+///
+/// Any others come from an earlier leader that had diverged, which must not stop the majority. Only after a replay that nothing has
+/// checked may this member have lost them itself.
 async fn acknowledge(member: &ShardMember, receipts: BTreeMap<u32, (Receipt, bool)>) {
     let cut = receipts.values().map(|(receipt, _)| receipt.cut).max().unwrap_or(0);
-    let were_sent = receipts.values().all(|(_, were_sent)| *were_sent);
+    let were_sent = receipts.values().all(|(_, were_sent)| *were_sent) || !member.raft.status().has_unchecked_replay;
     loop {
         let received = receipts.iter().map(|(to, (receipt, _))| (*to, receipt.received)).collect();
         let is_written = member.state.acknowledge(ShardCommand::Acknowledge { cut, received, were_sent }).await.is_ok();

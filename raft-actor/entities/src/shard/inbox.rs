@@ -79,7 +79,7 @@ fn report_loss(ctx: &mut ApplyContext<'_>, proof: String) -> Refusal {
 impl ShardCore {
     /// A courier reads only committed messages, so every true receipt follows them in this log.
     ///
-    /// If the leader has messages that this member lacks, the two have diverged, and only a state check can tell which one is right. So
+    /// If a leader has had messages that this member lacks, the two have diverged, and only a state check can tell which one is right. So
     /// this member goes on, and skips the numbers that the receiver has used up.
     pub(super) fn acknowledge(
         &mut self,
@@ -95,7 +95,7 @@ impl ShardCore {
                 return Err(report_loss(ctx, proof));
             }
             tracing::warn!(
-                "the leader of this shard has delivered messages that this member's handlers have not sent: {proof}. A handler was \
+                "a leader of this shard has delivered messages that this member's handlers have not sent: {proof}. A handler was \
                  changed, or is not deterministic; see docs/operate/SHARDS.md#a-shard-that-has-diverged"
             );
         }

@@ -34,7 +34,7 @@ pub(crate) enum ShardCommand {
     Acknowledge {
         cut: u64,
         received: Vec<(u32, u64)>,
-        /// Whether the courier has read all these messages in the state of its own member.
+        /// Whether a leader has sent all these messages, as far as the courier can tell. Otherwise a changed build may have lost some.
         #[serde(default, skip_serializing_if = "is_default")]
         were_sent: bool,
     },

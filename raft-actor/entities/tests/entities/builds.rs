@@ -13,7 +13,7 @@ use crate::office::Outcome;
 
 pub(crate) struct Site {
     hosts: u64,
-    network: LocalNetwork,
+    pub(crate) network: LocalNetwork,
     data: tempfile::TempDir,
 }
 

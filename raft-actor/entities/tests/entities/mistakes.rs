@@ -1,5 +1,6 @@
 //! Handlers that are changed, or are not deterministic.
 
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -164,5 +165,56 @@ async fn majority_outvotes_a_leader_whose_message_it_has_not_sent() -> Outcome {
     account("a").call(Pay("b".into())).await?;
     in_time(account("b").ask_until(Sum, |sum| *sum == 1)).await?;
     assert!(healthy.with_timeout(PATIENCE).check_state().await?.agree);
+    Ok(())
+}
+
+/// The first member that applies a payment to "many" sends three messages, and the others none.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Lavish(i64);
+
+static IS_FIRST: AtomicBool = AtomicBool::new(true);
+/// Runs when the first credit arrives, which is before its receipt is in the log.
+static AT_FIRST_CREDIT: Mutex<Option<Box<dyn FnOnce() + Send>>> = Mutex::new(None);
+
+impl Update<Pay> for Lavish {
+    fn update(&mut self, Pay(to): Pay, ctx: &mut ApplyContext<'_>) {
+        let count = if to == "many" { 3 * u8::from(IS_FIRST.swap(false, Ordering::Relaxed)) } else { 1 };
+        (0..count).for_each(|_| ctx.send::<Self>(&to, Credit));
+    }
+}
+
+impl Update<Credit> for Lavish {
+    fn update(&mut self, _: Credit, _: &mut ApplyContext<'_>) {
+        self.0 += 1;
+        AT_FIRST_CREDIT.lock().unwrap().take().into_iter().for_each(|run| run());
+    }
+}
+
+impl Answer<Sum> for Lavish {
+    fn answer(&self, _: Sum, _: &QueryContext) -> i64 {
+        self.0
+    }
+}
+
+replicated_actor!(Lavish { commands { pay: Pay, credit: Credit } queries { sum: Sum } });
+entities!(LavishBank { account: Lavish });
+
+#[actix_rt::test]
+async fn majority_goes_on_when_a_leader_is_lost_just_after_it_has_delivered_messages_of_its_own() -> Outcome {
+    let site = Site::of(3)?;
+    let hosts = start::<LavishBank>(&site, 3).await?;
+    let shard = member(&hosts[0]).await;
+    let leader = eventually_async("the shard has a leader", async || shard.status().leader_id).await;
+    let network = site.network.clone();
+    *AT_FIRST_CREDIT.lock().unwrap() = Some(Box::new(move || network.isolate(leader)));
+    let other = &hosts[leader.get() as usize % 3];
+    let account = |key: &str| other.entities().with_timeout(PATIENCE).entity::<Lavish>(key);
+    account("a").call(Pay("many".into())).await?;
+    // The first messages of the new leader get numbers that the lost one has used up.
+    for _ in 0..4 {
+        account("a").call(Pay("b".into())).await?;
+        other.admin().with_timeout(PATIENCE).wait_until_delivered().await?;
+    }
+    assert!(account("b").ask(Sum).await? >= 1);
     Ok(())
 }

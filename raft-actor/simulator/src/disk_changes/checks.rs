@@ -236,7 +236,13 @@ impl Checks {
             let what = format!("counts a reply in group {group} that is not from the {owner} disk of n{voter}");
             self.flag("only_the_voters_disk_counts", server, what);
         }
-        let sender = self.arriving.filter(|(of, _)| *of == group).map(|(_, tenant)| tenant);
+        // The answer of a former tenant's member may be the last that a founder has waited for. The first entry that it then writes is its
+        // own, as the voters in it show.
+        let has_founded = last_before.index == LogIndex::ZERO && log.last().index == LogIndex::new(1);
+        let may_have_sent = |tenant: &TenantId| {
+            !has_founded || log.configuration().voters.iter().eq(self.histories[*tenant].founders.keys())
+        };
+        let sender = self.arriving.filter(|(of, _)| *of == group).map(|(_, tenant)| tenant).filter(may_have_sent);
         let Some(member) = self.members.get_mut(&(server, group)) else { return };
         if before.term == Term::ZERO && after.term > Term::ZERO && sender.is_some_and(|of| of != member.created_for) {
             self.histories[member.created_for].misled.insert(server);

@@ -150,6 +150,10 @@ impl Disk for HostDisk {
         self.open_fd(|| RealFile::open_to_read(path)).map(|file| self.file(file))
     }
 
+    fn open_without_waiting(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
+        RealDisk.open(path)
+    }
+
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         RealDisk.rename(from, to)
     }

@@ -83,6 +83,10 @@ impl Disk for RealDisk {
         Ok(Box::new(RealFile::open_to_read(path)?))
     }
 
+    fn open_without_waiting(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
+        self.open(path)
+    }
+
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         fs::rename(from, to)
     }

@@ -38,6 +38,8 @@ pub(crate) struct KeptGroup<'a> {
     pub(crate) through: LogIndex,
     /// A configuration to append after the kept entries, in the term of the hard state.
     pub(crate) configuration: Option<Configuration>,
+    /// The index of a command, and the bytes to store in its place.
+    pub(crate) replaced: Option<(LogIndex, Vec<u8>)>,
 }
 
 /// The header fields and the payload of a record for the rewritten log.
@@ -154,6 +156,7 @@ impl KeptGroup<'_> {
             let offset = place.location.offset;
             let changed = || damage_error(&segment.path, u64::from(offset), "a record changed while it was read");
             let (header, payload) = scanner.record(offset)?.ok_or_else(changed)?;
+            let payload = self.replaced.as_ref().filter(|(at, _)| *at == index).map_or(payload, |(_, other)| other);
             let RecordHeader { kind, flags, group, term, index, .. } = header;
             next.add((
                 RecordContentFields { kind, flags: (flags & !LAST) | MOVED, group, term, index },

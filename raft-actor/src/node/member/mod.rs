@@ -119,7 +119,13 @@ impl Member {
             reported_applied: LogIndex::ZERO,
             denied_pre_votes: DeniedPreVotes::default(),
             stopped: None,
-            status: StatusPublisher::new(setup.status, setup.cluster, in_use, setup.commands_version_max),
+            status: StatusPublisher::new(
+                setup.status,
+                setup.cluster,
+                in_use,
+                setup.commands_version_max,
+                setup.has_unchecked_replay,
+            ),
             raft: setup.raft,
             links: setup.links,
         }

@@ -25,6 +25,7 @@ fn member(node: u64, applied: u64, limit: LogPosition, stop: Option<u64>) -> Evi
         entry: TEN,
         record: ApplyRecord { directory: DirectoryId(node * 11), applied: LogIndex::new(applied), limit, stop },
         later_members: Vec::new(),
+        groups: Vec::new(),
     }
 }
 

@@ -3,6 +3,7 @@
 use super::*;
 use crate::log_storage::SealedFile;
 use crate::recovery::evidence::{Evidence, GROUP};
+use crate::recovery::plan::Cut;
 use crate::state_machine::snapshots::APPLY_RECORD_FILE;
 use crate::state_machine::{ApplyRecord, ApplyStop, command};
 
@@ -29,11 +30,12 @@ fn evidence(node: u64, stop: u64) -> Evidence {
         entry: index(stop),
         record: record(node * 11, stop),
         later_members: vec![(index(400), [(1.into(), Some(DirectoryId(11))), (2.into(), None)].into())],
+        groups: Vec::new(),
     }
 }
 
 fn cut(disk: &SimDisk, others: &[Evidence]) -> Result<RecoveryReport, RecoveryError> {
-    recover::recover_at(&disk.process(), Path::new(DATA), 9, None, &[], Some(others))
+    recover::recover_at(&disk.process(), Path::new(DATA), 9, None, &[], Some(Cut::Proven(others)))
 }
 
 fn refusal(disk: &SimDisk, others: &[Evidence]) -> CutRefusal {
@@ -44,7 +46,7 @@ fn refusal(disk: &SimDisk, others: &[Evidence]) -> CutRefusal {
 }
 
 /// Appends entries of term 3 after entry 301.
-fn append(disk: &SimDisk, payloads: Vec<Payload>) {
+pub(super) fn append(disk: &SimDisk, payloads: Vec<Payload>) {
     let mut wal = Wal::open_on(disk.process(), Path::new(DATA).join("wal"), options()).expect("the log opens");
     let entry = |(payload, at)| Entry { position: LogPosition::new(Term::new(3), index(at)), payload };
     let entries: Vec<_> = payloads.into_iter().zip(302..).map(entry).collect();
@@ -70,7 +72,8 @@ fn cut_keeps_the_log_before_the_entry_and_can_be_undone() {
     assert_eq!(recovery.fatal_entry.expect("an entry").dropped, Some((index(250), index(301))));
     assert_serves(&disk, &[(1, 249)]);
     assert!(!cut(&disk, &others).expect("it does no harm").is_needed);
-    let again = recover::recover_at(&disk.process(), &recovery.copy.expect("a copy"), 9, None, &[], Some(&others));
+    let again =
+        recover::recover_at(&disk.process(), &recovery.copy.expect("a copy"), 9, None, &[], Some(Cut::Proven(&others)));
     assert_eq!(again.expect("the copy has the record").groups[0].last_log_index, index(249));
 }
 
@@ -92,7 +95,7 @@ fn interrupted_cut_is_completed_by_a_rerun() {
         let disk = whole.fork();
         let process = disk.process();
         disk.kill_process_after(changes);
-        let outcome = recover::recover_at(&process, Path::new(DATA), 8, None, &[], Some(&others));
+        let outcome = recover::recover_at(&process, Path::new(DATA), 8, None, &[], Some(Cut::Proven(&others)));
         if !disk.was_killed_as_scheduled() {
             assert!(outcome.is_ok() && changes > 20, "there were {changes} changes: {outcome:?}");
             break;

@@ -75,6 +75,11 @@ impl StateGuard {
         self.replay.ahead.back().filter(|_| self.replay.is_binding).map_or(LogIndex::ZERO, |mark| mark.position.index)
     }
 
+    /// Returns whether the replay has entries that another build may have applied, and for which no state is recorded.
+    pub(crate) fn has_unchecked_replay(&self) -> bool {
+        self.replay.unchecked_after.is_some_and(|last| last < self.setup.replays_through)
+    }
+
     /// Returns whether the state after this entry comes from a replay that may yet turn out wrong.
     pub(in crate::state_machine) fn is_unproven(&self, applied: LogIndex) -> bool {
         self.replay.began_after < applied && applied < self.unproven_before()

@@ -4,11 +4,12 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_actor_core::LogIndex;
+use raft_actor_core::{Entries, LogIndex};
 
 use super::{HaltReason, MachineRunner};
 use crate::callers::{CannotApplyCause, StopReason, UndecodableEntry};
 use crate::state_machine::actor::TypeErasedMachine;
+use crate::state_machine::apply_note::BatchNotes;
 use crate::state_machine::replies::BatchReplies;
 use crate::state_machine::{Applied, Apply, StateMachine, StateMachineStopped, panic_message};
 
@@ -23,7 +24,13 @@ impl<S: StateMachine> MachineRunner<S> {
         self.diverged.iter().for_each(|failure| replies.fail_rest(failure));
         if self.halted.is_none() {
             let (began, before) = (self.clock.now(), self.covered.position);
-            let applied = catch_unwind(AssertUnwindSafe(|| self.apply_past_marks(&entries, &mut replies)));
+            let notes = self.notes.as_mut().and_then(|notes| {
+                notes.begin_batch((before.index, entries.last_position()?.index), began, &self.snapshots)
+            });
+            let applied = catch_unwind(AssertUnwindSafe(|| match &notes {
+                Some(notes) if notes.has_each_entry => self.apply_with_notes(&entries, notes, &mut replies),
+                _ => self.apply_past_marks(&entries, &mut replies),
+            }));
             // Never commit a batch that failed in part, because it is unknown which part took effect.
             let committed = match &applied {
                 Ok(Ok(()) | Err(HaltReason::Poison(_))) => self.commit(),
@@ -49,6 +56,10 @@ impl<S: StateMachine> MachineRunner<S> {
                 _ => self.publisher.withdraw(),
             }
             replies.send_deferred_replies();
+            // After a failure, the note keeps naming its entry.
+            if let (Some(notes), Ok(Ok(()) | Err(HaltReason::Poison(_))), Ok(())) = (notes, &applied, &committed) {
+                self.notes.iter_mut().for_each(|writer| writer.end_batch(&notes, visible.index));
+            }
             match (applied, committed) {
                 (_, Err(error)) => {
                     self.record_stop(self.applied(), &error.to_string());
@@ -89,6 +100,23 @@ impl<S: StateMachine> MachineRunner<S> {
             replies.fail_rest(failure);
         }
         None
+    }
+
+    fn apply_with_notes(
+        &mut self,
+        entries: &Entries,
+        notes: &BatchNotes,
+        replies: &mut BatchReplies<S>,
+    ) -> Result<(), HaltReason> {
+        // A state on disk has applied an entry only when it has committed the batch.
+        let committed = self.is_on_disk.then(|| self.applied());
+        loop {
+            let applied = self.applied();
+            let entry = entries.range(applied.next(), applied.next());
+            let Some(position) = entry.first_position() else { return Ok(()) };
+            self.notes.iter_mut().for_each(|writer| writer.begin_entry(notes, committed.unwrap_or(applied), position));
+            self.apply_past_marks(&entry, replies)?;
+        }
     }
 
     fn halt_at(&mut self, entry: UndecodableEntry) {

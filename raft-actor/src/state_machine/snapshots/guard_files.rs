@@ -1,6 +1,7 @@
-//! The two files that the [guard](crate::state_machine::guard) keeps beside the snapshots: its record, and the state of a stop.
+//! The files beside the snapshots: the record of the [guard](crate::state_machine::guard), the state of a stop, and the apply note.
 
 use std::io::{self, Write};
+use std::path::Path;
 
 use raft_actor_core::SnapshotMeta;
 
@@ -9,6 +10,7 @@ use super::id::{STATE_RECORD_FILE, STOP_STATE_FILE};
 use super::space_margin::FileWithFreeSpaceMargin;
 use super::store::{CancellableIo, SnapshotStore};
 use super::{SnapshotError, SnapshotFile, SnapshotId};
+use crate::log_storage::disk::DiskFile;
 use crate::log_storage::{LogError, SealedFile};
 use crate::machine_errors::snapshot::{io_error, remove_obsolete_file};
 
@@ -22,6 +24,12 @@ impl SnapshotStore {
     pub(crate) fn store_record(&self, record: &impl SealedFile) -> Result<(), LogError> {
         let Ok(_open) = self.shared.keep_open() else { return Ok(()) };
         record.store(self.shared.disk.as_ref(), &self.shared.directory, STATE_RECORD_FILE)
+    }
+
+    /// A closed store creates nothing, because its group may be destroyed.
+    pub(crate) fn create_unless_closed(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
+        let _open = self.shared.keep_open().map_err(io::Error::other)?;
+        self.shared.disk.create_ahead(path)
     }
 
     /// Writes a file in the format of a snapshot. Its name becomes durable with the record that refers to it.

@@ -57,7 +57,9 @@ impl SnapshotFileName {
             return Self::Whole(id);
         }
         let Some(stem) = name.strip_suffix(".tmp") else { return Self::Foreign };
-        if stem.starts_with("written-") && ![APPLY_RECORD_FILE, STATE_RECORD_FILE, STOP_STATE_FILE].contains(&name) {
+        if stem.starts_with("written-")
+            && ![APPLY_NOTE_FILE, APPLY_RECORD_FILE, STATE_RECORD_FILE, STOP_STATE_FILE].contains(&name)
+        {
             return Self::Written;
         }
         stem.strip_prefix("received-").and_then(SnapshotId::parse).map_or(Self::Foreign, Self::Received)
@@ -67,6 +69,9 @@ impl SnapshotFileName {
 /// The file of the [`ApplyRecord`](crate::state_machine::ApplyRecord). Builds up to version 0.1.2 have to remove it, so it
 /// is named like an unfinished snapshot.
 pub(crate) const APPLY_RECORD_FILE: &str = "written-apply-limit.tmp";
+
+/// The file of the [`ApplyNote`](crate::state_machine::ApplyNote). Builds up to version 0.1.3 have to remove it.
+pub(crate) const APPLY_NOTE_FILE: &str = "written-apply-note.tmp";
 
 /// The files of the [guard](crate::state_machine::guard). Builds up to version 0.1.3 have to remove them.
 pub(crate) const STATE_RECORD_FILE: &str = "written-state-record.tmp";

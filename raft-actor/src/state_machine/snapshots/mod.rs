@@ -43,7 +43,7 @@ pub(crate) use format::{
     size_in_end_block,
 };
 pub use id::SnapshotId;
-pub(crate) use id::{APPLY_RECORD_FILE, STATE_RECORD_FILE, STOP_STATE_FILE};
+pub(crate) use id::{APPLY_NOTE_FILE, APPLY_RECORD_FILE, STATE_RECORD_FILE, STOP_STATE_FILE};
 pub(crate) use inspect::{FoundSnapshot, list_snapshots};
 pub(crate) use partial::{PartialSnapshot, ReceivedSnapshot};
 pub(crate) use pipe::{PipeReader, pipe, write_snapshot};

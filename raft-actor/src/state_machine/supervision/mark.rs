@@ -1,7 +1,8 @@
 //! The entry of a command with handlers that have failed.
 //!
 //! It has the byte 7, the number of marked handlers (u16), the number of each (u16), and then the [command](super::super::command) in its
-//! usual form. Without any number, the whole command has failed. Only a leader writes such an entry, and older builds stop at it.
+//! usual form. Without any number, the whole command has failed. A leader writes such an entry, or an operator who
+//! [drops a fatal one](crate::recovery::drop_without_proof). Older builds stop at it.
 
 use bytes::{Buf, BufMut, Bytes};
 
@@ -9,7 +10,7 @@ use crate::state_machine::command;
 
 const MARKED: u8 = 7;
 
-pub(super) fn entry(handlers: &[u16], framed: &[u8]) -> Bytes {
+pub(crate) fn entry(handlers: &[u16], framed: &[u8]) -> Bytes {
     let mut entry = vec![MARKED];
     entry.put_u16_le(handlers.len() as u16);
     handlers.iter().for_each(|number| entry.put_u16_le(*number));

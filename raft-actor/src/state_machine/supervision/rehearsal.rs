@@ -90,6 +90,7 @@ pub(in crate::state_machine) struct Rehearser {
     fork: Option<CurrentFork>,
     watch_time: Duration,
     undoes_until: Time,
+    reports_failed_fork_at: Time,
 }
 
 impl Rehearser {
@@ -107,7 +108,7 @@ impl Rehearser {
         let (term, now) = (request.first.term, clock.now());
         let is_fit = |fork: &CurrentFork| fork.term == term && (fork.rehearsals < RENEW_AFTER || now < fork.renew_at);
         let mut fork = self.fork.take().filter(is_fit).or_else(|| {
-            let machine = silently(|| real.fork()).ok()??;
+            let machine = silently(|| real.fork()).map_err(|panic| self.report_failed_fork(panic, now)).ok()??;
             let renew_at = now.after((clock.now().since(now) * RENEW_AFTER).max(Duration::from_secs(1)));
             Some(CurrentFork { machine, term, rehearsals: 0, renew_at })
         })?;
@@ -115,6 +116,14 @@ impl Rehearser {
         let is_current = !is_behind || silently(|| fork.machine.apply(&request.unapplied)) == Ok(true);
         fork.machine.handlers().names.clear();
         is_current.then_some(fork)
+    }
+
+    fn report_failed_fork(&mut self, (text, place): CaughtPanic, now: Time) {
+        if self.reports_failed_fork_at <= now {
+            self.reports_failed_fork_at = now.after(Duration::from_secs(3_600));
+            tracing::error!(panic = ?format!("{text:.1000}"), place,
+                "a clone of the state has panicked, so commands are not rehearsed, and a panic in apply halts all members. Correct it");
+        }
     }
 
     fn run(&mut self, real: &dyn TypeErasedMachine, request: &Rehearse, clock: &Clock) -> Rehearsed {

@@ -33,12 +33,24 @@ pub(super) fn find_program() -> Outcome<PathBuf> {
     Ok(found.ok_or("bank is not measured until you build it: cargo build --release -p raft-examples --example bank")?)
 }
 
+pub(super) const LARGE_ACCOUNT: &str = "large";
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Request {
+    Deposit,
+    Transfer,
+    /// A deposit into [`LARGE_ACCOUNT`].
+    Large,
+}
+
 /// Sends requests to all accounts, through one host.
 #[derive(Clone)]
 struct Teller {
     http: HttpClient,
     accounts: AccountSequence,
-    transfers: bool,
+    request: Request,
+    /// Whether each hundredth request asks for a panic.
+    panics: bool,
     requests: Rc<Cell<u64>>,
 }
 
@@ -51,12 +63,18 @@ impl Teller {
 impl Target for Teller {
     async fn write(&self, _: Payload) -> Result<(), String> {
         self.requests.update(|requests| requests + 1);
-        let account = self.accounts.next();
-        if !self.transfers {
-            return self.deposit(account).await;
-        }
-        let body = format!(r#"{{"to":"{}","amount":1}}"#, self.accounts.next());
-        self.http.request(&format!("POST /accounts/{account}/transfer"), body.as_bytes(), &[200]).await
+        let panics = self.panics && self.requests.get().is_multiple_of(100);
+        let (end, status) = if panics { (r#","panics":true}"#, 500) } else { ("}", 200) };
+        let (account, deposit) = (self.accounts.next(), || format!(r#"{{"amount":1000000{end}"#));
+        let (line, body) = match self.request {
+            Request::Deposit => (format!("POST /accounts/{account}/deposit"), deposit()),
+            Request::Large => (format!("POST /accounts/{LARGE_ACCOUNT}/deposit"), deposit()),
+            Request::Transfer => (
+                format!("POST /accounts/{account}/transfer"),
+                format!(r#"{{"to":"{}","amount":1{end}"#, self.accounts.next()),
+            ),
+        };
+        self.http.request(&line, body.as_bytes(), &[status]).await
     }
 
     async fn write_many(&self, data: Payload, writes: usize) -> Result<(), String> {
@@ -68,7 +86,7 @@ impl Target for Teller {
     }
 }
 
-struct BankCluster {
+pub(super) struct BankCluster {
     processes: ProcessCluster,
     accounts: AccountSequence,
     shards: u32,
@@ -76,8 +94,14 @@ struct BankCluster {
 }
 
 impl BankCluster {
-    async fn start(program: &Path, shards: u32, bench: &EntitiesBench, options: &RaftBench) -> Outcome<Self> {
-        let (own_options, accounts) = (vec![format!("--shards={shards}")], bench.entities.min(ACCOUNTS_MAX));
+    pub(super) async fn start(
+        (program, option): (&Path, Option<&str>),
+        shards: u32,
+        bench: &EntitiesBench,
+        options: &RaftBench,
+    ) -> Outcome<Self> {
+        let own_options = [format!("--shards={shards}")].into_iter().chain(option.map(str::to_owned)).collect();
+        let accounts = bench.entities.min(ACCOUNTS_MAX);
         let cluster = Self {
             processes: ProcessCluster::start_program(program.to_owned(), own_options, options, DEFAULT_TIMING).await?,
             accounts: AccountSequence::new(accounts, shards),
@@ -85,16 +109,25 @@ impl BankCluster {
             connections: bench.connections.into(),
         };
         cluster.wait_until_idle().await?;
-        let teller = cluster.tellers(false).remove(0);
+        let teller = cluster.tellers(Request::Deposit, false).remove(0);
         let deposits = stream::iter(0..accounts).map(|account| teller.deposit(account));
         deposits.buffer_unordered(cluster.connections).try_collect::<()>().await?;
         Ok(cluster)
     }
 
     /// Returns new clients, because the hosts close idle connections.
-    fn tellers(&self, transfers: bool) -> Vec<Teller> {
-        let teller = |http| Teller { http, accounts: self.accounts.clone(), transfers, requests: Rc::default() };
+    fn tellers(&self, request: Request, panics: bool) -> Vec<Teller> {
+        let teller = |http| Teller { http, accounts: self.accounts.clone(), request, panics, requests: Rc::default() };
         self.processes.http_addresses().map(HttpClient::new).map(teller).collect()
+    }
+
+    pub(super) async fn post(&self, line: &str, body: &[u8]) -> Result<(), String> {
+        self.tellers(Request::Deposit, false)[0].http.request(line, body, &[200]).await
+    }
+
+    /// Returns the memory of the largest host.
+    pub(super) fn resident_bytes(&self) -> u64 {
+        self.processes.resource_meter().node_resident_bytes().unwrap_or(0)
     }
 
     /// Waits until all shards answer, and have no messages on their way.
@@ -113,8 +146,8 @@ impl BankCluster {
 
     /// Returns the requests per second, their p50 and p99, and the processor time of all hosts for each, in microseconds. That time counts
     /// from the first request until all messages have arrived.
-    async fn measure(&self, transfers: bool, options: &RaftBench) -> Outcome<[f64; 4]> {
-        let (tellers, meter) = (self.tellers(transfers), self.processes.resource_meter());
+    pub(super) async fn measure(&self, request: Request, panics: bool, options: &RaftBench) -> Outcome<[f64; 4]> {
+        let (tellers, meter) = (self.tellers(request, panics), self.processes.resource_meter());
         let cpu_before = meter.node_cpu_seconds();
         let result = load::run(&tellers, options, self.connections, &meter).await?;
         if result.errors > 0 {
@@ -132,14 +165,14 @@ pub(super) async fn measure(program: &Path, bench: &EntitiesBench, report: &Repo
     let (options, mut clusters) = (RaftBench { groups: None, ..bench.common_options() }, Vec::new());
     for &shards in &bench.bank_shards {
         report.show_progress(&format!("starting bank with {shards} shards"));
-        clusters.push(BankCluster::start(program, shards, bench, &options).await?);
+        clusters.push(BankCluster::start((program, None), shards, bench, &options).await?);
     }
-    for request in ["deposit", "transfer"] {
+    for (kind, request) in [(Request::Deposit, "deposit"), (Request::Transfer, "transfer")] {
         let mut runs = vec![Vec::new(); clusters.len()];
         for run in 1..=bench.repeat {
             report.show_progress(&format!("bank, {request}, run {run} of {}", bench.repeat));
             for (cluster, runs) in clusters.iter().zip(&mut runs) {
-                runs.push(cluster.measure(request == "transfer", &options).await?);
+                runs.push(cluster.measure(kind, false, &options).await?);
             }
         }
         for (BankCluster { shards, connections, .. }, own) in clusters.iter().zip(&runs) {

@@ -14,14 +14,17 @@ use super::result_row::Row;
 mod accounts;
 mod bank_processes;
 mod cluster;
+mod faulty_bank;
 mod idle_memory;
 mod keyed_groups;
 mod moves;
 mod readers;
 mod shop;
+mod supervision;
 
 use accounts::{AccountSequence, Work};
 use cluster::EntityCluster;
+pub use faulty_bank::run_bank_host;
 use keyed_groups::{Balances, KeyedClient};
 
 type Outcome<T> = Result<T, Box<dyn Error>>;
@@ -42,6 +45,8 @@ The rows:
   purchases    Two calls to a random cart: one adds a product and sets a timer, and one checks out, which adds to feeds.
   bank         Requests over HTTP to three processes of the example bank, with up to 100 000 accounts and logs on disk. The
                processor time is that of the hosts, until all messages have arrived. Needs Linux.
+  supervised   Only with --only supervision: a bank like that one in --shards shards, in turns with and without supervision. With
+               panics, each hundredth request fails after its change. The large account has 100 000 numbers. Needs Linux.
 
 Example:
   raft-bench entities --store wal --transport tcp --clients 256,4096";
@@ -51,6 +56,7 @@ enum Part {
     Accounts,
     Shop,
     Bank,
+    Supervision,
 }
 
 /// Measures entities on three hosts: the simplest accounts beside plain groups, the guide's shop, and the example bank over HTTP.
@@ -147,6 +153,9 @@ pub async fn run(bench: EntitiesBench) -> Result<(), Box<dyn Error>> {
             Err(error) if bench.only.is_none() => eprintln!("raft-bench: {error}"),
             program => bank_processes::measure(&program?, &bench, &report).await?,
         }
+    }
+    if bench.only == Some(Part::Supervision) {
+        supervision::measure(&bench, &report).await?;
     }
     Ok(())
 }

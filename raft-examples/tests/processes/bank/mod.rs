@@ -14,6 +14,7 @@ use crate::examples::example_path;
 use crate::kv;
 use crate::raftctl::json_output;
 use crate::tab::Tab;
+pub(crate) use site::wait_for_turn;
 use site::{ACCOUNTS, Site};
 
 fn bank_of(hosts: usize, options: &[&str]) -> Site {

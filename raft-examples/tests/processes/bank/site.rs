@@ -20,7 +20,7 @@ const HOSTS_MAX: usize = 5;
 
 /// Waits until few enough tests run banks. An unoptimised bank with a dead host needs most of a core, and loses its leaders without that.
 /// The turn lasts until the test's thread ends, so one test can have several banks.
-fn wait_for_turn() {
+pub(crate) fn wait_for_turn() {
     static TURNS: LazyLock<Semaphore> =
         LazyLock::new(|| Semaphore::new(1 + std::thread::available_parallelism().map_or(1, usize::from)));
     thread_local! {

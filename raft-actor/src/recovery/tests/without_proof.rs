@@ -1,0 +1,175 @@
+//! Entries that are dropped without a proof. Entry 302 of group 1 is fatal.
+
+use super::cut_log::append;
+use super::*;
+use crate::log_storage::SealedFile;
+use crate::log_storage::directory::evidence_file;
+use crate::recovery::evidence::{Evidence, GROUP, Progress};
+use crate::recovery::without_proof::drop_at;
+use crate::state_machine::snapshots::APPLY_NOTE_FILE;
+use crate::state_machine::supervision::mark;
+use crate::state_machine::{ApplyNote, ApplyRecord};
+
+const FATAL: &[u8] = b"\0fatal";
+
+fn at(term: u64, number: u64) -> LogPosition {
+    LogPosition::new(Term::new(term), index(number))
+}
+
+/// The log of group 1 ends at entry 303.
+fn disk_of(groups: u64) -> SimDisk {
+    let disk = disk_with_groups(&Vec::from_iter((1..=groups).map(|group| (group, voters_of(1..=3)))));
+    append(&disk, vec![Payload::Command(FATAL.into()), Payload::Command(b"\0later"[..].into())]);
+    disk
+}
+
+fn note(disk: &SimDisk, applied: u64, unfinished: Option<LogPosition>) {
+    let (process, path) = (disk.process(), DataDirectory::snapshot_directory(Path::new(DATA), GROUP));
+    let bytes = ApplyNote { applied: index(applied), reached: index(applied), unfinished }.encode(DirectoryId(11));
+    process.create_directory(&path).expect("a directory");
+    let file = process.create(&path.join(APPLY_NOTE_FILE)).expect("a file");
+    file.write_at(&bytes, 0)
+        .and_then(|()| file.sync_data())
+        .and_then(|()| process.sync_directory(&path))
+        .expect("a note");
+}
+
+fn evidence(node: u64, last: LogPosition, applied: u64, unfinished: Option<LogPosition>) -> Evidence {
+    Evidence {
+        cluster: CLUSTER.to_owned(),
+        incarnation: ClusterIncarnationId(7),
+        node: node.into(),
+        entry: index(302),
+        record: ApplyRecord { directory: DirectoryId(node * 11), applied: LogIndex::ZERO, limit: last, stop: None },
+        later_members: Vec::new(),
+        groups: vec![Progress { group: GROUP, last, applied: index(applied), unfinished }],
+    }
+}
+
+fn plain(node: u64) -> Evidence {
+    evidence(node, at(3, 303), 0, None)
+}
+
+fn drop_entry(disk: &SimDisk, entry: &UnprovenEntry, others: &[Evidence]) -> Result<DroppedEntries, CutRefusal> {
+    drop_at(&disk.process(), Path::new(DATA), (9, None), &[], (entry, others)).map_err(|error| match error {
+        RecoveryError::Cut(refusal) => refusal,
+        other => panic!("{other}"),
+    })
+}
+
+/// Returns the entries that a copy of the disk loses.
+fn lost(disk: &SimDisk, first: u64, lost: &[u64], others: &[Evidence]) -> Result<(u64, u64), CutRefusal> {
+    let entry =
+        UnprovenEntry { lost: lost.iter().copied().map(NodeId::new).collect(), ..UnprovenEntry::new(index(first)) };
+    let (first, last) = drop_entry(&disk.fork(), &entry, others)?.dropped.expect("some entries");
+    Ok((first.get(), last.get()))
+}
+
+#[test]
+fn cut_lists_the_entries_of_all_members_and_keeps_those_before() {
+    let (disk, others) = (disk_of(1), [plain(2), evidence(3, at(4, 310), 0, None)]);
+    note(&disk, 301, Some(at(3, 302)));
+    let dropped = drop_entry(&disk, &UnprovenEntry::new(index(302)), &others).expect("it is allowed");
+    assert_eq!(dropped.dropped, Some((index(302), index(310))));
+    let (_, groups) = open_directory(&disk, DATA);
+    assert_eq!(
+        (groups[0].1.log.last(), groups[0].1.log.term_at(index(301))),
+        (LogPosition::new(NEXT_TERM, index(302)), Some(Term::new(3)))
+    );
+}
+
+#[test]
+fn entry_that_a_member_is_known_to_have_applied_stays() {
+    for groups in [1, 2] {
+        let (disk, begun) = (disk_of(groups), evidence(2, at(3, 303), 301, Some(at(3, 302))));
+        let applied = |node: u64| Err(CutRefusal::Applied { node: node.into(), index: index(302) });
+        assert_eq!(lost(&disk, 302, &[], &[begun.clone(), evidence(3, at(3, 303), 302, None)]), applied(3));
+        let with_snapshot = disk.fork();
+        snapshot(&with_snapshot, 1, 303);
+        assert_eq!(lost(&with_snapshot, 302, &[], &[begun.clone(), plain(3)]), applied(1));
+        note(&disk, 302, None);
+        assert_eq!(lost(&disk, 302, &[], &[begun, plain(3)]), applied(1));
+    }
+}
+
+#[test]
+fn every_member_gives_evidence_unless_a_minority_is_lost() {
+    let disk = disk_of(1);
+    let missing = Err(CutRefusal::EvidenceMissing { index: index(302), nodes: [3.into()].into() });
+    assert_eq!(lost(&disk, 302, &[], &[plain(2)]), missing);
+    assert_eq!(lost(&disk, 302, &[], &[plain(2), Evidence { groups: Vec::new(), ..plain(3) }]), missing);
+    let of_new_disk = Evidence { node: 3.into(), ..plain(4) };
+    assert_eq!(lost(&disk, 302, &[], &[plain(2), of_new_disk]), Err(CutRefusal::OtherDirectory { node: 3.into() }));
+    assert_eq!(lost(&disk, 302, &[3], &[plain(2)]), Ok((302, 303)));
+    assert_eq!(lost(&disk, 302, &[2, 3], &[]), Err(CutRefusal::NoMajority {}));
+}
+
+#[test]
+fn member_whose_log_may_lack_an_earlier_entry_is_not_recovered() {
+    let (disk, behind) = (disk_of(1), Err(CutRefusal::Behind { node: NODE, ahead: 2.into() }));
+    let ahead = |unfinished| [evidence(2, at(4, 304), 0, unfinished), plain(3)];
+    assert_eq!(lost(&disk, 302, &[], &ahead(None)), behind);
+    assert_eq!(lost(&disk, 302, &[], &ahead(Some(at(4, 302)))), behind);
+    assert_eq!(lost(&disk, 302, &[], &ahead(Some(at(3, 302)))), Ok((302, 304)));
+    for absent in [0, 1, 304] {
+        assert!(
+            lost(&disk, absent, &[], &[plain(2), plain(3)].map(|its| Evidence { entry: index(304), ..its })).is_err()
+        );
+    }
+}
+
+/// Returns the hard states and all entries of both groups.
+fn contents(disk: &SimDisk) -> Vec<(HardState, Vec<Entry>)> {
+    let options = WalOptions { create: false, repair: false, ..options() };
+    let mut wal = Wal::open_on(disk.fork().process(), Path::new(DATA).join("wal"), options).expect("the log opens");
+    let reader = wal.reader();
+    let read = |group| {
+        let RecoveredGroup { hard_state, log } = wal.recover(group).expect("a group");
+        let one = |at| reader.read(group, index(at), index(at), u64::MAX).expect("an entry").iter().collect::<Vec<_>>();
+        (hard_state, (1..=log.last().index.get()).flat_map(one).collect())
+    };
+    [1, 2].map(GroupId::new).map(read).into()
+}
+
+#[test]
+fn host_with_several_groups_changes_only_that_entry_even_if_it_crashes() {
+    let (whole, entry, others) = (disk_of(2), UnprovenEntry::new(index(302)), [plain(2), plain(3)]);
+    let unknown = CutRefusal::GroupUnknown { index: index(302), groups: BTreeSet::new() };
+    assert_eq!(lost(&whole, 302, &[], &others), Err(unknown));
+    note(&whole, 301, Some(at(3, 302)));
+    plain(1).store(whole.process().as_ref(), Path::new(DATA), &evidence_file(NODE)).expect("evidence");
+    let (identity, mut expected) = (open_directory(&whole.fork(), DATA).0, contents(&whole));
+    expected[0].1[301].payload = Payload::Command(mark::entry(&[], FATAL));
+    for changes in 0.. {
+        let disk = whole.fork();
+        let process = disk.process();
+        disk.kill_process_after(changes);
+        let outcome = drop_at(&process, Path::new(DATA), (9, None), &[], (&entry, &others));
+        let was_killed = disk.was_killed_as_scheduled();
+        disk.crash_machine();
+        if disk.process().list(Path::new(DATA)).expect("a list").contains(&evidence_file(NODE)) {
+            assert!(was_killed, "{outcome:?}");
+            drop_entry(&disk, &entry, &others).unwrap_or_else(|error| panic!("crash {changes}: {error}"));
+        }
+        assert!(contents(&disk) == expected && open_directory(&disk, DATA).0 == identity, "crash {changes}");
+        if !was_killed {
+            let DroppedEntries { dropped, recovery, other_members, .. } = outcome.expect("it is allowed");
+            assert_eq!(
+                (dropped, recovery, other_members),
+                (Some((index(302), index(302))), None, [2.into(), 3.into()].into())
+            );
+            assert!(changes > 5, "there were {changes} changes");
+            break;
+        }
+    }
+}
+
+#[test]
+fn entry_of_another_term_or_without_a_command_is_not_marked() {
+    let (disk, entry) = (disk_of(2), UnprovenEntry::new(index(302)));
+    let before = contents(&disk);
+    drop_entry(&disk, &entry, &[evidence(2, at(4, 302), 301, Some(at(4, 302))), plain(3)]).expect("it is allowed");
+    assert!(contents(&disk) == before);
+    let no_command = Err(CutRefusal::NoCommand { node: NODE, index: index(1) });
+    assert_eq!(lost(&disk, 1, &[], &[evidence(2, at(3, 303), 0, Some(at(3, 1))), plain(3)]), no_command);
+}

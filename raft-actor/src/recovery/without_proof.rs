@@ -1,0 +1,154 @@
+//! Drops an entry at which the members abort or hang, by the rules of [`unproven_entry`](super::unproven_entry).
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use litemap::LiteMap;
+use raft_actor_core::{GroupId, LogIndex, LogPosition, NodeId};
+
+use super::directory_contents::DirectoryContents;
+use super::evidence::{Evidence, GROUP};
+use super::plan::{Cut, RecoveryPlan};
+use super::recover::{open, open_to_read, recover_at, remove_if_present};
+use super::unproven_entry::Case;
+use super::{CutRefusal, RecoveryError, RecoveryReport, UnprovenEntry};
+use crate::log_storage::directory::evidence_file;
+use crate::log_storage::disk::{Disk, HostDisk, ReadOnlyDisk};
+use crate::log_storage::{Identity, KeptGroup, LogStorage, SealedFile, TOMBSTONE, Wal, WalOptions, io_error, rewrite};
+use crate::state_machine::command;
+use crate::state_machine::snapshots::{APPLY_NOTE_FILE, APPLY_RECORD_FILE};
+use crate::state_machine::supervision::mark;
+
+/// What [`drop_without_proof`] does.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DroppedEntries {
+    /// The group of the entries.
+    pub group: GroupId,
+    /// The first and the last of the entries that are lost. `None` if an earlier call has cut the log.
+    pub dropped: Option<(LogIndex, LogIndex)>,
+    /// The recovery of a host with one group. `None` for a host with several.
+    pub recovery: Option<RecoveryReport>,
+    /// For a host with several groups, the other members on which the same call is needed.
+    pub other_members: BTreeSet<NodeId>,
+}
+
+impl DroppedEntries {
+    fn of_recovery(recovery: RecoveryReport) -> Self {
+        let dropped = recovery.fatal_entry.as_ref().and_then(|entry| entry.dropped);
+        Self { group: GROUP, dropped, recovery: Some(recovery), other_members: BTreeSet::new() }
+    }
+}
+
+/// Returns what [`drop_without_proof`] would do, without changing anything. The node must not run.
+///
+/// # Errors
+/// As for [`drop_without_proof`].
+pub fn plan_without_proof(
+    path: impl AsRef<Path>,
+    entry: &UnprovenEntry,
+    evidence: &[PathBuf],
+) -> Result<DroppedEntries, RecoveryError> {
+    let (path, others) = (path.as_ref(), Evidence::read_all(evidence)?);
+    let (_lock, identity, origin) = open_to_read(path)?;
+    let survey = DirectoryContents::read(&ReadOnlyDisk, path)?;
+    if Evidence::of(&survey, &identity)?.has_several_groups() {
+        return Ok(plan_mark((&survey, &identity), entry, &others)?.0);
+    }
+    let mut plan = RecoveryPlan::of(&survey, (&identity, &origin), None)?;
+    plan.drop_fatal_entry(Cut::Unproven(&others, entry))?;
+    Ok(DroppedEntries::of_recovery(plan.report()))
+}
+
+/// Like [`recover_past_fatal_entry`](super::recover_past_fatal_entry), if nothing proves that no member has applied the entry, as after an
+/// abort or an endless loop. **The dropped entries may have been acknowledged.**
+///
+/// A host with one group is recovered, and loses the entry and all later ones. A host with several groups is not: it only skips this one
+/// command from now on, and its caller is told that it has failed. Call this on every member of that group then, and start them as before.
+///
+/// # Errors
+/// [`RecoveryError::Cut`] if a member is known to have applied the entry, if evidence is missing, or if another entry could be lost.
+/// Otherwise as for [`recover`](super::recover).
+#[expect(clippy::disallowed_methods, reason = "the new incarnation and terms must differ from all others")]
+pub fn drop_without_proof(
+    path: impl AsRef<Path>,
+    entry: &UnprovenEntry,
+    evidence: &[PathBuf],
+    names: &[&str],
+) -> Result<DroppedEntries, RecoveryError> {
+    let (disk, others): (Arc<dyn Disk>, _) = (Arc::new(HostDisk::default()), Evidence::read_all(evidence)?);
+    drop_at(&disk, path.as_ref(), (rand::random(), Some(SystemTime::now())), names, (entry, &others))
+}
+
+pub(super) fn drop_at(
+    disk: &Arc<dyn Disk>,
+    path: &Path,
+    (seed, now): (u64, Option<SystemTime>),
+    copied: &[&str],
+    (entry, others): (&UnprovenEntry, &[Evidence]),
+) -> Result<DroppedEntries, RecoveryError> {
+    let (directory, identity) = open(disk, path)?;
+    let survey = DirectoryContents::read(disk.as_ref(), path)?;
+    let own = Evidence::of(&survey, &identity)?;
+    if !own.has_several_groups() {
+        drop(directory);
+        let cut = Some(Cut::Unproven(others, entry));
+        return recover_at(disk, path, seed, now, copied, cut).map(DroppedEntries::of_recovery);
+    }
+    let (dropped, marked) = plan_mark((&survey, &identity), entry, others)?;
+    if let Some(marked) = marked {
+        // The members go on with their terms and votes, so remove a torn write exactly as a start does.
+        let options = WalOptions { create: false, repair: false, ..WalOptions::default() };
+        Wal::open_on(Arc::clone(disk), directory.wal_path(), options)?.close()?;
+        let log = DirectoryContents::read(disk.as_ref(), path)?.log;
+        let mut kept = LiteMap::new();
+        for (id, group) in &log.groups {
+            let base = if group.is_destroyed() { TOMBSTONE } else { group.base };
+            let through = if group.is_destroyed() { base.index } else { group.last_index() };
+            let replaced = (*id == dropped.group).then(|| (entry.index, marked.clone()));
+            let (hard_state, source) = (group.hard_state, (&log, group));
+            kept.insert(*id, KeptGroup { hard_state, base, source, through, configuration: None, replaced });
+        }
+        rewrite(disk, &directory.wal_path(), &kept)?;
+    }
+    // The node starts without its evidence, so that goes only after the rewrite. The other members still need a copy, which this one
+    // cannot write once it has run. The note goes last, because a rerun may need it.
+    let name = evidence_file(identity.node);
+    Evidence { entry: entry.index, ..own }.store(disk.as_ref(), path, &format!("used-{name}"))?;
+    remove_if_present(disk.as_ref(), &path.join(name))?;
+    disk.sync_directory(path).map_err(io_error("sync", path))?;
+    for name in [APPLY_RECORD_FILE, APPLY_NOTE_FILE] {
+        remove_if_present(disk.as_ref(), &directory.snapshots_path(dropped.group).join(name))?;
+    }
+    Ok(dropped)
+}
+
+/// Also returns the marked entry, unless this member's log needs no change.
+fn plan_mark(
+    (survey, identity): (&DirectoryContents, &Identity),
+    entry: &UnprovenEntry,
+    others: &[Evidence],
+) -> Result<(DroppedEntries, Option<Vec<u8>>), RecoveryError> {
+    let case = Case::new((survey, identity), &Evidence::of(survey, identity)?, others, entry)?;
+    let position @ LogPosition { index, .. } = case.committed_position()?;
+    let other_members = &(&case.configuration.members() - &entry.lost) - &[identity.node].into();
+    let dropped = DroppedEntries { group: case.group, dropped: Some((index, index)), recovery: None, other_members };
+    // A member without the entry gets the marked one from its leader.
+    if case.log.position_at(index) != Some(position) {
+        return Ok((dropped, None));
+    }
+    let marked = Cell::new(None);
+    let is_command = survey.log.has_command(case.log, (index.prev(), index), &|_, stored| {
+        let framed = mark::split(stored).map_or(stored, |(_, framed)| framed);
+        marked.set(Some(mark::entry(&[], framed).to_vec()).filter(|marked| marked != stored));
+        command::parse_past_key(framed).is_some_and(|parsed| parsed.command.is_some())
+    })?;
+    if is_command {
+        Ok((dropped, marked.take()))
+    } else {
+        Err(CutRefusal::NoCommand { node: identity.node, index }.into())
+    }
+}
