@@ -86,6 +86,11 @@ impl CommandLine {
             Some("groups") => Some(groups::groups),
             Some("check") => Some(groups::check),
             Some("drop-timer") => Some(groups::drop_timer),
+            Some("recover")
+                if matches.subcommand().is_some_and(|(_, recover)| recover.contains_id("without_proof")) =>
+            {
+                None
+            }
             Some(name @ ("restore" | "recover" | "entities" | "locate" | "move" | "purge")) if group.is_some() => {
                 let message = format!("{name} acts on a whole data directory or cluster, so it takes no --group");
                 RaftCtl::command().error(clap::error::ErrorKind::ArgumentConflict, message).exit()

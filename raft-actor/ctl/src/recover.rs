@@ -42,8 +42,8 @@ pub struct RecoverOptions {
     /// member is known to have applied one
     #[arg(long, value_name = "INDEX", requires = "fatal_entry")]
     without_proof: Option<u64>,
-    /// The group of that entry, on a host with several
-    #[arg(long, value_name = "N", requires = "without_proof")]
+    /// With --without-proof: the group of that entry, on a host with several
+    #[arg(long, value_name = "N")]
     pub(super) group: Option<u64>,
     /// The members that give no evidence, because their disks are lost
     #[arg(long, value_name = "ID", num_args = 1.., requires = "without_proof")]

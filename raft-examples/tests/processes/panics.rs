@@ -130,7 +130,6 @@ fn start(test: &'static str, size: usize, build: &str) -> ProcessCluster {
     cluster
 }
 
-/// Kills the process first.
 fn restart(cluster: &mut ProcessCluster, at: usize, build: &str) {
     cluster.nodes[at].variables.insert(BUILD.to_owned(), build.to_owned());
     cluster.nodes[at].restart();
@@ -206,6 +205,7 @@ fn restart_under_load(cluster: &mut ProcessCluster, build: &str, wanted: Outcome
     let transfers: Vec<_> = thread::scope(|scope| {
         let (customers, stop) = ([(); 4].map(|()| scope.spawn(customer)), StopOnDrop(&is_stopped));
         for at in 0..clients.len() {
+            cluster.nodes[at].kill();
             restart(cluster, at, build);
             clients[at].served("GET", "/health/ready", "", &[]);
             let goal = done.load(SeqCst) + 20 + scaled(200);
