@@ -63,8 +63,9 @@ pub(super) fn add_behind_switches<'a>(
 
 /// Returns the line with which the innermost function before this line begins.
 fn function_before(lines: &[&str], line: usize) -> Option<usize> {
-    let is_start =
-        |line: &&str| line.split_whitespace().find(|word| !word.starts_with("pub") && *word != "async") == Some("fn");
+    // A visibility such as `pub(in crate::node)` has two words.
+    let is_modifier = |word: &&str| word.starts_with("pub") || word.starts_with("crate::") || *word == "async";
+    let is_start = |line: &&str| line.split_whitespace().find(|word| !is_modifier(word)) == Some("fn");
     lines[..line].iter().rposition(is_start)
 }
 
