@@ -43,7 +43,7 @@ pub(crate) use field_hashes::{Comparison, SizeInBuild, StateHash};
 use fingerprint::Fingerprint;
 use head::is_nested_less_than;
 pub(crate) use head::value_length;
-pub(crate) use json::to_json;
+pub(crate) use json::{to_json, variant_of};
 use large_stack::on_large_stack;
 use reader::Reader;
 pub(crate) use state_hash::{hash_command, hash_in_order, hash_state, hash_value};

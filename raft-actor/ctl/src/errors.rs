@@ -245,7 +245,7 @@ pub enum Failure {
     /// A fatal entry was to be dropped on a host of entities.
     #[error(
         "this host has shards of entities, so nothing proves that an entry can be dropped. Nothing was changed. If the hosts run, \
-         raftctl backup --salvage takes the shard as it was before the entry. Otherwise --without-proof INDEX skips the entry that \
+         raftctl backup --salvage takes the shard as it was before the entry. Otherwise --without-proof INDEX drops the entry that \
          their starts name; see docs/operate/RECOVERY.md#an-entry-that-aborts-or-hangs"
     )]
     FatalEntryOfShard,

@@ -50,17 +50,18 @@ fn describe_loss(done: &DroppedEntries, options: &RecoverOptions) -> String {
     let Some((first, last)) = done.dropped else { return String::new() };
     let (are, log) = (if options.yes { "is" } else { "would be" }, format!("PROGRAM log --from {first} --data-dir"));
     let (dir, group) = (quote_path(&options.data_dir), done.group);
+    let what = if first == last { format!("entry {first}") } else { format!("each of the entries {first} to {last}") };
     let (what, rest) = match done.recovery.as_ref().map(|recovery| &recovery.copy) {
-        Some(copy) => (
-            if first == last { format!("entry {first}") } else { format!("each of the entries {first} to {last}") },
-            format!(
-                "`{log} {}` prints the commands. The other members join again with empty directories.",
-                copy.as_deref().map_or(dir, quote_path)
-            ),
-        ),
+        Some(copy) => {
+            let dir = copy.as_deref().map_or(dir, quote_path);
+            (what, format!("`{log} {dir}` prints the commands. The other members join again with empty directories."))
+        }
+        None if options.yes => (format!("{what} of group {group}"), "All other groups stay as they are.".to_owned()),
         None => (
-            format!("entry {first} of group {group}"),
-            format!("`{log} {dir} --group {group}` prints it. All other entries and groups stay as they are."),
+            format!("{what} of group {group}"),
+            format!(
+                "`{log} {dir} --group {group}` prints the commands. No copy is kept. All other groups stay as they are."
+            ),
         ),
     };
     format!(

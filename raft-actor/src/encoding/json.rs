@@ -24,6 +24,13 @@ pub(crate) fn to_json(encoded: &[u8], expand: &ExpandBinary<'_>) -> String {
     writer.out
 }
 
+/// Returns the name of the variant, if the value is one with data. It reads no further.
+pub(crate) fn variant_of(encoded: &[u8]) -> Option<&str> {
+    let mut rest = if let [NOT_PLAIN, _, value @ ..] = encoded { value } else { encoded };
+    rmp::decode::read_map_len(&mut rest).ok().filter(|entries| *entries == 1)?;
+    rmp::decode::read_str_from_slice(rest).ok().map(|(name, _)| name)
+}
+
 /// A list or a map that has begun and not ended.
 struct OpenValue<'a> {
     /// The number of values that are still to come. A key counts as a value.

@@ -206,8 +206,9 @@ impl HostActor {
         let has_unchecked_replay = guard.has_unchecked_replay();
         status.has_unchecked_replay = has_unchecked_replay;
         // The thread of a node writes no notes while it serves, because a write may wait for the disk.
-        let budget = machines.is_some().then(|| Arc::clone(&resources.budget));
-        notes.iter_mut().for_each(|notes| notes.begin_run((resources.node, group), raft.applied(), budget.clone()));
+        if let Some(notes) = notes.as_mut().filter(|_| machines.is_some()) {
+            notes.set_budget(Arc::clone(&resources.budget));
+        }
         status.cannot_apply.clone_from(&divergence);
         let (publisher, status) = shared_status(status);
         let (subscriptions, events) = (Subscriptions::default(), EventPublisher::new(resources.node, group));
@@ -237,6 +238,7 @@ impl HostActor {
                 limit: apply_limit,
                 notes,
                 halts_at_panic,
+                failing_handlers: config.failing_handlers.clone(),
                 feedback: MachineReportRecipients { applied, stopped, snapshots: node.recipient() },
                 snapshots,
                 saves_here: resources.is_on_one_thread,

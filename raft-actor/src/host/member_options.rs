@@ -44,6 +44,7 @@ pub(crate) struct MemberOptions {
     pub(crate) is_strict: bool,
     pub(crate) is_supervised: bool,
     pub(crate) accepts_replay_of: Option<Arc<str>>,
+    pub(crate) failing_handlers: Option<Arc<str>>,
     pub(crate) command_comparison_time: Option<Duration>,
     pub(crate) log_tail_entries: Option<u64>,
     pub(crate) quiesce_after: Option<Duration>,
@@ -81,6 +82,7 @@ pub(super) struct MemberConfig {
     pub(super) is_strict: bool,
     pub(super) is_supervised: bool,
     pub(super) accepts_replay_of: Option<Arc<str>>,
+    pub(super) failing_handlers: Option<Arc<str>>,
     pub(super) command_comparison_time: Duration,
     pub(super) queue_limits: QueueLimits,
     pub(super) commands_version_max: u32,
@@ -116,6 +118,7 @@ impl MemberOptions {
             is_strict: self.is_strict || host.is_strict,
             is_supervised: self.is_supervised || host.is_supervised,
             accepts_replay_of: self.accepts_replay_of.clone().or_else(|| host.accepts_replay_of.clone()),
+            failing_handlers: self.failing_handlers.clone().or_else(|| host.failing_handlers.clone()),
             command_comparison_time: self.command_comparison_time.or(host.command_comparison_time),
             snapshot_entries: self.snapshot_entries.or(host.snapshot_entries),
             commands_version_max: self.commands_version_max.or(host.commands_version_max),
@@ -163,6 +166,7 @@ impl MemberOptions {
             is_strict: self.is_strict,
             is_supervised: self.is_supervised,
             accepts_replay_of: self.accepts_replay_of.clone(),
+            failing_handlers: self.failing_handlers.clone(),
             command_comparison_time: self.command_comparison_time.unwrap_or_default(),
             queue_limits: self.queue_limits,
             commands_version_max: self.commands_version_max.unwrap_or(u32::MAX),
@@ -314,6 +318,13 @@ macro_rules! member_option_setters {
         /// commands then change.** The member's refusal has the name, so the option accepts no later change of another build.
         pub fn accept_replay(mut self, build: &str) -> Self {
             self.member.accepts_replay_of = Some(build.into());
+            self
+        }
+
+        /// Lets a [supervised](Self::supervised) leader treat a handler as if it panicked, without running it. That is the way out if it
+        /// aborts or hangs. The next start of such a leader logs the id. Separate several ids by commas.
+        pub fn fail_handler(mut self, ids: &str) -> Self {
+            self.member.failing_handlers = Some(ids.into());
             self
         }
 

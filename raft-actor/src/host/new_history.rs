@@ -54,7 +54,7 @@ impl OpenedGroup<AnyMachine> {
         let (mut loaded, committed);
         match self.state_with_discarded_entries()? {
             Some(ahead) => (committed, loaded) = (ahead.covered.position.index, ahead),
-            None => (self, loaded, committed) = self.apply_kept_log(reader, clock)?,
+            None => (self, loaded, committed) = self.apply_kept_log(home, reader, clock)?,
         }
         let Self { machine, owner, recovered, snapshots } = &mut self;
         let (configuration, configured_at) = (recovered.log.configuration().clone(), recovered.log.configured_at());
@@ -117,6 +117,7 @@ impl OpenedGroup<AnyMachine> {
     /// certainly committed this log. At later ones it may have committed other entries, if this node was cut off.
     fn apply_kept_log(
         mut self,
+        home: &StorageLocation,
         reader: &dyn LogReader,
         clock: Clock,
     ) -> Result<(Self, LoadedMachineProgress, LogIndex), StartError> {
@@ -126,7 +127,8 @@ impl OpenedGroup<AnyMachine> {
         // A state machine on disk may have applied uncommitted entries in an earlier attempt, so it proves nothing.
         let mut committed = snapshots.newest().map_or(LogIndex::ZERO, |file| file.meta().position.index);
         let mut next = committed.next();
-        let setup = loaded.into_replay_setup(owner.clone(), snapshots.clone(), clock);
+        let mut setup = loaded.into_replay_setup(owner.clone(), snapshots.clone(), clock);
+        setup.notes = home.apply_notes(group, recovered.log.last());
         let (machine, loaded) = machine.replay(setup, &mut || {
             if next > last {
                 return Ok(None);

@@ -254,7 +254,7 @@ impl StorageLocation {
 
     pub(super) fn apply_notes(&self, group: GroupId, log_end: LogPosition) -> Option<Box<NoteWriter>> {
         let place = (Arc::clone(&self.disk), DataDirectory::snapshot_directory(self.path.as_ref()?, group));
-        NoteWriter::open(place, self.directory, log_end.index)
+        NoteWriter::open(place, (self.node, self.directory, group), log_end.index)
     }
 
     /// Opens the newest snapshot of a group on the disk, whether or not the group runs.

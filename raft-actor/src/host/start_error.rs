@@ -124,9 +124,10 @@ pub enum StartError {
     },
     /// The node has given [evidence](crate::recovery::write_evidence) for the recovery of another member.
     #[error(
-        "{path} is this node's evidence for dropping a fatal entry, and the node must not run while it may be used. Once \
-         another member is recovered, let this node join with an empty directory. If none will be, delete this file and \
-         all its copies"
+        "{path} is this node's evidence for dropping a fatal entry, and the node must not run while it may be used. With \
+         one group: once another member is recovered, let this node join with an empty directory. With several groups or \
+         entities: run the same raftctl recover command here as on the other members. If the entry is dropped on no member, delete \
+         this file and all its copies"
     )]
     #[non_exhaustive]
     EvidenceGiven {

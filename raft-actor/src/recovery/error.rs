@@ -177,7 +177,9 @@ pub enum CutRefusal {
         node: NodeId,
     },
     /// A file has evidence about an entry that the recovered node has applied.
-    #[error("the evidence of node {node} is about entry {index}, which the cluster has passed; write it again")]
+    #[error(
+        "the evidence of node {node} is about entry {index}, which the cluster has passed or which is another one; write it again"
+    )]
     #[non_exhaustive]
     Outdated {
         /// The node that has written the evidence.
@@ -213,8 +215,8 @@ pub enum CutRefusal {
     },
     /// The host has several groups. A recovery acts on all of them, and the others would lose writes.
     #[error(
-        "a host has several groups, and a recovery would lose writes of those that still work. Such a host can only skip one \
-         entry, without a proof. {OTHER_WAYS} otherwise"
+        "a host has several groups, and a recovery would lose writes of those that still work. Such a host can drop an \
+         entry only without a proof. {OTHER_WAYS} otherwise"
     )]
     SeveralGroups,
     /// The log has no command that could be dropped at this index.
@@ -228,6 +230,17 @@ pub enum CutRefusal {
         /// The index that the operator has named.
         index: LogIndex,
     },
+    /// The host has no member of the entry's group.
+    #[error(
+        "node {node} has no member of group {group}, so it has nothing to drop; delete its own evidence file, and start it"
+    )]
+    #[non_exhaustive]
+    NotMember {
+        /// The node on which the entry was to be dropped.
+        node: NodeId,
+        /// The group of the entry.
+        group: GroupId,
+    },
     /// Another member may have acknowledged entries before the fatal one that this node lacks.
     #[error("the log of node {node} may lack acknowledged entries before the fatal one; recover node {ahead} instead")]
     #[non_exhaustive]
@@ -236,6 +249,22 @@ pub enum CutRefusal {
         node: NodeId,
         /// The member with the most recent log.
         ahead: NodeId,
+    },
+    /// A member has not finished an entry before the one that the operator has named.
+    #[error("node {node} has not finished the earlier entry {index}, which would stay in the log; name that one")]
+    #[non_exhaustive]
+    EarlierEntry {
+        /// The member that has begun the entry.
+        node: NodeId,
+        /// The index of that entry.
+        index: LogIndex,
+    },
+    /// On a host with several groups, a change of the group's members follows the entry.
+    #[error("the members of the group have changed after entry {index}, and a drop would undo that. {OTHER_WAYS}")]
+    #[non_exhaustive]
+    MembersChanged {
+        /// The index that the operator has named.
+        index: LogIndex,
     },
     /// The members that give evidence are no majority of the voters.
     #[error(

@@ -48,8 +48,11 @@ pub(super) struct Evidence {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Progress {
     pub(super) group: GroupId,
+    pub(super) term: Term,
     /// The end of the log.
     pub(super) last: LogPosition,
+    /// The last configuration in the log, or zero.
+    pub(super) configured_at: LogIndex,
     /// The member has applied at least the entries up to this one.
     pub(super) applied: LogIndex,
     /// A later entry that it has begun to apply, and that is therefore committed.
@@ -64,8 +67,10 @@ impl Progress {
         let applied = snapshots.chain(record.map(|record| record.applied)).fold(note.applied, LogIndex::max);
         let stop = record.and_then(|record| log.position_at(record.stop.as_ref()?.index));
         let unfinished = note.unfinished.or(stop).filter(|entry| entry.index > applied);
-        let last = GroupRecoveryOutcome::of(survey, group, log).choice.map_or(log.base, |kept| kept.last());
-        Self { group, last, applied, unfinished }
+        let GroupRecoveryOutcome { choice, term, .. } = GroupRecoveryOutcome::of(survey, group, log);
+        let last = choice.map_or(log.base, |kept| kept.last());
+        let configured_at = log.configurations().keys().next_back().copied().unwrap_or_default();
+        Self { group, term, last, configured_at, applied, unfinished }
     }
 }
 

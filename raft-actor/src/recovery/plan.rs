@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::SystemTime;
 
 use litemap::LiteMap;
-use raft_actor_core::{Configuration, DamageId, GroupId, HardState, LogIndex, LogPosition, NodeId, Term};
+use raft_actor_core::{Configuration, DamageId, GroupId, HardState, LogIndex, LogPosition, NodeId, Payload, Term};
 use serde::Serialize;
 
 use super::directory_contents::DirectoryContents;
@@ -153,8 +153,10 @@ impl<'a> RecoveryPlan<'a> {
             return Err(CutRefusal::SeveralGroups.into());
         }
         let Some(group) = self.groups.get_mut(&GROUP) else { return Err(RecoveryError::Empty { node: own.node }) };
-        if group.has_given_up && group.is_alone {
-            // An earlier recovery has cut the log, and the node has not run since.
+        // The configuration of an earlier cut is the last entry, until the node has applied all before it.
+        let unfinished = own.groups.first().and_then(|progress| progress.unfinished).map(|entry| entry.index);
+        let named = if let Cut::Unproven(_, entry) = cut { Some(entry.index) } else { unfinished };
+        if group.has_given_up && group.is_alone && named.is_none_or(|index| index >= group.choice.through) {
             return Ok(());
         }
         let (index, last) = match cut {
@@ -210,11 +212,11 @@ impl<'a> RecoveryPlan<'a> {
                 let through = base.index;
                 let damage = remains.hard_state.damage.filter(|damage| !damage.is_fault());
                 let (hard_state, source) = (HardState { damage, ..remains.hard_state }, (log, remains));
-                return (*id, KeptGroup { hard_state, base, source, through, configuration: None, replaced: None });
+                return (*id, KeptGroup { hard_state, base, source, through, added: None });
             };
             let KeptRange { source, base, through } = group.choice;
-            let configuration = Some(group.configuration(self.identity.node, directory));
-            (*id, KeptGroup { hard_state: group.hard_state(), base, source, through, configuration, replaced: None })
+            let added = Some(Payload::Configuration(Box::new(group.configuration(self.identity.node, directory))));
+            (*id, KeptGroup { hard_state: group.hard_state(), base, source, through, added })
         });
         let mut kept = LiteMap::new();
         all.for_each(|(id, group)| drop(kept.insert(id, group)));

@@ -8,12 +8,15 @@
 //!    start while they have their evidence, so the group commits nothing more.
 //! 3. On a host with one group, the log is cut, and the member is recovered. Its log has all committed entries before the cut: it has
 //!    applied them, or it has an entry that a member was applying, or it is as recent as those of a majority (§5.4.1).
-//! 4. On a host with several groups, a recovery would lose the writes of the others. So each member marks that one entry as failed, and all
-//!    else stays. Some member was applying the entry, which gives its committed term. Only an entry with that term is marked.
+//! 4. On a host with several groups, a recovery would lose the writes of the others. So each member of this group acts as if a leader of
+//!    the next term had replaced the entry, and all later ones, by the same command marked as failed. Some member was applying the entry,
+//!    which shows the logs that have it; these have all earlier entries too. The new term keeps log matching (§5.3): a member that was left
+//!    out has an ordinary conflict, which its leader overwrites. Each member spends its vote of that term, so that no real leader has it.
+//!    No configuration may be among the dropped entries, because the majorities of rule 2 would be others.
 
 use std::collections::BTreeSet;
 
-use raft_actor_core::{Configuration, GroupId, LogIndex, LogPosition, NodeId};
+use raft_actor_core::{Configuration, GroupId, LogIndex, LogPosition, NodeId, Term};
 
 use super::CutRefusal;
 use super::directory_contents::DirectoryContents;
@@ -59,21 +62,35 @@ impl<'a> Case<'a> {
         others: &[Evidence],
         UnprovenEntry { index, group, lost }: &UnprovenEntry,
     ) -> Result<Self, CutRefusal> {
-        let (node, index, all) = (own.node, *index, || others.iter().chain([own]));
+        let (node, index) = (own.node, *index);
         let group = match group {
             Some(group) => *group,
-            None if own.has_several_groups() => group_that_has_begun(index, all())?,
+            None if own.has_several_groups() => group_that_has_begun(index, others.iter().chain([own]))?,
             None => GROUP,
         };
         let progress_of = |member: &Evidence| member.groups.iter().find(|its| its.group == group).copied();
         let (log, progress) =
-            survey.log.groups.get(&group).zip(progress_of(own)).ok_or(CutRefusal::NoCommand { node, index })?;
-        others.iter().try_for_each(|other| other.check_is_current(own, progress.applied.next().min(index)))?;
+            survey.log.groups.get(&group).zip(progress_of(own)).ok_or(CutRefusal::NotMember { node, group })?;
+        // Other hosts have no say, and the evidence that a drop has left is only about its own group.
+        let others = others.iter().filter(|other| !own.has_several_groups() || progress_of(other).is_some());
+        let all = || others.clone().chain([own]);
+        for other in others.clone() {
+            other.check_is_current(own, progress.applied.next().min(index))?;
+            // These hosts go on after a drop, so the evidence of an earlier one belongs to the same cluster.
+            if own.has_several_groups() && other.entry != index {
+                return Err(CutRefusal::Outdated { node: other.node, index: other.entry });
+            }
+        }
         let members = Vec::from_iter(all().filter_map(|member| Some((member.node, progress_of(member)?))));
-        let recorded = all().filter(|_| group == GROUP).map(|member| (member.node, member.record.applied));
-        let mut applied = members.iter().map(|(node, its)| (*node, its.applied)).chain(recorded);
-        if let Some((node, _)) = applied.find(|(_, applied)| *applied >= index) {
-            return Err(CutRefusal::Applied { node, index });
+        let recorded = all().filter(|_| group == GROUP).map(|member| (member.record.applied, member.node));
+        let applied = members.iter().map(|(node, its)| (its.applied, *node)).chain(recorded).max();
+        let (applied, furthest) = applied.unwrap_or((LogIndex::ZERO, node));
+        if applied >= index {
+            return Err(CutRefusal::Applied { node: furthest, index });
+        }
+        let mut unfinished = members.iter().filter_map(|(node, its)| Some((*node, its.unfinished?.index)));
+        if let Some((node, index)) = unfinished.find(|(_, entry)| applied < *entry && *entry < index) {
+            return Err(CutRefusal::EarlierEntry { node, index });
         }
 
         let configuration = GroupRecoveryOutcome::of(survey, group, log).configuration;
@@ -98,7 +115,7 @@ impl<'a> Case<'a> {
         }
         // Version 0.1.3 has written evidence without the end of the log.
         if let Some(old) =
-            others.iter().find(|other| other.groups.is_empty() && other.record.limit != LogPosition::ZERO)
+            others.clone().find(|other| other.groups.is_empty() && other.record.limit != LogPosition::ZERO)
         {
             return Err(CutRefusal::EvidenceMissing { index, nodes: [old.node].into() });
         }
@@ -109,7 +126,12 @@ impl<'a> Case<'a> {
         self.members.iter().filter_map(|(_, its)| its.unfinished)
     }
 
-    /// Checks rule 3, and returns the last entry that any member has.
+    /// Returns the last entry that any member has.
+    pub(super) fn last_lost(&self) -> LogIndex {
+        self.members.iter().map(|(_, its)| its.last.index).fold(self.index, LogIndex::max)
+    }
+
+    /// Checks rule 3, and returns the last entry that is lost.
     pub(super) fn last_lost_by_cut(&self) -> Result<LogIndex, CutRefusal> {
         let Self { node, index, own, .. } = *self;
         if index <= LogIndex::new(1) || self.log.position_at(index).is_none() {
@@ -120,14 +142,19 @@ impl<'a> Case<'a> {
         let ahead = self.members.iter().filter(|(_, its)| its.last > own.last).max_by_key(|(_, its)| its.last);
         match ahead.filter(|_| !has_committed) {
             Some((ahead, _)) => Err(CutRefusal::Behind { node, ahead: *ahead }),
-            None => Ok(self.members.iter().map(|(_, its)| its.last.index).fold(index, LogIndex::max)),
+            None => Ok(self.last_lost()),
         }
     }
 
-    /// Returns the position of rule 4.
-    pub(super) fn committed_position(&self) -> Result<LogPosition, CutRefusal> {
-        let found = self.unfinished().find(|entry| entry.index == self.index);
-        found.ok_or(CutRefusal::GroupUnknown { index: self.index, groups: BTreeSet::new() })
+    /// Checks rule 4, and returns the committed position of the entry, and the new term.
+    pub(super) fn position_and_next_term(&self) -> Result<(LogPosition, Term), CutRefusal> {
+        let (index, all) = (self.index, || self.members.iter().map(|(_, its)| its));
+        let position = self.unfinished().find(|entry| entry.index == index);
+        let position = position.ok_or(CutRefusal::GroupUnknown { index, groups: BTreeSet::new() })?;
+        if all().any(|its| its.configured_at > index) {
+            return Err(CutRefusal::MembersChanged { index });
+        }
+        Ok((position, all().map(|its| its.term).fold(position.term, Term::max).next()))
     }
 }
 

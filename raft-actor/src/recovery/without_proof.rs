@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use bytes::Bytes;
 use litemap::LiteMap;
-use raft_actor_core::{GroupId, LogIndex, LogPosition, NodeId};
+use raft_actor_core::{GroupId, LogIndex, LogPosition, NodeId, Payload, Term};
 
 use super::directory_contents::DirectoryContents;
 use super::evidence::{Evidence, GROUP};
@@ -66,8 +67,8 @@ pub fn plan_without_proof(
 /// Like [`recover_past_fatal_entry`](super::recover_past_fatal_entry), if nothing proves that no member has applied the entry, as after an
 /// abort or an endless loop. **The dropped entries may have been acknowledged.**
 ///
-/// A host with one group is recovered, and loses the entry and all later ones. A host with several groups is not: it only skips this one
-/// command from now on, and its caller is told that it has failed. Call this on every member of that group then, and start them as before.
+/// The entry and all later ones of its group are lost. A host with one group is recovered. A host with several groups is not, and its other
+/// groups stay as they are. Call this on every member of the entry's group then, and start them as before.
 ///
 /// # Errors
 /// [`RecoveryError::Cut`] if a member is known to have applied the entry, if evidence is missing, or if another entry could be lost.
@@ -98,26 +99,29 @@ pub(super) fn drop_at(
         let cut = Some(Cut::Unproven(others, entry));
         return recover_at(disk, path, seed, now, copied, cut).map(DroppedEntries::of_recovery);
     }
-    let (dropped, marked) = plan_mark((&survey, &identity), entry, others)?;
-    if let Some(marked) = marked {
-        // The members go on with their terms and votes, so remove a torn write exactly as a start does.
-        let options = WalOptions { create: false, repair: false, ..WalOptions::default() };
-        Wal::open_on(Arc::clone(disk), directory.wal_path(), options)?.close()?;
-        let log = DirectoryContents::read(disk.as_ref(), path)?.log;
-        let mut kept = LiteMap::new();
-        for (id, group) in &log.groups {
-            let base = if group.is_destroyed() { TOMBSTONE } else { group.base };
-            let through = if group.is_destroyed() { base.index } else { group.last_index() };
-            let replaced = (*id == dropped.group).then(|| (entry.index, marked.clone()));
-            let (hard_state, source) = (group.hard_state, (&log, group));
-            kept.insert(*id, KeptGroup { hard_state, base, source, through, configuration: None, replaced });
+    let (dropped, Replacement { term, marked }) = plan_mark((&survey, &identity), entry, others)?;
+    // The other groups go on with their terms and votes, so remove a torn write exactly as a start does.
+    let options = WalOptions { create: false, repair: false, ..WalOptions::default() };
+    Wal::open_on(Arc::clone(disk), directory.wal_path(), options)?.close()?;
+    let (log, mut kept) = (DirectoryContents::read(disk.as_ref(), path)?.log, LiteMap::new());
+    for (id, group) in &log.groups {
+        let (base, through) =
+            if group.is_destroyed() { (TOMBSTONE, TOMBSTONE.index) } else { (group.base, group.last_index()) };
+        let mut next = KeptGroup { hard_state: group.hard_state, base, source: (&log, group), through, added: None };
+        if *id == dropped.group {
+            (next.hard_state.term, next.hard_state.vote) = (term, Some(identity.node));
+            if let Some(marked) = &marked {
+                (next.through, next.added) = (entry.index.prev(), Some(Payload::Command(marked.clone())));
+            }
         }
-        rewrite(disk, &directory.wal_path(), &kept)?;
+        kept.insert(*id, next);
     }
+    rewrite(disk, &directory.wal_path(), &kept)?;
     // The node starts without its evidence, so that goes only after the rewrite. The other members still need a copy, which this one
     // cannot write once it has run. The note goes last, because a rerun may need it.
     let name = evidence_file(identity.node);
-    Evidence { entry: entry.index, ..own }.store(disk.as_ref(), path, &format!("used-{name}"))?;
+    let groups = own.groups.iter().copied().filter(|progress| progress.group == dropped.group).collect();
+    Evidence { entry: entry.index, groups, ..own }.store(disk.as_ref(), path, &format!("used-{name}"))?;
     remove_if_present(disk.as_ref(), &path.join(name))?;
     disk.sync_directory(path).map_err(io_error("sync", path))?;
     for name in [APPLY_RECORD_FILE, APPLY_NOTE_FILE] {
@@ -126,29 +130,32 @@ pub(super) fn drop_at(
     Ok(dropped)
 }
 
-/// Also returns the marked entry, unless this member's log needs no change.
+/// The term with which a member goes on, and the entry that takes the place of the fatal one if its log has that.
+struct Replacement {
+    term: Term,
+    marked: Option<Bytes>,
+}
+
 fn plan_mark(
     (survey, identity): (&DirectoryContents, &Identity),
     entry: &UnprovenEntry,
     others: &[Evidence],
-) -> Result<(DroppedEntries, Option<Vec<u8>>), RecoveryError> {
+) -> Result<(DroppedEntries, Replacement), RecoveryError> {
     let case = Case::new((survey, identity), &Evidence::of(survey, identity)?, others, entry)?;
-    let position @ LogPosition { index, .. } = case.committed_position()?;
+    let (position @ LogPosition { index, .. }, term) = case.position_and_next_term()?;
     let other_members = &(&case.configuration.members() - &entry.lost) - &[identity.node].into();
-    let dropped = DroppedEntries { group: case.group, dropped: Some((index, index)), recovery: None, other_members };
-    // A member without the entry gets the marked one from its leader.
-    if case.log.position_at(index) != Some(position) {
-        return Ok((dropped, None));
-    }
-    let marked = Cell::new(None);
-    let is_command = survey.log.has_command(case.log, (index.prev(), index), &|_, stored| {
+    let (dropped, marked) = (Some((index, case.last_lost())), Cell::new(None));
+    let mark = |_, stored: &[u8]| {
         let framed = mark::split(stored).map_or(stored, |(_, framed)| framed);
-        marked.set(Some(mark::entry(&[], framed).to_vec()).filter(|marked| marked != stored));
+        marked.set(Some(mark::entry(&[], framed)));
         command::parse_past_key(framed).is_some_and(|parsed| parsed.command.is_some())
-    })?;
-    if is_command {
-        Ok((dropped, marked.take()))
-    } else {
-        Err(CutRefusal::NoCommand { node: identity.node, index }.into())
+    };
+    // A member without the entry gets the marked one from its leader.
+    if case.log.position_at(index) == Some(position)
+        && !survey.log.has_command(case.log, (index.prev(), index), &mark)?
+    {
+        return Err(CutRefusal::NoCommand { node: identity.node, index }.into());
     }
+    let dropped = DroppedEntries { group: case.group, dropped, recovery: None, other_members };
+    Ok((dropped, Replacement { term, marked: marked.take() }))
 }

@@ -140,6 +140,8 @@ pub(crate) struct MachineActorSetup {
     pub(crate) notes: Option<Box<NoteWriter>>,
     /// Whether a panic in `apply` only halts the state machine, and does not stop the group.
     pub(crate) halts_at_panic: bool,
+    /// See [`HostBuilder::fail_handler`](crate::HostBuilder::fail_handler).
+    pub(crate) failing_handlers: Option<Arc<str>>,
     /// The group's snapshots.
     pub(crate) snapshots: SnapshotStore,
     /// Whether snapshots are written on this actor's thread, because no other thread may be started.
@@ -186,6 +188,8 @@ pub(super) trait TypeErasedMachine: Send {
 
     /// See [`MachineActorSetup::limit`].
     fn apply_limit(&mut self) -> Option<&mut ApplyLimit>;
+    /// Returns the notes for a rehearsal, if it gets any.
+    fn note_rehearsal(&mut self) -> Option<super::apply_note::HandlerNotes>;
 
     /// See [`InlineMachine::prefetch`].
     fn prefetch(&self);
@@ -268,6 +272,7 @@ impl StateMachineActor {
     pub(crate) fn new<S: StateMachine>(machine: S, views: Arc<Views<S>>, parts: MachineActorSetup) -> Self {
         let (feedback, clock, saves_here) = (parts.feedback.clone(), parts.clock.clone(), parts.saves_here);
         let (budget, takes_only_messages) = (Arc::clone(&parts.budget), parts.halts_at_panic);
+        let rehearser = Rehearser::new(parts.failing_handlers.clone());
         let mut owned = Box::new(MachineRunner::new(machine, views, parts));
         owned.publish_view();
         Self {
@@ -278,7 +283,7 @@ impl StateMachineActor {
             has_waiter_task: false,
             budget,
             waiting_snapshot: None,
-            rehearser: Rehearser::default(),
+            rehearser,
             takes_only_messages,
         }
     }

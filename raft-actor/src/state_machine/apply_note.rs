@@ -6,21 +6,31 @@
 //!
 //! A note costs a system call, so the members of a host share [a budget](HostBudget::spend_on_notes), and write few notes under a heavy
 //! load. The next start then notes every entry of its log that follows the last note.
+//!
+//! A leader notes the handlers of its [rehearsals](super::supervision) in the same file and within the same budget, and all of them in its
+//! first seconds.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::{Buf, BufMut};
 use raft_actor_core::{DirectoryId, GroupId, LogIndex, LogPosition, NodeId, Term, Time};
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::HostBudget;
 use super::snapshots::{APPLY_NOTE_FILE, SnapshotStore};
 use crate::log_storage::disk::{Disk, DiskFile};
 
 const MAGIC: &[u8; 8] = b"raft-an\n";
-/// The magic bytes, five numbers and a CRC. One write replaces the whole file.
-const FILE_BYTES: usize = 8 + 5 * 8 + 4;
+/// The magic bytes, five numbers and a CRC. One write replaces them all.
+const NOTE_BYTES: usize = 8 + 5 * 8 + 4;
+/// Where the name of a handler is, after its length (u16) and its CRC. A length of zero means that none runs.
+const HANDLER_AT: u64 = 64;
+const NAME_BYTES_MAX: usize = 2_000;
+/// For this long after its first rehearsal, a member notes all handlers.
+const NOTES_ALL_HANDLERS_FOR: Duration = Duration::from_secs(5);
 
 /// What a member has noted last.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -40,7 +50,7 @@ impl ApplyNote {
     }
 
     fn read_from(file: &dyn DiskFile, directory: DirectoryId) -> Option<Self> {
-        let mut bytes = [0; FILE_BYTES];
+        let mut bytes = [0; NOTE_BYTES];
         file.read_at(&mut bytes, 0).ok()?;
         let mut rest = &bytes[MAGIC.len() + 8..];
         let [applied, reached, term, index] = [(); 4].map(|()| rest.get_u64_le());
@@ -49,9 +59,9 @@ impl ApplyNote {
         (note.encode(directory) == bytes).then_some(note)
     }
 
-    pub(crate) fn encode(&self, directory: DirectoryId) -> [u8; FILE_BYTES] {
-        let (mut bytes, LogPosition { term, index }) = ([0; FILE_BYTES], self.unfinished.unwrap_or(LogPosition::ZERO));
-        let (content, crc) = bytes.split_at_mut(FILE_BYTES - 4);
+    pub(crate) fn encode(&self, directory: DirectoryId) -> [u8; NOTE_BYTES] {
+        let (mut bytes, LogPosition { term, index }) = ([0; NOTE_BYTES], self.unfinished.unwrap_or(LogPosition::ZERO));
+        let (content, crc) = bytes.split_at_mut(NOTE_BYTES - 4);
         let mut rest = &mut *content;
         rest.put_slice(MAGIC);
         for number in [directory.0, self.applied.get(), self.reached.get(), term.get(), index.get()] {
@@ -72,6 +82,48 @@ pub(crate) struct NoteWriter {
     suspects: (LogIndex, LogIndex),
     /// `None` if only the suspects get notes.
     budget: Option<Arc<HostBudget>>,
+    notes_all_handlers_until: Option<Time>,
+}
+
+/// Returns the id by which an operator names a handler.
+pub(super) fn handler_id(name: &str) -> String {
+    format!("{:012x}", xxh3_64(name.as_bytes()) >> 16)
+}
+
+/// The notes of one rehearsal. When this is dropped, no handler runs any more.
+#[derive(Debug)]
+pub(super) struct HandlerNotes {
+    file: Box<dyn DiskFile>,
+    /// The budget that pays for the notes afterwards, because their number is unknown at first.
+    budget: Option<Arc<HostBudget>>,
+    count: u64,
+}
+
+impl HandlerNotes {
+    pub(super) fn begin(&mut self, name: &str) {
+        let name = Some(name.as_bytes()).filter(|name| name.len() <= NAME_BYTES_MAX).unwrap_or_default();
+        let note = [&(name.len() as u16).to_le_bytes()[..], &crc32fast::hash(name).to_le_bytes(), name].concat();
+        drop(self.file.write_at(&note, HANDLER_AT));
+        self.count += 1;
+    }
+
+    /// Returns the handler that was running when the last run ended, and forgets it.
+    fn take_unfinished(file: &dyn DiskFile) -> Option<String> {
+        let mut bytes = [0; 6 + NAME_BYTES_MAX];
+        file.read_at(&mut bytes, HANDLER_AT).ok()?;
+        let mut rest = &bytes[..];
+        let (length, crc) = (rest.get_u16_le(), rest.get_u32_le());
+        let name = rest.get(..length.into()).filter(|name| !name.is_empty() && crc32fast::hash(name) == crc)?;
+        drop(file.write_at(&[0; 2], HANDLER_AT));
+        String::from_utf8(name.to_vec()).ok()
+    }
+}
+
+impl Drop for HandlerNotes {
+    fn drop(&mut self) {
+        self.begin("");
+        self.budget.iter().for_each(|budget| budget.owe_for_notes(self.count));
+    }
 }
 
 /// The notes of one batch of entries.
@@ -82,34 +134,50 @@ pub(super) struct BatchNotes {
 }
 
 impl NoteWriter {
-    /// Begins a run whose log ends at `log_end`. Returns `None` if the disk keeps no notes.
+    /// Begins a run whose log ends at `log_end`, and logs what the last run has not finished. Returns `None` if the disk keeps no notes.
     pub(crate) fn open(
         (disk, snapshots): (Arc<dyn Disk>, PathBuf),
-        directory: DirectoryId,
+        (node, directory, group): (NodeId, DirectoryId, GroupId),
         log_end: LogIndex,
     ) -> Option<Box<Self>> {
         let path = snapshots.join(APPLY_NOTE_FILE);
-        let note = match disk.open_without_waiting(&path) {
-            Ok(file) => ApplyNote::read_from(&*file, directory).unwrap_or_default(),
+        let file = match disk.open_without_waiting(&path) {
             Err(error) if error.kind() == ErrorKind::Unsupported => return None,
-            Err(_) => ApplyNote::default(),
+            opened => opened.ok(),
         };
-        Some(Box::new(Self { disk, path, directory, note, suspects: (note.reached, log_end), budget: None }))
-    }
-
-    /// Names the entry that the last run has not finished, unless the state that was `loaded` has it.
-    pub(crate) fn begin_run(
-        &mut self,
-        (node, group): (NodeId, GroupId),
-        loaded: LogIndex,
-        budget: Option<Arc<HostBudget>>,
-    ) {
-        self.budget = budget;
-        self.note.unfinished.take_if(|entry| entry.index <= loaded);
-        if let Some(LogPosition { index, .. }) = self.note.unfinished {
+        let note = file.as_deref().and_then(|file| ApplyNote::read_from(file, directory)).unwrap_or_default();
+        if let Some(LogPosition { index, .. }) = note.unfinished {
             tracing::warn!(%node, %group, %index,
                 "the last run of this node has not finished entry {index}. That is normal after a kill. If apply fails, aborts or hangs \
                 there at every start, correct the build, or drop the entry: raftctl recover --fatal-entry");
+        }
+        if let Some(name) = file.as_deref().and_then(HandlerNotes::take_unfinished) {
+            tracing::warn!(%node, %group,
+                "the last run of this node has ended while it rehearsed {name}. That is normal after a kill. If this handler aborts or \
+                hangs again, correct the build, or let it fail: start all members with the option fail_handler (--fail-handler) {}; see \
+                docs/operate/RECOVERY.md#a-handler-that-aborts-or-hangs-in-a-supervised-program", handler_id(&name));
+        }
+        let suspects = (note.reached, log_end);
+        Some(Box::new(Self { disk, path, directory, note, suspects, budget: None, notes_all_handlers_until: None }))
+    }
+
+    /// Lets this member also note what is not suspect.
+    pub(crate) fn set_budget(&mut self, budget: Arc<HostBudget>) {
+        self.budget = Some(budget);
+    }
+
+    /// Returns the notes for a rehearsal, if it gets any.
+    pub(super) fn begin_rehearsal(&mut self, now: Time, snapshots: &SnapshotStore) -> Option<HandlerNotes> {
+        let is_early = now < *self.notes_all_handlers_until.get_or_insert(now.after(NOTES_ALL_HANDLERS_FOR));
+        let budget = self.budget.as_ref().filter(|budget| !is_early && budget.spend_on_notes(now, 4)).cloned();
+        let file = (is_early || budget.is_some()).then(|| self.open_file(snapshots))??;
+        Some(HandlerNotes { file, budget, count: 0 })
+    }
+
+    fn open_file(&self, snapshots: &SnapshotStore) -> Option<Box<dyn DiskFile>> {
+        match (!snapshots.is_closed()).then(|| self.disk.open_without_waiting(&self.path))? {
+            Err(error) if error.kind() == ErrorKind::NotFound => snapshots.create_unless_closed(&self.path).ok(),
+            opened => opened.ok(),
         }
     }
 
@@ -124,14 +192,8 @@ impl NoteWriter {
         let has_suspect = applied < self.suspects.1 && self.suspects.0 < last;
         // To open the file costs as much as two writes, and the end of the batch takes one.
         let has_each_entry = has_suspect || spend(last.get().saturating_sub(applied.get()) + 3);
-        if !(has_each_entry || spend(3)) || snapshots.is_closed() {
-            return None;
-        }
-        let file = self.disk.open_without_waiting(&self.path).or_else(|error| match error.kind() {
-            ErrorKind::NotFound => snapshots.create_unless_closed(&self.path),
-            _ => Err(error),
-        });
-        Some(BatchNotes { file: file.ok()?, has_each_entry })
+        let file = (has_each_entry || spend(3)).then(|| self.open_file(snapshots))??;
+        Some(BatchNotes { file, has_each_entry })
     }
 
     /// The member has applied the log through `applied`, and now begins `entry`.
@@ -157,71 +219,4 @@ impl NoteWriter {
 }
 
 #[cfg(all(test, unix))]
-mod tests {
-    use std::time::Duration;
-
-    use super::*;
-    use crate::log_storage::disk::RealDisk;
-
-    const DIRECTORY: DirectoryId = DirectoryId(11);
-
-    fn at(index: u64) -> LogPosition {
-        LogPosition::new(Term::new(3), LogIndex::new(index))
-    }
-
-    /// A later build reads the note of an earlier one, because it may be the corrected build.
-    #[test]
-    fn note_has_its_documented_bytes_and_no_damage_goes_unnoticed() {
-        let note = ApplyNote { applied: at(9).index, reached: at(6).index, unfinished: Some(at(7)) };
-        let stored = include_bytes!("apply_note.bin");
-        assert_eq!(&note.encode(DIRECTORY), stored);
-        let dir = tempfile::tempdir().expect("a directory");
-        let read = |bytes: &[u8], directory| {
-            std::fs::write(dir.path().join(APPLY_NOTE_FILE), bytes).expect("a file");
-            ApplyNote::read(&RealDisk, dir.path(), directory)
-        };
-        assert_eq!((read(stored, DIRECTORY), read(stored, DirectoryId(12))), (Some(note), None));
-        for place in 0..FILE_BYTES {
-            let mut damaged = *stored;
-            damaged[place] ^= 1;
-            assert_eq!((read(&damaged, DIRECTORY), read(&stored[..place], DIRECTORY)), (None, None));
-        }
-    }
-
-    #[test]
-    fn busy_host_writes_few_notes_and_its_next_start_notes_each_later_entry() {
-        let (dir, group) = (tempfile::tempdir().expect("a directory"), GroupId::new(1));
-        let snapshots = SnapshotStore::open(Arc::new(RealDisk), dir.path(), group).expect("a store");
-        let start = |log_end| {
-            let mut writer = NoteWriter::open((Arc::new(RealDisk), dir.path().into()), DIRECTORY, at(log_end).index);
-            writer.iter_mut().for_each(|it| it.begin_run((1.into(), group), LogIndex::ZERO, Some(Arc::default())));
-            writer.expect("a real disk keeps notes")
-        };
-        // Returns whether the entry got a note. Each takes ten microseconds, and entry 100 000 ends the process.
-        let apply = |writer: &mut NoteWriter, index: u64| {
-            let (before, now) = (at(index - 1).index, Time::ZERO.after(Duration::from_micros(10 * index)));
-            let Some(batch) = writer.begin_batch((before, at(index).index), now, &snapshots) else { return false };
-            if batch.has_each_entry {
-                writer.begin_entry(&batch, before, at(index));
-            }
-            if index < 100_000 {
-                writer.end_batch(&batch, at(index).index);
-            }
-            batch.has_each_entry
-        };
-        let found = || ApplyNote::read(&RealDisk, dir.path(), DIRECTORY).expect("a note");
-        let mut writer = start(0);
-        assert_eq!((1..=100_000).filter(|index| apply(&mut writer, *index)).count(), 62);
-        assert!(found().unfinished.is_none() && found().applied.get() > 99_500, "{:?}", found());
-
-        let mut writer = start(100_000);
-        (1..=100_000).for_each(|index| _ = apply(&mut writer, index));
-        assert_eq!((found().unfinished, found().applied), (Some(at(100_000)), at(99_999).index));
-
-        apply(&mut start(100_000), 1);
-        assert_eq!(
-            found(),
-            ApplyNote { applied: at(99_999).index, reached: at(1).index, unfinished: Some(at(100_000)) }
-        );
-    }
-}
+mod tests;

@@ -46,6 +46,11 @@ impl HostBudget {
         self.notes_spent_us.fetch_update(Ordering::Relaxed, Ordering::Relaxed, spend).is_ok()
     }
 
+    /// Pays for notes that are written already.
+    pub(super) fn owe_for_notes(&self, notes: u64) {
+        self.notes_spent_us.fetch_add(notes.min(Self::NOTES_SAVED_MAX) * Self::NOTE_SPACING_US, Ordering::Relaxed);
+    }
+
     /// Returns when the caller may begin an automatic check.
     pub(crate) fn reserve_check(&self, now: Time) -> Time {
         let after = |next_us| Some(now.max(Time::from_micros(next_us)).after(Self::CHECK_SPACING).as_micros());

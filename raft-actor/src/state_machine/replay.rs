@@ -50,6 +50,7 @@ impl LoadedMachineProgress {
             limit: None,
             notes: None,
             halts_at_panic: false,
+            failing_handlers: None,
             snapshots,
             saves_here: true,
             guard,

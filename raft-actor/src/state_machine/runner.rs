@@ -1,5 +1,6 @@
 //! A state machine with its sessions, snapshots and views: applies entries and answers queries.
 
+use std::any::type_name;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +11,6 @@ use super::actor::{
 };
 use super::command::{self, LeaderStamp, SessionHeader};
 use super::guard::{SaveAtStop, StateGuard, Verdict, repair};
-use super::nesting::UnknownInnerCommand;
 use super::on_disk::preamble::PreambleEntry;
 use super::on_disk::{self, DamageReporter, MachineError, StateOwner, StoredRecordTracker};
 use super::queries::{run_encoded_query, run_query, topic_of};
@@ -24,7 +24,7 @@ use super::supervision::{Fork, Handlers, mark};
 use super::variants::{ProbeDecoder, VariantRecorder};
 use super::waiters::Waiters;
 use super::{ApplyContext, ApplyLimit, Digest, DueAlarm, QueryContext, ReadRequests, StateMachine, Versions, alarm};
-use crate::callers::{AnswerSink, CannotApplyCause, Failure, StopReason, UndecodableEntry};
+use crate::callers::{AnswerSink, Failure, StopReason};
 use crate::clock::Clock;
 use crate::encoding::bytes_to_remember;
 use crate::history::IndexGaps;
@@ -33,8 +33,11 @@ use crate::state_machine::views::{ViewPublisher, Views};
 
 mod batch;
 mod guarded;
+mod halt_reason;
 mod keyed;
 mod supervised;
+
+use halt_reason::HaltReason;
 
 /// The user's state machine, with its sessions, snapshots and views.
 pub(super) struct MachineRunner<S: StateMachine> {
@@ -232,6 +235,9 @@ impl<S: StateMachine> MachineRunner<S> {
         // Decode the command from the log's bytes even on the node that encoded it. If the encoding loses something,
         // all members then still apply the same command.
         let entry = command;
+        if self.handlers.as_mut().is_some_and(|it| !it.begin_command(position.index, entry, type_name::<S>())) {
+            return Ok(());
+        }
         let command = framed.command.map(|stored| self.decode(position.index, stored)).transpose().map_err(poison)?;
         if let Some((_, stamp)) = &framed.once {
             self.time_ms = self.time_ms.max(stamp.time_ms);
@@ -432,6 +438,10 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
         self.limit.as_deref_mut()
     }
 
+    fn note_rehearsal(&mut self) -> Option<super::apply_note::HandlerNotes> {
+        self.notes.as_mut()?.begin_rehearsal(self.clock.now(), &self.snapshots)
+    }
+
     fn prefetch(&self) {
         prefetch::value(self);
     }
@@ -563,25 +573,4 @@ fn damage_reporter(feedback: &MachineReportRecipients) -> DamageReporter {
     DamageReporter(Arc::new(move |error| {
         node.do_send(StateMachineStopped::Failed(StopReason::Machine(Arc::new(error))))
     }))
-}
-
-/// Why the state machine applies no more entries.
-enum HaltReason {
-    /// It cannot go past an entry, but its member goes on.
-    Poison(Box<UndecodableEntry>),
-    /// The state machine's own storage failed.
-    Failed(MachineError),
-}
-
-impl HaltReason {
-    fn undecodable(index: LogIndex, error: String) -> Self {
-        Self::Poison(Box::new(UndecodableEntry::new(CannotApplyCause::Undecodable, index, error)))
-    }
-
-    fn of_apply(index: LogIndex, error: std::io::Error) -> Self {
-        match error.downcast::<UnknownInnerCommand>() {
-            Ok(unknown) => Self::undecodable(index, unknown.to_string()),
-            Err(source) => Self::Failed(MachineError::Apply { index, source }),
-        }
-    }
 }

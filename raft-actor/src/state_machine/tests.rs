@@ -232,6 +232,7 @@ fn parts(node: &Addr<FakeNode>, applied: LogIndex, snapshots: SnapshotStore) -> 
         limit: None,
         notes: None,
         halts_at_panic: false,
+        failing_handlers: None,
         snapshots,
         saves_here: false,
         feedback,

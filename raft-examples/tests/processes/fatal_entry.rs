@@ -431,6 +431,23 @@ fn endless_loop_is_dropped_without_a_proof() {
 }
 
 #[test]
+fn entry_that_a_plain_recovery_has_kept_is_named_and_dropped() {
+    let mut site = Site::found("abort", kv::STEADY_TIMEOUT_MS);
+    let at = eventually("a node leads", || site.cluster.leader());
+    assert!(!site.write(at, FATAL));
+    site.cluster.nodes.iter_mut().for_each(Process::kill);
+    let data_dir = site.data_dir(at);
+    run_expecting_success(&["recover", "--data-dir", &data_dir, "--yes"]);
+    site.start(at, &["--join"]);
+    assert!(!site.cluster.nodes[at].exited().success());
+    let refusal = site.refusal(at);
+    let index = refusal.rsplit_once("--without-proof ").unwrap_or_else(|| panic!("{refusal}")).1.trim();
+    run_expecting_success(&["recover", "--data-dir", &data_dir, "--fatal-entry", "--without-proof", index, "--yes"]);
+    site.start(at, &["--join"]);
+    site.await_words(at, &["a", "b", "c"]);
+}
+
+#[test]
 fn host_of_entities_is_sent_to_the_salvage() {
     let dir = TempDir::new().expect("a temporary directory");
     fs::write(dir.path().join("program"), "bank\nentities").expect("a file");

@@ -20,10 +20,12 @@ use crate::fatal_entry::end_process;
 use crate::kv;
 use crate::raftctl::{expect_failure_on, expect_success_on, json_output, run_expecting_failure, run_expecting_success};
 
-/// `panic`, `abort` or `corrected`. The build that aborts is not supervised.
+/// `panic`, `abort`, `overflow`, `hang` or `corrected`. The build `abort` of entities is not supervised.
 const BUILD: &str = "PANICS_BUILD";
 const ACCOUNTS: usize = 12;
 const SHARDS: u32 = 4;
+/// A credit with this number is sent to account 1, and not set as a timer.
+const SENT: u8 = 9;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Account {
@@ -77,7 +79,13 @@ impl Update<Credit> for Account {
 
 impl Update<CreditLater> for Account {
     fn update(&mut self, CreditLater(credits): CreditLater, ctx: &mut ApplyContext<'_>) {
-        credits.into_iter().for_each(|credit| self.later.set(credit, Duration::ZERO, ctx));
+        for credit in credits {
+            if credit.number == SENT {
+                ctx.send::<Self>("1", credit);
+            } else {
+                self.later.set(credit, Duration::ZERO, ctx);
+            }
+        }
     }
 }
 
@@ -104,10 +112,14 @@ fn serve(has_entities: bool) -> bool {
         let balance = async |bank: Entities<Bank>, name: Path<String>| -> actix_web::Result<_> {
             Ok(Json(bank.entity::<Account>(&*name).ask(Balance).await?))
         };
+        let later = async |bank: Entities<Bank>, name: Path<String>, body: Json<CreditLater>| -> actix_web::Result<_> {
+            Ok(Json(bank.entity::<Account>(&*name).call(body.0).await?))
+        };
         let aborts = std::env::var(BUILD).is_ok_and(|build| build == "abort");
         let options = if aborts { EntityOptions::new(SHARDS) } else { EntityOptions::new(SHARDS).supervised() };
         let server = Server::entities::<Bank>("bank", options);
-        let server = server.routes(move |app| app.service(web::resource("/bank/{name}").post(transfer).get(balance)));
+        let server =
+            server.routes(move |app| app.service(web::resource("/bank/{name}").post(transfer).get(balance).put(later)));
         let (config, options) = server.read_config(args, Vec::new()).expect("valid");
         runtime.block_on(server.run_config(config, options, None)).expect("it runs until it is stopped");
     } else {
@@ -260,6 +272,85 @@ fn raftctl_drops_a_timer_that_panics() {
     assert!(expect_failure_on(client, &["drop-timer"]).contains("no timer fails"));
 }
 
+/// Restarts the only node until it names this handler, and then with the option that lets it fail.
+fn let_handler_fail(cluster: &mut ProcessCluster, name: &str) {
+    let node = &mut cluster.nodes[0];
+    let id = eventually("a start names the handler", || {
+        if !node.is_running() {
+            node.kill();
+            node.restart();
+        }
+        let printed = node.printed();
+        let line = printed.lines().find(|line| line.contains(&format!("it rehearsed {name}")))?;
+        Some(line.split_once("(--fail-handler) ")?.1[..12].to_owned())
+    });
+    node.kill();
+    node.set("--fail-handler", id).restart();
+}
+
+#[test]
+fn timer_that_overflows_the_stack_is_dropped_without_a_new_build() {
+    if serve(false) {
+        return;
+    }
+    let mut cluster = start("panics::timer_that_overflows_the_stack_is_dropped_without_a_new_build", 1, "overflow");
+    let client = cluster.clients[0].clone();
+    client.served("GET", "/account", "", &[]);
+    drop(client.send("POST", "/account", br#"[{"number":1,"is_unlucky":true}]"#));
+    let_handler_fail(&mut cluster, "the timer");
+    eventually("the status names the timer", || client.status().ok().filter(|its| its["failing_timer"].is_string()));
+    expect_success_on(&client, &["drop-timer", "--timeout", "1m"]);
+    cluster.terminate(0);
+    let args = cluster.args(0);
+    cluster.nodes[0].restart_with(args);
+    assert_eq!(client.served("POST", "/account", r#"[{"number":2,"is_unlucky":false}]"#, &[]).status, 200);
+    eventually("only the new timer fires", || (client.served("GET", "/account", "", &[]).text == "1").then_some(()));
+}
+
+#[test]
+fn message_that_overflows_the_stack_is_dropped_without_a_new_build() {
+    if serve(true) {
+        return;
+    }
+    let mut cluster = start("panics::message_that_overflows_the_stack_is_dropped_without_a_new_build", 1, "overflow");
+    let client = cluster.clients[0].clone();
+    audit(&client);
+    drop(client.send("PUT", "/bank/0", json!([{ "number": SENT, "is_unlucky": true }]).to_string().as_bytes()));
+    let_handler_fail(&mut cluster, "a message of the entity account \"1\"");
+    assert_eq!(balance(&client, 1), 0);
+    eventually("it is set aside", || expect_success_on(&client, &["messages"]).contains("panicked").then_some(()));
+    eventually("it is dropped", || {
+        expect_success_on(&client, &["messages", "drop", "--to", "1"]);
+        (!expect_success_on(&client, &["messages"]).contains("panicked")).then_some(())
+    });
+    cluster.terminate(0);
+    let args = cluster.args(0);
+    cluster.nodes[0].restart_with(args);
+    audit(&client);
+    assert_eq!((transfer(&client, 0, 1, false), audit(&client)[1]), (Outcome::Done, 1));
+}
+
+#[test]
+fn leader_whose_rehearsal_hangs_says_that_it_is_slow_and_hands_over() {
+    if serve(false) {
+        return;
+    }
+    let mut cluster = start("panics::leader_whose_rehearsal_hangs_says_that_it_is_slow_and_hands_over", 3, "hang");
+    let hung = cluster.await_leader();
+    for other in (0..3).filter(|other| *other != hung) {
+        cluster.terminate(other);
+        restart(&mut cluster, other, "corrected");
+        cluster.clients[other].served("GET", "/health/ready", "", &[]);
+    }
+    let client = cluster.clients[hung].clone();
+    expect_success_on(&client, &["transfer", &(hung + 1).to_string(), "--timeout", "1m"]);
+    drop(client.send("POST", "/account", br#"[{"number":1,"is_unlucky":true}]"#));
+    let other = &cluster.clients[(hung + 1) % 3];
+    eventually("a corrected node fires the timer", || {
+        other.send("GET", "/account", b"").ok().filter(|answer| answer.text == "1")
+    });
+}
+
 #[test]
 fn hosts_skip_a_call_that_aborts_and_other_shards_lose_nothing() {
     if serve(true) {
@@ -292,7 +383,7 @@ fn hosts_skip_a_call_that_aborts_and_other_shards_lose_nothing() {
         let command = ["recover", "--fatal-entry", "--without-proof", index, "--group", &group, "--data-dir", dir];
         let rest = ["--yes", "--json", "--evidence", &files[0], &files[1], &files[2]];
         let done: Value = serde_json::from_str(&run_expecting_success(&[&command[..], &rest].concat())).expect("JSON");
-        assert_eq!(done["dropped"].to_string(), format!("[{index}]"));
+        assert_eq!(done["dropped"][0].to_string(), index);
     }
     cluster.nodes.iter_mut().for_each(Process::restart);
     assert_eq!(audit(&node), before);

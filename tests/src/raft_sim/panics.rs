@@ -1,5 +1,5 @@
 //! The runs of `--mistakes --panics`: a supervised program whose old build panics in calls, timers and messages, and whose new build
-//! does not. Amid the faults, an operator upgrades, rolls back, and moves shards.
+//! does not. Amid the faults, an operator upgrades, rolls back, moves shards, and replaces disks.
 //!
 //! The checks see only what callers are told, and what the members answer.
 
@@ -9,7 +9,7 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use raft_actor::HostBuilder;
-use raft_actor::consensus::{NodeId, Settings};
+use raft_actor::consensus::{GroupId, NodeId, Settings};
 use raft_simulator::programs::{NoMachine, World};
 use raft_simulator::{Failure, FaultKind, Report, SimCluster, SimRng, Violation};
 
@@ -74,6 +74,8 @@ struct Operator<'a> {
     chance: SimRng,
     seen: Rc<RefCell<Seen>>,
     payments: u64,
+    /// The servers with new disks, and when to ask for their addition again.
+    replaced: BTreeMap<NodeId, Duration>,
 }
 
 /// Runs the cluster of this seed. If `traced`, every event goes to standard output.
@@ -87,16 +89,13 @@ pub(super) fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>>
         ..Settings::default()
     };
     let cluster = SimCluster::<NoMachine>::of(run.nodes).settings(settings).work_takes_no_time(run.no_time);
-    let (mut faults, has_entities) = (run.planned(), run.entities);
-    // No operator changes the members or replaces a disk here.
-    faults
-        .retain(|fault| !matches!(fault.kind, FaultKind::BitFlip | FaultKind::WipedDisk | FaultKind::MembershipChange));
+    let (faults, has_entities) = (run.planned(), run.entities);
     if traced { cluster.traced() } else { cluster }.run_program(run.seed, |world| {
         let mut operator = Operator::install(world, chance, has_entities);
         operator.pay_until(Outcome::Paid)?;
         operator.pay_until(Outcome::Panicked)?;
         operator.world.add_faults(&faults, operator.world.now());
-        operator.work_amid_faults(run.lasting)?;
+        operator.work_amid_faults(run.lasting, run.faults.contains(FaultKind::WipedDisk))?;
         operator.heal(has_entities)
     })
 }
@@ -124,7 +123,7 @@ impl<'a> Operator<'a> {
         };
         world.keep_default_state_checks();
         world.install_program(Box::new(program), &[]);
-        Self { world, chance, seen, payments: 0 }
+        Self { world, chance, seen, payments: 0, replaced: BTreeMap::new() }
     }
 
     fn spawn(&mut self, node: NodeId, request: impl AsyncFnOnce(Rc<Process>, Rc<RefCell<Seen>>) + 'static) {
@@ -165,7 +164,7 @@ impl<'a> Operator<'a> {
         }
     }
 
-    fn work_amid_faults(&mut self, duration: Duration) -> Result<(), Violation> {
+    fn work_amid_faults(&mut self, duration: Duration, loses_disks: bool) -> Result<(), Violation> {
         let ticks = (duration.as_millis() / TICK.as_millis()) as u64;
         let (upgrades_from, rollback_parts) =
             (self.chance.between(0..=ticks), *self.chance.pick(&[0, 200_000, 500_000]));
@@ -180,26 +179,59 @@ impl<'a> Operator<'a> {
                 self.install_build(node, !is_rollback);
             } else if self.chance.happens(30_000) {
                 self.spawn(node, async move |process, _| process.move_shard(tick as u32, node, other).await);
+            } else if loses_disks && self.chance.happens(20_000) && self.world.can_spare(node) {
+                self.replace_disk(node);
             }
             self.pause()?;
         }
         Ok(())
     }
 
+    fn replace_disk(&mut self, node: NodeId) {
+        self.world.join_with_new_disk(node);
+        self.replaced.insert(node, self.world.now());
+    }
+
+    /// Replaces the disks with which servers refuse to start, and asks the cluster to add each new one.
+    fn add_new_disks(&mut self) {
+        for node in self.world.ids() {
+            if self.world.is_lost(node) {
+                self.replace_disk(node);
+            }
+        }
+        let now = self.world.now();
+        for (node, _) in self.replaced.clone().into_iter().filter(|(_, ask_at)| *ask_at <= now) {
+            let first = self.world.observe_group(GroupId::new(1));
+            let Some(latest) = first.configurations.last() else { continue };
+            let is_member = latest.is_member(node);
+            if first.complete.contains(&node) && is_member && latest.is_settled() && first.configurations.len() == 1 {
+                self.replaced.remove(&node);
+                continue;
+            }
+            self.replaced.insert(node, now + Duration::from_millis(700));
+            let (asked, is_old_disk) = (self.any_node(), latest.is_voter(node) && !first.complete.contains(&node));
+            self.spawn(asked, async move |process, _| process.add_again(node, is_old_disk).await);
+        }
+    }
+
     /// Ends the faults, checks that one corrected member is enough, and then that a corrected cluster finishes all waiting work.
     fn heal(&mut self, has_entities: bool) -> Result<(), Violation> {
         self.world.heal_all();
+        self.world.restart_damaged_servers();
         self.wait_for("cluster_heals", |operator| {
             operator.world.is_calm() && operator.world.ids().into_iter().all(|node| operator.world.is_up(node))
         })?;
         let nodes = self.world.ids();
+        // A member that has lost entries cannot lead.
+        let is_whole = self.replaced.is_empty() && nodes.iter().all(|node| self.world.can_spare(*node));
         for (count, node) in nodes.iter().enumerate() {
             self.install_build(*node, true);
             // A shard has only three members.
-            if !has_entities || count + 3 >= nodes.len() {
+            if (is_whole && (!has_entities || count + 3 >= nodes.len())) || count + 1 == nodes.len() {
                 self.pay_until(Outcome::Paid)?;
             }
         }
+        self.wait_for("new_disks_are_added", |operator| operator.replaced.is_empty())?;
         // Every payment has ended by then.
         (0..60).try_for_each(|_| self.pause())?;
         let finished = Rc::new(RefCell::new(BTreeSet::new()));
@@ -226,6 +258,7 @@ impl<'a> Operator<'a> {
     }
 
     fn pause(&mut self) -> Result<(), Violation> {
+        self.add_new_disks();
         self.world.run_for(TICK)?;
         self.seen.borrow_mut().violation.take().map_or(Ok(()), Err)
     }

@@ -47,6 +47,15 @@ pub(super) enum Cause {
 }
 
 impl Cause {
+    /// A result that was set aside is tried again as a message, so both have one name.
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Call => "a call",
+            Self::Timer => "a timer",
+            Self::Message | Self::Cycle(_) | Self::Result => "a message",
+        }
+    }
+
     /// Returns how many times its limit the handler may fill a queue to.
     pub(super) fn allowance(self) -> u64 {
         match self {

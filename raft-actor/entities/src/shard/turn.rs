@@ -92,8 +92,10 @@ impl<'a, 'b> Turn<'a, 'b> {
     }
 
     fn run(&mut self, name: &'static str, key: &str, handler: &mut Handler<'_>) -> Result<(), Refusal> {
+        let cause = self.cause;
+        let work = || format!("{} of the entity {name} {:?}", cause.name(), format!("{key:.200}"));
         let (has_panicked, drops_timer) =
-            (!self.entry.begin_handler(self.handled as u16), std::mem::take(&mut self.drops_timer));
+            (!self.entry.begin_handler(self.handled as u16, &work), std::mem::take(&mut self.drops_timer));
         if has_panicked && !drops_timer {
             self.handled += 1;
             return Err(Refusal::Panicked);

@@ -36,6 +36,7 @@ pub(crate) struct MoreOptions {
     commands_version: Option<u32>,
     check_state_every: Option<Duration>,
     accept_replay: Option<String>,
+    fail_handler: Option<String>,
     /// The number of threads of each node for shards.
     threads: usize,
     pub(crate) http: HttpOptions,
@@ -67,6 +68,7 @@ impl MoreOptions {
         let host =
             self.commands_version.into_iter().fold(self.snapshots.apply_to(host), HostBuilder::commands_version_max);
         let host = self.accept_replay.as_deref().into_iter().fold(host, HostBuilder::accept_replay);
+        let host = self.fail_handler.as_deref().into_iter().fold(host, HostBuilder::fail_handler);
         self.check_state_every.into_iter().fold(host, HostBuilder::check_state_every)
     }
 }
@@ -164,6 +166,7 @@ impl ValidatedConfig {
             check_state_every: typed(options::CHECK_STATE_EVERY)
                 .and_then(|time| options::parse_check_interval(time).ok()?),
             accept_replay: typed(options::ACCEPT_REPLAY).map(str::to_owned),
+            fail_handler: typed(options::FAIL_HANDLER).map(str::to_owned),
             http_as_typed: typed("http").map(str::to_owned),
             app: typed(options::APP).map(options::parse_listen_address).transpose().map_err(std::io::Error::other)?,
             app_base: typed(options::APP_BASE).and_then(|port| port.parse().ok()),

@@ -53,6 +53,7 @@ pub enum Command {
 pub(crate) const COMMANDS_VERSION: &str = "commands-version";
 pub(crate) const CHECK_STATE_EVERY: &str = "check-state-every";
 pub(crate) const ACCEPT_REPLAY: &str = "accept-replay";
+pub(crate) const FAIL_HANDLER: &str = "fail-handler";
 pub(crate) const HOST_THREADS: &str = "host-threads";
 pub(crate) const HTTP_IDLE_TIMEOUT: &str = "http-idle-timeout";
 pub(crate) const APP: &str = "app";
@@ -82,6 +83,15 @@ pub(crate) fn parse_check_interval(text: &str) -> Result<Option<std::time::Durat
 /// Longer than the pools of common clients and proxies keep a connection, which is up to ten minutes.
 pub(crate) const HTTP_IDLE_TIMEOUT_DEFAULT: &str = "11m";
 
+fn parse_handler_ids(text: &str) -> Result<String, &'static str> {
+    let is_id = |id: &str| id.len() == 12 && id.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'));
+    if text.split(',').all(is_id) {
+        Ok(text.to_owned())
+    } else {
+        Err("an id has 12 hex digits; copy it from the node's log")
+    }
+}
+
 /// Parses `--http-idle-timeout`.
 pub(crate) fn parse_idle_timeout(text: &str) -> Result<std::time::Duration, String> {
     crate::input::parse_time_within(text, "1s", "1d")
@@ -103,13 +113,15 @@ pub(crate) fn command_line(
     let check = option(CHECK_STATE_EVERY, "TIME", help).default_value("auto").value_parser(parse_check_interval);
     let help = "Go on although the replay of the log gives other results than this build got; the node's refusal names the build";
     let accept = option(ACCEPT_REPLAY, "BUILD", help);
+    let help = "Treat a handler that aborts or hangs as if it panicked; the start of a supervised leader names its id";
+    let fail = option(FAIL_HANDLER, "ID,..", help).value_parser(parse_handler_ids);
     let help = "Threads for HTTP, and as many for the shards of entities [default: half of the cores, shared by the nodes of dev; \
                 one for --http, unless the program asks for more]";
     let threads = option(HOST_THREADS, "N", help).value_parser(value_parser!(u16).range(1..=256));
     let help = "How long an HTTP connection without a request stays open; keep it above that time of your proxy and your clients";
     let idle = option(HTTP_IDLE_TIMEOUT, "TIME", help).default_value(HTTP_IDLE_TIMEOUT_DEFAULT);
     let own = own_names(add_own);
-    let mut later = vec![accept, threads, idle.value_parser(parse_idle_timeout)];
+    let mut later = vec![accept, fail, threads, idle.value_parser(parse_idle_timeout)];
     later.retain(|option| own.iter().all(|name| Some(name.as_str()) != option.get_long()));
     let app = option(APP, "HOST:PORT", "Address on which this node serves the application's clients");
     let app = app.required(true).value_parser(parse_listen_address);

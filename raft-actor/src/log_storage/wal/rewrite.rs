@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use litemap::LiteMap;
-use raft_actor_core::{Configuration, GroupId, HardState, LogIndex, LogPosition};
+use raft_actor_core::{GroupId, HardState, LogIndex, LogPosition, Payload};
 
 use super::active_segment::{ActiveSegment, SegmentContinuation, encode_first_batch, too_large};
 use super::batch::RecordContentFields;
@@ -36,10 +36,8 @@ pub(crate) struct KeptGroup<'a> {
     pub(crate) source: (&'a SalvagedLog, &'a SalvagedGroup),
     /// The last entry of the old log that the new one contains.
     pub(crate) through: LogIndex,
-    /// A configuration to append after the kept entries, in the term of the hard state.
-    pub(crate) configuration: Option<Configuration>,
-    /// The index of a command, and the bytes to store in its place.
-    pub(crate) replaced: Option<(LogIndex, Vec<u8>)>,
+    /// An entry to append after the kept ones, in the term of the hard state.
+    pub(crate) added: Option<Payload>,
 }
 
 /// The header fields and the payload of a record for the rewritten log.
@@ -116,8 +114,8 @@ impl SegmentWriter {
 }
 
 impl KeptGroup<'_> {
-    /// Returns the term and index of the configuration entry that is appended after the kept entries.
-    fn added_configuration_position(&self) -> LogPosition {
+    /// Returns the term and index of the entry that is appended after the kept entries.
+    fn added_position(&self) -> LogPosition {
         LogPosition::new(self.hard_state.term, self.through.next())
     }
 
@@ -134,8 +132,10 @@ impl KeptGroup<'_> {
             let position = remains.position_at(index).ok_or("an entry is kept that is not there")?;
             shape.append(position, remains.configuration_at(index).cloned())?;
         }
-        if let Some(configuration) = &self.configuration {
-            shape.append(self.added_configuration_position(), Some(configuration.clone()))?;
+        match &self.added {
+            Some(Payload::Configuration(added)) => shape.append(self.added_position(), Some((**added).clone()))?,
+            Some(_) => shape.append(self.added_position(), None)?,
+            None => {}
         }
         Ok(shape)
     }
@@ -156,7 +156,6 @@ impl KeptGroup<'_> {
             let offset = place.location.offset;
             let changed = || damage_error(&segment.path, u64::from(offset), "a record changed while it was read");
             let (header, payload) = scanner.record(offset)?.ok_or_else(changed)?;
-            let payload = self.replaced.as_ref().filter(|(at, _)| *at == index).map_or(payload, |(_, other)| other);
             let RecordHeader { kind, flags, group, term, index, .. } = header;
             next.add((
                 RecordContentFields { kind, flags: (flags & !LAST) | MOVED, group, term, index },
@@ -164,14 +163,17 @@ impl KeptGroup<'_> {
             ))?;
             open = Some((place.segment, scanner));
         }
-        if let Some(configuration) = &self.configuration {
-            let LogPosition { term, index } = self.added_configuration_position();
+        if let Some(added) = &self.added {
+            let LogPosition { term, index } = self.added_position();
             let (group, term, index) = (id.get(), term.get(), index.get());
-            let encoded = encode_to_vec(configuration).expect("a configuration is plain data");
-            next.add((
-                RecordContentFields { kind: RecordKind::Configuration, flags: MOVED, group, term, index },
-                encoded,
-            ))?;
+            let (kind, encoded) = match added {
+                Payload::Configuration(added) => {
+                    (RecordKind::Configuration, encode_to_vec(added).expect("it is plain data"))
+                }
+                Payload::Command(command) => (RecordKind::Command, command.to_vec()),
+                Payload::Noop => (RecordKind::Noop, Vec::new()),
+            };
+            next.add((RecordContentFields { kind, flags: MOVED, group, term, index }, encoded))?;
         }
         Ok(())
     }

@@ -13,9 +13,13 @@ impl Member {
         if let Some(due) = self.parts.rehearsals().advance(cx, leader) {
             self.parts.machine_alarm().on_proposed(cx, &self.log_time, due, false);
         }
+        if self.parts.rehearsals().is_asked {
+            self.speed.rehearses_since.get_or_insert(turn.now);
+        }
     }
 
     pub(super) fn on_rehearsed(&mut self, rehearsed: Rehearsed, turn: &mut Turn) {
+        self.speed.rehearses_since = None;
         let cx = context!(self, turn);
         let leader =
             Leader { proposals: &mut self.proposals, log_time: &mut self.log_time, queue: &self.links.handles.queue };

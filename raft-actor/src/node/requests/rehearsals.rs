@@ -35,7 +35,7 @@ pub(crate) struct Rehearsals {
     alarm: Option<DueAlarm>,
     running: Option<Running>,
     /// Whether the state machine has yet to answer, perhaps about commands that were given up.
-    is_asked: bool,
+    pub(in crate::node) is_asked: bool,
     is_fork_wrong: bool,
     has_role_changed: bool,
     pub(in crate::node) failing: FailingHandlers,

@@ -15,6 +15,8 @@ use crate::node::context::PartContext;
 /// How long an idle disk and an idle state machine still count as slow. Nothing shows that they have recovered.
 const DISK_VALID_FOR: Duration = Duration::from_secs(10);
 const MACHINE_VALID_FOR: Duration = Duration::from_secs(2);
+/// A shorter rehearsal does not count, because the next leader would have to rehearse as well.
+const STUCK_REHEARSAL: Duration = Duration::from_secs(5);
 
 /// How long the committed entries of this member wait for its state machine.
 pub(in crate::node) struct OwnSpeed {
@@ -22,6 +24,8 @@ pub(in crate::node) struct OwnSpeed {
     timed: Option<LogIndex>,
     machine: WorkTimer,
     check_at: Time,
+    /// When the state machine was asked for a rehearsal that it has not answered. It commits nothing meanwhile, so no entry waits.
+    pub(in crate::node) rehearses_since: Option<Time>,
     /// The end of the log with which this member was started.
     replays_through: LogIndex,
     /// What the core was last told.
@@ -33,7 +37,15 @@ pub(in crate::node) struct OwnSpeed {
 impl OwnSpeed {
     pub(in crate::node) fn new(raft: &Raft, log_counters: Arc<LogCounters>) -> Self {
         let (machine, replays_through) = (WorkTimer::default(), raft.log().last().index);
-        Self { timed: None, machine, check_at: Time::ZERO, replays_through, is_far_behind: false, log_counters }
+        Self {
+            timed: None,
+            machine,
+            check_at: Time::ZERO,
+            rehearses_since: None,
+            replays_through,
+            is_far_behind: false,
+            log_counters,
+        }
     }
 
     /// Follows the state machine at the end of a turn. From time to time, returns true if something seems slow.
@@ -57,14 +69,18 @@ impl OwnSpeed {
     /// Returns how slow the disk and the state machine are, as far as that is known.
     pub(super) fn sample(&self, cx: &PartContext<'_>) -> SpeedReport {
         let disk = self.log_counters.sync_timer().delay(cx.now, DISK_VALID_FOR);
-        let machine = self.machine.delay(cx.now, MACHINE_VALID_FOR);
+        let machine = self.machine.delay(cx.now, MACHINE_VALID_FOR).max(self.stuck_for(cx.now));
         SpeedReport { disk, machine, declines_for: Duration::ZERO }
     }
 
     /// Returns whether the disk or the state machine has worked slowly since the last sample.
     pub(super) fn is_slow_now(&self, cx: &PartContext<'_>) -> bool {
         let timers = [*self.log_counters.sync_timer(), self.machine];
-        timers.iter().any(|timer| timer.delay(cx.now, SAMPLE_EVERY) >= NOTICED)
+        timers.iter().any(|timer| timer.delay(cx.now, SAMPLE_EVERY) >= NOTICED) || !self.stuck_for(cx.now).is_zero()
+    }
+
+    fn stuck_for(&self, now: Time) -> Duration {
+        self.rehearses_since.map(|since| now.since(since)).filter(|time| *time >= STUCK_REHEARSAL).unwrap_or_default()
     }
 
     /// Tells the core whether the state machine is far behind. Call this before an input that can make the member campaign.

@@ -42,7 +42,14 @@ fn evidence(node: u64, last: LogPosition, applied: u64, unfinished: Option<LogPo
         entry: index(302),
         record: ApplyRecord { directory: DirectoryId(node * 11), applied: LogIndex::ZERO, limit: last, stop: None },
         later_members: Vec::new(),
-        groups: vec![Progress { group: GROUP, last, applied: index(applied), unfinished }],
+        groups: vec![Progress {
+            group: GROUP,
+            term: last.term,
+            configured_at: index(1),
+            last,
+            applied: index(applied),
+            unfinished,
+        }],
     }
 }
 
@@ -71,11 +78,7 @@ fn cut_lists_the_entries_of_all_members_and_keeps_those_before() {
     note(&disk, 301, Some(at(3, 302)));
     let dropped = drop_entry(&disk, &UnprovenEntry::new(index(302)), &others).expect("it is allowed");
     assert_eq!(dropped.dropped, Some((index(302), index(310))));
-    let (_, groups) = open_directory(&disk, DATA);
-    assert_eq!(
-        (groups[0].1.log.last(), groups[0].1.log.term_at(index(301))),
-        (LogPosition::new(NEXT_TERM, index(302)), Some(Term::new(3)))
-    );
+    assert_serves_through(&disk, 301);
 }
 
 #[test]
@@ -132,14 +135,16 @@ fn contents(disk: &SimDisk) -> Vec<(HardState, Vec<Entry>)> {
 }
 
 #[test]
-fn host_with_several_groups_changes_only_that_entry_even_if_it_crashes() {
+fn host_with_several_groups_changes_only_the_end_of_that_group_even_if_it_crashes() {
     let (whole, entry, others) = (disk_of(2), UnprovenEntry::new(index(302)), [plain(2), plain(3)]);
     let unknown = CutRefusal::GroupUnknown { index: index(302), groups: BTreeSet::new() };
     assert_eq!(lost(&whole, 302, &[], &others), Err(unknown));
     note(&whole, 301, Some(at(3, 302)));
     plain(1).store(whole.process().as_ref(), Path::new(DATA), &evidence_file(NODE)).expect("evidence");
     let (identity, mut expected) = (open_directory(&whole.fork(), DATA).0, contents(&whole));
-    expected[0].1[301].payload = Payload::Command(mark::entry(&[], FATAL));
+    let marked = Entry { position: at(4, 302), payload: Payload::Command(mark::entry(&[], FATAL)) };
+    expected[0].1.splice(301.., [marked]);
+    (expected[0].0.term, expected[0].0.vote) = (Term::new(4), Some(NODE));
     for changes in 0.. {
         let disk = whole.fork();
         let process = disk.process();
@@ -151,12 +156,15 @@ fn host_with_several_groups_changes_only_that_entry_even_if_it_crashes() {
             assert!(was_killed, "{outcome:?}");
             drop_entry(&disk, &entry, &others).unwrap_or_else(|error| panic!("crash {changes}: {error}"));
         }
-        assert!(contents(&disk) == expected && open_directory(&disk, DATA).0 == identity, "crash {changes}");
+        let mut found = contents(&disk);
+        // A rerun may spend one more term.
+        found[0].0.term = found[0].0.term.min(Term::new(if was_killed { 4 } else { 5 }));
+        assert!(found == expected && open_directory(&disk, DATA).0 == identity, "crash {changes}");
         if !was_killed {
             let DroppedEntries { dropped, recovery, other_members, .. } = outcome.expect("it is allowed");
             assert_eq!(
                 (dropped, recovery, other_members),
-                (Some((index(302), index(302))), None, [2.into(), 3.into()].into())
+                (Some((index(302), index(303))), None, [2.into(), 3.into()].into())
             );
             assert!(changes > 5, "there were {changes} changes");
             break;
@@ -167,9 +175,45 @@ fn host_with_several_groups_changes_only_that_entry_even_if_it_crashes() {
 #[test]
 fn entry_of_another_term_or_without_a_command_is_not_marked() {
     let (disk, entry) = (disk_of(2), UnprovenEntry::new(index(302)));
-    let before = contents(&disk);
+    let mut expected = contents(&disk);
+    (expected[0].0.term, expected[0].0.vote) = (Term::new(5), Some(NODE));
     drop_entry(&disk, &entry, &[evidence(2, at(4, 302), 301, Some(at(4, 302))), plain(3)]).expect("it is allowed");
-    assert!(contents(&disk) == before);
-    let no_command = Err(CutRefusal::NoCommand { node: NODE, index: index(1) });
-    assert_eq!(lost(&disk, 1, &[], &[evidence(2, at(3, 303), 0, Some(at(3, 1))), plain(3)]), no_command);
+    assert!(contents(&disk) == expected);
+    let first = [evidence(2, at(3, 303), 0, Some(at(3, 1))), plain(3)].map(|its| Evidence { entry: index(1), ..its });
+    assert_eq!(lost(&disk, 1, &[], &first), Err(CutRefusal::NoCommand { node: NODE, index: index(1) }));
+}
+
+#[test]
+fn evidence_of_another_drop_or_a_later_change_of_the_members_refuses_it() {
+    let (disk, mut other) = (disk_of(2), plain(3));
+    note(&disk, 301, Some(at(3, 302)));
+    let outdated = |at| Err(CutRefusal::Outdated { node: 3.into(), index: index(at) });
+    assert_eq!(lost(&disk, 302, &[], &[plain(2), Evidence { entry: index(500), ..plain(3) }]), outdated(500));
+    other.groups[0].configured_at = index(303);
+    assert_eq!(
+        lost(&disk, 302, &[], &[plain(2), other.clone()]),
+        Err(CutRefusal::MembersChanged { index: index(302) })
+    );
+    other.groups[0].group = 2.into();
+    let missing = CutRefusal::EvidenceMissing { index: index(302), nodes: [3.into()].into() };
+    assert_eq!(lost(&disk, 302, &[], &[plain(2), other]), Err(missing));
+}
+
+#[test]
+fn index_that_is_too_high_is_refused_or_can_be_corrected() {
+    let (disk, others) = (disk_of(1), [plain(2), plain(3)].map(|its| Evidence { entry: index(303), ..its }));
+    let noted = disk.fork();
+    note(&noted, 301, Some(at(3, 302)));
+    assert_eq!(lost(&noted, 303, &[], &others), Err(CutRefusal::EarlierEntry { node: NODE, index: index(302) }));
+    let cut = |at, others| drop_entry(&disk, &UnprovenEntry::new(index(at)), others).expect("it is allowed").dropped;
+    assert_eq!(cut(303, &others), Some((index(303), index(303))));
+    assert_eq!((cut(303, &[]), cut(302, &[])), (None, Some((index(302), index(303)))));
+    assert_serves_through(&disk, 301);
+}
+
+fn assert_serves_through(disk: &SimDisk, last: u64) {
+    let (identity, groups) = open_directory(disk, DATA);
+    let log = &groups[0].1.log;
+    assert_eq!((log.last().index, log.term_at(index(last))), (index(last + 1), Some(Term::new(3))));
+    assert_eq!(log.configuration().directories, [(NODE, identity.directory)].into());
 }

@@ -24,6 +24,7 @@ use super::ApplyContext;
 pub(crate) mod mark;
 mod rehearsal;
 mod silence;
+mod watch;
 
 pub(super) use rehearsal::{Fork, Rehearser};
 pub(crate) use rehearsal::{HandlerPanic, Purpose, Rehearse, Rehearsed};
@@ -31,6 +32,8 @@ pub(crate) use silence::is_rehearsing;
 
 /// An entry, and the number of a handler within it.
 type HandlerId = (LogIndex, u16);
+/// An entry, the field of its timer, and the type of that timer's message.
+type FiredTimer = (LogIndex, &'static str, &'static str);
 
 /// What a state machine and its runner tell each other about the handlers within commands.
 #[derive(Debug, Default)]
@@ -44,20 +47,56 @@ pub(super) struct Handlers {
     /// Whether the state machine should undo a handler that panics. That costs a copy for each handler, but saves a fork.
     undoes_panics: bool,
     undone: Vec<(HandlerId, silence::CaughtPanic)>,
-    /// The last entry that has fired a timer of a plain actor, with the timer's field and the type of its message.
-    timer: Option<(LogIndex, &'static str, &'static str)>,
+    /// The last timer of a plain actor that has fired.
+    timer: Option<FiredTimer>,
+    /// Set while new commands are rehearsed, if their handlers need names.
+    watch: Option<watch::HandlerWatch>,
+    /// The type of the state machine, while there is a watch.
+    actor: &'static str,
+    /// The first entry that the watch has kept from running, and `timer` at that moment.
+    refused: Option<(LogIndex, Option<FiredTimer>, silence::CaughtPanic)>,
+}
+
+impl Handlers {
+    /// Returns whether to apply the command of this entry.
+    pub(super) fn begin_command(&mut self, index: LogIndex, framed: &[u8], actor: &'static str) -> bool {
+        self.actor = actor;
+        self.watch.is_none() || self.begin_whole(index, &name_of_command(framed, actor))
+    }
+
+    fn begin_whole(&mut self, index: LogIndex, name: &str) -> bool {
+        let Some(panic) = self.watch.as_mut().and_then(|watch| watch.begin(name)) else { return true };
+        self.refused.get_or_insert((index, self.timer, panic));
+        false
+    }
+}
+
+/// Names a command by its variant. Its values may be secret, so they stay out of the program's output.
+fn name_of_command(framed: &[u8], actor: &str) -> String {
+    let variant =
+        super::command::parse_past_key(framed).and_then(|parsed| crate::encoding::variant_of(parsed.command?));
+    variant.map_or_else(|| format!("a command of {actor}"), |variant| format!("the command {variant:.100} of {actor}"))
+}
+
+fn name_of_timer((field, message): (&str, &str), actor: &str) -> String {
+    format!("the timer {message} in the field {field} of {actor}")
 }
 
 /// For a state machine whose commands run several handlers, each of which may fail alone. Applications do not need these methods.
 impl ApplyContext<'_> {
     /// Returns whether to run the handler with this number, which must be the same on all members, and unique within this command.
-    /// `false` means that it has panicked in the [rehearsal](crate::HostBuilder::supervised).
-    pub fn begin_handler(&mut self, number: u16) -> bool {
-        let index = self.index();
-        self.handlers.as_deref_mut().is_none_or(|handlers| {
-            handlers.last = Some((index, number));
-            !handlers.marked.contains(&number)
-        })
+    /// `false` means that it has panicked in the [rehearsal](crate::HostBuilder::supervised). `name` must be the same for each attempt of
+    /// this work, because the operator can [let it fail](crate::HostBuilder::fail_handler).
+    pub fn begin_handler(&mut self, number: u16, name: &dyn Fn() -> String) -> bool {
+        let id = (self.index(), number);
+        let Some(handlers) = self.handlers.as_deref_mut() else { return true };
+        handlers.last = Some(id);
+        if handlers.marked.contains(&number) {
+            return false;
+        }
+        let Some(panic) = handlers.watch.as_mut().and_then(|watch| watch.begin(&name())) else { return true };
+        handlers.undone.push((id, panic));
+        false
     }
 
     /// Returns whether this is a rehearsal in which to keep a copy of what the next handler may change. If the handler panics, put that
@@ -86,10 +125,11 @@ impl ApplyContext<'_> {
     /// Returns whether to run the handler of a timer that was just removed. In an alarm, a mark of handler 0 drops the timer.
     pub(crate) fn begin_timer(&mut self, field: &'static str, message: &'static str) -> bool {
         let index = self.index();
-        let is_marked = self.handlers.as_deref_mut().is_some_and(|handlers| {
-            handlers.timer = Some((index, field, message));
-            handlers.marked.contains(&0)
-        });
-        !is_marked && !self.drops_timer
+        let Some(handlers) = self.handlers.as_deref_mut() else { return !self.drops_timer };
+        handlers.timer = Some((index, field, message));
+        !handlers.marked.contains(&0)
+            && !self.drops_timer
+            && (handlers.watch.is_none()
+                || handlers.begin_whole(index, &name_of_timer((field, message), handlers.actor)))
     }
 }

@@ -9,13 +9,13 @@ use actix::prelude::{Context, Handler, Message};
 use raft_actor_core::{Commands, Entries, LogIndex, LogPosition, Term, Time};
 
 use super::silence::{CaughtPanic, silently};
-use super::{HandlerId, Handlers, mark};
+use super::watch::HandlerWatch;
+use super::{HandlerId, Handlers, mark, name_of_command, name_of_timer};
 use crate::callers::StopReason;
 use crate::clock::{Clock, SimulatedWork};
-use crate::encoding::to_json;
 use crate::member_recipient::MemberRecipient;
 use crate::state_machine::actor::TypeErasedMachine;
-use crate::state_machine::{MachineError, StateMachineActor, command};
+use crate::state_machine::{MachineError, StateMachineActor};
 
 /// A fork shares its memory with the state until one of them changes it. So it is replaced after this many rehearsals, if it is also a
 /// second old, and this many times as old as its creation took.
@@ -87,6 +87,7 @@ struct CurrentFork {
 /// Keeps the fork of a leader.
 #[derive(Default)]
 pub(in crate::state_machine) struct Rehearser {
+    failing: Option<Arc<str>>,
     fork: Option<CurrentFork>,
     watch_time: Duration,
     undoes_until: Time,
@@ -94,6 +95,11 @@ pub(in crate::state_machine) struct Rehearser {
 }
 
 impl Rehearser {
+    /// `failing`: the ids of the handlers that the operator lets fail.
+    pub(in crate::state_machine) fn new(failing: Option<Arc<str>>) -> Self {
+        Self { failing, ..Self::default() }
+    }
+
     /// Gives the fork the entries that run no handler and so were not rehearsed. An entry of another term ends the leadership.
     pub(in crate::state_machine) fn follow(&mut self, entries: &Entries) {
         let Some((fork, last)) = self.fork.as_mut().zip(entries.last_position()) else { return };
@@ -126,20 +132,27 @@ impl Rehearser {
         }
     }
 
-    fn run(&mut self, real: &dyn TypeErasedMachine, request: &Rehearse, clock: &Clock) -> Rehearsed {
+    fn run(&mut self, real: &mut dyn TypeErasedMachine, request: &Rehearse, clock: &Clock) -> Rehearsed {
         let mut result = Rehearsed { commands: request.commands.clone(), ..Rehearsed::default() };
         // The handler of each panic, unless its whole command has failed.
         let mut failed: Vec<Option<HandlerId>> = Vec::new();
         self.fork.take_if(|_| request.is_fork_wrong);
+        let (notes, failing) = (real.note_rehearsal(), self.failing.clone());
+        let mut watch = (notes.is_some() || failing.is_some()).then_some(HandlerWatch { notes, failing });
         while let Some(mut fork) = self.take_fork(real, request, clock) {
             let entries = Entries::of_commands(request.first, result.commands.clone());
             fork.machine.handlers().undoes_panics = !failed.is_empty() || clock.now() < self.undoes_until;
-            let outcome = silently(|| fork.machine.apply(&entries));
+            fork.machine.handlers().watch = watch.take();
+            let mut outcome = silently(|| fork.machine.apply(&entries));
+            watch = fork.machine.handlers().watch.take();
             fork.machine.handlers().undoes_panics = false;
             for (handler, panic) in std::mem::take(&mut fork.machine.handlers().undone) {
                 failed.extend(result.mark(request, &mut *fork.machine, (handler.0, Some(handler)), panic));
             }
-            let last = (fork.machine.position().index, fork.machine.handlers().last);
+            let mut last = (fork.machine.position().index, fork.machine.handlers().last);
+            if let Some((index, timer, panic)) = fork.machine.handlers().refused.take() {
+                (last, outcome, fork.machine.handlers().timer) = ((index, None), Err(panic), timer);
+            }
             match outcome {
                 Ok(goes_on) => {
                     let mut names = BTreeMap::from_iter(fork.machine.handlers().names.drain(..));
@@ -191,8 +204,8 @@ impl Rehearsed {
         };
         let handler = last.filter(|(its, number)| *its == index && !marked.contains(number));
         let name = match timer.filter(|(its, ..)| *its == index) {
-            Some((_, field, message)) => format!("the timer {message} in the field {field} of {actor}"),
-            None => format!("{} of {actor}", name_of_command(framed)),
+            Some((_, field, message)) => name_of_timer((field, message), actor),
+            None => name_of_command(framed, actor),
         };
         self.panics.push(HandlerPanic { index, name: name.clone(), text, place });
         let mut rest = self.commands.split_off(at);
@@ -215,14 +228,6 @@ impl Rehearsed {
         self.commands.append(rest.split_off(1));
         Some(handler)
     }
-}
-
-/// Returns the variant of a command. Its values may be secret, so they stay out of the program's output.
-fn name_of_command(framed: &[u8]) -> String {
-    let json =
-        command::parse_past_key(framed).and_then(|parsed| parsed.command).map(|stored| to_json(stored, &|_, _| None));
-    let variant = json.as_deref().and_then(|json| Some(json.strip_prefix("{\"")?.split_once('"')?.0));
-    variant.map_or("a command".to_owned(), |variant| format!("the command {variant:.100}"))
 }
 
 impl Handler<Rehearse> for StateMachineActor {

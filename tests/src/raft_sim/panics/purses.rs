@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use actix::Message;
 use futures_util::future::LocalBoxFuture;
-use raft_actor::{HostBuilder, StartError, WriteError};
+use raft_actor::{DesiredMembership, HostBuilder, StartError, WriteError};
 use raft_actor_entities::prelude::*;
 use raft_actor_entities::{EntityAdmin, EntityHost};
 use serde::{Deserialize, Serialize};
@@ -181,6 +181,23 @@ impl Process {
         if let Some(admin) = &self.admin {
             drop(admin.with_timeout(Duration::from_secs(2)).move_shard(number % SHARDS, from, to).await);
         }
+    }
+
+    /// Takes the next step towards a member with a new disk. A plain group has to remove the old one first.
+    pub(super) async fn add_again(&self, node: NodeId, is_old_disk_voter: bool) {
+        let (timeout, address) = (Duration::from_secs(2), format!("sim:{node}"));
+        if let Some(admin) = &self.admin {
+            return drop(admin.with_timeout(timeout).add_host(node, &address).await);
+        }
+        let Some(member) = self.host.admins().pop() else { return };
+        let others = member.status().voters.clone().into_iter().filter(|voter| *voter != node);
+        let former =
+            DesiredMembership::of_voters(member.status().voters.clone()).learners(member.status().learners.clone());
+        let next = match is_old_disk_voter {
+            true => DesiredMembership::of_voters(others),
+            false => DesiredMembership::of_voters(others.chain([node])).address(node, address),
+        };
+        drop(member.with_timeout(timeout).replace_membership(former, next).await);
     }
 
     /// Returns whether each group of this host has one state on all its members.
