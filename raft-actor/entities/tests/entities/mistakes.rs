@@ -205,6 +205,7 @@ async fn majority_goes_on_when_a_leader_is_lost_just_after_it_has_delivered_mess
     let hosts = start::<LavishBank>(&site, 3).await?;
     let shard = member(&hosts[0]).await;
     let leader = eventually_async("the shard has a leader", async || shard.status().leader_id).await;
+    assert!(!shard.status().has_unchecked_replay);
     let network = site.network.clone();
     *AT_FIRST_CREDIT.lock().unwrap() = Some(Box::new(move || network.isolate(leader)));
     let other = &hosts[leader.get() as usize % 3];

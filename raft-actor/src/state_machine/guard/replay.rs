@@ -77,7 +77,8 @@ impl StateGuard {
 
     /// Returns whether the replay has entries that another build may have applied, and for which no state is recorded.
     pub(crate) fn has_unchecked_replay(&self) -> bool {
-        self.replay.unchecked_after.is_some_and(|last| last < self.setup.replays_through)
+        // A founder starts with the first entry, which is no command.
+        self.replay.unchecked_after.is_some_and(|last| last.max(LogIndex::new(1)) < self.setup.replays_through)
     }
 
     /// Returns whether the state after this entry comes from a replay that may yet turn out wrong.
