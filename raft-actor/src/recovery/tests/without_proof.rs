@@ -217,3 +217,14 @@ fn assert_serves_through(disk: &SimDisk, last: u64) {
     assert_eq!((log.last().index, log.term_at(index(last))), (index(last + 1), Some(Term::new(3))));
     assert_eq!(log.configuration().directories, [(NODE, identity.directory)].into());
 }
+
+/// A later build must read this file, because the corrected build may be a later one.
+#[test]
+fn evidence_of_version_0_1_4_can_be_read() {
+    let (disk, path) = (SimDisk::new(1).process(), Path::new(DATA).join("file"));
+    disk.create_directory(Path::new(DATA)).expect("a directory");
+    disk.create(&path).and_then(|file| file.write_at(include_bytes!("evidence_with_groups.bin"), 0)).expect("a file");
+    let found = Evidence::read(disk.as_ref(), &path).expect("it is read").expect("it is intact");
+    let progress = evidence(1, at(4, 9), 6, Some(at(2, 7))).groups[0];
+    assert_eq!((found.entry, found.groups), (index(8), vec![Progress { configured_at: index(2), ..progress }]));
+}
