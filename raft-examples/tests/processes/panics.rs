@@ -216,10 +216,10 @@ fn restart_under_load(cluster: &mut ProcessCluster, build: &str, wanted: Outcome
     };
     let transfers: Vec<_> = thread::scope(|scope| {
         let (customers, stop) = ([(); 4].map(|()| scope.spawn(customer)), StopOnDrop(&is_stopped));
-        for at in 0..clients.len() {
+        for (at, client) in clients.iter().enumerate() {
             cluster.nodes[at].kill();
             restart(cluster, at, build);
-            clients[at].served("GET", "/health/ready", "", &[]);
+            client.served("GET", "/health/ready", "", &[]);
             let goal = done.load(SeqCst) + 20 + scaled(200);
             eventually("transfers succeed", || (done.load(SeqCst) >= goal).then_some(()));
         }
