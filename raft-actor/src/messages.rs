@@ -223,6 +223,7 @@ macro_rules! replicated_actor {
                 $(state.$feed.forget_due(ctx);)*
                 match __support::earliest_field(fields, |field| __next_deadline(state, field)) {
                     $(Some(__TimerField::$timers) => {
+                        __support::identify_timer(ctx, &|| state.$timers.next_deadline().map(|at| (at, state.$timers.count_due(at))));
                         if let Some(message) = state.$timers.pop_due(ctx).filter(|due| __support::begin_timer(ctx, ::core::stringify!($timers), due)) {
                             let _ = $crate::messages::Update::update(state, message, ctx);
                         }
@@ -384,6 +385,11 @@ pub mod support {
     #[derive(Message)]
     #[rtype(result = "()")]
     pub enum NoMessage {}
+
+    /// `next`: the deadline of the next timer, and how many timers still have it.
+    pub fn identify_timer(ctx: &mut ApplyContext<'_>, next: &dyn Fn() -> Option<(Duration, usize)>) {
+        ctx.identify_next_handler(&|| crate::encoding::encode_to_bytes(&format!("{:?}", next()?)).ok());
+    }
 
     /// Returns whether to run the handler of this timer, which the operator may have dropped.
     pub fn begin_timer<M>(ctx: &mut ApplyContext<'_>, field: &'static str, _: &M) -> bool {

@@ -58,6 +58,12 @@ pub(crate) fn note_lost_fields(stored: &[u8], decoded: &dyn Writable) {
     }
 }
 
+/// Returns a hash of an encoded value that does not depend on the order of its maps.
+pub(crate) fn hash_of_scalars(encoded: &[u8]) -> u64 {
+    let plain = if let [NOT_PLAIN, _, value @ ..] = encoded { value } else { encoded };
+    scalars(plain).fold(0, |sum, (scalar, _)| sum.wrapping_add(xxhash_rust::xxh3::xxh3_64(scalar)))
+}
+
 /// Returns the values that are neither lists nor maps, each with and without its head.
 pub(super) fn scalars(mut bytes: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
     std::iter::from_fn(move || {

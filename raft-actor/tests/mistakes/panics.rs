@@ -44,7 +44,7 @@ struct Purse {
 impl Update<Add> for Purse {
     fn update(&mut self, Add(amount): Add, _: &mut ApplyContext<'_>) -> u64 {
         self.sum += amount;
-        tracing::warn!("has added {amount}");
+        tracing::warn!("has added {amount}, which is {} % of the sum", 100 * amount / self.sum);
         assert!(self.is_corrected || amount != UNLUCKY, "a secret text");
         self.sum
     }
@@ -199,6 +199,15 @@ async fn log_names_the_panic_once_and_has_no_line_of_a_rehearsal() {
 }
 
 #[actix_rt::test]
+async fn panic_in_the_arguments_of_a_log_line_fails_its_call() {
+    let _subscribed = tracing::subscriber::set_default(Warnings::default());
+    let builder = alone().placement(raft_actor::Placement::current_thread()).supervised();
+    let raft = builder.start(Purse::default()).await.expect("starts").with_timeout(PATIENCE);
+    assert!(has_panicked(&raft.call(Add(0)).await));
+    assert_eq!(raft.call(Add(1)).await.expect("served"), 1);
+}
+
+#[actix_rt::test]
 async fn program_that_is_only_strict_stops() {
     let raft = alone().strict().start(Purse::default()).await.expect("starts");
     assert!(raft.with_timeout(PATIENCE).call(Add(UNLUCKY)).await.is_err());
@@ -226,4 +235,47 @@ async fn state_whose_clones_share_data_is_refused() {
     let raft = alone().supervised().start(Shared::default()).await.expect("starts");
     let error = raft.with_timeout(PATIENCE).write(1).await.expect_err("it would add twice");
     assert!(!error.maybe_applied() && error.to_string().contains("shares data"), "{error}");
+}
+
+/// Counts commands. The first attempt of `true` blocks its thread until the test lets go of [`GATE`].
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Blocking(u64);
+
+static GATE: Mutex<Option<std::sync::mpsc::Receiver<()>>> = Mutex::new(None);
+
+impl StateMachine for Blocking {
+    type Command = bool;
+    type Response = u64;
+    type Query = ();
+    type Answer = ();
+
+    fn apply(&mut self, _: &mut ApplyContext<'_>, blocks: bool) -> u64 {
+        let gate = GATE.lock().unwrap().take_if(|_| blocks);
+        gate.iter().for_each(|gate| _ = gate.recv());
+        self.0 += 1;
+        self.0
+    }
+
+    fn query(&self, (): ()) {}
+}
+
+#[actix_rt::test]
+async fn call_that_has_timed_out_in_its_rehearsal_does_not_reach_the_next_leader() {
+    let (network, peers) = (LocalNetwork::default(), [(1, "local:1"), (2, "local:2")]);
+    let node =
+        |id: u64| RaftHost::builder().node(id).in_memory().transport(network.transport(id)).peers(peers).supervised();
+    // The leader must not change by itself while the caller waits.
+    let settings = || raft_actor::consensus::Settings { election_timeout_ms_min: 4_000, ..Default::default() };
+    let [one, two] = [1, 2].map(|id| node(id).settings(settings()).start(Blocking::default()));
+    let (one, two) = futures_util::future::try_join(one, two).await.expect("they start");
+    let (_opens, gate) = std::sync::mpsc::channel();
+    *GATE.lock().unwrap() = Some(gate);
+    assert_eq!(one.with_timeout(PATIENCE).apply_once(false).await.expect("served"), 1);
+    wait_until(|| one.status().revision >= raft_actor::revision::SUPERVISION).await;
+    eventually_async("node 1 leads", async || one.transfer_leadership(Some(NodeId::new(1))).await.ok()).await;
+    assert!(one.with_timeout(Duration::from_secs(1)).write(true).await.is_err());
+    eventually_async("node 2 leads", async || one.transfer_leadership(Some(NodeId::new(2))).await.ok()).await;
+    for count in 2..10 {
+        assert_eq!(two.with_timeout(PATIENCE).apply_once(false).await.expect("served"), count);
+    }
 }

@@ -296,7 +296,7 @@ fn timer_that_overflows_the_stack_is_dropped_without_a_new_build() {
     let mut cluster = start("panics::timer_that_overflows_the_stack_is_dropped_without_a_new_build", 1, "overflow");
     let client = cluster.clients[0].clone();
     client.served("GET", "/account", "", &[]);
-    drop(client.send("POST", "/account", br#"[{"number":1,"is_unlucky":true}]"#));
+    drop(client.send("POST", "/account", br#"[{"number":0,"is_unlucky":false},{"number":1,"is_unlucky":true}]"#));
     let_handler_fail(&mut cluster, "the timer");
     eventually("the status names the timer", || client.status().ok().filter(|its| its["failing_timer"].is_string()));
     expect_success_on(&client, &["drop-timer", "--timeout", "1m"]);
@@ -304,7 +304,7 @@ fn timer_that_overflows_the_stack_is_dropped_without_a_new_build() {
     let args = cluster.args(0);
     cluster.nodes[0].restart_with(args);
     assert_eq!(client.served("POST", "/account", r#"[{"number":2,"is_unlucky":false}]"#, &[]).status, 200);
-    eventually("only the new timer fires", || (client.served("GET", "/account", "", &[]).text == "1").then_some(()));
+    eventually("both healthy timers fire", || (client.served("GET", "/account", "", &[]).text == "2").then_some(()));
 }
 
 #[test]
@@ -315,9 +315,13 @@ fn message_that_overflows_the_stack_is_dropped_without_a_new_build() {
     let mut cluster = start("panics::message_that_overflows_the_stack_is_dropped_without_a_new_build", 1, "overflow");
     let client = cluster.clients[0].clone();
     audit(&client);
-    drop(client.send("PUT", "/bank/0", json!([{ "number": SENT, "is_unlucky": true }]).to_string().as_bytes()));
+    drop(client.send(
+        "PUT",
+        "/bank/0",
+        json!([false, true].map(|fails| json!({ "number": SENT, "is_unlucky": fails }))).to_string().as_bytes(),
+    ));
     let_handler_fail(&mut cluster, "a message of the entity account \"1\"");
-    assert_eq!(balance(&client, 1), 0);
+    eventually("the healthy message arrives", || (balance(&client, 1) == 1).then_some(()));
     eventually("it is set aside", || expect_success_on(&client, &["messages"]).contains("panicked").then_some(()));
     eventually("it is dropped", || {
         expect_success_on(&client, &["messages", "drop", "--to", "1"]);
@@ -326,8 +330,9 @@ fn message_that_overflows_the_stack_is_dropped_without_a_new_build() {
     cluster.terminate(0);
     let args = cluster.args(0);
     cluster.nodes[0].restart_with(args);
-    audit(&client);
-    assert_eq!((transfer(&client, 0, 1, false), audit(&client)[1]), (Outcome::Done, 1));
+    assert_eq!([0, 1].map(|account| balance(&client, account)), [0, 1]);
+    assert_eq!(transfer(&client, 0, 1, false), Outcome::Done);
+    eventually("later messages arrive", || (balance(&client, 1) == 2).then_some(()));
 }
 
 #[test]

@@ -120,6 +120,7 @@ impl Turn<'_, '_> {
         handle: impl FnOnce(&mut Self) -> Result<(), Refusal>,
     ) -> Result<(), Refusal> {
         let shelf = self.shard.state.contents.set_aside.shelf_for(message);
+        self.entry.identify_next_handler(&|| Some(Bytes::copy_from_slice(message)));
         self.handle_or_keep(message, shelf, handle).map(drop)
     }
 

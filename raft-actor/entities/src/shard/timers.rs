@@ -142,6 +142,13 @@ impl ShardCore {
         })
     }
 
+    /// Encodes the deadline of an entity's next timer, and how many timers still have it.
+    fn identify_timer(&self, name: &str, key: &str, ctx: &QueryContext) -> Option<Bytes> {
+        let place = place_of(&self.state.contents.tables, name, key)?;
+        let next = self.ask(place, |entity| entity.deadline(ctx).map(|at| (at, entity.count_due(at))))?;
+        raft_actor::remote::encode_request(format!("{next:?}")).ok()
+    }
+
     pub(super) fn fire_by_old_rules(&mut self, entry: &mut ApplyContext<'_>, messages: &mut dyn Messages) {
         let ctx = self.state.query_context();
         let Some(place) = self.schedule.all().next().filter(|slot| slot.deadline() <= ctx.time()).map(Slot::place)
@@ -166,7 +173,10 @@ impl Turn<'_, '_> {
             let (key, id, before) = (Key::from(key), EntityId::of(name, key), self.shard.due_alarm(name, key, &ctx));
             let start = std::mem::replace(&mut first, end);
             self.drops_timer = dropped.contains(&id);
-            let outcome = (start..end).try_for_each(|at| timers.handle(at, self));
+            let outcome = (start..end).try_for_each(|at| {
+                self.entry.identify_next_handler(&|| self.shard.identify_timer(name, &key, &ctx));
+                timers.handle(at, self)
+            });
             let outcome = self.name_if_failed(outcome, || nth_message(batch, start));
             self.shard.failing.forget_timer(id);
             let repeats = self.shard.repeats.remove(&id).unwrap_or(0);

@@ -155,6 +155,7 @@ impl ShardCore {
             if turn.shard.state.contents.set_aside.skip_released() {
                 continue;
             }
+            turn.entry.identify_next_handler(&|| Some(message.clone()));
             let outcome = turn.handle_encoded(&message, messages);
             match turn.name_if_failed(outcome, || &message) {
                 Ok(()) => turn.shard.state.contents.set_aside.pop_released(None),

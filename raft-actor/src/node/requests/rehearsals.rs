@@ -118,7 +118,13 @@ impl Rehearsals {
         leader.proposals.forget_stamped(leader.log_time);
         self.on_refused();
         for (batch, only_in) in batches.into_iter().chain(self.waiting.drain(..)) {
-            let Some(batch) = batch.remove_expired(cx.now, &Failure::TimedOut { maybe_applied: false }) else {
+            let unsent = Failure::TimedOut { maybe_applied: false };
+            // Callers that have timed out during the rehearsal are still in their batch, whose handler would block the next leader too.
+            if batch.waiting.latest_deadline() <= cx.now {
+                batch.waiting.fail(unsent);
+                continue;
+            }
+            let Some(batch) = batch.remove_expired(cx.now, &unsent) else {
                 continue;
             };
             cx.order(match only_in {

@@ -17,6 +17,7 @@
 
 use std::any::Any;
 
+use bytes::Bytes;
 use raft_actor_core::LogIndex;
 
 use super::ApplyContext;
@@ -61,7 +62,9 @@ impl Handlers {
     /// Returns whether to apply the command of this entry.
     pub(super) fn begin_command(&mut self, index: LogIndex, framed: &[u8], actor: &'static str) -> bool {
         self.actor = actor;
-        self.watch.is_none() || self.begin_whole(index, &name_of_command(framed, actor))
+        self.watch.iter_mut().for_each(|watch| watch.next_work = None);
+        let has_handler = || super::command::parse_past_key(framed).is_some_and(|parsed| parsed.command.is_some());
+        self.watch.is_none() || !has_handler() || self.begin_whole(index, &name_of_command(framed, actor))
     }
 
     fn begin_whole(&mut self, index: LogIndex, name: &str) -> bool {
@@ -97,6 +100,14 @@ impl ApplyContext<'_> {
         let Some(panic) = handlers.watch.as_mut().and_then(|watch| watch.begin(&name())) else { return true };
         handlers.undone.push((id, panic));
         false
+    }
+
+    /// Tells the next handler's work from other work with its name, so that the operator can let it fail alone. `work` returns an encoded
+    /// value that is the same for each attempt.
+    pub fn identify_next_handler(&mut self, work: &dyn Fn() -> Option<Bytes>) {
+        if let Some(watch) = self.handlers.as_deref_mut().and_then(|handlers| handlers.watch.as_mut()) {
+            watch.next_work = work().map(|encoded| crate::encoding::skipped::hash_of_scalars(&encoded));
+        }
     }
 
     /// Returns whether this is a rehearsal in which to keep a copy of what the next handler may change. If the handler panics, put that

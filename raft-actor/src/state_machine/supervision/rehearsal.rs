@@ -138,7 +138,8 @@ impl Rehearser {
         let mut failed: Vec<Option<HandlerId>> = Vec::new();
         self.fork.take_if(|_| request.is_fork_wrong);
         let (notes, failing) = (real.note_rehearsal(), self.failing.clone());
-        let mut watch = (notes.is_some() || failing.is_some()).then_some(HandlerWatch { notes, failing });
+        let mut watch =
+            (notes.is_some() || failing.is_some()).then_some(HandlerWatch { notes, failing, next_work: None });
         while let Some(mut fork) = self.take_fork(real, request, clock) {
             let entries = Entries::of_commands(request.first, result.commands.clone());
             fork.machine.handlers().undoes_panics = !failed.is_empty() || clock.now() < self.undoes_until;

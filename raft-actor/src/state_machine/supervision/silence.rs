@@ -2,11 +2,14 @@
 
 use std::any::Any;
 use std::cell::{Cell, RefCell};
+use std::fmt::{Debug, Write};
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::LazyLock;
 
+use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
 use tracing::span::{Attributes, Id, Record};
+use tracing::subscriber::Interest;
 use tracing::{Dispatch, Event, Metadata, Subscriber};
 
 use crate::state_machine::panic_message;
@@ -55,25 +58,42 @@ pub(super) fn describe(panic: &(dyn Any + Send)) -> CaughtPanic {
     (panic_message(panic).to_owned(), PLACE.take())
 }
 
-/// `Dispatch::none` would not do: a log line that first runs under it stays turned off for good.
+/// Formats the lines that another subscriber wants, because their arguments can panic too, and discards them.
 struct NoOutput;
 
 impl Subscriber for NoOutput {
-    fn enabled(&self, _: &Metadata<'_>) -> bool {
-        false
+    fn register_callsite(&self, _: &'static Metadata<'static>) -> Interest {
+        Interest::never()
+    }
+
+    fn enabled(&self, line: &Metadata<'_>) -> bool {
+        line.target() != "raft_actor::apply"
     }
 
     fn max_level_hint(&self) -> Option<LevelFilter> {
         Some(LevelFilter::OFF)
     }
 
-    fn new_span(&self, _: &Attributes<'_>) -> Id {
+    fn new_span(&self, span: &Attributes<'_>) -> Id {
+        span.record(&mut Self);
         Id::from_u64(1)
     }
 
-    fn record(&self, _: &Id, _: &Record<'_>) {}
+    fn record(&self, _: &Id, values: &Record<'_>) {
+        values.record(&mut Self);
+    }
+
+    fn event(&self, event: &Event<'_>) {
+        event.record(&mut Self);
+    }
+
     fn record_follows_from(&self, _: &Id, _: &Id) {}
-    fn event(&self, _: &Event<'_>) {}
     fn enter(&self, _: &Id) {}
     fn exit(&self, _: &Id) {}
+}
+
+impl Visit for NoOutput {
+    fn record_debug(&mut self, _: &Field, value: &dyn Debug) {
+        _ = write!(String::new(), "{value:?}");
+    }
 }

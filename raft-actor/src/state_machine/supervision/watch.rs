@@ -15,15 +15,47 @@ pub(super) struct HandlerWatch {
     pub(super) notes: Option<HandlerNotes>,
     /// The ids of the handlers that have to fail, with commas between them.
     pub(super) failing: Option<Arc<str>>,
+    /// Tells the next message or timer from others with its name.
+    pub(super) next_work: Option<u64>,
 }
 
 impl HandlerWatch {
     /// Returns what to report in place of running the handler with this name, if it has to fail.
     pub(super) fn begin(&mut self, name: &str) -> Option<CaughtPanic> {
-        if self.failing.as_ref().is_some_and(|ids| ids.split(',').any(|id| id.trim() == handler_id(name))) {
+        let noted = self.next_work.take().map_or_else(|| name.to_owned(), |work| format!("{name}\n{work:x}"));
+        let is_own = |id: &str| [name, &noted].map(handler_id).contains(&id.trim().to_owned());
+        if self.failing.as_ref().is_some_and(|ids| ids.split(',').any(is_own)) {
             return Some(("it was not run".to_owned(), Some("the option fail_handler".to_owned())));
         }
-        self.notes.iter_mut().for_each(|notes| notes.begin(name));
+        self.notes.iter_mut().for_each(|notes| notes.begin(&noted));
         None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use raft_actor_core::LogIndex;
+
+    use super::*;
+    use crate::state_machine::command;
+    use crate::state_machine::supervision::Handlers;
+
+    fn failing(noted: &str) -> HandlerWatch {
+        HandlerWatch { notes: None, failing: Some(handler_id(noted).into()), next_work: None }
+    }
+
+    #[test]
+    fn id_names_one_piece_of_work_or_all() {
+        let fails = |noted| {
+            [1, 2].map(|work| HandlerWatch { next_work: Some(work), ..failing(noted) }.begin("a timer").is_some())
+        };
+        assert_eq!([fails("a timer\n2"), fails("a timer")], [[false, true], [true, true]]);
+    }
+
+    #[test]
+    fn entry_without_a_handler_never_fails() {
+        let mut handlers = Handlers { watch: Some(failing("a command of Till")), ..Handlers::default() };
+        assert!(handlers.begin_command(LogIndex::new(1), &command::check_entry(), "Till"));
+        assert!(!handlers.begin_command(LogIndex::new(2), &command::plain(&7), "Till"));
     }
 }
