@@ -4,12 +4,12 @@
 //! 2. A leader transfers its leadership (dissertation 3.10), so that the others need not notice its absence first.
 //! 3. The node answers the waiting callers: commands in its log once they are applied, and forwarded requests once the
 //!    leader has answered.
-//! 4. A follower applies the entries that it had when the shutdown began, because their callers may have been answered. A changed
+//! 4. A follower applies all entries that it has acknowledged, because their callers may have been answered. A changed
 //!    build would otherwise apply them first.
 //! 5. A former leader runs for one more heartbeat interval, because its last answers are still in flight to other
 //!    nodes.
 
-use raft_actor_core::{LogIndex, ProposalId, Time};
+use raft_actor_core::{ProposalId, Time};
 
 use super::MemberSetup;
 use super::context::{Order, PartContext};
@@ -36,8 +36,8 @@ struct ShutdownProgress {
     done_at: Option<Time>,
     /// When to check again whether the shutdown is complete.
     check_at: Time,
-    /// The entry that should be applied before the stop, and how long to wait for that.
-    last_entry: (LogIndex, Time),
+    /// How long the node waits to apply its whole log.
+    apply_until: Time,
 }
 
 impl Shutdown {
@@ -74,8 +74,8 @@ impl Shutdown {
         queue.close(Failure::ShuttingDown);
         let (until, has_led) = (cx.now.after(cx.raft.settings().election_timeout_min()), cx.is_leader());
         let transfer = has_led.then(|| ProposalId(cx.next_id()));
-        let last_entry = (cx.raft.log().last().index, cx.now.after(cx.raft.settings().heartbeat() * APPLY_HEARTBEATS));
-        self.0 = Some(ShutdownProgress { until, transfer, has_led, done_at: None, check_at: Time::NEVER, last_entry });
+        let apply_until = cx.now.after(cx.raft.settings().heartbeat() * APPLY_HEARTBEATS);
+        self.0 = Some(ShutdownProgress { until, transfer, has_led, done_at: None, check_at: Time::NEVER, apply_until });
         log_time.record_before_shutdown(cx);
         // The time has to be in the log first, because a leader appends nothing while it hands over.
         if let Some(id) = transfer {
@@ -87,9 +87,8 @@ impl Shutdown {
     pub(super) fn stop_if_complete(&mut self, cx: &mut PartContext<'_>, log_time: &LogTime, is_answered: bool) {
         let Some(shutdown) = &mut self.0 else { return };
         let (now, heartbeat) = (cx.now, cx.raft.settings().heartbeat());
-        let (last, apply_until) = shutdown.last_entry;
-        let will_apply =
-            cx.raft.applied() < last && now < apply_until && cx.raft.leader().is_some() && !cx.condition.is_halted();
+        let (last, apply_until) = (cx.raft.log().last().index, shutdown.apply_until);
+        let will_apply = cx.raft.applied() < last && now < apply_until && !cx.condition.is_halted();
         if is_answered && !will_apply && shutdown.transfer.is_none() && !log_time.awaits_record(cx) {
             shutdown.done_at.get_or_insert(if shutdown.has_led { now.after(heartbeat) } else { now });
         } else {

@@ -85,3 +85,20 @@ fn transfer_target_catches_up_before_timeout_now() {
         require_lines(sim, 3, &["of which 3 does not hear"], "3 has all lines")
     });
 }
+
+/// A changed build would otherwise be the first to apply an entry whose caller has its answer.
+#[test]
+fn stopping_follower_waits_for_the_commit_of_its_entries_when_the_leader_goes() {
+    run_led_by_1(3, |sim| {
+        drop_acks_to(sim, 1);
+        begin_write(sim, 1, "last");
+        sim.run_for(ms(10))?;
+        assert!(sim.shut_down(3), "it runs");
+        sim.crash(1);
+        sim.run_for(TIMEOUT / 5)?;
+        sim.require(
+            state_of(sim, 2).commit.get() == durable_terms(sim, 2).len() as u64,
+            "server 3 has helped to commit it",
+        )
+    });
+}

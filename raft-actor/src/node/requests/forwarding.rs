@@ -208,6 +208,9 @@ impl Part for Forwarding {
     }
 
     fn on_role_change(&mut self, change: &RoleChange) {
+        if self.parked.iter().any(LeaderRequest::is_remote) {
+            self.retry_at_once();
+        }
         let Some(leader) = change.leader else { return };
         self.retry_after = RETRY_AFTER;
         let may_repeat = |forwarded: &ForwardedRequest| forwarded.to != leader && forwarded.request.may_repeat();
@@ -246,6 +249,9 @@ impl Forwarding {
         {
             // This node is the only member, and it cannot lead until it runs a build that applies the log.
             request.fail(entry.failure(false));
+        } else if cx.condition.cannot_apply.is_some() && request.is_remote() && !cx.is_leader() {
+            // There may be no next leader, and the sender would not learn that its request has had no effect.
+            request.fail(Failure::NoLeader { leader: None });
         } else if cx.is_leader() || self.will_learn_of_leader(cx) {
             self.keep_parked(request);
         } else {
