@@ -163,7 +163,7 @@ fn describe(result: &Value) -> String {
     lines.extend(members("not_compared").map(|(id, reason)| {
         let reason = match reason.as_str() {
             Some("no_answer") => "it has not answered in time",
-            Some("other_build") => "no other node that has answered runs the same executable",
+            Some("other_build") => "no node with another digest runs the same executable",
             Some(_) | None => "it has no digest at this entry; its log says why, unless it has just restarted",
         };
         format!("  node {id} was not compared: {reason}")

@@ -78,6 +78,11 @@ impl StateHash {
         self.paths().any(|path| !earlier.has_path(path))
     }
 
+    /// Returns whether this state has values in a path that the later one lacks.
+    pub(crate) fn has_values_beyond(&self, later: &Self) -> bool {
+        self.fields.iter().flatten().any(|(path, hash)| *hash != 0 && !later.has_path(path))
+    }
+
     /// Returns whether this state has other values than both of these, in a path where those agree.
     pub(crate) fn departs_from_both(&self, one: &Self, other: &Self) -> bool {
         let (Some(own), Some(one), Some(other)) = (&self.fields, &one.fields, &other.fields) else { return false };

@@ -113,6 +113,8 @@ struct ItemHasher<'a> {
     /// Where the next item is, and where the items after it are.
     next: Spot<'a>,
     inner: Spot<'a>,
+    /// Whether this map stands for a struct, and has no entries of a flattened map.
+    is_struct: bool,
 }
 
 impl<'a> ValueHasher<'a> {
@@ -156,7 +158,17 @@ impl<'a> ValueHasher<'a> {
         let (sum, spot) = (xxh3_64(name.as_bytes()), self.spot);
         self.types.iter().for_each(|types| types.set(types.get().wrapping_add(sum ^ u64::from(is_ordered))));
         spot.add(0);
-        Ok(ItemHasher { outer: self, is_ordered, count: 0, sum, key: 0, skipped: None, next: spot, inner: spot })
+        Ok(ItemHasher {
+            outer: self,
+            is_ordered,
+            count: 0,
+            sum,
+            key: 0,
+            skipped: None,
+            next: spot,
+            inner: spot,
+            is_struct: false,
+        })
     }
 
     /// The length is part of the path, because a digest that gains a part in its middle has other values at the later positions.
@@ -348,8 +360,9 @@ impl<'a> Serializer for ValueHasher<'a> {
         self.at(self.spot.variant(variant)).tuple(variant, length)
     }
 
-    fn serialize_map(self, _: Option<usize>) -> Result<ItemHasher<'a>, Error> {
-        self.items("{", self.presumes_order)
+    fn serialize_map(self, length: Option<usize>) -> Result<ItemHasher<'a>, Error> {
+        // Serde gives no length for a struct with a flattened field.
+        Ok(ItemHasher { is_struct: length.is_none(), ..self.items("{", self.presumes_order)? })
     }
 
     fn collect_map<K: Serialize, V: Serialize, I: IntoIterator<Item = (K, V)>>(self, map: I) -> Result<u64, Error> {
@@ -406,12 +419,13 @@ impl ser::SerializeMap for ItemHasher<'_> {
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Error> {
         if is_name(type_name::<T>()) {
             // This is a struct with a flattened field.
-            self.inner.add((self.count == 0).into());
+            self.is_struct |= self.count == 0;
             let name = key.serialize(self.outer.at(Spot::default()))?;
             (self.key, self.next) = (self.outer.at(Spot::default()).nested(key, 0)?, self.inner.field(name));
             return Ok(());
         }
         self.inner.add(1);
+        self.is_struct = false;
         let (spot, before) = self.inner.part(0).begin_key();
         self.key = self.outer.at(spot).nested(key, 0)?;
         self.next = self.inner.part(1).at(self.inner.end_key(before));
@@ -423,6 +437,7 @@ impl ser::SerializeMap for ItemHasher<'_> {
     }
 
     fn end(self) -> Result<u64, Error> {
+        self.outer.spot.add(self.is_struct.into());
         Ok(self.sum)
     }
 }

@@ -56,7 +56,7 @@ pub enum NotCompared {
     NoAnswer,
     /// It has no digest at this index: its build gives none, its data cannot be read, or it has restarted or loaded a snapshot meanwhile.
     NoDigest,
-    /// No other member that gave a digest runs the same executable, or has the same digest.
+    /// The members from which it differs run another executable.
     OtherBuild,
 }
 
@@ -113,6 +113,14 @@ impl StateCheck {
             } else if members.len() > 1 && count(&|_, its_hash| its_hash == hash) == 1 {
                 check.not_compared.insert(id, NotCompared::OtherBuild);
             }
+        }
+        if check.diverged.is_empty()
+            && check.not_compared.is_empty()
+            && BTreeSet::from_iter(check.digests.values()).len() > 1
+        {
+            // The members of each build agree only among themselves.
+            let apart = members.keys().filter(|id| !check.majority.contains(id));
+            check.not_compared.extend(apart.map(|id| (*id, NotCompared::OtherBuild)));
         }
         Self { agree: check.diverged.is_empty() && check.not_compared.is_empty(), ..check }
     }
@@ -259,6 +267,7 @@ mod tests {
 
     #[test]
     fn another_build_is_no_alarm() {
+        assert_eq!(judge(&[(2, 8), (2, 8), (1, 7), (1, 7), (1, 7)]), (vec![], vec![1, 2]));
         assert_eq!(judge(&[(1, 7), (2, 8), (1, 7)]), (vec![], vec![2]));
         assert_eq!(judge(&[(1, 7), (2, 7), (3, 7)]), (vec![], vec![]));
         assert_eq!(judge(&[(1, 7), (2, 8), (2, 9)]), (vec![2, 3], vec![1]));

@@ -8,7 +8,7 @@ use raft_actor_core::{DirectoryId, GroupId, NodeId, Settings};
 use super::actor::{HostActor, RunOnHost};
 use super::inbound::HostInbound;
 use super::outbound::Relay;
-use super::{GroupError, GroupOptions, RaftHost};
+use super::{GroupError, GroupOptions, HostBuilder, RaftHost};
 use crate::clock::Clock;
 use crate::envelope::{Body, Carried, CarrierReaders, Envelope, Forward, ForwardError, ForwardReply, released_forms};
 use crate::handle::{DirectRequest, RaftAdmin};
@@ -117,6 +117,14 @@ impl HostExtension {
     /// Starts a task on the host's thread, unless the host is stopping. The task must not block, because that delays heartbeats.
     pub fn spawn<F: Future<Output = ()> + 'static>(&self, task: impl FnOnce() -> F + Send + 'static) {
         self.host.do_send(RunOnHost(Box::new(|_, _| drop(actix_rt::spawn(task())))));
+    }
+
+    /// Says that the host's first group is the extension's own, and that other groups [follow its versions](Self::following_versions). Keep
+    /// the returned value until the stored ones are open. The host offers a new version only when they have checked their replays.
+    pub fn with_directory(mut builder: HostBuilder) -> (HostBuilder, impl Send) {
+        let opening = Arc::new(());
+        builder.member.version_holders = Some(Arc::downgrade(&opening));
+        (builder, opening)
     }
 
     /// Returns the options of a group whose version of commands and revision rise only by [`pass_on_versions`](Self::pass_on_versions).

@@ -183,7 +183,7 @@ impl HostActor {
         let digests = traits.has_digest.then(|| Arc::new(RecentDigests::new(config.command_comparison_time)));
         let (halts_at_panic, is_supervised) =
             (config.is_supervised && traits.is_in_memory, config.is_supervised && traits.can_fork);
-        if config.is_supervised && !is_supervised {
+        if config.is_supervised && !is_supervised && !config.is_directory() {
             tracing::warn!(node = %resources.node, %group,
                 "this state is on disk or has no Snapshot::fork, so its commands cannot be rehearsed, and a panic in apply ends the service");
         }
@@ -195,6 +195,7 @@ impl HostActor {
             replays_through: raft.log().last().index,
             digests: digests.clone(),
             file: record,
+            version_holders: config.version_holders.clone().filter(|_| config.follows_versions),
             is_in_memory: traits.is_in_memory,
             may_start_threads: !resources.is_on_one_thread,
             notices: address.recipient(),
@@ -203,7 +204,7 @@ impl HostActor {
         let guard = StateGuard::new(guard, raft.applied());
         let (divergence, unproven_before, is_unchecked) =
             (guard.divergence(), guard.unproven_before(), guard.starts_unchecked());
-        let has_unchecked_replay = guard.has_unchecked_replay();
+        let (has_unchecked_replay, has_new_build) = (guard.has_unchecked_replay(), guard.has_new_build());
         status.has_unchecked_replay = has_unchecked_replay;
         // The thread of a node writes no notes while it serves, because a write may wait for the disk.
         if let Some(notes) = notes.as_mut().filter(|_| machines.is_some()) {
@@ -283,6 +284,7 @@ impl HostActor {
                 revision_max,
                 needed_revision,
                 follows_versions: config.follows_versions,
+                version_holders: config.version_holders.clone().filter(|_| config.is_directory()),
                 budget: Arc::clone(&resources.budget),
                 initial_state_entry: initial_state_entry.map(Into::into),
                 preamble_note,
@@ -298,6 +300,7 @@ impl HostActor {
                 unproven_before,
                 is_unchecked,
                 has_unchecked_replay,
+                has_new_build,
                 is_supervised,
                 data_dir: resources.data_dir.clone(),
                 run: seed,

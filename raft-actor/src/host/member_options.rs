@@ -4,7 +4,7 @@
 //! [`GroupOptions`](super::GroupOptions) takes them for one of several groups, and
 //! [`LocalClusterBuilder`](crate::LocalClusterBuilder) for every node of a cluster.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use raft_actor_core::{AutopilotRules, Configuration, LeaseReadSettings, Settings};
@@ -54,6 +54,8 @@ pub(crate) struct MemberOptions {
     pub(crate) queue_limits: QueueLimits,
     pub(crate) commands_version_max: Option<u32>,
     pub(crate) follows_versions: bool,
+    /// See [`HostExtension::with_directory`](super::HostExtension::with_directory).
+    pub(crate) version_holders: Option<Weak<()>>,
     pub(crate) waiters_max: Option<u32>,
     pub(crate) session_lifetime: Option<Duration>,
     pub(crate) adds_nodes: Option<bool>,
@@ -87,6 +89,7 @@ pub(super) struct MemberConfig {
     pub(super) queue_limits: QueueLimits,
     pub(super) commands_version_max: u32,
     pub(super) follows_versions: bool,
+    pub(super) version_holders: Option<Weak<()>>,
     pub(super) waiters_max: u32,
     pub(super) session_lifetime: Duration,
     /// The membership changes that the leader may make without an operator.
@@ -122,6 +125,7 @@ impl MemberOptions {
             command_comparison_time: self.command_comparison_time.or(host.command_comparison_time),
             snapshot_entries: self.snapshot_entries.or(host.snapshot_entries),
             commands_version_max: self.commands_version_max.or(host.commands_version_max),
+            version_holders: host.version_holders.clone().filter(|_| self.follows_versions),
             waiters_max: self.waiters_max.or(host.waiters_max),
             adds_nodes: self.adds_nodes.or(host.adds_nodes),
             replaces_after: self.replaces_after.or(host.replaces_after),
@@ -171,6 +175,7 @@ impl MemberOptions {
             queue_limits: self.queue_limits,
             commands_version_max: self.commands_version_max.unwrap_or(u32::MAX),
             follows_versions: self.follows_versions,
+            version_holders: self.version_holders.clone(),
             waiters_max: self.waiters_max.unwrap_or(DEFAULT_WAITERS_MAX),
             session_lifetime: self.session_lifetime.unwrap_or(DEFAULT_LIFETIME),
             upkeep: AutopilotRules {
@@ -182,6 +187,11 @@ impl MemberOptions {
 }
 
 impl MemberConfig {
+    /// Returns whether this is an extension's own group, whose versions the others follow.
+    pub(super) fn is_directory(&self) -> bool {
+        self.version_holders.is_some() && !self.follows_versions
+    }
+
     /// Refuses settings that contradict each other, and messages that are larger than the transport can carry.
     pub(super) fn check(&self, message_bytes_max: u64) -> Result<(), StartError> {
         let Self { settings, queue_limits, .. } = self;

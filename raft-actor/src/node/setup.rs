@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use actix::Recipient;
@@ -104,6 +104,8 @@ pub(crate) struct MemberSetup {
     pub(crate) needed_revision: u32,
     /// Whether another group decides the version and the revision.
     pub(crate) follows_versions: bool,
+    /// The member offers no new version while this has an owner.
+    pub(crate) version_holders: Option<Weak<()>>,
     pub(crate) budget: Arc<crate::state_machine::HostBudget>,
     /// The entry with the state machine's initial state, if the log of a new group should begin with it.
     pub(crate) initial_state_entry: Option<bytes::Bytes>,
@@ -133,6 +135,8 @@ pub(crate) struct MemberSetup {
     pub(crate) is_unchecked: bool,
     /// See [`Status::has_unchecked_replay`](crate::handle::Status::has_unchecked_replay).
     pub(crate) has_unchecked_replay: bool,
+    /// Whether the record of the member's states names another build.
+    pub(crate) has_new_build: bool,
     /// Whether the member rehearses commands while it leads.
     pub(crate) is_supervised: bool,
     pub(crate) data_dir: Option<(Arc<dyn crate::log_storage::disk::Disk>, std::path::PathBuf)>,

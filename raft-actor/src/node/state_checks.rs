@@ -226,6 +226,8 @@ impl StateChecks {
     fn finish(&mut self, cx: &PartContext<'_>, status: &mut StatusPublisher, check: &RunningCheck) {
         let result = self.result(cx, check);
         if check.index > self.last_index {
+            self.prompt
+                .on_check_ended(check.is_judged, check.digests.values().any(|digest| *digest == MemberDigest::Missing));
             if let Some(advice) = result.advice.as_ref().filter(|_| !result.diverged.is_subset(&self.diverged)) {
                 tracing::error!(node = %cx.node(), group = %cx.group(), index = %check.index, "{advice}");
             }

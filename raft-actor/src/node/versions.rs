@@ -45,6 +45,10 @@ use crate::envelope::{Carried, PeerAnswer, PeerQuestion};
 use crate::revision;
 use crate::state_machine::{Applied, Versions};
 
+mod hold;
+
+use hold::VersionHold;
+
 /// How long the leader waits before it asks a member again that has not answered.
 const ASK_AGAIN_AFTER: Duration = Duration::from_secs(1);
 
@@ -60,6 +64,7 @@ pub(super) struct CommandVersions {
     founding: Founding,
     /// What the group uses that this one follows, if it follows one.
     followed: Option<Versions>,
+    hold: Option<Box<VersionHold>>,
     /// Whether this leader has logged that a member holds the revision back.
     has_reported_hold: bool,
     /// The members of which this leader has last logged that a migration waits for them.
@@ -112,6 +117,7 @@ impl CommandVersions {
             needed_revision: 0,
             founding: Founding::Over,
             followed: None,
+            hold: None,
             has_reported_hold: false,
             awaited: Vec::new(),
             appended: Versions::default(),
@@ -161,7 +167,7 @@ impl CommandVersions {
     }
 
     /// Returns this member's answer to [`PeerQuestion::Version`].
-    pub(super) fn answer(&self) -> PeerAnswer {
+    fn answer(&self) -> PeerAnswer {
         PeerAnswer::Version { commands: self.own.commands, revision: self.own.revision }
     }
 
@@ -276,12 +282,17 @@ impl CommandVersions {
             needed_revision: setup.needed_revision,
             founding: if has_history { Founding::Over } else { Founding::Possible },
             followed: setup.follows_versions.then(Versions::default),
+            hold: setup
+                .version_holders
+                .clone()
+                .filter(|_| has_history && own.commands > in_use.commands)
+                .map(VersionHold::new),
             ..Self::new((setup.links.streams.node, setup.links.streams.group), own, in_use)
         }
     }
 
     pub(super) fn next_deadline(&self) -> Time {
-        self.first_waits_until
+        self.hold.as_ref().map_or(Time::NEVER, |hold| hold.check_at).min(self.first_waits_until)
     }
 
     /// Does the work of a leader. Until it has applied the entries of its predecessors, it may not know the version in use.
@@ -292,7 +303,7 @@ impl CommandVersions {
         reads: &mut ReadIndexRequests,
         has_unapplied_noop: bool,
     ) {
-        if self.must_check && !has_unapplied_noop && proposals::may_propose_own(cx) {
+        if self.must_check && !has_unapplied_noop && !self.is_held() && proposals::may_propose_own(cx) {
             self.raise_version_if_possible(cx, log_time);
         }
         if self.delays_first_command() {

@@ -1,5 +1,7 @@
 //! A new build never changes the past.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use raft_actor::handle::{CannotApplyCause, RepairError, RepairOptions};
@@ -77,8 +79,13 @@ async fn changed_rule_after_a_crash_serves_nothing_and_the_old_build_finds_its_d
         assert!(raft.admin().backup_local().await.is_err());
     }
     wait_until(|| new.running().all(|raft| raft.status().role != raft_actor::Role::Leader)).await;
-    let error = new.node(1).with_timeout(Duration::from_secs(5)).write(100).await.expect_err("no member can apply it");
-    assert!(matches!(error, WriteError::CannotApply { .. }) && !error.maybe_applied(), "{error:?}");
+    // A member may still lead to pass on its log. A write that is with it at the deadline has an unknown outcome.
+    let write =
+        async || new.node(1).with_timeout(Duration::from_secs(2)).write(100).await.expect_err("no member can apply it");
+    let error =
+        eventually_async("the elections end", async || Some(write().await).filter(|error| !error.maybe_applied()))
+            .await;
+    assert!(matches!(error, WriteError::CannotApply { .. }), "{error:?}");
     assert!(error.to_string().contains("no member that can apply the log leads"), "{error}");
     let repaired = new.node(1).admin().repair(2, RepairOptions::default().force(true)).await;
     assert!(matches!(repaired, Err(RepairError::Refused { .. })), "{repaired:?}");
@@ -154,4 +161,34 @@ async fn operator_accepts_the_new_results_by_the_name_of_the_old_build() {
     assert_eq!(sums(&accepting).await, [(950, true); 3]);
     accepting.shutdown().await;
     assert_eq!(sums(&data.start::<Till<5>>().await).await, [(950, true); 3], "the option is needed once");
+}
+
+#[actix_rt::test]
+async fn new_member_does_not_replay_the_tail_of_an_earlier_builds_snapshot() {
+    let data = Data::new();
+    let old = data.start::<Till<1>>().await;
+    pay_ten(&old).await;
+    sums(&old).await;
+    for raft in old.running() {
+        raft.with_timeout(PATIENCE).snapshot().await.expect("it is taken");
+    }
+    let data = data.crash_after_check(old).await;
+    let mut new = data.start::<Till<5>>().await;
+    add_node_4(&mut new).await;
+    assert_eq!(sums(&new).await, [(990, false); 4]);
+}
+
+#[actix_rt::test]
+async fn member_that_catches_up_past_old_checks_is_checked() {
+    let data = Data::new();
+    let mut old = data.start::<Till<0>>().await;
+    sums(&old).await;
+    old.stop(3).await;
+    pay_ten(&old).await;
+    let data = data.crash_after_check(old).await;
+    let started = AtomicU64::new(0);
+    // Only the third member has a flaw.
+    let till = move || Till::with_flaw(Arc::new(AtomicU64::new(started.fetch_add(1, Ordering::Relaxed) / 2)));
+    let new = data.builder().strict().start(till).await.expect("starts");
+    refusal(new.node(3), CannotApplyCause::Diverged).await;
 }

@@ -1,18 +1,23 @@
 //! A stored value is not dropped in silence.
 
-use raft_actor::{ApplyContext, RaftClient, StateMachine};
+use raft_actor::handle::CannotApplyCause;
+use raft_actor::{ApplyContext, LocalCluster, RaftClient, StateMachine};
 use serde::{Deserialize, Serialize};
 
-use crate::support::{Data, PATIENCE};
+use crate::support::{Data, PATIENCE, refusal};
 use crate::warnings::Warnings;
 
 macro_rules! notes {
-    ($build:ident, $field:ident) => {
+    ($build:ident, $field:ident, $kept:ident, $step:literal) => {
         mod $build {
             use super::*;
 
             #[derive(Clone, Default, Serialize, Deserialize)]
-            pub(super) struct Notes(Vec<Option<String>>);
+            pub(super) struct Notes {
+                #[serde(default)]
+                $kept: Vec<Option<String>>,
+                count: u8,
+            }
 
             #[derive(Serialize, Deserialize)]
             pub(super) struct Put {
@@ -26,35 +31,79 @@ macro_rules! notes {
                 type Answer = Vec<Option<String>>;
 
                 fn apply(&mut self, _: &mut ApplyContext<'_>, put: Put) {
-                    self.0.push(put.$field);
+                    self.$kept.push(put.$field);
+                    self.count += $step;
                 }
 
                 fn query(&self, (): ()) -> Self::Answer {
-                    self.0.clone()
+                    self.$kept.clone()
                 }
             }
         }
     };
 }
 
-notes!(old, text);
-notes!(new, body);
+notes!(old, text, texts, 1);
+notes!(new, body, texts, 1);
+notes!(both_renamed, body, bodies, 1);
+notes!(state_renamed, text, bodies, 1);
+notes!(with_other_rule, text, bodies, 2);
+
+async fn stopped_with_milk() -> Data {
+    let data = Data::new();
+    let cluster = data.start::<old::Notes>().await;
+    cluster
+        .node(1)
+        .with_timeout(PATIENCE)
+        .apply_once(old::Put { text: Some("milk".to_owned()) })
+        .await
+        .expect("served");
+    assert_note_and_stop(cluster, Some("milk")).await;
+    data
+}
+
+async fn assert_note_and_stop<S: StateMachine<Query = (), Answer = Vec<Option<String>>>>(
+    cluster: LocalCluster<S>,
+    note: Option<&str>,
+) {
+    for raft in cluster.running() {
+        assert_eq!(raft.with_timeout(PATIENCE).read(()).await.expect("served"), [note.map(str::to_owned)]);
+    }
+    cluster.shutdown().await;
+}
 
 #[actix_rt::test]
 async fn renamed_field_of_a_command_keeps_its_values_and_is_named() {
-    let (data, warnings) = (Data::new(), Warnings::default());
+    let (data, warnings) = (stopped_with_milk().await, Warnings::default());
     let _collecting = tracing::subscriber::set_default(warnings.clone());
-    let cluster = data.start::<old::Notes>().await;
-    let put = old::Put { text: Some("milk".to_owned()) };
-    cluster.leader().await.with_timeout(PATIENCE).apply_once(put).await.expect("served");
-    cluster.assert_same_state().await;
-    cluster.shutdown().await;
-
-    let cluster = data.start::<new::Notes>().await;
-    for raft in cluster.running() {
-        assert_eq!(raft.with_timeout(PATIENCE).read(()).await.expect("served"), [Some("milk".to_owned())]);
-    }
+    assert_note_and_stop(data.start::<new::Notes>().await, Some("milk")).await;
     let lines = warnings.0.lock().unwrap().clone();
     // A member that lags gets a snapshot, and replays nothing.
     assert!((1..=3).contains(&lines.iter().filter(|line| line.contains("the field `text`")).count()), "{lines:?}");
+}
+
+#[actix_rt::test]
+async fn build_that_reads_a_skipped_field_again_gets_its_values_back() {
+    let (data, warnings) = (stopped_with_milk().await, Warnings::default());
+    let _collecting = tracing::subscriber::set_default(warnings.clone());
+    assert_note_and_stop(data.start::<both_renamed::Notes>().await, None).await;
+    assert!(warnings.0.lock().unwrap().iter().any(|line| line.contains("had values in a field that this build lacks")));
+
+    let corrected = data.start::<state_renamed::Notes>().await;
+    let reason = refusal(corrected.node(1), CannotApplyCause::ReplayDiffers).await.reason;
+    assert!(reason.contains("reads the stored field `text`"), "{reason}");
+    corrected.shutdown().await;
+    let accepting =
+        data.builder().accept_replay(&reason.split_once("accept_replay to ").expect("it names the build").1[..8]);
+    assert_note_and_stop(accepting.start(state_renamed::Notes::default).await.expect("starts"), Some("milk")).await;
+}
+
+#[actix_rt::test]
+async fn state_of_the_stop_is_not_loaded_without_its_renamed_field() {
+    let data = stopped_with_milk().await;
+    let changed = data.start::<with_other_rule::Notes>().await;
+    let reason = refusal(changed.node(1), CannotApplyCause::ReplayDiffers).await.reason;
+    assert!(reason.contains("would lose the values of its field `texts`"), "{reason}");
+    changed.shutdown().await;
+    assert_note_and_stop(data.start::<old::Notes>().await, Some("milk")).await;
 }

@@ -1,7 +1,7 @@
 //! What an operator sees when a service has a mistake in its code. The services run in further processes of this test program, and
 //! variables of the environment choose their mistakes.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use actix::Message;
 use actix_web::{Result, web};
@@ -14,6 +14,8 @@ use tracing::span;
 
 use crate::kv;
 use crate::raftctl::{self, expect_failure_on, expect_success_on, json_output};
+
+const PATIENCE: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Till {
@@ -75,7 +77,7 @@ fn serve(has_entities: bool) -> bool {
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     if has_entities {
         let pay = async |tills: Entities<Tills>, cents: web::Json<u64>| -> Result<_> {
-            Ok(web::Json(tills.entity::<Till>("a").call(Pay { cents: *cents }).await?))
+            Ok(web::Json(tills.with_timeout(PATIENCE).entity::<Till>("a").call(Pay { cents: *cents }).await?))
         };
         let sum =
             async |tills: Entities<Tills>| -> Result<_> { Ok(web::Json(tills.entity::<Till>("a").ask(Sum).await?)) };
@@ -85,7 +87,7 @@ fn serve(has_entities: bool) -> bool {
         runtime.block_on(server.run_config(config, options, None)).expect("it runs until it is stopped");
     } else {
         let pay = async |raft: RaftHandle<Till>, cents: web::Json<u64>| -> Result<_> {
-            Ok(web::Json(raft.call(Pay { cents: *cents }).await?))
+            Ok(web::Json(raft.with_timeout(PATIENCE).call(Pay { cents: *cents }).await?))
         };
         let sum = async |raft: RaftHandle<Till>| -> Result<_> { Ok(web::Json(raft.ask(Sum).await?)) };
         let server = Server::new("till", |_| Ok(Till::default())).strict();
@@ -106,7 +108,9 @@ fn restart_with_fee(cluster: &mut ProcessCluster, at: usize, fee: &str) {
 }
 
 fn pay(node: &Client, cents: u64) -> String {
-    node.served("POST", "/till", &cents.to_string(), &[]).text
+    // A payment that times out during the founding may still be made, so it must not be repeated.
+    sum(node);
+    node.send("POST", "/till", cents.to_string().as_bytes()).expect("it answers").text
 }
 
 fn sum(node: &Client) -> String {

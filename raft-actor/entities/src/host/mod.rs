@@ -129,6 +129,7 @@ fn start(
         options.check().and_then(|()| check_versions(&parts.versions)).map_err(|what| StartError::Settings { what })?;
         let version = parts.versions.iter().map(|(version, _)| *version).max().unwrap_or(0);
         let builder = if options.is_supervised { builder.supervised() } else { builder };
+        let (builder, _opening) = raft_actor::host::HostExtension::with_directory(builder);
         let (host, directory) =
             builder.start_host_with(DirectoryMachine { directory: Directory::default(), version }).await?;
         let started = start_tasks(host.clone(), DirectoryView::new(directory), options, parts).await;

@@ -28,7 +28,7 @@ struct Credit;
 
 /// `$pays` decides whether a payment happens.
 macro_rules! build {
-    ($types:ident, $name:ident, $pays:expr) => {
+    ($types:ident, $name:ident, $pays:expr $(, version $version:literal)?) => {
         #[derive(Clone, Default, Serialize, Deserialize)]
         struct $name(i64);
 
@@ -53,7 +53,11 @@ macro_rules! build {
             }
         }
 
-        replicated_actor!($name { commands { pay: Pay, credit: Credit } queries { sum: Sum } });
+        replicated_actor!($name {
+            commands { pay: Pay, credit: Credit }
+            queries { sum: Sum }
+            $(methods { fn version(&self) -> u32 { $version } })?
+        });
         entities!($types { account: $name });
     };
 }
@@ -63,6 +67,7 @@ static IS_LUCKY: AtomicBool = AtomicBool::new(true);
 
 build!(Bank, Account, |_| true);
 build!(FrozenBank, FrozenAccount, |_| false);
+build!(NextFrozenBank, NextFrozenAccount, |_| false, version 1);
 build!(LuckyBank, LuckyAccount, |to| to != "lucky" || IS_LUCKY.swap(false, Ordering::Relaxed));
 
 async fn start<T: EntityTypes>(site: &Site, hosts: u64) -> Outcome<Vec<EntityHost<T>>> {
@@ -105,6 +110,27 @@ async fn calls_and_readiness_say_that_no_member_can_apply_the_log() -> Outcome {
     }
     let not_ready = host.admin().with_timeout(PATIENCE).check_ready().await.expect_err("no shard serves");
     assert_eq!(not_ready.error, "member_failed", "{not_ready}");
+    Ok(())
+}
+
+#[actix_rt::test]
+async fn version_rises_only_when_the_shards_have_checked_their_replays() -> Outcome {
+    let site = paid().await?;
+    site.remove_files(1, "state-at-stop")?;
+    let refused = start::<NextFrozenBank>(&site, 1).await?.remove(0);
+    let shard = member(&refused).await;
+    wait_until(|| shard.status().cannot_apply.is_some()).await;
+    refused.admin().directory().with_timeout(PATIENCE).check_state().await?;
+    assert_eq!(refused.admin().directory().status().commands_version, 0);
+    refused.shutdown().await;
+
+    let earlier = start::<Bank>(&site, 1).await?.remove(0);
+    assert_eq!(earlier.entities().with_timeout(PATIENCE).entity::<Account>("b").ask(Sum).await?, 1);
+    earlier.shutdown().await;
+    let upgraded = start::<NextFrozenBank>(&site, 1).await?.remove(0);
+    let shard = member(&upgraded).await;
+    wait_until(|| shard.status().commands_version == 1).await;
+    assert_eq!(upgraded.entities().with_timeout(PATIENCE).entity::<NextFrozenAccount>("b").ask(Sum).await?, 1);
     Ok(())
 }
 

@@ -142,3 +142,20 @@ fn option_or_width_behind_a_handwritten_serializer_is_no_difference() {
         assert_eq!(hash(State { form: 0 }).compare(&hash(State { form }), false), Comparison::Same);
     }
 }
+
+#[test]
+fn first_field_beside_a_flattened_map_is_no_difference() {
+    #[derive(Serialize)]
+    struct Flat<A, B> {
+        #[serde(flatten)]
+        first: A,
+        #[serde(flatten)]
+        second: B,
+    }
+    for map in [&BTreeMap::new(), &BTreeMap::from([("a".to_owned(), 1)])] {
+        let (old, added) = (&Flat { first: map, second: () }, &Old { price: 7 });
+        assert_eq!(between_builds(old, Flat { first: added, second: map }), Same);
+        assert_eq!(between_builds(old, Flat { first: map, second: added }), Same);
+        assert_eq!(between_builds(old, Flat { first: added, second: BTreeMap::from([("a".to_owned(), 2)]) }), Differs);
+    }
+}

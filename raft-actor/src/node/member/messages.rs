@@ -172,7 +172,7 @@ impl Member {
             // A member may repeat a question with the same id, and needs an answer each time.
             Carried::Question { id, question, timeout: _ } => {
                 let answer = match question {
-                    PeerQuestion::Version => self.versions.answer(),
+                    PeerQuestion::Version => return self.versions.on_question(cx, from, id),
                     PeerQuestion::Membership => removal::answer_whether_removed(cx.raft, from),
                     PeerQuestion::SnapshotTurn | PeerQuestion::KeepSnapshotTurn => {
                         let may_write = self.parts.snapshots().turns().may_write(cx, from, question);

@@ -137,6 +137,7 @@ impl Member {
         self.parts.introductions().start(cx);
         cx.change(LocalChange::CheckPresenceBeforePromotions);
         self.parts.snapshots().report_size(cx, &self.space_usage);
+        self.parts.snapshots().drop_inherited_tail(cx);
         self.requests_waker.wake_by_ref();
         if let Some(entry) = self.condition.cannot_apply.clone() {
             self.stop_serving(entry, turn);
@@ -196,6 +197,10 @@ impl Member {
             self.work(turn);
         }
         self.pending.fail_expired(turn.now);
+        if self.versions.is_held() {
+            let cx = context!(self, turn);
+            self.versions.end_hold_if_free(cx);
+        }
         if self.raft.role() == Role::Leader {
             self.versions.run(
                 context!(self, turn),

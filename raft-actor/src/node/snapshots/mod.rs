@@ -70,6 +70,7 @@ pub(crate) struct Snapshots {
     space: SpaceRecovery,
     /// The entry through which the log has to be purged, and when to try that next.
     purge: Option<(LogIndex, Time)>,
+    has_new_build: bool,
     store: SnapshotStore,
     /// Whether the log and the snapshots are read without accessing a disk.
     reader_is_fast: bool,
@@ -122,6 +123,7 @@ impl Part for Snapshots {
             turns: SnapshotTurns::new(setup.machine.take_snapshot.clone(), setup.staggers_snapshots_from_bytes),
             space: SpaceRecovery::default(),
             purge: None,
+            has_new_build: setup.has_new_build,
             store: setup.links.streams.snapshots.clone(),
             reader_is_fast: setup.links.streams.reader_is_fast,
             restore: setup.machine.restore.clone(),
@@ -235,6 +237,13 @@ impl Snapshots {
             cx.change(LocalChange::LogTailLimit(None));
         } else {
             self.purge_through(index);
+        }
+    }
+
+    /// A new build checks no entry that its snapshot covers. So another member must get the snapshot, and not apply them by new rules.
+    pub(super) fn drop_inherited_tail(&mut self, cx: &mut PartContext<'_>) {
+        if let Some(snapshot) = cx.raft.snapshot().filter(|_| self.has_new_build) {
+            self.purge_with_tail(cx, snapshot.position.index);
         }
     }
 

@@ -20,11 +20,16 @@ const DELAY_MIN: Duration = Duration::from_secs(1);
 const DELAY_FACTOR: u32 = 500;
 /// A follower waits this many times as long as the leader.
 const FOLLOWER_FACTOR: u32 = 2;
+/// Maximum number of checks in a row that are repeated for a missing digest, because some members never give one.
+const REPEATS_MAX: u8 = 3;
 
 pub(super) struct PromptChecks {
     /// `None` if the operator has chosen an interval, or if there is no digest or no log to replay.
     digests: Option<Arc<RecentDigests>>,
     is_unchecked: bool,
+    /// Whether the last check has to be repeated, and how many were repeated since the last verdict.
+    must_repeat: bool,
+    repeats: u8,
     /// When the wait for the next check began.
     since: Time,
     /// The time that the host has given this group for its check.
@@ -41,6 +46,8 @@ impl PromptChecks {
             is_unchecked: setup.is_unchecked,
             since: setup.links.streams.clock.now(),
             reserved: None,
+            must_repeat: false,
+            repeats: 0,
             idle_checks: 0,
         }
     }
@@ -50,12 +57,19 @@ impl PromptChecks {
         self.on_check(now);
     }
 
+    /// A member that catches up meets old checks, whose digests the others have forgotten.
+    pub(super) fn on_check_ended(&mut self, has_verdict: bool, misses_digest: bool) {
+        self.repeats = if has_verdict { 0 } else { self.repeats };
+        self.must_repeat = !has_verdict && misses_digest && self.repeats < REPEATS_MAX;
+    }
+
     pub(super) fn on_check(&mut self, now: Time) {
         (self.since, self.reserved) = (now, None);
     }
 
     pub(super) fn next_deadline(&self, cx: &PartContext<'_>) -> Time {
-        let is_wanted = (self.is_unchecked || cx.condition.has_diverged()) && cx.raft.leader().is_some();
+        let is_wanted =
+            (self.is_unchecked || self.must_repeat || cx.condition.has_diverged()) && cx.raft.leader().is_some();
         let is_able = !cx.condition.is_halted() && !cx.condition.is_shutting_down && !cx.condition.has_left;
         let Some(digests) = self.digests.as_ref().filter(|_| is_wanted && is_able) else { return Time::NEVER };
         let delay = digests.cost().map_or(DEFAULT_INTERVAL, |cost| {
@@ -77,6 +91,8 @@ impl PromptChecks {
         }
         self.on_check(cx.now);
         self.idle_checks = (self.idle_checks + u32::from(!self.is_unchecked)).min(16);
+        self.repeats += u8::from(self.must_repeat && !is_busy);
+        self.must_repeat &= self.repeats < REPEATS_MAX;
         !is_busy
     }
 }

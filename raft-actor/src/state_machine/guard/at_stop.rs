@@ -18,6 +18,7 @@ use tokio::sync::oneshot;
 
 use super::record::Mark;
 use super::{Guarded, StateGuard};
+use crate::encoding::skipped::take_skipped;
 use crate::encoding::{Comparison, StateHash};
 use crate::state_machine::digest::catch_panic;
 use crate::state_machine::snapshots::SnapshotFile;
@@ -89,6 +90,7 @@ impl StateGuard {
             None if *comparison == Comparison::Unknown => return Ok(false),
             None => {}
         }
+        refuse_renamed_field(saved.as_ref(), mark)?;
         let sessions = machine.load(&mut snapshots.body(&file))?;
         let loaded = machine.digest().0.compute(&|| true)?;
         let may_convert = saved.is_some() && !self.replay.is_same_build;
@@ -109,6 +111,7 @@ impl StateGuard {
         let id = self.record.at_stop.filter(|id| id.position == machine.covered().position);
         let snapshots = machine.snapshots().clone();
         let file = snapshots.open_stop_state(id.ok_or("it belongs to another log")?)?;
+        refuse_renamed_field(self.hash_of_stop_state(machine, mark)?.as_ref(), mark)?;
         let sessions = machine.load(&mut snapshots.body(&file))?;
         let loaded = machine.digest().0.compute(&|| true)?;
         if loaded.compare(&mark.hash, false) != Comparison::Same || !loaded.shares_fields_with(&mark.hash) {
@@ -128,11 +131,12 @@ impl StateGuard {
         machine.continue_from(meta, sessions);
         tracing::warn!(
             "this build applies {} differently than they were applied before. The node continues from the state with which it \
-             stopped at entry {}, so the change acts on later commands only",
+             stopped at entry {}, so the change acts on later commands only. Loading that state has reset any field that serde skips",
             self.wrong_entries(),
             machine.covered().position.index
         );
         self.replay.confirmed.clear();
+        self.forget_traced(machine.covered().position.index);
         self.ends_replay = true;
         Ok(())
     }
@@ -145,6 +149,7 @@ impl StateGuard {
     ) -> Result<Option<StateHash>, Box<dyn Error>> {
         let Some(id) = self.record.at_stop.filter(|id| id.position == mark.position) else { return Ok(None) };
         let file = machine.snapshots().open_stop_state(id)?;
+        take_skipped();
         let saved = machine.digest_of_saved(&mut machine.snapshots().body(&file));
         Ok(saved.map(|digest| digest?.compute(&|| true)).transpose()?)
     }
@@ -155,6 +160,19 @@ impl StateGuard {
             self.setup.file.iter().for_each(|file| file.writer.files.remove_stop_state());
         }
     }
+}
+
+/// Fails if the state of the stop, which this thread has just read as `saved`, has lost a field and gained another. The log would go with
+/// the last copy of the values that this build can read.
+fn refuse_renamed_field(saved: Option<&StateHash>, mark: &Mark) -> Result<(), String> {
+    let is_renamed =
+        saved.is_some_and(|saved| saved.has_fields_beyond(&mark.hash) && mark.hash.has_values_beyond(saved));
+    take_skipped().pop_first().filter(|_| is_renamed).map_or(Ok(()), |name| {
+        Err(format!(
+            "this build would lose the values of its field `{name}`. If that was renamed, give it #[serde(rename = \"{name}\")]. \
+             Otherwise remove it in a later upgrade"
+        ))
+    })
 }
 
 impl StateMachineActor {

@@ -7,7 +7,7 @@
 //! | `record` | | the file with the digests on which the members have agreed, the *marks* |
 //! | `replay` | a changed rule | a comparison of each replay with the marks |
 //! | `at_stop` | | the state of a clean stop, which is loaded only if the replay differs |
-//! | `skipped_fields` | a renamed field | a warning |
+//! | `skipped_fields` | a renamed field | a warning, and a note for the build that reads the field again |
 //! | `repair` | | the entry at which all members take the state of one |
 //!
 //! A false alarm is worse than the fault, so only a proven difference stops a member. A start that goes well loads nothing that it
@@ -15,9 +15,9 @@
 //!
 //! The functions here see the state machine as a [`Guarded`], so that they are compiled once.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::io::{self, Read};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use actix::prelude::{Context, Handler, Message};
 use raft_actor_core::{LogIndex, LogPosition, NodeId, SnapshotMeta};
@@ -81,6 +81,8 @@ pub(crate) struct GuardSetup {
     pub(crate) digests: Option<Arc<RecentDigests>>,
     /// `None` if the member has no data directory.
     pub(crate) file: Option<RecordFile>,
+    /// Keeps the version of the host's directory from rising while it has an owner.
+    pub(crate) version_holders: Option<Weak<()>>,
     /// Whether the state machine is rebuilt from the log at each start.
     pub(crate) is_in_memory: bool,
     pub(crate) may_start_threads: bool,
@@ -99,6 +101,7 @@ impl GuardSetup {
             replays_through: LogIndex::new(u64::MAX),
             digests: None,
             file: None,
+            version_holders: None,
             is_in_memory: true,
             may_start_threads: false,
             notices: MemberRecipient::absent(),
@@ -150,8 +153,8 @@ pub(crate) struct StateGuard {
     /// Whether the log up to the present state has to be replaced by a snapshot, because a replay would give another state.
     ends_replay: bool,
     follows_other_build: bool,
-    /// The fields of which this member has warned.
-    skipped_fields: BTreeSet<String>,
+    /// The fields of which this member has warned, each with the first entry that may have it.
+    skipped_fields: BTreeMap<String, LogIndex>,
 }
 
 impl StateGuard {
@@ -162,7 +165,7 @@ impl StateGuard {
         let replay = replay::ReplayCheck::new(&setup, &mut record, applied);
         let mut guard = Box::new(Self {
             follows_other_build: !replay.is_same_build,
-            skipped_fields: BTreeSet::new(),
+            skipped_fields: BTreeMap::new(),
             has_diverged: record.diverged.is_some(),
             trace: checks::Trace::new(&setup, applied),
             setup,
@@ -205,6 +208,10 @@ impl StateGuard {
 
     fn forget_checks(&mut self, through: LogIndex) {
         (self.judged_through, self.has_diverged) = (self.judged_through.max(through), false);
+        self.forget_traced(through);
+    }
+
+    fn forget_traced(&mut self, through: LogIndex) {
         self.setup.digests.iter().for_each(|digests| digests.note_agreement(through));
         self.trace.restart(through);
     }

@@ -3,6 +3,7 @@
 //! Builds that do not know the file would not keep it true. So it has a name that they all take for an unfinished snapshot, which
 //! they remove when they start. A damaged file counts as none, because a replay that is not checked is better than a false alarm.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -35,6 +36,9 @@ pub(super) struct StateRecord {
     pub(super) diverged: Option<(LogIndex, String)>,
     /// Whether the program gives each member a first state of its own, which the one in the log must not replace.
     pub(super) keeps_first_state: bool,
+    /// The fields of replayed commands that the build has not read, each with the first entry that may have it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) skipped: BTreeMap<String, LogIndex>,
 }
 
 /// A state on which a majority of the voters has agreed, or with which this member has stopped.

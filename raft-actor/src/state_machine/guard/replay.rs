@@ -4,6 +4,7 @@
 //! reached, the record stays as it is, and the node takes no snapshot. So the earlier build still finds its data.
 
 use std::collections::VecDeque;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use raft_actor_core::LogIndex;
@@ -13,6 +14,7 @@ use super::{GuardSetup, Guarded, StateGuard};
 use crate::callers::{CannotApplyCause, UndecodableEntry};
 use crate::encoding::skipped::take_skipped;
 use crate::encoding::{Comparison, StateHash};
+use crate::executable::Build;
 
 /// If a digest takes longer, only the last mark is compared.
 const DIGEST_TIME_MAX: Duration = Duration::from_millis(100);
@@ -25,6 +27,10 @@ pub(super) struct ReplayCheck {
     /// The marks that it has confirmed, with the hashes of this build.
     pub(super) confirmed: Vec<Mark>,
     pub(super) is_same_build: bool,
+    /// Whether there is a record, and it names another build.
+    has_new_build: bool,
+    /// Lets the earlier build return until the last mark is confirmed.
+    version_hold: Option<Arc<()>>,
     /// Whether a difference stops the member.
     is_binding: bool,
     /// The entry after which the replay began, and the last one at which it was right.
@@ -48,13 +54,21 @@ impl ReplayCheck {
         // Without a record, any build may have applied the log.
         let has_changed = can_compare && setup.file.is_some() && !is_same_build;
         let last = record.marks.last().map_or(applied, |mark| mark.position.index);
-        if record.marks.is_empty() {
+        let has_new_build = has_changed && record.build != Build::default();
+        if record.marks.is_empty() && !is_same_build {
+            record.skipped.clear();
             record.build = setup.build.unwrap_or_default();
         }
         Self {
             ahead: record.marks.iter().cloned().collect(),
             confirmed: Vec::new(),
             is_same_build,
+            has_new_build,
+            version_hold: setup
+                .version_holders
+                .as_ref()
+                .filter(|_| has_changed && last > applied)
+                .and_then(Weak::upgrade),
             is_binding: setup.is_strict || !is_same_build,
             began_after: applied,
             right_at: applied,
@@ -79,6 +93,10 @@ impl StateGuard {
     pub(crate) fn has_unchecked_replay(&self) -> bool {
         // A founder starts with the first entry, which is no command.
         self.replay.unchecked_after.is_some_and(|last| last.max(LogIndex::new(1)) < self.setup.replays_through)
+    }
+
+    pub(crate) fn has_new_build(&self) -> bool {
+        self.replay.has_new_build
     }
 
     /// Returns whether the state after this entry comes from a replay that may yet turn out wrong.
@@ -168,6 +186,13 @@ impl StateGuard {
         }
         if comparison != Comparison::Same {
             self.handle_difference(machine, &mark, hash.as_ref(), comparison)?;
+        } else if hash.is_some_and(|hash| hash.has_fields_beyond(&mark.hash) && mark.hash.has_values_beyond(&hash)) {
+            tracing::warn!(
+                "the state at entry {} had values in a field that this build lacks, and has a new field now. If the field was renamed, \
+                its results are not checked, and may have changed: start the earlier build before a snapshot replaces the log, \
+                and give the field #[serde(rename = \"old name\")] in the new one. If it was removed on purpose, nothing is wrong",
+                mark.position.index
+            );
         }
         self.end_replay();
         Ok(comparison == Comparison::Same)
@@ -175,7 +200,10 @@ impl StateGuard {
 
     /// Makes this build that of the record.
     fn end_replay(&mut self) {
-        self.replay.failure = None;
+        (self.replay.failure, self.replay.version_hold) = (None, None);
+        if !self.replay.is_same_build {
+            self.record.skipped.clone_from(&self.skipped_fields);
+        }
         let marks = std::mem::take(&mut self.replay.confirmed);
         let has_changed = marks != self.record.marks || self.record.at_stop.is_some() || !self.replay.is_same_build;
         (self.record.marks, self.record.build) = (marks, self.setup.build.unwrap_or_default());
@@ -196,7 +224,6 @@ impl StateGuard {
         {
             return comparison;
         }
-        take_skipped();
         match self.hash_of_stop_state(machine, mark) {
             // Only the replay has the values of a renamed field.
             Ok(Some(saved)) if take_skipped().is_empty() => saved.compare(replayed, true),
@@ -214,6 +241,17 @@ impl StateGuard {
         self.setup.accepts_replay_of.as_deref().is_some_and(|name| name == self.name_to_accept())
     }
 
+    /// Returns a field of the replayed commands that the earlier build has skipped, and this one reads.
+    fn regained_field(&self) -> Option<&String> {
+        let replayed = self
+            .record
+            .skipped
+            .iter()
+            .filter(|(_, from)| **from > self.replay.began_after && !self.replay.is_same_build);
+        let causes = replayed.filter(|(_, from)| Some(**from) <= self.replay.wrong_at);
+        causes.map(|(name, _)| name).find(|name| !self.skipped_fields.contains_key(*name))
+    }
+
     /// Decides how to go on if the last mark is not confirmed.
     fn handle_difference(
         &mut self,
@@ -226,6 +264,10 @@ impl StateGuard {
         let is_accepted = self.is_replay_accepted();
         let mut problem = None;
         if let Some(replayed) = replayed.filter(|_| self.replay.is_binding && !is_accepted) {
+            // The state of the stop lacks these values, and would replace the log that has them.
+            if comparison == Comparison::Differs && self.regained_field().is_some() {
+                return Err(self.refuse(machine, None));
+            }
             match self.return_to_stop_state(machine, (mark, replayed), &mut comparison) {
                 Ok(true) => return Ok(()),
                 Ok(false) => {}
@@ -274,6 +316,11 @@ impl StateGuard {
         let cause = if self.replay.is_same_build {
             "The executable is the same, so apply or the first state depends on a clock, a setting or the order of a HashMap. Undo \
              a changed setting"
+        } else if let Some(name) = self.regained_field().filter(|_| !self.has_replay_failed()) {
+            &format!(
+                "This build reads the stored field `{name}`, which the earlier one has skipped, so the new results are probably the right \
+                 ones. To keep the earlier results, take a snapshot under the earlier build"
+            )
         } else {
             "This build applies them differently. Start the earlier build, which finds its data; stop that cleanly, and this build \
              keeps the earlier results"

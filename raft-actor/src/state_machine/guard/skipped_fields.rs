@@ -29,8 +29,13 @@ impl StateGuard {
         through: LogIndex,
     ) {
         for name in names {
-            if self.skipped_fields.len() < NAMES_MAX && self.skipped_fields.insert(name.clone()) {
+            if self.skipped_fields.len() < NAMES_MAX && !self.skipped_fields.contains_key(&name) {
                 warn(&format_args!("a command in entries {from} to {through}"), &name);
+                // In a rolling upgrade, an old build skips the new fields of new entries. That is no rename.
+                if !self.replay.is_running() && self.follows_other_build && from <= self.setup.replays_through {
+                    self.record.skipped.insert(name.clone(), from);
+                }
+                self.skipped_fields.insert(name, from);
             }
         }
     }

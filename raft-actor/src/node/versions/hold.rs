@@ -1,0 +1,56 @@
+//! Keeps a host's new version of commands back until the groups that follow it have checked their replays.
+//!
+//! A member that refuses its replay needs the earlier build, which could not start once the version has risen.
+
+use std::sync::Weak;
+use std::time::Duration;
+
+use raft_actor_core::{NodeId, Time};
+
+use super::CommandVersions;
+use crate::envelope::Carried;
+use crate::node::context::PartContext;
+
+const CHECK_EVERY: Duration = Duration::from_millis(100);
+
+#[derive(Debug)]
+pub(super) struct VersionHold {
+    /// The hold lasts while this has an owner.
+    holders: Weak<()>,
+    pub(super) check_at: Time,
+    /// The last leader that has asked for this member's version, and the id of its question.
+    question: Option<(NodeId, u64)>,
+}
+
+impl VersionHold {
+    pub(super) fn new(holders: Weak<()>) -> Box<Self> {
+        Box::new(Self { holders, check_at: Time::ZERO, question: None })
+    }
+}
+
+impl CommandVersions {
+    /// Tells the leader which version this member understands, now or when the hold ends.
+    pub(in crate::node) fn on_question(&mut self, cx: &PartContext<'_>, leader: NodeId, id: u64) {
+        match &mut self.hold {
+            Some(hold) => hold.question = Some((leader, id)),
+            None => _ = cx.send(leader, Carried::Answer { id, answer: self.answer() }),
+        }
+    }
+
+    pub(in crate::node) fn is_held(&self) -> bool {
+        self.hold.is_some()
+    }
+
+    pub(in crate::node) fn end_hold_if_free(&mut self, cx: &PartContext<'_>) {
+        // The other members also let go when the host stops.
+        if let Some(hold) = self.hold.take_if(|hold| hold.holders.strong_count() == 0 && !cx.condition.is_shutting_down)
+        {
+            hold.question.into_iter().for_each(|(leader, id)| self.on_question(cx, leader, id));
+        } else if let Some(hold) = self.hold.as_mut().filter(|hold| hold.check_at <= cx.now)
+            && std::mem::replace(&mut hold.check_at, cx.now.after(CHECK_EVERY)) == Time::ZERO
+        {
+            tracing::info!(node = %cx.node(), group = %cx.group(),
+                "this host offers version {} of the commands when all its groups have checked their replays", self.own.commands);
+        }
+    }
+}
