@@ -165,10 +165,16 @@ async fn snapshots_keep_disk_usage_bounded() {
         let (bytes, files) = directory_size(&place.path().join("1/wal"));
         assert!(bytes <= 24 << 20, "{bytes} bytes in {files} files after {part} parts");
         let (bytes, files) = directory_size(&place.path().join("1/snapshots/1"));
-        assert!(bytes < 4096 && files <= 2, "{bytes} bytes in {files} snapshots");
+        // Two snapshots, the state record with its successor, and the apply note.
+        assert!(bytes < 4096 && files <= 5, "{bytes} bytes in {files} files");
     }
     assert!(node.status().snapshot_index > LogIndex::new(5_000));
     cluster.shutdown().await;
+}
+
+fn snapshot_in(directory: &Path) -> std::path::PathBuf {
+    let mut files = directory.read_dir().expect("it is there").map(|file| file.expect("readable").path());
+    files.find(|path| path.extension().is_some_and(|end| end == "snapshot")).expect("there is one")
 }
 
 fn directory_size(directory: &Path) -> (u64, usize) {
@@ -225,7 +231,7 @@ async fn damaged_or_missing_snapshot_is_refused_by_name() {
     let state = cluster.node(1).read(()).await.expect("it decides alone");
     cluster.stop(1).await;
     let directory = place.path().join("1/snapshots/1");
-    let file = directory.read_dir().expect("it is there").next().expect("one").expect("readable").path();
+    let file = snapshot_in(&directory);
     let whole = std::fs::read(&file).expect("it is there");
 
     let mut bytes = whole.clone();
@@ -327,8 +333,7 @@ async fn leader_retakes_damaged_snapshot_and_sends_it() {
     let leader = cluster.leader().await.clone();
     let covered = leader.snapshot().await.expect("it is taken");
     let directory = place.path().join(format!("{}/snapshots/1", leader.status().node_id));
-    let files = || directory.read_dir().expect("it is there").map(|file| file.expect("readable").path());
-    let file = files().next().expect("one");
+    let file = snapshot_in(&directory);
     let whole = std::fs::read(&file).expect("it is there");
     let mut bytes = whole.clone();
     let end = bytes.len() - 20;

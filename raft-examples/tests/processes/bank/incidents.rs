@@ -73,7 +73,7 @@ fn host_with_a_damaged_shard_starts_and_is_ready_when_it_is_rebuilt() {
         {
             let mut bytes = fs::read(file.path()).expect("a file");
             let middle = bytes.len() / 2;
-            if group == 2 {
+            if group == 2 || bytes.is_empty() {
                 bytes.truncate(middle)
             } else {
                 bytes[middle] ^= 1
