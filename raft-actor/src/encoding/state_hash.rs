@@ -113,7 +113,7 @@ struct ItemHasher<'a> {
     /// Where the next item is, and where the items after it are.
     next: Spot<'a>,
     inner: Spot<'a>,
-    /// Whether this map stands for a struct, and has no entries of a flattened map.
+    /// Whether this map stands for a struct.
     is_struct: bool,
 }
 
@@ -425,7 +425,6 @@ impl ser::SerializeMap for ItemHasher<'_> {
             return Ok(());
         }
         self.inner.add(1);
-        self.is_struct = false;
         let (spot, before) = self.inner.part(0).begin_key();
         self.key = self.outer.at(spot).nested(key, 0)?;
         self.next = self.inner.part(1).at(self.inner.end_key(before));

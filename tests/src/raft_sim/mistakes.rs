@@ -158,6 +158,12 @@ mod tests {
         report(73162, true);
     }
 
+    /// In this run, a member that is not strict stops before the first command, and returns with another `Default`.
+    #[test]
+    fn state_of_a_stop_does_not_outlast_the_first_state_of_the_log() {
+        report(9_200_337, false);
+    }
+
     #[test]
     fn same_seed_repeats_the_mistakes() {
         [false, true].into_iter().for_each(|entities| assert_eq!(report(1, entities), report(1, entities)));

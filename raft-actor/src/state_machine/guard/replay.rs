@@ -184,7 +184,10 @@ impl StateGuard {
             self.replay.ahead.push_back(mark);
             return Err(self.refusal(machine, None));
         }
-        if comparison != Comparison::Same {
+        // Before the first command there is no result to keep. A member that is not strict would take the earlier build's first state for
+        // its own, and keep it against the one that the log is yet to get.
+        let is_unused = !has_unchecked && self.replay.right_at == LogIndex::ZERO && !self.setup.is_strict;
+        if comparison != Comparison::Same && !is_unused {
             self.handle_difference(machine, &mark, hash.as_ref(), comparison)?;
         } else if hash.is_some_and(|hash| hash.has_fields_beyond(&mark.hash) && mark.hash.has_values_beyond(&hash)) {
             tracing::warn!(
