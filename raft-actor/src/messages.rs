@@ -291,6 +291,10 @@ macro_rules! replicated_actor {
                     false $(| __support::pass_on(self.$outbox.status().pending, &mut self.$outbox, &mut heir.$outbox))*
                 }
 
+                fn report_backlog(&self, ctx: &$crate::QueryContext, backlog: &mut $crate::state_machine::Backlog) {
+                    $(self.$outbox.report(::core::stringify!($outbox), ctx, backlog);)*
+                }
+
                 fn erase_history(&mut self, through: $crate::LogIndex) {
                     $(self.$feed.forget_through(through);)*
                 }
@@ -362,10 +366,10 @@ macro_rules! replicated_actor {
             impl $crate::messages::Answer<$crate::collections::AskOutbox<$item>> for $state {
                 fn answer(
                     &self,
-                    _: $crate::collections::AskOutbox<$item>,
+                    query: $crate::collections::AskOutbox<$item>,
                     _: &$crate::QueryContext,
                 ) -> $crate::collections::OutboxStatus {
-                    self.$outbox.status()
+                    self.$outbox.answer(query)
                 }
             })*
         };

@@ -48,6 +48,21 @@ impl Metrics {
         self.samples(name, help, "counter", values.into_iter().map(sample));
     }
 
+    /// Like [`counters`](Self::counters), for values that can go up and down.
+    pub fn gauges_by<'a>(
+        &mut self,
+        name: &str,
+        help: &str,
+        label: &str,
+        values: impl IntoIterator<Item = (&'a str, u64)>,
+    ) {
+        self.gauges(
+            name,
+            help,
+            values.into_iter().map(|(value, number)| (format!(",{label}=\"{value}\""), number.to_string())),
+        );
+    }
+
     /// Adds a histogram of durations.
     pub(crate) fn histogram(&mut self, name: &str, help: &str, latency: &Latency) {
         let limits = latency.up_to.iter().map(|(limit, count)| (limit.as_secs_f64().to_string(), *count));

@@ -10,6 +10,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 pub use crate::callers::observation::{LastSeenAnswer, ObservedAnswer, encode_observation, encode_ping};
+use crate::callers::{Failure, KeyRefusal, WriteError};
 use crate::encoding;
 pub use crate::state_machine::command::Sequence;
 use crate::state_machine::command::{self, SessionHeader};
@@ -135,6 +136,22 @@ pub fn frame(sequence: Option<Sequence<'_>>, command: &[u8]) -> Result<Bytes, Ma
         framed.extend_from_slice(command);
         Ok(())
     })
+}
+
+/// Encodes a command with an [idempotency key](crate::RaftHandle::once), as it is stored in the log.
+///
+/// # Errors
+/// [`WriteError::BadKey`], or [`WriteError::BadRequest`] if the command cannot be encoded.
+pub fn frame_keyed<T: Serialize + DeserializeOwned + Send>(key: &[u8], mut command: T) -> Result<Bytes, WriteError> {
+    let (hash, encoded) = (encoding::hash_command(&mut command), encode_request(command));
+    let (hash, encoded) = hash.ok().zip(encoded.ok()).ok_or(WriteError::BadRequest { reason: None })?;
+    let header = command::keyed::header(command::keyed::hash_key(key).ok_or(WriteError::BadKey {})?, hash);
+    Ok([&header[..], &encoded].concat().into())
+}
+
+/// Returns the error that an encoded response stands for, if the key of its command has kept that from being applied.
+pub fn key_error(response: &[u8]) -> Option<WriteError> {
+    KeyRefusal::from_answer(response).map(|refusal| Failure::Key(refusal).into())
 }
 
 /// Encodes a request that keeps an idle session from being forgotten. It is sent in place of a command. The answer is

@@ -51,5 +51,17 @@ pub const REPAIRS: u32 = 5;
 /// Since 0.1.4. An entry can say that a handler of its command has [failed](crate::HostBuilder::supervised).
 pub const SUPERVISION: u32 = 5;
 
+/// Since 0.1.4. A group has a [`HistoryId`](crate::collections::HistoryId), and jobs and outbox messages have origins and times.
+pub const HISTORIES: u32 = 5;
+
+/// Since 0.1.4. An operator can pause jobs, and a renewed claim is no failed attempt.
+pub const JOB_CONTROL: u32 = 5;
+
+/// Since 0.1.4. The log says how long an idempotency key lives, and quotes around a key do not count.
+pub const KEY_SETTINGS: u32 = 5;
+
+/// Since 0.1.4. A call can be limited to an entity that exists, and a shard knows of the scans of its mirrors.
+pub const GUARDED_ENTITIES: u32 = 5;
+
 /// The newest revision that this version of the library understands. It rises with later versions.
 pub const NEWEST: u32 = 5;

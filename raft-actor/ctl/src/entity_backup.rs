@@ -23,6 +23,9 @@ const PIECE_BYTES: usize = 256 << 10;
 /// Maximum number of replicas, and of pairs of shards, that the text of a salvage lists.
 const LINES_MAX: usize = 20;
 
+pub(crate) const MIRROR_WARNING: &str = "If the program has a mirror, save its database first: after the restore, the mirror deletes all rows that \
+    the backup lacks. Restored jobs run at once, unless the hosts have --pause-jobs.";
+
 fn unusable(error: AdminError) -> Failure {
     Failure::EntityBackup(Box::new(error))
 }
@@ -152,6 +155,7 @@ pub(super) fn describe_salvage(summary: &BackupSummary) -> String {
         json!(report.silent_hosts),
         "These hosts have not answered. If one still has its disk, start it, and salvage again",
     ));
+    lines.push(MIRROR_WARNING.to_owned());
     lines.iter().flat_map(|line| ["\n", line]).collect()
 }
 
@@ -169,7 +173,7 @@ pub(super) fn print_next_steps(
     let address = options.address.as_deref().unwrap_or("HOST:PORT");
     let http = guess_http_address(address);
     let text = format!(
-        "{contents}.\n{note}\
+        "{contents}.\n{note}{MIRROR_WARNING}\n\
          Start one host on it, with your program and your other options. It founds a new cluster, and restores all shards:\n  \
          PROGRAM node --id {id} --cluster {cluster} --data-dir {data_dir} --listen {address} --http {http} --join\n\
          Start each other host with --join and an empty directory, and add it. Do not run raftctl init:\n  \
@@ -198,6 +202,9 @@ pub(super) fn upload(node: &NodeClient, out: Printer, path: &Path) -> Result<(),
             return Err(Failure::WrongOptions("this is a backup of entities, and that node runs none; correct --node"));
         }
         answer => drop(answer?),
+    }
+    if !out.json {
+        out.print(|| MIRROR_WARNING.to_owned(), [])?;
     }
     let progress = ProgressLine::new("restored", summary.size_bytes, !out.json);
     let answer = node.upload("/raft/restore", &mut progress.reading(file))?;

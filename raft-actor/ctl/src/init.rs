@@ -47,7 +47,11 @@ pub(super) fn run(node: &NodeClient, out: Printer, awaits_restore: bool) -> Resu
     let text = || {
         let voters = tables::format_ids(voters).unwrap_or_default();
         let shares = if has_shards { format!("\n{}", shards::present_shares(node)) } else { String::new() };
-        let next = if awaits_restore { "\nIts entities serve after raftctl restore FILE." } else { "" };
+        let next = if awaits_restore {
+            format!("\nIts entities serve after raftctl restore FILE.\n{MIRROR_WARNING}")
+        } else {
+            String::new()
+        };
         format!(
             "node {founder} has founded cluster {cluster}; voters {voters}. Further nodes join with raftctl add{shares}{next}"
         )

@@ -10,16 +10,17 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::{BoxFuture, select};
+use futures_util::future::{BoxFuture, Either, select};
 use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt, TryFutureExt, TryStreamExt};
 use raft_actor::client::{FeedBatch, FollowError};
+use raft_actor::collections::HistoryId;
 use raft_actor::messages::HandlesQuery;
 use raft_actor::{LogIndex, RaftClient};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::routing::{decode, encode};
+use crate::routing::{Router, decode, encode};
 use crate::shard::changes::{ChangeFeed, ChangesAfter};
 use crate::shard::protocol::Part;
 use crate::shard_part::{ShardPart, for_each_shard};
@@ -47,6 +48,8 @@ pub struct Changes<C> {
     pub events: Vec<(String, C)>,
     /// The position from which to resume, once these events are handled. Store it together with their effects.
     pub position: LogIndex,
+    /// The history to which the position belongs. Store it too, for [`changes_from`](ShardRef::changes_from).
+    pub history: HistoryId,
 }
 
 /// One shard of the entities `T`; see [`Entities::at_leaders`].
@@ -56,7 +59,10 @@ pub struct ShardRef<T> {
     types: PhantomData<fn() -> T>,
 }
 
-type ShardTask = dyn Fn(ShardReader, u32) -> BoxFuture<'static, Result<(), Box<dyn Error + Send + Sync>>> + Send + Sync;
+/// Returns the task of a shard for one leadership.
+type NewTask = dyn Fn(&Arc<Router>, u32) -> Box<ShardTask> + Send + Sync;
+/// Begins a task, or begins it again.
+type ShardTask = dyn Fn() -> BoxFuture<'static, Result<(), Box<dyn Error + Send + Sync>>> + Send + Sync;
 
 impl<T: EntityTypes> Entities<T> {
     /// Returns all shards, in the order of their numbers.
@@ -81,29 +87,39 @@ impl<T: EntityTypes> Entities<T> {
     where
         F: Future<Output = Result<(), Box<dyn Error + Send + Sync>>> + Send + 'static,
     {
-        run_at_leaders(self.reader(), Arc::new(move |reader, number| task(ShardRef::new(reader, number)).boxed()))
+        let (reader, task) = (self.reader(), Arc::new(task));
+        run_at_leaders(
+            self.reader(),
+            Arc::new(move |_, number| {
+                let (reader, task) = (reader.clone(), Arc::clone(&task));
+                Box::new(move || task(ShardRef::new(reader.clone(), number)).boxed())
+            }),
+        )
     }
 }
 
-fn run_at_leaders(reader: ShardReader, task: Arc<ShardTask>) -> Pending<()> {
-    for_each_shard(reader.clone(), move |router, shard| {
-        let (reader, task) = (reader.clone(), Arc::clone(&task));
+pub(crate) fn run_at_leaders(reader: ShardReader, new_task: Arc<NewTask>) -> Pending<()> {
+    for_each_shard(reader, move |router, shard| {
+        let new_task = Arc::clone(&new_task);
         Box::pin(async move {
             let mut failures = 0_u64;
             loop {
                 router.leading.wait_until(shard, true).await;
+                let task = new_task(&router, shard);
                 let runs = async {
-                    let ended = AssertUnwindSafe(async { task(reader.clone(), shard).await }).catch_unwind().await;
-                    if let Err(error) = ended.unwrap_or_else(|_| Err("it has panicked".into())) {
-                        failures += 1;
-                        router.failed_tasks.fetch_add(1, Ordering::Relaxed);
-                        if failures.is_power_of_two() || failures.is_multiple_of(64) {
-                            tracing::warn!(shard, %error, failures, "the task of a shard has failed, and begins again");
+                    loop {
+                        let ended = AssertUnwindSafe(async { task().await }).catch_unwind().await;
+                        if let Err(error) = ended.unwrap_or_else(|_| Err("it has panicked".into())) {
+                            failures += 1;
+                            router.failed_tasks.fetch_add(1, Ordering::Relaxed);
+                            if failures.is_power_of_two() || failures.is_multiple_of(64) {
+                                tracing::warn!(shard, %error, failures, "the task of a shard has failed, and begins again");
+                            }
                         }
+                        router.sleep(RESTART_PAUSE).await;
                     }
-                    router.sleep(RESTART_PAUSE).await;
                 };
-                select(pin!(router.leading.wait_until(shard, false)), pin!(runs)).await;
+                let _: Either<_, ((), _)> = select(pin!(router.leading.wait_until(shard, false)), pin!(runs)).await;
             }
         })
     })
@@ -129,43 +145,51 @@ impl<T: EntityTypes> ShardRef<T> {
         &self,
         after: LogIndex,
     ) -> BoxStream<'static, Result<Changes<C>, FollowError<EntityError>>> {
-        let batches = encoded_changes(self.feed(C::NAME), after);
+        self.changes_from(HistoryId::default(), after)
+    }
+
+    /// Like [`changes`](Self::changes), from a stored [history](Changes::history) and position. That of another cluster or of another
+    /// history is `Compacted`. The history 0 is not checked.
+    pub fn changes_from<C: ChangeEvent<Types = T>>(
+        &self,
+        history: HistoryId,
+        after: LogIndex,
+    ) -> BoxStream<'static, Result<Changes<C>, FollowError<EntityError>>> {
+        let batches =
+            encoded_changes(ShardPart::new(self.reader.clone(), self.number, Part::Changes, C::NAME), history, after);
         Box::pin(stream::try_unfold(batches, |mut batches| async {
             let Some(batch) = batches.try_next().await? else { return Ok(None) };
             let events = batch.events.into_iter().map(|event| Ok((event.event.0.into(), decode(&event.event.1)?)));
             let events = events.collect::<Result<_, _>>().map_err(FollowError::Read)?;
-            Ok(Some((Changes { events, position: batch.position }, batches)))
+            Ok(Some((Changes { events, position: batch.position, history: batch.history }, batches)))
         }))
     }
 
     /// Returns the position after all events that this shard has now.
     pub fn position(&self) -> BoxFuture<'static, Result<LogIndex, EntityError>> {
-        let query = encode(ChangeFeed::wrap_query(ChangesAfter(LogIndex::ZERO)));
-        Box::pin(self.feed("").observe(query, None).map_ok(|observed| observed.index()))
+        Box::pin(present_position(self.reader.clone(), self.number).map_ok(|(_, position)| position))
     }
 
     /// Begins to go through the entities of type `E` in this shard.
     pub fn scan<E: Entity<Types = T>>(&self) -> Scan<E> {
         Scan::new(self.reader.clone(), Some(self.number))
     }
-
-    /// Waits for this many election timeouts of the host.
-    pub(crate) fn pause(&self, timeouts: u32) -> Result<BoxFuture<'static, ()>, EntityError> {
-        Ok(self.reader.clone().into_sleep(self.reader.router()?.election_timeout() * timeouts))
-    }
-
-    fn feed(&self, name: &'static str) -> ShardPart<ChangeFeed> {
-        ShardPart::new(self.reader.clone(), self.number, Part::Changes, name)
-    }
 }
 
-type EncodedChanges = FeedBatch<(Key, Bytes)>;
+pub(crate) fn present_position(reader: ShardReader, shard: u32) -> Pending<(HistoryId, LogIndex)> {
+    let query = encode(ChangeFeed::wrap_query(ChangesAfter(LogIndex::ZERO)));
+    let observed = ShardPart::<ChangeFeed>::new(reader, shard, Part::Changes, "").observe(query, None);
+    Box::pin(observed.map_ok(|observed| (observed.history(), observed.index())))
+}
 
-fn encoded_changes(
+pub(crate) type EncodedChanges = FeedBatch<(Key, Bytes)>;
+
+pub(crate) fn encoded_changes(
     feed: ShardPart<ChangeFeed>,
+    history: HistoryId,
     after: LogIndex,
 ) -> BoxStream<'static, Result<EncodedChanges, FollowError<EntityError>>> {
-    feed.follow_batches(after, ChangesAfter)
+    feed.follow_from(history, after, ChangesAfter)
 }
 
 impl<T> fmt::Debug for ShardRef<T> {

@@ -2,13 +2,15 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use raft_actor::client::{DeliveryHost, Workers};
 use raft_actor::remote::{self, LastSeenAnswer, ObservedAnswer};
-use raft_actor::{LogIndex, RaftClient, StateMachine};
+use raft_actor::state_machine::KeyTable;
+use raft_actor::{LogIndex, RaftClient, StateMachine, revision};
 use raft_transport::RemoteClient;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};
@@ -23,7 +25,6 @@ use crate::types::{Entity, EntityTypes, Key, KeyHash};
 use crate::{EntityError, Scan};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
-const KEY_BYTES_MAX: usize = 255;
 
 /// All entities of a cluster. Any host takes any request, and passes it to the leader of the entity's shard.
 ///
@@ -45,7 +46,7 @@ enum Calls<R> {
 }
 
 /// Sends an encoded call to the shard of its key. Only a program with a remote client compiles this function.
-type RemoteCall<R> = dyn Fn(ShardReader, KeyHash, &Bytes, Option<Key>) -> Pending<ShardResponse<R>> + Send + Sync;
+type RemoteCall<R> = dyn Fn(ShardReader, KeyHash, &Bytes, Option<Key>, bool) -> Pending<ShardResponse<R>> + Send + Sync;
 
 impl<T: EntityTypes> AsRef<Access> for Shared<T> {
     fn as_ref(&self) -> &Access {
@@ -72,19 +73,35 @@ impl<T: EntityTypes> Entities<T> {
         // All these clients share their connections.
         let shards: Vec<RemoteClient<Shard<T>>> = groups.iter().map(|group| client.group(*group)).collect();
         let access = Access::Remote(groups.iter().map(|group| client.group(*group).without_session()).collect());
-        let knows_keys = Arc::new(AtomicBool::new(false));
-        let call = move |reader: ShardReader, key: KeyHash, message: &Bytes, once: Option<Key>| -> Pending<_> {
+        let known = Arc::new(AtomicU32::new(0));
+        let call = move |reader: ShardReader,
+                         key: KeyHash,
+                         message: &Bytes,
+                         once: Option<Key>,
+                         needs_entity: bool|
+              -> Pending<_> {
             let client = shards[key.shard(shards.len() as u32) as usize].with_timeout(reader.timeout);
-            let (batch, knows_keys) = (join([message].into_iter()), Arc::clone(&knows_keys));
-            let may_send = once.is_none() || knows_keys.load(Ordering::Relaxed);
+            let (batch, known) = (join([message].into_iter()), Arc::clone(&known));
+            let (needed, too_old) = match (needs_entity, &once) {
+                (true, _) => (revision::GUARDED_ENTITIES, EntityError::NeedsUpgrade {}),
+                (false, once) => (once.as_ref().map_or(0, |_| revision::ENTITY_KEYS), EntityError::KeysNeedUpgrade {}),
+            };
+            let may_send = known.load(Ordering::Relaxed) >= needed;
             let send = move |client: &RemoteClient<_>| {
-                client.write(ShardCommand::of_calls(batch.clone(), vec![once.clone()]).into())
+                client.write(
+                    ShardCommand::of_calls(
+                        batch.clone(),
+                        vec![once.clone()],
+                        Vec::from_iter(needs_entity.then_some(0)),
+                    )
+                    .into(),
+                )
             };
             let mut sent = may_send.then(|| send(&client));
             Box::pin(async move {
                 if !may_send {
-                    reader.check_keys_are_known(key).await?;
-                    knows_keys.store(true, Ordering::Relaxed);
+                    let in_use = Some(reader.revision(key).await?).filter(|in_use| *in_use >= needed).ok_or(too_old)?;
+                    known.fetch_max(in_use, Ordering::Relaxed);
                 }
                 let mut left = reader.timeout;
                 loop {
@@ -103,7 +120,7 @@ impl<T: EntityTypes> Entities<T> {
 
     /// Returns the address of the entity of type `E` with this key. That sends nothing, and creates no entity.
     pub fn entity<E: Entity<Types = T>>(&self, key: impl AsRef<str>) -> EntityRef<E> {
-        EntityRef { entities: self.clone(), key: key.as_ref().into(), once: None }
+        EntityRef { entities: self.clone(), key: key.as_ref().into(), once: None, needs_entity: false }
     }
 
     /// Begins to go through all entities of type `E`, as in `shop.scan::<Cart>().ask(Contents)`.
@@ -146,10 +163,11 @@ pub struct EntityRef<E: Entity> {
     key: Key,
     /// The idempotency key.
     once: Option<Result<Key, EntityError>>,
+    needs_entity: bool,
 }
 
 fn check_key(key: &[u8]) -> Result<Key, EntityError> {
-    let key = str::from_utf8(key).ok().filter(|key| (1..=KEY_BYTES_MAX).contains(&key.len()));
+    let key = str::from_utf8(key).ok().filter(|_| KeyTable::unquote(key).is_some());
     key.map(Key::from).ok_or(EntityError::BadKey {})
 }
 
@@ -162,11 +180,18 @@ impl<E: Entity> EntityRef<E> {
     /// Returns the same address for one call with an idempotency key, which has 1 to 255 bytes of text. With `None`, the call has no key.
     /// So a route passes on the header as it is: `account.once(headers.get("Idempotency-Key")).call(transfer)`.
     ///
-    /// For a day, a call to this entity with the same key gets the first result, and is not applied. That holds at any host, and after a
+    /// For a day by default, a call to this entity with the same key gets the first result, and is not applied. That holds at any host, and after a
     /// deletion. Backups contain the keys. Another message under that key gets [`KeyReused`](EntityError::KeyReused).
     #[must_use]
     pub fn once(self, key: Option<impl AsRef<[u8]>>) -> Self {
         Self { once: key.map(|key| check_key(key.as_ref())), ..self }
+    }
+
+    /// Returns the same address for calls that must not create the entity, as in a migration. If it does not exist when such a call is
+    /// applied, the call gets [`NotFound`](EntityError::NotFound). Queries are not affected.
+    #[must_use]
+    pub fn if_exists(self) -> Self {
+        Self { needs_entity: true, ..self }
     }
 
     /// Applies a command once for each client and sequence, as [`RaftHandle::write_once`](raft_actor::RaftHandle::write_once) does. The two
@@ -193,6 +218,7 @@ impl<E: Entity> EntityRef<E> {
                     key,
                     message,
                     once: once.map(Box::new),
+                    needs_entity: self.needs_entity,
                     deadline: router.now().after(timeout),
                     caller: Some(caller),
                 };
@@ -206,7 +232,7 @@ impl<E: Entity> EntityRef<E> {
                 })
             }
             Calls::Remote(call) => {
-                let response = call(self.entities.reader(), key, &message, once);
+                let response = call(self.entities.reader(), key, &message, once, self.needs_entity);
                 Box::pin(async {
                     let ShardResponse::Calls(mut results) = response.await? else { return Err(MISFIT) };
                     E::unwrap(results.pop().ok_or(MISFIT)??).ok_or(MISFIT)
@@ -235,6 +261,12 @@ impl<E: Entity> RaftClient<E> for EntityRef<E> {
 
     fn observe_feed(&self, query: Bytes, seen: Option<LastSeenAnswer>, position: LogIndex) -> Pending<ObservedAnswer> {
         self.entities.reader().observe_entity(E::NAME, self.key.clone(), query, seen, Some(position))
+    }
+
+    fn delivery_host(&self) -> Arc<dyn DeliveryHost> {
+        let workers: Option<Arc<Workers>> =
+            self.entities.reader().router().ok().map(|router| Arc::clone(router.host.workers()));
+        workers.unwrap_or_default()
     }
 
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {

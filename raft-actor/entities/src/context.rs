@@ -138,12 +138,12 @@ impl EntityContext for ApplyContext<'_> {
     }
 
     fn start<M: JobMessage>(&mut self, message: M) -> JobId {
-        let (index, scope) = (self.index().get(), HandlerScope::of(self));
+        let (index, origin, scope) = (self.index().get(), self.origin(), HandlerScope::of(self));
         scope.check_types(TypeId::of::<M::Types>(), M::NAME);
         // A restore forgets numbers, but continues above the indexes that were used.
         scope.last_job = index.max(scope.last_job + 1);
         scope.started.push((M::NAME, scope.last_job, stored(remote::encode_request(message), M::NAME)));
-        JobId::new(KeyHash::of(&scope.key).shard(scope.shards.max(1)), scope.last_job)
+        JobId(KeyHash::of(&scope.key).shard(scope.shards.max(1)), scope.last_job, origin)
     }
 
     fn publish<C: ChangeEvent>(&mut self, event: C) {

@@ -54,17 +54,19 @@ pub enum EntityError {
     )]
     #[non_exhaustive]
     KeyReused {},
-    /// The call was applied before under its idempotency key, and a purge has erased its result.
-    #[error("the request with this idempotency key was applied before, but its result was erased; do not repeat it")]
+    /// A call was handled before under this idempotency key, and a purge or a full table has erased its result.
+    #[error(
+        "a request with this idempotency key was handled before, and may have been refused. Its result was erased; do not repeat it"
+    )]
     #[non_exhaustive]
     ResultErased {},
     /// The idempotency key is empty, too long, or no text.
     #[error("an idempotency key is a text of 1 to 255 bytes")]
     #[non_exhaustive]
     BadKey {},
-    /// The calls with idempotency keys of the last day fill 256 MiB of the entity's shard.
+    /// The idempotency keys of the entity's shard fill [their memory](raft_actor::HostBuilder::key_bytes_max).
     #[error(
-        "the shard takes no new idempotency keys until older ones are a day old. Nothing was applied: try again later"
+        "the shard takes no new idempotency keys until older ones have expired. Nothing was applied: try again later"
     )]
     #[non_exhaustive]
     TooManyKeys {},
@@ -74,6 +76,18 @@ pub enum EntityError {
     )]
     #[non_exhaustive]
     KeysNeedUpgrade {},
+    /// The call was [only for an entity that exists](crate::EntityRef::if_exists).
+    #[error("there is no such entity. Nothing was applied")]
+    #[non_exhaustive]
+    NotFound {},
+    /// The request needs a later [revision](raft_actor::revision) than the cluster uses.
+    #[error("this works once all hosts are upgraded, and do not limit the version of commands. Nothing was applied")]
+    #[non_exhaustive]
+    NeedsUpgrade {},
+    /// The [cursor](crate::ScanCursor) is malformed, or belongs to another cluster or to the time before a restore.
+    #[error("this cluster has not given that cursor; begin the scan again without one")]
+    #[non_exhaustive]
+    BadCursor {},
     /// A remote client has tried to run what belongs beside the leaders of shards.
     #[error("workers and the tasks of shards run only on the hosts of the cluster")]
     #[non_exhaustive]
@@ -158,13 +172,14 @@ impl EntityError {
             Self::QueueFull { .. } => (503, "queue_full"),
             Self::TooManyJobs {} => (503, "too_many_jobs"),
             Self::TooManyKeys {} => (503, "too_many_keys"),
-            Self::KeysNeedUpgrade {} => (503, "upgrade_pending"),
+            Self::NotFound {} => (404, "not_found"),
+            Self::NeedsUpgrade {} | Self::KeysNeedUpgrade {} => (503, "upgrade_pending"),
             Self::Overloaded {} => (503, "overloaded"),
             Self::DiskFull { .. } => (503, "disk_full"),
             Self::Restoring {} => (503, "restoring"),
             Self::HostStopped { .. } => (503, "node_stopped"),
             Self::Remote(_) => (503, "remote_error"),
-            Self::BadRequest {} | Self::BadKey {} => (400, "bad_request"),
+            Self::BadRequest {} | Self::BadCursor {} | Self::BadKey {} => (400, "bad_request"),
             Self::TooLarge { .. } => (413, "too_large"),
             Self::KeyReused {} => (422, "key_reused"),
             Self::ResultErased {} => (410, "result_erased"),
@@ -196,6 +211,9 @@ impl EntityError {
             | Self::BadRequest {}
             | Self::TooLarge { .. }
             | Self::Panicked {}
+            | Self::NotFound {}
+            | Self::NeedsUpgrade {}
+            | Self::BadCursor {}
             | Self::QueryFailed {} => false,
         }
     }
@@ -217,6 +235,7 @@ impl RequestError for EntityError {
             | Self::TooManyJobs {}
             | Self::TooManyKeys {}
             | Self::KeysNeedUpgrade {}
+            | Self::NeedsUpgrade {}
             | Self::Restoring {} => true,
             Self::Remote(error) => error.is_temporary(),
             Self::BadRequest {}
@@ -228,6 +247,8 @@ impl RequestError for EntityError {
             | Self::QueryFailed {}
             | Self::Panicked {}
             | Self::BadResponse { .. }
+            | Self::NotFound {}
+            | Self::BadCursor {}
             | Self::HostStopped { .. } => false,
         }
     }
@@ -243,6 +264,7 @@ impl From<Refusal> for EntityError {
         match refusal {
             Refusal::QueueFull(FIRST_KIND..) => Self::TooManyJobs {},
             Refusal::KeyReused => Self::KeyReused {},
+            Refusal::NotFound => Self::NotFound {},
             Refusal::ResultErased => Self::ResultErased {},
             Refusal::TooManyKeys => Self::TooManyKeys {},
             Refusal::QueueFull(shard) => Self::QueueFull { shard },
@@ -454,7 +476,7 @@ impl From<Refusal> for AdminError {
             | Refusal::Restoring
             | Refusal::QueryFailed
             | Refusal::Panicked
-            | Refusal::Malformed => Self::Shard(refusal.into()),
+            | Refusal::NotFound | Refusal::Malformed => Self::Shard(refusal.into()),
         }
     }
 }

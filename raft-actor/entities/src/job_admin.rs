@@ -1,10 +1,12 @@
-//! Lets the operator see the jobs that wait, and drop one that cannot succeed.
+//! Lets the operator see the jobs that wait, pause them, and drop one that cannot succeed.
 
 use bytes::Bytes;
+use futures_util::future::join_all;
+use raft_actor::revision;
 
-use crate::routing::UNEXPECTED;
+use crate::routing::{UNEXPECTED, encode};
 use crate::shard::protocol::{ShardAnswer, ShardCommand, ShardQuery, ShardResponse};
-use crate::{AdminError, EntityAdmin, JobReport};
+use crate::{AdminError, EntityAdmin, EntityError, JobId, JobReport};
 
 impl EntityAdmin {
     /// Returns the jobs of a shard that have no result yet, by their types.
@@ -16,8 +18,34 @@ impl EntityAdmin {
         if let ShardAnswer::Jobs(report) = answer { Ok(report) } else { Err(UNEXPECTED.into()) }
     }
 
+    /// Keeps the workers of all hosts from claiming the jobs with this name, or lets them again. Running attempts go on. A pause is in
+    /// backups, and one that is ordered before a restore holds after it.
+    ///
+    /// # Errors
+    /// If `entities!` does not list the name, a host has an older build, or a shard has no leader within the timeout. Other shards may
+    /// have obeyed then.
+    pub async fn set_jobs_paused(&self, job: &str, is_paused: bool) -> Result<(), AdminError> {
+        let (router, known) = (&self.router, self.router.options.jobs);
+        if !known.contains(&job) {
+            return Err(AdminError::UnknownName {
+                what: format!("there is no such type of job; this build has {known:?}"),
+            });
+        }
+        let order = |shard| async move {
+            if router.summary(shard, self.timeout).await?.1.revision < revision::JOB_CONTROL {
+                return Err(EntityError::NeedsUpgrade {});
+            }
+            let command = encode(ShardCommand::PauseJobs(job.into(), is_paused));
+            router.write_in(&mut router.new_session(), shard, command, self.timeout).await.map(drop)
+        };
+        Ok(join_all((0..router.shard_count(self.timeout).await?).map(order))
+            .await
+            .into_iter()
+            .collect::<Result<(), _>>()?)
+    }
+
     /// Ends the job with this [id](crate::JobId) without a result, so that the next job of its entity begins. An attempt that is running
-    /// goes on, and may still be quicker.
+    /// may still be quicker. The first two parts of the id are enough.
     ///
     /// # Errors
     /// If that is not the oldest job of an entity, or its shard has no leader within the timeout.
@@ -29,10 +57,9 @@ impl EntityAdmin {
             ),
         };
         let shards = self.router.shard_count(self.timeout).await?;
-        let parsed = id.split_once('-').and_then(|(shard, number)| shard.parse().ok().zip(number.parse().ok()));
-        let (shard, number) = parsed.filter(|(shard, _): &(u32, u64)| *shard < shards).ok_or_else(unknown)?;
-        let ShardAnswer::JobOwner(owner) = self.router.read(shard, ShardQuery::JobOwner(number), self.timeout).await?
-        else {
+        let JobId(shard, number, origin) = JobId::parse(id).filter(|id| id.0 < shards).ok_or_else(unknown)?;
+        let query = if origin == 0 { ShardQuery::JobOwner(number) } else { ShardQuery::OwnerByOrigin(number, origin) };
+        let ShardAnswer::JobOwner(owner) = self.router.read(shard, query, self.timeout).await? else {
             return Err(UNEXPECTED.into());
         };
         let finish = ShardCommand::FinishJob(owner.ok_or_else(unknown)?, number, Bytes::new());

@@ -2,24 +2,26 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use actix::Message;
 use bytes::Bytes;
 use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, Either, select};
 use raft_actor::RaftClient;
 use raft_actor::client::DeliveryOptions;
-use raft_actor::collections::{Delivery, Retry};
+use raft_actor::collections::{Delivery, Retry, RetryTime};
 use raft_actor::remote;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use tokio::sync::Notify;
 
 use crate::routing::Router;
 use crate::shard::batch::join;
 use crate::shard::jobs::{DueJob, JobOutbox};
-use crate::shard::protocol::{Part, Refusal, ShardCommand, ShardResponse};
+use crate::shard::protocol::{Part, Refusal, ShardCommand, ShardResponse, is_default};
 use crate::shard_part::{ShardPart, for_each_shard};
 use crate::shard_reader::{ShardReader, check_size};
 use crate::types::{EntityId, EntityTypes};
@@ -45,19 +47,26 @@ pub trait JobMessage:
     fn encode_result(entity_type: &str, key: &str, done: Done<Self>) -> Option<Result<Bytes, Refusal>>;
 }
 
-/// Identifies a job. No other job of the cluster has it, also after a restore. As a text, it suits a provider as an idempotency key.
+/// Identifies a job. No other job has it, also after a restore, or in another cluster. As a text, it suits a provider as an idempotency key.
+///
+/// A job from before the [revision with histories](raft_actor::revision::HISTORIES) has a shorter id, which other clusters may have too.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct JobId(u32, u64);
+pub struct JobId(pub(crate) u32, pub(crate) u64, #[serde(default, skip_serializing_if = "is_default")] pub(crate) u64);
 
 impl JobId {
-    pub(crate) fn new(shard: u32, number: u64) -> Self {
-        Self(shard, number)
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let mut parts = text.splitn(3, '-');
+        let (shard, number) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+        Some(Self(shard, number, u64::from_str_radix(parts.next().unwrap_or("0"), 16).ok()?))
     }
 }
 
 impl fmt::Display for JobId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}-{}", self.0, self.1)
+        match self {
+            Self(shard, number, 0) => write!(f, "{shard}-{number}"),
+            Self(shard, number, origin) => write!(f, "{shard}-{number}-{origin:x}"),
+        }
     }
 }
 
@@ -73,6 +82,8 @@ pub struct Job<M> {
     pub key: String,
     /// What its handler has passed to `start`.
     pub message: M,
+    /// Names the delay before the next attempt: `Err(job.retry.after(delay))`.
+    pub retry: RetryTime,
 }
 
 /// The command with which an entity gets the result of its job `M`.
@@ -104,14 +115,16 @@ impl<M: Message<Result: fmt::Debug>> fmt::Debug for Done<M> {
 }
 
 /// Runs an attempt. Resolves to the message with its result, if the entity takes one.
-type Worker =
-    dyn Fn(JobId, u32, DueJob) -> BoxFuture<'static, Result<Option<Result<Bytes, Refusal>>, Retry>> + Send + Sync;
+type Worker = dyn Fn(JobId, u32, RetryTime, DueJob) -> BoxFuture<'static, Result<Option<Result<Bytes, Refusal>>, Retry>>
+    + Send
+    + Sync;
 
 impl<T: EntityTypes> Entities<T> {
     /// Runs the jobs `M` of the shards that this host leads, while the future runs. Run it on every host, for example as a task of its `Server`.
     ///
     /// An attempt fails if `work` returns [`Retry`], panics, or outlasts its claim, and the job then runs again after a delay. To give up,
-    /// return a result that says so. The options hold for each shard, so by default a shard runs one such job at a time.
+    /// return a result that says so. By default, each shard runs one such job at a time, and
+    /// [`host_concurrency`](DeliveryOptions::host_concurrency) limits all together.
     ///
     /// # Errors
     /// When this host has stopped, and at once in a remote client.
@@ -124,9 +137,9 @@ impl<T: EntityTypes> Entities<T> {
         M: JobMessage<Types = T>,
         F: Future<Output = Result<M::Result, Retry>> + Send + 'static,
     {
-        let worker: Arc<Worker> = Arc::new(move |id, attempt, DueJob { entity_type, key, message, .. }| {
+        let worker: Arc<Worker> = Arc::new(move |id, attempt, retry, DueJob { entity_type, key, message, .. }| {
             let message = remote::decode_answer(&message).map_err(|_| report_unreadable(M::NAME, id));
-            let running = message.map(|message| work(Job { id, attempt, key: key.to_string(), message }));
+            let running = message.map(|message| work(Job { id, attempt, key: key.to_string(), message, retry }));
             Box::pin(async move { Ok(M::encode_result(&entity_type, &key, Done::new(id, running?.await?))) })
         });
         run_workers(self.reader(), M::NAME, options, worker)
@@ -148,24 +161,29 @@ fn run_workers(
         let (outbox, worker) =
             (ShardPart::<JobOutbox>::new(reader.clone(), shard, Part::Jobs, name), Arc::clone(&worker));
         let (timeout, options) = (reader.timeout, options.clone());
-        let results = Arc::new(Mutex::new(WaitingResults::default()));
+        let results = Arc::new(Results::default());
         async move {
             router.leading.wait_until(shard, true).await;
             outbox
-                .deliver_to(options, move |Delivery::<DueJob> { attempt, message: job, .. }| {
+                .deliver_to(options, move |Delivery::<DueJob> { attempt, message: job, retry, .. }| {
                     let (router, id, entity) =
-                        (Arc::clone(&router), JobId(shard, job.number), EntityId::of(&job.entity_type, &job.key));
+                        (Arc::clone(&router), job.id(shard), EntityId::of(&job.entity_type, &job.key));
                     let results = Arc::clone(&results);
                     let known = lock(&results).batches.get(&id).cloned();
-                    let known = known.ok_or_else(|| worker(id, attempt, job));
+                    let known = known.ok_or_else(|| worker(id, attempt, retry, job));
                     async move {
                         let retry = |error| report_unstored(name, id, &error);
                         let batch = match known {
                             Ok(batch) => batch,
-                            Err(running) => {
-                                let batch = batch_of(running.await?).map_err(retry)?;
-                                lock(&results).keep(id, batch)
-                            }
+                            Err(running) => match select(pin!(results.wait_for(id)), running).await {
+                                Either::Left((batch, _)) => batch,
+                                Either::Right((result, _)) => {
+                                    let batch = batch_of(result?).map_err(retry)?;
+                                    let batch = lock(&results).keep(id, batch);
+                                    results.has_new.notify_waiters();
+                                    batch
+                                }
+                            },
                         };
                         let outcome = write_result(&router, (id, entity), batch, timeout).await;
                         lock(&results).forget(id);
@@ -210,8 +228,27 @@ impl WaitingResults {
     }
 }
 
-fn lock(results: &Mutex<WaitingResults>) -> MutexGuard<'_, WaitingResults> {
-    results.lock().unwrap_or_else(PoisonError::into_inner)
+#[derive(Default)]
+struct Results {
+    waiting: Mutex<WaitingResults>,
+    has_new: Notify,
+}
+
+impl Results {
+    /// Waits until another attempt has the result. So the work of this one ends before that is in the log.
+    async fn wait_for(&self, id: JobId) -> Bytes {
+        loop {
+            let has_new = self.has_new.notified();
+            if let Some(batch) = lock(self).batches.get(&id) {
+                return batch.clone();
+            }
+            has_new.await;
+        }
+    }
+}
+
+fn lock(results: &Results) -> MutexGuard<'_, WaitingResults> {
+    results.waiting.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Returns a batch with the message for the job's entity, if that takes one.
@@ -229,7 +266,7 @@ fn report_unstored(job: &str, id: JobId, error: &EntityError) -> Retry {
 /// Ends a job. This outlasts failovers and full queues, so that the job need not run again.
 async fn write_result(
     router: &Router,
-    (JobId(shard, number), entity): (JobId, EntityId),
+    (id @ JobId(shard, number, _), entity): (JobId, EntityId),
     batch: Bytes,
     timeout: Duration,
 ) -> Result<(), EntityError> {
@@ -245,7 +282,7 @@ async fn write_result(
         }
         failures = failures.saturating_add(1);
         if failures >= RESULT_PAUSES_MAX && failures.is_power_of_two() {
-            tracing::warn!(id = %JobId(shard, number), %error, failures, "the result of a job waits for its shard");
+            tracing::warn!(%id, %error, failures, "the result of a job waits for its shard");
         }
         router.sleep(RESULT_PAUSE * failures.min(RESULT_PAUSES_MAX)).await;
     }

@@ -95,9 +95,10 @@ pub use health::view::{ClusterView, DirectorySummary, HostProblem, HostView, Sha
 pub use host::EntityHost;
 pub use jobs::{Done, Job, JobId, JobMessage};
 pub use local_cluster::LocalEntityCluster;
-pub use mirror::MirrorUpdate;
+pub use mirror::progress::MirrorReport;
+pub use mirror::{MirrorPosition, MirrorUpdate};
 pub use options::EntityOptions;
-pub use scan::Scan;
+pub use scan::{Scan, ScanCursor, ScanPage};
 pub use shard::job_report::{FailingJob, JobReport};
 pub use shard::json::command_to_json;
 pub use shard::report::{MessageGroup, MessageReport, MessageState};

@@ -1,24 +1,37 @@
-//! Keeps a copy of entities in another system: it begins with a scan, follows the changes, and scans again if it has missed some.
-//!
-//! **The copy misses nothing.** The position is taken before the scan, so each change that the scan has not seen follows as an event.
-//!
-//! **Two tasks of a shard do no harm.** Each update names the position that it builds on, and the store refuses it if that has moved.
+//! Keeps a copy of entities in another system. This file converts the types, and [`task`] has the rules.
 
-use std::collections::BTreeMap;
+pub(crate) mod progress;
+mod task;
+
 use std::error::Error;
-use std::sync::Arc;
 
-use futures_util::TryStreamExt;
-use futures_util::future::{BoxFuture, Either, select};
-use raft_actor::LogIndex;
-use raft_actor::client::FollowError;
+use futures_util::TryFutureExt;
+use futures_util::future::BoxFuture;
 
-use crate::{ChangeEvent, Entities, Entity, EntityError, EntityTypes, ShardRef};
-
-/// After this many election timeouts without an event, a mirror looks whether its store was emptied or set back.
-const CHECK_AFTER: u32 = 10;
+use crate::routing::decode;
+use crate::scan::decode_state;
+use crate::{ChangeEvent, Entities, Entity, EntityAdmin, EntityError, EntityTypes};
+use progress::MirrorReport;
+use task::{Mirror, Rows};
 
 type Outcome<V = ()> = Result<V, Box<dyn Error + Send + Sync>>;
+
+/// What a [mirror](Entities::mirror_in_parts) has stored for a shard. Both numbers fit JSON and a `BIGINT`. The default stands for no copy.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MirrorPosition {
+    /// The last [`new_history`](MirrorUpdate::new_history).
+    pub history: u64,
+    /// The last [`new_position`](MirrorUpdate::new_position).
+    pub position: u64,
+}
+
+impl MirrorPosition {
+    /// Returns the position with these stored numbers.
+    pub const fn new(history: u64, position: u64) -> Self {
+        Self { history, position }
+    }
+}
 
 /// What a [mirror](Entities::mirror) has to store, in one transaction.
 #[derive(Debug, Clone)]
@@ -28,9 +41,13 @@ pub struct MirrorUpdate<C> {
     pub shard: u32,
     /// The transaction must fail unless this is the stored position of the shard.
     pub old_position: u64,
-    /// The position to store.
+    /// The position to store. While it is 0, the copy of the shard is not complete.
     pub new_position: u64,
-    /// Whether all rows of the shard must be deleted first. The events then stand for all its entities.
+    /// With [`mirror_in_parts`](Entities::mirror_in_parts), the transaction must also fail unless this is the stored history.
+    pub old_history: u64,
+    /// The history to store beside the position.
+    pub new_history: u64,
+    /// Whether all rows of the shard must be deleted first. The events then stand for all its entities, or for their first part.
     pub replaces_all: bool,
     /// The events in their order, each with the key of its entity.
     pub events: Vec<(String, C)>,
@@ -43,6 +60,8 @@ impl<T: EntityTypes> Entities<T> {
     /// `position` returns the stored position of a shard, or 0. `store` gets each update. At the position 0, and whenever events were missed,
     /// the update has all entities of the shard, which `to_event` converts. Events that they already reflect may follow, so an event should
     /// have new values and no differences.
+    ///
+    /// [`mirror_in_parts`](Self::mirror_in_parts) also bounds the updates, and always recognises the position of another cluster.
     ///
     /// # Errors
     /// When this host has stopped, and at once in a remote client.
@@ -58,66 +77,72 @@ impl<T: EntityTypes> Entities<T> {
         P: Future<Output = Outcome<u64>> + Send + 'static,
         S: Future<Output = Outcome> + Send + 'static,
     {
-        let (position, store) = (Arc::new(position), Arc::new(store));
-        self.at_leaders(move |shard| {
-            let (position, store) = (Arc::clone(&position), Arc::clone(&store));
-            async move { mirror_shard(shard, to_event, &*position, &*store).await }
-        })
+        let position = move |shard| position(shard).map_ok(|position| MirrorPosition::new(0, position));
+        erase(None, to_event, position, store).run(self.reader())
+    }
+
+    /// Like [`mirror`](Self::mirror), but an update has at most `part_size` events, from 1 to 4 096, unless one handler has published more.
+    ///
+    /// Store a history beside each position. A scan comes in several updates, of which the first has `replaces_all`, and only the last
+    /// has a position above 0. An entity can be in two of them.
+    ///
+    /// # Errors
+    /// When this host has stopped, and at once in a remote client.
+    pub fn mirror_in_parts<E, C, P, S>(
+        &self,
+        part_size: u32,
+        to_event: fn(E) -> C,
+        position: impl Fn(u32) -> P + Send + Sync + 'static,
+        store: impl Fn(MirrorUpdate<C>) -> S + Send + Sync + 'static,
+    ) -> BoxFuture<'static, Result<(), EntityError>>
+    where
+        E: Entity<Types = T>,
+        C: ChangeEvent<Types = T>,
+        P: Future<Output = Outcome<MirrorPosition>> + Send + 'static,
+        S: Future<Output = Outcome> + Send + 'static,
+    {
+        erase(Some(part_size), to_event, position, store).run(self.reader())
     }
 }
 
-async fn mirror_shard<
-    E: Entity,
-    C: ChangeEvent<Types = E::Types>,
-    P: Future<Output = Outcome<u64>>,
-    S: Future<Output = Outcome>,
->(
-    shard: ShardRef<E::Types>,
+fn erase<E: Entity, C: ChangeEvent, P, S>(
+    part_size: Option<u32>,
     to_event: fn(E) -> C,
-    stored_position: &(dyn Fn(u32) -> P + Sync),
-    store: &(dyn Fn(MirrorUpdate<C>) -> S + Sync),
-) -> Outcome {
-    let mut stored = stored_position(shard.number()).await?;
-    let (mut changes, mut replaces_all) = (shard.changes(LogIndex::new(stored)), stored == 0);
-    loop {
-        let (position, events) = if replaces_all {
-            let (position, mut all) = (shard.position().await?, BTreeMap::new());
-            let mut entities = shard.scan::<E>().states();
-            while let Some((key, entity)) = entities.try_next().await? {
-                all.insert(key, to_event(entity));
+    position: impl Fn(u32) -> P + Send + Sync + 'static,
+    store: impl Fn(MirrorUpdate<C>) -> S + Send + Sync + 'static,
+) -> Mirror
+where
+    P: Future<Output = Outcome<MirrorPosition>> + Send + 'static,
+    S: Future<Output = Outcome> + Send + 'static,
+{
+    Mirror {
+        entity_type: E::NAME,
+        event: C::NAME,
+        part_size,
+        position: Box::new(move |shard| Box::pin(position(shard))),
+        store: Box::new(move |update, rows| {
+            let MirrorUpdate { shard, old_position, new_position, old_history, new_history, replaces_all, .. } = update;
+            let mut events = Vec::with_capacity(update.events.len());
+            for (key, value) in update.events {
+                events
+                    .push((key, if rows == Rows::Events { decode(&value)? } else { to_event(decode_state(&value)?) }));
             }
-            changes = shard.changes(position);
-            (position, Vec::from_iter(all))
-        } else {
-            let Either::Left((next, _)) = select(changes.try_next(), shard.pause(CHECK_AFTER)?).await else {
-                if stored_position(shard.number()).await? != stored {
-                    return Err("the stored position of a mirror has changed".into());
-                }
-                continue;
-            };
-            match next {
-                // A shard has the position 0 until its first call or its restore, which may bring entities without events.
-                Ok(Some(batch)) if stored == 0 => {
-                    replaces_all = batch.position > LogIndex::ZERO;
-                    continue;
-                }
-                Ok(Some(batch)) if batch.events.is_empty() => continue,
-                Ok(Some(batch)) => (batch.position, batch.events),
-                Ok(None) => return Ok(()),
-                Err(FollowError::Read(error)) => return Err(error.into()),
-                Err(FollowError::Compacted(_)) => {
-                    tracing::info!(
-                        shard = shard.number(),
-                        event = C::NAME,
-                        "a mirror has missed events, and is rebuilt from a scan"
-                    );
-                    replaces_all = true;
-                    continue;
-                }
-            }
-        };
-        let new_position = position.get();
-        store(MirrorUpdate { shard: shard.number(), old_position: stored, new_position, replaces_all, events }).await?;
-        (stored, replaces_all) = (new_position, false);
+            Ok(Box::pin(store(MirrorUpdate {
+                shard,
+                old_position,
+                new_position,
+                old_history,
+                new_history,
+                replaces_all,
+                events,
+            })))
+        }),
+    }
+}
+
+impl EntityAdmin {
+    /// Returns the mirrors of the shards that this host leads, for metrics. Never waits.
+    pub fn mirrors(&self) -> Vec<MirrorReport> {
+        self.router.mirrors.report(self.router.now())
     }
 }

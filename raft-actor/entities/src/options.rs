@@ -25,6 +25,9 @@ pub struct EntityOptions {
     pub(crate) piece_bytes: usize,
     /// With this many batches of calls in flight, a host counts as busy. The simulator lowers it.
     pub(crate) busy_batches: usize,
+    /// The version of commands of this build, and the names of its jobs. The start of a host sets both.
+    pub(crate) version: u32,
+    pub(crate) jobs: &'static [&'static str],
 }
 
 impl EntityOptions {
@@ -42,6 +45,8 @@ impl EntityOptions {
             awaited_hosts: Hosts::new(),
             takes_spares: false,
             busy_batches: 32,
+            version: 0,
+            jobs: &[],
             piece_bytes: crate::shard::batch::BYTES_MAX,
         }
     }

@@ -2,22 +2,89 @@
 
 use std::fmt;
 use std::marker::PhantomData;
+use std::str::FromStr;
 use std::sync::Arc;
 
 use actix::Message;
 use bytes::Bytes;
 use futures_util::TryStreamExt;
+use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
+use raft_actor::collections::HistoryId;
 use raft_actor::messages::HandlesQuery;
 use raft_actor::remote;
+use serde::{Deserialize, Serialize};
 
 use crate::routing::{UNEXPECTED, decode};
 use crate::shard::protocol::{Scanned, ShardAnswer, ShardQuery};
-use crate::shard_reader::{Access, ShardReader, check_size};
+use crate::shard::queries::{SCANNED_BYTES_MAX, SCANNED_MAX};
+use crate::shard_reader::{Access, Pending, ShardReader, check_size};
 use crate::types::{Entity, Key};
 use crate::{AdminError, EntityAdmin, EntityError};
 
-const PAGE_SIZE: u32 = 512;
+pub(crate) const PAGE_SIZE: u32 = 512;
+
+/// Where a [scan](Scan) goes on. As a text, it can travel to an HTTP client and back, and any host takes it. The default, which is the empty
+/// text, stands for the beginning.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
+pub struct ScanCursor {
+    /// The shard is in the upper half, and the inverted position in the lower one.
+    place: u64,
+    /// The history of that shard, if the position is within it.
+    history: HistoryId,
+}
+
+impl ScanCursor {
+    pub(crate) fn of_shard(shard: u32) -> Self {
+        Self { place: u64::from(shard) << 32, ..Self::default() }
+    }
+
+    pub(crate) fn shard(self) -> u32 {
+        (self.place >> 32) as u32
+    }
+}
+
+impl fmt::Display for ScanCursor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if *self == Self::default() { Ok(()) } else { write!(f, "{:x}-{:x}", self.place, self.history.get()) }
+    }
+}
+
+impl FromStr for ScanCursor {
+    type Err = EntityError;
+
+    fn from_str(text: &str) -> Result<Self, EntityError> {
+        let (place, history) = if text.is_empty() { ("0", "0") } else { text.split_once('-').unwrap_or_default() };
+        let [place, history] =
+            [place, history].map(|hex| u64::from_str_radix(hex, 16).map_err(|_| EntityError::BadCursor {}));
+        Ok(Self { place: place?, history: HistoryId::new(history?) })
+    }
+}
+
+impl From<ScanCursor> for String {
+    fn from(cursor: ScanCursor) -> Self {
+        cursor.to_string()
+    }
+}
+
+impl TryFrom<String> for ScanCursor {
+    type Error = EntityError;
+
+    fn try_from(text: String) -> Result<Self, EntityError> {
+        text.parse()
+    }
+}
+
+/// One [page](Scan::page) of a scan.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ScanPage<V> {
+    /// The key of each entity, with its answer.
+    pub items: Vec<(String, V)>,
+    /// Where the next page begins, which may be empty. `None` after the last one.
+    pub next: Option<ScanCursor>,
+}
 
 /// All entities of the type `E`; see [`Entities::scan`](crate::Entities::scan).
 ///
@@ -58,12 +125,36 @@ impl<E: Entity> Scan<E> {
         }))
     }
 
+    /// Like [`ask`](Self::ask), but returns only the page at a cursor, with at most [`page_size`](Self::page_size) entities. All pages together
+    /// have the guarantees of a scan, however long their client pauses.
+    ///
+    /// # Errors
+    /// Those of a query, and [`BadCursor`](EntityError::BadCursor).
+    pub fn page<Q: Message>(
+        self,
+        cursor: ScanCursor,
+        query: Q,
+    ) -> BoxFuture<'static, Result<ScanPage<Q::Result>, EntityError>>
+    where
+        E: HandlesQuery<Q>,
+    {
+        let query = remote::encode_request(E::wrap_query(query)).map_err(|_| EntityError::BadRequest {});
+        let page = query.map(|query| fill_page(self.reader, self.only_shard, E::NAME, query, cursor, self.page_size));
+        Box::pin(async {
+            let ((answers, next), mut items) = (page?.await?, Vec::new());
+            for (key, answer) in answers {
+                items.push((key.into(), E::unwrap_answer(decode(&answer)?).ok_or(UNEXPECTED)?));
+            }
+            Ok(ScanPage { items, next })
+        })
+    }
+
     /// Returns the key of each entity, with a copy of its state. For large entities, [`ask`](Self::ask) for the part that you need.
     pub fn states(self) -> BoxStream<'static, Result<(String, E), EntityError>> {
         let entries = entries(self.reader, self.only_shard, E::NAME, Ok(Scanned::State), self.page_size);
         Box::pin(stream::try_unfold(entries, |mut entries| async {
             let Some((key, state)) = entries.try_next().await? else { return Ok(None) };
-            Ok(Some(((key.into(), Arc::unwrap_or_clone(decode::<(Key, Arc<E>)>(&state)?.1)), entries)))
+            Ok(Some(((key.into(), decode_state(&state)?), entries)))
         }))
     }
 
@@ -82,6 +173,37 @@ impl<E: Entity> fmt::Debug for Scan<E> {
     }
 }
 
+pub(crate) fn decode_state<E: Entity>(encoded: &[u8]) -> Result<E, EntityError> {
+    Ok(Arc::unwrap_or_clone(decode::<(Key, Arc<E>)>(encoded)?.1))
+}
+
+/// Keys with their encoded answers, and the cursor after them.
+type EncodedPage = (Vec<(Key, Bytes)>, Option<ScanCursor>);
+
+/// Reads from as many shards as fill a page.
+fn fill_page(
+    reader: ShardReader,
+    only_shard: Option<u32>,
+    name: &'static str,
+    query: Bytes,
+    cursor: ScanCursor,
+    size: u32,
+) -> Pending<EncodedPage> {
+    let is_wanted = move |cursor: &ScanCursor| only_shard.is_none_or(|shard| shard == cursor.shard());
+    let first = only_shard.filter(|_| cursor == ScanCursor::default()).map_or(cursor, ScanCursor::of_shard);
+    Box::pin(async move {
+        let (mut next, mut all) = (Some(Some(first).filter(is_wanted).ok_or(EntityError::BadCursor {})?), Vec::new());
+        let (mut left, mut bytes) = (size.clamp(1, SCANNED_MAX), 0);
+        while let Some(cursor) = next.filter(|_| left > 0 && bytes < SCANNED_BYTES_MAX) {
+            let (page, after) = read_page(&reader, name, Scanned::Answer(Some(query.clone())), cursor, left).await?;
+            bytes += page.iter().map(|(key, answer)| key.len() + answer.len()).sum::<usize>();
+            (left, next) = (left.saturating_sub(page.len() as u32), after.filter(is_wanted));
+            all.extend(page);
+        }
+        Ok((all, next))
+    })
+}
+
 /// Returns the keys with their encoded answers.
 fn entries(
     reader: ShardReader,
@@ -90,9 +212,9 @@ fn entries(
     query: Result<Scanned, EntityError>,
     page_size: u32,
 ) -> BoxStream<'static, Result<(Key, Bytes), EntityError>> {
-    let first = only_shard.map_or(0, |shard| u64::from(shard) << 32);
+    let first = ScanCursor::of_shard(only_shard.unwrap_or(0));
     let pages = stream::try_unfold((reader, query, Some(first)), move |(reader, query, cursor)| async move {
-        let Some(cursor) = cursor.filter(|cursor| only_shard.is_none() || cursor >> 32 == first >> 32) else {
+        let Some(cursor) = cursor.filter(|cursor| only_shard.is_none() || cursor.shard() == first.shard()) else {
             return Ok::<_, EntityError>(None);
         };
         let (page, next) = read_page(&reader, name, query.clone()?, cursor, page_size).await?;
@@ -101,17 +223,17 @@ fn entries(
     Box::pin(pages.try_flatten())
 }
 
-/// Returns a page, and the cursor of the next one. A cursor has the shard in its upper half, and the inverted position in the lower one.
-async fn read_page(
+/// Returns a page of one shard.
+pub(crate) async fn read_page(
     reader: &ShardReader,
     name: &str,
     wanted: Scanned,
-    cursor: u64,
+    cursor: ScanCursor,
     entities_max: u32,
-) -> Result<(Vec<(Key, Bytes)>, Option<u64>), EntityError> {
-    let (shards, shard, below) = (reader.shard_count().await?, (cursor >> 32) as u32, !(cursor as u32));
+) -> Result<EncodedPage, EntityError> {
+    let (shards, shard, below) = (reader.shard_count().await?, cursor.shard(), !(cursor.place as u32));
     if shard >= shards {
-        return Err(EntityError::BadRequest {});
+        return Err(EntityError::BadCursor {});
     }
     let query = match wanted {
         Scanned::Answer(query) => {
@@ -120,11 +242,19 @@ async fn read_page(
         }
         Scanned::State => ShardQuery::ScanStates { name: name.into(), below, entities_max },
     };
-    let (_, ShardAnswer::Scanned(page, rest)) = reader.observe_when_serving(shard, query, None).await? else {
+    let (observed, ShardAnswer::Scanned(page, rest)) = reader.observe_when_serving(shard, query, None).await? else {
         return Err(UNEXPECTED);
     };
-    let (shard, below) = if rest == 0 { (shard + 1, u32::MAX) } else { (shard, rest) };
-    Ok((page, (shard < shards).then_some(u64::from(shard) << 32 | u64::from(!below))))
+    let history = observed.history();
+    if cursor.history != HistoryId::default() && cursor.history != history {
+        return Err(EntityError::BadCursor {});
+    }
+    let next = if rest == 0 {
+        ScanCursor::of_shard(shard + 1)
+    } else {
+        ScanCursor { place: u64::from(shard) << 32 | u64::from(!rest), history }
+    };
+    Ok((page, (next.shard() < shards).then_some(next)))
 }
 
 impl AsRef<Access> for Access {
@@ -151,7 +281,11 @@ impl EntityAdmin {
         }
         let entities = Arc::new(Access::Host(Arc::clone(&self.router)));
         let reader = ShardReader { entities, timeout: self.timeout };
+        let cursor = ScanCursor { place: cursor, ..ScanCursor::default() };
+        if cursor.shard() >= reader.shard_count().await? {
+            return Err(EntityError::BadRequest {}.into());
+        }
         let (page, next) = read_page(&reader, entity_type, Scanned::Answer(None), cursor, u32::MAX).await?;
-        Ok((page.into_iter().map(|(key, _)| key.into()).collect(), next))
+        Ok((page.into_iter().map(|(key, _)| key.into()).collect(), next.map(|next| next.place)))
     }
 }

@@ -10,12 +10,14 @@ use bytes::Bytes;
 use futures_util::TryStreamExt;
 use futures_util::future::{BoxFuture, select};
 use futures_util::stream::FuturesUnordered;
+use raft_actor::client::{DeliveryHost, Workers};
 use raft_actor::remote::{LastSeenAnswer, ObservedAnswer};
 use raft_actor::{RaftClient, StateMachine};
 use tokio::sync::Notify;
 
 use crate::EntityError;
 use crate::routing::{Router, UNEXPECTED, decode, encode};
+use crate::shard::jobs::DueJob;
 use crate::shard::protocol::{Part, ShardCommand, ShardQuery, ShardResponse};
 use crate::shard_reader::{Pending, ShardReader};
 
@@ -82,7 +84,7 @@ pub(crate) fn for_each_shard(
     })
 }
 
-/// The client of one [`Part`] of a shard, which is the state machine `S`. The one for jobs works only while this host leads.
+/// The client of one [`Part`] of a shard, which is the state machine `S`.
 pub(crate) struct ShardPart<S> {
     reader: ShardReader,
     shard: u32,
@@ -112,7 +114,6 @@ impl<S: StateMachine> RaftClient<S> for ShardPart<S> {
         let Self { reader, shard, name, .. } = self.clone();
         Box::pin(async move {
             let (router, step) = (reader.router()?, encode(command));
-            router.leading.wait_until(shard, true).await;
             match router.write(shard, ShardCommand::StepJobs(name.into(), step), reader.timeout).await? {
                 ShardResponse::Stepped(response) => decode(&response),
                 ShardResponse::Refused(refusal) => Err(refusal.into()),
@@ -132,15 +133,13 @@ impl<S: StateMachine> RaftClient<S> for ShardPart<S> {
         let Self { reader, shard, part, name, .. } = self.clone();
         Box::pin(async move {
             loop {
-                if let Part::Jobs = part {
-                    reader.router()?.leading.wait_until(shard, true).await;
-                }
                 match (
                     part,
                     reader.observe_within(shard, ShardQuery::Part(part, name.into(), query.clone()), seen).await,
                 ) {
                     // A host without jobs has just taken over.
                     (Part::Jobs, Err(EntityError::BadRequest {})) => {
+                        reader.router()?.leading.wait_until(shard, true).await;
                         reader.clone().into_sleep(reader.router()?.election_timeout()).await
                     }
                     (_, outcome) => return outcome,
@@ -149,7 +148,34 @@ impl<S: StateMachine> RaftClient<S> for ShardPart<S> {
         })
     }
 
+    fn delivery_host(&self) -> Arc<dyn DeliveryHost> {
+        let router = Arc::clone(self.reader.router().expect("only hosts run jobs"));
+        Arc::new(JobHost { router, shard: self.shard, name: self.name })
+    }
+
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
         self.reader.clone().into_sleep(duration)
+    }
+}
+
+/// A host claims the jobs of a shard only while it leads that.
+struct JobHost {
+    router: Arc<Router>,
+    shard: u32,
+    name: &'static str,
+}
+
+impl DeliveryHost for JobHost {
+    fn workers(&self) -> &Workers {
+        self.router.host.workers()
+    }
+
+    fn until_responsible(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.router.leading.wait_until(self.shard, true))
+    }
+
+    fn name_of(&self, message: &dyn std::any::Any) -> Option<String> {
+        let job: &DueJob = message.downcast_ref()?;
+        Some(format!("{} ({} of {} {:?})", job.id(self.shard), self.name, job.entity_type, format!("{:.200}", job.key)))
     }
 }

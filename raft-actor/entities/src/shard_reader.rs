@@ -8,7 +8,6 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use raft_actor::envelope::ForwardKind;
 use raft_actor::remote::{self, LastSeenAnswer, ObservedAnswer};
-use raft_actor::revision;
 use raft_actor::{GroupId, LogIndex, RaftClient};
 use raft_transport::RemoteClient;
 
@@ -126,11 +125,11 @@ impl ShardReader {
         if let Access::Host(router) = self.access() { Ok(router) } else { Err(EntityError::NotAHost {}) }
     }
 
-    /// Fails unless all hosts know idempotency keys.
-    pub(crate) async fn check_keys_are_known(&self, key: KeyHash) -> Result<(), EntityError> {
+    /// Returns the revision of a key's shard, which all hosts know.
+    pub(crate) async fn revision(&self, key: KeyHash) -> Result<u32, EntityError> {
         match self.read(key.shard(self.shard_count().await?), ShardQuery::Summary).await? {
-            ShardAnswer::Summary(summary) if summary.revision >= revision::ENTITY_KEYS => Ok(()),
-            _ => Err(EntityError::KeysNeedUpgrade {}),
+            ShardAnswer::Summary(summary) => Ok(summary.revision),
+            _ => Err(UNEXPECTED),
         }
     }
 

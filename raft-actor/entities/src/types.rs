@@ -33,7 +33,7 @@ impl KeyHash {
 
 /// Identifies an entity by a hash of its type and its key. Stored data depends on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, serde::Deserialize)]
-pub(crate) struct EntityId(pub(crate) u64, u64);
+pub(crate) struct EntityId(pub(crate) u64, pub(crate) u64);
 
 impl EntityId {
     pub(crate) fn of(name: &str, key: &str) -> Self {
@@ -62,6 +62,8 @@ pub trait EntityTypes: Clone + Default + Serialize + DeserializeOwned + Send + S
     type Command: Serialize + DeserializeOwned + Send + 'static;
     #[doc(hidden)]
     type Response: Serialize + DeserializeOwned + Send + 'static;
+    #[doc(hidden)]
+    const JOBS: &'static [&'static str] = &[];
 
     #[doc(hidden)]
     fn handle(key: &str, command: Self::Command, turn: &mut Turn<'_, '_>) -> Result<Self::Response, Refusal>;
@@ -161,6 +163,7 @@ macro_rules! entities {
             impl $crate::EntityTypes for $types {
                 type Command = __EntityCommand;
                 type Response = __EntityResponse;
+                const JOBS: &'static [&'static str] = &[$($(::core::stringify!($job_name)),*)?];
 
                 fn handle(
                     key: &str,

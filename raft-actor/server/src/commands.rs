@@ -4,6 +4,7 @@
 use std::io::{Write, stderr, stdout};
 use std::process::ExitCode;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 
@@ -15,8 +16,22 @@ use crate::options::Command;
 use crate::output::{LineSender, log_to_stderr};
 use crate::{dev, node};
 
+/// How long the program waits for `spawn_blocking` after the node has stopped. A worker's call may never return.
+const BLOCKING_TASKS_WAIT: Duration = Duration::from_millis(500);
+
 pub(crate) fn block_on(program: LocalBoxFuture<'_, ExitCode>) -> ExitCode {
-    actix_rt::System::new().block_on(program)
+    let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+        Ok(runtime) => Arc::new(runtime),
+        Err(error) => {
+            let _ = writeln!(stderr(), "cannot start the runtime: {error}");
+            return ExitCode::FAILURE;
+        }
+    };
+    let code = actix_rt::System::with_tokio_rt(|| runtime.clone()).block_on(program);
+    if let Some(runtime) = Arc::into_inner(runtime) {
+        runtime.shutdown_timeout(BLOCKING_TASKS_WAIT);
+    }
+    code
 }
 
 /// Runs or checks the command, and prints its failure.

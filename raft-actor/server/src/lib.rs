@@ -42,6 +42,7 @@ mod fault_switch;
 mod history;
 mod http_server;
 mod https;
+mod job_orders;
 mod log_command;
 mod node;
 mod node_context;

@@ -74,6 +74,10 @@ impl Service for OneGroup {
         Box::pin(ready((self.find)(&http).map(|node| (Metrics::of(&node), true))))
     }
 
+    fn jobs(&self, http: HttpRequest, body: Payload) -> Answer {
+        Box::pin(crate::job_orders::outboxes((self.find)(&http), http, body))
+    }
+
     fn own_routes(&self) -> Vec<crate::service::OwnRoute> {
         Vec::new()
     }

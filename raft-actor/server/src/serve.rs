@@ -165,18 +165,25 @@ pub(super) async fn serve(
 
     // Stop the nodes first. They answer all waiting requests, so that the servers do not have to wait for any.
     is_ending.send_replace(true);
-    let nodes_stopped = join_all(slots.iter().map(|slot| slot.shut_down())).shared();
-    tokio::select! {
-        _ = tasks => {}
-        () = nodes_stopped.clone().then(|_| tokio::time::sleep(TASKS_END_WITHIN)) => {}
+    let stop = async {
+        let nodes_stopped = join_all(slots.iter().map(|slot| slot.shut_down())).shared();
+        tokio::select! {
+            _ = tasks => {}
+            () = nodes_stopped.clone().then(|_| tokio::time::sleep(TASKS_END_WITHIN)) => {}
+        }
+        nodes_stopped.await;
+        idle.close_all().await;
+        join_all(servers.into_iter().map(|(handle, server)| async move {
+            handle.stop(true).await;
+            let _ = server.await;
+        }))
+        .await;
+    };
+    if tokio::time::timeout(options.stop_timeout, stop).await.is_err() {
+        tracing::warn!(
+            "the stop has taken all of --stop-timeout, so the program ends now. No acknowledged write is lost"
+        );
     }
-    nodes_stopped.await;
-    idle.close_all().await;
-    join_all(servers.into_iter().map(|(handle, server)| async move {
-        handle.stop(true).await;
-        let _ = server.await;
-    }))
-    .await;
     result
 }
 

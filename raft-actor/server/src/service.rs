@@ -61,6 +61,7 @@ pub(crate) trait Service: Sync {
     fn snapshot(&self, http: HttpRequest, body: Payload) -> Answer;
     /// Answers `POST /raft/transfer`.
     fn transfer(&self, http: HttpRequest, body: Payload) -> Answer;
+    fn jobs(&self, http: HttpRequest, body: Payload) -> Answer;
 }
 
 /// What stays the same for all starts of a node within this process.

@@ -207,7 +207,7 @@ impl<S: StateMachine> StateMachine for ObservedMachine<S> {
         let value = self.machine.apply(ctx, command);
         let after = std::mem::replace(&mut self.applied, ctx.index());
         self.checks.on_apply(self.whose, after, (position, ctx.time(), ctx.version()), request, &value);
-        self.checks.on_revision(self.whose, ctx.index(), ctx.revision());
+        self.checks.on_revision(self.whose, ctx.index(), (ctx.revision(), ctx.history()));
         if self.checks.compares_every_state(self.whose.0) || self.applied.get().is_multiple_of(COMPARE_EVERY) {
             self.report_state_hash();
         }
@@ -259,6 +259,10 @@ impl<S: StateMachine> StateMachine for ObservedMachine<S> {
 
     fn is_taken_on_low_disk(tagged: &Self::Command) -> bool {
         S::is_taken_on_low_disk(&tagged.command)
+    }
+
+    fn report_backlog(&self, ctx: &QueryContext, backlog: &mut raft_actor::state_machine::Backlog) {
+        self.machine.report_backlog(ctx, backlog);
     }
 
     fn first_revision() -> Option<u32> {

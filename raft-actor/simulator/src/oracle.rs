@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
+use raft_actor::collections::HistoryId;
 use raft_actor::consensus::{LogIndex, LogPosition, NodeId};
 
 use super::checker::{Verdict, Violation};
@@ -91,7 +92,7 @@ pub struct Oracle {
     /// The index of the last command for which a state machine has reported the version that it was given.
     versions_through: LogIndex,
     /// The revision of the library's rules that state machines were given with each command.
-    revisions: BTreeMap<LogIndex, u32>,
+    revisions: BTreeMap<LogIndex, (u32, HistoryId)>,
     /// The latest index that a client has learned of from the answer to a write or a linearizable read.
     seen: LogIndex,
     /// The latest index that a client has learned of from a local read, for each node since its last start.
@@ -275,21 +276,32 @@ impl Oracle {
     }
 
     /// Like [`record_apply_version`](Self::record_apply_version), for the revision of the library's rules.
-    pub(crate) fn record_apply_revision(&mut self, node: NodeId, index: LogIndex, revision: u32) -> Verdict {
-        let before = self.revisions.range(..index).next_back().map_or(0, |(_, before)| *before);
-        let known = *self.revisions.entry(index).or_insert(revision.max(before));
+    pub(crate) fn record_apply_revision(
+        &mut self,
+        node: NodeId,
+        index: LogIndex,
+        (revision, history): (u32, HistoryId),
+    ) -> Verdict {
+        let before = self.revisions.range(..index).next_back().map_or(0, |(_, (before, _))| *before);
+        let (known, named) = *self.revisions.entry(index).or_insert((revision.max(before), history));
         ensure!(
             "one_revision",
             Some(node),
             known == revision,
             "n{node} gets revision {revision} at {index}, but others got {known} there or before"
         );
+        ensure!(
+            "one_history",
+            Some(node),
+            named == history,
+            "n{node} gets {history:?} at {index}, but others got {named:?}"
+        );
         Ok(())
     }
 
-    /// Returns the revision that state machines got with the command at `index`, or the newest if none has reported one.
-    pub(crate) fn revision_at(&self, index: LogIndex) -> u32 {
-        self.revisions.range(..=index).next_back().map_or(u32::MAX, |(_, revision)| *revision)
+    /// Returns the revision and the history that state machines got with the command at `index`, or the newest if none has reported one.
+    pub(crate) fn revision_at(&self, index: LogIndex) -> (u32, HistoryId) {
+        self.revisions.range(..=index).next_back().map_or((u32::MAX, HistoryId::default()), |(_, revision)| *revision)
     }
 
     /// Returns the version that state machines got with the command at `index`.

@@ -260,7 +260,8 @@ fn apply_next<S: StateMachine>(
     let command = decode(command).expect("it was applied, so it can be decoded");
     let (time, version) = (oracle.time_at(next.position.index), oracle.version_at(next.position.index));
     let ctx = ApplyContext::at_time(next.position, time).with_version(version);
-    Some(machine.apply(&mut ctx.with_revision(oracle.revision_at(next.position.index)), command))
+    let (revision, history) = oracle.revision_at(next.position.index);
+    Some(machine.apply(&mut ctx.with_revision(revision).with_history(history), command))
 }
 
 fn query_context_at(index: LogIndex, oracle: &Oracle) -> QueryContext {

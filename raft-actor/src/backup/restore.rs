@@ -226,6 +226,7 @@ fn write_logs_and_snapshots(
             let mut body = snapshot.body();
             let mut sessions = Sessions::load(&mut body)?;
             sessions.gaps.add(backup.info().position.index, covered.position.index);
+            sessions.history = sessions.history.in_term(covered.position.term);
             sessions.save(out)?;
             io::copy(&mut body, out).map(drop)
         };

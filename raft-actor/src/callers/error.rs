@@ -165,7 +165,7 @@ pub enum WriteError {
     BadKey {},
     /// The idempotency keys of the last day and their responses take 256 MiB. Nothing was applied.
     #[error(
-        "the group takes no new idempotency keys until older ones are a day old. Nothing was applied: try again later"
+        "the group takes no new idempotency keys until older ones have expired. Nothing was applied: try again later"
     )]
     #[non_exhaustive]
     TooManyKeys {},
@@ -178,7 +178,7 @@ pub enum WriteError {
     KeysNeedUpgrade {},
     /// The command was applied before under its idempotency key. Its response was erased, or this build cannot decode it.
     #[error(
-        "the request with this idempotency key was applied before, but its result is no longer kept; do not repeat it"
+        "a request with this idempotency key was handled before, and may have been refused. Its result is no longer kept; do not repeat it"
     )]
     #[non_exhaustive]
     ResultErased {},

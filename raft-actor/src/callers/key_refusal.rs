@@ -23,7 +23,7 @@ impl KeyRefusal {
         Bytes::copy_from_slice(&[NOT_PLAIN, NO_VALUE, self as u8])
     }
 
-    pub(super) fn from_answer(answer: &[u8]) -> Option<Self> {
+    pub(crate) fn from_answer(answer: &[u8]) -> Option<Self> {
         [Self::Reused, Self::TooMany, Self::ResultErased].into_iter().find(|refusal| refusal.to_answer() == answer)
     }
 }

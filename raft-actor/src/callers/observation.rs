@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{ReadError, RequestKind};
 use crate::clock::millis;
-use crate::history::IndexGaps;
+use crate::history::{HistoryId, IndexGaps};
 
 /// A query follows. It is answered at once.
 const READ: [u8; 2] = [0xc1, 0x80];
@@ -29,6 +29,8 @@ pub struct ObservedAnswer {
     /// Only a group that was restored or recovered has any. Clients of earlier builds skip them.
     #[serde(default, skip_serializing_if = "IndexGaps::is_empty")]
     pub(crate) gaps: IndexGaps,
+    #[serde(default, skip_serializing_if = "HistoryId::is_unnamed")]
+    history: HistoryId,
     /// The index in the node's log, if the answer was [renumbered](Self::renumbered).
     #[serde(skip)]
     index_in_log: Option<LogIndex>,
@@ -54,13 +56,14 @@ impl ObservedAnswer {
             index,
             time_ms: millis(time),
             gaps: IndexGaps::default(),
+            history: HistoryId::default(),
             index_in_log: None,
             is_last: false,
         }
     }
 
-    pub(crate) fn with_gaps(self, gaps: &IndexGaps) -> Self {
-        Self { gaps: gaps.clone(), ..self }
+    pub(crate) fn in_history(self, history: HistoryId, gaps: &IndexGaps) -> Self {
+        Self { history, gaps: gaps.clone(), ..self }
     }
 
     /// Returns the answer of a node that tells neither index nor time. Both are zero.
@@ -76,6 +79,11 @@ impl ObservedAnswer {
     /// Returns the index of the last entry that was applied to the state.
     pub fn index(&self) -> LogIndex {
         self.index
+    }
+
+    /// Returns the history to which the index belongs.
+    pub fn history(&self) -> HistoryId {
+        self.history
     }
 
     /// Returns the log time of the state.

@@ -6,24 +6,41 @@
 //! **No message holds up the others for longer than its claim.** After that, the attempt is *overdue*: it is reported as
 //! failed, and its loop claims the next message. The attempt goes on beside the loops, and its answer is still reported.
 //! Otherwise a message whose work always takes longer than a claim would never be finished.
+//!
+//! **A success ends all attempts of its message.** This delivery cancels its own at once. An attempt that may have a twin at another
+//! worker watches the outbox for that.
 
-use std::any::type_name;
+use std::collections::VecDeque;
+use std::future::pending;
 use std::marker::PhantomData;
+use std::panic::AssertUnwindSafe;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use futures_util::StreamExt;
+use futures_core::future::BoxFuture;
 use futures_util::future::{AbortHandle, Abortable, Either, abortable, select, try_join_all};
 use futures_util::stream::poll_fn;
-use tokio::sync::mpsc;
+use futures_util::{FutureExt, StreamExt};
+use tokio::sync::{Semaphore, mpsc};
 
-use super::worker::{Attempt, Worker};
-use super::{RaftClient, RequestError};
-use crate::clock::{deadline_millis, millis};
-use crate::collections::{AskOutbox, Delivery, FinishedAttempt, OutboxStep, Retry, RetryDelays};
+use super::RaftClient;
+use crate::clock::millis;
+use crate::collections::{AskOutbox, Delivery, FinishedAttempt, OutboxStatus, OutboxStep, Retry};
 use crate::messages::{HandlesCommand, HandlesQuery};
+use crate::state_machine::panic_message;
+
+mod any_outbox;
+mod host;
+mod options;
+mod worker;
+
+use any_outbox::{AnyOutbox, Claimed, Failed, TypedOutbox};
+pub use host::{DeliveryHost, Workers};
+pub use options::DeliveryOptions;
+use worker::Attempt;
+pub(super) use worker::Worker;
 
 /// How long to wait after a request has failed.
 const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(200);
@@ -32,70 +49,46 @@ const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(200);
 const YIELD_TO_OTHERS: Duration = Duration::from_millis(500);
 /// How often an idle delivery looks whether its actor has stopped. actix has no way to wait for that.
 const WORKER_CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// Minimum and maximum time to wait for a worker, whatever the claim is. Without a minimum, a claim of zero would let the
-/// loops take all messages at once.
-const WAIT_LIMITS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(365 * 86_400));
 /// Maximum number of overdue attempts for each message that the worker may have at a time.
 const OVERDUE_MAX: usize = 32;
-
-/// How [`RaftClient::deliver_to`] and [`RaftClient::deliver_with`] pass messages to a worker.
-#[derive(Debug, Clone)]
-#[must_use]
-pub struct DeliveryOptions {
-    concurrency: usize,
-    claim_for: Duration,
-    retry_delays: RetryDelays,
-}
-
-impl Default for DeliveryOptions {
-    fn default() -> Self {
-        Self { concurrency: 1, claim_for: Duration::from_secs(10), retry_delays: RetryDelays::default() }
-    }
-}
-
-impl DeliveryOptions {
-    /// Sets how many messages the worker may have at a time, from 1 to 1 024. Attempts that have outlasted their
-    /// [claims](Self::claim_for) do not count. Default: 1.
-    pub fn concurrency(self, messages: usize) -> Self {
-        Self { concurrency: messages.clamp(1, 1024), ..self }
-    }
-
-    /// Sets for how much log time a message belongs to one worker. After that, the attempt counts as failed, the worker
-    /// gets the next message, and any worker gets this one after its delay. A later success still finishes the message.
-    /// Choose more than the slowest attempt takes. Default: 10 s.
-    pub fn claim_for(self, claim_for: Duration) -> Self {
-        Self { claim_for, ..self }
-    }
-
-    /// Sets the delay after the first attempt has failed, and the limit up to which it doubles with each further one.
-    /// Default: 100 ms and 60 s.
-    pub fn retry_delays(self, first: Duration, max: Duration) -> Self {
-        Self { retry_delays: RetryDelays { first_ms: deadline_millis(first), max_ms: millis(max) }, ..self }
-    }
-
-    fn wait_max(&self) -> Duration {
-        self.claim_for.clamp(WAIT_LIMITS.0, WAIT_LIMITS.1)
-    }
-}
+/// How long an attempt runs before it watches for the success of another one. So a quick failure costs no read.
+const WATCH_AFTER: Duration = Duration::from_millis(50);
+/// Maximum number of successes that are remembered.
+const SUCCESSES_MAX: usize = 256;
 
 /// The id of a message, and the number of one of its attempts.
 type AttemptId = (u64, u32);
-/// An attempt that has outlasted its claim.
-type OverdueAttempt = (AttemptId, Abortable<Attempt>);
+
+/// An attempt that has begun.
+struct Running {
+    delivery: Delivery<()>,
+    /// The id that `raftctl jobs` takes.
+    name: String,
+    answer: Abortable<Attempt>,
+}
+
+#[derive(Default)]
+struct Attempts {
+    /// Cancels each attempt that has its claim.
+    claimed: Vec<(AttemptId, AbortHandle)>,
+    /// Cancels each overdue attempt. The oldest one comes first.
+    overdue: Vec<(AttemptId, AbortHandle)>,
+    /// The id and the origin of the last messages that have succeeded. Another loop may just have claimed one of them again.
+    successes: VecDeque<(u64, u64)>,
+}
 
 /// What the loops of one delivery share.
-struct Deliverer<S, C, M: Send> {
-    client: C,
-    worker: Worker<M>,
+struct Deliverer {
+    outbox: Box<dyn AnyOutbox>,
+    name: String,
+    host: Arc<dyn DeliveryHost>,
     options: DeliveryOptions,
     /// Of the loops without a message, only the one that holds this waits and claims. Otherwise each would write a command
     /// for every new message.
     idle_turn: tokio::sync::Mutex<()>,
-    /// Cancels each overdue attempt. The oldest one comes first.
-    overdue: Mutex<Vec<(AttemptId, AbortHandle)>>,
+    attempts: Mutex<Attempts>,
     /// Whether the last attempt that a loop has waited for has outlasted its claim.
     is_worker_silent: AtomicBool,
-    machine: PhantomData<fn() -> S>,
 }
 
 pub(super) async fn run<S, C, M>(client: C, worker: Worker<M>, options: DeliveryOptions) -> Result<(), C::ReadError>
@@ -104,174 +97,253 @@ where
     C: RaftClient<S>,
     M: Send + 'static,
 {
-    let (idle_turn, overdue, is_worker_silent) = Default::default();
-    let this = &Deliverer { client, worker, options, idle_turn, overdue, is_worker_silent, machine: PhantomData };
-    let (sender, mut overdue) = mpsc::channel(this.options.concurrency);
-    let mut loops = Vec::new();
-    for _ in 0..this.options.concurrency {
-        loops.push(this.run_loop(sender.clone()));
-    }
-    drop(sender);
-    let late_answers = poll_fn(move |cx| overdue.poll_recv(cx));
-    let late_answers = pin!(late_answers.for_each_concurrent(None, |attempt| this.report_late_answer(attempt)));
-    match select(try_join_all(loops), late_answers).await {
-        Either::Left((ended, late_answers)) => {
-            ended?;
-            // The futures of an actor may outlast it.
-            select(late_answers, this.client.sleep(this.options.wait_max())).await;
-        }
-        Either::Right(((), loops)) => drop(loops.await?),
-    }
-    tracing::warn!(
-        outbox = type_name::<M>(),
-        "the worker has stopped, so this delivery ends. If it has panicked, start a new one and deliver again, or use \
-         deliver_to, which survives panics"
-    );
-    Ok(())
+    let host = client.delivery_host();
+    let outbox = Box::new(TypedOutbox { client, worker, host: Arc::clone(&host), machine: PhantomData });
+    run_any(outbox, host, options)
+        .await
+        .map_err(|failed| *failed.error.downcast().expect("only a read ends a delivery"))
 }
 
-impl<S, C, M> Deliverer<S, C, M>
-where
-    S: HandlesCommand<OutboxStep<M>> + HandlesQuery<AskOutbox<M>>,
-    C: RaftClient<S>,
-    M: Send + 'static,
-{
+fn run_any(
+    outbox: Box<dyn AnyOutbox>,
+    host: Arc<dyn DeliveryHost>,
+    options: DeliveryOptions,
+) -> BoxFuture<'static, Result<(), Failed>> {
+    let (idle_turn, attempts, is_worker_silent) = Default::default();
+    let this = Deliverer { name: outbox.name(), outbox, host, options, idle_turn, attempts, is_worker_silent };
+    Box::pin(async move { this.run().await })
+}
+
+impl Deliverer {
+    async fn run(&self) -> Result<(), Failed> {
+        let (sender, mut overdue) = mpsc::channel(self.options.concurrency);
+        let (own_limit, mut loops) = (Semaphore::new(self.options.concurrency), Vec::new());
+        for _ in 0..self.options.concurrency {
+            loops.push(self.run_loop(self.options.total.as_ref().map_or(&own_limit, |total| total), sender.clone()));
+        }
+        drop(sender);
+        let late_answers = poll_fn(move |cx| overdue.poll_recv(cx));
+        let late_answers = pin!(late_answers.for_each_concurrent(None, |attempt| self.report_late_answer(attempt)));
+        match select(try_join_all(loops), late_answers).await {
+            Either::Left((ended, late_answers)) => {
+                ended?;
+                // The futures of an actor may outlast it.
+                select(late_answers, self.outbox.sleep(self.options.wait_max())).await;
+            }
+            Either::Right(((), loops)) => drop(loops.await?),
+        }
+        tracing::warn!(
+            outbox = self.name,
+            "the worker has stopped, so this delivery ends. If it has panicked, start a new one and deliver again, or use \
+             deliver_to, which survives panics"
+        );
+        Ok(())
+    }
+
     /// Claims and delivers one message at a time, until the worker stops.
-    async fn run_loop(&self, overdue: mpsc::Sender<OverdueAttempt>) -> Result<(), C::ReadError> {
-        let mut finished = None;
-        while finished.is_some() || !self.worker.has_stopped() {
-            let mut turn = None;
-            if finished.is_none() {
-                turn = Some(self.idle_turn.lock().await);
-                if let Either::Right((ready, _)) =
-                    select(pin!(self.worker_stops()), pin!(self.message_is_ready())).await
-                {
-                    ready?;
-                } else {
+    async fn run_loop(&self, limit: &Semaphore, overdue: mpsc::Sender<Running>) -> Result<(), Failed> {
+        loop {
+            let mut turn = Some(self.idle_turn.lock().await);
+            match select(pin!(self.worker_stops()), pin!(self.message_is_ready())).await {
+                Either::Left(_) => return Ok(()),
+                Either::Right((ready, _)) => ready?,
+            }
+            let (mut permit, mut finished) = (limit.acquire().await.ok(), None);
+            let Some(_busy) = self.host.workers().begin() else { continue };
+            loop {
+                permit.take_if(|_| !self.may_claim());
+                if permit.is_none() && finished.is_none() {
                     break;
                 }
-            }
-            let claim_ms = (!self.worker.has_stopped()).then(|| millis(self.options.claim_for));
-            let Some(claimed) = self.try_step(&mut finished, claim_ms).await else { continue };
-            drop(turn);
-            if let Some(delivery) = claimed {
-                finished = Some(self.deliver(delivery, &overdue).await);
+                let claimed = self.try_step(&mut finished, permit.is_some()).await;
+                drop(turn.take());
+                let has_claimed = claimed.is_some();
+                if let Some(claimed) = claimed {
+                    finished = self.deliver(claimed, &overdue).await;
+                }
+                // A delivery that waits for the limit gets this place first.
+                drop(permit);
+                permit = limit.try_acquire().ok().filter(|_| has_claimed);
             }
         }
-        Ok(())
+    }
+
+    fn is_responsible(&self) -> bool {
+        self.host.until_responsible().now_or_never().is_some()
+    }
+
+    fn may_claim(&self) -> bool {
+        self.host.workers().is_open() && self.outbox.has_worker_stopped() != Some(true) && self.is_responsible()
     }
 
     async fn worker_stops(&self) {
-        match &self.worker {
-            Worker::Actor(actor) => {
-                while actor.connected() {
-                    self.client.sleep(WORKER_CHECK_INTERVAL).await;
-                }
+        loop {
+            match self.outbox.has_worker_stopped() {
+                Some(true) => return,
+                Some(false) => self.outbox.sleep(WORKER_CHECK_INTERVAL).await,
+                None => pending().await,
             }
-            Worker::Function(_) => std::future::pending().await,
         }
     }
 
-    /// Waits until a message is ready. Fails only if the client is of no further use.
-    async fn message_is_ready(&self) -> Result<(), C::ReadError> {
-        let mut failures = 0_u64;
-        while let Err(error) = self.client.ask_until(AskOutbox::<M>::default(), |status| status.ready > 0).await {
-            if !error.is_temporary() {
-                return Err(error);
+    /// Waits until a message is ready, or this host has ceased to be responsible. Fails only if the client is of no further use.
+    async fn message_is_ready(&self) -> Result<(), Failed> {
+        let is_done =
+            |status: &OutboxStatus| (status.ready > 0 && self.host.workers().is_open()) || !self.is_responsible();
+        for failures in 1_u64.. {
+            self.host.until_responsible().await;
+            let Err(failed) = self.outbox.wait(None, &is_done).await else { break };
+            if !failed.is_temporary {
+                return Err(failed);
             }
-            failures += 1;
             if failures.is_power_of_two() {
-                tracing::warn!(outbox = type_name::<M>(), %error, failures, "cannot wait for messages of the outbox; trying again");
+                tracing::warn!(outbox = self.name, error = %failed.error, failures, "cannot wait for messages of the outbox; trying again");
             }
-            self.client.sleep(PAUSE_AFTER_ERROR).await;
+            self.outbox.sleep(PAUSE_AFTER_ERROR).await;
         }
         if self.is_worker_silent.load(Ordering::Relaxed) {
-            self.client.sleep(YIELD_TO_OTHERS.min(self.options.wait_max())).await;
+            self.outbox.sleep(YIELD_TO_OTHERS.min(self.options.wait_max())).await;
         }
         Ok(())
     }
 
-    /// Reports the `finished` attempt, and claims a message. After an error it pauses and returns `None`, and leaves the
-    /// report in place if another try may succeed.
-    async fn try_step(
-        &self,
-        finished: &mut Option<FinishedAttempt>,
-        claim_ms: Option<u64>,
-    ) -> Option<Option<Delivery<M>>> {
+    /// Reports the `finished` attempt, and may claim a message. After an error it pauses, and leaves the report in place if another try
+    /// may succeed.
+    async fn try_step(&self, finished: &mut Option<FinishedAttempt>, claims: bool) -> Option<Claimed> {
         let report = finished.take();
-        let step = OutboxStep::<M>::new(report, claim_ms).with_delays(self.options.retry_delays);
-        let error = match self.client.call(step).await {
-            Ok(claimed) => return Some(claimed),
-            Err(error) => error,
+        let step = OutboxStep::new(report, claims.then(|| millis(self.options.claim_for)));
+        let failed = match self.outbox.step(step.with_delays(self.options.retry_delays)).await {
+            Ok(claimed) => return claimed,
+            Err(failed) => failed,
         };
-        tracing::warn!(outbox = type_name::<M>(), %error, "cannot claim or finish a message of the outbox; trying again");
+        tracing::warn!(outbox = self.name, error = %failed.error, "cannot claim or finish a message of the outbox; trying again");
         // Without the report, the message is delivered again. After a final error, the next wait tells why.
-        *finished = report.filter(|_| error.is_temporary());
-        self.client.sleep(PAUSE_AFTER_ERROR).await;
+        *finished = report.filter(|_| failed.is_temporary);
+        self.outbox.sleep(PAUSE_AFTER_ERROR).await;
         None
     }
 
-    /// Gives a message to the worker, and waits for its answer for as long as the claim lasts.
-    async fn deliver(&self, delivery: Delivery<M>, overdue: &mpsc::Sender<OverdueAttempt>) -> FinishedAttempt {
-        let (outbox, id, attempt) = (type_name::<M>(), delivery.id, delivery.attempt);
+    /// Returns `None` if the message has just succeeded.
+    fn begin(&self, Claimed { delivery, name, attempt }: Claimed) -> Option<Running> {
         // Counting here includes the attempts whose process has died.
-        let failures = attempt.saturating_sub(1);
-        if failures > 1 && failures.is_power_of_two() {
-            tracing::warn!(
-                outbox,
-                id,
-                failures,
-                "a message of the outbox keeps failing. Repair its receiver, or let the worker give up on it. OutboxStep::drop_message removes \
-                 it from an Outbox of your own"
-            );
+        let (mut attempts, failures) = (self.lock_attempts(), delivery.attempt.saturating_sub(1));
+        // Without an origin, the id may stand for another message after a recovery.
+        if failures > 0 && delivery.origin != 0 && attempts.successes.contains(&(delivery.id, delivery.origin)) {
+            return None;
         }
-        let first = select(self.worker.attempt(delivery), self.client.sleep(self.options.wait_max())).await;
-        self.is_worker_silent.store(matches!(first, Either::Right(_)), Ordering::Relaxed);
-        let unanswered = match first {
-            Either::Left((answer, _)) => return self.finish((id, attempt), answer),
-            Either::Right(((), unanswered)) => unanswered,
-        };
-        tracing::warn!(outbox, id, attempt, claim = ?self.options.claim_for,
+        let (name, (answer, cancel)) =
+            (name.unwrap_or_else(|| format!("{}-{}", self.name, delivery.id)), abortable(attempt));
+        attempts.claimed.push(((delivery.id, delivery.attempt), cancel));
+        if failures > 1 && failures.is_power_of_two() {
+            tracing::warn!(id = %name, failures,
+                "a job keeps failing. Repair its receiver, let the worker give up on it, or remove it with raftctl jobs drop or \
+                 OutboxStep::drop_message");
+        }
+        Some(Running { delivery, name, answer })
+    }
+
+    /// Gives a message to the worker, and waits for its answer for as long as the claim lasts. Returns what to report.
+    async fn deliver(&self, claimed: Claimed, overdue: &mpsc::Sender<Running>) -> Option<FinishedAttempt> {
+        let mut running = self.begin(claimed)?;
+        let Delivery { id, attempt, .. } = running.delivery;
+        tokio::select! {
+            biased;
+            finished = self.wait_for_answer(&mut running, attempt > 1) => {
+                self.is_worker_silent.store(false, Ordering::Relaxed);
+                return finished;
+            }
+            () = self.hold_claim((id, attempt)) => self.is_worker_silent.store(true, Ordering::Relaxed),
+            () = self.host.workers().until_grace_is_over() => {
+                tracing::warn!(id = %running.name, attempt, "this node stops before a job has ended, so another worker repeats it");
+                return Some(FinishedAttempt { id, attempt, retry_ms: Some(0) });
+            }
+        }
+        tracing::warn!(id = %running.name, attempt, claim = ?self.options.claim_for,
             "the worker has not answered within its claim, so this attempt counts as failed. If the work needs more time, \
-             raise DeliveryOptions::claim_for");
-        let (unanswered, cancel) = abortable(unanswered);
-        self.add_overdue((id, attempt), cancel);
+             raise DeliveryOptions::claim_for or renew_up_to");
+        self.mark_overdue((id, attempt));
+        let report = running.delivery.report(Err(Retry), self.options.retry_delays);
         // The receiver lives as long as the loops.
-        let _ = overdue.send(((id, attempt), unanswered)).await;
-        self.report_of((id, attempt), Err(Retry))
+        let _ = overdue.send(running).await;
+        Some(report)
+    }
+
+    /// Renews a claim as long as the options allow, and returns when it is over.
+    async fn hold_claim(&self, (id, attempt): AttemptId) {
+        let (claim, longest) = (self.options.wait_max(), self.options.renews_up_to);
+        if longest <= claim {
+            return self.outbox.sleep(claim).await;
+        }
+        let renew = async {
+            loop {
+                self.outbox.sleep(claim / 3).await;
+                while self.outbox.step(OutboxStep::renewal(id, attempt, millis(claim))).await.is_err() {
+                    self.outbox.sleep(PAUSE_AFTER_ERROR).await;
+                }
+            }
+        };
+        let _: Either<_, ((), _)> = select(self.outbox.sleep(longest), pin!(renew)).await;
+    }
+
+    /// Returns the report of an attempt, or `None` if it was cancelled.
+    async fn wait_for_answer(&self, running: &mut Running, may_have_twin: bool) -> Option<FinishedAttempt> {
+        let Delivery { id, attempt, origin, .. } = running.delivery;
+        let answer = tokio::select! {
+            biased;
+            answer = AssertUnwindSafe(&mut running.answer).catch_unwind() => match answer {
+                Ok(answer) => answer.ok().map(|answer| answer.unwrap_or_else(|| {
+                    tracing::error!(id = %running.name, attempt, "the worker has panicked or stopped; this attempt has failed");
+                    Err(Retry)
+                })),
+                Err(panic) => {
+                    let panic = panic_message(&*panic);
+                    tracing::error!(id = %running.name, attempt, panic, "the worker has panicked; this attempt has failed");
+                    Some(Err(Retry))
+                }
+            },
+            () = self.message_ends(id), if may_have_twin => None,
+        };
+        let (Attempts { claimed, overdue, successes }, has_succeeded) =
+            (&mut *self.lock_attempts(), answer == Some(Ok(())));
+        for list in [claimed, overdue] {
+            let over = list.extract_if(.., |(other, _)| other.0 == id && (has_succeeded || other.1 == attempt));
+            over.for_each(|(_, cancel)| cancel.abort());
+        }
+        if has_succeeded {
+            successes.truncate(SUCCESSES_MAX - 1);
+            successes.push_front((id, origin));
+        }
+        Some(running.delivery.report(answer?, self.options.retry_delays))
+    }
+
+    /// Waits until a message has left the outbox.
+    async fn message_ends(&self, id: u64) {
+        self.outbox.sleep(WATCH_AFTER).await;
+        while self.outbox.wait(Some(id), &|status| status.has_ended).await.is_err() {
+            self.outbox.sleep(5 * PAUSE_AFTER_ERROR).await;
+        }
     }
 
     /// Beyond the limit, the attempt in the middle is cancelled. A worker that takes its messages in turn is working on the
     /// oldest ones. If those hang for good, the newest ones still get their time.
-    fn add_overdue(&self, attempt: AttemptId, cancel: AbortHandle) {
-        let mut overdue = self.lock_overdue();
-        overdue.push((attempt, cancel));
+    fn mark_overdue(&self, attempt: AttemptId) {
+        let Attempts { claimed, overdue, .. } = &mut *self.lock_attempts();
+        overdue.extend(claimed.extract_if(.., |(other, _)| *other == attempt));
         if overdue.len() > OVERDUE_MAX * self.options.concurrency {
             let middle = overdue.len() / 2;
             overdue.remove(middle).1.abort();
         }
     }
 
-    async fn report_late_answer(&self, (attempt, answer): OverdueAttempt) {
-        let Ok(answer) = answer.await else { return };
-        let mut finished = Some(self.finish(attempt, answer));
+    async fn report_late_answer(&self, mut running: Running) {
+        let mut finished = self.wait_for_answer(&mut running, true).await;
+        drop(running);
         while finished.is_some() {
-            self.try_step(&mut finished, None).await;
+            self.try_step(&mut finished, false).await;
         }
     }
 
-    /// Returns the report of an attempt that the worker has answered. A success cancels the other attempts of its message.
-    fn finish(&self, attempt: AttemptId, answer: Result<(), Retry>) -> FinishedAttempt {
-        let is_over = |other: AttemptId| other == attempt || (answer.is_ok() && other.0 == attempt.0);
-        self.lock_overdue().extract_if(.., |(other, _)| is_over(*other)).for_each(|(_, cancel)| cancel.abort());
-        self.report_of(attempt, answer)
-    }
-
-    fn report_of(&self, (id, attempt): AttemptId, answer: Result<(), Retry>) -> FinishedAttempt {
-        FinishedAttempt { id, attempt, retry_ms: answer.err().map(|Retry| self.options.retry_delays.after(attempt)) }
-    }
-
-    fn lock_overdue(&self) -> MutexGuard<'_, Vec<(AttemptId, AbortHandle)>> {
-        self.overdue.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock_attempts(&self) -> MutexGuard<'_, Attempts> {
+        self.attempts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

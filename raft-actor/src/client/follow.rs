@@ -15,7 +15,7 @@ use super::RaftClient;
 use super::waiting_read::{decode_answer, encode_query};
 use crate::callers::observation::{LastSeenAnswer, ObservedAnswer};
 use crate::collections::{Compacted, FeedEvent, FeedPage};
-use crate::history::IndexGaps;
+use crate::history::{HistoryId, IndexGaps};
 use crate::messages::HandlesQuery;
 
 /// Why the events of a feed have ended.
@@ -37,10 +37,14 @@ pub struct FeedBatch<E> {
     pub events: Vec<FeedEvent<E>>,
     /// The index from which to follow again, once these events are handled.
     pub position: LogIndex,
+    /// The history to which the position belongs. Store both for [`follow_from`](RaftClient::follow_from).
+    pub history: HistoryId,
 }
 
 /// What a stream knows of its consumer.
 struct Cursor {
+    /// The history that the consumer has named.
+    history: HistoryId,
     /// The index that the next query names.
     after: LogIndex,
     /// The index through which the consumer has all events. It is later than `after` if an empty page has reached the
@@ -57,8 +61,10 @@ impl Cursor {
     fn advance<E>(&mut self, observed: ObservedAnswer, page: FeedPage<E>) -> Result<Option<FeedBatch<E>>, Compacted> {
         let is_other_history = self.seen.as_ref().is_none_or(|(_, gaps)| *gaps != observed.gaps);
         let is_lost = self.position > observed.index() || (is_other_history && observed.gaps.contains(self.position));
+        let (history, has_position) = (observed.history(), self.position > LogIndex::ZERO);
+        let is_foreign = has_position && !self.history.is_unnamed() && self.history != history;
         // A node of a build without waiting reads does not tell its index.
-        if is_lost && observed.index() > LogIndex::ZERO {
+        if (is_lost || is_foreign) && observed.index() > LogIndex::ZERO {
             return Err(Compacted { oldest: observed.index().next() });
         }
         let (through, is_at_end) = (page.through(), page.through() <= self.after);
@@ -69,13 +75,23 @@ impl Cursor {
         let has_ended = observed.is_last && position >= observed.index();
         // A consumer that saved this position would resume without learning of the end.
         let is_news = is_news && !(has_ended && events.is_empty());
-        *self = Self { has_ended, after: self.after.max(through), position, seen: Some((seen, observed.gaps)) };
-        Ok(is_news.then_some(FeedBatch { events, position }))
+        // Any history has the position 0. One that is unused has not checked another position.
+        let is_checked = !has_position || observed.index() > LogIndex::ZERO;
+        let history = if is_checked { history } else { self.history };
+        *self = Self {
+            history: if self.history.is_unnamed() { self.history } else { history },
+            has_ended,
+            after: self.after.max(through),
+            position,
+            seen: Some((seen, observed.gaps)),
+        };
+        Ok(is_news.then_some(FeedBatch { events, position, history }))
     }
 }
 
 pub(super) fn batches<S, C, Q, E>(
     client: C,
+    history: HistoryId,
     after: LogIndex,
     query: impl FnMut(LogIndex) -> Q + Send + 'static,
 ) -> BoxStream<'static, Result<FeedBatch<E>, FollowError<C::ReadError>>>
@@ -85,7 +101,7 @@ where
     Q: Message<Result = FeedPage<E>> + 'static,
     E: Send + 'static,
 {
-    let cursor = Cursor { after, position: after, seen: None, has_ended: false };
+    let cursor = Cursor { history, after, position: after, seen: None, has_ended: false };
     Box::pin(try_unfold((client, query, cursor), |(client, mut query, mut cursor)| async move {
         loop {
             if cursor.has_ended {

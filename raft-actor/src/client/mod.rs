@@ -1,6 +1,7 @@
 //! [`RaftClient`]: what a node's handle and a remote client have in common.
 
 use std::error::Error;
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Message, Recipient};
@@ -13,7 +14,7 @@ use raft_actor_core::LogIndex;
 
 use crate::callers::observation::{LastSeenAnswer, ObservedAnswer};
 use crate::callers::{ReadError, WriteError};
-use crate::collections::{AskOutbox, Delivery, FeedEvent, FeedPage, OutboxStep, Retry};
+use crate::collections::{AskOutbox, Delivery, FeedEvent, FeedPage, HistoryId, OutboxStep, Retry};
 use crate::messages::{HandlesCommand, HandlesQuery};
 use crate::state_machine::{Stamped, StateMachine};
 
@@ -21,11 +22,10 @@ mod delivery;
 pub mod engine;
 mod follow;
 mod waiting_read;
-mod worker;
 
-pub use delivery::DeliveryOptions;
+use delivery::Worker;
+pub use delivery::{DeliveryHost, DeliveryOptions, Workers};
 pub use follow::{FeedBatch, FollowError};
-use worker::Worker;
 
 /// Uses a replicated state machine: through a [`RaftHandle`](crate::RaftHandle) of any member, or through the
 /// `RemoteClient` of the crate `raft-transport`.
@@ -104,6 +104,11 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
 
     /// Waits on this client's clock, which is virtual in a simulation. Otherwise it needs a tokio runtime with timers.
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()>;
+
+    /// Returns the host whose stop waits for this client's [deliveries](Self::deliver_to). A client that wraps another one passes it on.
+    fn delivery_host(&self) -> Arc<dyn DeliveryHost> {
+        Arc::new(Workers::default())
+    }
 
     /// Applies a [typed message](crate::messages) once, as [`apply_once`](Self::apply_once) does, and returns its result.
     fn call<M: Message>(&self, message: M) -> BoxFuture<'static, Result<M::Result, Self::WriteError>>
@@ -254,7 +259,23 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
         Q: Message<Result = FeedPage<E>> + 'static,
         E: Send + 'static,
     {
-        follow::batches(self.clone(), after, query)
+        self.follow_from(HistoryId::default(), after, query)
+    }
+
+    /// Like [`follow_batches`](Self::follow_batches), from a stored [history](FeedBatch::history) and position. Any other history refuses
+    /// that position as compacted, also that of another cluster. The history 0 is not checked.
+    fn follow_from<Q, E>(
+        &self,
+        history: HistoryId,
+        after: LogIndex,
+        query: impl FnMut(LogIndex) -> Q + Send + 'static,
+    ) -> BoxStream<'static, Result<FeedBatch<E>, FollowError<Self::ReadError>>>
+    where
+        S: HandlesQuery<Q>,
+        Q: Message<Result = FeedPage<E>> + 'static,
+        E: Send + 'static,
+    {
+        follow::batches(self.clone(), history, after, query)
     }
 
     /// Passes the messages of an [`Outbox`](crate::collections::Outbox) to an async function, while the future runs. Spawn
@@ -262,7 +283,8 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
     /// it at a time, unless that takes longer than its [claim](DeliveryOptions::claim_for).
     ///
     /// An attempt fails if `work` returns [`Retry`], panics, or outlasts its claim. The message is then delivered again
-    /// after a delay, and the other messages go on. A success still counts after the claim has ended.
+    /// after a delay, and the other messages go on. A success still counts after the claim has ended, and cancels the other
+    /// attempts. The node's shutdown [waits for running attempts](crate::HostBuilder::stop_grace), so keep this future until then.
     ///
     /// The futures of `work` run within this one, so they must not block the thread. It needs a tokio runtime with timers.
     /// It continues through elections and outages, and only ends with an error when this client is of no further use,

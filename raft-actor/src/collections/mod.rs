@@ -12,8 +12,9 @@ mod timers;
 #[cfg(test)]
 mod tests;
 
+pub use crate::history::HistoryId;
 pub use feed::{Compacted, Feed, FeedEvent, FeedPage};
-pub use outbox::{AskOutbox, Delivery, Outbox, OutboxFull, OutboxStatus, OutboxStep, Retry};
+pub use outbox::{AskOutbox, Delivery, Outbox, OutboxFull, OutboxStatus, OutboxStep, Retry, RetryTime};
 pub(crate) use outbox::{FinishedAttempt, RetryDelays};
 pub use search::CollectionsWithin;
 pub use timers::Timers;

@@ -7,26 +7,27 @@
 //! as its claim ends, and the lowest id is claimed first. From revision 1 on, [`Retries`] gives each failed attempt its
 //! delay, and shares the workers between first attempts and repetitions. It stays empty and is not stored until then.
 
-use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::Message;
 use serde::{Deserialize, Serialize};
 
 use super::Timers;
 use super::small::{SmallMap, SmallSet};
 use crate::clock::millis;
-use crate::history::first_index_of;
+use crate::history::{INDEXES_PER_TERM, TERMS_APART, first_index_of};
 use crate::revision;
-use crate::state_machine::ApplyContext;
+use crate::state_machine::{ApplyContext, Backlog, OutboxReport, QueryContext};
 
+mod messages;
 mod retries;
 #[cfg(test)]
 mod tests;
 
-use retries::Retries;
+pub(crate) use messages::FinishedAttempt;
+pub use messages::{AskOutbox, Delivery, OutboxStatus, OutboxStep, Retry, RetryTime};
 pub(crate) use retries::RetryDelays;
+use retries::{Retries, jitter};
 
 /// Maximum number of messages in an outbox, unless it is created with another one.
 const DEFAULT_CAPACITY: u64 = 65_536;
@@ -37,7 +38,7 @@ const NO_ATTEMPT: u32 = 0;
 /// of them to a worker **at least once**, and tries again until the worker has succeeded or the message is dropped.
 ///
 /// List the field under `outboxes` in [`replicated_actor!`](crate::replicated_actor). Another state machine passes the
-/// messages [`OutboxStep`] and [`AskOutbox`] to [`step`](Self::step) and [`status`](Self::status), and lets its
+/// messages [`OutboxStep`] and [`AskOutbox`] to [`step`](Self::step) and [`answer`](Self::answer), and lets its
 /// [alarm](crate::StateMachine::alarm) call [`release_due`](Self::release_due) at [`next_deadline`](Self::next_deadline).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outbox<M: Clone> {
@@ -53,11 +54,45 @@ pub struct Outbox<M: Clone> {
     delayed: Timers<u64>,
     #[serde(default, skip_serializing_if = "Retries::is_unused")]
     retries: Retries,
+    #[serde(default, skip_serializing_if = "is_default")]
+    is_paused: bool,
 }
 
 /// A message, and the number of its claims.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct PendingMessage<M>(Arc<M>, u32);
+pub(super) struct PendingMessage<M>(Arc<M>, u32, #[serde(default, skip_serializing_if = "is_default")] Stamp);
+
+/// The origin of a message, and the log time of its push in milliseconds. Both are 0 while the history has no name.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Stamp(u64, u64);
+
+impl<M> PendingMessage<M> {
+    fn delivery<'a, N>(&'a self, id: u64, convert: fn(&'a M) -> N) -> Delivery<N> {
+        let Self(message, attempt, Stamp(origin, _)) = self;
+        Delivery { id, attempt: *attempt, message: convert(message), origin: *origin, retry: RetryTime::default() }
+    }
+}
+
+fn is_default<V: Default + PartialEq>(value: &V) -> bool {
+    *value == V::default()
+}
+
+/// Returns the lowest id for a message of this command, and its stamp.
+fn begin_message(ctx: &ApplyContext<'_>) -> (u64, Stamp) {
+    // Asking also lets the leader raise the revision, so that the first claim already follows the new rules.
+    let origin = if ctx.uses_revision(revision::HISTORIES) { ctx.origin() } else { 0 };
+    let lowest_id = if ctx.uses_revision(revision::TIMERS_AND_OUTBOXES) {
+        ctx.index().max(first_index_of(ctx.term()))
+    } else {
+        ctx.index()
+    };
+    if origin == 0 {
+        return (lowest_id.get(), Stamp::default());
+    }
+    // For programs that use only the id, each term leaves room for the uncommitted entries of the one before. A recovery can bring them back.
+    let terms = Some(ctx.term().get()).filter(|term| *term < TERMS_APART).unwrap_or(0);
+    (lowest_id.get().saturating_add(terms * INDEXES_PER_TERM), Stamp(origin, millis(ctx.time())))
+}
 
 /// The error of an outbox that is full, because its workers are too slow or gone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -66,113 +101,6 @@ pub(super) struct PendingMessage<M>(Arc<M>, u32);
 pub struct OutboxFull {
     /// The maximum number of messages.
     pub capacity: u64,
-}
-
-/// A message of an outbox on its way to a worker. The worker returns `Ok(())` when it is done with it, or gives up on it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct Delivery<M> {
-    /// Identifies the message in its outbox, and is the same in every attempt. So a receiver can recognize repetitions.
-    /// It is never below the [index](ApplyContext::index) of the command that has pushed the message.
-    pub id: u64,
-    /// The number of this attempt, from 1. It rises with each one, but a worker that has crashed may have taken some.
-    pub attempt: u32,
-    /// The message that the state machine has pushed.
-    pub message: M,
-}
-
-/// A worker's answer to a [`Delivery`] that has failed. The message is delivered again after a delay.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Retry;
-
-impl<M> Message for Delivery<M> {
-    type Result = Result<(), Retry>;
-}
-
-/// The command with which [`deliver`](crate::RaftClient::deliver) reports an attempt, and claims the next message.
-/// Applications use it to [drop a message](Self::drop_message).
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(bound = "")]
-pub struct OutboxStep<M> {
-    finished: Option<FinishedAttempt>,
-    /// For how long to claim the next message. `None` claims none.
-    claim_ms: Option<u64>,
-    /// The delays if the claim ends without a report. Workers of version 0.1.1 name none, and get the default ones.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    delays: Option<RetryDelays>,
-    #[serde(skip)]
-    outbox: PhantomData<fn() -> M>,
-}
-
-/// The outcome of an attempt to deliver a message.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct FinishedAttempt {
-    pub(crate) id: u64,
-    pub(crate) attempt: u32,
-    /// The delay of the next attempt. `None` if this one has succeeded.
-    pub(crate) retry_ms: Option<u64>,
-}
-
-impl<M> OutboxStep<M> {
-    pub(crate) fn new(finished: Option<FinishedAttempt>, claim_ms: Option<u64>) -> Self {
-        Self { finished, claim_ms, delays: None, outbox: PhantomData }
-    }
-
-    pub(crate) fn with_delays(self, delays: RetryDelays) -> Self {
-        Self { delays: self.claim_ms.and(Some(delays)), ..self }
-    }
-
-    /// Returns the command that removes a message without delivering it: `raft.call(OutboxStep::<Mail>::drop_message(id))`.
-    /// A worker that has the message at that moment may still finish it.
-    ///
-    /// The result is the message with the number of its attempts, or `None` if the outbox has no such message. While the
-    /// group still follows the rules of version 0.1.1, the message is removed too, but the result is always `None`.
-    pub fn drop_message(id: u64) -> Self {
-        Self::new(Some(FinishedAttempt { id, attempt: NO_ATTEMPT, retry_ms: None }), None)
-    }
-}
-
-impl<M: 'static> Message for OutboxStep<M> {
-    type Result = Option<Delivery<M>>;
-}
-
-/// The query for the [`OutboxStatus`] of the outbox with messages of type `M`: `raft.ask(AskOutbox::<Mail>::default())`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(bound = "")]
-pub struct AskOutbox<M> {
-    #[serde(skip)]
-    outbox: PhantomData<fn() -> M>,
-}
-
-impl<M> Default for AskOutbox<M> {
-    fn default() -> Self {
-        Self { outbox: PhantomData }
-    }
-}
-
-impl<M> Message for AskOutbox<M> {
-    type Result = OutboxStatus;
-}
-
-/// How many messages an outbox has.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct OutboxStatus {
-    /// Number of messages that were ever pushed.
-    pub pushed: u64,
-    /// Number of messages that no worker has finished.
-    pub pending: u64,
-    /// Number of pending messages that a worker can claim now.
-    pub ready: u64,
-    /// Number of pending messages of which an attempt has failed, or has outlasted its claim.
-    #[serde(default)]
-    pub failing: u64,
-    /// The lowest [id](Delivery::id) among the failing messages. If it stays the same, that message keeps failing.
-    #[serde(default)]
-    pub oldest_failing: Option<u64>,
-    /// Number of messages that were ever [dropped](OutboxStep::drop_message).
-    #[serde(default)]
-    pub dropped: u64,
 }
 
 impl<M: Clone> Outbox<M> {
@@ -187,6 +115,7 @@ impl<M: Clone> Outbox<M> {
             ready: SmallSet::default(),
             delayed: Timers::default(),
             retries: Retries::default(),
+            is_paused: false,
         }
     }
 
@@ -206,19 +135,14 @@ impl<M: Clone> Outbox<M> {
     /// # Errors
     /// If the outbox is full. Return the error to the caller, and leave the rest of the state as it is.
     pub fn push(&mut self, message: M, ctx: &ApplyContext<'_>) -> Result<u64, OutboxFull> {
-        // Asking also lets the leader raise the revision, so that the first claim already follows the new rules.
-        let lowest_id = if ctx.uses_revision(revision::TIMERS_AND_OUTBOXES) {
-            ctx.index().max(first_index_of(ctx.term()))
-        } else {
-            ctx.index()
-        };
+        let (lowest_id, stamp) = begin_message(ctx);
         if self.messages.len() as u64 >= self.capacity {
             return Err(OutboxFull { capacity: self.capacity });
         }
         // A restore forgets ids, but continues above the indexes that were used, or at least above the terms.
-        self.last_id = ctx.outboxes.next_id(self.last_id.saturating_add(1).max(lowest_id.get()));
+        self.last_id = ctx.outboxes.next_id(self.last_id.saturating_add(1).max(lowest_id));
         self.pushed += 1;
-        self.messages.insert(self.last_id, PendingMessage(Arc::new(message), 0));
+        self.messages.insert(self.last_id, PendingMessage(Arc::new(message), 0, stamp));
         self.ready.insert(self.last_id);
         Ok(self.last_id)
     }
@@ -228,20 +152,52 @@ impl<M: Clone> Outbox<M> {
         OutboxStatus {
             pushed: self.pushed,
             pending: self.messages.len() as u64,
-            ready: (self.ready.len() + self.retries.ready_count()) as u64,
+            ready: if self.is_paused { 0 } else { (self.ready.len() + self.retries.ready_count()) as u64 },
             failing: self.retries.failing_count() as u64,
             oldest_failing: self.retries.failing().next(),
             dropped: self.retries.dropped,
+            is_paused: self.is_paused,
+            has_ended: false,
+        }
+    }
+
+    /// Answers the query of a worker or an operator.
+    pub fn answer(&self, query: AskOutbox<M>) -> OutboxStatus {
+        let about = |id| OutboxStatus { has_ended: self.messages.get(&id).is_none(), ..OutboxStatus::default() };
+        query.about.map_or_else(|| self.status(), about)
+    }
+
+    /// Returns the message that has waited longest, and the log time at which it was pushed. That is zero if it has no
+    /// [origin](Delivery::origin).
+    pub fn oldest(&self) -> Option<(&M, Duration)> {
+        let (_, PendingMessage(message, _, Stamp(_, pushed_ms))) = self.messages.iter().next()?;
+        Some((message, Duration::from_millis(*pushed_ms)))
+    }
+
+    /// Adds this outbox to the [backlog](crate::StateMachine::report_backlog). `name` is the variant of the command with its steps.
+    pub fn report(&self, name: &'static str, ctx: &QueryContext, backlog: &mut Backlog) {
+        let OutboxStatus { pending, ready, failing, oldest_failing, dropped, is_paused, .. } = self.status();
+        let oldest = self.messages.iter().next().map(|(id, _)| *id);
+        let oldest_failing = oldest_failing.and_then(|id| Some((id, self.messages.get(&id)?.1)));
+        backlog.outboxes.push(OutboxReport {
+            name,
+            pending,
+            ready,
+            failing,
+            oldest,
+            oldest_failing,
+            dropped,
+            is_paused,
+        });
+        if let Some((_, pushed_at)) = self.oldest() {
+            backlog.add_job(ctx.time().saturating_sub(pushed_at));
         }
     }
 
     /// Returns the [failing](OutboxStatus::failing) messages by ascending id, each with the number of its latest attempt.
     /// A query of the application can list them with it.
     pub fn failing(&self) -> impl Iterator<Item = Delivery<&M>> {
-        self.retries.failing().filter_map(|id| {
-            let PendingMessage(message, attempt) = self.messages.get(&id)?;
-            Some(Delivery { id, attempt: *attempt, message: &**message })
-        })
+        self.retries.failing().filter_map(|id| Some(self.messages.get(&id)?.delivery(id, |message| message)))
     }
 
     /// Applies the command of a worker. Returns the message that it has claimed or dropped.
@@ -251,30 +207,41 @@ impl<M: Clone> Outbox<M> {
 
     /// `has_retries`: whether the rules of revision 1 hold.
     fn step_by_rules(&mut self, step: OutboxStep<M>, has_retries: bool, ctx: &ApplyContext<'_>) -> Option<Delivery<M>> {
+        self.is_paused = step.pauses.filter(|_| ctx.uses_revision(revision::JOB_CONTROL)).unwrap_or(self.is_paused);
         match step.finished {
+            Some(FinishedAttempt { id, attempt, retry_ms: Some(claim_ms) })
+                if step.renews && ctx.uses_revision(revision::JOB_CONTROL) =>
+            {
+                if self.retries.is_claimed(id) && self.messages.get(&id)?.1 == attempt {
+                    self.delayed.set(id, Duration::from_millis(claim_ms), ctx);
+                }
+            }
             Some(FinishedAttempt { id, attempt: NO_ATTEMPT, retry_ms: None }) if has_retries => {
-                let PendingMessage(message, attempt) = self.remove(id, ctx)?;
+                let dropped = self.remove(id, ctx)?;
                 self.retries.dropped += 1;
-                return Some(Delivery { id, attempt, message: Arc::unwrap_or_clone(message) });
+                return Some(dropped.delivery(id, M::clone));
             }
             Some(finished) => self.finish_attempt(finished, has_retries, ctx),
             None => {}
         }
-        let claim = Duration::from_millis(step.claim_ms?);
+        let claim = Duration::from_millis(step.claim_ms.filter(|_| !self.is_paused)?);
         let now_ms = millis(ctx.time());
         let id = self.retries.take_turn(self.ready.len() > 0, now_ms).or_else(|| self.ready.pop_first())?;
-        let PendingMessage(message, attempts) = self.messages.get_mut(&id)?;
+        let claimed = self.messages.get_mut(&id)?;
+        let PendingMessage(_, attempts, Stamp(origin, _)) = claimed;
         *attempts = attempts.saturating_add(1);
         self.delayed.set(id, claim, ctx);
         if has_retries {
-            self.retries.begin_attempt(id, step.delays.unwrap_or_default().after(*attempts), now_ms);
+            let delay_ms = step.delays.unwrap_or_default().after(*attempts);
+            let jitter_ms = if *origin == 0 { 0 } else { jitter(id ^ *origin, *attempts, delay_ms / 2) };
+            self.retries.begin_attempt(id, delay_ms.saturating_add(jitter_ms), now_ms);
         }
-        Some(Delivery { id, attempt: *attempts, message: M::clone(message) })
+        Some(claimed.delivery(id, M::clone))
     }
 
     fn finish_attempt(&mut self, finished: FinishedAttempt, has_retries: bool, ctx: &ApplyContext<'_>) {
         let FinishedAttempt { id, attempt, retry_ms } = finished;
-        let Some(&PendingMessage(_, attempts)) = self.messages.get(&id) else { return };
+        let Some(&PendingMessage(_, attempts, _)) = self.messages.get(&id) else { return };
         match retry_ms {
             // A success counts even if its claim is over. An attempt that this state never began was made for another
             // message, in a history that a recovery has lost.

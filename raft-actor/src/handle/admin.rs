@@ -44,7 +44,7 @@ pub(crate) trait HostShutdownHandle: Send + Sync + 'static {
     fn purge(&self, timeout: Duration, caller: super::PurgeCaller);
 }
 
-/// The parts of a node that a handle uses, apart from the queue.
+/// The parts of a node that a handle uses.
 pub(crate) struct NodeChannels {
     /// The id of the group, unless it is the only group of its host.
     pub(crate) group: Option<GroupId>,
@@ -86,6 +86,9 @@ pub(crate) struct NodeChannels {
     /// The disk of the host, or `None` if its log is in memory.
     pub(crate) disk: Option<DiskCheck>,
     pub(crate) waiter_limit: WaiterLimit,
+    pub(crate) workers: Arc<crate::client::Workers>,
+    pub(crate) backlog: Arc<crate::state_machine::SharedBacklog>,
+    pub(crate) queue: Arc<dyn super::queue::TypeErasedQueue>,
     /// A semaphore with one permit, so that only one backup is made at a time.
     pub(crate) backups: Arc<Semaphore>,
     /// Keeps the host running and can shut it down. The host's own actors must not hold this, or the host would never
@@ -504,7 +507,8 @@ impl RaftAdmin {
         })
     }
 
-    /// Stops the node cleanly. A leader first transfers its leadership. Resolves when every request has an answer,
+    /// Stops the node cleanly. A leader first transfers its leadership, and workers get their
+    /// [grace period](crate::HostBuilder::stop_grace). Resolves when every request has an answer,
     /// everything acknowledged is on the disk, and the data directory is free for the next start. Dropping the future
     /// does not cancel the shutdown.
     pub fn shutdown(&self) -> impl Future<Output = ()> + Send + use<> {

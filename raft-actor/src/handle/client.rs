@@ -18,7 +18,7 @@ use super::{DirectRequest, RaftHandle, ReadError, WriteBatch, WriteError};
 use crate::callers::observation::{LastSeenAnswer, ObservedAnswer, ObservedReads};
 use crate::callers::permits::RequestCountAndBytes;
 use crate::callers::{Failure, RequestKind, WaitingCallers};
-use crate::client::RaftClient;
+use crate::client::{DeliveryHost, RaftClient};
 use crate::messages::HandlesCommand;
 use crate::state_machine::waiters::{Waiter, WaiterReply};
 use crate::state_machine::{StateMachine, WriteRequests};
@@ -49,6 +49,10 @@ impl<S: StateMachine> RaftClient<S> for RaftHandle<S> {
         seen: Option<LastSeenAnswer>,
     ) -> BoxFuture<'static, Result<ObservedAnswer, ReadError>> {
         self.direct().observe(query, seen)
+    }
+
+    fn delivery_host(&self) -> Arc<dyn DeliveryHost> {
+        Arc::clone(&self.admin().node.workers) as _
     }
 
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {

@@ -240,7 +240,7 @@ impl ClientQueue {
 
     /// Enqueues an entry of the framework like the command of a caller that does not wait for its answer.
     pub(crate) fn write_unanswered(&self, framed: Bytes, deadline: Time) {
-        self.queue.write_unanswered(framed, deadline);
+        drop(self.queue.write_encoded(framed, deadline));
     }
 
     /// Returns whether these bytes are a command that makes the state smaller.

@@ -11,28 +11,25 @@ use raft_actor_core::Time;
 
 use super::{RaftHandle, WriteError};
 use crate::client::RaftClient;
-use crate::client::engine::{Attempts, Repetition, Route};
+use crate::client::engine::{Attempts, Repetition, Route, UPGRADE_DELAYS_MS};
 use crate::clock::Clock;
 use crate::encoding::hash_command;
 use crate::messages::HandlesCommand;
 use crate::state_machine::StateMachine;
-use crate::state_machine::command::keyed::{self, KeyHash};
-
-/// In a group with an earlier revision, the first key makes the leader raise it. The command is sent again after these delays, in milliseconds.
-const UPGRADE_DELAYS_MS: [u64; 5] = [4, 16, 64, 256, 1_024];
+use crate::state_machine::command::keyed::{self, KeyHashes};
 
 /// A handle for one command with an idempotency key. [`RaftHandle::once`] returns it.
 #[must_use = "nothing is written before `call` or `apply_once`"]
 pub struct KeyedHandle<S: StateMachine> {
     raft: RaftHandle<S>,
-    key: Option<Result<KeyHash, WriteError>>,
+    key: Option<Result<KeyHashes, WriteError>>,
 }
 
 impl<S: StateMachine> RaftHandle<S> {
     /// Returns a handle for one command with an idempotency key, which has 1 to 255 bytes of text. With `None`, the command has no key.
     /// So a route passes on the header as it is: `raft.once(headers.get("Idempotency-Key")).call(bid)`.
     ///
-    /// For a day, a command with the same key gets the first response at any node, and is not applied. Backups contain the keys.
+    /// For a day by default, a command with the same key gets the first response at any node, and is not applied. Backups contain the keys.
     /// [CLIENTS](crate::manual::guide::clients#idempotency-keys) has the limits.
     ///
     /// ```
@@ -104,11 +101,11 @@ impl<S: StateMachine> KeyedHandle<S> {
 
     fn encode(
         raft: &RaftHandle<S>,
-        key: Result<KeyHash, WriteError>,
+        key: Result<KeyHashes, WriteError>,
         mut command: S::Command,
     ) -> Result<Bytes, WriteError> {
-        let (mut framed, hash) = (Vec::new(), hash_command(&mut command));
-        keyed::write_header(key?, *hash.as_ref().unwrap_or(&0), &mut framed);
+        let hash = hash_command(&mut command);
+        let mut framed = keyed::header(key?, *hash.as_ref().unwrap_or(&0));
         // Encode even without a hash. The encoder has the better error, and drops a deeply nested command on a large stack.
         raft.queue().encode(command, &mut framed, 0)?;
         match hash {

@@ -65,6 +65,7 @@ impl Metrics {
         }
         let help = "Panics of handlers in the groups that this node has led. Each has failed one call, or lets a message or a timer wait.";
         self.counter("raft_handler_panics_total", help, groups.iter().map(|group| group.status().handler_panics).sum());
+        self.write_backlog(groups);
         let help = "Nodes that refuse this one or are refused by it, because they belong to another cluster.";
         self.gauge("raft_nodes_of_other_clusters", help, node.conflicts().len() as u64);
         let commit = Latency::sum_of(groups.iter().map(|group| &*group.node.latencies.commit));
@@ -76,6 +77,25 @@ impl Metrics {
         let help = "Time that the state machine needs for the entries it is given together.";
         self.histogram("raft_apply_duration_seconds", help, &apply);
         node.node.transport_metrics.iter().for_each(|add| add(self));
+    }
+
+    /// Only leaders report, so that each group counts once.
+    fn write_backlog(&mut self, groups: &[RaftAdmin]) {
+        let led = Vec::from_iter(groups.iter().filter(|group| group.status().role == Role::Leader));
+        let age = led.iter().map(|group| group.oldest_job_age()).max().unwrap_or_default();
+        let help = "For how long the oldest job or outbox message has been due, in the groups that this node leads.";
+        self.gauge("raft_oldest_job_age_seconds", help, age.as_secs());
+        let led = Vec::from_iter(led.iter().map(|group| group.node.backlog.read()));
+        let help = "The idempotency keys in the groups that this node leads.";
+        self.gauge("raft_idempotency_keys", help, led.iter().map(|backlog| backlog.keys).sum());
+        let help = "The memory of those keys, with their commands and responses.";
+        self.gauge("raft_idempotency_key_bytes", help, led.iter().map(|backlog| backlog.key_bytes).sum());
+        let fill = led.iter().map(|backlog| backlog.key_fill_percent).max().unwrap_or(0);
+        self.gauge(
+            "raft_idempotency_key_fill_percent",
+            "The fullest of their tables. At 100, it refuses new keys.",
+            fill,
+        );
     }
 
     fn write_group(&mut self, node: &RaftAdmin) {

@@ -24,6 +24,7 @@ mod keyed;
 mod majority;
 mod membership;
 mod metrics;
+mod outboxes;
 mod purge;
 pub(crate) mod queue;
 mod raft_handle;
@@ -59,6 +60,7 @@ pub use events::{BecameCandidate, BecameFollower, BecameLeader, NodeStopped, Raf
 pub use gateway::{Ask, Call, Gateway, Read, Write};
 pub use keyed::KeyedHandle;
 pub use majority::CanStopError;
+pub use outboxes::OutboxError;
 pub use purge::{PurgeError, Purged};
 pub use raft_handle::{PendingRead, PendingWrite, PendingWrites, RaftHandle};
 pub use repair::{RepairError, RepairOptions, Repaired};

@@ -12,10 +12,12 @@ use std::task::Waker;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_core::future::BoxFuture;
 use raft_actor_core::{CommandPacker, Commands, Time};
 
 use super::ClientQueue;
 use crate::busy_poll;
+use crate::callers::WriteError;
 use crate::callers::incoming_callers::IncomingCallers;
 use crate::callers::permits::{AdmissionControl, Permit, QueueLimits, RequestCountAndBytes};
 use crate::callers::slots::{CallerFuture, ReturnedQueryRunner, SlotPage, WakeUp};
@@ -171,11 +173,12 @@ impl<S: StateMachine> RequestQueue<S> {
     /// Encodes a command of a session. The session may have to send it several times.
     pub(crate) fn encode_session_command(
         &self,
-        once: &SessionHeader<'_>,
+        (once, lifetime): (&SessionHeader<'_>, Duration),
         command: S::Command,
     ) -> Result<Bytes, Failure> {
         write_to_exact_buffer(|framed| {
             command::begin_in_session(once, framed).ok_or(Failure::BadRequest)?;
+            command::ask_for_lifetime(framed, lifetime);
             self.encode(command, framed, 0)
         })
     }
@@ -416,7 +419,8 @@ pub(crate) trait TypeErasedQueue: Send + Sync {
     fn frees_space(&self, bytes: &[u8]) -> bool;
 
     /// Enqueues an encoded command whose answer is not needed.
-    fn write_unanswered(&self, framed: Bytes, deadline: Time);
+    /// Enqueues a command at once. The future drops its response.
+    fn write_encoded(&self, framed: Bytes, deadline: Time) -> BoxFuture<'static, Result<(), WriteError>>;
     /// Returns for each request whether it is a command of this state machine that is not too large. A command of a
     /// session must also acknowledge only sequence numbers below its own.
     fn validate_commands(&self, requests: &[Bytes]) -> Vec<bool>;
@@ -472,8 +476,9 @@ impl<S: StateMachine> TypeErasedQueue for RequestQueue<S> {
         Ok(inner.admission.permit(amount))
     }
 
-    fn write_unanswered(&self, framed: Bytes, deadline: Time) {
-        drop(self.enqueue_encoded_command(framed, deadline));
+    fn write_encoded(&self, framed: Bytes, deadline: Time) -> BoxFuture<'static, Result<(), WriteError>> {
+        let response = self.enqueue_encoded_command(framed, deadline);
+        Box::pin(async { response.await.map(drop) })
     }
 
     fn frees_space(&self, bytes: &[u8]) -> bool {

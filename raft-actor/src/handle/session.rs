@@ -326,7 +326,7 @@ impl<S: StateMachine> SessionWrite<S> {
         outstanding: Option<OutstandingCommand>,
     ) -> Self {
         let mut retried = RetriedCommand::new(queue.deadline(timeout), lifetime, outstanding);
-        retried.framed = match queue.encode_session_command(once, command) {
+        retried.framed = match queue.encode_session_command((once, lifetime), command) {
             Ok(framed) => framed,
             Err(failure) => return Self::refused(queue, failure.into()),
         };

@@ -25,7 +25,7 @@ const EPOCH: Duration = Duration::from_secs(1_735_689_600);
 const INDEXES_PER_MS: u64 = 4_000;
 /// Minimum duration of a term in milliseconds, on average since the group was restored or recovered.
 const MS_PER_TERM: u64 = 4;
-const INDEXES_PER_TERM: u64 = MS_PER_TERM * INDEXES_PER_MS;
+pub(crate) const INDEXES_PER_TERM: u64 = MS_PER_TERM * INDEXES_PER_MS;
 /// Maximum time that counts, so that a clock that is far ahead gives no term that a joining node would refuse.
 const MS_MAX: u64 = TERM_JUMP_MAX / 2 * MS_PER_TERM;
 

@@ -53,7 +53,7 @@ pub(super) struct Disconnect(pub(super) BTreeMap<NodeId, Option<String>>);
 #[rtype(result = "()")]
 pub(super) struct RunOnHost(pub(super) HostTask);
 
-type HostTask = Box<dyn FnOnce(&mut HostActor, &mut Context<HostActor>) + Send>;
+pub(super) type HostTask = Box<dyn FnOnce(&mut HostActor, &mut Context<HostActor>) + Send>;
 
 /// What all groups of a host share.
 pub(super) struct SharedHostResources {
@@ -117,6 +117,7 @@ pub(super) struct HostActor {
     pub(super) liveness: Liveness,
     pub(super) pulse_timer: Timer,
     pub(super) purges: Rc<PurgeState>,
+    pub(super) workers_of_extension: Option<Arc<crate::client::Workers>>,
     /// Set once the host accepts no more groups. The host then stops together with its last group.
     pub(super) is_ending: bool,
     /// Set when the last group has stopped.
@@ -140,7 +141,7 @@ impl Handler<Shutdown> for HostActor {
     type Result = ();
 
     fn handle(&mut self, Shutdown { reason }: Shutdown, ctx: &mut Context<Self>) {
-        self.end(reason, ctx);
+        if matches!(reason, StopReason::ShutDown) { self.stop_as_planned(ctx) } else { self.end(reason, ctx) }
     }
 }
 
@@ -245,7 +246,7 @@ impl HostActor {
     }
 
     /// Stops all groups, and then the host.
-    fn end(&mut self, reason: StopReason, ctx: &mut Context<Self>) {
+    pub(super) fn end(&mut self, reason: StopReason, ctx: &mut Context<Self>) {
         self.is_ending = true;
         for running in self.groups.values() {
             running.node.do_send(StopMember { reason: reason.clone() });

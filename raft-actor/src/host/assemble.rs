@@ -67,6 +67,9 @@ pub(super) fn assemble(
     let (storage, log, writers) = start_log(opened.storage, threads.log.as_ref(), clock.clone(), &group_threads);
     group_threads.start_nodes(writers, &clock, placement.busy_poll_limit());
 
+    if builder.member.pauses_jobs {
+        tracing::warn!(%node, "this node runs no jobs, because of its option pause_jobs");
+    }
     let message_bytes_max = transport.message_bytes_max();
     let defaults = GroupDefaults { member: builder.member, founders, message_bytes_max, seed };
     let resources = SharedHostResources {
@@ -102,6 +105,7 @@ pub(super) fn assemble(
             groups: BTreeMap::new(),
             liveness: Liveness::new(seed),
             purges: PurgeState::new(opened.home.clone(), seed),
+            workers_of_extension: None,
             is_ending: false,
             is_winding_down: false,
             group_threads,

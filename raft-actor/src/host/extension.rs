@@ -9,10 +9,11 @@ use super::actor::{HostActor, RunOnHost};
 use super::inbound::HostInbound;
 use super::outbound::Relay;
 use super::{GroupError, GroupOptions, HostBuilder, RaftHost};
+use crate::client::Workers;
 use crate::clock::Clock;
 use crate::envelope::{Body, Carried, CarrierReaders, Envelope, Forward, ForwardError, ForwardReply, released_forms};
 use crate::handle::{DirectRequest, RaftAdmin};
-use crate::state_machine::Versions;
+use crate::state_machine::{KeyLimits, Versions};
 use crate::transport::{ClientRequest, FlowControlCredit, Inbound, Outbound};
 
 /// Receives what happens to the requests of a [`HostExtension`]. Any thread may call it, and it must not block.
@@ -44,6 +45,8 @@ pub struct HostExtension {
     clock: Clock,
     settings: Settings,
     seed: u64,
+    workers: Arc<Workers>,
+    key_limits: KeyLimits,
     is_on_one_thread: bool,
 }
 
@@ -55,13 +58,26 @@ impl RaftHost {
     /// [`GroupError::HostStopped`].
     pub async fn extend(&self, listener: Arc<dyn ExtensionListener>) -> Result<Arc<HostExtension>, GroupError> {
         let (host, defaults) = (self.shared.hold.host.clone(), &self.shared.defaults);
-        let (settings, seed) = (defaults.member.for_only_group().settings, defaults.seed);
+        let (config, seed) = (defaults.member.for_only_group(), defaults.seed);
+        let workers = Arc::new(Workers::new(config.stop_grace, config.pauses_jobs));
+        let (settings, key_limits) = (config.settings, config.key_limits);
         self.run_on_host(move |actor, _| {
             let (inbound, relay, clock) =
                 (Arc::clone(&actor.inbound), actor.relay.clone(), actor.resources.clock.clone());
             let is_on_one_thread = actor.resources.is_on_one_thread;
-            let extension =
-                Arc::new(HostExtension { host, inbound, relay, listener, clock, settings, seed, is_on_one_thread });
+            actor.workers_of_extension = Some(Arc::clone(&workers));
+            let extension = Arc::new(HostExtension {
+                host,
+                inbound,
+                relay,
+                listener,
+                clock,
+                settings,
+                seed,
+                workers,
+                key_limits,
+                is_on_one_thread,
+            });
             *actor.inbound.extension.lock().unwrap_or_else(PoisonError::into_inner) = Arc::downgrade(&extension);
             extension
         })
@@ -160,6 +176,16 @@ impl HostExtension {
     /// Returns whether the host may start no thread, as in a simulation.
     pub fn is_on_one_thread(&self) -> bool {
         self.is_on_one_thread
+    }
+
+    /// Returns the workers of the extension, for which the host's shutdown waits.
+    pub fn workers(&self) -> &Arc<Workers> {
+        &self.workers
+    }
+
+    /// Returns the limits of idempotency keys that the host's groups have by default.
+    pub fn key_limits(&self) -> KeyLimits {
+        self.key_limits
     }
 
     /// Returns the host's clock.

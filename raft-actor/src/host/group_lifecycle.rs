@@ -21,6 +21,7 @@ use super::outbound::GroupOutbound;
 use super::reconcile_group::OpenedGroup;
 use super::start_group::GroupLifetime;
 use super::threads::run_on_new_thread;
+use crate::client::Workers;
 use crate::events::EventPublisher;
 use crate::executable::Build;
 use crate::handle::{
@@ -35,8 +36,8 @@ use crate::state_machine::guard::{GuardSetup, RecentDigests, RecordFile, StateGu
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::waiters::WaiterLimit;
 use crate::state_machine::{
-    ApplyLimit, LoadedMachineProgress, MachineActorSetup, MachineReportRecipients, NoteWriter, SharedSessions,
-    StateMachineActor,
+    ApplyLimit, LoadedMachineProgress, MachineActorSetup, MachineReportRecipients, NoteWriter, SharedBacklog,
+    SharedSessions, StateMachineActor,
 };
 use crate::transport::Outbound;
 
@@ -65,6 +66,7 @@ struct StartedNode {
     events: EventPublisher,
     latencies: GroupLatencies,
     waiter_limit: WaiterLimit,
+    backlog: Arc<SharedBacklog>,
     /// This channel closes when the state machine has been dropped, because the state machine's actor owns the sender.
     machine: watch::Receiver<()>,
 }
@@ -89,6 +91,8 @@ impl HostActor {
         let group = new.group;
         let (snapshots, lifetime, hold) = (new.opened.snapshots.clone(), new.lifetime, Arc::clone(&new.hold));
         self.liveness.add_group(&new.config.settings, self.resources.clock.now());
+        let workers = Arc::new(Workers::new(new.config.stop_grace, new.config.pauses_jobs));
+        let queue = Arc::clone(&new.opened.machine.queue.queue);
         let started = self.start_node(host, new);
         let node = started.node;
         self.inbound.groups.insert(group, node.clone());
@@ -102,7 +106,13 @@ impl HostActor {
                 let (stopped, has_stopped) = watch::channel(None);
                 let node = node.clone();
                 (
-                    Arc::new(GroupLifetimeGuard { node, stopped: has_stopped.clone(), host: hold }),
+                    Arc::new(GroupLifetimeGuard {
+                        node,
+                        stopped: has_stopped.clone(),
+                        group,
+                        workers: Arc::clone(&workers),
+                        host: hold,
+                    }),
                     has_stopped,
                     Some(stopped),
                 )
@@ -139,6 +149,9 @@ impl HostActor {
             subscriptions: started.subscriptions,
             events: started.events,
             host: control,
+            workers,
+            queue,
+            backlog: started.backlog,
         };
         self.groups
             .insert(group, RunningGroup { node, thread: started.thread, snapshots, machine: started.machine, stopped });
@@ -225,6 +238,8 @@ impl HostActor {
         let (inbound, configured) = (Arc::clone(&self.inbound), gate.configuration_index(group));
         let (apply_times, commit_times) = (Arc::clone(&latencies.apply), Arc::clone(&latencies.commit));
         let limit = waiter_limit.clone();
+        let backlog = Arc::new(SharedBacklog::new(sessions.clone(), config.key_limits, clock.clone()));
+        let of_machine = Arc::clone(&backlog);
         let start = move |local: Option<Rc<dyn Outbound>>| {
             let outbound = relay.map(|relay| Rc::new(relay) as Rc<dyn Outbound>).or(local)?;
             let observer = resources.observer.clone();
@@ -237,6 +252,7 @@ impl HostActor {
                 sessions: sessions.clone(),
                 stored: loaded.stored,
                 limit: apply_limit,
+                backlog: Some(of_machine),
                 notes,
                 halts_at_panic,
                 failing_handlers: config.failing_handlers.clone(),
@@ -249,8 +265,7 @@ impl HostActor {
                 apply_times,
                 exists,
             };
-            let needed_revision =
-                machine.initial.needed_revision.max(if is_supervised { crate::revision::SUPERVISION } else { 0 });
+            let needed_revision = machine.initial.needed_revision.max(config.needed_revision(is_supervised));
             let initial_digest = machine.initial_digest.and_then(|digest| digest.compute(&|| true).ok());
             let initial_state_entry = machine.initial.into_entry(build, initial_digest.map(|hash| hash.whole));
             let preamble_note = machine.preamble_note;
@@ -291,6 +306,7 @@ impl HostActor {
                 sessions,
                 waiter_limit: limit,
                 session_lifetime: config.session_lifetime,
+                key_limits: config.key_limits,
                 snapshot_expansion: config.snapshot_expansion,
                 staggers_snapshots_from_bytes: config.staggers_snapshots_from_bytes,
                 spreads_leaders: config.spreads_leaders,
@@ -308,7 +324,7 @@ impl HostActor {
         };
         address.do_send(StartMember(Box::new(start)));
         let (node, machine) = (address, machine_exists);
-        StartedNode { node, thread, status, subscriptions, events, latencies, waiter_limit, machine }
+        StartedNode { node, thread, status, subscriptions, events, latencies, waiter_limit, backlog, machine }
     }
 
     /// Connects to the other founders if a member may found its group. Any other member with a blank log joins.
@@ -448,6 +464,8 @@ impl ConflictSource for ClusterConflicts {
 /// Keeps one of several groups running. All handles of the group share it, and dropping the last one stops the group at
 /// once.
 struct GroupLifetimeGuard {
+    group: GroupId,
+    workers: Arc<Workers>,
     node: MemberAddress,
     stopped: watch::Receiver<Option<StopReason>>,
     /// Keeps the host running for at least as long as this group.
@@ -462,7 +480,11 @@ impl GroupLifetimeGuard {
 
 impl HostShutdownHandle for GroupLifetimeGuard {
     fn shutdown(&self) -> Pin<Box<dyn Future<Output = ()> + Send>> {
-        self.stop(StopReason::ShutDown);
+        if self.workers.close() {
+            self.host.host.do_send(super::planned_stop::StopGroup(self.group));
+        } else {
+            self.stop(StopReason::ShutDown);
+        }
         let mut stopped = self.stopped.clone();
         Box::pin(async move {
             // An error means that the whole host has stopped.

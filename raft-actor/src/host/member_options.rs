@@ -12,6 +12,8 @@ use raft_actor_core::{AutopilotRules, Configuration, LeaseReadSettings, Settings
 use super::StartError;
 use crate::client::engine::DEFAULT_LIFETIME;
 use crate::handle::QueueLimits;
+use crate::revision;
+use crate::state_machine::KeyLimits;
 use crate::state_machine::waiters::DEFAULT_WAITERS_MAX;
 
 /// How many bytes of its newest log entries a group keeps in memory, if it is the only one of its host.
@@ -29,6 +31,8 @@ const STAGGERED_BYTES_MIN: u64 = 4 << 20;
 /// When a strict member takes snapshots by default: after this many entries if they are this many times as large as the last
 /// snapshot (dissertation 5.1.3), and after this many bytes at the latest.
 const STRICT_SNAPSHOTS: (u64, u32, u64) = (100_000, 4, 1 << 30);
+
+const STOP_GRACE: Duration = Duration::from_secs(5);
 
 /// Options of this host's member of a group. An option that was not set has a default that depends on the builder.
 #[derive(Debug, Clone, Default)]
@@ -58,6 +62,10 @@ pub(crate) struct MemberOptions {
     pub(crate) version_holders: Option<Weak<()>>,
     pub(crate) waiters_max: Option<u32>,
     pub(crate) session_lifetime: Option<Duration>,
+    pub(crate) key_lifetime: Option<Duration>,
+    pub(crate) key_bytes_max: Option<u64>,
+    pub(crate) stop_grace: Option<Duration>,
+    pub(crate) pauses_jobs: bool,
     pub(crate) adds_nodes: Option<bool>,
     /// How long a voter must be gone before the leader replaces it. `Some(None)`: no voter is replaced.
     pub(crate) replaces_after: Option<Option<Duration>>,
@@ -92,6 +100,9 @@ pub(super) struct MemberConfig {
     pub(super) version_holders: Option<Weak<()>>,
     pub(super) waiters_max: u32,
     pub(super) session_lifetime: Duration,
+    pub(super) key_limits: KeyLimits,
+    pub(super) stop_grace: Duration,
+    pub(super) pauses_jobs: bool,
     /// The membership changes that the leader may make without an operator.
     pub(super) upkeep: AutopilotRules,
 }
@@ -127,6 +138,10 @@ impl MemberOptions {
             commands_version_max: self.commands_version_max.or(host.commands_version_max),
             version_holders: host.version_holders.clone().filter(|_| self.follows_versions),
             waiters_max: self.waiters_max.or(host.waiters_max),
+            key_lifetime: self.key_lifetime.or(host.key_lifetime),
+            key_bytes_max: self.key_bytes_max.or(host.key_bytes_max),
+            stop_grace: self.stop_grace.or(host.stop_grace),
+            pauses_jobs: self.pauses_jobs || host.pauses_jobs,
             adds_nodes: self.adds_nodes.or(host.adds_nodes),
             replaces_after: self.replaces_after.or(host.replaces_after),
             ..self.clone()
@@ -178,6 +193,12 @@ impl MemberOptions {
             version_holders: self.version_holders.clone(),
             waiters_max: self.waiters_max.unwrap_or(DEFAULT_WAITERS_MAX),
             session_lifetime: self.session_lifetime.unwrap_or(DEFAULT_LIFETIME),
+            key_limits: KeyLimits {
+                lifetime: self.key_lifetime.unwrap_or(KeyLimits::default().lifetime),
+                bytes_max: self.key_bytes_max.unwrap_or(KeyLimits::default().bytes_max),
+            },
+            stop_grace: self.stop_grace.unwrap_or(STOP_GRACE),
+            pauses_jobs: self.pauses_jobs,
             upkeep: AutopilotRules {
                 adds_servers: self.adds_nodes.unwrap_or(false),
                 replaces_after: self.replaces_after.flatten(),
@@ -190,6 +211,12 @@ impl MemberConfig {
     /// Returns whether this is an extension's own group, whose versions the others follow.
     pub(super) fn is_directory(&self) -> bool {
         self.version_holders.is_some() && !self.follows_versions
+    }
+
+    /// Returns the revision that these options need.
+    pub(super) fn needed_revision(&self, is_supervised: bool) -> u32 {
+        let has_key_lifetime = self.key_limits.lifetime != KeyLimits::default().lifetime;
+        (u32::from(is_supervised) * revision::SUPERVISION).max(u32::from(has_key_lifetime) * revision::KEY_SETTINGS)
     }
 
     /// Refuses settings that contradict each other, and messages that are larger than the transport can carry.
@@ -211,6 +238,9 @@ impl MemberConfig {
             return wrong(
                 "at least one AppendEntries must be allowed on its way; set inflight_appends_max to 1 or more",
             );
+        }
+        if !(1..=49 * 86_400).contains(&self.key_limits.lifetime.as_secs()) || self.key_limits.bytes_max == 0 {
+            return wrong("key_lifetime must be from one second to 49 days, and key_bytes_max at least 1");
         }
         let largest = settings.append_batch_bytes_max.max(queue_limits.effective_command_bytes_max());
         if largest.saturating_add(MESSAGE_OVERHEAD_BYTES) > message_bytes_max {
@@ -455,10 +485,36 @@ macro_rules! member_option_setters {
         /// 49 days.
         ///
         /// This is log time: it passes while the group has a leader, as measured by that leader's clock. The leader's
-        /// value applies to all members. A lifetime below the default must be at least twice the longest timeout of any
-        /// remote client, or its first command can be applied twice.
+        /// value applies to all members. A new session lives longer if its client relies on that.
         pub fn session_lifetime(mut self, lifetime: std::time::Duration) -> Self {
             self.member.session_lifetime = Some(lifetime);
+            self
+        }
+
+        /// Sets for how much log time a new [idempotency key](crate::RaftHandle::once) is remembered, from a second to 49 days. The
+        /// leader's value applies to all members. Stored keys keep their lifetimes. Default: a day.
+        pub fn key_lifetime(mut self, lifetime: std::time::Duration) -> Self {
+            self.member.key_lifetime = Some(lifetime);
+            self
+        }
+
+        /// Sets the memory for the idempotency keys of each group or shard. Large responses are erased first. If the rest fills the
+        /// leader's value, all members refuse new keys. Default: 256 MiB.
+        pub fn key_bytes_max(mut self, bytes: u64) -> Self {
+            self.member.key_bytes_max = Some(bytes);
+            self
+        }
+
+        /// Sets how long a shutdown waits for the attempts of this node's [workers](crate::RaftClient::deliver_to). The leadership moves
+        /// first. Attempts that take longer are cancelled, and other workers get their jobs at once. Default: 5 s.
+        pub fn stop_grace(mut self, grace: std::time::Duration) -> Self {
+            self.member.stop_grace = Some(grace);
+            self
+        }
+
+        /// Keeps this node's workers from claiming anything, for example when you try a backup.
+        pub fn pause_jobs(mut self) -> Self {
+            self.member.pauses_jobs = true;
             self
         }
     };

@@ -45,6 +45,7 @@ mod new_history;
 mod open_storage;
 mod operator_labels;
 mod outbound;
+mod planned_stop;
 mod purge;
 mod raft_host;
 mod reconcile_group;

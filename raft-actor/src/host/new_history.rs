@@ -64,6 +64,7 @@ impl OpenedGroup<AnyMachine> {
             SnapshotMeta { position: LogPosition::new(configured_at.term, above), configuration, configured_at };
         let mut sessions = loaded.sessions.frozen();
         sessions.gaps.add(committed, above);
+        sessions.history = sessions.history.in_term(configured_at.term);
         machine.on_disk().map_or(Ok(()), on_disk::sync)?;
         match machine.save(snapshots, covered.clone(), &sessions) {
             Ok(_) => {}
@@ -77,6 +78,7 @@ impl OpenedGroup<AnyMachine> {
         }
         tracing::info!(group = %owner.group, %above, "the recovered group continues above all indexes that it has used");
         (loaded.covered, loaded.sessions.gaps, loaded.stored) = (covered, sessions.gaps, None);
+        loaded.sessions.history = sessions.history;
         loaded.persist_loaded_snapshot(machine, owner)?;
         Ok((self, loaded))
     }

@@ -116,6 +116,7 @@ pub(crate) struct MemberSetup {
     pub(crate) waiter_limit: WaiterLimit,
     /// How long an unused session is remembered.
     pub(crate) session_lifetime: Duration,
+    pub(crate) key_limits: crate::state_machine::KeyLimits,
     /// The factor that makes snapshots rarer as the state grows; see
     /// [`HostBuilder::snapshot_expansion`](crate::HostBuilder::snapshot_expansion).
     pub(crate) snapshot_expansion: u32,

@@ -126,6 +126,7 @@ pub(crate) struct MachineReportRecipients {
 
 /// Everything that the actor needs besides the state machine.
 pub(crate) struct MachineActorSetup {
+    pub(crate) backlog: Option<Arc<super::SharedBacklog>>,
     pub(crate) owner: StateOwner,
     /// The last entry that the state machine has applied, and the configuration at that entry. A snapshot taken now
     /// covers the log up to there.

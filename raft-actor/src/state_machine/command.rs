@@ -5,7 +5,7 @@
 //! |---|---|
 //! | 0 | the command |
 //! | 1 | log time (u64), lifetime (u32), flags (u8), sequence (u64), acknowledged (u64), length of the client's name (u8), its name, then the command |
-//! | 2 | a version (u32), a revision (u32) unless it is 0, and no command |
+//! | 2 | a version (u32), a revision (u32) unless it is 0, from revision 5 on a random number for the [history](HistoryId) (u64), and no command |
 //! | 3 | a [preamble](super::on_disk::preamble), and no command |
 //! | 5 | the index of a [purge](super::purge) (u64), and no command |
 //! | 6 | the source of a [repair](super::guard::repair) (u64), and no command |
@@ -27,13 +27,15 @@
 //! kind of entry stops applying at it, so it cannot apply later commands in another way than the others do. Builds up
 //! to version 0.1.1 stop at an entry with a [revision](super::Versions) in the same way, because it is too long for them.
 //!
-//! Times are in milliseconds, and numbers are little-endian. The client leaves time and lifetime empty. The leader
-//! fills them in just before it proposes the command, so that all members see the same time when they apply it. The
+//! Times are in milliseconds, and numbers are little-endian. The client leaves the time empty, and may [ask for a lifetime](ask_for_lifetime).
+//! The leader fills both in just before it proposes the command, so that all members see the same time when they apply it. The
 //! leader also clears the first flag if the client may have been known before.
 
 use bytes::{Buf, BufMut};
 
 use super::Versions;
+use crate::history::HistoryId;
+use crate::revision;
 
 pub(crate) mod keyed;
 
@@ -47,6 +49,7 @@ const VERSION: u8 = 2;
 /// numbers, and the length of the name.
 const SESSION_HEAD_BYTES: usize = 1 + STAMP_BYTES + 1 + 8 + 8 + 1;
 const STAMP_BYTES: usize = 8 + 4;
+const LIFETIME_AT: usize = 1 + 8;
 /// Offset of the flags in a command of a session.
 const FLAGS_AT: usize = 1 + STAMP_BYTES;
 /// Flag: the client has no answer yet, so its session may not exist yet.
@@ -159,21 +162,25 @@ pub(crate) fn initial_state_in_entry(framed: &[u8]) -> Option<&[u8]> {
 }
 
 /// Creates an entry from which on the group uses this version of commands and this revision.
-pub(crate) fn version_entry(versions: Versions) -> Vec<u8> {
+pub(crate) fn version_entry(versions: Versions, history: HistoryId) -> Vec<u8> {
     let mut framed = vec![VERSION];
     framed.put_u32_le(versions.commands);
     if versions.revision > 0 {
         framed.put_u32_le(versions.revision);
     }
+    if versions.revision >= revision::HISTORIES {
+        framed.put_u64_le(history.get());
+    }
     framed
 }
 
 /// Returns the version and the revision that the group uses from this entry on, if the entry contains them.
-pub(crate) fn version_in_entry(framed: &[u8]) -> Option<Versions> {
+pub(crate) fn version_in_entry(framed: &[u8]) -> Option<(Versions, HistoryId)> {
     let Some((&VERSION, mut numbers)) = framed.split_first() else { return None };
     let commands = numbers.try_get_u32_le().ok()?;
     let revision = if numbers.is_empty() { 0 } else { numbers.try_get_u32_le().ok().filter(|number| *number > 0)? };
-    numbers.is_empty().then_some(Versions { commands, revision })
+    let history = if revision < revision::HISTORIES { 0 } else { numbers.try_get_u64_le().unwrap_or(0) };
+    numbers.is_empty().then_some((Versions { commands, revision }, HistoryId::new(history)))
 }
 
 /// When the leader accepted a command, and how long its client is remembered after that.
@@ -242,9 +249,22 @@ pub(crate) fn stamp(framed: &mut [u8], stamp: LeaderStamp) {
     if framed.len() < SESSION_HEAD_BYTES {
         return;
     }
+    let asked_ms = if framed[FLAGS_AT] & MAY_OPEN == 0 { 0 } else { (&framed[LIFETIME_AT..]).get_u32_le() };
     let mut place = &mut framed[1..];
     place.put_u64_le(stamp.time_ms);
-    place.put_u32_le(stamp.lifetime_ms);
+    place.put_u32_le(stamp.lifetime_ms.max(asked_ms));
+}
+
+/// Writes the lifetime on which a client relies into a command that may open its session. The leader grants at least that, whatever its
+/// own setting is. Any other command follows an answer, after which no attempt opens the session again.
+pub(crate) fn ask_for_lifetime(framed: &mut [u8], lifetime: std::time::Duration) {
+    if client_opening_session(framed).is_some() {
+        write_lifetime(framed, lifetime);
+    }
+}
+
+fn write_lifetime(framed: &mut [u8], lifetime: std::time::Duration) {
+    (&mut framed[LIFETIME_AT..]).put_u32_le(u32::try_from(lifetime.as_millis()).unwrap_or(u32::MAX));
 }
 
 /// Notes in an entry with a time stamp that the leader has committed the entry `lag` places before it. That tells a
@@ -321,6 +341,19 @@ mod tests {
 
     const VERSION_3: Versions = Versions { commands: 3, revision: 0 };
 
+    const UNNAMED: HistoryId = HistoryId::new(0);
+
+    #[test]
+    fn leader_grants_the_lifetime_on_which_a_new_client_relies() {
+        for (may_open, own_ms, granted_ms) in [(true, 5, 60), (true, 99, 99), (false, 5, 5)] {
+            let mut framed = Vec::new();
+            begin_in_session(&SessionHeader { may_open, ..once() }, &mut framed).unwrap();
+            ask_for_lifetime(&mut framed, std::time::Duration::from_millis(60));
+            stamp(&mut framed, LeaderStamp { time_ms: 1, lifetime_ms: own_ms });
+            assert_eq!(parse(&framed).unwrap().once.unwrap().1.lifetime_ms, granted_ms);
+        }
+    }
+
     fn once() -> SessionHeader<'static> {
         SessionHeader { client: "till-7", sequence: 12, acknowledged: 9, may_open: true }
     }
@@ -376,11 +409,16 @@ mod tests {
     #[test]
     fn version_entry_is_not_a_command() {
         let later = Versions { commands: 3, revision: 1 };
-        assert_eq!(version_entry(later), [2, 3, 0, 0, 0, 1, 0, 0, 0]);
-        assert_eq!((version_in_entry(&version_entry(later)), parse(&version_entry(later))), (Some(later), None));
-        let framed = version_entry(VERSION_3);
+        assert_eq!(version_entry(later, UNNAMED), [2, 3, 0, 0, 0, 1, 0, 0, 0]);
+        assert_eq!(
+            (version_in_entry(&version_entry(later, UNNAMED)), parse(&version_entry(later, UNNAMED))),
+            (Some((later, UNNAMED)), None)
+        );
+        let named = (Versions { commands: 3, revision: 5 }, HistoryId::new(9));
+        assert_eq!(version_in_entry(b"\x02\x03\0\0\0\x05\0\0\0\x09\0\0\0\0\0\0\0"), Some(named));
+        let framed = version_entry(VERSION_3, UNNAMED);
         assert_eq!(framed, [2, 3, 0, 0, 0]);
-        assert_eq!(version_in_entry(&framed), Some(VERSION_3));
+        assert_eq!(version_in_entry(&framed), Some((VERSION_3, UNNAMED)));
         assert_eq!(parse(&framed), None);
         assert!(!needs_time_stamp(&framed));
         assert_eq!(version_in_entry(&framed[..4]), None, "it is cut");
@@ -430,12 +468,15 @@ mod tests {
         let samples = [
             framed(),
             tick(LeaderStamp { time_ms: 5, lifetime_ms: 6 }).into(),
-            version_entry(VERSION_3),
+            version_entry(VERSION_3, UNNAMED),
             vec![PLAIN, 7],
         ];
         let mut accepted = 0;
         for bytes in crate::fuzz::mutations(&samples.each_ref().map(Vec::as_slice)) {
-            assert!(version_in_entry(&bytes).is_none_or(|version| version_entry(version) == bytes));
+            assert!(
+                version_in_entry(&bytes)
+                    .is_none_or(|(version, history)| version_entry(version, history).starts_with(&bytes))
+            );
             let Some(parsed) = parse(&bytes) else { continue };
             let mut again = Vec::new();
             if let Some((header, given)) = &parsed.once {

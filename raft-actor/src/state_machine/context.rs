@@ -6,6 +6,7 @@ use raft_actor_core::LogIndex;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::clock::millis;
+use crate::history::HistoryId;
 use crate::revision;
 
 /// How far the log was applied to the state that a query sees.
@@ -15,6 +16,7 @@ pub struct QueryContext {
     time: Duration,
     version: u32,
     revision: u32,
+    pub(super) history: HistoryId,
 }
 
 impl QueryContext {
@@ -24,7 +26,7 @@ impl QueryContext {
     }
 
     pub(crate) const fn new(index: LogIndex, time: Duration, version: u32) -> Self {
-        Self { index, time, version, revision: revision::NEWEST }
+        Self { index, time, version, revision: revision::NEWEST, history: HistoryId::new(0) }
     }
 
     /// Returns the same context with another [`version`](Self::version).

@@ -15,17 +15,21 @@ use raft_actor_core::{LogIndex, LogPosition, Term};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::history::HistoryId;
+
 mod actor;
 mod alarm;
 mod apply_limit;
 mod apply_note;
 mod background;
+mod backlog;
 mod blocking_runtime;
 pub(crate) mod command;
 mod context;
 mod digest;
 pub(crate) mod guard;
 mod initial_state;
+mod key_table;
 mod nesting;
 pub(crate) mod on_disk;
 pub(crate) mod purge;
@@ -61,10 +65,13 @@ pub(crate) use apply_limit::ApplyStop;
 pub(crate) use apply_limit::{ApplyLimit, ApplyRecord, RecordApplyLimit, covers};
 pub(crate) use apply_note::{ApplyNote, NoteWriter};
 pub(crate) use background::HostBudget;
+pub(crate) use backlog::SharedBacklog;
+pub use backlog::{Backlog, OutboxReport};
 pub use blocking_runtime::BlockingRuntime;
 pub use context::{QueryContext, Stamped};
 pub use digest::Digest;
 pub use initial_state::InitialState;
+pub use key_table::{FirstUse, KeyLimits, KeyTable};
 pub use on_disk::{
     DamageReporter, MachineError, OnDisk, Preamble, PreambleOutcome, Records, StateOwner, check_on_disk,
 };
@@ -280,6 +287,12 @@ pub trait StateMachine: Snapshot + Send + 'static {
         false
     }
 
+    /// Tells metrics and `raftctl jobs` what waits in the state. It runs after each batch of commands, so it must be quick. Pass it on to
+    /// [`Outbox::report`](crate::collections::Outbox::report), as `replicated_actor!` does for its `outboxes`.
+    fn report_backlog(&self, ctx: &QueryContext, backlog: &mut Backlog) {
+        let _ = (ctx, backlog);
+    }
+
     /// Forgets what the state keeps only as a record of the commands through this index, for a [purge](crate::RaftAdmin::purge). Pass
     /// the index to [`Feed::forget_through`](crate::collections::Feed::forget_through), as `replicated_actor!` does for its `feeds`.
     ///
@@ -390,6 +403,7 @@ pub struct ApplyContext<'a> {
     /// `None` unless the entry has marks, or is rehearsed.
     handlers: Option<&'a mut supervision::Handlers>,
     drops_timer: bool,
+    history: HistoryId,
 }
 
 impl ApplyContext<'_> {
@@ -406,6 +420,7 @@ impl ApplyContext<'_> {
             outboxes: nesting::OutboxUse::new(),
             handlers: None,
             drops_timer: false,
+            history: HistoryId::new(0),
         }
     }
 

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use serde::Serialize;
 
 use super::ApplyContext;
+use crate::history::HistoryId;
 
 /// What the outboxes have done during a command.
 #[derive(Debug)]
@@ -76,6 +77,23 @@ impl ApplyContext<'_> {
     /// If this build is too old for one of the commands.
     pub fn adopt_listed_commands(&mut self, listed: &[u8]) -> io::Result<()> {
         self.variants.as_mut().filter(|_| !listed.is_empty()).map_or(Ok(()), |variants| variants.import(listed))
+    }
+
+    /// Returns the history of the group at this command.
+    pub const fn history(&self) -> HistoryId {
+        self.history
+    }
+
+    /// Returns the same context in this history.
+    #[must_use]
+    pub const fn with_history(mut self, history: HistoryId) -> Self {
+        self.history = history;
+        self
+    }
+
+    /// Returns the [origin](crate::collections::Delivery::origin) of the work that this command starts.
+    pub fn origin(&self) -> u64 {
+        self.history.in_term(self.term()).get()
     }
 
     /// Returns the place of the last id that an outbox has given. If you set it above 0, all outboxes continue from there.

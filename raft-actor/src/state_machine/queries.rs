@@ -19,8 +19,9 @@ pub(super) fn run_encoded_query<S: StateMachine>(
     seen: u64,
 ) -> Result<Option<ObservedAnswer>, Failure> {
     let if_changed = |answer: &[u8]| {
-        (fingerprint(answer) != seen)
-            .then(|| ObservedAnswer::new(Bytes::copy_from_slice(answer), ctx.index(), ctx.time()).with_gaps(gaps))
+        (fingerprint(answer) != seen).then(|| {
+            ObservedAnswer::new(Bytes::copy_from_slice(answer), ctx.index(), ctx.time()).in_history(ctx.history, gaps)
+        })
     };
     run_query(|| with_encoded_answer(&mut machine.query_at(ctx, decode(query).ok()?), if_changed).ok())?
         .ok_or(Failure::BadRequest)

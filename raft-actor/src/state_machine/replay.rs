@@ -48,6 +48,7 @@ impl LoadedMachineProgress {
             sessions: sessions.into(),
             stored,
             limit: None,
+            backlog: None,
             notes: None,
             halts_at_panic: false,
             failing_handlers: None,

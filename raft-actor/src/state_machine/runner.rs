@@ -11,7 +11,6 @@ use super::actor::{
 };
 use super::command::{self, LeaderStamp, SessionHeader};
 use super::guard::{SaveAtStop, StateGuard, Verdict, repair};
-use super::on_disk::preamble::PreambleEntry;
 use super::on_disk::{self, DamageReporter, MachineError, StateOwner, StoredRecordTracker};
 use super::queries::{run_encoded_query, run_query, topic_of};
 use super::reader::ReadThreads;
@@ -27,7 +26,7 @@ use super::{ApplyContext, ApplyLimit, Digest, DueAlarm, QueryContext, ReadReques
 use crate::callers::{AnswerSink, Failure, StopReason};
 use crate::clock::Clock;
 use crate::encoding::bytes_to_remember;
-use crate::history::IndexGaps;
+use crate::history::{HistoryId, IndexGaps};
 use crate::latency::Histogram;
 use crate::state_machine::views::{ViewPublisher, Views};
 
@@ -36,6 +35,7 @@ mod guarded;
 mod halt_reason;
 mod keyed;
 mod supervised;
+mod versions;
 
 use halt_reason::HaltReason;
 
@@ -65,6 +65,11 @@ pub(super) struct MachineRunner<S: StateMachine> {
     pub(super) stored: Option<StoredRecordTracker>,
     /// The gaps in the group's indexes. Copied from `sessions`, like `time_ms`.
     gaps: IndexGaps,
+    history: HistoryId,
+    /// `None` if no member runs this state machine.
+    backlog: Option<Arc<super::SharedBacklog>>,
+    /// Whether the last report had anything.
+    has_backlog: bool,
     pub(super) snapshots: SnapshotStore,
     pub(super) saves_here: bool,
     /// `None` only while it works on this runner.
@@ -104,6 +109,7 @@ impl<S: StateMachine> MachineRunner<S> {
         let MachineActorSetup { owner, covered, sessions, stored, snapshots, saves_here, feedback, clock, .. } = parts;
         let (time_ms, version) = sessions.time_and_version();
         let gaps = sessions.lock().gaps.clone();
+        let history = sessions.lock().history;
         if !saves_here && S::loader_of_new_state().is_some() {
             snapshots.preload_with(saving::preload::<S>);
         }
@@ -143,6 +149,9 @@ impl<S: StateMachine> MachineRunner<S> {
             version,
             stored,
             gaps,
+            history,
+            backlog: parts.backlog,
+            has_backlog: false,
             snapshots,
             saves_here,
             halted: None,
@@ -167,11 +176,13 @@ impl<S: StateMachine> MachineRunner<S> {
         self.variants.reset();
         (self.time_ms, self.version) = self.sessions.time_and_version();
         self.gaps = self.sessions.lock().gaps.clone();
+        self.history = self.sessions.lock().history;
     }
 
     fn query_context(&self) -> QueryContext {
-        QueryContext::new(self.applied(), Duration::from_millis(self.time_ms), self.version.commands)
-            .with_revision(self.version.revision)
+        let mut ctx = QueryContext::new(self.applied(), Duration::from_millis(self.time_ms), self.version.commands);
+        ctx.history = self.history;
+        ctx.with_revision(self.version.revision)
     }
 
     /// Applies the entries in order, and stops at the first one that cannot be applied. A panic in the user's code
@@ -215,8 +226,8 @@ impl<S: StateMachine> MachineRunner<S> {
         replies: &mut BatchReplies<S>,
     ) -> Result<(), HaltReason> {
         let poison = |error: String| HaltReason::undecodable(position.index, error);
-        if let Some(version) = command::version_in_entry(command) {
-            return self.raise_versions(version).map_err(poison);
+        if let Some((version, history)) = command::version_in_entry(command) {
+            return self.raise_versions(version, history).map_err(poison);
         }
         let Some(framed) = command::parse(command) else {
             return match (super::purge::index_in_entry(command), repair::source_in_entry(command)) {
@@ -272,36 +283,6 @@ impl<S: StateMachine> MachineRunner<S> {
         Ok(())
     }
 
-    /// Fails if this build does not understand these versions.
-    fn raise_versions(&mut self, versions: Versions) -> Result<(), String> {
-        versions.check(self.machine.version())?;
-        self.sessions.lock().raise_versions(versions);
-        self.had_commands_at_raise |= self.time_ms > 0;
-        if versions.exceeds(self.version) {
-            self.waiters.wake_topics(None);
-        }
-        self.version = self.version.highest(versions);
-        Ok(())
-    }
-
-    fn apply_preamble(&mut self, index: LogIndex, framed: &[u8]) -> Result<(), HaltReason> {
-        let poison = |error: String| HaltReason::undecodable(index, error);
-        let (Some(entry), Some(disk)) = (PreambleEntry::decode(framed), self.machine.on_disk()) else {
-            return Err(poison("it is no command, or one of a newer build".to_owned()));
-        };
-        Versions { commands: 0, ..entry.versions }.check(0).map_err(poison)?;
-        let outcome =
-            disk.apply_preamble(&entry.at(index, self.time_ms == 0)).map_err(|source| match source.kind() {
-                std::io::ErrorKind::Unsupported => poison(source.to_string()),
-                _ => HaltReason::Failed(MachineError::Apply { index, source }),
-            })?;
-        self.raise_versions(Versions { commands: outcome.version, ..entry.versions }).map_err(poison)?;
-        self.ends_replay |= outcome.ends_replay;
-        self.time_ms = self.time_ms.max(entry.time_ms);
-        self.sessions.keep_alive(&command::tick_header(), LeaderStamp { time_ms: entry.time_ms, lifetime_ms: 0 });
-        self.commit().map_err(HaltReason::Failed)
-    }
-
     /// Answers the next caller, unless it has a plain query. Returns that one.
     fn take_plain_query(&self, ctx: &QueryContext, callers: &mut AnswerSink) -> Option<S::Query> {
         if let Some(query) = callers.next_observed_query() {
@@ -324,7 +305,7 @@ impl<S: StateMachine> MachineRunner<S> {
         self.variants.record(&command);
         let mut ctx = ApplyContext::new(position, Duration::from_millis(self.time_ms), self.version.commands);
         (ctx.revision, ctx.variants) = (self.version.revision, Some(&mut self.variants));
-        ctx.handlers = self.handlers.as_deref_mut();
+        (ctx.handlers, ctx.history) = (self.handlers.as_deref_mut(), self.history);
         self.is_unchecked = true;
         let span = self.watch.enter_span(self.owner.group, position.index);
         let response = self.machine.apply(&mut ctx, command);
@@ -432,6 +413,13 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
         }
         let ctx = self.query_context();
         self.publisher.publish(&self.machine, ctx);
+        let mut backlog = super::Backlog::default();
+        self.machine.report_backlog(&ctx, &mut backlog);
+        if (std::mem::replace(&mut self.has_backlog, !backlog.is_empty()) || self.has_backlog)
+            && let Some(shared) = &self.backlog
+        {
+            shared.publish(backlog, &ctx);
+        }
     }
 
     fn apply_limit(&mut self) -> Option<&mut ApplyLimit> {

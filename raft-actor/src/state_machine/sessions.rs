@@ -14,13 +14,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::KeyTable;
 use super::command::keyed::KeyHash;
 use super::command::{LeaderStamp, SessionHeader};
 use super::variants::AppliedVariants;
 use super::versions::Versions;
 use crate::encoding::encode_to_vec;
 use crate::encoding::{accounted_answer_size, decode_record};
-use crate::history::IndexGaps;
+use crate::history::{HistoryId, IndexGaps};
 use crate::revision;
 
 mod erase;
@@ -29,8 +30,6 @@ mod keys;
 mod shared;
 
 use evicted::EvictedClients;
-pub(crate) use keys::FirstCommand;
-use keys::KeyTable;
 pub(crate) use shared::SharedSessions;
 
 /// Maximum number of clients that are remembered. Beyond it, the client that has been idle longest is evicted.
@@ -67,13 +66,14 @@ pub(crate) struct Sessions {
     /// client open a session.
     evicted: EvictedClients,
     /// The idempotency keys.
-    keys: KeyTable,
+    pub(super) keys: KeyTable,
     /// The keys of the records that a state machine on disk has to store again. `None` if the state machine is not on
     /// disk.
     changed: Option<BTreeSet<SessionKey>>,
     /// The indexes that restores and recoveries have left behind. No command depends on them, so a build that skips
     /// them applies the log in the same way.
     pub(crate) gaps: IndexGaps,
+    pub(crate) history: HistoryId,
 }
 
 /// The key of one record, if a state machine on disk stores the sessions.
@@ -103,7 +103,7 @@ pub(crate) enum SessionValue {
     Answer(Bytes),
     /// The record of an evicted client: the end of its session's lifetime, in milliseconds of log time.
     Evicted(u64),
-    Idempotency(FirstCommand),
+    Idempotency(Bytes),
 }
 
 /// What is remembered of one client.
@@ -148,7 +148,9 @@ struct SessionsToSave<'a> {
     evicted: &'a BTreeMap<u64, u64>,
     #[serde(skip_serializing_if = "IndexGaps::is_empty")]
     gaps: &'a IndexGaps,
-    #[serde(skip_serializing_if = "KeyTable::is_empty")]
+    #[serde(skip_serializing_if = "HistoryId::is_unnamed")]
+    history: HistoryId,
+    #[serde(skip_serializing_if = "keys::is_empty", with = "keys")]
     keys: &'a KeyTable,
 }
 
@@ -168,6 +170,8 @@ struct SavedSessions {
     #[serde(default)]
     gaps: IndexGaps,
     #[serde(default)]
+    history: HistoryId,
+    #[serde(default, with = "keys")]
     keys: KeyTable,
 }
 
@@ -415,7 +419,9 @@ impl Sessions {
                 self.clients.get(name)?.answers.get(sequence).cloned().map(SessionValue::Answer)
             }
             SessionKey::Evicted(hash) => self.evicted.all().get(hash).copied().map(SessionValue::Evicted),
-            SessionKey::Idempotency(key) => self.keys.first.get(key).cloned().map(SessionValue::Idempotency),
+            SessionKey::Idempotency(key) => {
+                self.keys.get(*key).map(|first| SessionValue::Idempotency(keys::encode(&[], first)))
+            }
         }
     }
 
@@ -433,7 +439,7 @@ impl Sessions {
             let answers = client.answers.keys().map(|sequence| SessionKey::Answer(name.clone(), *sequence));
             std::iter::once(SessionKey::Client(name.clone())).chain(answers)
         });
-        let clients = clients.chain(self.keys.first.keys().copied().map(SessionKey::Idempotency));
+        let clients = clients.chain(self.keys.iter_from([0; 16]).map(|(key, _)| SessionKey::Idempotency(key)));
         clients.chain(self.evicted.all().keys().copied().map(SessionKey::Evicted))
     }
 
@@ -445,7 +451,8 @@ impl Sessions {
     /// Returns the number of clients and keys, and the size of their answers in bytes. A state machine on disk stores both,
     /// so that missing records are detected.
     pub(crate) fn usage(&self) -> (u64, u64) {
-        ((self.clients.len() + self.keys.first.len()) as u64, self.bytes + self.keys.bytes)
+        let key_bytes = self.keys.response_bytes() + self.keys.count() * keys::STORED_KEY_BYTES;
+        (self.clients.len() as u64 + self.keys.count(), self.bytes + key_bytes)
     }
 
     /// Restores the sessions from stored records, in any order. Returns `None` if an answer belongs to no client, or if
@@ -464,7 +471,9 @@ impl Sessions {
                 (SessionKey::Evicted(hash), SessionValue::Evicted(ends_ms)) => {
                     evicted.insert(hash, ends_ms);
                 }
-                (SessionKey::Idempotency(key), SessionValue::Idempotency(first)) => keys.insert(key, first),
+                (SessionKey::Idempotency(key), SessionValue::Idempotency(first)) => {
+                    keys.insert(key, keys::decode(&first)?)
+                }
                 (
                     SessionKey::Client(_)
                     | SessionKey::Answer(..)
@@ -502,6 +511,7 @@ impl Sessions {
             keys: self.keys.clone(),
             changed,
             gaps: self.gaps.clone(),
+            history: self.history,
         }
     }
 
@@ -509,9 +519,9 @@ impl Sessions {
     /// MessagePack.
     pub(crate) fn save(&self, out: &mut dyn Write) -> io::Result<()> {
         let (time_ms, version, evicted) = (self.time_ms, self.version, self.evicted.all());
-        let (revision, variants) = (self.revision, &self.variants);
+        let (revision, variants, history) = (self.revision, &self.variants, self.history);
         let (clients, gaps, keys) = (&self.clients, &self.gaps, &self.keys);
-        let saving = SessionsToSave { time_ms, version, revision, variants, clients, evicted, gaps, keys };
+        let saving = SessionsToSave { time_ms, version, revision, variants, clients, evicted, gaps, history, keys };
         let saved = encode_to_vec(&saving);
         let saved = saved.map_err(io::Error::other)?;
         out.write_all(&(saved.len() as u64).to_le_bytes())?;
@@ -524,9 +534,9 @@ impl Sessions {
         input.read_exact(&mut length)?;
         let mut saved = Vec::new();
         input.take(u64::from_le_bytes(length)).read_to_end(&mut saved)?;
-        let SavedSessions { time_ms, version, revision, variants, clients, evicted, gaps, keys } =
+        let SavedSessions { time_ms, version, revision, variants, clients, evicted, gaps, history, keys } =
             decode_record(&saved).map_err(io::Error::other)?;
-        Ok(Self { version, revision, variants, gaps, keys, ..Self::from_clients(time_ms, clients, evicted) })
+        Ok(Self { version, revision, variants, gaps, history, keys, ..Self::from_clients(time_ms, clients, evicted) })
     }
 }
 

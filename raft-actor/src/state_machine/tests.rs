@@ -222,6 +222,7 @@ fn parts(node: &Addr<FakeNode>, applied: LogIndex, snapshots: SnapshotStore) -> 
         configured_at: LogPosition::ZERO,
     };
     MachineActorSetup {
+        backlog: None,
         guard: guard::StateGuard::new(guard::GuardSetup::without_member(Clock::start()), applied),
         budget: Arc::default(),
         apply_times: Arc::default(),

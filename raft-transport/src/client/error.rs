@@ -69,6 +69,34 @@ pub enum RemoteError {
     #[error("the handler of this command has panicked; see the log of the leader. Nothing was applied")]
     #[non_exhaustive]
     Panicked {},
+    /// The group knows the [idempotency key](super::RemoteClient::once) from another command.
+    #[error(
+        "the idempotency key was used for another request. Nothing was applied: give each request a key of its own"
+    )]
+    #[non_exhaustive]
+    KeyReused {},
+    /// The idempotency key is empty, too long, or no text.
+    #[error("an idempotency key is a text of 1 to 255 bytes")]
+    #[non_exhaustive]
+    BadKey {},
+    /// The group's table of idempotency keys is full.
+    #[error(
+        "the group takes no new idempotency keys until older ones have expired. Nothing was applied: try again later"
+    )]
+    #[non_exhaustive]
+    TooManyKeys {},
+    /// A member is down, has a build without idempotency keys, or limits the version of commands.
+    #[error(
+        "idempotency keys work once all members are upgraded, and do not limit the version of commands. Nothing was applied"
+    )]
+    #[non_exhaustive]
+    KeysNeedUpgrade {},
+    /// The command was handled before under its idempotency key, and its response is no longer kept.
+    #[error(
+        "a request with this idempotency key was handled before, and may have been refused. Its result is no longer kept; do not repeat it"
+    )]
+    #[non_exhaustive]
+    ResultErased {},
     /// The runtime of this client has ended.
     #[error("the runtime of this client has ended; connect again; {}", retry_advice(*maybe_applied))]
     #[non_exhaustive]
@@ -100,12 +128,17 @@ impl RequestError for RemoteError {
             | Self::Overloaded {}
             | Self::SessionExpired { .. }
             | Self::Unknown { .. }
+            | Self::TooManyKeys {}
+            | Self::KeysNeedUpgrade {}
             | Self::TooManyWaiters {} => true,
             Self::BadRequest {}
             | Self::TooLarge { .. }
             | Self::BadAnswer { .. }
             | Self::Panicked {}
             | Self::Closed { .. }
+            | Self::KeyReused {}
+            | Self::BadKey {}
+            | Self::ResultErased {}
             | Self::GroupDestroyed { .. } => false,
         }
     }
@@ -130,7 +163,12 @@ impl RemoteError {
             | Self::BadRequest {}
             | Self::TooLarge { .. }
             | Self::TooManyWaiters {}
+            | Self::KeyReused {}
+            | Self::BadKey {}
+            | Self::TooManyKeys {}
+            | Self::KeysNeedUpgrade {}
             | Self::Panicked {} => false,
+            Self::ResultErased {} => true,
         }
     }
 }

@@ -11,6 +11,7 @@
 //! | `connection_pool` | the connections, which the clients of several groups share |
 //! | `connection` | one connection, and whether it is silent |
 //! | `environment` | time, chance, tasks and connections, which come from `system`, or in the simulator from `simulated` |
+//! | `keyed` | commands with idempotency keys |
 //! | `raft_client` | typed messages and waiting reads |
 //! | `requests` | all unanswered requests, whose fate the [engine](raft_actor::client::engine) decides |
 //! | `address_book` | the addresses of nodes |
@@ -38,6 +39,7 @@ mod connection;
 mod connection_pool;
 mod environment;
 mod error;
+mod keyed;
 mod options;
 mod raft_client;
 mod requests;
@@ -52,6 +54,7 @@ pub use response_future::{RemoteAnswer, RemoteAnswers};
 #[doc(hidden)]
 pub use error::WaitingFor as Trouble;
 pub use error::{AttemptError, ConnectError, RemoteError, WaitingFor};
+pub use keyed::KeyedClient;
 pub use options::ClientOptions;
 
 use background_task::SharedClientState;

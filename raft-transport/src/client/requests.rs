@@ -54,6 +54,8 @@ pub(super) struct PendingRequest {
 /// The receiver of a request's outcome.
 pub(super) enum OutcomeRecipient {
     Caller(oneshot::Sender<Outcome>),
+    /// The caller of a command that already has its header, with an idempotency key.
+    KeyedCaller(oneshot::Sender<Outcome>),
     /// No caller: this request only tells the cluster that the session is still in use.
     KeepAlive(SessionKey),
 }
@@ -324,7 +326,13 @@ impl PendingRequests {
                     self.on_leader_found();
                 }
                 self.reset_patience();
-                return self.complete_request(request, Ok(answer), now);
+                let outcome = if let OutcomeRecipient::KeyedCaller(_) = request.waiter {
+                    request.attempts.take_back();
+                    super::keyed::outcome_of(answer, request.attempts.maybe_applied())
+                } else {
+                    Ok(answer)
+                };
+                return self.complete_request(request, outcome, now);
             }
             Err(error) => error,
         };
@@ -374,7 +382,9 @@ impl PendingRequests {
             self.on_command_done(key, *sequence, &outcome, now);
         }
         match request.waiter {
-            OutcomeRecipient::Caller(caller) => self.settled.push((caller, outcome)),
+            OutcomeRecipient::Caller(caller) | OutcomeRecipient::KeyedCaller(caller) => {
+                self.settled.push((caller, outcome))
+            }
             OutcomeRecipient::KeepAlive(key) => self.on_keep_alive_done(&key, &outcome, now),
         }
     }

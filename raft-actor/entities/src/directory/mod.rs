@@ -258,7 +258,7 @@ impl StateMachine for DirectoryMachine {
 
     /// The last revision that changes how shards behave. An existing cluster rises to it.
     fn first_revision() -> Option<u32> {
-        Some(raft_actor::revision::JOB_SIZES)
+        Some(raft_actor::revision::HISTORIES)
     }
 
     fn query(&self, (): ()) -> Directory {

@@ -45,6 +45,7 @@ pub(super) struct MemberStart {
     pub(super) is_new: bool,
     pub(super) may_start_threads: bool,
     pub(super) signals: Arc<Signals>,
+    pub(super) key_limits: raft_actor::state_machine::KeyLimits,
 }
 
 /// Resolves to a member's handle.
@@ -70,10 +71,10 @@ pub(super) fn start_shard<T: EntityTypes>(
     host: &RaftHost,
     group: GroupId,
     options: GroupOptions,
-    MemberStart { is_new, may_start_threads, signals }: MemberStart,
+    MemberStart { is_new, may_start_threads, signals, key_limits }: MemberStart,
 ) -> Starting<'_> {
     Box::pin(async move {
-        let machine = Shard::<T>::new(signals, may_start_threads);
+        let machine = Shard::<T>::new(signals, may_start_threads).with_key_limits(key_limits);
         let raft = if is_new {
             host.create_group(group, machine, options).await
         } else {

@@ -30,6 +30,8 @@ const THRIFTY_ACKNOWLEDGE_AFTER: Duration = Duration::from_millis(500);
 /// A batch is small below this size, and below this share of a queue.
 const SMALL_BYTES: u64 = 2 << 10;
 const SMALL_SHARE: u64 = 64;
+/// The age at which the leader warns of a job. It warns again whenever that has doubled.
+const OLD_JOB: Duration = Duration::from_secs(900);
 /// Skips all messages for a shard that has a batch in flight.
 const IN_FLIGHT: u64 = u64::MAX;
 
@@ -39,14 +41,30 @@ pub(super) async fn run(member: &ShardMember) {
     loop {
         let elected = elected.notified();
         let leads = async {
-            let mut leadership = None;
+            let (mut leadership, mut warns_at) = (None, OLD_JOB);
             while raft.status().role == Role::Leader {
                 leadership.get_or_insert_with(|| router.leading.begin(member.shard));
                 router.sleep(router.election_timeout()).await;
+                match raft.oldest_job_age() {
+                    age if age < OLD_JOB => warns_at = OLD_JOB,
+                    age if age >= warns_at => {
+                        warns_at = 2 * age;
+                        warn_of_old_jobs(member).await;
+                    }
+                    _ => {}
+                }
             }
         };
         select(pin!(leads), Box::pin(deliver_all(member, shards))).await;
         router.within(router.election_timeout(), elected).await;
+    }
+}
+
+async fn warn_of_old_jobs(member: &ShardMember) {
+    let Ok(ShardAnswer::Jobs(reports)) = member.state.read_local(ShardQuery::Jobs(member.shard)).await else { return };
+    if let Some(report) = reports.iter().filter(|report| report.count > 0).max_by_key(|report| report.age_seconds) {
+        tracing::warn!(job = report.job, id = %report.oldest, report.count, report.ready, report.is_paused,
+            "a job has waited for {} minutes; check its workers with raftctl jobs", member.raft.oldest_job_age().as_secs() / 60);
     }
 }
 

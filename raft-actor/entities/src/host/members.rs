@@ -140,7 +140,12 @@ impl LocalMembers {
         new: Option<GroupOptions>,
     ) -> Result<(RaftAdmin, OwnedTask), GroupError> {
         let (signals, may_start_threads) = (Arc::default(), !self.router.host.is_on_one_thread());
-        let start = MemberStart { is_new: new.is_some(), may_start_threads, signals: Arc::clone(&signals) };
+        let start = MemberStart {
+            is_new: new.is_some(),
+            may_start_threads,
+            signals: Arc::clone(&signals),
+            key_limits: self.router.host.key_limits(),
+        };
         let state = (self.start_shard)(&self.host, group, new.unwrap_or_else(group_options), start).await?;
         let raft = state.admin();
         let member = ShardMember {

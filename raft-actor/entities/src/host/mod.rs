@@ -78,7 +78,7 @@ impl<T: EntityTypes> EntityHost<T> {
         let dispatch: Dispatch = Box::new(|router| Box::pin(calls::dispatch(router, queue)));
         let admin = start(
             builder,
-            options,
+            EntityOptions { jobs: T::JOBS, ..options },
             TypedParts {
                 versions,
                 start_shard: start_shard::<T>,
@@ -101,7 +101,8 @@ impl<T: EntityTypes> EntityHost<T> {
         &self.admin
     }
 
-    /// Stops the host in order. Its leaders hand over first. The host also stops if you drop the future.
+    /// Stops the host in order. Its leaders hand over first, and its jobs get their [grace period](HostBuilder::stop_grace).
+    /// The host also stops if you drop the future.
     pub fn shutdown(&self) -> impl Future<Output = ()> + Send + use<T> {
         self.admin.host().shutdown()
     }
@@ -132,7 +133,8 @@ fn start(
         let (builder, _opening) = raft_actor::host::HostExtension::with_directory(builder);
         let (host, directory) =
             builder.start_host_with(DirectoryMachine { directory: Directory::default(), version }).await?;
-        let started = start_tasks(host.clone(), DirectoryView::new(directory), options, parts).await;
+        let started =
+            start_tasks(host.clone(), DirectoryView::new(directory), EntityOptions { version, ..options }, parts).await;
         if started.is_err() {
             host.shutdown().await;
         }

@@ -65,6 +65,7 @@ async fn lead(router: &Router, term: Term, hand_overs: &mut HandOvers) {
     let (raft, options, unit) = (&router.directory.raft, &router.options, router.election_timeout());
     let (mut absences, mut checked_at, elected_at) = (Absences::inherit(router), router.now(), router.now());
     let (mut needs_no_plan, mut retry_at, mut disks, any_room) = (None, Time::NEVER, None, Room::default());
+    let mut leaving = (Hosts::new(), elected_at);
     let mut hand_over_at = hand_overs.next_at(elected_at, unit);
     loop {
         // Read the members after the directory, so that they include each host that was added before this revision.
@@ -84,7 +85,8 @@ async fn lead(router: &Router, term: Term, hand_overs: &mut HandOvers) {
         let facts = (directory.revision, hosts, status.voters.clone(), status.changing_to.clone());
         if status.role == Role::Leader && (needs_no_plan.as_ref() != Some(&facts) || now >= retry_at) {
             let planner = Planner::new(&directory, &facts.1, options, &any_room);
-            let has_right_members = adjust_directory(router, &planner, &status, &directory, &facts.1).await;
+            let has_right_members =
+                adjust_directory(router, &planner, &status, &directory, &facts.1, &mut leaving).await;
             let mut plan = planner.plan();
             retry_at = Time::NEVER;
             if plan.as_ref().is_some_and(sends_shards) {
@@ -208,9 +210,18 @@ async fn adjust_directory(
     status: &Status,
     directory: &Directory,
     hosts: &BTreeMap<NodeId, HostStatus>,
+    (leaving, since): &mut (Hosts, Time),
 ) -> bool {
     let (voters, learners) = planner.directory_members(&status.voters, router.node);
     let (next_voters, next_learners) = status.members_after_change();
+    let leaves = |host: &&NodeId| {
+        !voters.contains(host)
+            && !learners.contains(host)
+            && hosts.get(host).is_some_and(|it| it.health == Health::Alive)
+    };
+    if std::mem::replace(leaving, directory.draining.iter().filter(leaves).copied().collect()) != *leaving {
+        *since = router.now();
+    }
     // Leave a change alone while the hosts that it waits for may catch up.
     let may_catch_up = |host: &NodeId| {
         !directory.draining.contains(host) && hosts.get(host).is_none_or(|host| host.health != Health::Dead)
@@ -219,6 +230,11 @@ async fn adjust_directory(
         && next_voters.iter().all(|host| status.voters.contains(host) || may_catch_up(host));
     if is_changing || voters.is_empty() || (voters.iter().eq(next_voters) && learners.iter().eq(next_learners)) {
         return true;
+    }
+    // A removed host could not report the jobs that it still runs.
+    let grace = router.host.workers().grace().saturating_add(router.election_timeout());
+    if !leaving.is_empty() && !router.options.jobs.is_empty() && router.now().since(*since) < grace {
+        return false;
     }
     // A new leader may not have applied yet that a host was added again.
     if router.directory.linearizable().await.is_ok_and(|latest| latest.draining == directory.draining) {

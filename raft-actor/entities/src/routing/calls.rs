@@ -48,6 +48,7 @@ pub(crate) struct Call<R> {
     pub(crate) key: KeyHash,
     pub(crate) message: Bytes,
     pub(crate) once: Option<Box<Key>>,
+    pub(crate) needs_entity: bool,
     pub(crate) deadline: Time,
     /// `None` once the caller has its result.
     pub(crate) caller: Option<oneshot::Sender<Result<R, EntityError>>>,
@@ -230,6 +231,10 @@ impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
                 call.fail(self.router, EntityError::KeysNeedUpgrade {});
                 continue;
             }
+            if call.needs_entity && self.router.directory.raft.status().revision < revision::GUARDED_ENTITIES {
+                call.fail(self.router, EntityError::NeedsUpgrade {});
+                continue;
+            }
             let shard = call.key.shard(self.shards.len() as u32);
             let waiting = &mut self.shards[shard as usize].waiting;
             woken.extend(waiting.calls.len().is_multiple_of(CALLS_PER_BATCH_IN_FLIGHT).then_some(shard));
@@ -248,7 +253,8 @@ impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
                 idle_sessions.pop().filter(|idle| !idle.is_stale(now)).unwrap_or_else(|| router.new_session());
             let keyed = calls.iter().rposition(|call| call.once.is_some()).map_or(0, |last| last + 1);
             let keys = calls[..keyed].iter().map(|call| call.once.as_deref().cloned()).collect();
-            let batch = ShardCommand::of_calls(join(calls.iter().map(|call| &call.message)), keys);
+            let guarded = (0..calls.len()).filter(|at| calls[*at].needs_entity).collect();
+            let batch = ShardCommand::of_calls(join(calls.iter().map(|call| &call.message)), keys, guarded);
             let timeout = calls.iter().map(|call| call.deadline).max().unwrap_or(now).since(now);
             router.record_departure(shard, self.sent.len() + 1, now);
             self.responses.push(write_batch(router, session, (shard, number), batch, timeout));

@@ -31,6 +31,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::directory::view::DirectoryView;
 use crate::directory::{Directory, Placement};
 use crate::health::own::OwnHealth;
+use crate::mirror::progress::RunningMirrors;
 use crate::shard::protocol::{ShardAnswer, ShardCommand, ShardQuery, ShardResponse, ShardSummary};
 use crate::shard_part::Leading;
 use crate::{EntityError, EntityOptions};
@@ -67,6 +68,7 @@ pub(crate) struct Router {
     pub(crate) links: Arc<Links>,
     pub(crate) health: OwnHealth,
     pub(crate) leading: Leading,
+    pub(crate) mirrors: RunningMirrors,
     /// The number of calls and queries through this host that have failed.
     pub(crate) failed_calls: AtomicU64,
     /// How often the tasks at its leaders have failed.
@@ -120,6 +122,7 @@ impl Router {
             links,
             health,
             leading,
+            mirrors: RunningMirrors::default(),
             failed_calls,
             failed_tasks: AtomicU64::new(0),
             attempts,

@@ -21,10 +21,11 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::batch::{BYTES_MAX, Piece};
-use super::keyed_calls::SavedCall;
+use super::keyed_calls::PAGE_BYTES;
 use super::lives::Lives;
 use super::protocol::Refusal;
 use super::queues::Queue;
+use super::released_keys::SavedCall;
 use super::set_aside::SetAside;
 use super::table::{AnyTable, table_number};
 use super::timeline::Timeline;
@@ -68,6 +69,8 @@ pub(super) enum Page {
     Outside(Box<Outside>),
     JobMessages(Vec<(usize, u64, Bytes)>),
     KeyedCalls(Vec<SavedCall>),
+    /// It takes the place of `KeyedCalls` from revision 5 on.
+    Keys(Bytes),
     Queues(Vec<(u32, Queue)>),
     Entities {
         name: Key,
@@ -83,6 +86,7 @@ pub(crate) enum PageStart {
     Outside,
     JobMessages(usize, u64),
     KeyedCalls(usize),
+    Keys([u8; 16]),
     Queues(u32),
     Entities(Key, u32),
 }
@@ -238,6 +242,11 @@ impl CutCopy {
                     .last()
                     .map_or(PageStart::KeyedCalls(0), |(kind, last, _)| PageStart::JobMessages(*kind, last + 1));
                 (Page::JobMessages(page), Some(next))
+            }
+            PageStart::KeyedCalls(_) if outside.keyed_calls.lacks_names() => self.page(PageStart::Keys([0; 16]))?,
+            PageStart::Keys(first) => {
+                let (page, next) = outside.keyed_calls.table.export(first, PAGE_BYTES);
+                (Page::Keys(page), Some(next.map_or(PageStart::Queues(0), PageStart::Keys)))
             }
             PageStart::KeyedCalls(first) => {
                 let page = outside.keyed_calls.page_from(first);

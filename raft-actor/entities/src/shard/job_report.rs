@@ -12,8 +12,14 @@ pub struct JobReport {
     pub count: u64,
     /// The size of their messages.
     pub bytes: u64,
-    /// The id of the oldest one.
+    /// The id of the one that has been due for longest, or else of the oldest one.
     pub oldest: String,
+    /// For how long a job has been due, at the time of the shard's last entry.
+    #[serde(default)]
+    pub age_seconds: u64,
+    /// Whether an operator has paused them.
+    #[serde(default)]
+    pub is_paused: bool,
     /// How many of them wait only for a worker.
     pub ready: u64,
     /// How many of them have failed an attempt.

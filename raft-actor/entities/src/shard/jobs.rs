@@ -46,6 +46,14 @@ pub(crate) struct DueJob {
     pub(crate) number: u64,
     /// It is empty until the job is claimed.
     pub(crate) message: Bytes,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) origin: u64,
+}
+
+impl DueJob {
+    pub(crate) fn id(&self, shard: u32) -> JobId {
+        JobId(shard, self.number, self.origin)
+    }
 }
 
 /// The due jobs of one kind. To its workers it is a replicated actor, so they claim and repeat as those of any outbox do.
@@ -65,8 +73,8 @@ impl Update<OutboxStep<DueJob>> for JobOutbox {
 }
 
 impl Answer<AskOutbox<DueJob>> for JobOutbox {
-    fn answer(&self, _: AskOutbox<DueJob>, _: &QueryContext) -> OutboxStatus {
-        self.due.status()
+    fn answer(&self, query: AskOutbox<DueJob>, _: &QueryContext) -> OutboxStatus {
+        self.due.answer(query)
     }
 }
 
@@ -97,6 +105,8 @@ struct PendingJob {
     state: JobState,
     /// Whether the entity that has started it was deleted.
     is_orphan: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    origin: u64,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -155,17 +165,41 @@ impl Jobs {
         Some(&self.kinds.iter().find(|kind| kind.name == name)?.outbox)
     }
 
-    pub(super) fn start(&mut self, name: &str, mut job: DueJob, ctx: &ApplyContext<'_>, changed: &mut ChangedTopics) {
-        let kind = self.kinds.iter().position(|kind| kind.name == name).unwrap_or_else(|| {
+    fn find_or_add(&mut self, name: &str) -> usize {
+        self.kinds.iter().position(|kind| kind.name == name).unwrap_or_else(|| {
             let outbox = JobOutbox { due: Outbox::with_capacity(u64::MAX), messages: OrdMap::new() };
             self.kinds.push(Kind { name: name.into(), outbox, bytes: 0, fill: 0 });
             self.kinds.len() - 1
-        });
+        })
+    }
+
+    pub(super) fn set_paused(&mut self, name: &str, is_paused: bool, ctx: &ApplyContext<'_>) {
+        let kind = self.find_or_add(name);
+        self.kinds[kind].outbox.due.step(OutboxStep::set_paused(is_paused), ctx);
+    }
+
+    /// Keeps the pauses of the jobs that a restore has replaced.
+    pub(super) fn keep_pauses(&mut self, before: &Self, ctx: &ApplyContext<'_>) {
+        for kind in before.kinds.iter().filter(|kind| kind.outbox.due.status().is_paused) {
+            self.set_paused(&kind.name, true, ctx);
+        }
+    }
+
+    /// Returns since when a job has been due, in the time of the entities.
+    pub(super) fn oldest_due_at(&self) -> Option<Duration> {
+        self.kinds.iter().filter_map(|kind| Some(kind.outbox.due.oldest()?.1)).min()
+    }
+
+    pub(super) fn start(&mut self, name: &str, mut job: DueJob, ctx: &ApplyContext<'_>, changed: &mut ChangedTopics) {
+        let kind = self.find_or_add(name);
         let entity = EntityId::of(&job.entity_type, &job.key);
         self.kinds[kind].bytes += job.message.len() as u64;
         self.kinds[kind].outbox.messages.insert(job.number, std::mem::take(&mut job.message));
         self.last_number = job.number;
-        self.pending.insert((entity, job.number), PendingJob { kind, state: JobState::Waiting(job), is_orphan: false });
+        self.pending.insert(
+            (entity, job.number),
+            PendingJob { kind, origin: job.origin, state: JobState::Waiting(job), is_orphan: false },
+        );
         self.release_oldest(entity, ctx, changed);
     }
 
@@ -245,28 +279,36 @@ impl Jobs {
         }
     }
 
-    pub(super) fn owner_of_due(&self, number: u64) -> Option<EntityId> {
+    pub(super) fn owner_of_due(&self, number: u64, origin: Option<u64>) -> Option<EntityId> {
         let ((entity, _), job) = self.pending.iter().find(|((_, other), _)| *other == number)?;
-        matches!(job.state, JobState::Due(_)).then_some(*entity)
+        (matches!(job.state, JobState::Due(_)) && origin.is_none_or(|origin| origin == job.origin)).then_some(*entity)
     }
 
-    pub(super) fn report(&self, shard: u32) -> Vec<JobReport> {
+    pub(super) fn report(&self, shard: u32, time: Duration) -> Vec<JobReport> {
         let describe = |Delivery::<&DueJob> { attempt, message: job, .. }| FailingJob {
-            id: JobId::new(shard, job.number).to_string(),
+            id: job.id(shard).to_string(),
             entity_type: job.entity_type.to_string(),
             key: format!("{:.200}", job.key),
             attempts: attempt,
+        };
+        let oldest = |outbox: &JobOutbox| {
+            outbox.due.oldest().map(|(job, _)| job.id(shard)).or_else(|| {
+                let (number, _) = outbox.messages.get_min()?;
+                Some(JobId(shard, *number, self.pending.iter().find(|((_, other), _)| other == number)?.1.origin))
+            })
         };
         let reports = self.kinds.iter().map(|Kind { name, outbox, bytes, .. }| JobReport {
             job: name.to_string(),
             count: outbox.messages.len() as u64,
             bytes: *bytes,
-            oldest: JobId::new(shard, outbox.messages.get_min().map_or(0, |(number, _)| *number)).to_string(),
+            oldest: oldest(outbox).map(|id| id.to_string()).unwrap_or_default(),
+            age_seconds: outbox.due.oldest().map_or(0, |(_, due_at)| time.saturating_sub(due_at).as_secs()),
+            is_paused: outbox.due.status().is_paused,
             ready: outbox.due.status().ready,
             failing: outbox.due.status().failing,
             oldest_failing: outbox.due.failing().take(REPORTED_MAX).map(describe).collect(),
         });
-        reports.filter(|report| report.count > 0).collect()
+        reports.filter(|report| report.count > 0 || report.is_paused).collect()
     }
 
     /// Returns the number of all jobs, and of those of which an attempt has failed.
@@ -305,7 +347,7 @@ impl ShardCore {
         id: (EntityId, u64),
         (result, encoded): (&mut dyn Messages, &[u8]),
     ) -> Result<(), Refusal> {
-        let Some(&PendingJob { kind, state: JobState::Due(in_outbox), is_orphan }) =
+        let Some(&PendingJob { kind, state: JobState::Due(in_outbox), is_orphan, .. }) =
             self.state.contents.outside.jobs.pending.get(&id)
         else {
             return Ok(());
@@ -335,7 +377,7 @@ mod tests {
     fn released_entry_with_a_fill_holds_across_a_snapshot() {
         let entry = b"\x87\xa5after\x01\xa7initial\xc0\xa6gauges\x90\xa6timers\xc4\x00\xaaunwritable\x90\xaaredelivery\xc0\xa9job_fills\x91\x92\x00\x01";
         let (mut jobs, ctx) = (Jobs::default(), ApplyContext::for_test(1, Duration::ZERO));
-        let job = DueJob { entity_type: "a".into(), key: "b".into(), number: 1, message: "text".into() };
+        let job = DueJob { entity_type: "a".into(), key: "b".into(), number: 1, message: "text".into(), origin: 0 };
         jobs.start("mail", job, &ctx, &mut ChangedTopics::default());
         jobs.set_fills(&decode::<Upkeep>(entry).expect("it is released").job_fills);
         let saved = encode(jobs);

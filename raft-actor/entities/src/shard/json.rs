@@ -17,7 +17,7 @@ pub fn command_to_json(command: &StoredCommand) -> String {
 pub(super) fn shard_command(encoded: &[u8]) -> String {
     // The names are those in `protocol`, under which `ShardCommand::batch` finds a batch.
     to_json(encoded, &|name, bytes| match name {
-        "Calls" | "KeyedCalls" | "FinishJob" | "Batch" | "timers" => batch(bytes),
+        "Calls" | "KeyedCalls" | "GuardedCalls" | "FinishJob" | "Batch" | "timers" => batch(bytes),
         "StepJobs" => Some(plain(bytes)),
         _ => None,
     })

@@ -1,132 +1,223 @@
-//! Remembers the results of calls with idempotency keys.
+//! Applies calls with idempotency keys, which it keeps in the library's [`KeyTable`].
 //!
 //! **A key is applied once.** The entry that runs the handler also stores the key, and a handler that was undone stores none. Keys are
 //! part of the state, so they move with their shard, are in its backups, and outlive their entity.
 //!
-//! **No key is forgotten early.** A full table refuses new keys. Each member encodes the results itself, so the leader decides when it
-//! is full, and writes that into the log.
+//! Two builds may write the same message with other fields. So a member keeps messages, and compares them as it decodes them. Members may
+//! differ in that, because a known key applies nothing either way. The leader writes the limits into the log, and whether the table is full.
 
 use std::time::Duration;
 
 use bytes::Bytes;
-use imbl::{OrdMap, Vector};
-use serde::{Deserialize, Serialize};
+use imbl::Vector;
+use raft_actor::revision;
+use raft_actor::state_machine::{FirstUse, KeyTable};
+use serde::{Deserialize, Serialize, Serializer};
+use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
-use super::batch::fill_page;
+use super::batch::{BYTES_MAX, fill_page};
 use super::protocol::Refusal;
+use super::released_keys::{self, CallId, FirstCall, FirstMessage, SavedCall};
 use super::turn::{Messages, Turn};
+use crate::routing::encode;
 use crate::types::{EntityId, Key};
 
-/// For how long a key is remembered, and how much longer it may be, so that one entry forgets many.
-const KEPT_FOR: Duration = Duration::from_secs(86_400);
+/// How long a key may be stored after its end, so that one entry forgets many.
 const SLACK: Duration = Duration::from_secs(10);
-/// Maximum number of keys that one entry forgets.
-const FORGOTTEN_MAX: usize = 2_048;
-/// The memory from which a shard refuses new keys, and what each key takes beyond its text, its message and its result.
-const BYTES_MAX: u64 = 256 << 20;
-const KEY_OVERHEAD_BYTES: u64 = 192;
 /// Maximum size of a message that is kept whole.
 const MESSAGE_BYTES_MAX: usize = 16 << 10;
-
-/// An entity and one of its idempotency keys.
-type CallId = (EntityId, Key);
-/// A key as a backup has it: when it is forgotten, and its call.
-pub(super) type SavedCall = (Duration, CallId, FirstCall);
-
-#[derive(Clone, Serialize, Deserialize)]
-pub(super) struct FirstCall {
-    message: FirstMessage,
-    result: Bytes,
-}
-
-/// Two builds may write the same message with other fields. So a member compares messages as it decodes them. Members may differ in
-/// that, because a known key applies nothing either way.
-#[derive(Clone, Serialize, Deserialize)]
-enum FirstMessage {
-    Encoded(Bytes),
-    /// Without a hash, as after a purge, any message counts as the repeat. Its client must not be told to use a new key.
-    Hashed(Option<u64>),
-}
+pub(super) const PAGE_BYTES: usize = BYTES_MAX / 2;
+/// The first byte of a hash. A message that is not kept has that of its decoded value, and one that may be erased has that of its bytes.
+const OF_VALUE: u8 = 0;
+const OF_BYTES: u8 = 1;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(into = "Stored", from = "Stored")]
 pub(super) struct KeyedCalls {
-    calls: OrdMap<CallId, FirstCall>,
-    /// When each is forgotten, in the time of the entities.
-    ends: Vector<(Duration, CallId)>,
-    bytes: u64,
+    pub(super) table: KeyTable,
+    /// Before [`revision::KEY_SETTINGS`], the ends and the texts of all keys in their order, which [version 0.1.3](released_keys) needs.
+    pub(super) names: Vector<(Duration, CallId)>,
     /// The leader's last verdict.
     pub(super) is_full: bool,
 }
 
-fn size((_, key): &CallId, FirstCall { message, result }: &FirstCall) -> u64 {
-    let message = if let FirstMessage::Encoded(message) = message { message.len() } else { 0 };
-    (2 * key.len() + message + result.len()) as u64 + KEY_OVERHEAD_BYTES
+/// The keys are either in the first three fields, or in `pages`.
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    calls: released_keys::Calls,
+    ends: Vector<(Duration, CallId)>,
+    bytes: u64,
+    is_full: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pages: Option<Pages>,
+}
+
+#[derive(Deserialize)]
+#[serde(try_from = "Vec<Bytes>")]
+struct Pages(KeyTable);
+
+/// Counting the pages first saves a copy of the whole table.
+impl Serialize for Pages {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let starts = Vec::from_iter(std::iter::successors(Some([0; 16]), |first| self.0.export(*first, PAGE_BYTES).1));
+        serializer.collect_seq(starts.into_iter().map(|first| self.0.export(first, PAGE_BYTES).0))
+    }
+}
+
+impl TryFrom<Vec<Bytes>> for Pages {
+    type Error = &'static str;
+
+    fn try_from(pages: Vec<Bytes>) -> Result<Self, Self::Error> {
+        let mut table = KeyTable::default();
+        pages.into_iter().try_for_each(|page| table.import(&page)).ok_or("a page of idempotency keys is malformed")?;
+        Ok(Self(table))
+    }
+}
+
+impl From<KeyedCalls> for Stored {
+    fn from(keys: KeyedCalls) -> Self {
+        let calls: released_keys::Calls = keys.released_from(0).map(|(_, id, call)| (id, call)).collect();
+        let bytes = calls.iter().map(|(id, call)| released_keys::size(id, call)).sum();
+        Self {
+            calls,
+            bytes,
+            is_full: keys.is_full,
+            pages: keys.lacks_names().then_some(Pages(keys.table)),
+            ends: keys.names,
+        }
+    }
+}
+
+impl From<Stored> for KeyedCalls {
+    fn from(Stored { mut calls, ends, is_full, pages, .. }: Stored) -> Self {
+        let mut keys = Self { table: pages.map(|pages| pages.0).unwrap_or_default(), names: Vector::new(), is_full };
+        for (end, id) in ends {
+            calls.remove_entry(&id).into_iter().for_each(|(id, call)| keys.add((end, id, call)));
+        }
+        keys
+    }
+}
+
+fn hash_key(EntityId(low, high): EntityId, key: &str) -> [u8; 16] {
+    xxh3_128(&[&low.to_le_bytes(), &high.to_le_bytes(), key.as_bytes()].concat()).to_le_bytes()
+}
+
+fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Returns the result for a message under a known key. If it is unknown whether the message is the first one, its client must not be told
+/// to use a new key.
+fn repeat<'a>(first: FirstUse<'a>, message: &[u8], hash: fn(&[u8]) -> Option<u64>) -> Result<&'a [u8], Refusal> {
+    let is_repeat = match (first.command, first.hash) {
+        ([], [OF_VALUE, first @ ..]) => hash(message).is_some_and(|own| own.to_le_bytes() == first),
+        ([], [_, first @ ..]) if xxh3_64(message).to_le_bytes() != first => return Err(Refusal::ResultErased),
+        ([], _) => true,
+        (first, _) => first == message || hash(first).is_some_and(|first| Some(first) == hash(message)),
+    };
+    match first.response {
+        _ if !is_repeat => Err(Refusal::KeyReused),
+        [] => Err(Refusal::ResultErased),
+        result => Ok(result),
+    }
 }
 
 impl KeyedCalls {
     pub(super) fn count(&self) -> u64 {
-        self.calls.len() as u64
+        self.table.count()
+    }
+
+    pub(super) fn lacks_names(&self) -> bool {
+        self.names.is_empty() && self.count() > 0
     }
 
     /// Returns whether the table is full by this member's bytes, if the log says otherwise.
-    pub(super) fn better_verdict(&self) -> Option<bool> {
-        let limit = if self.is_full { BYTES_MAX / 64 * 63 } else { BYTES_MAX };
-        Some(self.bytes >= limit).filter(|is_full| *is_full != self.is_full)
+    pub(super) fn better_verdict(&self, bytes_max: u64) -> Option<bool> {
+        const NAME_BYTES: u64 = 100;
+        let limit = if self.is_full { bytes_max - bytes_max / 64 } else { bytes_max };
+        let bytes = self.table.lasting_bytes() + self.names.len() as u64 * NAME_BYTES;
+        Some(bytes >= limit).filter(|is_full| *is_full != self.is_full)
     }
 
     pub(super) fn next_deadline(&self) -> Option<Duration> {
-        Some(self.ends.front()?.0 + SLACK)
+        let first =
+            self.names.front().map(|(end, _)| *end).or(self.table.earliest_end_ms().map(Duration::from_millis))?;
+        Some(first + if self.is_full { SLACK / 10 } else { SLACK })
     }
 
+    /// Version 0.1.3 knows a key until it is forgotten here, so all members must then choose the same ones.
     pub(super) fn forget_due(&mut self, time: Duration) {
-        for _ in 0..FORGOTTEN_MAX {
-            let Some((_, id)) = self.ends.front().filter(|(end, _)| *end < time).cloned() else { return };
-            self.ends.pop_front();
-            self.bytes -= self.calls.remove(&id).map_or(0, |call| size(&id, &call));
+        if self.lacks_names() {
+            return Vec::from_iter(self.table.ended(millis(time)))
+                .into_iter()
+                .for_each(|(key, _)| self.table.remove(key));
+        }
+        for _ in 0..KeyTable::FORGOTTEN_MAX {
+            let Some((_, (entity, key))) = self.names.front().filter(|(end, _)| *end < time) else { return };
+            self.table.remove(hash_key(*entity, key));
+            self.names.pop_front();
         }
     }
 
-    pub(super) fn add(&mut self, (end, id, call): SavedCall) {
-        self.bytes += size(&id, &call);
-        self.ends.push_back((end, id.clone()));
-        self.calls.insert(id, call);
+    /// The shard drops the name after the entry, unless its revision needs it.
+    pub(super) fn add(&mut self, (end, id, FirstCall { message, result }): SavedCall) {
+        let (command, hash) = match &message {
+            FirstMessage::Encoded(whole) => {
+                (&whole[..], (whole.len() >= KeyTable::LARGE_BYTES).then(|| (OF_BYTES, xxh3_64(whole))))
+            }
+            FirstMessage::Hashed(hash) => (&[][..], hash.map(|hash| (OF_VALUE, hash))),
+        };
+        let hash = &hash.map(|(kind, hash)| [&[kind][..], &hash.to_le_bytes()].concat()).unwrap_or_default();
+        let response = &if result.is_empty() { encode(Err::<(), _>(Refusal::BadResult)) } else { result };
+        self.table.insert(hash_key(id.0, &id.1), FirstUse { ends_ms: millis(end), hash, command, response });
+        self.names.push_back((end, id));
     }
 
     /// Erases all messages and results. The keys stay, so no repeat is applied.
     pub(super) fn erase_contents(&mut self) {
-        let erased = crate::routing::encode(Err::<(), _>(Refusal::ResultErased));
-        for (_, id) in &self.ends {
-            let Some(call) = self.calls.get_mut(id) else { continue };
-            self.bytes -= size(id, call);
-            call.message = FirstMessage::Hashed(None);
-            call.result = erased.clone();
-            self.bytes += size(id, call);
+        for (key, FirstUse { ends_ms, .. }) in self.table.clone().iter_from([0; 16]) {
+            self.table.insert(key, FirstUse { ends_ms, ..FirstUse::default() });
         }
     }
 
-    /// Returns the keys from this position on, as many as fill a page of a backup.
+    fn released_from(&self, first: usize) -> impl Iterator<Item = SavedCall> {
+        (first..self.names.len()).filter_map(|at| {
+            let (end, id) = self.names[at].clone();
+            let FirstUse { hash, command, response, .. } = self.table.get(hash_key(id.0, &id.1))?;
+            let (message, result) = match (command, hash) {
+                ([], [OF_VALUE, hash @ ..]) => {
+                    (FirstMessage::Hashed(hash.try_into().ok().map(u64::from_le_bytes)), response)
+                }
+                ([], hash) => (FirstMessage::Hashed(None), if hash.is_empty() { response } else { &[] }),
+                (whole, _) => (FirstMessage::Encoded(Bytes::copy_from_slice(whole)), response),
+            };
+            let result = if result.is_empty() {
+                encode(Err::<(), _>(Refusal::ResultErased))
+            } else {
+                Bytes::copy_from_slice(result)
+            };
+            Some((end, id, FirstCall { message, result }))
+        })
+    }
+
+    /// Returns the keys from this position on in their released form, as many as fill a page of a backup.
     pub(super) fn page_from(&self, first: usize) -> Vec<SavedCall> {
-        let rest = (first..self.ends.len())
-            .map(|at| &self.ends[at])
-            .map(|(end, id)| (*end, id.clone(), self.calls[id].clone()));
-        fill_page(rest, |(_, id, call)| size(id, call) as usize)
+        fill_page(self.released_from(first), |(_, id, call)| released_keys::size(id, call) as usize)
     }
 }
 
 impl Turn<'_, '_> {
     /// Applies a call unless its key is known. Either way, `calls` gets one more result.
-    pub(super) fn handle_once(&mut self, calls: &mut dyn Messages, at: usize, key: Key, message: &[u8]) {
-        let ((name, receiver), hash) = (calls.receiver(at), self.shard.types.hash_message);
-        let (id, known) = ((EntityId::of(name, receiver), key), &self.shard.state.contents.outside.keyed_calls);
-        let is_repeat = |first: &FirstMessage| match first {
-            FirstMessage::Encoded(first) => {
-                first == message || hash(first).is_some_and(|first| Some(first) == hash(message))
-            }
-            FirstMessage::Hashed(first) => first.is_none() || *first == hash(message),
-        };
-        match known.calls.get(&id) {
-            Some(first) if is_repeat(&first.message) => calls.add_result(Ok(&first.result)),
-            Some(_) => calls.add_result(Err(Refusal::KeyReused)),
+    pub(super) fn handle_once(&mut self, calls: &mut dyn Messages, at: usize, key: &str, message: &[u8]) {
+        let ((name, receiver), hash, state) = (calls.receiver(at), self.shard.types.hash_message, &self.shard.state);
+        let (entity, known) = (EntityId::of(name, receiver), &state.contents.outside.keyed_calls);
+        let (time, limits) = (state.query_context().time(), state.key_limits);
+        let has_settings = state.progress.revision >= revision::KEY_SETTINGS;
+        let unquoted = KeyTable::unquote(key.as_bytes()).filter(|text| has_settings && *text != key);
+        let find =
+            |key| known.table.get(hash_key(entity, key)).filter(|first| !has_settings || first.ends_ms >= millis(time));
+        match find(key).or_else(|| find(unquoted?)) {
+            Some(first) => calls.add_result(repeat(first, message, hash)),
             None if known.is_full => calls.add_result(Err(Refusal::TooManyKeys)),
             None => {
                 let outcome = calls.handle(at, self);
@@ -137,8 +228,10 @@ impl Turn<'_, '_> {
                 } else {
                     FirstMessage::Hashed(hash(message))
                 };
-                let (end, result) = (self.shard.state.query_context().time() + KEPT_FOR, calls.encode_last_result());
-                self.shard.state.contents.outside.keyed_calls.add((end, id, FirstCall { message, result }));
+                let (id, result) = ((entity, Key::from(unquoted.unwrap_or(key))), calls.encode_last_result());
+                let known = &mut self.shard.state.contents.outside.keyed_calls;
+                known.add((time + limits.lifetime, id, FirstCall { message, result }));
+                while known.table.erase_oldest_large(limits.bytes_max).is_some() {}
             }
         }
     }

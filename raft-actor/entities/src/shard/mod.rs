@@ -18,10 +18,12 @@ pub(crate) mod json;
 pub(crate) mod keyed_calls;
 pub(crate) mod keys;
 mod lives;
+pub(crate) mod mirrors;
 pub(crate) mod protocol;
 mod purge;
-mod queries;
+pub(crate) mod queries;
 pub(crate) mod queues;
+mod released_keys;
 pub(crate) mod report;
 mod restore;
 pub(crate) mod salvage;
@@ -45,8 +47,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use imbl::OrdSet;
-use raft_actor::state_machine::ChangedTopics;
-use raft_actor::{ApplyContext, QueryContext};
+use raft_actor::state_machine::{Backlog, ChangedTopics, KeyLimits};
+use raft_actor::{ApplyContext, QueryContext, revision};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
@@ -60,7 +62,8 @@ use inbox::Inbox;
 use jobs::{FIRST_KIND, Jobs};
 use keyed_calls::KeyedCalls;
 use lives::Lives;
-use protocol::{Layout, Refusal, ShardCommand, ShardResponse, Stage};
+use mirrors::MirrorMarks;
+use protocol::{Layout, Part, Refusal, ShardCommand, ShardResponse, Stage, is_default};
 use queues::{Cause, Limit, Queues};
 use schedule::Schedule;
 use senders::Senders;
@@ -117,6 +120,8 @@ struct ShardCore {
     calls: u64,
     /// See [`ShardCore::topic`].
     changed: ChangedTopics,
+    /// The limits that this member writes into the log while it leads.
+    own_key_limits: KeyLimits,
 }
 
 /// What a snapshot holds of a shard.
@@ -137,6 +142,10 @@ struct ShardState {
     whole_page: Option<Bytes>,
     /// The restores up to this number are called off.
     called_off: u64,
+    #[serde(default, skip_serializing_if = "is_default")]
+    key_limits: KeyLimits,
+    #[serde(default, skip_serializing_if = "is_default")]
+    mirrors: MirrorMarks,
 }
 
 /// What a backup holds of a shard.
@@ -204,8 +213,16 @@ impl ShardState {
         let received: Vec<_> = inboxes.iter().map(|(from, inbox)| (*from, inbox.received)).collect();
         let counts = (set_aside.bytes, set_aside.changes, draining.len(), *last_job);
         let numbers = encode((queues.without_bytes(), received, timeline.clone(), self.senders.clone(), counts));
-        let more = (outside.jobs.counts(), outside.keyed_calls.count(), outside.keyed_calls.is_full);
-        if outside.is_unused() { numbers } else { encode((numbers, more)) }
+        // The number of keys is left out, because members may differ in which ones they still store after their ends.
+        encode((numbers, outside.jobs.counts(), outside.keyed_calls.is_full))
+    }
+
+    fn report_backlog(&self, ctx: &QueryContext, backlog: &mut Backlog) {
+        let Contents { outside, timeline, .. } = &self.contents;
+        backlog.add_keys(&outside.keyed_calls.table, self.key_limits);
+        if let Some(due_at) = outside.jobs.oldest_due_at().filter(|_| !self.stage.is_restoring()) {
+            backlog.add_job(timeline.time(ctx.time()).saturating_sub(due_at));
+        }
     }
 }
 
@@ -222,6 +239,7 @@ impl ShardCore {
             failing: FailingWork::default(),
             signals,
             calls: 0,
+            own_key_limits: KeyLimits::default(),
             changed: ChangedTopics::default(),
         }
     }
@@ -270,16 +288,46 @@ impl ShardCore {
             }
             self.rebuild_schedule();
         }
+        if before.version != now.version && self.state.stage != Stage::Unused {
+            self.state.mirrors.on_new_version(self.state.contents.timeline.index_after(now.index.prev()));
+            self.changed.add_all();
+        }
         let response = self.try_apply(ctx, command, messages).unwrap_or_else(ShardResponse::Refused);
         let state = &mut self.state;
         state.contents.lives.forget_due(now.time, &state.contents.tables, &mut self.changed);
         if !state.has_full(Cause::Timer) {
             state.senders = Senders::default();
         }
+        if now.revision >= revision::KEY_SETTINGS && !state.contents.outside.keyed_calls.names.is_empty() {
+            state.contents.outside.keyed_calls.names.clear();
+        }
         if state.copy.is_none() {
             self.exporter.clear();
         }
         response
+    }
+
+    fn apply_calls(
+        &mut self,
+        ctx: &mut ApplyContext<'_>,
+        mut batch: &[u8],
+        keys: &[Option<Key>],
+        guarded: &[usize],
+        messages: &mut dyn Messages,
+    ) -> Result<(), Refusal> {
+        self.mark_used()?;
+        self.calls += messages.count() as u64;
+        let mut turn = Turn::new(self, ctx, Cause::Call);
+        for (at, message) in std::iter::from_fn(|| take_message(&mut batch)).enumerate() {
+            turn.needs_entity = guarded.contains(&at);
+            if let Some(Some(key)) = keys.get(at) {
+                turn.handle_once(messages, at, key, message);
+            } else {
+                let outcome = messages.handle(at, &mut turn);
+                _ = turn.name_if_failed(outcome, || message);
+            }
+        }
+        Ok(())
     }
 
     fn try_apply(
@@ -289,29 +337,18 @@ impl ShardCore {
         messages: &mut dyn Messages,
     ) -> Result<ShardResponse, Refusal> {
         match command {
-            ShardCommand::Calls(batch) => {
-                self.mark_used()?;
-                self.calls += messages.count() as u64;
-                let mut turn = Turn::new(self, ctx, Cause::Call);
-                for at in 0..messages.count() {
-                    let outcome = messages.handle(at, &mut turn);
-                    _ = turn.name_if_failed(outcome, || nth_message(&batch, at));
-                }
+            ShardCommand::Calls(batch) => self.apply_calls(ctx, &batch, &[], &[], messages)?,
+            ShardCommand::KeyedCalls(batch, keys) => self.apply_calls(ctx, &batch, &keys, &[], messages)?,
+            ShardCommand::GuardedCalls(batch, keys, guarded) => {
+                self.apply_calls(ctx, &batch, &keys, &guarded, messages)?
             }
-            ShardCommand::KeyedCalls(batch, keys) => {
-                self.mark_used()?;
-                self.calls += messages.count() as u64;
-                let (mut turn, mut keys) = (Turn::new(self, ctx, Cause::Call), keys.into_iter());
-                let mut rest = &batch[..];
-                for (at, message) in std::iter::from_fn(|| take_message(&mut rest)).enumerate() {
-                    match keys.next().flatten() {
-                        Some(key) => turn.handle_once(messages, at, key, message),
-                        None => {
-                            let outcome = messages.handle(at, &mut turn);
-                            _ = turn.name_if_failed(outcome, || message);
-                        }
-                    }
-                }
+            ShardCommand::PauseJobs(name, is_paused) => {
+                self.state.contents.outside.jobs.set_paused(&name, is_paused, ctx);
+                self.changed.add(Part::Jobs.topic(&name));
+            }
+            ShardCommand::Scanned(name, early_at) => {
+                self.changed.add(Part::Changes.topic(&name));
+                self.state.mirrors.on_scan(name, early_at, ctx.version());
             }
             ShardCommand::StepJobs(name, command) => {
                 self.check_serving()?;
@@ -326,6 +363,7 @@ impl ShardCore {
             }
             ShardCommand::Found(layout) if self.state.layout.shards == 0 => {
                 self.state.layout = layout;
+                self.state.mirrors.scanned = (ctx.revision() >= revision::GUARDED_ENTITIES).then(Default::default);
                 self.changed.add_all();
             }
             ShardCommand::Found(_) => {}

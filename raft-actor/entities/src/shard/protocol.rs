@@ -4,11 +4,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor::LogIndex;
+use raft_actor::state_machine::KeyLimits;
 use serde::{Deserialize, Serialize};
 
 use super::batch::Piece;
 use super::cut::{ExportedPiece, PageStart};
 use super::job_report::JobReport;
+use super::mirrors::MirrorStatus;
 use super::queues::{Gauge, PendingMessages};
 use super::report::MessageReport;
 use super::set_aside::{MessageFilter, Order, Redelivery};
@@ -47,11 +49,23 @@ pub(crate) enum ShardCommand {
     EndCut(u64),
     /// A step of the restore with this number.
     Restore(u64, RestoreStep),
+    /// Like `KeyedCalls`, and the calls at these places must not create their entities.
+    GuardedCalls(Bytes, Vec<Option<Key>>, Vec<usize>),
+    /// The order to pause or to resume the jobs of this kind.
+    PauseJobs(Key, bool),
+    /// A mirror of these events has stored a [scan](super::mirrors).
+    Scanned(Key, Option<u32>),
 }
 
 impl ShardCommand {
-    pub(crate) fn of_calls(batch: Bytes, keys: Vec<Option<Key>>) -> Self {
-        if keys.iter().any(Option::is_some) { Self::KeyedCalls(batch, keys) } else { Self::Calls(batch) }
+    pub(crate) fn of_calls(batch: Bytes, keys: Vec<Option<Key>>, guarded: Vec<usize>) -> Self {
+        if !guarded.is_empty() {
+            Self::GuardedCalls(batch, keys, guarded)
+        } else if keys.iter().any(Option::is_some) {
+            Self::KeyedCalls(batch, keys)
+        } else {
+            Self::Calls(batch)
+        }
     }
 
     /// Returns the [batch](super::batch::join) of messages within this command, which may be empty.
@@ -59,6 +73,7 @@ impl ShardCommand {
         match self {
             Self::Calls(batch)
             | Self::KeyedCalls(batch, _)
+            | Self::GuardedCalls(batch, ..)
             | Self::FinishJob(.., batch)
             | Self::Deliver(Delivery { content: DeliveryContent::Batch(batch), .. }) => batch,
             Self::Upkeep(entry) => &entry.timers,
@@ -67,6 +82,8 @@ impl ShardCommand {
             | Self::Deliver(_)
             | Self::Acknowledge { .. }
             | Self::Alarm
+            | Self::PauseJobs(..)
+            | Self::Scanned(..)
             | Self::Order(..)
             | Self::Cut(_)
             | Self::EndCut(_)
@@ -93,6 +110,8 @@ pub(crate) struct Upkeep {
     pub(crate) redelivery: Option<Redelivery>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) are_keys_full: Option<bool>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) key_limits: Option<KeyLimits>,
     /// Kinds of jobs, and how many times each has reached its limit in bytes.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) job_fills: Vec<(usize, u64)>,
@@ -221,12 +240,14 @@ pub enum Refusal {
     TooManyHolds,
     /// The idempotency key belongs to another message.
     KeyReused,
-    /// The call was applied before, and a purge has erased its result.
+    /// The call was applied before, and its result was erased.
     ResultErased,
     /// The shard remembers too many idempotency keys.
     TooManyKeys,
     /// The handler has panicked in its rehearsal, and has not run.
     Panicked,
+    /// The call must not create its entity.
+    NotFound,
 }
 
 /// What a shard has for each kind of jobs, and for each kind of changes. Both answer like replicated actors.
@@ -234,11 +255,13 @@ pub enum Refusal {
 pub(crate) enum Part {
     Jobs,
     Changes,
+    /// The changes, for a consumer that must not miss a change without an event.
+    CompleteChanges,
 }
 
 impl Part {
     pub(super) fn topic(self, name: &str) -> u64 {
-        xxhash_rust::xxh3::xxh3_64_with_seed(name.as_bytes(), u64::MAX - self as u64)
+        xxhash_rust::xxh3::xxh3_64_with_seed(name.as_bytes(), u64::MAX - u64::from(!matches!(self, Self::Jobs)))
     }
 }
 
@@ -296,6 +319,9 @@ pub(crate) enum ShardQuery {
     Jobs(u32),
     /// Which entity has the due job with this number?
     JobOwner(u64),
+    /// The same, if the job has this origin.
+    OwnerByOrigin(u64, u64),
+    Mirror(Key),
     Backlog,
     Export {
         cut: u64,
@@ -325,6 +351,7 @@ pub(crate) enum ShardAnswer {
     Messages(MessageReport),
     Jobs(Vec<JobReport>),
     JobOwner(Option<EntityId>),
+    Mirror(MirrorStatus),
     Backlog {
         /// The number of calls that this member has applied since its start.
         calls: u64,

@@ -8,6 +8,7 @@ use raft_actor::{LogIndex, QueryContext};
 use super::changes::ChangeFeed;
 use super::jobs::JobOutbox;
 use super::lives::bucket_topic;
+use super::mirrors::MirrorStatus;
 use super::protocol::{Life, Part, Refusal, Scanned, ShardAnswer, ShardQuery, ShardSummary, Stage};
 use super::queues::Cause;
 use super::table::{answer, place_of, table_number};
@@ -17,8 +18,8 @@ use crate::EntityQueryContext;
 use crate::types::{EntityId, Key};
 
 /// A page of a scan ends at this number of entities, or when its keys and answers have this size.
-const SCANNED_MAX: u32 = 4_096;
-const SCANNED_BYTES_MAX: usize = 256 << 10;
+pub(crate) const SCANNED_MAX: u32 = 4_096;
+pub(crate) const SCANNED_BYTES_MAX: usize = 256 << 10;
 
 impl ShardCore {
     /// Returns what has to change before the answer to a query can. That is its entity, which each of its handlers reports. A follower
@@ -27,6 +28,8 @@ impl ShardCore {
     pub(super) fn topic(&self, query: &ShardQuery) -> Option<u64> {
         if let ShardQuery::Part(part, name, _) = query {
             return Some(part.topic(name));
+        } else if let ShardQuery::Mirror(name) = query {
+            return Some(Part::Changes.topic(name));
         }
         let ShardQuery::Entity { name, key, position, .. } = query else { return None };
         let (Contents { tables, draining, .. }, id) = (&self.state.contents, EntityId::of(name, key));
@@ -48,11 +51,18 @@ impl ShardCore {
                 let ctx = timeline.query_context(progress);
                 let answer = match part {
                     Part::Jobs => answer(outside.jobs.outbox(&name).unwrap_or(&JobOutbox::default()), &query, &ctx),
-                    Part::Changes => answer(outside.changes.get(&name).unwrap_or(&ChangeFeed::default()), &query, &ctx),
+                    Part::Changes | Part::CompleteChanges => {
+                        answer(outside.changes.get(&name).unwrap_or(&ChangeFeed::default()), &query, &ctx)
+                    }
                 };
+                let mut sent = self.restored_timeline();
+                if let Part::CompleteChanges = part {
+                    let through = state.mirrors.incomplete_through(&name, outside.changes.contains_key(&name));
+                    sent.get_or_insert_default().lost.push((LogIndex::ZERO, through));
+                }
                 ShardAnswer::Feed(
                     answer?,
-                    self.restored_timeline(),
+                    sent,
                     if state.stage == Stage::Unused { Life::Unused } else { Life::Present },
                 )
             }
@@ -95,8 +105,18 @@ impl ShardCore {
             }
             ShardQuery::Inbox { from } => ShardAnswer::Inbox(self.inbox_status(from)),
             ShardQuery::Messages => ShardAnswer::Messages(state.report(self.failing.timers())),
-            ShardQuery::Jobs(shard) => ShardAnswer::Jobs(outside.jobs.report(shard)),
-            ShardQuery::JobOwner(number) => ShardAnswer::JobOwner(outside.jobs.owner_of_due(number)),
+            ShardQuery::Jobs(shard) => ShardAnswer::Jobs(outside.jobs.report(shard, timeline.time(ctx.time()))),
+            ShardQuery::JobOwner(number) => ShardAnswer::JobOwner(outside.jobs.owner_of_due(number, None)),
+            ShardQuery::OwnerByOrigin(number, origin) => {
+                ShardAnswer::JobOwner(outside.jobs.owner_of_due(number, Some(origin)))
+            }
+            ShardQuery::Mirror(name) => ShardAnswer::Mirror(MirrorStatus {
+                is_unused: state.stage == Stage::Unused,
+                has_events: outside.changes.contains_key(&name),
+                lacks_scan: state.mirrors.scanned.as_ref().is_some_and(|scanned| !scanned.contains(&name)),
+                version: ctx.version(),
+                revision: ctx.revision(),
+            }),
             ShardQuery::Backlog => {
                 let waiting = queues.without_bytes().into_iter().filter(|(_, first, end, _)| first < end);
                 ShardAnswer::Backlog {

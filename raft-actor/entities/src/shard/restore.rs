@@ -3,7 +3,7 @@
 //! Until its last step, the shard answers no call, sends and receives no message, and fires no timer. So a restore that has failed
 //! can begin again.
 
-use raft_actor::{ApplyContext, remote};
+use raft_actor::{ApplyContext, remote, revision};
 
 use super::batch::Assembly;
 use super::cut::Page;
@@ -66,7 +66,11 @@ impl ShardCore {
                 (state.cut, state.copy, state.page) = (state.cut.max(restore), None, Assembly::default());
                 (state.stage, self.schedule) = (Restoring { restore, pages: 0 }, Schedule::default());
                 state.whole_page = None;
+                let jobs = std::mem::take(&mut state.contents.outside.jobs);
                 state.contents = Contents { tables: (self.types.empty_tables)(), ..Contents::default() };
+                state.contents.outside.jobs.keep_pauses(&jobs, ctx);
+                // Mirrors may have scanned the cluster of the backup.
+                state.mirrors.scanned = None;
                 let installed =
                     state.initial.iter().try_for_each(|initial| initial.install(&mut state.contents.tables));
                 installed.expect("they were installed before");
@@ -101,7 +105,14 @@ impl ShardCore {
             }
             Page::Unfinished { .. } if has_old_rules => return Err(Refusal::OtherBuild),
             Page::Unfinished { set_aside, draining } => (contents.set_aside, contents.draining) = (set_aside, draining),
-            Page::Outside(outside) => contents.outside = *outside,
+            Page::Outside(outside) => {
+                let before = std::mem::replace(&mut contents.outside, *outside);
+                contents.outside.jobs.keep_pauses(&before.jobs, ctx);
+            }
+            Page::Keys(_) if ctx.revision() < revision::KEY_SETTINGS => {
+                return Err(other_build(&"its keys need a cluster without a limit on the version of commands"));
+            }
+            Page::Keys(page) => contents.outside.keyed_calls.table.import(&page).ok_or(Refusal::Malformed)?,
             Page::JobMessages(page) => contents.outside.jobs.import(page)?,
             Page::KeyedCalls(page) => page.into_iter().for_each(|call| contents.outside.keyed_calls.add(call)),
             Page::Queues(queues) => contents.queues.import(queues),

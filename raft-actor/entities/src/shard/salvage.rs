@@ -147,6 +147,7 @@ impl MessageNumbers {
             | Page::Outside(_)
             | Page::JobMessages(_)
             | Page::KeyedCalls(_)
+            | Page::Keys(_)
             | Page::Entities { .. } => {}
         }
         Ok(())

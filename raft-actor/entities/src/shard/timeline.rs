@@ -79,6 +79,7 @@ impl Timeline {
         );
         ApplyContext::at_time(position, self.time(entry.time()))
             .with_version(entry.version())
+            .with_history(entry.history())
             .with_revision(entry.revision().max(revision::TIMERS_AND_OUTBOXES))
     }
 

@@ -48,6 +48,8 @@ pub struct Turn<'a, 'b> {
     pub(super) forks: u8,
     /// Whether to drop the next timer if it has panicked.
     pub(super) drops_timer: bool,
+    /// Whether the next call must not create its entity.
+    pub(super) needs_entity: bool,
     /// What queries see after this entry.
     after: QueryContext,
     handled: u64,
@@ -67,6 +69,7 @@ impl<'a, 'b> Turn<'a, 'b> {
             cause,
             forks: 0,
             drops_timer: false,
+            needs_entity: false,
             handled: 0,
             scope: None,
             has_sent: false,
@@ -113,6 +116,9 @@ impl<'a, 'b> Turn<'a, 'b> {
         if found.is_none() && self.cause == Cause::Timer {
             // The entity was deleted after the leader had chosen its timer.
             return Err(Refusal::Superseded);
+        }
+        if self.needs_entity && (found.is_none() || state.contents.draining.contains(&id())) {
+            return Err(Refusal::NotFound);
         }
         let can_undo = has_full && (found.is_none() || limit.has_old_rules || state.senders.needs_clone(name, id()));
         let undoes_panic = self.entry.undoes_panics() && !drops_timer;
@@ -183,10 +189,13 @@ impl<'a, 'b> Turn<'a, 'b> {
         let (id, deletes) = (EntityId::of(name, key), scope.deletes);
         let (started, published) = (std::mem::take(&mut scope.started), std::mem::take(&mut scope.published));
         for (kind, number, message) in started {
-            let job = DueJob { entity_type: name.into(), key: key.into(), number, message };
+            let job = DueJob { entity_type: name.into(), key: key.into(), number, message, origin: ctx.origin() };
             contents.outside.jobs.start(kind, job, &ctx, &mut self.shard.changed);
         }
         for (kind, event) in published {
+            if !contents.outside.changes.contains_key(kind) {
+                state.mirrors.on_first_event(kind);
+            }
             contents.outside.changes.entry(kind.into()).or_default().push(key, event, &ctx);
             self.shard.changed.add(Part::Changes.topic(kind));
         }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor::host::SalvagedState;
-use raft_actor::state_machine::{ChangedTopics, decode_command};
+use raft_actor::state_machine::{Backlog, ChangedTopics, KeyLimits, decode_command};
 use raft_actor::{ApplyContext, Digest, QueryContext, Snapshot, StateMachine, remote};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -113,6 +113,11 @@ impl<T: EntityTypes> Shard<T> {
         Self(ShardCore::new(types, signals, may_start_threads), PhantomData)
     }
 
+    pub(crate) fn with_key_limits(mut self, limits: KeyLimits) -> Self {
+        self.0.own_key_limits = limits;
+        self
+    }
+
     pub(crate) fn into_salvaged(state: SalvagedState<Self>, may_start_threads: bool) -> SalvagedShard {
         SalvagedShard::new(state.machine.0, state.end, state.left_out, state.has_failed, may_start_threads)
     }
@@ -141,7 +146,8 @@ impl<T: EntityTypes> StateMachine for Shard<T> {
     type Answer = ShardAnswer;
 
     fn apply(&mut self, ctx: &mut ApplyContext<'_>, TypedCommand(command, mut typed): Self::Command) -> Self::Response {
-        let has_calls = matches!(command, ShardCommand::Calls(_) | ShardCommand::KeyedCalls(..));
+        let has_calls =
+            matches!(command, ShardCommand::Calls(_) | ShardCommand::KeyedCalls(..) | ShardCommand::GuardedCalls(..));
         match self.0.apply(ctx, command, &mut typed) {
             ShardResponse::Done if has_calls => ShardResponse::Calls(typed.results),
             ShardResponse::Refused(refusal) if has_calls && refusal != Refusal::NotYet => {
@@ -191,6 +197,10 @@ impl<T: EntityTypes> StateMachine for Shard<T> {
         self.0.alarm_at(ctx, time).map(|(deadline, command)| (deadline, command.into()))
     }
 
+    fn report_backlog(&self, ctx: &QueryContext, backlog: &mut Backlog) {
+        self.0.state.report_backlog(ctx, backlog);
+    }
+
     fn erase_history(&mut self, through: raft_actor::LogIndex) {
         self.0.erase_history(through);
     }
@@ -215,13 +225,15 @@ impl<T: EntityTypes> StateMachine for Shard<T> {
 
     fn frees_space(TypedCommand(command, typed): &Self::Command) -> bool {
         match command {
-            ShardCommand::Calls(_) | ShardCommand::KeyedCalls(..) => {
+            ShardCommand::Calls(_) | ShardCommand::KeyedCalls(..) | ShardCommand::GuardedCalls(..) => {
                 typed.messages.iter().all(|(.., command)| command.iter().all(T::is_taken_on_low_disk))
             }
             ShardCommand::Acknowledge { .. }
             | ShardCommand::StepJobs(..)
             | ShardCommand::FinishJob(..)
             | ShardCommand::Alarm
+            | ShardCommand::PauseJobs(..)
+            | ShardCommand::Scanned(..)
             | ShardCommand::Upkeep(_)
             | ShardCommand::Order(..)
             | ShardCommand::Cut(_)

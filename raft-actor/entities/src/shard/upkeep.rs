@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_actor::{ApplyContext, QueryContext};
+use raft_actor::state_machine::KeyLimits;
+use raft_actor::{ApplyContext, QueryContext, revision};
 use serde::{Deserialize, Serialize};
 
 use super::ShardCore;
@@ -49,6 +50,11 @@ impl ShardCore {
         self.state.initial.as_ref().is_none_or(|initial| initial.version < version)
     }
 
+    fn better_key_limits(&self, ctx: &QueryContext) -> Option<KeyLimits> {
+        Some(self.own_key_limits)
+            .filter(|own| *own != self.state.key_limits && ctx.revision() >= revision::KEY_SETTINGS)
+    }
+
     fn can_redeliver(&self) -> bool {
         let set_aside = &self.state.contents.set_aside;
         !set_aside.released.is_empty() && set_aside.blocked_by.is_none_or(|to| !self.state.is_full(to, Cause::Message))
@@ -61,7 +67,8 @@ impl ShardCore {
         let is_due_now = !Progress::of_query(ctx).has_old_rules()
             && (self.lacks_initial_entities(ctx.version())
                 || self.can_redeliver()
-                || contents.outside.keyed_calls.better_verdict().is_some()
+                || self.better_key_limits(ctx).is_some()
+                || contents.outside.keyed_calls.better_verdict(self.state.key_limits.bytes_max).is_some()
                 || contents.outside.jobs.better_fills(ctx.revision()).next().is_some()
                 || contents.queues.better_gauges(self.state.layout.queue_bytes_max).next().is_some());
         let copy = self.state.copy.as_ref().map(|copy| copy.expires);
@@ -101,9 +108,10 @@ impl ShardCore {
             Redelivery { changes: contents.set_aside.changes, readable }
         });
         let gauges = contents.queues.better_gauges(self.state.layout.queue_bytes_max).collect();
-        let are_keys_full = contents.outside.keyed_calls.better_verdict();
+        let are_keys_full = contents.outside.keyed_calls.better_verdict(self.state.key_limits.bytes_max);
         let mut entry = Upkeep { after: ctx.index(), initial, redelivery, gauges, are_keys_full, ..Upkeep::default() };
         entry.job_fills = contents.outside.jobs.better_fills(ctx.revision()).collect();
+        entry.key_limits = self.better_key_limits(ctx);
         entry.retries = self.next_retry().is_some_and(|at| at <= time);
         let room = MESSAGES_MAX - redelivery.map_or(0, |redelivery| redelivery.readable);
         Some((self.choose_timers(time, room, &mut entry), ShardCommand::Upkeep(Box::new(entry))))
@@ -133,7 +141,13 @@ impl ShardCore {
         }
         self.state.contents.queues.set_gauges(&entry.gauges);
         self.state.contents.outside.jobs.set_fills(&entry.job_fills);
+        self.state.key_limits = entry.key_limits.unwrap_or(self.state.key_limits);
         if let Some(is_full) = entry.are_keys_full {
+            if is_full {
+                tracing::warn!(
+                    "the table of idempotency keys is full, so new keys are refused; see docs/reference/METRICS.md#keys-fill-up"
+                );
+            }
             self.state.contents.outside.keyed_calls.is_full = is_full;
         }
         entry.unwritable.iter().for_each(|(name, position)| self.postpone(name, *position));

@@ -37,6 +37,9 @@ pub(crate) struct MoreOptions {
     check_state_every: Option<Duration>,
     accept_replay: Option<String>,
     fail_handler: Option<String>,
+    key_lifetime: Option<Duration>,
+    key_bytes_max: Option<u64>,
+    pauses_jobs: bool,
     /// The number of threads of each node for shards.
     threads: usize,
     pub(crate) http: HttpOptions,
@@ -54,6 +57,8 @@ pub(crate) struct HttpOptions {
     /// The threads for the port of `--app`. They share one service.
     pub(crate) app_threads: usize,
     pub(crate) idle_timeout: Duration,
+    /// How long the nodes and their servers may take to stop.
+    pub(crate) stop_timeout: Duration,
 }
 
 /// HTTP and the handlers each get half of the cores. The log and the network have one thread each, so the default ends at 16.
@@ -69,6 +74,12 @@ impl MoreOptions {
             self.commands_version.into_iter().fold(self.snapshots.apply_to(host), HostBuilder::commands_version_max);
         let host = self.accept_replay.as_deref().into_iter().fold(host, HostBuilder::accept_replay);
         let host = self.fail_handler.as_deref().into_iter().fold(host, HostBuilder::fail_handler);
+        let host = self.key_lifetime.into_iter().fold(host, HostBuilder::key_lifetime);
+        let host = self.key_bytes_max.into_iter().fold(host, HostBuilder::key_bytes_max);
+        let host = if self.pauses_jobs { host.pause_jobs() } else { host };
+        // The rest is for the last reports, the shutdown of the members, and the state of the stop.
+        let timeout = self.http.stop_timeout;
+        let host = host.stop_grace(timeout - (timeout / 2).min(Duration::from_secs(4)));
         self.check_state_every.into_iter().fold(host, HostBuilder::check_state_every)
     }
 }
@@ -153,12 +164,17 @@ impl ValidatedConfig {
         let asked = typed(options::HOST_THREADS).and_then(|count| count.parse().ok());
         let threads = asked.unwrap_or_else(|| default_threads(cores, nodes));
         let idle_timeout = typed(options::HTTP_IDLE_TIMEOUT).unwrap_or(options::HTTP_IDLE_TIMEOUT_DEFAULT);
+        let time = |text| crate::input::parse_time(text).map_err(std::io::Error::other);
         Ok(MoreOptions {
+            key_lifetime: typed(options::KEY_TTL).map(time).transpose()?,
+            key_bytes_max: typed(options::KEY_MEMORY_MIB).and_then(|mib| mib.parse().ok()).map(|mib: u64| mib << 20),
+            pauses_jobs: typed(options::PAUSE_JOBS) == Some("true"),
             threads,
             http: HttpOptions {
                 // A program may create its shared data in the function of its routes, so that runs once by default.
                 route_threads: if asked.is_some() || application.is_http_multi_threaded { threads } else { 1 },
                 app_threads: threads,
+                stop_timeout: time(typed(options::STOP_TIMEOUT).unwrap_or(options::STOP_TIMEOUT_DEFAULT))?,
                 idle_timeout: options::parse_idle_timeout(idle_timeout).map_err(std::io::Error::other)?,
             },
             snapshots: self.snapshot_policy(),

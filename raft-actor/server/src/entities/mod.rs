@@ -129,11 +129,14 @@ impl Service for EntityService {
         Box::pin(backup::backup(http, false))
     }
 
+    fn jobs(&self, http: HttpRequest, body: Payload) -> Answer {
+        Box::pin(jobs::jobs(http, body))
+    }
+
     fn own_routes(&self) -> Vec<OwnRoute> {
         vec![
             ("/raft/cluster", Methods::SharedGet, |http, _| Box::pin(overview::cluster(http))),
             ("/raft/entities", Methods::Get, |http, _| Box::pin(keys::keys(http))),
-            ("/raft/jobs", Methods::GetAndPost, |http, body| Box::pin(jobs::jobs(http, body))),
             ("/raft/move", Methods::Post, |http, body| Box::pin(placing::move_shard(http, body))),
             ("/raft/backup/salvage", Methods::Get, |http, _| Box::pin(backup::backup(http, true))),
             ("/raft/restore", Methods::Post, |http, body| Box::pin(backup::restore(http, body))),

@@ -109,6 +109,13 @@ pub(super) async fn metrics(http: HttpRequest) -> Result<(Metrics, bool)> {
     metrics.counter("raft_entity_failed_calls_total", help, admin.failed_calls());
     let help = "Failures of the mirrors and other tasks of the shards that this host leads.";
     metrics.counter("raft_entity_failed_tasks_total", help, admin.failed_tasks());
+    let mut mirrors = std::collections::BTreeMap::<&str, u64>::new();
+    for mirror in admin.mirrors() {
+        let longest = mirrors.entry(mirror.event).or_default();
+        *longest = mirror.stalled_for.as_secs().max(*longest);
+    }
+    let help = "For how long a mirror has had work and has stored no position, in the shards that this host leads.";
+    metrics.gauges_by("raft_entity_mirror_stalled_seconds", help, "event", mirrors);
     write_led_shards(&mut metrics, &led);
     // A host that was removed gets no answers, and would report an outage.
     if let Some(view) = view.ok().filter(|view| !view.shards.is_empty() && !admin.directory().status().was_removed) {

@@ -75,6 +75,7 @@ fn add_operator_routes(config: &mut web::ServiceConfig, service: &'static dyn Se
             }),
         );
     }
+    add_route(config, "/raft/jobs", Methods::GetAndPost, Rc::new(|http, body| service.jobs(http, body)));
     let mut add = |path, methods, answer: fn(HttpRequest, web::Payload) -> Answer| {
         add_route(config, path, methods, Rc::new(answer))
     };

@@ -56,6 +56,10 @@ pub(crate) const ACCEPT_REPLAY: &str = "accept-replay";
 pub(crate) const FAIL_HANDLER: &str = "fail-handler";
 pub(crate) const HOST_THREADS: &str = "host-threads";
 pub(crate) const HTTP_IDLE_TIMEOUT: &str = "http-idle-timeout";
+pub(crate) const KEY_TTL: &str = "key-ttl";
+pub(crate) const KEY_MEMORY_MIB: &str = "key-memory-mib";
+pub(crate) const STOP_TIMEOUT: &str = "stop-timeout";
+pub(crate) const PAUSE_JOBS: &str = "pause-jobs";
 pub(crate) const APP: &str = "app";
 pub(crate) const APP_BASE: &str = "app-base";
 
@@ -82,6 +86,28 @@ pub(crate) fn parse_check_interval(text: &str) -> Result<Option<std::time::Durat
 
 /// Longer than the pools of common clients and proxies keep a connection, which is up to ten minutes.
 pub(crate) const HTTP_IDLE_TIMEOUT_DEFAULT: &str = "11m";
+
+/// Less than the ten seconds after which Docker kills a container.
+pub(crate) const STOP_TIMEOUT_DEFAULT: &str = "9s";
+
+/// Returns the options for jobs and idempotency keys.
+fn of_jobs_and_keys() -> [Arg; 4] {
+    let time = |min, max| move |text: &str| crate::input::parse_time_within(text, min, max);
+    let stop = "How long a stop may take; running jobs get all but 4 s of it, and at least half";
+    [
+        option(KEY_TTL, "TIME", "How long a new idempotency key is remembered")
+            .default_value("1d")
+            .value_parser(time("1s", "49d")),
+        option(KEY_MEMORY_MIB, "N", "The memory for the idempotency keys of the group, or of each shard")
+            .default_value("256")
+            .value_parser(value_parser!(u32).range(1..)),
+        option(STOP_TIMEOUT, "TIME", stop).default_value(STOP_TIMEOUT_DEFAULT).value_parser(time("1s", "1d")),
+        Arg::new(PAUSE_JOBS)
+            .long(PAUSE_JOBS)
+            .action(clap::ArgAction::SetTrue)
+            .help("Run no jobs and deliver no outbox on this node"),
+    ]
+}
 
 fn parse_handler_ids(text: &str) -> Result<String, &'static str> {
     let is_id = |id: &str| id.len() == 12 && id.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'));
@@ -122,6 +148,7 @@ pub(crate) fn command_line(
     let idle = option(HTTP_IDLE_TIMEOUT, "TIME", help).default_value(HTTP_IDLE_TIMEOUT_DEFAULT);
     let own = own_names(add_own);
     let mut later = vec![accept, fail, threads, idle.value_parser(parse_idle_timeout)];
+    later.extend(of_jobs_and_keys());
     later.retain(|option| own.iter().all(|name| Some(name.as_str()) != option.get_long()));
     let app = option(APP, "HOST:PORT", "Address on which this node serves the application's clients");
     let app = app.required(true).value_parser(parse_listen_address);

@@ -70,10 +70,15 @@ impl ClusterChecks {
         self.lock_state().group_checks(group).last_alarm
     }
 
-    /// Checks that all members apply a command by the same revision of the library's rules.
-    pub(crate) fn on_revision(&self, (group, node): GroupMemberKey, index: LogIndex, revision: u32) {
+    /// Checks that all members apply a command by the same revision of the library's rules, and in the same history.
+    pub(crate) fn on_revision(
+        &self,
+        (group, node): GroupMemberKey,
+        index: LogIndex,
+        rules: (u32, raft_actor::collections::HistoryId),
+    ) {
         let state = &mut *self.lock_state();
-        let verdict = state.group_checks(group).oracle.record_apply_revision(node, index, revision);
+        let verdict = state.group_checks(group).oracle.record_apply_revision(node, index, rules);
         state.record_result(verdict);
     }
 

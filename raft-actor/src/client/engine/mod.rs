@@ -33,3 +33,7 @@ pub use leader_search::LeaderSearch;
 pub use retries::{Attempts, Next, Repetition, Route};
 pub use sessions::{ClientSession, DEFAULT_LIFETIME};
 pub(crate) use sessions::{Opening, safe_time};
+
+/// In a group with an earlier revision, the first idempotency key makes the leader raise it, and fails as if its session had expired. The
+/// command is sent again after these delays, in milliseconds.
+pub const UPGRADE_DELAYS_MS: &[u64] = &[4, 16, 64, 256, 1_024];

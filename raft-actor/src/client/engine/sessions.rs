@@ -2,18 +2,25 @@
 //!
 //! The cluster remembers a name for one lifetime after each command. A client relies on half of that, the *safe time*.
 //! The other half is for messages on their way, and for clocks that differ.
+//!
+//! A client learns the lifetime from a keep-alive, and the next leader may have another setting. So each command that may open the session
+//! also names the lifetime on which its client relies, and the leader grants at least that.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use raft_actor_core::Time;
 
-use crate::state_machine::command::Sequence;
+use crate::encoding::write_to_exact_buffer;
+use crate::state_machine::command::{self, Sequence, SessionHeader};
 use crate::state_machine::sessions::ANSWERS_MAX;
 
 /// How long a group remembers an idle session, unless its options say otherwise.
 pub const DEFAULT_LIFETIME: Duration = Duration::from_secs(3_600);
+/// A client that does not know the lifetime asks for at least this one, because its next commands may have longer timeouts.
+const ASKED_LIFETIME_MIN: Duration = Duration::from_secs(120);
 /// How long a name must be idle before its first keep-alive, whose answer tells the lifetime.
 const FIRST_KEEP_ALIVE_AFTER: Duration = Duration::from_secs(1);
 /// Minimum time between two keep-alives.
@@ -136,6 +143,27 @@ impl ClientSession {
         let safe_until = in_doubt_since.map_or(Time::NEVER, |since| since.after(self.safe_time()));
         let may_open = self.opening.admit(now, safe_until)?;
         Some(Sequence { client: &self.name, sequence, acknowledged: self.acknowledged(), may_open })
+    }
+
+    /// Like [`header`](Self::header), but returns the whole command. It names the lifetime on which this session relies.
+    pub fn frame(&mut self, sequence: u64, in_doubt_since: Option<Time>, now: Time, encoded: &[u8]) -> Option<Bytes> {
+        let lifetime = self.lifetime;
+        let Sequence { client, sequence, acknowledged, may_open } = self.header(sequence, in_doubt_since, now)?;
+        let write = |framed: &mut Vec<u8>| {
+            command::begin_in_session(&SessionHeader { client, sequence, acknowledged, may_open }, framed).ok_or(())?;
+            command::ask_for_lifetime(framed, lifetime);
+            framed.extend_from_slice(encoded);
+            Ok::<_, ()>(())
+        };
+        write_to_exact_buffer(write).ok()
+    }
+
+    /// Lets a session without commands rely on no longer a lifetime than this timeout needs. Otherwise short-lived clients would fill a
+    /// cluster whose sessions are meant to end soon.
+    pub fn fit_lifetime_to(&mut self, timeout: Duration) {
+        if self.next == 1 {
+            self.lifetime = self.lifetime.min(timeout.saturating_mul(2).max(ASKED_LIFETIME_MIN));
+        }
     }
 
     /// Records that a command is never sent again, so that the cluster may forget its answer.

@@ -35,6 +35,11 @@ impl RetryDelays {
     }
 }
 
+/// Returns a number up to `max` that differs between messages and attempts. It decides the state, so it must never change.
+pub(super) fn jitter(message: u64, attempt: u32, max: u64) -> u64 {
+    xxhash_rust::xxh3::xxh3_64_with_seed(&message.to_le_bytes(), attempt.into()) % max.saturating_add(1)
+}
+
 /// What an outbox knows of its attempts from revision 1 on. All times are log times in milliseconds.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Retries {
@@ -59,6 +64,10 @@ impl Retries {
     /// Returns the ids of the failing messages, in ascending order.
     pub(super) fn failing(&self) -> impl Iterator<Item = u64> {
         self.failing.iter().map(|(id, _)| *id)
+    }
+
+    pub(super) fn is_claimed(&self, id: u64) -> bool {
+        self.claims.get(&id).is_some()
     }
 
     pub(super) fn failing_count(&self) -> usize {

@@ -124,6 +124,13 @@ fn parts() -> HandleFixture {
         waiter_limit: crate::state_machine::waiters::WaiterLimit::new(1),
         address_rule: None,
         disk: None,
+        workers: Arc::default(),
+        queue: Arc::clone(&queue) as _,
+        backlog: Arc::new(crate::state_machine::SharedBacklog::new(
+            crate::state_machine::Sessions::default().into(),
+            Default::default(),
+            crate::clock::Clock::start(),
+        )),
         subscriptions: Subscriptions::default(),
         events: EventPublisher::new(NodeId::from(1), GroupId::from(1)),
         host: Arc::new(host),

@@ -14,7 +14,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use raft_actor_core::LogIndex;
 
-use crate::state_machine::{SharedSessions, command};
+use crate::state_machine::{KeyLimits, SharedSessions, command};
 
 /// Tracks the client sessions that begin in entries which this leader has proposed and not applied yet.
 #[derive(Debug)]
@@ -35,11 +35,16 @@ pub(super) struct UnappliedSessionStarts {
     last: LogIndex,
     /// The index of the last entry that is applied here.
     applied: LogIndex,
+    key_limits: KeyLimits,
+    /// The log time before which a full table of keys is not logged again.
+    warns_at_ms: u64,
 }
 
 impl UnappliedSessionStarts {
-    pub(super) fn new(sessions: SharedSessions) -> Self {
+    pub(super) fn new(sessions: SharedSessions, key_limits: KeyLimits) -> Self {
         Self {
+            key_limits,
+            warns_at_ms: 0,
             sessions,
             proposing: Vec::new(),
             has_session_commands: false,
@@ -63,7 +68,9 @@ impl UnappliedSessionStarts {
     pub(super) fn check(&mut self, framed: &mut [u8], time_ms: u64, is_applying: bool) {
         let is_first = !std::mem::replace(&mut self.has_session_commands, true);
         let is_current = is_first && self.last <= self.applied;
-        command::keyed::decide_on_new_key(framed, || is_applying && self.sessions.lock().has_capacity_for_key(time_ms));
+        command::keyed::decide_on_new_key(framed, self.key_limits.lifetime, || {
+            is_applying && self.has_capacity_for_key(time_ms)
+        });
         let Some(client) = command::client_opening_session(framed) else { return };
         let may_begin =
             is_applying && !self.names.contains(client) && self.sessions.lock().may_begin(client, time_ms, is_current);
@@ -73,6 +80,18 @@ impl UnappliedSessionStarts {
         } else {
             command::forbid_new_session(framed);
         }
+    }
+
+    fn has_capacity_for_key(&mut self, time_ms: u64) -> bool {
+        let has_capacity = self.sessions.lock().has_capacity_for_key(time_ms, self.key_limits.bytes_max);
+        if !has_capacity && self.warns_at_ms <= time_ms {
+            self.warns_at_ms = time_ms + 600_000;
+            tracing::warn!(
+                bytes = self.key_limits.bytes_max,
+                "the table of idempotency keys is full, so new keys are refused; see docs/reference/METRICS.md#keys-fill-up"
+            );
+        }
+        has_capacity
     }
 
     /// Records that the core has appended or refused the proposed commands. `last`: their last entry, if they were
@@ -119,7 +138,7 @@ mod tests {
     impl Leader {
         fn new() -> Self {
             let sessions = SharedSessions::from(Sessions::default());
-            Self { new_sessions: UnappliedSessionStarts::new(sessions.clone()), sessions }
+            Self { new_sessions: UnappliedSessionStarts::new(sessions.clone(), KeyLimits::default()), sessions }
         }
 
         /// Returns whether the first command of a client may begin a session if it is proposed now.

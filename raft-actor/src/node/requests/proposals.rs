@@ -14,6 +14,7 @@ use super::new_sessions::UnappliedSessionStarts;
 use super::preambles::Preambles;
 use crate::callers::{Failure, WaitingCallers};
 use crate::handle::{BecameLeader, CannotApplyCause, ClientQueue, StopReason, Subscriptions, WriteBatch};
+use crate::history::HistoryId;
 use crate::log_storage::LogCounters;
 use crate::node::MemberSetup;
 use crate::node::context::PartContext;
@@ -42,6 +43,8 @@ pub(in crate::node) struct Proposals {
     /// Has the free space of the disk, for the error that it is full.
     log_counters: Arc<LogCounters>,
     pub(in crate::node) is_supervised: bool,
+    /// The name that this member gives the history, if that has none.
+    history: HistoryId,
 }
 
 /// An entry for which no caller waits.
@@ -75,10 +78,11 @@ impl Proposals {
             unapplied_noop: None,
             initial_state: setup.initial_state_entry.clone(),
             has_appended: false,
-            new_sessions: UnappliedSessionStarts::new(setup.sessions.clone()),
+            new_sessions: UnappliedSessionStarts::new(setup.sessions.clone(), setup.key_limits),
             commit_times: CommitLatencyTracker::new(Arc::clone(&setup.commit_times)),
             log_counters: Arc::clone(&setup.log_counters),
             is_supervised: setup.is_supervised,
+            history: HistoryId::draw(&setup.links.streams.clock.seed(), setup.run),
         }
     }
 
@@ -189,8 +193,9 @@ impl Proposals {
             OwnEntry::Version(version) => {
                 let preamble =
                     self.preambles.as_mut().and_then(|preambles| preambles.with_versions(cx, log_time, *version));
-                let commands =
-                    Commands::from(vec![preamble.unwrap_or_else(|| command::version_entry(*version)).into()]);
+                let commands = Commands::from(vec![
+                    preamble.unwrap_or_else(|| command::version_entry(*version, self.history)).into(),
+                ]);
                 self.queue_input(cx, commands, Proposer::Own(entry), false);
             }
             OwnEntry::Purge(through, _) => {

@@ -3,26 +3,31 @@
 //! The entry begins like the session extension of a client that does not exist. So the leader stamps it, and a member of an earlier
 //! build applies nothing, as all members do before revision 4. Then follow: whether the key may be new (u8), the hash of the key (u128),
 //! the hash of the command (u64), and the command.
+//!
+//! From revision 5 on, the lifetime in the stamp is that of the key. For a key in quotes, the hash of the text within them takes the place of
+//! the two sequence numbers.
 
 use bytes::{Buf, BufMut};
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::{FLAGS_AT, FramedCommand, KEEP_ALIVE, SESSION_HEAD_BYTES, keep_alive};
+use super::{FLAGS_AT, FramedCommand, KEEP_ALIVE, SESSION_HEAD_BYTES, keep_alive, write_lifetime};
+use crate::state_machine::KeyTable;
 
 /// The client's name in the entry.
 const CLIENT: &str = "\0key";
 /// Offset of the byte that the leader sets if it has capacity for another key.
 const MAY_BE_NEW_AT: usize = SESSION_HEAD_BYTES + CLIENT.len();
-/// Maximum length of a key, in bytes.
-const KEY_BYTES_MAX: usize = 255;
 
 /// Stands for a key, so that all keys take the same space.
 pub(crate) type KeyHash = [u8; 16];
 
-/// Returns the hash of a key, or `None` if the key is empty, too long, or no text.
-pub(crate) fn hash_key(key: &[u8]) -> Option<KeyHash> {
-    let is_valid = (1..=KEY_BYTES_MAX).contains(&key.len()) && str::from_utf8(key).is_ok();
-    is_valid.then(|| xxh3_128(key).to_le_bytes())
+/// The hash of a key as the client has sent it, and that without its quotes if it has any.
+pub(crate) type KeyHashes = (KeyHash, Option<KeyHash>);
+
+/// Returns `None` if the key is empty, too long, or no text.
+pub(crate) fn hash_key(key: &[u8]) -> Option<KeyHashes> {
+    let unquoted = Some(KeyTable::unquote(key)?.as_bytes()).filter(|unquoted| *unquoted != key);
+    Some((xxh3_128(key).to_le_bytes(), unquoted.map(|key| xxh3_128(key).to_le_bytes())))
 }
 
 /// The parts of an entry.
@@ -31,17 +36,22 @@ pub(crate) struct KeyedCommand<'a> {
     /// Whether the leader had capacity for another key.
     pub(crate) may_be_new: bool,
     pub(crate) key: KeyHash,
+    pub(crate) unquoted: Option<KeyHash>,
+    pub(crate) lifetime_ms: u32,
     /// The caller's node has computed it, so all members compare the same numbers.
     pub(crate) command_hash: u64,
     pub(crate) command: &'a [u8],
 }
 
-/// Writes all that precedes the command.
-pub(crate) fn write_header(key: KeyHash, command_hash: u64, out: &mut Vec<u8>) {
-    keep_alive(CLIENT, 0, out).expect("the name is short");
+/// Returns all that precedes the command.
+pub(crate) fn header((key, unquoted): KeyHashes, command_hash: u64) -> Vec<u8> {
+    let mut out = Vec::new();
+    keep_alive(CLIENT, 0, &mut out).expect("the name is short");
+    (&mut out[FLAGS_AT + 1..]).put_slice(&unquoted.unwrap_or_default());
     out.put_u8(0);
     out.put_slice(&key);
     out.put_u64_le(command_hash);
+    out
 }
 
 /// Returns the parts of an entry, if it has a key.
@@ -53,14 +63,23 @@ pub(crate) fn parse(framed: &[u8]) -> Option<KeyedCommand<'_>> {
     let (may_be_new, rest) = framed.get(MAY_BE_NEW_AT..)?.split_first()?;
     let (key, mut command) = rest.split_first_chunk()?;
     let command_hash = command.try_get_u64_le().ok()?;
-    let FramedCommand { once: Some((once, _)), command: None } = super::parse(framed)? else { return None };
-    (once.client == CLIENT).then_some(KeyedCommand { may_be_new: *may_be_new == 1, key: *key, command_hash, command })
+    let FramedCommand { once: Some((once, stamp)), command: None } = super::parse(framed)? else { return None };
+    let unquoted = framed[FLAGS_AT + 1..].first_chunk().copied().filter(|hash| *hash != [0; 16]);
+    (once.client == CLIENT).then_some(KeyedCommand {
+        may_be_new: *may_be_new == 1,
+        key: *key,
+        unquoted,
+        lifetime_ms: stamp.lifetime_ms,
+        command_hash,
+        command,
+    })
 }
 
 /// Writes the leader's decision into an entry, if it has a key.
-pub(crate) fn decide_on_new_key(framed: &mut [u8], has_capacity: impl FnOnce() -> bool) {
+pub(crate) fn decide_on_new_key(framed: &mut [u8], lifetime: std::time::Duration, has_capacity: impl FnOnce() -> bool) {
     if parse(framed).is_some() {
         framed[MAY_BE_NEW_AT] = has_capacity().into();
+        write_lifetime(framed, lifetime);
     }
 }
 
@@ -71,12 +90,18 @@ mod tests {
 
     #[test]
     fn entry_keeps_its_format_and_is_no_command_to_earlier_builds() {
-        let mut framed = Vec::new();
-        write_header([7; 16], 9, &mut framed);
+        let mut framed = header(([7; 16], None), 9);
         framed.extend(b"pay");
-        let keyed = KeyedCommand { may_be_new: false, key: [7; 16], command_hash: 9, command: b"pay" };
+        let keyed = KeyedCommand {
+            may_be_new: false,
+            key: [7; 16],
+            unquoted: None,
+            lifetime_ms: 0,
+            command_hash: 9,
+            command: b"pay",
+        };
         assert_eq!(parse(&framed), Some(keyed));
-        decide_on_new_key(&mut framed, || true);
+        decide_on_new_key(&mut framed, std::time::Duration::ZERO, || true);
         assert_eq!(parse(&framed), Some(KeyedCommand { may_be_new: true, ..keyed }));
         let head = [&[1][..], &[0; 12], &[2], &[0; 16], b"\x04\0key"].concat();
         assert_eq!(framed, [&head[..], &[1], &[7; 16], b"\x09\0\0\0\0\0\0\0pay"].concat());

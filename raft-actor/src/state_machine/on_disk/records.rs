@@ -4,7 +4,7 @@
 //! | key | value |
 //! |---|---|
 //! | 0 | version (u8): 5 if there are records of kind 5, otherwise 4 if the group uses a revision, otherwise 3 if it uses a version of its commands, otherwise 2 if there are records of kind 4, otherwise 1; group, term and index of the last applied entry, log time in ms, number of clients and keys, bytes of answers (u64 each); from version 3 on, the version of commands (u32); from version 4 on, the revision (u32); name of the cluster |
-//! | 1 | MessagePack map: `configuration`, the one in force at that entry; `configured_at`, its position in the log; `variants`, those of the applied commands; `gaps`, after a restore or a recovery |
+//! | 1 | MessagePack map: `configuration`, the one in force at that entry; `configured_at`, its position in the log; `variants`, those of the applied commands; `gaps`, after a restore or a recovery; `history`, from revision 5 on |
 //! | 2, name | a client: end of its lifetime in ms of log time, the sequence number through which it has its answers (u64 each) |
 //! | 3, length of the name (u8), name, sequence number (u64) | an answer that the client received |
 //! | 4, hash of the name (u64) | an evicted client: end of its lifetime in ms of log time (u64) |
@@ -20,12 +20,12 @@ use bytes::{Buf, BufMut, Bytes};
 use raft_actor_core::{Configuration, GroupId, LogIndex, LogPosition, SnapshotMeta, Term};
 use serde::{Deserialize, Serialize};
 
-use super::super::sessions::{FirstCommand, SessionKey, SessionValue, Sessions};
+use super::super::sessions::{SessionKey, SessionValue, Sessions};
 use super::super::variants::AppliedVariants;
 use super::super::versions::Versions;
 use super::{MachineError, RecordChanges, StateOwner, StoredState};
 use crate::encoding::{decode_record, encode_to_vec};
-use crate::history::IndexGaps;
+use crate::history::{HistoryId, IndexGaps};
 
 /// The newest format version of the records that this build writes and reads. It is written for groups that have
 /// idempotency keys.
@@ -83,6 +83,8 @@ struct MembersToStore<'a> {
     /// They change only together with the members.
     #[serde(skip_serializing_if = "IndexGaps::is_empty")]
     gaps: &'a IndexGaps,
+    #[serde(skip_serializing_if = "HistoryId::is_unnamed")]
+    history: HistoryId,
 }
 
 #[derive(Deserialize)]
@@ -93,6 +95,8 @@ struct StoredMembers {
     variants: AppliedVariants,
     #[serde(default)]
     gaps: IndexGaps,
+    #[serde(default)]
+    history: HistoryId,
 }
 
 /// Returns the records that have to be written with the entries applied since `stored`.
@@ -116,7 +120,8 @@ pub(super) fn changed_records(
     let mut changes = vec![(vec![HEAD], Some(head.encode()))];
     if sessions.variants.mark_stored() || stored.is_none_or(|stored| stored.configured_at != *configured_at) {
         let (configured_at, variants, gaps) = (*configured_at, &sessions.variants, &sessions.gaps);
-        let members = encode_to_vec(&MembersToStore { configuration, configured_at, variants, gaps });
+        let members =
+            encode_to_vec(&MembersToStore { configuration, configured_at, variants, gaps, history: sessions.history });
         let members = members.map_err(|error| MachineError::Failed {
             action: "be given the list of the members",
             source: std::io::Error::other(error),
@@ -162,9 +167,9 @@ pub(super) fn read(records: Vec<(Vec<u8>, Vec<u8>)>, owner: &StateOwner) -> Resu
     if sessions.usage() != head.extent {
         return Err(damaged("there are more or fewer sessions than there were"));
     }
-    let StoredMembers { configuration, configured_at, variants, gaps } =
+    let StoredMembers { configuration, configured_at, variants, gaps, history } =
         members.ok_or(damaged("the list of the members is missing"))?;
-    (sessions.variants, sessions.gaps) = (variants, gaps);
+    (sessions.variants, sessions.gaps, sessions.history) = (variants, gaps, history);
     let covered = SnapshotMeta { position: head.position, configuration, configured_at };
     if configured_at > covered.position || covered.position == LogPosition::ZERO {
         return Err(damaged("they contradict each other"));
@@ -252,7 +257,7 @@ fn encode_value(value: SessionValue) -> Bytes {
         }
         SessionValue::Answer(answer) => answer,
         SessionValue::Evicted(ends_ms) => Bytes::copy_from_slice(&ends_ms.to_le_bytes()),
-        SessionValue::Idempotency(first) => first.encode(&[]),
+        SessionValue::Idempotency(first) => first,
     }
 }
 
@@ -272,10 +277,9 @@ fn decode_session(kind: u8, mut key: &[u8], mut value: Bytes) -> Option<(Session
         EVICTED if (key.len(), value.len()) == (8, 8) => {
             Some((SessionKey::Evicted(key.get_u64()), SessionValue::Evicted(value.get_u64_le())))
         }
-        IDEMPOTENCY_KEY => Some((
-            SessionKey::Idempotency(key.try_into().ok()?),
-            SessionValue::Idempotency(FirstCommand::decode(&value)?),
-        )),
+        IDEMPOTENCY_KEY if value.len() >= 16 => {
+            Some((SessionKey::Idempotency(key.try_into().ok()?), SessionValue::Idempotency(value)))
+        }
         _ => None,
     }
 }

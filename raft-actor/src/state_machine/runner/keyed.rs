@@ -29,7 +29,8 @@ impl<S: StateMachine> MachineRunner<S> {
             Err(error) => return Err(HaltReason::undecodable(position.index, error)),
         };
         let encoded = encode_response::<S>(&mut response).ok();
-        self.sessions.lock().remember_key(keyed, encoded.as_ref());
+        let limits = self.backlog.as_ref().map(|backlog| backlog.key_limits).unwrap_or_default();
+        self.sessions.lock().remember_key(keyed, encoded.as_deref().unwrap_or_default(), limits.bytes_max);
         if self.commits_each_command {
             self.commit_or_defer().map_err(HaltReason::Failed)?;
         }

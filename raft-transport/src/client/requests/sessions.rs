@@ -68,6 +68,9 @@ impl PendingRequests {
             && session.has_capacity()
             && let Some(mut request) = held.pop_front()
         {
+            if self.session_lifetime.is_none() {
+                session.fit_lifetime_to(request.deadline - now);
+            }
             request.number = Some((SessionKey { id, name: Arc::clone(session.name()) }, session.begin_command()));
             self.enqueue(request);
         }
@@ -78,8 +81,7 @@ impl PendingRequests {
         match (request.kind, &request.number, &request.waiter) {
             (ForwardKind::Write, Some((key, sequence)), OutcomeRecipient::Caller(_)) => {
                 let now = self.epoch.time(now);
-                let header = self.session_mut(key)?.header(*sequence, request.attempts.in_doubt_since(), now)?;
-                remote::frame(Some(header), &request.bytes).ok()
+                self.session_mut(key)?.frame(*sequence, request.attempts.in_doubt_since(), now, &request.bytes)
             }
             (ForwardKind::Write, None, OutcomeRecipient::Caller(_)) => remote::frame(None, &request.bytes).ok(),
             _ => Some(request.bytes.clone()),

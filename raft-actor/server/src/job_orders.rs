@@ -1,0 +1,83 @@
+//! The orders of `POST /raft/jobs`, and that route for the outboxes of one group.
+
+use actix_web::http::Method;
+use actix_web::web::Payload;
+use actix_web::{HttpRequest, HttpResponse, Result};
+use raft_actor::RaftAdmin;
+use raft_actor::handle::OutboxError;
+use raft_actor::state_machine::OutboxReport;
+use raft_actor::web::{explained, support};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::http::body::read_json;
+use crate::http::request_errors::InvalidRequest;
+
+pub(crate) const TIMEOUT_MS_DEFAULT: u64 = 5_000;
+const BODY_BYTES_MAX: usize = 1 << 10;
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Order {
+    Drop(String),
+    Pause(String),
+    Resume(String),
+}
+
+impl Order {
+    pub(crate) async fn read(body: Payload) -> Result<Self> {
+        let example = r#"Send a body such as {"drop":"3-1280"}, {"pause":"charge"} or {"resume":"charge"}"#;
+        let order =
+            read_json(body, BODY_BYTES_MAX, |why| InvalidRequest::BadParameter { detail: format!("{why}. {example}") })
+                .await?;
+        tracing::warn!(?order, "an operator has given an order for jobs");
+        Ok(order)
+    }
+
+    pub(crate) fn confirm(self) -> HttpResponse {
+        HttpResponse::Ok().json(match self {
+            Self::Drop(id) => json!({ "dropped": id }),
+            Self::Pause(job) => json!({ "paused": job }),
+            Self::Resume(job) => json!({ "resumed": job }),
+        })
+    }
+}
+
+/// Lists the outboxes like the jobs of one shard, or obeys an order.
+pub(crate) async fn outboxes(admin: Result<RaftAdmin>, http: HttpRequest, body: Payload) -> Result<HttpResponse> {
+    let admin = admin?.with_timeout(support::timeout(&http, TIMEOUT_MS_DEFAULT)?);
+    if http.method() != Method::POST {
+        let mut outboxes = admin.outboxes().await.map_err(explained(&admin))?;
+        outboxes.retain(|outbox| outbox.pending > 0 || outbox.is_paused);
+        let jobs = Value::from_iter(outboxes.iter().map(describe));
+        return Ok(HttpResponse::Ok().json(json!({ "shards": [{ "shard": 0, "jobs": jobs }] })));
+    }
+    let (order, bad) = (Order::read(body).await?, |detail: String| InvalidRequest::BadParameter { detail });
+    let outcome = match &order {
+        Order::Drop(id) => {
+            let parts = id.split_once('-').and_then(|(name, id)| Some((name, id.parse().ok()?)));
+            let (name, id) =
+                parts.ok_or_else(|| bad("an id has the name of its outbox and a number, as in mail-17".into()))?;
+            admin.drop_outbox_message(name, id).await
+        }
+        Order::Pause(name) => admin.set_outbox_paused(name, true).await,
+        Order::Resume(name) => admin.set_outbox_paused(name, false).await,
+    };
+    match outcome {
+        Ok(()) => Ok(order.confirm()),
+        Err(OutboxError::Read(error)) => Err(explained(&admin)(error)),
+        Err(OutboxError::Write(error)) => Err(explained(&admin)(error)),
+        Err(error @ OutboxError::NeedsUpgrade { .. }) => Ok(HttpResponse::ServiceUnavailable()
+            .json(json!({ "error": "upgrade_pending", "maybe_applied": false, "detail": error.to_string() }))),
+        Err(error) => Err(bad(error.to_string()).into()),
+    }
+}
+
+fn describe(outbox: &OutboxReport) -> Value {
+    let id = |id| format!("{}-{id}", outbox.name);
+    let failing = outbox.oldest_failing.map(|(number, attempts)| json!({ "id": id(number), "attempts": attempts }));
+    json!({
+        "job": outbox.name, "count": outbox.pending, "ready": outbox.ready, "failing": outbox.failing, "is_paused": outbox.is_paused,
+        "oldest": outbox.oldest.map(id).unwrap_or_default(), "oldest_failing": Value::from_iter(failing),
+    })
+}

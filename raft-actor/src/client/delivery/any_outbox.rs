@@ -1,0 +1,91 @@
+//! The door between the types of an outbox and its delivery, which is compiled once.
+
+use std::any::type_name;
+use std::error::Error;
+use std::marker::PhantomData;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_core::future::BoxFuture;
+
+use super::host::DeliveryHost;
+use super::worker::{Attempt, Worker};
+use crate::client::waiting_read::encode_query;
+use crate::client::{RaftClient, RequestError};
+use crate::collections::{AskOutbox, Delivery, OutboxStatus, OutboxStep};
+use crate::encoding::variant_of;
+use crate::messages::{HandlesCommand, HandlesQuery};
+
+/// The error of any client.
+pub(super) struct Failed {
+    pub(super) is_temporary: bool,
+    pub(super) error: Box<dyn Error + Send + Sync>,
+}
+
+fn erase(error: impl RequestError) -> Failed {
+    Failed { is_temporary: error.is_temporary(), error: Box::new(error) }
+}
+
+/// A message that belongs to this worker for a while.
+pub(super) struct Claimed {
+    pub(super) delivery: Delivery<()>,
+    /// See [`DeliveryHost::name_of`].
+    pub(super) name: Option<String>,
+    /// The worker gets the message when this is polled.
+    pub(super) attempt: Attempt,
+}
+
+pub(super) trait AnyOutbox: Send + Sync {
+    fn name(&self) -> String;
+    fn step(&self, step: OutboxStep<()>) -> BoxFuture<'_, Result<Option<Claimed>, Failed>>;
+    /// Waits for a status of the outbox, or for one about the message with this id.
+    fn wait<'a>(&'a self, about: Option<u64>, is_done: &'a IsDone<'a>) -> BoxFuture<'a, Result<(), Failed>>;
+    fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()>;
+    /// Returns `None` if the worker cannot stop.
+    fn has_worker_stopped(&self) -> Option<bool>;
+}
+
+pub(super) type IsDone<'a> = dyn Fn(&OutboxStatus) -> bool + Sync + 'a;
+
+pub(super) struct TypedOutbox<S, C, M: Send> {
+    pub(super) client: C,
+    pub(super) worker: Worker<M>,
+    pub(super) host: Arc<dyn DeliveryHost>,
+    pub(super) machine: PhantomData<fn() -> S>,
+}
+
+impl<S, C, M> AnyOutbox for TypedOutbox<S, C, M>
+where
+    S: HandlesCommand<OutboxStep<M>> + HandlesQuery<AskOutbox<M>>,
+    C: RaftClient<S>,
+    M: Send + 'static,
+{
+    fn name(&self) -> String {
+        let query = encode_query::<S, C::ReadError>(S::wrap_query(AskOutbox::default())).unwrap_or_default();
+        variant_of(&query).unwrap_or(type_name::<M>()).to_owned()
+    }
+
+    fn step(&self, step: OutboxStep<()>) -> BoxFuture<'_, Result<Option<Claimed>, Failed>> {
+        let response = self.client.call(step.cast::<M>());
+        Box::pin(async move {
+            Ok(response.await.map_err(erase)?.map(|delivery| Claimed {
+                delivery: delivery.without_message(),
+                name: self.host.name_of(&delivery.message),
+                attempt: self.worker.attempt(delivery),
+            }))
+        })
+    }
+
+    fn wait<'a>(&'a self, about: Option<u64>, is_done: &'a IsDone<'a>) -> BoxFuture<'a, Result<(), Failed>> {
+        let status = self.client.ask_until(AskOutbox::<M>::about(about), is_done);
+        Box::pin(async { status.await.map(drop).map_err(erase) })
+    }
+
+    fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
+        self.client.sleep(duration)
+    }
+
+    fn has_worker_stopped(&self) -> Option<bool> {
+        if let Worker::Actor(actor) = &self.worker { Some(!actor.connected()) } else { None }
+    }
+}

@@ -1,0 +1,127 @@
+//! What a host and its deliveries know of each other, so that a planned stop abandons no attempt.
+//!
+//! A delivery counts as *busy* from before its claim until after its report. It cannot become busy once the stop has begun. So when none is
+//! busy, this host has no claim.
+
+use std::any::Any;
+use std::pin::pin;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures_core::future::BoxFuture;
+use futures_util::future::select;
+use tokio::sync::Notify;
+
+use crate::clock::Clock;
+
+/// How long a stop waits for the reports of the attempts that it has cancelled.
+const RELEASE_TIME_MAX: Duration = Duration::from_secs(1);
+
+/// Connects the deliveries of a client to its host. Applications do not need it.
+pub trait DeliveryHost: Send + Sync {
+    /// Returns the workers for which the host's stop waits.
+    fn workers(&self) -> &Workers;
+
+    /// Waits until this host should claim messages. It reports its attempts in any case.
+    fn until_responsible(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
+
+    /// Returns how the log names a message, if its outbox and its id would not help an operator.
+    fn name_of(&self, message: &dyn Any) -> Option<String> {
+        let _ = message;
+        None
+    }
+}
+
+/// The workers of one group on its host, or those of the host's [extension](crate::host::HostExtension::workers).
+#[derive(Debug, Default)]
+pub struct Workers {
+    grace: Duration,
+    state: Mutex<State>,
+    has_changed: Notify,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    busy: usize,
+    is_closed: bool,
+    is_grace_over: bool,
+}
+
+/// Counts a delivery as busy until it is dropped.
+pub(super) struct Busy<'a>(&'a Workers);
+
+impl Drop for Busy<'_> {
+    fn drop(&mut self) {
+        self.0.lock().busy -= 1;
+        if !self.0.is_open() {
+            self.0.has_changed.notify_waiters();
+        }
+    }
+}
+
+impl DeliveryHost for Workers {
+    fn workers(&self) -> &Workers {
+        self
+    }
+}
+
+impl Workers {
+    pub(crate) fn new(grace: Duration, is_paused: bool) -> Self {
+        Self { grace, state: Mutex::new(State { is_closed: is_paused, ..State::default() }), ..Self::default() }
+    }
+
+    /// Returns the host's [`stop_grace`](crate::HostBuilder::stop_grace).
+    pub fn grace(&self) -> Duration {
+        self.grace
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn is_open(&self) -> bool {
+        !self.lock().is_closed
+    }
+
+    pub(super) fn begin(&self) -> Option<Busy<'_>> {
+        Some(self.lock()).filter(|state| !state.is_closed)?.busy += 1;
+        Some(Busy(self))
+    }
+
+    /// Ends all claiming. Returns whether a delivery is still busy.
+    pub(crate) fn close(&self) -> bool {
+        let mut state = self.lock();
+        state.is_closed = true;
+        state.busy > 0
+    }
+
+    /// Waits for the attempts of closed workers, and cancels those that take too long.
+    pub(crate) async fn finish(&self, clock: &Clock) {
+        let give_up = async {
+            clock.sleep(self.grace).await;
+            self.lock().is_grace_over = true;
+            self.has_changed.notify_waiters();
+            clock.sleep(RELEASE_TIME_MAX).await;
+            tracing::warn!(
+                "no leader has taken the reports of this node's workers, so their jobs run again when their claims end"
+            );
+        };
+        select(pin!(self.until(|state| state.busy == 0)), pin!(give_up)).await;
+    }
+
+    pub(super) async fn until_grace_is_over(&self) {
+        self.until(|state| state.is_grace_over).await;
+    }
+
+    async fn until(&self, holds: fn(&State) -> bool) {
+        loop {
+            let changed = self.has_changed.notified();
+            if holds(&self.lock()) {
+                return;
+            }
+            changed.await;
+        }
+    }
+}

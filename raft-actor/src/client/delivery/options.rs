@@ -1,0 +1,76 @@
+//! The options of a delivery.
+
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::Semaphore;
+
+use crate::clock::{deadline_millis, millis};
+use crate::collections::RetryDelays;
+
+/// Minimum and maximum time to wait for a worker, whatever the claim is. Without a minimum, a claim of zero would let the
+/// loops take all messages at once.
+const WAIT_LIMITS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(365 * 86_400));
+
+/// How [`deliver_to`](crate::RaftClient::deliver_to) and [`deliver_with`](crate::RaftClient::deliver_with) pass messages to a worker.
+#[derive(Debug, Clone)]
+#[must_use]
+pub struct DeliveryOptions {
+    pub(super) concurrency: usize,
+    pub(super) total: Option<Arc<AssertUnwindSafe<Semaphore>>>,
+    pub(super) claim_for: Duration,
+    pub(super) renews_up_to: Duration,
+    pub(super) retry_delays: RetryDelays,
+}
+
+impl Default for DeliveryOptions {
+    fn default() -> Self {
+        Self {
+            concurrency: 1,
+            total: None,
+            renews_up_to: Duration::ZERO,
+            claim_for: Duration::from_secs(10),
+            retry_delays: RetryDelays::default(),
+        }
+    }
+}
+
+impl DeliveryOptions {
+    /// Sets how many messages the worker may have at a time, from 1 to 1 024. Attempts that have outlasted their
+    /// [claims](Self::claim_for) do not count. Default: 1.
+    pub fn concurrency(self, messages: usize) -> Self {
+        Self { concurrency: messages.clamp(1, 1024), ..self }
+    }
+
+    /// Sets how many attempts run at a time in all shards of this host together, and in all other deliveries with clones of these options.
+    /// A message is claimed only when it may begin, so waiting uses up no claim. [`concurrency`](Self::concurrency) holds too, and overdue
+    /// attempts do not count. Default: no limit.
+    pub fn host_concurrency(self, attempts: usize) -> Self {
+        let total = Semaphore::new(attempts.clamp(1, Semaphore::MAX_PERMITS));
+        Self { total: Some(Arc::new(AssertUnwindSafe(total))), ..self }
+    }
+
+    /// Renews the [claim](Self::claim_for) of a running attempt three times within its duration, until the attempt has taken this long. So
+    /// a long job runs once, and that of a dead worker still runs again soon. Default: no renewals.
+    pub fn renew_up_to(self, longest: Duration) -> Self {
+        Self { renews_up_to: longest.min(WAIT_LIMITS.1), ..self }
+    }
+
+    /// Sets for how much log time a message belongs to one worker. After that, the attempt counts as failed, the worker
+    /// gets the next message, and any worker gets this one after its delay. A later success still finishes the message.
+    /// Choose more than the slowest attempt takes. Default: 10 s.
+    pub fn claim_for(self, claim_for: Duration) -> Self {
+        Self { claim_for, ..self }
+    }
+
+    /// Sets the delay after the first attempt has failed, and the limit up to which it doubles with each further one.
+    /// Each delay is longer by up to a half, at random (jitter). Default: 100 ms and 60 s.
+    pub fn retry_delays(self, first: Duration, max: Duration) -> Self {
+        Self { retry_delays: RetryDelays { first_ms: deadline_millis(first), max_ms: millis(max) }, ..self }
+    }
+
+    pub(super) fn wait_max(&self) -> Duration {
+        self.claim_for.clamp(WAIT_LIMITS.0, WAIT_LIMITS.1)
+    }
+}

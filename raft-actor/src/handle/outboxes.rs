@@ -1,0 +1,98 @@
+//! Lets the operator see and pause the outboxes of a group, and drop a message, without knowing their types.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::{RaftAdmin, ReadError, WriteError};
+use crate::collections::OutboxStep;
+use crate::encoding::encode_into;
+use crate::state_machine::{OutboxReport, command};
+
+/// The first order in a group with an earlier revision only makes the leader raise it.
+const PAUSE_ATTEMPTS: usize = 8;
+
+/// Why an order for an outbox has failed. Each order can be repeated.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum OutboxError {
+    /// The state has no outbox with this name.
+    #[error("there is no such outbox; this state lists {known:?}")]
+    #[non_exhaustive]
+    UnknownOutbox {
+        /// The names of its outboxes.
+        known: Vec<&'static str>,
+    },
+    /// The outbox has no message with this id.
+    #[error("the outbox has no message with this id; it may have ended")]
+    #[non_exhaustive]
+    UnknownMessage {},
+    /// The group does not use the [revision with pauses](crate::revision::JOB_CONTROL).
+    #[error("jobs can be paused once all members are upgraded, run, and do not limit the version of commands")]
+    #[non_exhaustive]
+    NeedsUpgrade {},
+    /// The state cannot be read.
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    /// The order cannot be written.
+    #[error(transparent)]
+    Write(#[from] WriteError),
+}
+
+impl RaftAdmin {
+    /// Returns for how long the oldest job or outbox message of this member has been due. Never waits.
+    pub fn oldest_job_age(&self) -> Duration {
+        self.node.backlog.oldest_job_age()
+    }
+
+    /// Returns the outboxes that the state machine [reports](crate::StateMachine::report_backlog).
+    ///
+    /// # Errors
+    /// The errors of a linearizable read.
+    pub async fn outboxes(&self) -> Result<Vec<OutboxReport>, ReadError> {
+        self.read_barrier().await.map(|()| self.node.backlog.read().outboxes)
+    }
+
+    /// [Pauses](OutboxStep::set_paused) or resumes the outbox with this name.
+    ///
+    /// # Errors
+    /// See [`OutboxError`].
+    pub async fn set_outbox_paused(&self, name: &str, is_paused: bool) -> Result<(), OutboxError> {
+        for _ in 0..PAUSE_ATTEMPTS {
+            if self.step_outbox(name, OutboxStep::set_paused(is_paused)).await?.1.is_paused == is_paused {
+                return Ok(());
+            }
+        }
+        Err(OutboxError::NeedsUpgrade {})
+    }
+
+    /// [Drops](OutboxStep::drop_message) a message of the outbox with this name.
+    ///
+    /// # Errors
+    /// See [`OutboxError`].
+    pub async fn drop_outbox_message(&self, name: &str, id: u64) -> Result<(), OutboxError> {
+        let (before, after) = self.step_outbox(name, OutboxStep::drop_message(id)).await?;
+        // Revision 0 counts no dropped messages.
+        let is_gone = after.dropped > before.dropped || (self.status().revision == 0 && after.pending < before.pending);
+        if is_gone { Ok(()) } else { Err(OutboxError::UnknownMessage {}) }
+    }
+
+    async fn outbox(&self, name: &str) -> Result<OutboxReport, OutboxError> {
+        let all = self.outboxes().await?;
+        let known = all.iter().map(|outbox| outbox.name).collect();
+        all.into_iter().find(|outbox| outbox.name == name).ok_or(OutboxError::UnknownOutbox { known })
+    }
+
+    /// Returns the outbox before and after a step.
+    async fn step_outbox(&self, name: &str, step: OutboxStep<()>) -> Result<(OutboxReport, OutboxReport), OutboxError> {
+        let (before, queue, mut framed) = (self.outbox(name).await?, &self.node.queue, Vec::new());
+        command::write_plain_header(&mut framed);
+        encode_into(&BTreeMap::from([(name, step)]), &mut framed).expect("it has only numbers and a text");
+        let framed = framed.into();
+        // A handwritten state machine may have reported another name than that of its command.
+        if queue.validate_commands(std::slice::from_ref(&framed)) != [true] {
+            return Err(WriteError::BadRequest { reason: None }.into());
+        }
+        queue.write_encoded(framed, queue.deadline(self.timeout)).await?;
+        Ok((before, self.outbox(name).await?))
+    }
+}

@@ -1,0 +1,96 @@
+//! What waits in a state, for the operator: jobs, and idempotency keys.
+
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use raft_actor_core::Time;
+use serde::Serialize;
+
+use super::{KeyLimits, KeyTable, QueryContext, SharedSessions};
+use crate::clock::Clock;
+use crate::revision;
+
+/// Collects what a state machine [reports](super::StateMachine::report_backlog).
+#[derive(Debug, Clone, Default)]
+pub struct Backlog {
+    pub(crate) outboxes: Vec<OutboxReport>,
+    /// The age of the oldest job, at the time of the last entry.
+    oldest_job: Option<Duration>,
+    pub(crate) keys: u64,
+    pub(crate) key_bytes: u64,
+    /// New keys are refused from 100 on.
+    pub(crate) key_fill_percent: u64,
+}
+
+/// What an operator learns about an [`Outbox`](crate::collections::Outbox).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct OutboxReport {
+    /// Its name under `outboxes`.
+    pub name: &'static str,
+    /// The number of its messages.
+    pub pending: u64,
+    /// How many of them wait only for a worker.
+    pub ready: u64,
+    /// How many of them have failed an attempt.
+    pub failing: u64,
+    /// The lowest id.
+    pub oldest: Option<u64>,
+    /// The lowest id among the failing messages, and the number of its attempts.
+    pub oldest_failing: Option<(u64, u32)>,
+    /// The number of messages that were ever dropped.
+    pub dropped: u64,
+    /// Whether an operator has paused it.
+    pub is_paused: bool,
+}
+
+impl Backlog {
+    /// Reports a job that has waited for this long, at the time of the last entry.
+    pub fn add_job(&mut self, age: Duration) {
+        self.oldest_job = self.oldest_job.max(Some(age));
+    }
+
+    /// Reports a table of idempotency keys.
+    pub fn add_keys(&mut self, table: &KeyTable, limits: KeyLimits) {
+        (self.keys, self.key_bytes) = (self.keys + table.count(), self.key_bytes + table.bytes());
+        self.key_fill_percent = self.key_fill_percent.max(100 * table.lasting_bytes() / limits.bytes_max.max(1));
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.outboxes.is_empty() && self.oldest_job.is_none() && self.keys == 0
+    }
+}
+
+/// The last report of a member's state machine, which any thread can read.
+pub(crate) struct SharedBacklog {
+    /// The report, its log time, and since when the state has had that time.
+    last: Mutex<(Backlog, Duration, Time)>,
+    sessions: SharedSessions,
+    pub(super) key_limits: KeyLimits,
+    clock: Clock,
+}
+
+impl SharedBacklog {
+    pub(crate) fn new(sessions: SharedSessions, key_limits: KeyLimits, clock: Clock) -> Self {
+        Self { last: Mutex::default(), sessions, key_limits, clock }
+    }
+
+    pub(super) fn publish(&self, mut backlog: Backlog, ctx: &QueryContext) {
+        // Earlier jobs have no times.
+        backlog.oldest_job.take_if(|_| ctx.revision() < revision::HISTORIES);
+        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        *last = (backlog, ctx.time(), if ctx.time() == last.1 { last.2 } else { self.clock.now() });
+    }
+
+    pub(crate) fn read(&self) -> Backlog {
+        let mut backlog = self.last.lock().unwrap_or_else(PoisonError::into_inner).0.clone();
+        backlog.add_keys(&self.sessions.lock().keys, self.key_limits);
+        backlog
+    }
+
+    /// The age also grows while no entry moves the log time.
+    pub(crate) fn oldest_job_age(&self) -> Duration {
+        let (backlog, _, since) = &*self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        backlog.oldest_job.map_or(Duration::ZERO, |age| age + self.clock.now().since(*since))
+    }
+}
