@@ -209,3 +209,23 @@ async fn burst_of_unwanted_events_compacts_no_connected_consumer() {
     assert_eq!((batch.events.len(), batch.events[0].event, batch.position), (1, 7, last));
     raft.shutdown().await;
 }
+
+/// Both clusters have the index, so only the history tells them apart.
+#[tokio::test]
+async fn position_of_another_cluster_is_compacted() {
+    let new_cluster = || start(single_host(&LocalNetwork::default()).in_memory());
+    let (own, other) = (new_cluster().await, new_cluster().await);
+    write(&own, 1).await;
+    let stored = own.follow_batches(LogIndex::ZERO, After).try_next().await.expect("served").expect("a batch");
+    write(&own, 2).await;
+    while write(&other, 7).await.0 <= stored.position {}
+    assert_eq!(resume(&other, stored.position).await, Some(vec![7]), "the index alone is accepted");
+    let first_note = async |raft: &RaftHandle<Notes>, after| {
+        let batch = raft.follow_from(stored.history, after, After).next().await.expect("a batch or an error");
+        batch.map(|batch| (batch.events[0].event, batch.history == stored.history))
+    };
+    assert_eq!(first_note(&own, stored.position).await.expect("it is its own"), (2, true));
+    assert!(matches!(first_note(&other, stored.position).await, Err(FollowError::Compacted(_))));
+    assert_eq!(first_note(&other, LogIndex::ZERO).await.expect("each history has it"), (7, false));
+    tokio::join!(own.shutdown(), other.shutdown());
+}

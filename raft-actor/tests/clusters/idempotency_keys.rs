@@ -5,11 +5,13 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use raft_actor::clock::Clock;
 use raft_actor::test_counter::Counter;
+use raft_actor::transport::LocalNetwork;
 use raft_actor::{ApplyContext, Bytes, LocalCluster, RaftHandle, StateMachine, WriteError};
 use serde::{Deserialize, Serialize};
 
-use crate::support::restart_all;
+use crate::support::{gauge, host_on_this_thread, in_virtual_time, restart_all};
 
 const PATIENCE: Duration = Duration::from_secs(120);
 
@@ -70,17 +72,49 @@ impl StateMachine for Filler {
     }
 }
 
+/// Each key takes 45 bytes, and its response about 390. Equal commands are recognised in any order of their maps.
 #[tokio::test]
-async fn full_table_refuses_new_keys_and_recognises_equal_commands() {
-    let cluster = LocalCluster::<Filler>::start(1).await.expect("starts");
+async fn full_table_erases_large_responses_before_it_refuses_keys() {
+    let cluster =
+        LocalCluster::<Filler>::builder(1).key_bytes_max(22 * 45).start(Filler::default).await.expect("starts");
     let fill = async |key: u64| {
-        let sizes = (0..16).map(|part| (part, 1 << 20)).collect();
+        let sizes = (0..16).map(|part| (part, 16)).collect();
         write(cluster.node(1), &key.to_string(), sizes).await.map(|(count, _)| count)
     };
-    for key in 1..=16 {
+    let erased = Err((410, "result_erased"));
+    assert_eq!([fill(1).await, fill(2).await, fill(1).await], [Ok(1), Ok(2), Ok(1)]);
+    assert_eq!([fill(3).await, fill(2).await, fill(1).await], [Ok(3), Ok(2), erased]);
+    for key in 4..=22 {
         assert_eq!(fill(key).await, Ok(key));
     }
-    assert_eq!([fill(17).await, fill(1).await], [Err((503, "too_many_keys")), Ok(1)]);
-    assert_eq!(cluster.node(1).write(HashMap::new()).await.expect("it needs no key").0, 17);
+    assert_eq!([fill(23).await, fill(22).await], [Err((503, "too_many_keys")), erased]);
+    assert_eq!(cluster.node(1).write(HashMap::new()).await.expect("it needs no key").0, 23);
     cluster.shutdown().await;
+}
+
+/// Each key takes 46 bytes with its response.
+#[test]
+fn keys_fill_the_gauges_until_their_lifetime_ends() {
+    in_virtual_time(async {
+        let lifetime = Duration::from_secs(60);
+        let host = host_on_this_thread(&LocalNetwork::default(), 1, 1).key_bytes_max(2 * 46).key_lifetime(lifetime);
+        let raft = host.start(Counter::default()).await.expect("starts");
+        let gauges = || {
+            ["keys", "key_bytes", "key_fill_percent"]
+                .map(|name| gauge(&raft.admin(), &format!("raft_idempotency_{name}")))
+        };
+        assert_eq!(write(&raft, "a", 1).await, Ok(1));
+        Clock::start().sleep(lifetime * 3 / 4).await;
+        assert_eq!((write(&raft, "a", 1).await, gauges()), (Ok(1), [1, 46, 50]));
+        assert_eq!((write(&raft, "b", 1).await, gauges()), (Ok(2), [2, 92, 100]));
+        assert_eq!([write(&raft, "c", 1).await, write(&raft, "a", 1).await], [Err((503, "too_many_keys")), Ok(1)]);
+        Clock::start().sleep(lifetime / 2).await;
+        assert_eq!(
+            [write(&raft, "c", 1).await, write(&raft, "b", 1).await],
+            [Ok(3), Ok(2)],
+            "only the first has ended"
+        );
+        Clock::start().sleep(2 * lifetime).await;
+        assert_eq!((write(&raft, "a", 1).await, gauges()), (Ok(4), [1, 46, 50]));
+    });
 }

@@ -1,10 +1,10 @@
-//! Workers that fail slowly, hang, panic or stop. The tests run in virtual time, with the default options.
+//! Workers that fail slowly, hang, panic or stop, and their operator. The tests run in virtual time.
 
 use std::cell::RefCell;
 use std::future::pending;
 use std::panic::resume_unwind;
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use actix::prelude::*;
@@ -12,11 +12,12 @@ use futures_util::future::try_join_all;
 use raft_actor::Role;
 use raft_actor::clock::Clock;
 use raft_actor::collections::OutboxStatus;
+use raft_actor::handle::OutboxError;
 use raft_actor::prelude::*;
 use raft_actor::transport::LocalNetwork;
 use serde::{Deserialize, Serialize};
 
-use crate::support::{host_on_this_thread, in_virtual_time};
+use crate::support::{gauge, host_on_this_thread, in_virtual_time};
 
 /// Three times the default claim.
 const SLOW: Duration = Duration::from_secs(30);
@@ -208,5 +209,168 @@ fn attempts_that_hang_use_bounded_memory() {
         raft.call(Job::SucceedSlowly).await.expect("served");
         await_status(&raft, |status| status.pending == 100).await;
         assert!(Arc::strong_count(&alive) <= 1 + 32 + 1, "{} attempts run", Arc::strong_count(&alive) - 1);
+    });
+}
+
+/// Starts a worker. The channel gets the number of each attempt that it begins.
+fn spawn_worker<F: Future<Output = Result<(), Retry>> + Send + 'static>(
+    raft: &RaftHandle<Jobs>,
+    options: DeliveryOptions,
+    work: impl Fn(Delivery<Job>) -> F + Send + Sync + 'static,
+) -> mpsc::Receiver<u32> {
+    let (begun, attempts) = mpsc::channel();
+    actix::spawn(raft.deliver_to(options, move |delivery: Delivery<Job>| {
+        begun.send(delivery.attempt).expect("the test listens");
+        work(delivery)
+    }));
+    attempts
+}
+
+/// Lets this much virtual time pass. Returns the attempts that have begun since the last call.
+async fn attempts_after(time: Duration, attempts: &mpsc::Receiver<u32>) -> Vec<u32> {
+    Clock::start().sleep(time).await;
+    attempts.try_iter().collect()
+}
+
+#[test]
+fn two_clusters_give_one_id_different_keys() {
+    in_virtual_time(async {
+        let (sender, deliveries) = mpsc::channel();
+        for sender in [sender.clone(), sender] {
+            let (raft, _) = node_with(&[Job::Succeed]).await;
+            let attempts = spawn_worker(&raft, DeliveryOptions::default(), move |delivery| {
+                sender.send((delivery.id, delivery.origin, delivery.key())).expect("the test listens");
+                async move { if delivery.attempt == 1 { Err(Retry) } else { Ok(()) } }
+            });
+            assert_eq!(attempts_after(SLOW, &attempts).await, [1, 2]);
+        }
+        let [first, again, (id, origin, key)] = [(); 3].map(|()| deliveries.try_recv().expect("delivered"));
+        assert_eq!((&again, id, &key), (&first, first.0, &format!("{id}-{origin:x}")));
+        assert_ne!(key, first.2);
+    });
+}
+
+/// Shuts a node down while its worker has a slow job, whose claim outlasts the test. Returns the attempts at that node, and at another one.
+async fn shut_down_during_job(role: Role, grace: Duration) -> [Vec<u32>; 2] {
+    let network = LocalNetwork::default();
+    let starts = [1, 2, 3].map(|id| host_on_this_thread(&network, id, 3).stop_grace(grace).start(Jobs::default()));
+    let mut nodes = try_join_all(starts).await.expect("they start");
+    nodes[0].with_timeout(SLOW).call(Job::SucceedSlowly).await.expect("served");
+    nodes.sort_by_key(|node| node.status().role != role);
+    let options = DeliveryOptions::default().claim_for(Duration::from_secs(86_400));
+    let stopped = spawn_worker(&nodes[0], options.clone(), work);
+    await_status(&nodes[0], |status| status.ready == 0).await;
+    nodes[0].call(Job::Succeed).await.expect("served");
+    within_an_hour(nodes[0].shutdown()).await;
+    let other = spawn_worker(&nodes[1], options, work);
+    await_status(&nodes[1].with_timeout(SLOW), |status| status.pending == 0).await;
+    let mut other = Vec::from_iter(other.try_iter());
+    other.sort_unstable();
+    [stopped.try_iter().collect(), other]
+}
+
+#[test]
+fn shutdown_finishes_its_message_and_claims_no_other() {
+    for role in [Role::Leader, Role::Follower] {
+        in_virtual_time(async { assert_eq!(shut_down_during_job(role, 2 * SLOW).await, [[1], [1]], "{role:?}") });
+    }
+}
+
+#[test]
+fn shutdown_releases_a_message_that_outlasts_the_grace() {
+    for role in [Role::Leader, Role::Follower] {
+        in_virtual_time(async {
+            assert_eq!(shut_down_during_job(role, SLOW / 2).await, [vec![1], vec![1, 2]], "{role:?}")
+        });
+    }
+}
+
+#[test]
+fn claim_is_renewed_up_to_the_longest_duration() {
+    for (job, pending, later) in [(Job::SucceedSlowly, 0, vec![]), (Job::Hang, 1, vec![2])] {
+        in_virtual_time(async {
+            let (raft, _) = node_with(&[job]).await;
+            let attempts = spawn_worker(&raft, DeliveryOptions::default().concurrency(2).renew_up_to(3 * SLOW), work);
+            assert_eq!(attempts_after(2 * SLOW, &attempts).await, [1]);
+            let status = await_status(&raft, |_| true).await;
+            assert_eq!((status.pending, status.failing), (pending, 0));
+            assert_eq!(attempts_after(2 * SLOW, &attempts).await, later);
+        });
+    }
+}
+
+/// The named delay is above the maximum of the options, and its jitter is at most `SLOW`.
+#[test]
+fn named_delay_holds_for_the_next_attempt_only() {
+    in_virtual_time(async {
+        let (raft, _) = node_with(&[Job::Succeed]).await;
+        let attempts = spawn_worker(&raft, DeliveryOptions::default(), |delivery| async move {
+            match delivery.attempt {
+                1 => Err(delivery.retry.after(8 * SLOW)),
+                2 => Err(Retry),
+                _ => Ok(()),
+            }
+        });
+        assert_eq!(attempts_after(8 * SLOW - SLOW / 10, &attempts).await, [1]);
+        assert_eq!(attempts_after(SLOW + SLOW / 5, &attempts).await, [2, 3]);
+    });
+}
+
+#[test]
+fn success_ends_the_other_attempts_of_its_worker() {
+    in_virtual_time(async {
+        let ((raft, _), alive) = (node_with(&[Job::Hang]).await, Arc::new(()));
+        let weak = Arc::downgrade(&alive);
+        let attempts = spawn_worker(&raft, DeliveryOptions::default(), move |delivery| {
+            let alive = weak.upgrade();
+            async move { if delivery.attempt == 3 { Ok(()) } else { work(delivery).await.map(|()| drop(alive)) } }
+        });
+        assert_eq!((attempts_after(SLOW / 2, &attempts).await, Arc::strong_count(&alive) - 1), (vec![1, 2], 2));
+        assert_eq!((attempts_after(SLOW, &attempts).await, Arc::strong_count(&alive) - 1), (vec![3], 0));
+    });
+}
+
+#[test]
+fn late_success_ends_the_attempt_of_another_worker() {
+    in_virtual_time(async {
+        let ((raft, _), alive) = (node_with(&[Job::SucceedSlowly]).await, Arc::new(()));
+        let (slow, weak) = (spawn_worker(&raft, DeliveryOptions::default(), work), Arc::downgrade(&alive));
+        assert_eq!(attempts_after(SLOW / 6, &slow).await, [1]);
+        let hanging = spawn_worker(&raft, DeliveryOptions::default().claim_for(10 * SLOW), move |_| {
+            let alive = weak.upgrade();
+            async move { pending::<Result<(), Retry>>().await.map(|()| drop(alive)) }
+        });
+        assert_eq!((attempts_after(SLOW / 2, &hanging).await, Arc::strong_count(&alive) - 1), (vec![2], 1));
+        assert_eq!((attempts_after(SLOW, &hanging).await, Arc::strong_count(&alive) - 1), (vec![], 0));
+    });
+}
+
+#[test]
+fn operator_pauses_drops_resumes_and_sees_the_age() {
+    in_virtual_time(async {
+        let (raft, ids) = node_with(&[Job::Hang]).await;
+        let admin = raft.admin();
+        let report = async || {
+            let outbox = admin.outboxes().await.expect("served").remove(0);
+            let age_minutes = gauge(&admin, "raft_oldest_job_age_seconds") / 60;
+            assert_eq!((outbox.name, admin.oldest_job_age().as_secs() / 60), ("jobs", age_minutes));
+            (outbox.is_paused, outbox.pending, outbox.dropped, outbox.oldest, age_minutes)
+        };
+        let unknown = admin.set_outbox_paused("mail", true).await;
+        assert!(matches!(&unknown, Err(OutboxError::UnknownOutbox { known, .. }) if *known == ["jobs"]), "{unknown:?}");
+        admin.set_outbox_paused("jobs", true).await.expect("served");
+        let attempts = spawn_worker(&raft, DeliveryOptions::default(), work);
+        Clock::start().sleep(2 * SLOW).await;
+        let second = raft.call(Job::Succeed).await.expect("served");
+        assert_eq!(attempts_after(3 * SLOW, &attempts).await.len(), 0);
+        assert_eq!(report().await, (true, 2, 0, Some(ids[0]), 2));
+
+        admin.drop_outbox_message("jobs", ids[0]).await.expect("it is pending");
+        assert!(matches!(admin.drop_outbox_message("jobs", ids[0]).await, Err(OutboxError::UnknownMessage { .. })));
+        assert_eq!(report().await, (true, 1, 1, Some(second), 1));
+
+        admin.set_outbox_paused("jobs", false).await.expect("served");
+        assert_eq!(attempts_after(3 * SLOW, &attempts).await, [1]);
+        assert_eq!(report().await, (false, 0, 1, None, 0));
     });
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use raft_actor::transport::LocalNetwork;
-use raft_actor::{HostBuilder, LocalCluster, Placement, RaftHost, StateMachine};
+use raft_actor::{HostBuilder, LocalCluster, Metrics, Placement, RaftAdmin, RaftHost, StateMachine};
 
 /// Long enough for the slowest machine. No test waits until this time has passed.
 pub(crate) const LONG_TIMEOUT: Duration = Duration::from_secs(60);
@@ -44,4 +44,11 @@ pub(crate) fn in_virtual_time(test: impl Future<Output = ()>) {
 pub(crate) fn host_on_this_thread(network: &LocalNetwork, id: u64, hosts: u64) -> HostBuilder {
     let host = RaftHost::builder().node(id).in_memory().transport(network.transport(id));
     host.peers(local_peers(1..=hosts)).placement(Placement::current_thread())
+}
+
+/// Returns the present value of one of the node's gauges.
+pub(crate) fn gauge(node: &RaftAdmin, name: &str) -> u64 {
+    let metrics = Metrics::of(node).to_string();
+    let line = metrics.lines().find(|line| line.split(['{', ' ']).next() == Some(name));
+    line.and_then(|line| line.rsplit(' ').next()?.parse().ok()).expect("the node has this gauge")
 }

@@ -1,6 +1,6 @@
 //! Tests of the remote client, with real hosts and with scripted nodes that lose or refuse its requests.
 //!
-//! No test waits for a fixed time. Each waits for an event. The threads of the client run no actix System.
+//! Tests wait for events, and sleep only to let a lifetime pass. The threads of the client run no actix System.
 
 #[allow(dead_code, reason = "other tests use the rest of it")]
 #[path = "../tcp/tls/certificates.rs"]

@@ -6,7 +6,9 @@ use std::time::Duration;
 use raft_actor::test_counter::Counter;
 use raft_actor::transport::Refusal;
 use raft_transport::RemoteClient;
-use raft_transport::client::{AttemptError, RemoteError};
+use raft_transport::client::{AttemptError, ClientOptions, RemoteError};
+use tokio::io::{copy, copy_bidirectional};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 use super::sum_hosts::{client_of, cluster_of, counter};
@@ -141,5 +143,70 @@ async fn client_of_another_cluster_is_refused_at_once() {
         assert!(matches!(error, AttemptError::Refused(Refusal::Cluster { ours }) if ours == "sum"), "{error}");
     }
     assert!(refused.to_string().contains("sum"), "{refused}");
+    hosts.shut_down().await;
+}
+
+/// The table has space for two keys.
+#[tokio::test]
+async fn clients_and_handles_share_idempotency_keys() {
+    let hosts = cluster_of(1).found(async |host| counter(host.key_bytes_max(2 * 46)).await).await;
+    let (one, other) = (client_of(&hosts).await.with_timeout(WAIT_MAX), client_of(&hosts).await.with_timeout(WAIT_MAX));
+    for sum in [1, 2] {
+        assert_eq!(one.once(None::<&str>).apply_once(1).await.unwrap(), sum);
+    }
+    assert_eq!(one.once(Some("a")).apply_once(5).await.unwrap(), 7);
+    assert_eq!(hosts.host(1).with_timeout(WAIT_MAX).once(Some("b")).apply_once(5).await.unwrap(), 12);
+    let write = |key: &str, amount| other.once(Some(key)).apply_once(amount);
+    for (key, first) in [("a", 7), ("\"a\"", 7), ("b", 12)] {
+        assert_eq!(write(key, 5).await.unwrap(), first, "{key}");
+    }
+    assert!(matches!(write("a", 6).await, Err(RemoteError::KeyReused { .. })));
+    assert!(matches!(write("", 5).await, Err(RemoteError::BadKey { .. })));
+    assert!(matches!(write("c", 5).await, Err(RemoteError::TooManyKeys { .. })));
+    assert_eq!(one.read(()).await.unwrap(), 12);
+    hosts.shut_down().await;
+}
+
+/// A relay withholds the first response of a session for longer than the cluster's lifetime of sessions, and then closes the connection.
+#[tokio::test]
+async fn retry_after_a_short_session_lifetime_is_not_applied_again() {
+    const LIFETIME: Duration = Duration::from_millis(100);
+    let hosts = cluster_of(1).found(async |host| counter(host.session_lifetime(LIFETIME)).await).await;
+    let direct = client_of(&hosts).await.with_timeout(WAIT_MAX);
+    assert_eq!(direct.read(()).await.unwrap(), 0);
+    let relay = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let accept = async || (relay.accept().await.unwrap().0, TcpStream::connect(hosts.address(1)).await.unwrap());
+    let options = ClientOptions {
+        timeout: WAIT_MAX,
+        connect_timeout: WAIT_MAX,
+        handshake_timeout: WAIT_MAX,
+        patience: WAIT_MAX,
+        stall_timeout: WAIT_MAX,
+        ..ClientOptions::default()
+    };
+    let address = relay.local_addr().unwrap().to_string();
+    let connecting = tokio::spawn(RemoteClient::<Counter>::connect_with("sum", [address], options));
+    let (mut near, mut far) = accept().await;
+    let client = tokio::select! {
+        client = connecting => client.unwrap().unwrap(),
+        ended = copy_bidirectional(&mut near, &mut far) => panic!("{ended:?}"),
+    };
+    let written = client.write(5);
+    tokio::select! {
+        () = async { while direct.read(()).await.unwrap() == 0 {} } => {}
+        ended = copy(&mut near, &mut far) => panic!("{ended:?}"),
+    }
+    tokio::time::sleep(3 * LIFETIME).await;
+    assert_eq!(direct.write(1).await.unwrap(), 6, "this command moves the log time");
+    drop((near, far));
+    let relay_all = async {
+        let (mut near, mut far) = accept().await;
+        copy_bidirectional(&mut near, &mut far).await
+    };
+    tokio::select! {
+        first = written => assert_eq!(first.unwrap(), 5),
+        ended = relay_all => panic!("{ended:?}"),
+    }
+    assert_eq!(direct.read(()).await.unwrap(), 6);
     hosts.shut_down().await;
 }
