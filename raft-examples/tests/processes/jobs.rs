@@ -1,17 +1,25 @@
 //! An outbox whose nodes and workers are killed. The nodes are further processes of this test program.
+//! Also the example `orders`: its restarts, its pauses and its pages.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::Write;
+use std::net::TcpListener;
+use std::ops::Range;
+use std::sync::mpsc;
+use std::thread;
 use std::time::Duration;
 
 use actix::prelude::*;
 use raft_actor::RaftHost;
 use raft_actor::consensus::Settings;
 use raft_actor::prelude::*;
-use raft_test_clusters::{DEADLINE, Process, ProcessCluster, Program, eventually_async, service_args};
+use raft_test_clusters::{DEADLINE, Process, ProcessCluster, Program, eventually, eventually_async, service_args};
 use raft_tests::length::scaled;
 use raft_transport::{RemoteClient, Tcp};
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 
+use crate::bank::{Http, Site, read_payment};
 use crate::kv;
 
 const TEST: &str = "jobs::no_job_is_lost_while_leaders_are_killed";
@@ -44,7 +52,7 @@ impl Handler<Delivery<u64>> for Worker {
 
     fn handle(&mut self, job: Delivery<u64>, _: &mut Context<Self>) -> Self::Result {
         // The work takes long enough that kills interrupt it.
-        std::thread::sleep(Duration::from_millis(20));
+        thread::sleep(Duration::from_millis(20));
         println!("done {} {} in attempt {}", job.message, job.id, job.attempt);
         Ok(())
     }
@@ -97,4 +105,87 @@ async fn no_job_is_lost_while_leaders_are_killed() {
     let done: BTreeSet<&str> = attempts.iter().filter_map(|line| line.split(" in ").next()).collect();
     let expected: Vec<String> = submitted.iter().map(|(job, id)| format!("{job} {id}")).collect();
     assert_eq!(done, expected.iter().map(String::as_str).collect());
+}
+
+/// Starts `orders` beside a provider that accepts each payment after a second. Also returns the amount of each call.
+fn start_orders(hosts: usize) -> (Site, mpsc::Receiver<u64>) {
+    let (provider, (record, calls)) = (TcpListener::bind("127.0.0.1:0").expect("a port"), mpsc::sync_channel(1_000));
+    let mut site = Site::of("orders", &[&format!("--payments=http://{}/pay", provider.local_addr().expect("bound"))]);
+    thread::spawn(move || {
+        for mut stream in provider.incoming().flatten() {
+            let record = record.clone();
+            thread::spawn(move || {
+                record.send(read_payment(&stream)?.1["cents"].as_u64()?).ok()?;
+                thread::sleep(Duration::from_secs(1));
+                stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\nconnection: close\r\n\r\n").ok()
+            });
+        }
+    });
+    site.found(hosts);
+    (site, calls)
+}
+
+/// The amount of each order is its id.
+fn place(http: &Http, host: usize, orders: Range<u64>) {
+    for order in orders {
+        let placed = http.post_once(host, &format!("/orders/{order}"), "k", &json!({ "cents": order }).to_string());
+        assert_eq!(placed.status, 200, "{placed:?}");
+    }
+}
+
+fn check_paid_once(site: &Site, calls: &mpsc::Receiver<u64>, orders: Range<u64>) {
+    eventually("all are paid", || (site.http.get(1, "/orders?state=pending").json() == json!([])).then_some(()));
+    let mut calls = Vec::from_iter(calls.try_iter());
+    calls.sort_unstable();
+    assert_eq!(calls, Vec::from_iter(orders));
+}
+
+#[test]
+fn rolling_restart_of_orders_repeats_no_payment_call() {
+    let (mut site, calls) = start_orders(3);
+    let http = site.http.clone();
+    for (host, other, first) in [(1, 2, 0), (2, 3, 30), (3, 1, 60)] {
+        place(&http, other, first..first + 15);
+        thread::scope(|scope| {
+            scope.spawn(|| place(&http, other, first + 15..first + 30));
+            assert!(site.host(host).terminate().success());
+        });
+        site.start(host);
+        http.get(host, "/health/ready?timeout_ms=25000");
+    }
+    check_paid_once(&site, &calls, 0..90);
+}
+
+#[test]
+fn paused_payments_wait_through_a_restart_until_they_are_resumed() {
+    let (mut site, calls) = start_orders(1);
+    site.fail(1, "jobs pause refund", "no such type of job");
+    assert_eq!(site.succeed(1, "jobs pause charge").trim(), "charge is paused until raftctl jobs resume charge");
+    place(&site.http, 1, 0..3);
+    assert!(site.host(1).terminate().success());
+    site.start(1);
+    assert_eq!(site.http.get(1, "/orders?state=pending").json(), json!(["0", "1", "2"]));
+    let listing = Vec::from_iter(site.succeed(1, "jobs").split_whitespace()).join(" ");
+    assert!(listing.contains("OLDEST charge (paused) 3 "), "{listing}");
+    assert_eq!(calls.try_iter().count(), 0);
+    assert_eq!(site.json(1, "jobs resume charge"), [json!({ "resumed": "charge" })]);
+    check_paid_once(&site, &calls, 0..3);
+}
+
+#[test]
+fn orders_are_listed_in_pages() {
+    let (site, _calls) = start_orders(1);
+    place(&site.http, 1, 0..7);
+    let (mut next, mut ids) = (Some("/orders?limit=3".to_owned()), BTreeSet::new());
+    for length in [3, 3, 1] {
+        let page = site.http.get(1, &next.expect("it goes on")).json();
+        let orders = Vec::<String>::deserialize(&page["orders"]).expect("ids");
+        assert_eq!(orders.len(), length, "{page}");
+        ids.extend(orders);
+        next = page["next"].as_str().map(|cursor| format!("/orders?limit=3&cursor={cursor}"));
+    }
+    assert_eq!((ids, next), ((0..7).map(|id| id.to_string()).collect(), None));
+    for cursor in ["nonsense", "ff00000000-0", "0-1"] {
+        assert_eq!(site.http.get(1, &format!("/orders?limit=3&cursor={cursor}")).status, 400, "{cursor}");
+    }
 }

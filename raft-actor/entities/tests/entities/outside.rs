@@ -325,7 +325,11 @@ async fn released_jobs_changes_and_keys_open() -> Outcome {
             std::future::ready(sender.try_send(job.id).map_err(|_| Retry))
         }));
         let ids: BTreeSet<_> = in_time(stream::poll_fn(|cx| mails.poll_recv(cx)).take(2).collect()).await;
-        assert_eq!(ids.len(), 2);
+        assert_eq!(
+            Vec::from_iter(ids.iter().map(|id| id.to_string().split('-').count())),
+            [2, 2],
+            "they get no origin"
+        );
     }
     Ok(())
 }

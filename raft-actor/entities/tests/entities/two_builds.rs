@@ -72,7 +72,7 @@ async fn log_of_the_old_rules_stops_a_changed_build_and_is_purged_by_the_same_on
 async fn new_cluster_gets_the_newest_revision_and_an_existing_one_only_that_of_its_shards() -> Outcome {
     let (new, existing) = (Site::of(3)?, Site::of(3)?);
     for (site, version_max, expected) in
-        [(&new, u32::MAX, revision::NEWEST), (&existing, 0, 0), (&existing, u32::MAX, revision::JOB_SIZES)]
+        [(&new, u32::MAX, revision::NEWEST), (&existing, 0, 0), (&existing, u32::MAX, revision::HISTORIES)]
     {
         let builders = (1..=3).map(|id| site.host(id).commands_version_max(version_max));
         let hosts = try_join_all(builders.map(|host| start::<first::Mall>(host, EntityOptions::new(2)))).await?;

@@ -14,8 +14,9 @@ use crate::examples::example_path;
 use crate::kv;
 use crate::raftctl::json_output;
 use crate::tab::Tab;
-pub(crate) use site::wait_for_turn;
-use site::{ACCOUNTS, Site};
+pub(crate) use outside::read_payment;
+use site::ACCOUNTS;
+pub(crate) use site::{Http, Site, wait_for_turn};
 
 fn bank_of(hosts: usize, options: &[&str]) -> Site {
     let mut site = Site::new(options);

@@ -33,16 +33,22 @@ fn transfer_is_applied_once_under_its_key() {
 /// The key of each request, by order.
 type Requests = Arc<Mutex<BTreeMap<String, Vec<String>>>>;
 
-/// Fails the first request of each order, breaks off the second one, and then declines odd amounts.
-fn answer_payment(mut stream: TcpStream, requests: &Requests) -> Option<()> {
-    let mut reader = BufReader::new(&stream);
+/// Returns the idempotency key and the body of a request.
+pub(crate) fn read_payment(stream: &TcpStream) -> Option<(String, Value)> {
+    let mut reader = BufReader::new(stream);
     let head = Vec::from_iter((&mut reader).lines().map_while(Result::ok).take_while(|line| !line.is_empty()));
     let header =
         |name: &str| head.iter().find_map(|line| Some(line.to_lowercase().strip_prefix(name)?.trim().to_owned()));
     let body: Value = serde_json::from_reader(reader.take(header("content-length:")?.parse().ok()?)).ok()?;
+    Some((header("idempotency-key:")?, body))
+}
+
+/// Fails the first request of each order, breaks off the second one, and then declines odd amounts.
+fn answer_payment(mut stream: TcpStream, requests: &Requests) -> Option<()> {
+    let (key, body) = read_payment(&stream)?;
     let mut requests = requests.lock().ok()?;
     let keys = requests.entry(body["order"].as_str()?.to_owned()).or_default();
-    keys.push(header("idempotency-key:")?);
+    keys.push(key);
     let status = match keys.len() {
         1 => 500,
         2 => return None,

@@ -33,14 +33,14 @@ pub(crate) fn wait_for_turn() {
 }
 
 /// Hosts are named by their ids. All commands run in the cluster's directory.
-pub(super) struct Site {
+pub(crate) struct Site {
     pub(super) cluster: ProcessCluster,
-    pub(super) http: Http,
+    pub(crate) http: Http,
 }
 
 /// Sends requests with a token.
 #[derive(Clone)]
-pub(super) struct Http {
+pub(crate) struct Http {
     pub(super) clients: Vec<Client>,
     bearer: String,
 }
@@ -55,12 +55,12 @@ impl Http {
     }
 
     /// Repeats a `POST` under its key while the host is unavailable.
-    pub(super) fn post_once(&self, id: usize, path: &str, key: &str, body: &str) -> Response {
+    pub(crate) fn post_once(&self, id: usize, path: &str, key: &str, body: &str) -> Response {
         self.clients[id - 1].served("POST", path, body, &[("Authorization", &self.bearer), ("Idempotency-Key", key)])
     }
 
     /// Repeats the request while the host is unavailable.
-    pub(super) fn get(&self, id: usize, path: &str) -> Response {
+    pub(crate) fn get(&self, id: usize, path: &str) -> Response {
         self.clients[id - 1].served("GET", path, "", &[("Authorization", &self.bearer)])
     }
 }
@@ -71,7 +71,7 @@ impl Site {
         Self::of("bank", options)
     }
 
-    pub(super) fn of(example: &str, options: &[&str]) -> Self {
+    pub(crate) fn of(example: &str, options: &[&str]) -> Self {
         wait_for_turn();
         let mut cluster = ProcessCluster::new(Program::server(example_path(example)), 1_000);
         let (seeds, options) = ([0, 1, 2].map(|at| cluster.ports.raft(at)).join(","), options.join(" "));
@@ -93,7 +93,7 @@ impl Site {
     }
 
     /// Founds a cluster of the first hosts.
-    pub(super) fn found(&mut self, hosts: usize) {
+    pub(crate) fn found(&mut self, hosts: usize) {
         (1..=hosts).for_each(|id| self.start(id));
         (2..=hosts).for_each(|id| self.await_joining(1, id));
         self.succeed(1, "init");
@@ -103,11 +103,11 @@ impl Site {
         self.cluster.ports.raft(id - 1)
     }
 
-    pub(super) fn host(&mut self, id: usize) -> &mut Process {
+    pub(crate) fn host(&mut self, id: usize) -> &mut Process {
         &mut self.cluster.nodes[id - 1]
     }
 
-    pub(super) fn start(&mut self, id: usize) {
+    pub(crate) fn start(&mut self, id: usize) {
         self.host(id).restart();
         self.http.get(id, "/health/live");
     }
@@ -141,14 +141,14 @@ impl Site {
     }
 
     #[track_caller]
-    pub(super) fn succeed(&self, id: usize, line: &str) -> String {
+    pub(crate) fn succeed(&self, id: usize, line: &str) -> String {
         let output = self.raftctl(id, line);
         assert!(output.status.success(), "{line}: {output:?}");
         String::from_utf8(output.stdout).expect("text")
     }
 
     #[track_caller]
-    pub(super) fn fail(&self, id: usize, line: &str, advice: &str) {
+    pub(crate) fn fail(&self, id: usize, line: &str, advice: &str) {
         let output = self.raftctl(id, line);
         assert!(
             !output.status.success() && String::from_utf8_lossy(&output.stderr).contains(advice),
@@ -156,7 +156,7 @@ impl Site {
         );
     }
 
-    pub(super) fn json(&self, id: usize, line: &str) -> Vec<Value> {
+    pub(crate) fn json(&self, id: usize, line: &str) -> Vec<Value> {
         let printed = self.succeed(id, &format!("{line} --json"));
         printed.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect()
     }

@@ -1,0 +1,169 @@
+//! A mirror that says it is current is complete.
+
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::future::ready;
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use actix::Message;
+use futures_util::future::try_join_all;
+use raft_actor_entities::prelude::*;
+use raft_actor_entities::{EntityHost, MirrorPosition, MirrorUpdate};
+use raft_test_support::wait::wait_until;
+use serde::{Deserialize, Serialize};
+use tokio::task::JoinHandle;
+
+use crate::builds::Site;
+use crate::office::{Outcome, PATIENCE, in_time, key_in};
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Page<const VERSION: u32>(u64);
+
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "()")]
+struct Visit;
+
+#[derive(Serialize, Deserialize)]
+struct Visits(u64);
+
+impl<const VERSION: u32> Update<Visit> for Page<VERSION> {
+    fn update(&mut self, _: Visit, ctx: &mut ApplyContext<'_>) {
+        self.0 += 1;
+        if VERSION >= 1 && ctx.version() >= 1 {
+            ctx.publish(Visits(self.0));
+        }
+    }
+}
+
+replicated_actor!(Page<0> { commands { visit: Visit } });
+replicated_actor!(Page<1> { commands { visit: Visit } methods { fn version(&self) -> u32 { 1 } } });
+entities!(Old { page: Page<0> });
+entities!(New { page: Page<1> } changes { visits: Visits });
+
+#[derive(Default)]
+struct Tables {
+    positions: [MirrorPosition; 3],
+    rows: BTreeMap<(u32, String), u64>,
+    /// For each update: whether it replaces all rows, its number of events, and whether it has a position.
+    updates: Vec<(bool, usize, bool)>,
+    is_down: bool,
+    refusals: u32,
+}
+
+impl Tables {
+    fn store(&mut self, update: MirrorUpdate<Visits>) -> Result<(), Box<dyn Error + Send + Sync>> {
+        let position = &mut self.positions[update.shard as usize];
+        if self.is_down || *position != MirrorPosition::new(update.old_history, update.old_position) {
+            self.refusals += 1;
+            return Err("the transaction has failed".into());
+        }
+        *position = MirrorPosition::new(update.new_history, update.new_position);
+        self.updates.push((update.replaces_all, update.events.len(), update.new_position > 0));
+        self.rows.retain(|(shard, _), _| !update.replaces_all || *shard != update.shard);
+        self.rows.extend(update.events.into_iter().map(|(key, visits)| ((update.shard, key), visits.0)));
+        Ok(())
+    }
+}
+
+#[derive(Clone, Default)]
+struct Database(Arc<Mutex<Tables>>);
+
+impl Database {
+    fn lock(&self) -> MutexGuard<'_, Tables> {
+        self.0.lock().expect("no panic")
+    }
+
+    fn has(&self, visits: &[u64]) -> bool {
+        self.lock().rows.values().eq(visits)
+    }
+
+    /// Runs a mirror whose parts have two events.
+    fn mirror(&self, pages: &Entities<New>) -> JoinHandle<Result<(), EntityError>> {
+        let (reader, writer) = (self.clone(), self.clone());
+        let position = move |shard: u32| ready(Ok(reader.lock().positions[shard as usize]));
+        let store = move |update| ready(writer.lock().store(update));
+        actix_rt::spawn(pages.with_timeout(PATIENCE).mirror_in_parts(
+            2,
+            |page: Page<1>| Visits(page.0),
+            position,
+            store,
+        ))
+    }
+}
+
+async fn start() -> Outcome<(LocalEntityCluster<New>, Entities<New>)> {
+    let cluster = LocalEntityCluster::<New>::start(1, EntityOptions::new(1)).await?;
+    let pages = cluster.node(1).with_timeout(PATIENCE);
+    in_time(pages.wait_for_version(1)).await?;
+    visit_five(&pages).await?;
+    Ok((cluster, pages))
+}
+
+async fn visit_five(pages: &Entities<New>) -> Outcome {
+    for key in ["a", "b", "c", "d", "e"] {
+        pages.entity::<Page<1>>(key).call(Visit).await?;
+    }
+    Ok(())
+}
+
+#[actix_rt::test]
+async fn mirror_gets_bounded_parts_and_scans_again_for_a_foreign_history() -> Outcome {
+    let ((cluster, pages), database) = (start().await?, Database::default());
+    let catch_up = async |visits| {
+        let mirror = database.mirror(&pages);
+        let is_current = || cluster.admin(1).mirrors().iter().any(|report| report.stalled_for.is_zero());
+        wait_until(|| database.has(&[visits; 5]) && is_current()).await;
+        mirror.abort();
+        assert!(mirror.await.is_err());
+        std::mem::take(&mut database.lock().updates)
+    };
+    let scan = [(true, 2, false), (false, 2, false), (false, 1, true)];
+    assert_eq!(catch_up(1).await, scan);
+    visit_five(&pages).await?;
+    assert_eq!(catch_up(2).await, [(false, 2, true), (false, 2, true), (false, 1, true)]);
+
+    let history = database.lock().positions[0].history;
+    database.lock().positions[0].history += 1;
+    database.lock().rows.insert((0, "foreign".into()), 9);
+    assert_eq!(catch_up(2).await, scan);
+    assert_eq!((database.lock().positions[0].history, (1..1 << 53).contains(&history)), (history, true));
+    Ok(())
+}
+
+#[actix_rt::test]
+async fn failing_mirror_is_reported_as_stalled_until_it_stores() -> Outcome {
+    let ((cluster, pages), database) = (start().await?, Database::default());
+    let stalls =
+        || Vec::from_iter(cluster.admin(1).mirrors().iter().map(|it| (it.event, it.shard, !it.stalled_for.is_zero())));
+    database.mirror(&pages);
+    wait_until(|| database.has(&[1; 5]) && stalls() == [("visits", 0, false)]).await;
+    database.lock().is_down = true;
+    visit_five(&pages).await?;
+    wait_until(|| database.lock().refusals >= 2).await;
+    assert_eq!(stalls(), [("visits", 0, true)]);
+    database.lock().is_down = false;
+    wait_until(|| database.has(&[2; 5]) && stalls() == [("visits", 0, false)]).await;
+    Ok(())
+}
+
+#[actix_rt::test]
+async fn mirror_added_in_a_rolling_upgrade_misses_no_write() -> Outcome {
+    let (site, database, keys) = (Site::of(3)?, Database::default(), [0, 1, 2].map(|shard| key_in(shard, 3)));
+    let old = try_join_all((1..=3).map(|id| EntityHost::<Old>::start(site.host(id), EntityOptions::new(3)))).await?;
+    let mut new: Vec<EntityHost<New>> = Vec::new();
+    for (id, host) in (1..).zip(old) {
+        host.admin().wait_until_balanced().await?;
+        wait_until(|| new.is_empty() || new.iter().any(|host| !host.admin().mirrors().is_empty())).await;
+        // These writes have no events, though a mirror runs.
+        let pages = host.entities().with_timeout(PATIENCE);
+        try_join_all(keys.iter().map(|key| pages.entity::<Page<0>>(key).call(Visit))).await?;
+        host.shutdown().await;
+        let upgraded = EntityHost::start(site.host(id), EntityOptions::new(3)).await?;
+        database.mirror(upgraded.entities());
+        new.push(upgraded);
+    }
+    wait_until(|| database.has(&[3; 3])).await;
+    new[0].entities().with_timeout(PATIENCE).entity::<Page<1>>(&keys[1]).call(Visit).await?;
+    wait_until(|| database.has(&[3, 4, 3])).await;
+    Ok(())
+}
