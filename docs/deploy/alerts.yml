@@ -82,6 +82,27 @@ groups:
         annotations:
           summary: "{{ $value }} jobs of entities fail or pile up on node {{ $labels.node }} of {{ $labels.cluster }}."
           what_to_do: docs/reference/METRICS.md#jobs-wait
+      - alert: Old job
+        expr: raft_oldest_job_age_seconds > 900
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: "A job on node {{ $labels.node }} of {{ $labels.cluster }} has waited for {{ $value | humanizeDuration }}."
+          what_to_do: docs/reference/METRICS.md#old-job
+      - alert: Mirror stalled
+        expr: raft_entity_mirror_stalled_seconds > 300
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The mirror of {{ $labels.event }} on node {{ $labels.node }} of {{ $labels.cluster }} stands still."
+          what_to_do: docs/reference/METRICS.md#mirror-stalled
+      - alert: Keys fill up
+        expr: raft_idempotency_key_fill_percent > 80
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Idempotency keys take {{ $value }} % of their memory on node {{ $labels.node }} of {{ $labels.cluster }}."
+          what_to_do: docs/reference/METRICS.md#keys-fill-up
       - alert: Another cluster
         expr: raft_nodes_of_other_clusters > 0
         for: 5m

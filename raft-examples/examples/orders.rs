@@ -8,6 +8,7 @@
 //! ```
 
 use std::collections::BTreeSet;
+use std::future::ready;
 use std::time::Duration;
 
 use actix::Message;
@@ -15,10 +16,10 @@ use actix_web::web::{self, Json, Path, Query};
 use actix_web::{HttpRequest, Result};
 use futures_util::TryStreamExt;
 use raft_actor_entities::prelude::*;
-use raft_actor_entities::{Done, Job};
+use raft_actor_entities::{Done, Job, ScanCursor};
 use raft_actor_server::Server;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde_json::{Value, json};
 
 #[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -99,12 +100,22 @@ async fn show(shop: Entities<Shop>, id: Path<String>) -> Result<Option<Json<Orde
     Ok(Some(Json(shop.entity::<Order>(&*id).ask(Show).await?)).filter(|order| order.state.is_some()))
 }
 
-async fn list(shop: Entities<Shop>, Query(wanted): Query<Order>) -> Result<Json<BTreeSet<String>>> {
-    let (mut orders, mut ids) = (shop.scan::<Order>().ask(Show), BTreeSet::new());
-    while let Some((id, order)) = orders.try_next().await? {
-        ids.extend((wanted.state.is_none() || wanted.state == order.state).then_some(id));
+#[derive(Deserialize)]
+struct Listing {
+    state: Option<State>,
+    limit: Option<u32>,
+    cursor: Option<ScanCursor>,
+}
+
+/// Lists all orders, or one page with the cursor of the next. A page reads `limit` orders, and leaves out those of other states.
+async fn list(shop: Entities<Shop>, Query(Listing { state, limit, cursor }): Query<Listing>) -> Result<Json<Value>> {
+    let wanted = |(id, order): (String, Order)| (state.is_none() || state == order.state).then_some(id);
+    if limit.is_none() && cursor.is_none() {
+        let ids = shop.scan::<Order>().ask(Show).try_filter_map(|order| ready(Ok(wanted(order))));
+        return Ok(Json(json!(ids.try_collect::<BTreeSet<_>>().await?)));
     }
-    Ok(Json(ids))
+    let page = shop.scan::<Order>().page_size(limit.unwrap_or(100)).page(cursor.unwrap_or_default(), Show).await?;
+    Ok(Json(json!({ "orders": Vec::from_iter(page.items.into_iter().filter_map(wanted)), "next": page.next })))
 }
 
 #[derive(clap::Args)]

@@ -3,6 +3,7 @@
 use raft_actor_server::options::Peer;
 use serde_json::{Value, json};
 
+use super::entity_backup::MIRROR_WARNING;
 use super::node_client::NodeClient;
 use super::{Failure, Printer, members, shards, tables};
 

@@ -476,7 +476,8 @@ impl From<Refusal> for AdminError {
             | Refusal::Restoring
             | Refusal::QueryFailed
             | Refusal::Panicked
-            | Refusal::NotFound | Refusal::Malformed => Self::Shard(refusal.into()),
+            | Refusal::NotFound
+            | Refusal::Malformed => Self::Shard(refusal.into()),
         }
     }
 }

@@ -15,13 +15,14 @@ use raft_actor::client::DeliveryOptions;
 use raft_actor::collections::{Delivery, Retry, RetryTime};
 use raft_actor::remote;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
+use serde::ser::SerializeTupleStruct;
+use serde::{Deserialize, Serialize, de};
 use tokio::sync::Notify;
 
 use crate::routing::Router;
 use crate::shard::batch::join;
 use crate::shard::jobs::{DueJob, JobOutbox};
-use crate::shard::protocol::{Part, Refusal, ShardCommand, ShardResponse, is_default};
+use crate::shard::protocol::{Part, Refusal, ShardCommand, ShardResponse};
 use crate::shard_part::{ShardPart, for_each_shard};
 use crate::shard_reader::{ShardReader, check_size};
 use crate::types::{EntityId, EntityTypes};
@@ -50,8 +51,48 @@ pub trait JobMessage:
 /// Identifies a job. No other job has it, also after a restore, or in another cluster. As a text, it suits a provider as an idempotency key.
 ///
 /// A job from before the [revision with histories](raft_actor::revision::HISTORIES) has a shorter id, which other clusters may have too.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct JobId(pub(crate) u32, pub(crate) u64, #[serde(default, skip_serializing_if = "is_default")] pub(crate) u64);
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct JobId(pub(crate) u32, pub(crate) u64, pub(crate) u64);
+
+/// In the stored number of the shard, it announces the third part. So a short id also decodes from a format without lengths.
+const HAS_ORIGIN: u32 = 1 << 30;
+
+impl Serialize for JobId {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let (&Self(shard, number, origin), is_long) = (self, self.2 != 0);
+        let mut parts = serializer.serialize_tuple_struct("JobId", 2 + usize::from(is_long))?;
+        parts.serialize_field(&if is_long { shard | HAS_ORIGIN } else { shard })?;
+        parts.serialize_field(&number)?;
+        if is_long {
+            parts.serialize_field(&origin)?;
+        }
+        parts.end()
+    }
+}
+
+impl<'de> Deserialize<'de> for JobId {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_tuple_struct("JobId", 3, JobIdVisitor)
+    }
+}
+
+struct JobIdVisitor;
+
+impl<'de> de::Visitor<'de> for JobIdVisitor {
+    type Value = JobId;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the numbers of a job's id")
+    }
+
+    fn visit_seq<A: de::SeqAccess<'de>>(self, mut parts: A) -> Result<JobId, A::Error> {
+        let missing = |at| <A::Error as de::Error>::invalid_length(at, &self);
+        let shard: u32 = parts.next_element()?.ok_or_else(|| missing(0))?;
+        let number = parts.next_element()?.ok_or_else(|| missing(1))?;
+        let origin = if shard & HAS_ORIGIN == 0 { 0 } else { parts.next_element()?.ok_or_else(|| missing(2))? };
+        Ok(JobId(shard & !HAS_ORIGIN, number, origin))
+    }
+}
 
 impl JobId {
     pub(crate) fn parse(text: &str) -> Option<Self> {

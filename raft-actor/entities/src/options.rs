@@ -25,6 +25,8 @@ pub struct EntityOptions {
     pub(crate) piece_bytes: usize,
     /// With this many batches of calls in flight, a host counts as busy. The simulator lowers it.
     pub(crate) busy_batches: usize,
+    /// The size at which the jobs of one kind fill a shard. The simulator can lower it.
+    pub(crate) job_bytes_max: u64,
     /// The version of commands of this build, and the names of its jobs. The start of a host sets both.
     pub(crate) version: u32,
     pub(crate) jobs: &'static [&'static str],
@@ -45,6 +47,7 @@ impl EntityOptions {
             awaited_hosts: Hosts::new(),
             takes_spares: false,
             busy_batches: 32,
+            job_bytes_max: crate::shard::jobs::BYTES_MAX,
             version: 0,
             jobs: &[],
             piece_bytes: crate::shard::batch::BYTES_MAX,

@@ -31,6 +31,16 @@ struct Product {
 #[rtype(result = "()")]
 struct Fill;
 
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "usize")]
+struct Count;
+
+impl Update<Count> for Cart {
+    fn update(&mut self, _: Count, _: &mut ApplyContext<'_>) -> usize {
+        self.products.len()
+    }
+}
+
 impl Update<Fill> for Cart {
     fn update(&mut self, _: Fill, ctx: &mut ApplyContext<'_>) {
         self.expiry.set(Fill, Duration::from_secs(86_400), ctx);
@@ -44,7 +54,7 @@ impl Update<Fill> for Product {
     }
 }
 
-replicated_actor!(Cart { commands { fill: Fill } timers { expiry } });
+replicated_actor!(Cart { commands { fill: Fill, count: Count } timers { expiry } });
 replicated_actor!(Product { commands { fill: Fill } });
 entities!(Shop { cart: Cart, product: Product });
 
@@ -69,6 +79,14 @@ async fn entities_are_small_and_snapshots_and_digests_add_little() -> Result<(),
         println!("a {name} takes {bytes} bytes");
         assert!(bytes <= 400);
     }
+    let before = HEAP.current_usage();
+    for first in (0..COUNT).step_by(200) {
+        let count = |key: usize| shop.entity::<Cart>(key.to_string()).once(Some(format!("{key:036}"))).call(Count);
+        try_join_all((first..first + 200).map(count)).await?;
+    }
+    let bytes = HEAP.current_usage().saturating_sub(before) / COUNT;
+    println!("an idempotency key takes {bytes} bytes");
+    assert!(bytes <= 125);
     let (members, before) = (host.admin().host().admins(), HEAP.current_usage());
     HEAP.reset_peak_usage();
     try_join_all(members.iter().map(|member| member.with_timeout(PATIENCE).snapshot())).await?;

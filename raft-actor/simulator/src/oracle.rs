@@ -291,7 +291,7 @@ impl Oracle {
             "n{node} gets revision {revision} at {index}, but others got {known} there or before"
         );
         ensure!(
-            "one_history",
+            "one_history_id",
             Some(node),
             named == history,
             "n{node} gets {history:?} at {index}, but others got {named:?}"

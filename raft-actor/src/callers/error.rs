@@ -163,7 +163,7 @@ pub enum WriteError {
     #[error("an idempotency key is a text of 1 to 255 bytes")]
     #[non_exhaustive]
     BadKey {},
-    /// The idempotency keys of the last day and their responses take 256 MiB. Nothing was applied.
+    /// The idempotency keys fill [their memory](crate::HostBuilder::key_bytes_max). Nothing was applied.
     #[error(
         "the group takes no new idempotency keys until older ones have expired. Nothing was applied: try again later"
     )]

@@ -75,6 +75,7 @@ struct Attempts {
     overdue: Vec<(AttemptId, AbortHandle)>,
     /// The id and the origin of the last messages that have succeeded. Another loop may just have claimed one of them again.
     successes: VecDeque<(u64, u64)>,
+    has_warned_of_short_id: bool,
 }
 
 /// What the loops of one delivery share.
@@ -234,6 +235,11 @@ impl Deliverer {
         let (name, (answer, cancel)) =
             (name.unwrap_or_else(|| format!("{}-{}", self.name, delivery.id)), abortable(attempt));
         attempts.claimed.push(((delivery.id, delivery.attempt), cancel));
+        if delivery.origin == 0 && !std::mem::replace(&mut attempts.has_warned_of_short_id, true) {
+            tracing::warn!(id = %name,
+                "another cluster may have a job with this id. New ids are unique once all members have run without an old build or a \
+                 limit on the version of commands");
+        }
         if failures > 1 && failures.is_power_of_two() {
             tracing::warn!(id = %name, failures,
                 "a job keeps failing. Repair its receiver, let the worker give up on it, or remove it with raftctl jobs drop or \
@@ -244,11 +250,16 @@ impl Deliverer {
 
     /// Gives a message to the worker, and waits for its answer for as long as the claim lasts. Returns what to report.
     async fn deliver(&self, claimed: Claimed, overdue: &mpsc::Sender<Running>) -> Option<FinishedAttempt> {
-        let mut running = self.begin(claimed)?;
-        let Delivery { id, attempt, .. } = running.delivery;
+        let Delivery { id, attempt, .. } = claimed.delivery;
+        // The first report of that success may be lost.
+        let Some(mut running) = self.begin(claimed) else {
+            return Some(FinishedAttempt { id, attempt, retry_ms: None });
+        };
+        // An attempt with renewals can lose its claim without being overdue.
+        let may_have_twin = attempt > 1 || self.options.renews_up_to > self.options.wait_max();
         tokio::select! {
             biased;
-            finished = self.wait_for_answer(&mut running, attempt > 1) => {
+            finished = self.wait_for_answer(&mut running, may_have_twin) => {
                 self.is_worker_silent.store(false, Ordering::Relaxed);
                 return finished;
             }
@@ -303,7 +314,7 @@ impl Deliverer {
             },
             () = self.message_ends(id), if may_have_twin => None,
         };
-        let (Attempts { claimed, overdue, successes }, has_succeeded) =
+        let (Attempts { claimed, overdue, successes, .. }, has_succeeded) =
             (&mut *self.lock_attempts(), answer == Some(Ok(())));
         for list in [claimed, overdue] {
             let over = list.extract_if(.., |(other, _)| other.0 == id && (has_succeeded || other.1 == attempt));

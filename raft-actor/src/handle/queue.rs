@@ -418,7 +418,6 @@ pub(crate) trait TypeErasedQueue: Send + Sync {
     /// Returns whether these bytes are a command that [frees space](StateMachine::frees_space).
     fn frees_space(&self, bytes: &[u8]) -> bool;
 
-    /// Enqueues an encoded command whose answer is not needed.
     /// Enqueues a command at once. The future drops its response.
     fn write_encoded(&self, framed: Bytes, deadline: Time) -> BoxFuture<'static, Result<(), WriteError>>;
     /// Returns for each request whether it is a command of this state machine that is not too large. A command of a

@@ -116,7 +116,13 @@ impl KeyTable {
     /// Returns a client's key without the quotes that the IETF's draft puts around it, or `None` unless it has 1 to 255 bytes of text.
     pub fn unquote(key: &[u8]) -> Option<&str> {
         let key = str::from_utf8(key).ok().filter(|key| key.len() <= 255)?;
-        Some(key.strip_prefix('"').and_then(|key| key.strip_suffix('"')).unwrap_or(key)).filter(|key| !key.is_empty())
+        Some(
+            key.strip_prefix('"')
+                .and_then(|key| key.strip_suffix('"'))
+                .filter(|inner| !inner.is_empty())
+                .unwrap_or(key),
+        )
+        .filter(|key| !key.is_empty())
     }
 
     /// Returns the number of keys.

@@ -227,6 +227,8 @@ impl Sessions {
     fn touch(&mut self, client: &str, stamp: LeaderStamp) -> Option<&ClientSession> {
         let ends_ms = self.time_ms.saturating_add(u64::from(stamp.lifetime_ms));
         let known = self.clients.get_mut(client)?;
+        // A delayed copy of the first command may arrive within the lifetime that was granted to it.
+        let ends_ms = if self.revision >= revision::KEY_SETTINGS { ends_ms.max(known.ends_ms) } else { ends_ms };
         // Most commands arrive within a millisecond of the previous one, so the end of their client's lifetime often
         // stays the same.
         if known.ends_ms != ends_ms {

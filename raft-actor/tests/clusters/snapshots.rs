@@ -164,17 +164,21 @@ async fn snapshots_keep_disk_usage_bounded() {
         tokio::time::timeout(LONG_TIMEOUT, catch_up).await.expect("the snapshots catch up");
         let (bytes, files) = directory_size(&place.path().join("1/wal"));
         assert!(bytes <= 24 << 20, "{bytes} bytes in {files} files after {part} parts");
-        let (bytes, files) = directory_size(&place.path().join("1/snapshots/1"));
-        // Two snapshots, the state record with its successor, and the apply note.
-        assert!(bytes < 4096 && files <= 5, "{bytes} bytes in {files} files");
+        let directory = place.path().join("1/snapshots/1");
+        let (bytes, snapshots) = (directory_size(&directory).0, snapshots_in(&directory).count());
+        assert!(bytes < 4096 && snapshots <= 2, "{bytes} bytes, with {snapshots} snapshots");
     }
     assert!(node.status().snapshot_index > LogIndex::new(5_000));
     cluster.shutdown().await;
 }
 
 fn snapshot_in(directory: &Path) -> std::path::PathBuf {
-    let mut files = directory.read_dir().expect("it is there").map(|file| file.expect("readable").path());
-    files.find(|path| path.extension().is_some_and(|end| end == "snapshot")).expect("there is one")
+    snapshots_in(directory).next().expect("there is one")
+}
+
+fn snapshots_in(directory: &Path) -> impl Iterator<Item = std::path::PathBuf> {
+    let files = directory.read_dir().expect("it is there").map(|file| file.expect("readable").path());
+    files.filter(|path| path.extension().is_some_and(|end| end == "snapshot"))
 }
 
 fn directory_size(directory: &Path) -> (u64, usize) {

@@ -70,7 +70,13 @@ pub(super) fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>>
     clients.history().add_counts(&mut report);
     // The numbers of `only_faults` are those of the first cluster.
     if run.only_faults.is_none() {
-        for more in [run_incident(run, &mut chance, traced)?, run_outside(run, &mut chance, traced)?] {
+        let customers = Customers::default();
+        let mut others =
+            vec![run_incident(run, &mut chance, traced)?, run_outside(run, &mut chance, &customers, traced)?];
+        if run.seed.is_multiple_of(2) {
+            others.push(run_planned(run, &mut chance, customers.of_planned_successor(), traced)?);
+        }
+        for more in others {
             (report.events, report.steps) = (report.events + more.events, report.steps + more.steps);
             (report.lasted, report.hash) = (report.lasted + more.lasted, report.hash ^ more.hash);
             report.situations.add(&more.situations);
@@ -99,7 +105,12 @@ fn run_incident(run: &RunConfig, chance: &mut SimRng, traced: bool) -> Result<Re
 }
 
 /// Runs a third cluster, with jobs, changes and idempotency keys.
-fn run_outside(run: &RunConfig, chance: &mut SimRng, traced: bool) -> Result<Report, Box<Failure>> {
+fn run_outside(
+    run: &RunConfig,
+    chance: &mut SimRng,
+    customers: &Customers,
+    traced: bool,
+) -> Result<Report, Box<Failure>> {
     let options = EntityOptions::new(*chance.pick(&[1, 2])).rebuild_after(Duration::from_secs(3));
     let cluster = SimEntityCluster::<Orders>::of(run.nodes, options)
         .restore_onto(1)
@@ -107,7 +118,7 @@ fn run_outside(run: &RunConfig, chance: &mut SimRng, traced: bool) -> Result<Rep
         .faults(run.faults.clone())
         .fault_duration(run.lasting / 2)
         .work_takes_no_time(run.no_time);
-    let customers = Customers::default();
+    let cluster = if run.seed % 4 == 1 { cluster.key_and_job_bytes_max(600, 60) } else { cluster };
     let cluster = if traced { cluster.traced() } else { cluster };
     // Without another build, the hosts begin with the rules of an earlier revision.
     let outcome = match chance.between(0..=2) {
@@ -120,6 +131,28 @@ fn run_outside(run: &RunConfig, chance: &mut SimRng, traced: bool) -> Result<Rep
     })?;
     report.situations.add(&customers.world().seen_rarely);
     Ok(report)
+}
+
+/// Runs a fourth cluster, whose jobs meet only planned stops and moves.
+fn run_planned(
+    run: &RunConfig,
+    chance: &mut SimRng,
+    customers: Customers,
+    traced: bool,
+) -> Result<Report, Box<Failure>> {
+    let cluster = SimEntityCluster::<Orders>::of(chance.between(3..=4), EntityOptions::new(2))
+        .clients(1)
+        .rolling_restarts()
+        .faults(Faults::of([FaultKind::MembershipChange, FaultKind::LeadershipTransfer]))
+        .fault_duration(Duration::from_secs(8))
+        .work_takes_no_time(run.no_time);
+    // Another cluster draws other random numbers.
+    let outcome = if traced { cluster.traced() } else { cluster }.run(chance.between(0..=u64::MAX / 2), customers);
+    outcome.map_err(|mut failure| {
+        failure.seed = run.seed;
+        failure.violation.what += " (in the cluster with planned stops)";
+        failure
+    })
 }
 
 #[cfg(test)]

@@ -67,7 +67,7 @@ impl Steps<'_> {
             },
             Stage::Loaded { restore, backup, unix_time } if shard == 0 => {
                 let pages = (0..self.router.shard_count(self.timeout).await?).map(|shard| (shard, 0)).collect();
-                Import { restore, backup, pages, has_old_rules: false }.end(self, unix_time).await
+                Import { restore, backup, pages, ..Import::default() }.end(self, unix_time).await
             }
             Stage::Loaded { restore, backup, unix_time } if self.stage(0).await? == (Stage::Restored { backup }) => {
                 self.take(&[shard], restore, &RestoreStep::Finish { backup, unix_time }).await
@@ -88,6 +88,7 @@ pub(super) struct Import {
     pages: BTreeMap<u32, u64>,
     /// Under the old rules, shards make no promises.
     has_old_rules: bool,
+    lacks_job_control: bool,
 }
 
 impl Import {
@@ -107,6 +108,7 @@ impl Import {
         let mut import = Self { backup, ..Self::default() };
         for (shard, (_, summary)) in (0..).zip(summaries) {
             import.has_old_rules |= summary.revision < revision::STABLE_SIZES;
+            import.lacks_job_control |= summary.revision < revision::JOB_CONTROL;
             match summary.stage {
                 Stage::Loaded { .. } if first == done => steps.decide_without_operator(shard).await?,
                 Stage::Unused | Stage::Reserved { .. } | Stage::Restoring { .. } | Stage::Loaded { .. } => {
@@ -133,6 +135,9 @@ impl Import {
 
     pub(super) async fn add_page(&mut self, steps: Steps<'_>, shard: u32, page: Bytes) -> Result<(), AdminError> {
         let Some(number) = self.pages.get_mut(&shard) else { return Ok(()) };
+        if self.lacks_job_control && crate::shard::restore::needs_job_control(&page) {
+            return Err(AdminError::OtherBuild {});
+        }
         for piece in Piece::all_of(&page, BYTES_MAX) {
             steps
                 .command(shard, ShardCommand::Restore(self.restore, RestoreStep::Page { number: *number, piece }))

@@ -46,6 +46,7 @@ pub(super) struct MemberStart {
     pub(super) may_start_threads: bool,
     pub(super) signals: Arc<Signals>,
     pub(super) key_limits: raft_actor::state_machine::KeyLimits,
+    pub(super) job_bytes_max: u64,
 }
 
 /// Resolves to a member's handle.
@@ -71,10 +72,10 @@ pub(super) fn start_shard<T: EntityTypes>(
     host: &RaftHost,
     group: GroupId,
     options: GroupOptions,
-    MemberStart { is_new, may_start_threads, signals, key_limits }: MemberStart,
+    MemberStart { is_new, may_start_threads, signals, key_limits, job_bytes_max }: MemberStart,
 ) -> Starting<'_> {
     Box::pin(async move {
-        let machine = Shard::<T>::new(signals, may_start_threads).with_key_limits(key_limits);
+        let machine = Shard::<T>::new(signals, may_start_threads).with_limits(key_limits, job_bytes_max);
         let raft = if is_new {
             host.create_group(group, machine, options).await
         } else {

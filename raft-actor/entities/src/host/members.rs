@@ -145,6 +145,7 @@ impl LocalMembers {
             may_start_threads,
             signals: Arc::clone(&signals),
             key_limits: self.router.host.key_limits(),
+            job_bytes_max: self.router.options.job_bytes_max,
         };
         let state = (self.start_shard)(&self.host, group, new.unwrap_or_else(group_options), start).await?;
         let raft = state.admin();

@@ -152,6 +152,13 @@ impl Task {
         let failures = self.progress.unfinished_scans.fetch_add(1, Ordering::Relaxed);
         self.router.sleep(Duration::from_secs((2_u64.saturating_pow(failures) - 1).min(SCAN_PAUSE_SECONDS_MAX))).await;
         let (history, position) = present_position(self.reader.clone(), shard).await?;
+        let takes_marks = position > LogIndex::ZERO && status.revision >= revision::GUARDED_ENTITIES;
+        // This comes first, so that no early copy is stored without its mark.
+        if takes_marks && status.version < own_version {
+            self.router
+                .write(shard, ShardCommand::Scanned((*event).into(), Some(status.version)), self.reader.timeout)
+                .await?;
+        }
         let half = MirrorPosition::new(xxhash_rust::xxh3::xxh3_64(self.router.new_session_name().as_bytes()) >> 11, 0);
         let (mut cursor, mut rows, mut entities) = (ScanCursor::of_shard(shard), Rows::FirstEntities, BTreeMap::new());
         loop {
@@ -172,12 +179,8 @@ impl Task {
             Vec::from_iter(entities),
         )
         .await?;
-        let early_at = Some(status.version).filter(|version| *version < own_version);
-        if stored.position > 0
-            && status.revision >= revision::GUARDED_ENTITIES
-            && (status.lacks_scan || early_at.is_some())
-        {
-            self.router.write(shard, ShardCommand::Scanned((*event).into(), early_at), self.reader.timeout).await?;
+        if takes_marks && status.lacks_scan {
+            self.router.write(shard, ShardCommand::Scanned((*event).into(), None), self.reader.timeout).await?;
         }
         self.progress.unfinished_scans.store(0, Ordering::Relaxed);
         Ok(())

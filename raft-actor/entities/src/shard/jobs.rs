@@ -32,7 +32,7 @@ use crate::types::{EntityId, Key};
 /// Number of jobs of one kind from which a shard refuses calls that start another. It is the capacity of an outbox.
 const JOBS_MAX: u64 = 65_536;
 /// The same for the size of their messages, from [`revision::JOB_SIZES`] on.
-const BYTES_MAX: u64 = 256 << 20;
+pub(crate) const BYTES_MAX: u64 = 256 << 20;
 /// Maximum number of failing jobs of one kind in a report.
 const REPORTED_MAX: usize = 10;
 /// A handler can wait for a full kind of jobs as it does for a full queue. The kinds have the numbers from here on, above all shards.
@@ -185,6 +185,14 @@ impl Jobs {
         }
     }
 
+    /// Returns whether a build before [`revision::JOB_CONTROL`] would misread these jobs.
+    pub(super) fn has_origins_or_pauses(&self) -> bool {
+        self.pending.values().any(|job| job.origin != 0)
+            || self.kinds.iter().any(|kind| {
+                kind.outbox.due.status().is_paused || kind.outbox.due.oldest().is_some_and(|(_, at)| !at.is_zero())
+            })
+    }
+
     /// Returns since when a job has been due, in the time of the entities.
     pub(super) fn oldest_due_at(&self) -> Option<Duration> {
         self.kinds.iter().filter_map(|kind| Some(kind.outbox.due.oldest()?.1)).min()
@@ -268,8 +276,8 @@ impl Jobs {
     }
 
     /// Returns the fills that this member would correct as the leader.
-    pub(super) fn better_fills(&self, revision: u32) -> impl Iterator<Item = (usize, u64)> {
-        let fills = self.kinds.iter().map(|kind| kind.bytes / BYTES_MAX).enumerate();
+    pub(super) fn better_fills(&self, revision: u32, bytes_max: u64) -> impl Iterator<Item = (usize, u64)> {
+        let fills = self.kinds.iter().map(move |kind| kind.bytes / bytes_max).enumerate();
         fills.filter(move |(at, fill)| revision >= revision::JOB_SIZES && self.kinds[*at].fill != *fill)
     }
 
@@ -385,6 +393,6 @@ mod tests {
         let mut loaded: Jobs = decode(&saved).expect("it was written");
         loaded.measure();
         assert!(loaded.has_full(Cause::Call) && !loaded.has_full(Cause::Message));
-        assert_eq!((loaded.kinds[0].bytes, loaded.better_fills(4).collect()), (4, vec![(0, 0)]));
+        assert_eq!((loaded.kinds[0].bytes, loaded.better_fills(4, BYTES_MAX).collect()), (4, vec![(0, 0)]));
     }
 }

@@ -17,8 +17,8 @@ pub(super) struct MirrorMarks {
     version_began: LogIndex,
     /// For kinds with events: the positions through this one need a scan.
     incomplete_through: BTreeMap<Key, LogIndex>,
-    /// The kinds that a build with a later version has scanned.
-    scanned_early: BTreeSet<Key>,
+    /// The kinds that a build with a later version has scanned, or may have before shards recorded that.
+    pub(super) scanned_early: BTreeSet<Key>,
     /// The kinds that any mirror has scanned, if that is known since the founding. A position for another kind is another cluster's.
     pub(super) scanned: Option<BTreeSet<Key>>,
 }
@@ -44,13 +44,12 @@ impl MirrorMarks {
             .extend((self.version_began > LogIndex::ZERO).then(|| (kind.into(), self.version_began)));
     }
 
-    /// `early_at`: the version at the scan, if the mirror's build has a later one.
+    /// `early_at`: the version at which a build with a later one begins a scan. `None` if a scan has ended.
     pub(super) fn on_scan(&mut self, kind: Key, early_at: Option<u32>, version: u32) {
-        self.scanned.iter_mut().for_each(|scanned| _ = scanned.insert(kind.clone()));
         match early_at {
             Some(at) if at < version => _ = self.incomplete_through.insert(kind, self.version_began),
             Some(_) => _ = self.scanned_early.insert(kind),
-            None => {}
+            None => self.scanned.iter_mut().for_each(|scanned| _ = scanned.insert(kind.clone())),
         }
     }
 

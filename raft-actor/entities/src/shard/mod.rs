@@ -25,7 +25,7 @@ pub(crate) mod queries;
 pub(crate) mod queues;
 mod released_keys;
 pub(crate) mod report;
-mod restore;
+pub(crate) mod restore;
 pub(crate) mod salvage;
 mod schedule;
 mod senders;
@@ -122,6 +122,8 @@ struct ShardCore {
     changed: ChangedTopics,
     /// The limits that this member writes into the log while it leads.
     own_key_limits: KeyLimits,
+    /// The size by which it measures the jobs of a kind while it leads.
+    job_bytes_max: u64,
 }
 
 /// What a snapshot holds of a shard.
@@ -240,6 +242,7 @@ impl ShardCore {
             signals,
             calls: 0,
             own_key_limits: KeyLimits::default(),
+            job_bytes_max: jobs::BYTES_MAX,
             changed: ChangedTopics::default(),
         }
     }
@@ -287,6 +290,11 @@ impl ShardCore {
                     self.state.query_context().index().get().saturating_add(OLD_JOBS_AHEAD_MAX);
             }
             self.rebuild_schedule();
+        }
+        if before.revision < raft_actor::revision::GUARDED_ENTITIES
+            && (before.version, before.revision) != (now.version, now.revision)
+        {
+            self.state.mirrors.scanned_early.extend(self.state.contents.outside.changes.keys().cloned());
         }
         if before.version != now.version && self.state.stage != Stage::Unused {
             self.state.mirrors.on_new_version(self.state.contents.timeline.index_after(now.index.prev()));

@@ -13,6 +13,14 @@ use super::schedule::Schedule;
 use super::table::{Place, table_number};
 use super::{Contents, ShardCore};
 
+/// Returns whether only builds with [`revision::JOB_CONTROL`] can restore this page. Ask before it is in a log, where members would differ.
+pub(crate) fn needs_job_control(page: &[u8]) -> bool {
+    match remote::decode_answer(page) {
+        Ok(Page::Outside(outside)) => outside.jobs.has_origins_or_pauses(),
+        other => matches!(other, Ok(Page::Keys(_))),
+    }
+}
+
 impl ShardCore {
     pub(super) fn restore(
         &mut self,

@@ -113,8 +113,8 @@ impl<T: EntityTypes> Shard<T> {
         Self(ShardCore::new(types, signals, may_start_threads), PhantomData)
     }
 
-    pub(crate) fn with_key_limits(mut self, limits: KeyLimits) -> Self {
-        self.0.own_key_limits = limits;
+    pub(crate) fn with_limits(mut self, keys: KeyLimits, job_bytes_max: u64) -> Self {
+        (self.0.own_key_limits, self.0.job_bytes_max) = (keys, job_bytes_max);
         self
     }
 

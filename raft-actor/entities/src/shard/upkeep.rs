@@ -69,7 +69,7 @@ impl ShardCore {
                 || self.can_redeliver()
                 || self.better_key_limits(ctx).is_some()
                 || contents.outside.keyed_calls.better_verdict(self.state.key_limits.bytes_max).is_some()
-                || contents.outside.jobs.better_fills(ctx.revision()).next().is_some()
+                || contents.outside.jobs.better_fills(ctx.revision(), self.job_bytes_max).next().is_some()
                 || contents.queues.better_gauges(self.state.layout.queue_bytes_max).next().is_some());
         let copy = self.state.copy.as_ref().map(|copy| copy.expires);
         let [jobs, keys] = [contents.outside.jobs.next_deadline(), contents.outside.keyed_calls.next_deadline()]
@@ -110,7 +110,7 @@ impl ShardCore {
         let gauges = contents.queues.better_gauges(self.state.layout.queue_bytes_max).collect();
         let are_keys_full = contents.outside.keyed_calls.better_verdict(self.state.key_limits.bytes_max);
         let mut entry = Upkeep { after: ctx.index(), initial, redelivery, gauges, are_keys_full, ..Upkeep::default() };
-        entry.job_fills = contents.outside.jobs.better_fills(ctx.revision()).collect();
+        entry.job_fills = contents.outside.jobs.better_fills(ctx.revision(), self.job_bytes_max).collect();
         entry.key_limits = self.better_key_limits(ctx);
         entry.retries = self.next_retry().is_some_and(|at| at <= time);
         let room = MESSAGES_MAX - redelivery.map_or(0, |redelivery| redelivery.readable);

@@ -134,9 +134,12 @@ impl Hosts {
         plan: &RunPlan,
         workload: &Arc<impl EntityWorkload<T>>,
     ) -> Program {
-        let (hosts, workload, RunPlan { options, zones, clients, .. }) =
+        let (hosts, workload, RunPlan { options, zones, clients, key_bytes_max, .. }) =
             (Rc::clone(self), Arc::clone(workload), plan.clone());
         Box::new(move |node, mut builder| {
+            if let Some(bytes) = key_bytes_max {
+                builder = builder.key_bytes_max(bytes);
+            }
             if let Some(zones) = zones {
                 builder = builder.label("zone", (node.get() % zones).to_string());
             }

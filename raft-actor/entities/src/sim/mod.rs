@@ -52,6 +52,8 @@ struct RunPlan {
     fault_duration: Duration,
     restore_onto: Option<u64>,
     salvages: bool,
+    key_bytes_max: Option<u64>,
+    has_rolling_restarts: bool,
     work_takes_no_time: bool,
     traced: bool,
 }
@@ -80,6 +82,8 @@ impl<T: EntityTypes> SimEntityCluster<T> {
             fault_duration: Duration::from_secs(20),
             restore_onto: None,
             salvages: false,
+            key_bytes_max: None,
+            has_rolling_restarts: false,
             work_takes_no_time: false,
             traced: false,
         };
@@ -129,6 +133,18 @@ impl<T: EntityTypes> SimEntityCluster<T> {
     /// [report](SimCaller::salvage).
     pub fn salvage_onto(mut self, hosts: u64) -> Self {
         (self.plan.restore_onto, self.plan.salvages) = (Some(hosts.max(1)), true);
+        self
+    }
+
+    /// Lets this many bytes fill a shard's idempotency keys, and its jobs of one kind, so that calls meet those limits. Default: 256 MiB.
+    pub fn key_and_job_bytes_max(mut self, keys: u64, jobs: u64) -> Self {
+        (self.plan.key_bytes_max, self.plan.options.job_bytes_max) = (Some(keys), jobs.max(1));
+        self
+    }
+
+    /// Lets the operator restart one host after another. Unlike the fault `CleanShutdown`, it waits until the cluster has settled.
+    pub fn rolling_restarts(mut self) -> Self {
+        self.plan.has_rolling_restarts = true;
         self
     }
 

@@ -2,7 +2,7 @@
 //! directory, and repeats its requests until they agree.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use raft_actor::NodeId;
@@ -35,6 +35,8 @@ pub(super) struct Operator {
     slow_link: Option<(NodeId, NodeId)>,
     next_change_at: Duration,
     trial: Option<Trial>,
+    /// The process that a rolling restart has last asked to stop.
+    restarting: Weak<RunningHost>,
 }
 
 /// An upgrade that can still be undone.
@@ -62,6 +64,7 @@ impl Operator {
             slow_link,
             next_change_at,
             trial: None,
+            restarting: Weak::new(),
         }
     }
 
@@ -119,6 +122,22 @@ impl Operator {
             }
             11 | 12 if faults.contains(FaultKind::Delay) => self.slow_down_link(world, host),
             _ => self.upgrade_one(world, faults),
+        }
+    }
+
+    /// Restarts a host of a settled cluster, or makes another change.
+    pub(super) fn roll(&mut self, world: &mut World, plan: &RunPlan) {
+        if self.restarting.strong_count() > 0 {
+            self.next_change_at = world.now() + REQUEST_TIMEOUT;
+        } else if world.now() < self.next_change_at || self.hosts.between(0..=2) == 0 {
+            self.disturb(world, plan);
+        } else if let Some(host) = self.hosts.pick(self.ready.clone())
+            && let Some(running) = self.hosts.get(host)
+            && world.shut_down(host)
+        {
+            world.note(host, "is restarted as planned");
+            world.situations_mut().entity_host_restarted += 1;
+            (self.restarting, self.next_change_at) = (Rc::downgrade(&running), world.now() + 2 * REQUEST_TIMEOUT);
         }
     }
 

@@ -101,7 +101,11 @@ impl<'a> Run<'a> {
         let (mut best, mut taking) = (None::<Backup>, oneshot::channel().1);
         let takes_backups = self.plan.restore_onto.is_some() && !self.plan.salvages;
         while self.world.now() < self.plan.fault_duration {
-            self.operator.disturb(self.world, self.plan);
+            if !self.plan.has_rolling_restarts {
+                self.operator.disturb(self.world, self.plan);
+            } else if self.check_settled().is_ok() {
+                self.operator.roll(self.world, self.plan);
+            }
             self.tick()?;
             self.views.follow(self.world, &self.hosts, self.placement.voters.keys().copied())?;
             self.hosts.serving.replace(self.operator.ready.clone());

@@ -234,6 +234,12 @@ situations! {
     entity_key_repeated,
     /// A consumer of changes has rebuilt its copy by a scan.
     entity_consumer_rebuilt,
+    /// A host of entities has stopped in a rolling restart.
+    entity_host_restarted,
+    /// A full table has refused an idempotency key.
+    entity_key_refused,
+    /// A shard with too many jobs has refused a call.
+    entity_job_refused,
     /// A shard of entities got other voters.
     entity_shard_moved,
     /// A call to an entity was refused because too many messages waited.

@@ -55,7 +55,7 @@ fn ended_claim_is_a_failed_attempt_with_its_delay() {
     let claims: Vec<u64> = (0..1_000).filter(|now| step(&mut outbox, None, *now).is_some()).collect();
     assert_eq!(claims, [0, 150, 350, 650]);
     assert_eq!((outbox.status().failing, outbox.status().oldest_failing), (1, Some(1)));
-    assert_eq!(outbox.failing().collect::<Vec<_>>(), [Delivery { id: 1, attempt: 4, message: &1 }]);
+    assert_eq!(Vec::from_iter(outbox.failing().map(|it| (it.id, it.attempt, it.message))), [(1, 4, &1)]);
 }
 
 #[test]
@@ -104,9 +104,10 @@ fn dropped_message_is_returned_and_counted() {
     step(&mut outbox, None, 0);
     assert_eq!(step(&mut outbox, Some((1, 1, Some(0))), 0), Some((2, 1)));
     outbox.release_due(&at(1));
-    let mut drop_first = || outbox.step_by_rules(OutboxStep::drop_message(1), true, &at(1));
-    assert_eq!([drop_first(), drop_first()], [Some(Delivery { id: 1, attempt: 1, message: 1 }), None]);
-    let status = OutboxStatus { pushed: 2, pending: 1, ready: 0, failing: 0, oldest_failing: None, dropped: 1 };
+    let mut drop_first =
+        || outbox.step_by_rules(OutboxStep::drop_message(1), true, &at(1)).map(|it| (it.id, it.attempt, it.message));
+    assert_eq!([drop_first(), drop_first()], [Some((1, 1, 1)), None]);
+    let status = OutboxStatus { pushed: 2, pending: 1, dropped: 1, ..OutboxStatus::default() };
     assert_eq!(outbox.status(), status);
 }
 

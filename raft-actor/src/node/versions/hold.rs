@@ -12,19 +12,22 @@ use crate::envelope::Carried;
 use crate::node::context::PartContext;
 
 const CHECK_EVERY: Duration = Duration::from_millis(100);
+/// A hold warns after this many checks, and again after as many.
+const WARN_EVERY: u64 = 600;
 
 #[derive(Debug)]
 pub(super) struct VersionHold {
     /// The hold lasts while this has an owner.
     holders: Weak<()>,
     pub(super) check_at: Time,
+    checks: u64,
     /// The last leader that has asked for this member's version, and the id of its question.
     question: Option<(NodeId, u64)>,
 }
 
 impl VersionHold {
     pub(super) fn new(holders: Weak<()>) -> Box<Self> {
-        Box::new(Self { holders, check_at: Time::ZERO, question: None })
+        Box::new(Self { holders, check_at: Time::ZERO, checks: 0, question: None })
     }
 }
 
@@ -46,11 +49,15 @@ impl CommandVersions {
         if let Some(hold) = self.hold.take_if(|hold| hold.holders.strong_count() == 0 && !cx.condition.is_shutting_down)
         {
             hold.question.into_iter().for_each(|(leader, id)| self.on_question(cx, leader, id));
-        } else if let Some(hold) = self.hold.as_mut().filter(|hold| hold.check_at <= cx.now)
-            && std::mem::replace(&mut hold.check_at, cx.now.after(CHECK_EVERY)) == Time::ZERO
-        {
-            tracing::info!(node = %cx.node(), group = %cx.group(),
-                "this host offers version {} of the commands when all its groups have checked their replays", self.own.commands);
+        } else if let Some(hold) = self.hold.as_mut().filter(|hold| hold.check_at <= cx.now) {
+            (hold.check_at, hold.checks) = (cx.now.after(CHECK_EVERY), hold.checks + 1);
+            if hold.checks == 1 {
+                tracing::info!(node = %cx.node(), group = %cx.group(),
+                    "this host offers version {} of the commands when all its groups have checked their replays", self.own.commands);
+            } else if hold.checks.is_multiple_of(WARN_EVERY) {
+                tracing::warn!(node = %cx.node(), group = %cx.group(),
+                    "this host holds the upgrade back, because one of its groups has not finished its replay. See raftctl groups");
+            }
         }
     }
 }

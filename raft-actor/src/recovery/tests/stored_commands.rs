@@ -91,10 +91,9 @@ fn every_window_size_gives_the_present_entries_of_one_group() {
 
 #[test]
 fn sessions_and_keys_are_shown_and_entries_of_the_library_are_not() {
-    let (mut in_session, mut with_key) = (Vec::new(), Vec::new());
+    let (mut in_session, mut with_key) = (Vec::new(), keyed::header((5_u128.to_le_bytes(), None), 0));
     let header = SessionHeader { client: "till", sequence: 7, acknowledged: 0, may_open: true };
     command::begin_in_session(&header, &mut in_session).expect("a valid header");
-    keyed::write_header(5_u128.to_le_bytes(), 0, &mut with_key);
     command::note_commit_lag(&mut with_key, 2);
     let framed = [command::check_entry(), [in_session, vec![1]].concat(), [with_key, vec![2]].concat(), vec![0, 0x92]];
     let mut node = Running::new();

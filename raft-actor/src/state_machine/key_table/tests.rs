@@ -53,5 +53,5 @@ fn export_keeps_its_format_and_mutations_never_panic() {
 #[test]
 fn quotes_around_a_key_do_not_count() {
     let keys = ["a", "\"a\"", "\"a", "\"", "\"\"", ""].map(|key| KeyTable::unquote(key.as_bytes()));
-    assert_eq!(keys, [Some("a"), Some("a"), Some("\"a"), Some("\""), None, None]);
+    assert_eq!(keys, [Some("a"), Some("a"), Some("\"a"), Some("\""), Some("\"\""), None]);
 }

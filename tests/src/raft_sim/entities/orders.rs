@@ -80,6 +80,10 @@ pub(super) enum Event {
     Finished(JobId, JobName),
 }
 
+/// An event that comes with the new build: the last call of an order, or `None` after its deletion.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Latest(pub(super) Option<usize>);
+
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "Option<usize>")]
 pub(super) struct LastCall;
@@ -116,9 +120,11 @@ pub(super) trait Build: EntityTypes {
     type Even: JobMessage<Types = Self, Result = JobName> + Deref<Target = Work<0>>;
     type Odd: JobMessage<Types = Self, Result = JobName> + Deref<Target = Work<1>>;
     type Event: ChangeEvent<Types = Self> + Deref<Target = Event>;
+    type Latest: ChangeEvent<Types = Self> + Deref<Target = Latest>;
 
     /// Returns an event that gives a copy the state of this order.
     fn to_event(order: Self::Order) -> Self::Event;
+    fn to_latest(order: Self::Order) -> Self::Latest;
 }
 
 macro_rules! build {
@@ -132,6 +138,9 @@ macro_rules! build {
                 };
                 let jobs = (0..jobs).map(start).collect();
                 ctx.publish(Written::<$build, _>::new(Event::Acted { id, jobs, deletes }));
+                if ctx.version() > 0 {
+                    ctx.publish(Written::<$build, _>::new(Latest((!deletes).then_some(id))));
+                }
                 self.value = Some(id);
                 if deletes {
                     ctx.delete();
@@ -158,7 +167,7 @@ macro_rules! build {
         });
         entities!(pub(super) $build { order: Order<$build> }
             jobs { even: Written<$build, Work<0>>, odd: Written<$build, Work<1>> }
-            changes { event: Written<$build, Event> });
+            changes { event: Written<$build, Event>, latest: Written<$build, Latest> });
 
         impl Build for $build {
             const VERSION: u32 = $version;
@@ -166,6 +175,11 @@ macro_rules! build {
             type Even = Written<Self, Work<0>>;
             type Odd = Written<Self, Work<1>>;
             type Event = Written<Self, Event>;
+            type Latest = Written<Self, Latest>;
+
+            fn to_latest(order: Self::Order) -> Self::Latest {
+                Written::new(Latest(*order))
+            }
 
             fn to_event(order: Self::Order) -> Self::Event {
                 Written::new(Event::Acted { id: order.unwrap_or(0), jobs: Vec::new(), deletes: order.is_none() })

@@ -10,11 +10,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::TryStreamExt;
-use futures_util::future::{join, join3, ready, select};
+use futures_util::future::{join3, join4, ready, select};
 use raft_actor_entities::prelude::*;
 use raft_actor_entities::sim::{CheckResult, EntityWorkload, SimCaller};
-use raft_actor_entities::{Job, JobId, JobMessage, ShardRef};
+use raft_actor_entities::{Job, JobId, JobMessage, MirrorPosition, ShardRef};
 use raft_simulator::{RareSituationCounts, Violation};
+use tokio::sync::Notify;
 
 use super::clients::PATIENCE;
 use super::history::require;
@@ -61,8 +62,14 @@ pub(super) struct World {
     calls: Vec<Call>,
     /// The name of each job that has run, and its place in the order of first attempts.
     jobs: BTreeMap<JobId, (JobName, usize)>,
+    /// The jobs of another cluster with the same provider.
+    foreign_jobs: BTreeSet<JobId>,
     copies: BTreeMap<u32, ShardCopy>,
     mirrors: BTreeMap<u32, ShardCopy>,
+    /// What the mirror of the new build has stored.
+    late_mirrors: BTreeMap<u32, (MirrorPosition, BTreeMap<String, usize>)>,
+    /// Whether the cluster has only planned stops and moves.
+    is_planned: bool,
     violation: Option<Violation>,
     pub(super) seen_rarely: RareSituationCounts,
 }
@@ -106,6 +113,12 @@ impl Customers {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Returns the customers of a cluster without failures, whose provider has already got the jobs of this one.
+    pub(super) fn of_planned_successor(&self) -> Self {
+        let foreign_jobs = self.world().jobs.keys().copied().collect();
+        Self(Arc::new(Mutex::new(World { is_planned: true, foreign_jobs, ..World::default() })))
+    }
+
     fn new_call<B: Build>(&self, caller: &SimCaller<B>, has_key: bool) -> usize {
         let calls = &mut self.world().calls;
         let order = random_order(caller);
@@ -129,6 +142,10 @@ impl Customers {
             Ok(result) => result,
             Err(error) => {
                 self.world().calls[id].may_be_applied = key.is_some() || error.maybe_applied();
+                self.world().seen_rarely.entity_key_refused +=
+                    u64::from(matches!(error, EntityError::TooManyKeys { .. }));
+                self.world().seen_rarely.entity_job_refused +=
+                    u64::from(matches!(error, EntityError::TooManyJobs { .. }));
                 let is_explained = error.is_temporary() || matches!(error, EntityError::HostStopped { .. });
                 return Ok(require(is_explained, "a_fault_explains_each_error", format_args!("{error}"))?);
             }
@@ -168,26 +185,48 @@ impl Customers {
         Ok(())
     }
 
-    /// Runs the jobs of a kind. Some attempts fail, and some never end.
+    /// Runs the jobs of a kind. Some attempts fail, and some never end. In a planned cluster, each succeeds after some `ticks`.
     fn work<B: Build, M: JobMessage<Types = B, Result = JobName>>(
         &self,
         caller: &SimCaller<B>,
         name_of: fn(&M) -> JobName,
+        ticks: Arc<Notify>,
     ) -> impl Future {
         let (customers, options) =
             (self.clone(), DeliveryOptions::default().concurrency(2).claim_for(CLAIM).retry_delays(PAUSE, CLAIM));
+        let is_planned = self.world().is_planned;
+        let options =
+            if is_planned { options.claim_for(6 * CLAIM).renew_up_to(PATIENCE).host_concurrency(3) } else { options };
         caller.work(options, move |job: Job<M>| {
             let (name, mut world) = (name_of(&job.message), customers.world());
             let place = world.jobs.len();
-            let (first, _) = *world.jobs.entry(job.id).or_insert((name, place));
+            let (first, first_place) = *world.jobs.entry(job.id).or_insert((name, place));
             let unique = require(
                 first == name,
                 "job_ids_never_repeat",
                 format_args!("{first:?} and {name:?} are both {}", job.id),
             );
-            world.violation = world.violation.take().or(unique.err());
+            let own = require(
+                !world.foreign_jobs.contains(&job.id),
+                "job_ids_never_repeat",
+                format_args!("two clusters have {}", job.id),
+            );
+            let once = require(
+                !is_planned || first_place == place,
+                "planned_stop_repeats_no_job",
+                format_args!("{} runs again", job.id),
+            );
+            world.violation = world.violation.take().or(unique.and(own).and(once).err());
+            let ticks = Arc::clone(&ticks);
             world.seen_rarely.entity_job_repeated += u64::from(job.attempt > 1);
             async move {
+                if is_planned {
+                    // The long jobs outlast a claim, but not the grace period.
+                    for _ in 0..if place % 32 == 9 { 35 } else { place % 4 } {
+                        ticks.notified().await;
+                    }
+                    return Ok(name);
+                }
                 match (name.0 + name.1 + 3 * job.attempt as usize) % 11 {
                     0 | 1 => Err(Retry),
                     2 => std::future::pending().await,
@@ -241,6 +280,30 @@ impl Customers {
             update.events.into_iter().for_each(|(order, event)| copy.add(order, &event));
             ready(Ok(()))
         })
+    }
+
+    /// Keeps a third copy in parts, from the events that only the new build publishes.
+    async fn late_mirror<B: Build>(&self, caller: &SimCaller<B>) {
+        if B::VERSION == 0 {
+            return;
+        }
+        let (reader, writer) = (self.clone(), self.clone());
+        let position = move |shard| ready(Ok(reader.world().late_mirrors.entry(shard).or_default().0));
+        let mirror = caller.mirror_in_parts(2, B::to_latest, position, move |update| {
+            let mut world = writer.world();
+            let (position, rows) = world.late_mirrors.entry(update.shard).or_default();
+            if *position != MirrorPosition::new(update.old_history, update.old_position) {
+                return ready(Err("another task is further".into()));
+            }
+            *position = MirrorPosition::new(update.new_history, update.new_position);
+            rows.retain(|_, _| !update.replaces_all);
+            for (order, latest) in update.events {
+                rows.remove(&order);
+                rows.extend(latest.0.map(|call| (order, call)));
+            }
+            ready(Ok(()))
+        });
+        drop(mirror.await);
     }
 
     /// Checks the events of all shards against the calls and the jobs.
@@ -311,10 +374,24 @@ impl<B: Build> EntityWorkload<B> for Customers {
     }
 
     async fn background(&self, caller: &SimCaller<B>) -> CheckResult {
-        let workers = join(self.work(caller, |work: &B::Even| work.0), self.work(caller, |work: &B::Odd| work.0));
+        let ticks = Arc::new(Notify::new());
+        let clock = async {
+            while self.world().is_planned {
+                caller.sleep(PAUSE).await;
+                ticks.notify_waiters();
+            }
+        };
+        let even = self.work(caller, |work: &B::Even| work.0, Arc::clone(&ticks));
+        let workers = join3(clock, even, self.work(caller, |work: &B::Odd| work.0, Arc::clone(&ticks)));
         let customers = self.clone();
         drop(
-            join3(workers, self.mirror(caller), caller.at_leaders(move |shard| customers.clone().consume(shard))).await,
+            join4(
+                workers,
+                self.mirror(caller),
+                self.late_mirror(caller),
+                caller.at_leaders(move |shard| customers.clone().consume(shard)),
+            )
+            .await,
         );
         Ok(())
     }
@@ -360,7 +437,9 @@ impl<B: Build> EntityWorkload<B> for Customers {
             if shard.number() == 1 && caller.restored_from().is_some() {
                 self.world().mirrors.remove(&1);
             }
-            while self.world().mirrors.get(&shard.number()).is_none_or(|mirror| mirror.last_calls != orders) {
+            while self.world().mirrors.get(&shard.number()).is_none_or(|mirror| mirror.last_calls != orders)
+                || self.world().late_mirrors.get(&shard.number()).is_none_or(|(_, rows)| *rows != orders)
+            {
                 require(
                     caller.now() < deadline,
                     "mirror_misses_nothing",
