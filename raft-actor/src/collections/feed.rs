@@ -216,7 +216,7 @@ impl<E: Clone + Serialize> Feed<E> {
     /// Like [`push`](Self::push), with a size that you compute. Like all that `apply` does, it must be the same in every build.
     pub fn push_sized(&mut self, event: E, bytes: u64, ctx: &ApplyContext<'_>) {
         // Positions need a history, so the group should rise to that revision.
-        ctx.uses_revision(revision::HISTORIES);
+        ctx.uses_history();
         self.forget_due(ctx);
         if let Some(aging) = self.aging.as_mut().filter(|_| self.events.is_empty()) {
             aging.young_since_ms = millis(ctx.time());

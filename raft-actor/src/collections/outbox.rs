@@ -80,7 +80,7 @@ fn is_default<V: Default + PartialEq>(value: &V) -> bool {
 /// Returns the lowest id for a message of this command, and its stamp.
 fn begin_message(ctx: &ApplyContext<'_>) -> (u64, Stamp) {
     // Asking also lets the leader raise the revision, so that the first claim already follows the new rules.
-    let origin = if ctx.uses_revision(revision::HISTORIES) { ctx.origin() } else { 0 };
+    let origin = if ctx.uses_history() { ctx.origin() } else { 0 };
     let lowest_id = if ctx.uses_revision(revision::TIMERS_AND_OUTBOXES) {
         ctx.index().max(first_index_of(ctx.term()))
     } else {
@@ -212,7 +212,8 @@ impl<M: Clone> Outbox<M> {
             Some(FinishedAttempt { id, attempt, retry_ms: Some(claim_ms) })
                 if step.renews && ctx.uses_revision(revision::JOB_CONTROL) =>
             {
-                if self.retries.is_claimed(id) && self.messages.get(&id)?.1 == attempt {
+                let has_claim = self.retries.is_claimed(id) && self.messages.get(&id)?.1 == attempt;
+                if has_claim {
                     self.delayed.set(id, Duration::from_millis(claim_ms), ctx);
                 }
             }

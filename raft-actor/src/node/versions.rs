@@ -61,6 +61,7 @@ pub(super) struct CommandVersions {
     own: Versions,
     /// The revision that the state machine needs, as far as this node knows.
     needed_revision: u32,
+    wants_history: bool,
     founding: Founding,
     /// What the group uses that this one follows, if it follows one.
     followed: Option<Versions>,
@@ -115,6 +116,7 @@ impl CommandVersions {
             own,
             in_use,
             needed_revision: 0,
+            wants_history: false,
             founding: Founding::Over,
             followed: None,
             hold: None,
@@ -151,9 +153,13 @@ impl CommandVersions {
         self.wanted().exceeds(self.in_use.highest(self.appended))
     }
 
+    fn asked_revision(&self) -> u32 {
+        self.needed_revision.max(if self.wants_history { revision::HISTORIES } else { 0 })
+    }
+
     /// Returns what the group would use if this node were its only member.
     fn wanted(&self) -> Versions {
-        let revision = if self.founding == Founding::Over { self.needed_revision } else { revision::NEWEST };
+        let revision = if self.founding == Founding::Over { self.asked_revision() } else { revision::NEWEST };
         self.followed.unwrap_or(Versions { revision, ..self.own }).lowest(self.own)
     }
 
@@ -206,7 +212,7 @@ impl CommandVersions {
 
     /// Logs once for each leadership that a member keeps the group at an earlier revision than it needs.
     fn report_held_revision(&mut self) {
-        let needed = self.needed_revision;
+        let needed = self.asked_revision();
         if self.followed.is_some() || self.has_reported_hold || self.in_use.revision >= needed {
             return;
         }
@@ -345,6 +351,9 @@ impl CommandVersions {
             self.applied(applied.version);
             status.set_versions(self.in_use);
         }
+        if applied.wants_history && !self.wants_history {
+            (self.wants_history, self.must_check) = (true, true);
+        }
         if applied.wanted_revision > self.needed_revision {
             (self.needed_revision, self.must_check) = (applied.wanted_revision, true);
         }
@@ -352,11 +361,11 @@ impl CommandVersions {
 
     /// Returns whether these entries end a part of the log that a build with other types may apply in another way.
     ///
-    /// A state that needs no revision has no such part. Only a late founder raises its revision, and a snapshot would then wipe the fields
-    /// that serde skips at the next start.
+    /// A state that has not asked for stable sizes has no such part. A late founder or a history raises its revision all the same, and a
+    /// snapshot would then wipe the fields that serde skips at the next start.
     pub(super) fn ends_rules_by_bytes(&self, applied: &Applied) -> bool {
         applied.had_commands_at_raise
-            && (self.followed.is_some() || self.needed_revision.max(applied.wanted_revision) > 0)
+            && (self.followed.is_some() || self.needed_revision.max(applied.wanted_revision) >= revision::STABLE_SIZES)
             && self.in_use.revision < revision::STABLE_SIZES
             && applied.version.revision >= revision::STABLE_SIZES
     }

@@ -60,6 +60,8 @@ pub(crate) struct Applied {
     pub(crate) version: Versions,
     /// The latest revision that a collection or the sessions have asked for.
     pub(crate) wanted_revision: u32,
+    /// Whether an outbox or a feed has asked for a history.
+    pub(crate) wants_history: bool,
     /// Whether a command came before an entry with a version.
     pub(crate) had_commands_at_raise: bool,
     /// Whether a [preamble](super::PreambleOutcome::ends_replay) among these entries asks for a snapshot.

@@ -8,7 +8,7 @@
 
 use std::any::Any;
 use std::io;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use raft_actor_core::{LogIndex, LogPosition, Term};
@@ -395,6 +395,7 @@ pub struct ApplyContext<'a> {
     revision: u32,
     /// The latest revision that a collection has asked for in vain. It is atomic so that the type is `Sync`.
     wanted_revision: AtomicU32,
+    wants_history: AtomicBool,
     failed: Option<io::Error>,
     extension: Option<Box<dyn Any + Send + Sync>>,
     /// Only the framework's own contexts have it.
@@ -414,6 +415,7 @@ impl ApplyContext<'_> {
             version,
             revision: crate::revision::NEWEST,
             wanted_revision: AtomicU32::new(0),
+            wants_history: AtomicBool::new(false),
             failed: None,
             extension: None,
             variants: None,
@@ -522,6 +524,13 @@ impl ApplyContext<'_> {
             self.wanted_revision.fetch_max(revision, Ordering::Relaxed);
         }
         self.revision >= revision
+    }
+
+    /// Like [`uses_revision`](Self::uses_revision) for a history. It is apart, because it says nothing about the revisions before.
+    pub(crate) fn uses_history(&self) -> bool {
+        let has_history = self.revision >= crate::revision::HISTORIES;
+        self.wants_history.store(!has_history, Ordering::Relaxed);
+        has_history
     }
 
     /// Returns a result together with the index and the time of this command. A command that a session repeats gets the

@@ -55,6 +55,7 @@ pub(super) struct MachineRunner<S: StateMachine> {
     version: Versions,
     /// See [`Applied::wanted_revision`].
     wanted_revision: u32,
+    wants_history: bool,
     /// See [`Applied::had_commands_at_raise`].
     had_commands_at_raise: bool,
     ends_replay: bool,
@@ -126,6 +127,7 @@ impl<S: StateMachine> MachineRunner<S> {
                 ProbeDecoder::of(machine.command_decoder()),
             ),
             wanted_revision: 0,
+            wants_history: false,
             had_commands_at_raise: false,
             ends_replay: false,
             undecodable: None,
@@ -311,6 +313,7 @@ impl<S: StateMachine> MachineRunner<S> {
         let response = self.machine.apply(&mut ctx, command);
         drop(span);
         self.wanted_revision = self.wanted_revision.max(*ctx.wanted_revision.get_mut());
+        self.wants_history |= *ctx.wants_history.get_mut();
         match ctx.failed {
             None => Ok(response),
             Some(source) => Err(HaltReason::of_apply(position.index, source)),
@@ -379,6 +382,7 @@ impl<S: StateMachine> MachineRunner<S> {
             time_ms: self.time_ms,
             version: self.version,
             wanted_revision: self.wanted_revision,
+            wants_history: self.wants_history,
             had_commands_at_raise: self.had_commands_at_raise,
             ends_replay: std::mem::take(&mut self.ends_replay),
             is_unchecked: self.is_unchecked,

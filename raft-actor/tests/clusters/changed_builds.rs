@@ -152,6 +152,16 @@ impl Content for Feed<u8> {
     }
 }
 
+impl Content for Outbox<u8> {
+    fn change(&mut self, ctx: &ApplyContext<'_>) {
+        self.push(1, ctx).expect("it has room");
+    }
+}
+
+impl Content for u8 {
+    fn change(&mut self, _: &ApplyContext<'_>) {}
+}
+
 impl<T: Content> StateMachine for ByHand<T> {
     type Command = ();
     type Response = u32;
@@ -184,14 +194,20 @@ async fn start_existing<S: StateMachine + Clone>(machine: S) -> RaftHandle<S> {
 }
 
 #[test]
-fn existing_group_rises_to_revision_1_only_with_timers() {
+fn existing_group_rises_as_far_as_it_needs_and_keeps_its_log() {
     in_virtual_time(async {
         let with_timers = start_existing(ByHand(Timers::default())).await;
         assert_eq!(with_timers.write(()).await.unwrap(), 1);
-        let without = start_existing(ByHand(Feed::default())).await;
-        for _ in 0..3 {
-            assert_eq!(without.write(()).await.unwrap(), 0);
+        let (without, with_feed) = (start_existing(ByHand(0_u8)).await, start_existing(ByHand(Feed::default())).await);
+        let with_outbox = start_existing(ByHand(Outbox::<u8>::default())).await;
+        for revisions in [[0, 0, 1], [0, 5, 5], [0, 5, 5]] {
+            assert_eq!(
+                [without.write(()).await, with_feed.write(()).await, with_outbox.write(()).await].map(Result::unwrap),
+                revisions
+            );
+            sleep(Duration::from_secs(5)).await;
         }
+        assert_eq!([with_feed.status(), with_outbox.status()].map(|status| status.snapshot_index.get()), [0, 0]);
     });
 }
 

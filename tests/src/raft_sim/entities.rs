@@ -118,7 +118,7 @@ fn run_outside(
         .faults(run.faults.clone())
         .fault_duration(run.lasting / 2)
         .work_takes_no_time(run.no_time);
-    let cluster = if run.seed % 4 == 1 { cluster.key_and_job_bytes_max(600, 60) } else { cluster };
+    let cluster = if run.seed % 4 == 1 { cluster.key_and_job_bytes_max(600, 16) } else { cluster };
     let cluster = if traced { cluster.traced() } else { cluster };
     // Without another build, the hosts begin with the rules of an earlier revision.
     let outcome = match chance.between(0..=2) {

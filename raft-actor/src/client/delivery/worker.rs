@@ -11,9 +11,11 @@ use crate::collections::{Delivery, Retry};
 /// It is `None` if an actor has stopped.
 pub(super) type Attempt = BoxFuture<'static, Option<Result<(), Retry>>>;
 
+type Work<M> = dyn Fn(Delivery<M>) -> BoxFuture<'static, Result<(), Retry>> + Send + Sync;
+
 pub(crate) enum Worker<M: Send> {
     Actor(Recipient<Delivery<M>>),
-    Function(Arc<dyn Fn(Delivery<M>) -> BoxFuture<'static, Result<(), Retry>> + Send + Sync>),
+    Function(Arc<Work<M>>),
 }
 
 impl<M: Send + 'static> Worker<M> {

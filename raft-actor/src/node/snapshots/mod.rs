@@ -424,6 +424,7 @@ impl Snapshots {
             time_ms,
             version,
             wanted_revision: 0,
+            wants_history: false,
             had_commands_at_raise: false,
             ends_replay: false,
             is_unchecked: false,

@@ -117,17 +117,16 @@ fn session_that_expires_unnoticed_fails_one_write() {
 #[test]
 fn retry_after_the_lifetime_is_not_applied_again() {
     with_each_client(|cluster| {
-        // A remote client does not know a shortened lifetime at its first command; see docs/guide/CLIENTS.md.
-        if cluster.kind == Kind::Remote {
-            cluster.write(Told::Applied)?;
-        }
         let write = cluster.begin_uncommitted_write()?;
         cluster.lose_client_messages()?;
         cluster.world.pause(cluster.caller);
         cluster.world.run_for(LIFETIME + ms(2_000))?;
         cluster.world.resume(cluster.caller);
-        // A shard remembers its sessions for longer than any call may take.
-        cluster.require(write, if cluster.kind == Kind::Entity { Told::Applied } else { Told::MaybeApplied })
+        // A shard remembers its sessions for longer than any call may take, and a remote client gets the lifetime that it asks for.
+        cluster.require(
+            write,
+            if matches!(cluster.kind, Kind::Entity | Kind::Remote) { Told::Applied } else { Told::MaybeApplied },
+        )
     });
 }
 
