@@ -22,6 +22,7 @@ mod no_caller_hangs;
 mod on_disk_contract;
 mod outbox_workers;
 mod rejoin;
+mod released;
 mod replicated_actors;
 mod restart;
 mod revisions;

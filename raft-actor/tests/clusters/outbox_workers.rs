@@ -4,17 +4,20 @@ use std::cell::RefCell;
 use std::future::pending;
 use std::panic::resume_unwind;
 use std::rc::Rc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use actix::prelude::*;
-use futures_util::future::try_join_all;
-use raft_actor::Role;
+use futures_util::future::{BoxFuture, try_join_all};
+use raft_actor::client::RequestError;
 use raft_actor::clock::Clock;
 use raft_actor::collections::OutboxStatus;
 use raft_actor::handle::OutboxError;
 use raft_actor::prelude::*;
+use raft_actor::remote::{LastSeenAnswer, ObservedAnswer};
 use raft_actor::transport::LocalNetwork;
+use raft_actor::{Bytes, ReadError, Role, StateMachine, WriteError};
 use serde::{Deserialize, Serialize};
 
 use crate::support::{gauge, host_on_this_thread, in_virtual_time};
@@ -214,7 +217,7 @@ fn attempts_that_hang_use_bounded_memory() {
 
 /// Starts a worker. The channel gets the number of each attempt that it begins.
 fn spawn_worker<F: Future<Output = Result<(), Retry>> + Send + 'static>(
-    raft: &RaftHandle<Jobs>,
+    raft: &impl RaftClient<Jobs>,
     options: DeliveryOptions,
     work: impl Fn(Delivery<Job>) -> F + Send + Sync + 'static,
 ) -> mpsc::Receiver<u32> {
@@ -342,6 +345,69 @@ fn late_success_ends_the_attempt_of_another_worker() {
         });
         assert_eq!((attempts_after(SLOW / 2, &hanging).await, Arc::strong_count(&alive) - 1), (vec![2], 1));
         assert_eq!((attempts_after(SLOW, &hanging).await, Arc::strong_count(&alive) - 1), (vec![], 0));
+    });
+}
+
+/// The first attempt loses its claim in a partition, long before it is overdue.
+#[test]
+fn success_of_another_worker_ends_a_renewed_attempt() {
+    in_virtual_time(async {
+        let (network, alive) = (LocalNetwork::default(), Arc::new(()));
+        let starts = [1, 2, 3].map(|id| host_on_this_thread(&network, id, 3).start(Jobs::default()));
+        let (nodes, weak) = (try_join_all(starts).await.expect("they start"), Arc::downgrade(&alive));
+        nodes[0].with_timeout(SLOW).call(Job::Succeed).await.expect("served");
+        let renewed = spawn_worker(&nodes[0], DeliveryOptions::default().renew_up_to(100 * SLOW), move |_| {
+            let alive = weak.upgrade();
+            async move { pending::<Result<(), Retry>>().await.map(|()| drop(alive)) }
+        });
+        assert_eq!(attempts_after(SLOW, &renewed).await, [1]);
+        network.isolate(1);
+        let other = spawn_worker(&nodes[1], DeliveryOptions::default(), work);
+        assert_eq!((attempts_after(2 * SLOW, &other).await, Arc::strong_count(&alive) - 1), (vec![2], 1));
+        network.rejoin(1);
+        assert_eq!((attempts_after(2 * SLOW, &renewed).await, Arc::strong_count(&alive) - 1), (vec![], 0));
+    });
+}
+
+/// A client that counts its commands. The second one, a worker's first report, fails with an error that allows no retry.
+#[derive(Clone)]
+struct LosesFirstReport(RaftHandle<Jobs>, Arc<AtomicU32>);
+
+type Reply<T, E> = BoxFuture<'static, Result<T, E>>;
+
+impl RaftClient<Jobs> for LosesFirstReport {
+    type WriteError = WriteError;
+    type ReadError = ReadError;
+
+    fn write(&self, command: <Jobs as StateMachine>::Command) -> Reply<<Jobs as StateMachine>::Response, WriteError> {
+        if self.1.fetch_add(1, Ordering::Relaxed) == 1 {
+            return Box::pin(async { Err(WriteError::malformed(false)) });
+        }
+        RaftClient::apply_once(&self.0, command)
+    }
+
+    fn read(&self, query: <Jobs as StateMachine>::Query) -> Reply<<Jobs as StateMachine>::Answer, ReadError> {
+        RaftClient::read(&self.0, query)
+    }
+
+    fn observe(&self, query: Bytes, seen: Option<LastSeenAnswer>) -> Reply<ObservedAnswer, ReadError> {
+        RaftClient::observe(&self.0, query, seen)
+    }
+
+    fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
+        RaftClient::sleep(&self.0, duration)
+    }
+}
+
+#[test]
+fn lost_success_is_reported_again_without_repeating_the_job() {
+    in_virtual_time(async {
+        let ((raft, _), commands) = (node_with(&[Job::Succeed]).await, Arc::default());
+        let client = LosesFirstReport(raft.clone(), Arc::clone(&commands));
+        let attempts = spawn_worker(&client, DeliveryOptions::default(), work);
+        let status = await_status(&raft, |status| status.pending == 0).await;
+        assert_eq!((attempts_after(SLOW, &attempts).await, status.dropped), (vec![1], 0));
+        assert_eq!(commands.load(Ordering::Relaxed), 4, "two claims and two reports");
     });
 }
 

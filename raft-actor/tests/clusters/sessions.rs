@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use raft_actor::clock::Clock;
 use raft_actor::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{ApplyContext, LocalCluster, StateMachine, WriteError};
 use serde::{Deserialize, Serialize};
 
-use crate::support::single_host;
+use crate::support::{host_on_this_thread, in_virtual_time, single_host};
 
 /// Each leader fails while commands are in progress. The sum shows whether a command was applied twice or was lost.
 #[tokio::test]
@@ -90,6 +91,25 @@ async fn idle_session_expires_with_an_error() {
     };
     assert!(matches!(error, WriteError::SessionExpired { .. }), "{error}");
     host.shutdown().await;
+}
+
+/// The first command asks for the long lifetime of its own node. The second one gets the short lifetime of the leader.
+#[test]
+fn granted_lifetime_never_shrinks() {
+    in_virtual_time(async {
+        let (network, short) = (LocalNetwork::default(), Duration::from_secs(30));
+        let start =
+            |id, lifetime| host_on_this_thread(&network, id, 2).session_lifetime(lifetime).start(Counter::default());
+        let (leader, follower) = tokio::try_join!(start(1, short), start(2, 10 * short)).expect("they start");
+        leader.with_timeout(short).transfer_leadership(leader.status().node_id).await.expect("both run");
+        for (raft, client, sequence) in [(&follower, "long", 1), (&leader, "long", 2), (&leader, "short", 1)] {
+            raft.write_once(client, sequence, 5).await.expect("both run");
+        }
+        Clock::start().sleep(4 * short).await;
+        assert!(matches!(leader.write_once("short", 2, 5).await, Err(WriteError::SessionExpired { .. })));
+        assert_eq!(follower.write_once("long", 1, 5).await.expect("both run"), 5, "the first answer");
+        assert_eq!(leader.read(()).await.expect("both run"), 15, "not applied again");
+    });
 }
 
 /// A state machine whose commands say how long the response has to be.

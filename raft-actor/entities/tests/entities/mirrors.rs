@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::error::Error;
-use std::future::ready;
+use std::future::{pending, ready};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use actix::Message;
@@ -24,21 +24,39 @@ struct Page<const VERSION: u32>(u64);
 struct Visit;
 
 #[derive(Serialize, Deserialize)]
-struct Visits(u64);
+struct Visits<const VERSION: u32>(u64);
 
 impl<const VERSION: u32> Update<Visit> for Page<VERSION> {
     fn update(&mut self, _: Visit, ctx: &mut ApplyContext<'_>) {
         self.0 += 1;
-        if VERSION >= 1 && ctx.version() >= 1 {
-            ctx.publish(Visits(self.0));
+        match (VERSION, ctx.version()) {
+            (0, _) | (_, 0) => {}
+            (1, _) => ctx.publish(Visits::<1>(self.0)),
+            _ => ctx.publish(Visits::<2>(self.0)),
+        }
+    }
+}
+
+/// A visit that has an event only from version 2 on.
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "()")]
+struct Preview;
+
+impl Update<Preview> for Page<2> {
+    fn update(&mut self, _: Preview, ctx: &mut ApplyContext<'_>) {
+        self.0 += 1;
+        if ctx.version() >= 2 {
+            ctx.publish(Visits::<2>(self.0));
         }
     }
 }
 
 replicated_actor!(Page<0> { commands { visit: Visit } });
 replicated_actor!(Page<1> { commands { visit: Visit } methods { fn version(&self) -> u32 { 1 } } });
+replicated_actor!(Page<2> { commands { visit: Visit, preview: Preview } methods { fn version(&self) -> u32 { 2 } } });
 entities!(Old { page: Page<0> });
-entities!(New { page: Page<1> } changes { visits: Visits });
+entities!(New { page: Page<1> } changes { visits: Visits<1> });
+entities!(Newer { page: Page<2> } changes { visits: Visits<2> });
 
 #[derive(Default)]
 struct Tables {
@@ -51,7 +69,10 @@ struct Tables {
 }
 
 impl Tables {
-    fn store(&mut self, update: MirrorUpdate<Visits>) -> Result<(), Box<dyn Error + Send + Sync>> {
+    fn store<const VERSION: u32>(
+        &mut self,
+        update: MirrorUpdate<Visits<VERSION>>,
+    ) -> Result<(), Box<dyn Error + Send + Sync>> {
         let position = &mut self.positions[update.shard as usize];
         if self.is_down || *position != MirrorPosition::new(update.old_history, update.old_position) {
             self.refusals += 1;
@@ -84,7 +105,7 @@ impl Database {
         let store = move |update| ready(writer.lock().store(update));
         actix_rt::spawn(pages.with_timeout(PATIENCE).mirror_in_parts(
             2,
-            |page: Page<1>| Visits(page.0),
+            |page: Page<1>| Visits::<1>(page.0),
             position,
             store,
         ))
@@ -165,5 +186,45 @@ async fn mirror_added_in_a_rolling_upgrade_misses_no_write() -> Outcome {
     wait_until(|| database.has(&[3; 3])).await;
     new[0].entities().with_timeout(PATIENCE).entity::<Page<1>>(&keys[1]).call(Visit).await?;
     wait_until(|| database.has(&[3, 4, 3])).await;
+    Ok(())
+}
+
+/// The early mirror ends after its scan, or between storing the scan and telling the shard. In that case the shard first learns of a
+/// finished scan from another mirror, after the version has risen.
+#[actix_rt::test]
+async fn mirror_that_scanned_before_its_version_scans_again() -> Outcome {
+    let catch_up = async |host: &EntityHost<Newer>, database: &Database, hangs: bool, visits| {
+        let (reader, writer) = (database.clone(), database.clone());
+        let position = move |_| ready(Ok(reader.lock().positions[0]));
+        let store = move |update| {
+            let stored = writer.lock().store(update);
+            async move { if hangs { pending().await } else { stored } }
+        };
+        let pages = host.entities().with_timeout(PATIENCE);
+        let mirror = actix_rt::spawn(pages.mirror_in_parts(9, |page: Page<2>| Visits::<2>(page.0), position, store));
+        let is_current = || host.admin().mirrors().iter().any(|report| report.stalled_for.is_zero());
+        wait_until(|| database.has(&[visits, 1, 1, 1, 1]) && (hangs || is_current())).await;
+        mirror.abort();
+        assert!(mirror.await.is_err());
+    };
+    for hangs in [false, true] {
+        let (site, early) = (Site::of(1)?, Database::default());
+        let host = EntityHost::<New>::start(site.host(1), EntityOptions::new(1)).await?;
+        in_time(host.entities().wait_for_version(1)).await?;
+        visit_five(&host.entities().with_timeout(PATIENCE)).await?;
+        host.shutdown().await;
+
+        let host = EntityHost::<Newer>::start(site.host(1).commands_version_max(1), EntityOptions::new(1)).await?;
+        catch_up(&host, &early, hangs, 1).await;
+        host.entities().with_timeout(PATIENCE).entity::<Page<2>>("a").call(Preview).await?;
+        host.shutdown().await;
+
+        let host = EntityHost::<Newer>::start(site.host(1), EntityOptions::new(1)).await?;
+        in_time(host.entities().wait_for_version(2)).await?;
+        catch_up(&host, &Database::default(), false, 2).await;
+        catch_up(&host, &early, false, 2).await;
+        assert_eq!(early.lock().updates, [(true, 5, true); 2], "the first store hangs: {hangs}");
+        host.shutdown().await;
+    }
     Ok(())
 }
