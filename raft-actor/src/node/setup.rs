@@ -102,6 +102,8 @@ pub(crate) struct MemberSetup {
     pub(crate) revision_max: u32,
     /// The revision that the state machine needs.
     pub(crate) needed_revision: u32,
+    /// Whether the state has applied nothing, and has an outbox or a feed.
+    pub(crate) begins_with_history: bool,
     /// Whether another group decides the version and the revision.
     pub(crate) follows_versions: bool,
     /// The member offers no new version while this has an owner.

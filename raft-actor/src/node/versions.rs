@@ -62,6 +62,8 @@ pub(super) struct CommandVersions {
     /// The revision that the state machine needs, as far as this node knows.
     needed_revision: u32,
     wants_history: bool,
+    /// Whether the first command of a plain group may already need the revision with histories and supervision.
+    needs_history_at_once: bool,
     founding: Founding,
     /// What the group uses that this one follows, if it follows one.
     followed: Option<Versions>,
@@ -117,6 +119,7 @@ impl CommandVersions {
             in_use,
             needed_revision: 0,
             wants_history: false,
+            needs_history_at_once: false,
             founding: Founding::Over,
             followed: None,
             hold: None,
@@ -281,11 +284,14 @@ impl CommandVersions {
         let first_wait_max = setup.raft.settings().election_timeout_min() / 2;
         // The host may have written the first entry. A restored or recovered log continues far above it.
         let has_history = setup.raft.log().last().index > LogIndex::new(1);
+        let is_plain = !setup.follows_versions && setup.version_holders.is_none();
         Self {
             first_wait_max,
             has_preambles: setup.preamble_note.is_some(),
             is_unused: time_ms == 0,
             needed_revision: setup.needed_revision,
+            needs_history_at_once: is_plain
+                && (setup.begins_with_history || setup.needed_revision >= revision::HISTORIES),
             founding: if has_history { Founding::Over } else { Founding::Possible },
             followed: setup.follows_versions.then(Versions::default),
             hold: setup
@@ -382,7 +388,7 @@ impl CommandVersions {
             PeerVersion::Asked { .. } => None,
         });
         // A silent member may have an older build, so ask no more of it than necessary. Each build with preambles knows keys.
-        let necessary = self.wanted().revision.min(self.needed_revision.max(revision::IDEMPOTENCY_KEYS));
+        let necessary = self.wanted().revision.min(self.asked_revision().max(revision::IDEMPOTENCY_KEYS));
         let (revision, present) = (answers.fold(necessary, u32::min), self.in_use.highest(self.appended));
         if revision > present.revision && cx.is_leader() && proposals::may_propose_own(cx) {
             self.propose(cx, Versions { revision, ..present });
@@ -420,7 +426,9 @@ impl CommandVersions {
 
     /// Lets commands pass once the version is decided or the time for that is over, or if they are not the first ones.
     fn unblock_commands_if_due(&mut self, cx: &mut PartContext<'_>, log_time: &LogTime, has_unapplied_noop: bool) {
-        if self.has_preambles && has_unapplied_noop && !cx.condition.is_halted() {
+        let needs_history = self.needs_history_at_once && self.founding != Founding::Over;
+        let insists = self.has_preambles || needs_history;
+        if insists && has_unapplied_noop && !cx.condition.is_halted() {
             // Commands and reads wait for the no-op anyway, and the version cannot be raised before.
             self.first_waits_until = cx.now.after(self.first_wait_max);
             return;
@@ -429,9 +437,10 @@ impl CommandVersions {
         let is_decided = !self.must_check && cx.raft.log().configuration().members().into_iter().all(has_answered);
         let has_begun = !self.has_preambles && log_time.has_commands();
         if is_decided || !self.can_upgrade() || has_begun || cx.now >= self.first_waits_until {
-            // A new database must not begin by the old rules only because a member is slow. If that member has an older build, it
-            // applies nothing until it is upgraded.
-            if self.has_preambles && self.is_unused && !is_decided && !has_unapplied_noop {
+            // A new group must not begin by the old rules only because a member is slow, if it has a database, is supervised, or gives out
+            // ids. If that member has an older build, it applies nothing until it is upgraded.
+            if insists && self.is_unused && !is_decided && !has_unapplied_noop {
+                self.wants_history |= needs_history;
                 self.raise_revision_without_silent(cx);
             }
             self.first_waits_until = Time::NEVER;

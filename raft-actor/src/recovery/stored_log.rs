@@ -85,6 +85,7 @@ impl StoredCommand {
     fn parse(index: LogIndex, term: Term, framed: &[u8]) -> Option<Self> {
         let (failed_handlers, framed) =
             mark::split(framed).map_or((None, framed), |(marked, framed)| (Some(marked), framed));
+        let failed_handlers = failed_handlers.map(|marked| if marked == [mark::REFUSED] { Vec::new() } else { marked });
         let parsed = command::parse_past_key(framed)?;
         let bytes = parsed.command?.to_vec();
         let session = parsed.once.map(|(header, _)| (header.client.to_owned(), header.sequence));

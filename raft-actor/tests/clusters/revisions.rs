@@ -90,6 +90,46 @@ fn slow_founder_blocks_no_command_and_only_delays_the_revision() {
     });
 }
 
+#[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
+struct Mailer(Outbox<u64>);
+
+impl StateMachine for Mailer {
+    type Command = u64;
+    type Response = u64;
+    type Query = ();
+    type Answer = ();
+
+    fn apply(&mut self, ctx: &mut ApplyContext<'_>, _: u64) -> u64 {
+        ctx.revision().into()
+    }
+
+    fn query(&self, (): ()) {}
+}
+
+/// Returns the response to the first command, and the revision, of a group whose third founder has fallen silent.
+async fn begin_without_founder<S>(options: fn(HostBuilder) -> HostBuilder) -> (u64, u32)
+where
+    S: StateMachine<Command = u64, Response = u64> + Default,
+{
+    let site = Site::new();
+    let members = join_all((1..=3).map(async |id| options(site.host(id)).start(S::default()).await.unwrap())).await;
+    while members.iter().any(|member| member.status().last_log_index == LogIndex::ZERO) {
+        sleep(Duration::from_millis(1)).await;
+    }
+    site.network.isolate(3);
+    let response = members[0].with_timeout(LONG_TIMEOUT).write(1).await.unwrap();
+    sleep(SETTLING).await;
+    (response, members[0].status().revision)
+}
+
+#[test]
+fn slow_founder_delays_neither_a_history_nor_supervision() {
+    in_virtual_time(async {
+        assert_eq!(begin_without_founder::<Mailer>(|host| host).await.0, u64::from(revision::HISTORIES));
+        assert_eq!(begin_without_founder::<Counter>(HostBuilder::supervised).await, (1, revision::SUPERVISION));
+    });
+}
+
 #[test]
 fn existing_group_keeps_its_revision_even_if_it_is_unused() {
     for commands in [0, 1] {

@@ -279,3 +279,43 @@ async fn call_that_has_timed_out_in_its_rehearsal_does_not_reach_the_next_leader
         assert_eq!(two.with_timeout(PATIENCE).apply_once(false).await.expect("served"), count);
     }
 }
+
+/// Stands for a large state.
+#[derive(Default, Serialize, Deserialize)]
+struct Vault(u64);
+
+impl Clone for Vault {
+    #[expect(clippy::disallowed_methods, reason = "the clone of a large state blocks its thread")]
+    fn clone(&self) -> Self {
+        std::thread::sleep(Duration::from_millis(100));
+        Self(self.0)
+    }
+}
+
+impl Update<Add> for Vault {
+    fn update(&mut self, Add(amount): Add, _: &mut ApplyContext<'_>) -> u64 {
+        self.0 += amount;
+        assert_ne!(amount, UNLUCKY);
+        // Only a half changed fork gets here with such a sum.
+        assert!(amount != 1_000 || self.0 == 1_200);
+        self.0
+    }
+}
+
+replicated_actor!(Vault { commands { add: Add } queries {} });
+
+#[actix_rt::test]
+async fn burst_of_panics_in_a_large_state_is_refused_and_other_calls_go_on() {
+    let raft = alone().supervised().start(Vault::default()).await.expect("starts").with_timeout(PATIENCE);
+    let command = |amount| <Vault as raft_actor::messages::HandlesCommand<Add>>::wrap_command(Add(amount));
+    let burst = join_all([UNLUCKY, 1].repeat(200).into_iter().map(|amount| raft.call(Add(amount))));
+    let (results, suspect) = futures_util::join!(burst, raft.write_once("till", 1, command(1_000)));
+    let is_refused = |result: &Result<u64, WriteError>| matches!(result, Err(WriteError::Overloaded { .. }));
+    assert!(has_panicked(&results[0]) && results.iter().any(is_refused), "{results:?}");
+    for (sum, pair) in (1..).zip(results.chunks(2)) {
+        assert!((has_panicked(&pair[0]) || is_refused(&pair[0])) && pair[1].as_ref().ok() == Some(&sum), "{pair:?}");
+    }
+    assert!(!has_panicked(&suspect));
+    assert!(raft.write_once("till", 1, command(1_000)).await.is_ok(), "no session remembers a refusal");
+    assert_eq!(raft.call(Add(0)).await.expect("served"), 1_200);
+}

@@ -153,3 +153,27 @@ async fn backup_with_an_unknown_command_keeps_the_old_build_out() -> Outcome {
     assert!(matches!(restored, Err(AdminError::OtherBuild { .. })), "{restored:?}");
     Ok(())
 }
+
+#[actix_rt::test]
+async fn backup_with_new_keys_waits_until_no_host_holds_the_revision_back() -> Outcome {
+    let new = LocalEntityCluster::<first::Mall>::start(1, short_queue()).await?;
+    let pay = async |mall: &Entities<first::Mall>| {
+        mall.entity::<first::Shop>("a").once(Some("bill")).call(Act::Pay("b".into())).await
+    };
+    pay(&new.node(1).with_timeout(PATIENCE)).await?;
+    let (backup, site) = (back_up(new.admin(1)).await?, Site::of(1)?);
+    let restore = async |host: &EntityHost<first::Mall>| {
+        host.admin().with_timeout(PATIENCE).restore(stream::iter([Ok(backup.clone().into())]), SystemTime::now()).await
+    };
+    let (held, _) = start::<first::Mall>(site.host(1).commands_version_max(0), short_queue()).await?;
+    assert!(matches!(restore(&held).await, Err(AdminError::OtherBuild { .. })));
+    held.shutdown().await;
+
+    let (host, mall) = start::<first::Mall>(site.host(1), short_queue()).await?;
+    let members = host.admin().host().admins();
+    wait_until(|| members.iter().all(|member| member.status().revision >= revision::JOB_CONTROL)).await;
+    restore(&host).await?;
+    pay(&mall).await?;
+    assert_eq!(mall.entity::<first::Shop>("a").ask(Sum).await?, -1);
+    Ok(())
+}

@@ -9,7 +9,7 @@ use super::{HaltReason, MachineRunner};
 use crate::callers::{Failure, PANICKED};
 use crate::state_machine::replies::{BatchReplies, CommandOutcome};
 use crate::state_machine::sessions::DuplicateCheck;
-use crate::state_machine::supervision::{Fork, Handlers};
+use crate::state_machine::supervision::{Fork, Handlers, mark};
 use crate::state_machine::views::Views;
 use crate::state_machine::{LoadedMachineProgress, StateMachine, command};
 
@@ -23,6 +23,12 @@ impl<S: StateMachine> MachineRunner<S> {
     ) -> Result<(), HaltReason> {
         if marked.is_empty() {
             replies.reply_to(position.index, self.skip_command(framed));
+            return Ok(());
+        }
+        if marked == [mark::REFUSED] {
+            let stamp = command::parse(framed).and_then(|parsed| parsed.once);
+            self.time_ms = self.time_ms.max(stamp.map_or(0, |(_, stamp)| stamp.time_ms));
+            replies.reply_to(position.index, CommandOutcome::Failed(Failure::Overloaded));
             return Ok(());
         }
         let of_fork = self.handlers.is_some();

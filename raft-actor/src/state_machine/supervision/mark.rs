@@ -9,6 +9,8 @@ use bytes::{Buf, BufMut, Bytes};
 use crate::state_machine::command;
 
 const MARKED: u8 = 7;
+/// This number alone says that the leader has refused the command as overloaded. Unlike a failure, no session remembers that.
+pub(crate) const REFUSED: u16 = u16::MAX;
 
 pub(crate) fn entry(handlers: &[u16], framed: &[u8]) -> Bytes {
     let mut entry = vec![MARKED];

@@ -87,7 +87,7 @@ fn name_of_timer((field, message): (&str, &str), actor: &str) -> String {
 
 /// For a state machine whose commands run several handlers, each of which may fail alone. Applications do not need these methods.
 impl ApplyContext<'_> {
-    /// Returns whether to run the handler with this number, which must be the same on all members, and unique within this command.
+    /// Returns whether to run the handler with this number, which must be below 65 535, the same on all members, and unique within this command.
     /// `false` means that it has panicked in the [rehearsal](crate::HostBuilder::supervised). `name` must be the same for each attempt of
     /// this work, because the operator can [let it fail](crate::HostBuilder::fail_handler).
     pub fn begin_handler(&mut self, number: u16, name: &dyn Fn() -> String) -> bool {

@@ -1,11 +1,12 @@
 //! Applies commands to a fork of the leader's state, and marks the handlers that panic.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use actix::prelude::{Context, Handler, Message};
+use bytes::Bytes;
 use raft_actor_core::{Commands, Entries, LogIndex, LogPosition, Term, Time};
 
 use super::silence::{CaughtPanic, silently};
@@ -22,6 +23,9 @@ use crate::state_machine::{MachineError, StateMachineActor};
 const RENEW_AFTER: u32 = 1_000;
 /// How long after a panic the fork undoes further ones.
 const UNDOES_FOR: Duration = Duration::from_secs(1);
+/// A rehearsal has met a burst of panics when it has found this many, and has taken this long.
+const BURST_PANICS: usize = 4;
+const BURST_TIME: Duration = Duration::from_millis(500);
 /// The rehearsals of the entries before this one are checked for changes of the real state, for at most this long in all.
 const WATCHED_BEFORE: LogIndex = LogIndex::new(1_000);
 const WATCH_TIME_MAX: Duration = Duration::from_millis(100);
@@ -140,6 +144,7 @@ impl Rehearser {
         let (notes, failing) = (real.note_rehearsal(), self.failing.clone());
         let mut watch =
             (notes.is_some() || failing.is_some()).then_some(HandlerWatch { notes, failing, next_work: None });
+        let mut first_panic_at = None;
         while let Some(mut fork) = self.take_fork(real, request, clock) {
             let entries = Entries::of_commands(request.first, result.commands.clone());
             fork.machine.handlers().undoes_panics = !failed.is_empty() || clock.now() < self.undoes_until;
@@ -164,7 +169,16 @@ impl Rehearser {
                     break;
                 }
                 Err(panic) => match result.mark(request, &mut *fork.machine, last, panic) {
-                    Some(handler) => failed.push(handler),
+                    Some(handler) => {
+                        failed.push(handler);
+                        let spent = clock.now().since(*first_panic_at.get_or_insert(clock.now()));
+                        let is_call = handler.is_none() && matches!(request.purpose, Purpose::Calls);
+                        if is_call && failed.len() >= BURST_PANICS && spent >= BURST_TIME {
+                            fork.machine.handlers().watch = watch.take();
+                            result.refuse_suspects(request.first, &mut *fork.machine);
+                            watch = fork.machine.handlers().watch.take();
+                        }
+                    }
                     None => break,
                 },
             }
@@ -185,6 +199,20 @@ impl Rehearser {
 }
 
 impl Rehearsed {
+    /// Refuses the remaining commands that panic on a fork which a panic has left half changed.
+    ///
+    /// Each exact verdict costs a clone of the state, and all other calls wait for it. A panic on this fork proves nothing, so these
+    /// commands do not fail, and their callers may repeat them. The others are then rehearsed on a new fork.
+    fn refuse_suspects(&mut self, first: LogPosition, fork: &mut dyn Fork) {
+        let (entries, mut suspects) = (Entries::of_commands(first, self.commands.clone()), BTreeSet::new());
+        while silently(|| fork.apply(&entries)).is_err() && suspects.insert(fork.position().index.get()) {}
+        let refuse = |(index, entry): (u64, Bytes)| {
+            let is_suspect = suspects.contains(&index) && mark::split(&entry).is_none();
+            if is_suspect { mark::entry(&[mark::REFUSED], &entry) } else { entry }
+        };
+        self.commands = Commands::from(Vec::from_iter((first.index.get()..).zip(self.commands.each()).map(refuse)));
+    }
+
     /// Marks the entry at `index`, or the handler that has begun `last` if it is one of that entry. Returns `None` if the rehearsal ends here,
     /// and otherwise the handler that is marked now.
     fn mark(
