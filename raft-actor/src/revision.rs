@@ -63,5 +63,9 @@ pub const KEY_SETTINGS: u32 = 5;
 /// Since 0.1.4. A call can be limited to an entity that exists, and a shard knows of the scans of its mirrors.
 pub const GUARDED_ENTITIES: u32 = 5;
 
+/// Since 0.1.4. SQLite runs Rust functions, refuses ambiguous parameters and migrations that cannot work, checks only the tables that a
+/// migration touches, and counts large values only in the steps that handle them.
+pub const SQL_FUNCTIONS: u32 = 5;
+
 /// The newest revision that this version of the library understands. It rises with later versions.
 pub const NEWEST: u32 = 5;

@@ -7,7 +7,7 @@
 //! [`RequestQueue<S>`] is the callers' side, which knows the types. [`ClientQueue`] is the node's side, which does not.
 
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::task::Waker;
 use std::time::Duration;
 
@@ -25,6 +25,7 @@ use crate::callers::{Failure, RequestKind, WaitingCallers};
 use crate::clock::Clock;
 use crate::encoding::{decode, encode_request, with_scratch, write_to_exact_buffer};
 use crate::state_machine::command::{self, FramedCommand, SessionHeader};
+use crate::state_machine::on_disk::start::CommandCheck;
 use crate::state_machine::views::{Consistency, SharedLease, Views};
 use crate::state_machine::{ReadRequests, StateMachine, WriteRequests};
 
@@ -47,6 +48,7 @@ pub(crate) struct RequestQueue<S: StateMachine> {
     inner: Mutex<QueueState<S>>,
     limits: QueueLimits,
     clock: Clock,
+    pub(crate) command_check: OnceLock<CommandCheck>,
 }
 
 struct QueueState<S: StateMachine> {
@@ -114,7 +116,7 @@ impl<S: StateMachine> RequestQueue<S> {
             node: None,
             gatherer: None,
         };
-        Self { views, inner: Mutex::new(inner), limits, clock }
+        Self { views, inner: Mutex::new(inner), limits, clock, command_check: OnceLock::new() }
     }
 
     /// Returns the function with which a caller runs a query that the state machine's actor has given back. It answers
@@ -250,8 +252,13 @@ impl<S: StateMachine> RequestQueue<S> {
         Ok(EncodedCommand::Own(own))
     }
 
+    fn check(&self, command: &S::Command) -> Result<(), String> {
+        self.command_check.get().map_or(Ok(()), |check| check(command))
+    }
+
     /// Appends an encoded command to `out`. The frame of the command begins at `begin`.
     pub(super) fn encode(&self, command: S::Command, out: &mut Vec<u8>, begin: usize) -> Result<(), Failure> {
+        self.check(&command).map_err(|reason| Failure::NotEncodable { reason: reason.into() })?;
         // If a committed command could not be decoded, no member could apply anything after it. So `encode_request`
         // also checks that the command can be decoded.
         if let Err(error) = encode_request(command, out) {
@@ -491,7 +498,8 @@ impl<S: StateMachine> TypeErasedQueue for RequestQueue<S> {
             let is_one = |framed: FramedCommand<'_>| match framed {
                 FramedCommand { command: None, .. } => true,
                 FramedCommand { once, command: Some(command) } => {
-                    once.is_none_or(|(once, _)| once.is_plausible()) && decode::<S::Command>(command).is_ok()
+                    once.is_none_or(|(once, _)| once.is_plausible())
+                        && decode::<S::Command>(command).is_ok_and(|command| self.check(&command).is_ok())
                 }
             };
             bytes.len() as u64 <= self.limits.effective_command_bytes_max()

@@ -176,6 +176,11 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
         if preamble_note.is_some() {
             initial = InitialState { needed_revision: revision::PREAMBLES, ..InitialState::default() };
         }
+        let start = crate::state_machine::MachineStart::run(&mut machine);
+        initial.needed_revision = initial.needed_revision.max(start.revision);
+        if let Some(check) = start.command_check {
+            queue.command_check.get_or_init(|| check);
+        }
         // A machine that is durable without the framework's records would forget the revision at its next start.
         let revision =
             if machine.on_disk().is_none() && machine.durable_through().is_some() { 0 } else { revision::NEWEST };

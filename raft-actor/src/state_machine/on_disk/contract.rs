@@ -160,6 +160,7 @@ impl<S: StateMachine> Contract<'_, S> {
     fn create(&self) -> io::Result<Database<S>> {
         let directory = TempDir::new()?;
         let mut database = Database { machine: (self.open)(directory.path())?, directory };
+        super::MachineStart::run(&mut database.machine);
         if let Some(note) = database.disk()?.preamble_note() {
             let preamble = Preamble::for_test(1, Duration::from_secs(1_800_000_000), database.machine.version(), &note);
             let reached = database.disk()?.apply_preamble(&preamble)?.version;
@@ -171,7 +172,9 @@ impl<S: StateMachine> Contract<'_, S> {
 
     fn reopen(&self, Database { machine, directory }: Database<S>) -> io::Result<Database<S>> {
         drop(machine);
-        Ok(Database { machine: (self.open)(directory.path())?, directory })
+        let mut machine = (self.open)(directory.path())?;
+        super::MachineStart::run(&mut machine);
+        Ok(Database { machine, directory })
     }
 
     /// Returns the hash of the command's response.

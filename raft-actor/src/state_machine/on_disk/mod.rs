@@ -17,6 +17,7 @@ use super::sessions::Sessions;
 mod contract;
 pub(crate) mod preamble;
 mod records;
+pub(crate) mod start;
 #[cfg(test)]
 mod tests;
 
@@ -24,6 +25,7 @@ pub use crate::machine_errors::on_disk::{MachineError, StateOwner};
 pub use contract::check_on_disk;
 pub use preamble::{Preamble, PreambleOutcome};
 pub(crate) use records::StoredRecordTracker;
+pub use start::MachineStart;
 
 /// Storage of a state machine that keeps its state in a database or in files of its own.
 ///
@@ -178,6 +180,11 @@ pub trait OnDisk {
     /// # Errors
     /// As for [`commit`](OnDisk::commit).
     fn sync(&mut self) -> io::Result<()>;
+
+    /// Tells the machine how it is used, and takes what it needs of its group. Called once, before the first command.
+    fn on_start(&mut self, start: &mut MachineStart) {
+        let _ = start;
+    }
 
     /// Returns whether each command is a batch of its own, so that a refused command may roll back the whole transaction.
     /// That is slower, above all if each commit syncs. Called once, when the machine starts.

@@ -29,6 +29,8 @@ pub struct Preamble<'a> {
     pub seed: [u8; 32],
     /// The [version](crate::StateMachine::version) that the group begins to use, or 0 if the version stays.
     pub version: u32,
+    /// The [revision](crate::revision) that the group uses from this entry on.
+    pub revision: u32,
     /// Whether no command and no log time has come before.
     pub is_first: bool,
     /// The leader's [note](super::OnDisk::preamble_note). It is empty if the entry only renews the date and the seed.
@@ -75,13 +77,14 @@ impl<'a> PreambleEntry<'a> {
         Some(Self { versions, time_ms, unix_ms, seed: *seed, note })
     }
 
-    pub(crate) fn at(&self, index: LogIndex, is_first: bool) -> Preamble<'a> {
+    pub(crate) fn at(&self, index: LogIndex, is_first: bool, revision_before: u32) -> Preamble<'a> {
         Preamble {
             index,
             time: Duration::from_millis(self.time_ms),
             unix_time: Duration::from_millis(self.unix_ms),
             seed: self.seed,
             version: self.versions.commands,
+            revision: self.versions.revision.max(revision_before),
             is_first,
             note: self.note,
         }
@@ -92,7 +95,16 @@ impl<'a> Preamble<'a> {
     /// Creates the preamble at this index and at log time zero, for a unit test. It is the first one if the index is 1.
     pub fn for_test(index: u64, unix_time: Duration, version: u32, note: &'a [u8]) -> Self {
         let seed = std::array::from_fn(|at| index.to_le_bytes()[at % 8]);
-        Self { index: LogIndex::new(index), time: Duration::ZERO, unix_time, seed, version, is_first: index == 1, note }
+        Self {
+            index: LogIndex::new(index),
+            time: Duration::ZERO,
+            unix_time,
+            seed,
+            version,
+            revision: crate::revision::NEWEST,
+            is_first: index == 1,
+            note,
+        }
     }
 }
 

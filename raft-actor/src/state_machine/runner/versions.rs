@@ -33,9 +33,11 @@ impl<S: StateMachine> MachineRunner<S> {
         };
         Versions { commands: 0, ..entry.versions }.check(0).map_err(poison)?;
         let outcome =
-            disk.apply_preamble(&entry.at(index, self.time_ms == 0)).map_err(|source| match source.kind() {
-                std::io::ErrorKind::Unsupported => poison(source.to_string()),
-                _ => HaltReason::Failed(MachineError::Apply { index, source }),
+            disk.apply_preamble(&entry.at(index, self.time_ms == 0, self.version.revision)).map_err(|source| {
+                match source.kind() {
+                    std::io::ErrorKind::Unsupported => poison(source.to_string()),
+                    _ => HaltReason::Failed(MachineError::Apply { index, source }),
+                }
             })?;
         self.raise_versions(
             Versions { commands: outcome.version, ..entry.versions },
