@@ -25,6 +25,9 @@ pub const GROUP: GroupId = crate::host::GROUP;
 /// cluster remembers this many answers of each client.
 pub const SESSION_WINDOW: u64 = sessions::ANSWERS_MAX as u64;
 
+/// Binary data in a command can begin with these bytes, and go on with an encoded value. The command `log` then prints that value.
+pub const NESTED_VALUE: &[u8] = b"\xc1value";
+
 /// Returns whether an encoded response says that the handler of its command has [panicked](crate::WriteError::Panicked).
 pub fn is_panic(response: &[u8]) -> bool {
     response == crate::callers::PANICKED

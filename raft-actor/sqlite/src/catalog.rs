@@ -56,6 +56,23 @@ pub(crate) fn may_defer_keys(db: &Connection) -> Result<bool> {
     db.prepare("SELECT 1 FROM main.sqlite_schema WHERE type = 'table' AND instr(upper(sql), 'DEFERRED')")?.exists([])
 }
 
+/// Returns the child and the parent of each foreign key in lower case, for the tables whose definitions contain this word.
+pub(crate) fn foreign_keys(db: &Connection, word: &str) -> Result<Vec<(String, String)>> {
+    let mut select = db.prepare(
+        "SELECT lower(name), lower(key.\"table\") FROM main.sqlite_schema CROSS JOIN temp.pragma_foreign_key_list(name, 'main') AS key
+         WHERE type = 'table' AND rootpage > 0 AND instr(upper(sql), ?)",
+    )?;
+    select.query_map([word], |row| row.try_into())?.collect()
+}
+
+/// Returns whether a virtual table may be of FTS3 or FTS4.
+pub(crate) fn has_early_full_text(db: &Connection) -> Result<bool> {
+    db.prepare(
+        "SELECT 1 FROM main.sqlite_schema WHERE type = 'table' AND rootpage = 0 AND lower(sql) GLOB '*fts[34]*'",
+    )?
+    .exists([])
+}
+
 /// Returns whether a full-text index takes its content from a table that SQLite, by its name, mistakes for a part of the index.
 pub(crate) fn has_content_named_like_index(db: &Connection) -> Result<bool> {
     let select = "SELECT 1 FROM main.sqlite_schema WHERE type = 'table' AND rootpage = 0 AND instr(lower(sql), lower(name) || '_content')";
@@ -64,17 +81,23 @@ pub(crate) fn has_content_named_like_index(db: &Connection) -> Result<bool> {
 
 /// Checks that the tables and indexes can be created again under these flags, as a snapshot and each new connection need.
 pub(crate) fn check_schema(db: &Connection, flags: &[String]) -> Result<()> {
+    check_tables(db, flags, &|_| true)
+}
+
+/// Like [`check_schema`], for the tables whose names in lower case are chosen.
+pub(crate) fn check_tables(db: &Connection, flags: &[String], is_chosen: &dyn Fn(&str) -> bool) -> Result<()> {
     let mut empty = Connection::open_in_memory()?;
     crate::math::install(&mut empty)?;
     empty.execute_batch(&flags.join(";"))?;
     let mut select = db.prepare(
-        "SELECT name, sql, rootpage FROM main.sqlite_schema WHERE type IN ('table', 'index') AND sql NOT NULL AND name NOT GLOB 'sqlite_*'
+        "SELECT name, sql, rootpage, lower(tbl_name) FROM main.sqlite_schema WHERE type IN ('table', 'index') AND sql NOT NULL AND name NOT GLOB 'sqlite_*'
          ORDER BY type DESC, name",
     )?;
     for row in select.query_map([], |row| row.try_into())? {
-        let (name, sql, root_page): (String, String, i64) = row?;
+        let (name, sql, root_page, table): (String, String, i64, String) = row?;
         let text = sql.to_ascii_lowercase();
         let reason = match root_page {
+            _ if !is_chosen(&table) => continue,
             0 if ["sqlite_master", "sqlite_schema", "sqlite_stat", "raft_records", "raft_sqlite_"]
                 .iter()
                 .any(|table| text.contains(table)) =>
@@ -101,7 +124,12 @@ pub(crate) fn check_schema(db: &Connection, flags: &[String]) -> Result<()> {
 
 /// Describes the first row that refers to a missing one, if there is any.
 pub(crate) fn find_broken_key(db: &Connection) -> Result<Option<String>> {
-    let mut check = db.prepare("PRAGMA main.foreign_key_check")?;
+    find_broken_key_in(db, None)
+}
+
+pub(crate) fn find_broken_key_in(db: &Connection, only: Option<&str>) -> Result<Option<String>> {
+    let only = only.map(|table| format!("({})", quote(table))).unwrap_or_default();
+    let mut check = db.prepare(&format!("PRAGMA main.foreign_key_check{only}"))?;
     let mut rows = check.query([])?;
     let Some(row) = rows.next()? else { return Ok(None) };
     let (table, rowid, parent): (String, Option<i64>, String) = (row.get(0)?, row.get(1)?, row.get(2)?);

@@ -11,9 +11,10 @@ use rusqlite::hooks::AuthContext;
 use rusqlite::limits::Limit;
 use rusqlite::{Batch, Connection, ErrorCode, OpenFlags, Result, ffi};
 
-use crate::errors::{error, may_be_local, unless_refused};
+use crate::errors::{ErrorDetails, error, may_be_local, unless_refused};
 use crate::functions::Inputs;
 use crate::guard::{Guard, Mode, StatementFacts};
+use crate::large_values::{LargeValues, RUNNING};
 use crate::{Rows, Statement, Value, catalog, math};
 
 /// Maximum size of the rows that a command or a query returns. They travel in one message.
@@ -26,7 +27,7 @@ pub(crate) const VALUE_BYTES_MAX: i32 = 128 << 20;
 const RECURSION_LIMITS: [(Limit, i32); 2] =
     [(Limit::SQLITE_LIMIT_LIKE_PATTERN_LENGTH, 5_000), (Limit::SQLITE_LIMIT_CTES, 500)];
 /// Number of steps of SQLite's virtual machine between two looks at the budget.
-const STEPS_PER_LOOK: u16 = 1_000;
+pub(crate) const STEPS_PER_LOOK: u16 = 1_000;
 
 /// What the hooks and the functions of a connection share. Never call SQLite while it is locked.
 #[derive(Default)]
@@ -35,9 +36,8 @@ pub(crate) struct Hooks {
     pub(crate) inputs: Inputs,
     /// The budget of the application's statements. `None` once it is used up.
     pub(crate) steps_left: Option<u64>,
-    /// Each step of the running statement counts 4 to the power of this many times; see [`Writer`](crate::writer::Writer).
-    pub(crate) size_class: u32,
-    pub(crate) needs_larger_values: bool,
+    pub(crate) large_values: LargeValues,
+    pub(crate) details: ErrorDetails,
     pub(crate) caller: Option<ReadCaller>,
     /// The tables that hold the largest rowid without `AUTOINCREMENT`, and those in which a statement has written it.
     pub(crate) full_tables: BTreeSet<String>,
@@ -49,9 +49,11 @@ pub(crate) struct Hooks {
 impl Hooks {
     /// Takes steps from the budget. Returns whether the statement has to end.
     pub(crate) fn spend(&mut self, steps: u64) -> bool {
-        if self.guard.mode == Mode::Library {
-            return false;
-        }
+        self.guard.mode != Mode::Library && self.take_steps(steps)
+    }
+
+    /// Like [`spend`](Self::spend), also between statements.
+    pub(crate) fn take_steps(&mut self, steps: u64) -> bool {
         self.steps_left = self.steps_left.and_then(|left| left.checked_sub(steps));
         self.steps_left.is_none() || self.caller.as_ref().is_some_and(|caller| !caller.is_waiting())
     }
@@ -91,8 +93,12 @@ impl GuardedConnection {
             STEPS_PER_LOOK.into(),
             Some(move || {
                 let mut hooks = of_progress.lock();
-                let steps = u64::from(STEPS_PER_LOOK) << (2 * hooks.size_class);
-                hooks.spend(steps)
+                let steps = u64::from(STEPS_PER_LOOK) * u64::from(hooks.large_values.weight());
+                let (must_end, bytes_max) = (hooks.spend(steps), hooks.large_values.on_look());
+                drop(hooks);
+                must_end
+                    || bytes_max
+                        .is_some_and(|max| RUNNING.with(|db| db.set_limit(Limit::SQLITE_LIMIT_LENGTH, max)).is_err())
             }),
         )?;
         for (limit, value) in

@@ -1,22 +1,57 @@
 //! Tells the errors that every member gets from those of this machine.
 
-use std::io;
+use std::{fmt, io};
 
+use raft_actor::Bytes;
 use rusqlite::{Error, ErrorCode, ffi};
 use serde::{Deserialize, Serialize};
 
 /// Why SQLite has refused a statement. A command with such a statement has changed nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[error("{message}")]
 #[non_exhaustive]
 pub struct SqlError {
     /// SQLite's extended result code, such as 2067 for a violated `UNIQUE` constraint.
     pub code: i32,
     /// SQLite's message.
     pub message: String,
+    /// The number and the beginning of the statement, if the command has several or is a function.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub statement: Option<String>,
+    /// The encoded error that a function has returned.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) returned: Option<Bytes>,
+}
+
+impl fmt::Display for SqlError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)?;
+        self.statement.iter().try_for_each(|statement| write!(f, " (in {statement})"))
+    }
+}
+
+/// So a [`Function`](crate::Function) can have a text as its error.
+impl From<SqlError> for String {
+    fn from(error: SqlError) -> Self {
+        error.to_string()
+    }
+}
+
+/// What a run has noted for its [`SqlError`], because SQLite's errors cannot carry it.
+#[derive(Default)]
+pub(crate) struct ErrorDetails {
+    pub(crate) statement: Option<String>,
+    pub(crate) returned: Option<Bytes>,
 }
 
 impl SqlError {
+    pub(crate) fn new(code: i32, message: String) -> Self {
+        Self { code, message, statement: None, returned: None }
+    }
+
+    pub(crate) fn with(self, ErrorDetails { statement, returned }: ErrorDetails) -> Self {
+        Self { statement, returned, ..self }
+    }
+
     pub(crate) fn of(error: &Error) -> Self {
         let code = error.sqlite_extended_error_code().unwrap_or(ffi::SQLITE_ERROR);
         let mut message = match code {
@@ -31,7 +66,7 @@ impl SqlError {
         if ["error in trigger", "error in view"].iter().any(|words| message.contains(words)) {
             message += ". To rebuild a table, drop the triggers and views that name it first, and create them again at the end";
         }
-        Self { code, message }
+        Self::new(code, message)
     }
 }
 

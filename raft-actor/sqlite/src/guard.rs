@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 
 use rusqlite::hooks::{AuthAction, AuthContext, Authorization, TransactionOperation};
 
+use crate::sql_text::first_letters;
+
 /// PRAGMAs that describe the tables, with their argument.
 const DESCRIBING_PRAGMAS: [&str; 8] = [
     "quick_check",
@@ -35,7 +37,7 @@ const MEMBER_PRAGMAS: [&str; 9] = [
     "database_list",
 ];
 /// Functions whose results depend on the build or on addresses in memory.
-const MEMBER_FUNCTIONS: [&str; 7] = [
+pub(crate) const MEMBER_FUNCTIONS: [&str; 7] = [
     "sqlite_version",
     "sqlite_source_id",
     "sqlite_compileoption_get",
@@ -74,6 +76,8 @@ pub(crate) struct StatementFacts {
     pub(crate) changes_schema: bool,
     pub(crate) created_table: Option<String>,
     pub(crate) dropped_table: Option<String>,
+    pub(crate) altered_table: Option<String>,
+    pub(crate) table_of_dropped_index: Option<String>,
     /// The application's tables that it may write, also through triggers and foreign keys.
     pub(crate) written_tables: BTreeSet<String>,
     /// Whether it reads `sqlite_schema` or the statistics, whose rows have another order after a snapshot.
@@ -81,6 +85,8 @@ pub(crate) struct StatementFacts {
     pub(crate) reads_catalog_rowid: bool,
     pub(crate) checks_integrity: bool,
     pub(crate) is_recursive: bool,
+    pub(crate) calls_function: bool,
+    pub(crate) reads_data_version: bool,
     pub(crate) uses_virtual_table: bool,
     /// What a script asks for with `PRAGMA foreign_keys` or `PRAGMA writable_schema`.
     pub(crate) wants_keys: Option<bool>,
@@ -96,6 +102,8 @@ pub(crate) struct Guard {
     pub(crate) mode: Mode,
     pub(crate) are_keys_off: bool,
     pub(crate) virtual_tables: Vec<String>,
+    /// Those that statements may have written. A full-text index keeps a part of its state in the connection, also after a commit.
+    pub(crate) written_virtual_tables: BTreeSet<String>,
     pub(crate) facts: StatementFacts,
     /// Whether the connection may differ from a new one, also if the statement fails.
     pub(crate) has_changed_connection: bool,
@@ -124,18 +132,30 @@ impl Guard {
         let facts = &mut self.facts;
         if let Read { table_name, .. } | Insert { table_name } | Update { table_name, .. } | Delete { table_name } =
             action
-            && self.virtual_tables.iter().any(|name| {
-                has_prefix(table_name, name) && matches!(table_name.as_bytes().get(name.len()), None | Some(b'_'))
-            })
         {
-            facts.uses_virtual_table = true;
-            // A full-text index keeps a part of its state in the connection, also after a commit.
-            self.has_changed_connection |= !matches!(action, Read { .. });
+            for name in self.virtual_tables.iter().filter(|name| is_part_of(table_name, name)) {
+                facts.uses_virtual_table = true;
+                if !matches!(action, Read { .. }) {
+                    self.written_virtual_tables.insert(name.clone());
+                    self.has_changed_connection |= table_name[name.len()..].eq_ignore_ascii_case("_config");
+                }
+            }
         }
         match action {
             Recursive => facts.is_recursive = true,
             Savepoint { .. } => self.has_used_savepoint = true,
-            Select | Function { .. } | Transaction { .. } | Pragma { .. } => {}
+            Function { function_name } => {
+                facts.calls_function = true;
+                // It writes a full-text index from a `SELECT`.
+                self.has_changed_connection |= function_name.eq_ignore_ascii_case("optimize");
+            }
+            AlterTable { table_name, .. } => {
+                (facts.changes_schema, facts.altered_table) = (true, Some(table_name.to_owned()))
+            }
+            DropIndex { table_name, .. } => {
+                (facts.changes_schema, facts.table_of_dropped_index) = (true, Some(table_name.to_owned()))
+            }
+            Select | Transaction { .. } | Pragma { .. } => {}
             Read { table_name, column_name } => {
                 // Each `CREATE` reads the rowid of its own row there.
                 let reads =
@@ -214,6 +234,7 @@ impl Guard {
     fn judge_pragma(&mut self, name: &str, value: Option<&str>, database: Option<&str>) -> Verdict {
         use Authorization::{Allow, Ignore};
         self.facts.checks_integrity |= matches!(name, "quick_check" | "integrity_check");
+        self.facts.reads_data_version |= name == "data_version";
         // Full-text search and R-trees use `data_version` and `page_size` themselves, and `ALTER TABLE` uses `quick_check`.
         let is_constant = value.is_none()
             && (matches!(name, "page_size" | "encoding" | "foreign_keys") || FLAG_PRAGMAS.contains(&name));
@@ -280,6 +301,11 @@ fn judge_table(name: &str) -> Verdict {
     }
 }
 
+/// Returns whether a table is this virtual table, or may be one of its inner tables.
+pub(crate) fn is_part_of(table: &str, virtual_table: &str) -> bool {
+    has_prefix(table, virtual_table) && matches!(table.as_bytes().get(virtual_table.len()), None | Some(b'_'))
+}
+
 fn is_statistics(table: &str) -> bool {
     has_prefix(table, "sqlite_stat")
 }
@@ -292,23 +318,6 @@ fn has_prefix(name: &str, prefix: &str) -> bool {
 fn is_on(value: &str) -> bool {
     ["on", "yes", "true"].iter().any(|word| value.eq_ignore_ascii_case(word))
         || value.parse::<u8>().is_ok_and(|number| number != 0)
-}
-
-/// Returns the first letters and digits of a statement in lower case, without its comments.
-fn first_letters(mut sql: &str) -> String {
-    let mut letters = String::new();
-    while letters.len() < 48
-        && let Some(letter) = sql.chars().next()
-    {
-        let comment =
-            [("--", "\n"), ("/*", "*/")].into_iter().find_map(|(start, end)| Some((sql.strip_prefix(start)?, end)));
-        sql = match comment {
-            Some((rest, end)) => rest.split_once(end).map_or("", |(_, after)| after),
-            None => &sql[letter.len_utf8()..],
-        };
-        letters.extend(letter.is_alphanumeric().then(|| letter.to_ascii_lowercase()));
-    }
-    letters
 }
 
 /// Returns whether a statement is `PRAGMA foreign_keys = OFF`, which has an effect only before a transaction begins.

@@ -1,4 +1,4 @@
-//! A replicated SQLite database. Each command is a transaction of SQL statements, and each query is a `SELECT`.
+//! A replicated SQLite database. Each command is a transaction of SQL statements, and each query is a `SELECT`. Both can also be a Rust [`Function`].
 //! [DATABASES](raft_actor::manual::guide::databases) is the guide, and [SQLITE](raft_actor::manual::reference::sqlite) the reference.
 //!
 //! ```
@@ -19,6 +19,7 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
+mod calls;
 mod catalog;
 mod connection;
 mod damage;
@@ -27,6 +28,7 @@ mod errors;
 mod exchange;
 mod functions;
 mod guard;
+mod large_values;
 mod machine;
 mod math;
 mod preambles;
@@ -34,13 +36,18 @@ mod purge;
 mod readers;
 mod rows;
 mod rules;
+mod rust_function;
+mod schema_changes;
 mod settings;
 mod snapshots;
+mod sql_text;
 mod statement;
 mod writer;
 
+pub use calls::Transaction;
 pub use errors::SqlError;
 pub use exchange::{export, import};
 pub use machine::Sqlite;
 pub use rows::Rows;
+pub use rust_function::{Call, Function};
 pub use statement::{Statement, Value};

@@ -7,9 +7,11 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use raft_actor::revision;
-use raft_actor::state_machine::{DamageReporter, Preamble, PreambleOutcome, Reader};
+use raft_actor::state_machine::{DamageReporter, MachineStart, Preamble, PreambleOutcome, Reader};
 use raft_actor::{ApplyContext, Digest, OnDisk, Records, Snapshot, StateMachine};
 use rusqlite::{Connection, OpenFlags, OptionalExtension, Result, ffi};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use crate::connection::open_plain;
 use crate::damage::DamageWatch;
@@ -22,7 +24,7 @@ use crate::readers::Readers;
 use crate::rules::Transaction;
 use crate::settings::{Note, Settings, applied_migrations};
 use crate::writer::{Plan, Setup, Writer};
-use crate::{Rows, SqlError, Statement, catalog, digest};
+use crate::{Function, Rows, SqlError, Statement, calls, catalog, digest};
 
 pub(crate) const FILE: &str = "state.db";
 pub(crate) const WAL_FILE: &str = "state.db-wal";
@@ -37,8 +39,11 @@ const DEFERRED_MAX: usize = 64;
 
 /// A SQLite database as a state machine. A command runs all its statements or none, and a query runs one that only reads.
 ///
-/// A state machine that contains this one must pass on `version`, `reader` and `on_disk`. If it implements [`OnDisk`] itself, it
-/// must pass on all methods: without preambles, its group keeps the rules of version 0.1.2.
+/// To run Rust inside a transaction, use a [`Function`].
+///
+/// A state machine that contains this one must pass on `version`, `reader`, `digest`, `frees_space` and `on_disk`. If it implements
+/// [`OnDisk`] itself, it must pass on all methods: without preambles, its group keeps the rules of version 0.1.2. Each of its commands
+/// has a commit of its own, and can apply one list of statements. A query in its `apply` sees all earlier commands, but not this one.
 pub struct Sqlite {
     readers: Arc<Readers>,
     pub(crate) writer: Writer,
@@ -54,6 +59,8 @@ pub struct Sqlite {
     /// The writer's generation when the readers were renewed.
     readers_generation: u64,
     commits: u32,
+    /// Whether no other state machine contains this one. That one could read between two commands, and would miss a deferred one.
+    shares_commits: bool,
     /// The command that has just succeeded.
     last_command: Option<(Plan, Vec<Statement>)>,
     /// The commands whose transaction is still open.
@@ -96,6 +103,7 @@ impl Sqlite {
             frozen: Arc::default(),
             readers_generation: 0,
             commits: 0,
+            shares_commits: false,
             last_command: None,
             deferred: Vec::new(),
             purge: PurgeState::default(),
@@ -115,6 +123,27 @@ impl Sqlite {
     pub fn with_migrations(mut self, scripts: impl IntoIterator<Item = impl AsRef<str>>) -> io::Result<Self> {
         self.own.migrations = scripts.into_iter().map(|script| script.as_ref().to_owned()).collect();
         self.check_migrations().map(|()| self)
+    }
+
+    /// Lists a function that commands and queries can call.
+    ///
+    /// # Panics
+    /// If another function has its name.
+    #[must_use]
+    pub fn with_function<A, T, E>(mut self, function: Function<A, T, E>) -> Self
+    where
+        A: DeserializeOwned + Send + 'static,
+        T: Serialize + DeserializeOwned + Send + 'static,
+        E: Serialize + DeserializeOwned + Send + 'static,
+    {
+        let (name, since) = (function.name, function.since);
+        assert!(
+            self.own.engine.functions.insert(name.to_owned(), since).is_none(),
+            "two functions have the name {name}"
+        );
+        Arc::make_mut(&mut self.writer.functions.0).insert(name, Arc::new(function));
+        self.readers.set_functions(self.writer.functions.clone());
+        self
     }
 
     /// Sets after how many steps of SQLite's virtual machine a command is refused. The default is 100 million, which is enough to
@@ -162,6 +191,7 @@ impl Sqlite {
     pub(crate) fn read_settings(&mut self) -> Result<()> {
         self.settings = Settings::read(self.writer.db())?;
         self.applied_migrations = applied_migrations(self.writer.db())?.len();
+        self.readers.set_revision(self.settings.as_ref().map_or(0, |settings| settings.revision));
         self.readers.renew(self.flags());
         self.note_pending_migration();
         Ok(())
@@ -174,6 +204,7 @@ impl Sqlite {
         if settings.flags != self.flags() {
             self.readers.renew(&settings.flags);
         }
+        self.readers.set_revision(settings.revision);
         self.settings = Some(settings);
         self.note_pending_migration();
         Ok(())
@@ -190,7 +221,34 @@ impl Sqlite {
         self.readers.set_pending_migration((next <= self.own.migrations.len()).then(|| refusal.unwrap_or_else(waits)));
     }
 
+    /// Returns why all members refuse the calls among these statements, if they do. Fails if only this build cannot run the command.
+    fn judge_build(&self, ctx: &ApplyContext<'_>, statements: &[Statement]) -> Result<Option<String>, String> {
+        let leader = self.settings.as_ref().and_then(|settings| settings.leader.as_ref()).unwrap_or(&self.own.engine);
+        self.own.engine.check_fits(leader)?;
+        let mut names = statements.iter().filter_map(Statement::as_call).map(|(name, _)| name);
+        let refusal = names.clone().find_map(|name| match leader.functions.get(name) {
+            _ if ctx.revision() < revision::SQL_FUNCTIONS => Some(
+                "a function needs all members to run version 0.1.4 or later, without --commands-version".to_owned(),
+            ),
+            Some(&since) => (since as usize > self.applied_migrations).then(|| calls::too_early(name, since)),
+            None => Some(calls::unknown(name, "the leader's build")),
+        });
+        if refusal.is_some() {
+            return Ok(refusal);
+        }
+        match names.find(|name| !self.own.engine.functions.contains_key(*name)) {
+            Some(name) => Err(calls::unknown(name, "this build")),
+            None => self.writer.functions.check_arguments(statements).map(|()| None),
+        }
+    }
+
     fn run_command(&mut self, ctx: &ApplyContext<'_>, statements: Vec<Statement>) -> Result<Vec<Rows>, Failure> {
+        // A shared transaction may have to run again after its responses are known, which a function could notice.
+        let has_call = statements.iter().any(|statement| statement.as_call().is_some());
+        if has_call && !self.deferred.is_empty() {
+            self.commit_transaction().map_err(Failure::Local)?;
+        }
+        self.writer.revision = ctx.revision();
         let (has_old_rules, of_tests) = (ctx.revision() < revision::PREAMBLES, Settings::default());
         let settings = self.settings.as_ref().unwrap_or(&of_tests);
         let plan = Plan {
@@ -215,10 +273,11 @@ impl Sqlite {
         };
         if is_old_database {
             self.settings = None;
+            self.readers.set_revision(0);
         } else if let Some(settings) = self.settings.as_mut().filter(|settings| settings.is_provisional) {
             settings.is_provisional = false;
             settings.write(self.writer.db()).map_err(Failure::Local)?;
-        } else {
+        } else if self.shares_commits && !has_call {
             self.last_command = Some((plan, statements));
         }
         Ok(results)
@@ -330,8 +389,7 @@ fn run_statements(
     statements: &[Statement],
 ) -> Result<Vec<Rows>> {
     let mode = if has_old_rules { Mode::OldCommand } else { Mode::Command };
-    let results =
-        statements.iter().map(|statement| transaction.run_statement(mode, statement)).collect::<Result<_>>()?;
+    let results = transaction.run_statements(mode, statements)?;
     if plan.are_keys_off || (has_old_rules && has_old_key_check(transaction)?) {
         check_keys(transaction)?;
     }
@@ -354,10 +412,10 @@ impl StateMachine for Sqlite {
     type Answer = Result<Rows, SqlError>;
 
     fn apply(&mut self, ctx: &mut ApplyContext<'_>, statements: Vec<Statement>) -> Self::Response {
-        let leader = self.settings.as_ref().and_then(|settings| settings.leader.as_ref());
-        if let Some(Err(reason)) = leader.map(|leader| self.own.engine.check_fits(leader)) {
-            ctx.halt_at_unknown_command(reason.clone());
-            return Err(SqlError::of(&error(ffi::SQLITE_ERROR, reason)));
+        let judged =
+            self.judge_build(ctx, &statements).inspect_err(|reason| ctx.halt_at_unknown_command(reason.clone()));
+        if let Ok(Some(reason)) | Err(reason) = judged {
+            return Err(self.readers.explain(SqlError::new(ffi::SQLITE_ERROR, reason)));
         }
         self.run_command(ctx, statements).map_err(|failure| match failure {
             Failure::Refused(refusal) => self.readers.explain(refusal),
@@ -418,6 +476,13 @@ impl OnDisk for Sqlite {
     fn sync(&mut self) -> io::Result<()> {
         File::open(self.directory.join(WAL_FILE))?.sync_data()?;
         File::open(&self.directory)?.sync_all()
+    }
+
+    fn on_start(&mut self, start: &mut MachineStart) {
+        let functions = self.writer.functions.clone();
+        start.check_commands(move |statements: &Vec<Statement>| functions.check_arguments(statements));
+        start.need_revision(revision::SQL_FUNCTIONS);
+        self.shares_commits = start.is_machine::<Self>();
     }
 
     /// A savepoint for each command would not do, because a statement can roll back the whole transaction.

@@ -61,7 +61,7 @@ pub(crate) fn create(file: &Path, schema: &str, moment: Moment, obeys_keys: bool
 
 /// Refuses a transaction that has run without foreign keys, if it has broken one.
 pub(crate) fn check_keys(transaction: &Transaction<'_>) -> rusqlite::Result<()> {
-    let broken = catalog::find_broken_key(transaction.db())?;
+    let broken = transaction.find_broken_key()?;
     broken.map_or(Ok(()), |broken| {
         Err(error(ffi::SQLITE_CONSTRAINT_FOREIGNKEY, format!("FOREIGN KEY constraint failed: {broken}")))
     })
@@ -93,6 +93,7 @@ impl Sqlite {
             (millis(preamble.unix_time), millis(preamble.time), Bytes::copy_from_slice(&preamble.seed));
         let (moment, mut reached) = (next.moment(preamble.index.get(), next.time_ms), preamble.version);
         let mut outcome = PreambleOutcome::default();
+        (next.revision, self.writer.revision) = (preamble.revision, preamble.revision);
         if let Some(Note { engine, schema, flags, migrations }) = note {
             let schema =
                 schema.filter(|_| preamble.is_first && self.settings.as_ref().is_none_or(|own| own.is_provisional));
@@ -170,14 +171,19 @@ impl Sqlite {
         while end > applied {
             let run_scripts = |transaction: &mut Transaction<'_>| {
                 Settings::create_tables(transaction.db())?;
+                let mut defect = None;
                 for (script, number) in scripts[..end].iter().zip(1_u32..).skip(applied) {
                     running.set(number as usize);
                     transaction.db().set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY, false)?;
                     transaction.run_script(Mode::Script, script).and_then(|()| check_keys(transaction))?;
                     let list = "INSERT INTO main.raft_sqlite_migrations VALUES (?, ?, CURRENT_TIMESTAMP)";
                     transaction.db().execute(list, (number, script))?;
+                    // A later script may remove it again.
+                    defect = transaction.find_added_defect()?.map(|reason| defect.take().unwrap_or((number, reason)));
                 }
-                Ok(())
+                let Some((number, reason)) = defect else { return Ok(()) };
+                running.set(number as usize);
+                Err(error(ffi::SQLITE_ERROR, reason))
             };
             match self.writer.transact(plan, &run_scripts) {
                 Ok(()) => break,

@@ -3,12 +3,14 @@
 use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use raft_actor::revision;
 use raft_actor::state_machine::ReadCaller;
 use rusqlite::{ErrorCode, OpenFlags, Result, ffi};
 
+use crate::calls::{self, Functions};
 use crate::connection::{GuardedConnection, open_plain};
 use crate::damage::{DAMAGED_PAGES, DamageWatch};
-use crate::errors::{SqlError, error, shows_damage};
+use crate::errors::{ErrorDetails, SqlError, error, shows_damage};
 use crate::guard::Mode;
 use crate::settings::STEPS_MAX;
 use crate::{Rows, Statement, Value};
@@ -25,6 +27,8 @@ struct Pool {
     /// Connections of an earlier generation are closed, because they have other statistics or flags.
     generation: u64,
     flags: Vec<String>,
+    functions: Functions,
+    revision: u32,
     /// Why a table of this build may be missing.
     pending_migration: Option<String>,
 }
@@ -40,14 +44,23 @@ impl Readers {
         (pool.idle, pool.generation, pool.flags) = (Vec::new(), pool.generation + 1, flags.to_vec());
     }
 
+    pub(crate) fn set_functions(&self, functions: Functions) {
+        self.lock().functions = functions;
+    }
+
+    pub(crate) fn set_revision(&self, revision: u32) {
+        self.lock().revision = revision;
+    }
+
     pub(crate) fn set_pending_migration(&self, reason: Option<String>) {
         self.lock().pending_migration = reason;
     }
 
     /// Adds the reason to an error about a missing table or column, if a migration is pending.
     pub(crate) fn explain(&self, mut error: SqlError) -> SqlError {
-        let is_missing =
-            ["no such table", "no such column", "has no column"].iter().any(|words| error.message.contains(words));
+        let is_missing = ["no such table", "no such column", "has no column", "needs migration"]
+            .iter()
+            .any(|words| error.message.contains(words));
         if is_missing && let Some(reason) = &self.lock().pending_migration {
             error.message = format!("{}; {reason}", error.message);
         }
@@ -56,8 +69,9 @@ impl Readers {
 
     /// Runs a query until its caller has gone. Without a caller it runs on the thread that applies commands, so its steps are limited.
     pub(crate) fn query(&self, statement: &Statement, caller: Option<&ReadCaller>) -> Result<Rows, SqlError> {
-        self.run(statement, caller).map_err(|error| {
-            let mut refusal = SqlError::of(&error);
+        let mut details = ErrorDetails::default();
+        self.run(statement, caller, &mut details).map_err(|error| {
+            let mut refusal = SqlError::of(&error).with(details);
             match error.sqlite_error_code() {
                 _ if shows_damage(&error) => refusal.message = self.damage.stop_if_damaged(error).to_string(),
                 Some(ErrorCode::ReadOnly) => {
@@ -74,26 +88,18 @@ impl Readers {
         })
     }
 
-    fn run(&self, statement: &Statement, caller: Option<&ReadCaller>) -> Result<Rows> {
+    fn run(&self, statement: &Statement, caller: Option<&ReadCaller>, details: &mut ErrorDetails) -> Result<Rows> {
         let (connection, generation) = self.take()?;
         let mut hooks = connection.hooks.lock();
         (hooks.caller, hooks.steps_left) = (caller.cloned(), Some(if caller.is_some() { u64::MAX } else { STEPS_MAX }));
         drop(hooks);
-        let answer = connection.prepare(Mode::Query, statement).and_then(|(mut prepared, facts)| {
-            let rows = connection.run(Mode::Query, &mut prepared, &mut 0)?;
-            match rows
-                .rows
-                .first()
-                .filter(|_| facts.checks_integrity && statement.sql.trim_start().starts_with(['P', 'p']))
-                .and_then(|row| row.first())
-            {
-                Some(Value::Text(report)) if report.starts_with(DAMAGED_PAGES) => {
-                    Err(error(ffi::SQLITE_CORRUPT, report))
-                }
-                _ => Ok(rows),
-            }
-        });
+        let checks_numbers = self.lock().revision >= revision::SQL_FUNCTIONS;
+        let answer = match statement.as_call() {
+            Some(call) => self.call(&connection, call),
+            None => run_statement(&connection, statement, checks_numbers),
+        };
         connection.hooks.lock().caller = None;
+        *details = std::mem::take(&mut connection.hooks.lock().details);
         // A `SAVEPOINT` begins a transaction, in which later queries would see an old state.
         connection.roll_back()?;
         let mut pool = self.lock();
@@ -101,6 +107,17 @@ impl Readers {
             pool.idle.push(connection);
         }
         answer
+    }
+
+    /// Runs a function in one transaction, so that all its statements see the same commit.
+    fn call(&self, connection: &GuardedConnection, call @ (name, _): (&str, &[u8])) -> Result<Rows> {
+        let functions = self.lock().functions.clone();
+        connection.db.execute_batch("BEGIN")?;
+        let since = functions.0.get(name).map_or(0, |function| function.since());
+        if since > calls::version_of(&connection.db)? {
+            return Err(error(ffi::SQLITE_ERROR, calls::too_early(name, since)));
+        }
+        functions.call(connection, call, &mut |statement| run_statement(connection, statement, true).map(Ok))
     }
 
     fn take(&self) -> Result<(GuardedConnection, u64)> {
@@ -117,5 +134,18 @@ impl Readers {
 
     fn lock(&self) -> MutexGuard<'_, Pool> {
         self.pool.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn run_statement(connection: &GuardedConnection, statement: &Statement, checks_numbers: bool) -> Result<Rows> {
+    let (mut prepared, facts) = connection.prepare(Mode::Query, statement)?;
+    if checks_numbers {
+        statement.check_numbers(&prepared)?;
+    }
+    let rows = connection.run(Mode::Query, &mut prepared, &mut 0)?;
+    let is_check = facts.checks_integrity && statement.sql.trim_start().starts_with(['P', 'p']);
+    match rows.rows.first().filter(|_| is_check).and_then(|row| row.first()) {
+        Some(Value::Text(report)) if report.starts_with(DAMAGED_PAGES) => Err(error(ffi::SQLITE_CORRUPT, report)),
+        _ => Ok(rows),
     }
 }

@@ -48,7 +48,7 @@ impl Rows {
 }
 
 fn mismatch(number: usize, error: &dyn Display) -> SqlError {
-    SqlError { code: ffi::SQLITE_MISMATCH, message: format!("row {}: {:.1000}", number + 1, error.to_string()) }
+    SqlError::new(ffi::SQLITE_MISMATCH, format!("row {}: {:.1000}", number + 1, error.to_string()))
 }
 
 /// The columns of a row that have not been read yet.

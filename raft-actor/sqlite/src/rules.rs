@@ -7,27 +7,34 @@ use rusqlite::hooks::Action;
 use rusqlite::limits::Limit;
 use rusqlite::{Batch, Connection, ErrorCode, Result, config::DbConfig, ffi};
 
+use crate::calls::Functions;
 use crate::catalog::{self, Table};
 use crate::connection::{GuardedConnection, Hooks, RESULT_BYTES_MAX, VALUE_BYTES_MAX};
 use crate::errors::{error, may_be_local, unless_refused};
 use crate::functions::DATE_FUNCTIONS;
 use crate::guard::{Mode, StatementFacts, is_library_table};
+use crate::large_values::RUNNING;
+use crate::schema_changes::{self, Schema, changed_tables, read_schema};
 use crate::{Rows, Statement};
 
 /// Maximum number of rows of a table that are checked one by one for a use of the clock. Beyond it, the whole table is.
 const LISTED_ROWS_MAX: usize = 10_000;
-/// The size of the largest value in a recursive statement whose steps count once.
-const SMALL_VALUE_BYTES: i64 = 2 << 10;
 
 /// One run of a transaction.
 pub(crate) struct Transaction<'a> {
     connection: &'a GuardedConnection,
-    /// Whether a table held the largest rowid when the connection was opened. No statement can bring that about later.
-    may_have_full_tables: bool,
-    size_class: u32,
+    /// The tables that held the largest rowid when the connection was opened. No statement can bring that about later.
+    full_tables: &'a BTreeSet<String>,
+    /// `None` before the [revision with functions](raft_actor::revision::SQL_FUNCTIONS), whose other rules then do not hold either.
+    functions: Option<&'a Functions>,
+    /// The schema before its first change, from that revision on.
+    schema_before: Option<Schema>,
+    /// The tables that may have lost a key to which others refer, and those that were altered, in lower case.
+    changed_parents: BTreeSet<String>,
+    altered_tables: BTreeSet<String>,
     changes_before: u64,
     result_bytes: usize,
-    written_tables: BTreeSet<String>,
+    pub(crate) written_tables: BTreeSet<String>,
     /// Whether the schema has used `PRAGMA writable_schema`, as a dump does.
     writes_schema: bool,
     pub(crate) has_changed_schema: bool,
@@ -40,14 +47,21 @@ pub(crate) struct Transaction<'a> {
 }
 
 impl<'a> Transaction<'a> {
-    pub(crate) fn new(connection: &'a GuardedConnection, may_have_full_tables: bool, size_class: u32) -> Self {
+    pub(crate) fn new(
+        connection: &'a GuardedConnection,
+        full_tables: &'a BTreeSet<String>,
+        functions: Option<&'a Functions>,
+    ) -> Self {
         let (changes_before, written_tables, flags) = (connection.db.total_changes(), BTreeSet::new(), Vec::new());
         let (has_changed_schema, has_deferred_keys) = (false, false);
         Self {
             connection,
-            may_have_full_tables,
+            full_tables,
+            functions,
+            schema_before: None,
+            changed_parents: BTreeSet::new(),
+            altered_tables: BTreeSet::new(),
             changes_before,
-            size_class,
             writes_schema: false,
             may_switch_keys: true,
             has_switched_keys: false,
@@ -64,9 +78,54 @@ impl<'a> Transaction<'a> {
         &self.connection.db
     }
 
-    pub(crate) fn run_statement(&mut self, mode: Mode, statement: &Statement) -> Result<Rows> {
+    pub(crate) fn has_functions(&self) -> bool {
+        self.functions.is_some()
+    }
+
+    pub(crate) fn run_statements(&mut self, mode: Mode, statements: &[Statement]) -> Result<Vec<Rows>> {
+        let run = |(number, statement): (u32, &Statement)| {
+            let rows = self.run_statement(mode, statement);
+            if rows.is_err() && statements.len() > 1 && self.has_functions() {
+                self.connection.hooks.lock().details.statement.get_or_insert_with(|| statement.name(number));
+            }
+            rows
+        };
+        (1..).zip(statements).map(run).collect()
+    }
+
+    fn run_statement(&mut self, mode: Mode, statement: &Statement) -> Result<Rows> {
+        if let Some((functions, call)) = self.functions.zip(statement.as_call()) {
+            let (connection, bytes_before) = (self.connection, self.result_bytes);
+            let rows = functions.call(connection, call, &mut |statement| self.run_for_function(statement))?;
+            self.result_bytes = bytes_before + rows.rows[0][0].to_sqlite().as_bytes().map_or(0, <[u8]>::len);
+            let fits = self.result_bytes <= RESULT_BYTES_MAX;
+            return if fits { Ok(rows) } else { Err(error(ffi::SQLITE_TOOBIG, "the results take more than 16 MiB")) };
+        }
         let (prepared, facts) = self.connection.prepare(mode, statement)?;
+        if self.has_functions() {
+            statement.check_numbers(&prepared)?;
+        }
         self.run(mode, prepared, facts)
+    }
+
+    /// The inner error is one after which the function may go on: all members get it, and it has left nothing that a check would refuse.
+    fn run_for_function(&mut self, statement: &Statement) -> Result<Result<Rows>> {
+        let (prepared, facts) = self.connection.prepare(Mode::Command, statement)?;
+        statement.check_numbers(&prepared)?;
+        let (changes_schema, reads_catalog) = (facts.changes_schema, facts.reads_catalog || facts.reads_catalog_rowid);
+        if (reads_catalog && !changes_schema) || facts.reads_data_version || prepared.is_explain() != 0 {
+            return Err(refusal(
+                "sqlite_schema, the statistics, data_version and EXPLAIN differ between members, so only a query can read them",
+            ));
+        }
+        self.result_bytes = 0;
+        self.run(Mode::Command, prepared, facts).map(Ok).or_else(|error| {
+            let is_harmless = error.sqlite_error_code() == Some(ErrorCode::ConstraintViolation)
+                && !changes_schema
+                && !self.db().is_autocommit()
+                && self.connection.hooks.lock().tables_at_largest_rowid.is_empty();
+            if is_harmless { Ok(Err(error)) } else { Err(error) }
+        })
     }
 
     pub(crate) fn run_script(&mut self, mode: Mode, script: &str) -> Result<()> {
@@ -97,8 +156,11 @@ impl<'a> Transaction<'a> {
     fn run(&mut self, mode: Mode, mut prepared: rusqlite::Statement<'_>, facts: StatementFacts) -> Result<Rows> {
         let (db, hooks) = (self.db(), &self.connection.hooks);
         self.has_changed_schema |= facts.changes_schema;
+        if facts.changes_schema && self.has_functions() && self.schema_before.is_none() {
+            self.schema_before = Some(read_schema(db)?);
+        }
         if mode == Mode::OldCommand {
-            return self.step(mode, &mut prepared, false);
+            return self.step(mode, &mut prepared, &StatementFacts::default());
         }
         let copies_catalog = if facts.changes_schema {
             facts.reads_catalog && facts.created_table.is_some()
@@ -110,8 +172,13 @@ impl<'a> Transaction<'a> {
                 "the rows of sqlite_schema and of the statistics differ between members, so a statement that writes cannot read them",
             ));
         }
-        if self.may_have_full_tables {
-            let full_tables = find_full_tables(db)?;
+        if !self.full_tables.is_empty() {
+            let names = if self.has_changed_schema {
+                catalog::table_names(db)?
+            } else {
+                self.full_tables.iter().cloned().collect()
+            };
+            let full_tables = find_full_tables(db, names)?;
             hooks.lock().full_tables = full_tables;
         }
         let changes_before = db.total_changes();
@@ -125,10 +192,13 @@ impl<'a> Transaction<'a> {
             let select = db.prepare(&format!("SELECT 1 FROM {}", catalog::quote(other)));
             may_lose_rows |= unless_refused(select.and_then(|mut select| select.exists([])))? != Some(false);
         }
-        // A virtual table does not notice when one of its own values is too large.
-        let rows = self.step(mode, &mut prepared, facts.is_recursive && !facts.uses_virtual_table)?;
-        let at_largest_rowid = std::mem::take(&mut hooks.lock().tables_at_largest_rowid);
+        // With `OR FAIL`, a statement that fails keeps a part of its rows.
+        self.written_tables.extend(facts.written_tables.iter().cloned());
+        let rows = self.step(mode, &mut prepared, &facts)?;
+        self.note_changed_keys(&facts)?;
+        let at_largest_rowid = hooks.lock().tables_at_largest_rowid.clone();
         at_largest_rowid.iter().try_for_each(|table| check_largest_rowid(db, table))?;
+        hooks.lock().tables_at_largest_rowid.clear();
         if let Some(table) = facts
             .dropped_table
             .filter(|_| may_lose_rows && mode != Mode::Schema && db.total_changes() - changes_before > rows.changed)
@@ -140,7 +210,6 @@ impl<'a> Transaction<'a> {
         }
         facts.created_table.iter().try_for_each(|table| check_column_names(db, table, &prepared))?;
         self.has_deferred_keys |= facts.defers_keys;
-        self.written_tables.extend(facts.written_tables);
         if let Some(is_on) = facts.wants_keys.filter(|_| self.may_switch_keys) {
             // Unlike the PRAGMA, this works within a transaction.
             db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY, is_on)?;
@@ -162,22 +231,54 @@ impl<'a> Transaction<'a> {
         Ok(rows)
     }
 
-    /// Runs a statement. With `counts_size`, it has a limit for its values, on which the price of its steps depends.
-    fn step(&mut self, mode: Mode, prepared: &mut rusqlite::Statement<'_>, counts_size: bool) -> Result<Rows> {
+    /// Notes whose foreign keys a statement may have broken.
+    fn note_changed_keys(&mut self, facts: &StatementFacts) -> Result<()> {
+        let parents = facts.written_tables.iter().chain(&facts.dropped_table).chain(&facts.created_table);
+        self.changed_parents.extend(parents.chain(&facts.table_of_dropped_index).map(|name| name.to_ascii_lowercase()));
+        if let Some(name) = &facts.altered_table {
+            let is_renamed = !catalog::has_table(self.db(), name)?;
+            let tables = if is_renamed { &mut self.changed_parents } else { &mut self.altered_tables };
+            tables.insert(name.to_ascii_lowercase());
+        }
+        Ok(())
+    }
+
+    /// Describes the first row that refers to a missing one, if the statements have left any.
+    pub(crate) fn find_broken_key(&self) -> Result<Option<String>> {
+        if !self.has_functions() {
+            return catalog::find_broken_key(self.db());
+        }
+        let mut parents = self.changed_parents.clone();
+        parents.extend(self.written_tables.iter().map(|name| name.to_ascii_lowercase()));
+        if let Some(before) = &self.schema_before {
+            // The guard does not see the new name of a table.
+            parents.extend(schema_changes::new_tables(self.db(), before)?);
+        }
+        schema_changes::find_broken_key(self.db(), &(&parents | &self.altered_tables), &parents)
+    }
+
+    /// Says why no command could use something that the statements have added to the schema.
+    pub(crate) fn find_added_defect(&self) -> Result<Option<String>> {
+        self.schema_before.as_ref().map_or(Ok(None), |before| schema_changes::find_added_defect(self.db(), before))
+    }
+
+    /// Runs a statement. A recursive one has a [limit for its values](crate::large_values), on which the price of its steps depends.
+    fn step(&mut self, mode: Mode, prepared: &mut rusqlite::Statement<'_>, facts: &StatementFacts) -> Result<Rows> {
         let (db, hooks) = (self.db(), &self.connection.hooks);
-        let bytes_max = (SMALL_VALUE_BYTES << (2 * self.size_class)).min(VALUE_BYTES_MAX.into()) as i32;
+        // A virtual table does not notice when one of its own values is too large.
+        let counts_size = facts.is_recursive && !facts.uses_virtual_table;
         if counts_size {
-            hooks.lock().size_class = self.size_class;
+            let bytes_max = hooks.lock().large_values.begin_statement();
             db.set_limit(Limit::SQLITE_LIMIT_LENGTH, bytes_max)?;
         }
-        let rows = self.connection.run(mode, prepared, &mut self.result_bytes);
+        let rows = RUNNING.set(db, || self.connection.run(mode, prepared, &mut self.result_bytes));
         if counts_size {
             db.set_limit(Limit::SQLITE_LIMIT_LENGTH, VALUE_BYTES_MAX)?;
             let is_too_big = rows.as_ref().is_err_and(|failure| failure.sqlite_error_code() == Some(ErrorCode::TooBig));
-            let hooks = &mut hooks.lock();
-            hooks.size_class = 0;
-            hooks.needs_larger_values =
-                is_too_big && bytes_max < VALUE_BYTES_MAX && self.result_bytes <= RESULT_BYTES_MAX;
+            hooks
+                .lock()
+                .large_values
+                .end_statement(is_too_big && self.result_bytes <= RESULT_BYTES_MAX, facts.calls_function);
         }
         rows.map_err(|failure| match failure.sqlite_error_code() {
             Some(ErrorCode::DatabaseBusy) => refusal(format!("{failure} by the statement itself; split it")),
@@ -188,8 +289,10 @@ impl<'a> Transaction<'a> {
     /// Checks what only the end of the transaction shows.
     pub(crate) fn check_at_end(&self, lasting_flags: &[String]) -> Result<()> {
         let db = self.db();
+        let changed = self.schema_before.as_ref().map(|before| changed_tables(db, before)).transpose()?;
+        let is_changed = |table: &str| changed.as_ref().is_none_or(|changed| changed.contains(table));
         if self.has_changed_schema {
-            catalog::check_schema(db, &[lasting_flags, &self.flags].concat())?;
+            catalog::check_tables(db, &[lasting_flags, &self.flags].concat(), &is_changed)?;
             let parents = "SELECT key.\"table\" FROM main.sqlite_schema, temp.pragma_foreign_key_list(name, 'main') AS key WHERE type = 'table' AND rootpage > 0";
             if let Some(parent) = catalog::texts(db, parents)?.into_iter().find(|parent| is_library_table(parent)) {
                 return Err(refusal(format!(
@@ -197,15 +300,19 @@ impl<'a> Transaction<'a> {
                 )));
             }
         }
-        if self.connection.hooks.lock().inputs.has_read_clock { self.check_uses_of_clock() } else { Ok(()) }
+        if self.connection.hooks.lock().inputs.has_read_clock { self.check_uses_of_clock(&is_changed) } else { Ok(()) }
     }
 
     /// Refuses `'now'` in an index, a constraint or a generated column, as SQLite does: the index would not fit its rows a moment
     /// later. The replaced functions cannot tell where they are called, so the rows are written once more, without a clock.
-    fn check_uses_of_clock(&self) -> Result<()> {
+    fn check_uses_of_clock(&self, is_changed: &dyn Fn(&str) -> bool) -> Result<()> {
         let (db, hooks) = (self.db(), &self.connection.hooks);
         let names = if self.has_changed_schema {
-            catalog::table_names(db)?
+            let is_touched = |name: &String| {
+                let name = name.to_ascii_lowercase();
+                is_changed(&name) || self.changed_parents.contains(&name)
+            };
+            catalog::table_names(db)?.into_iter().filter(is_touched).collect()
         } else {
             Vec::from_iter(self.written_tables.iter().cloned())
         };
@@ -289,9 +396,9 @@ pub(crate) fn note_row(hooks: &mut Hooks, action: Action, (database, table): (&s
 }
 
 /// Returns the tables for whose next rows SQLite would pick rowids at random. Only an import or an earlier version has any.
-pub(crate) fn find_full_tables(db: &Connection) -> Result<BTreeSet<String>> {
+pub(crate) fn find_full_tables(db: &Connection, names: Vec<String>) -> Result<BTreeSet<String>> {
     let mut full = BTreeSet::new();
-    for name in catalog::table_names(db)? {
+    for name in names {
         let table = Table::read(db, &name)?;
         let Some(rowid) = table.rowid else { continue };
         let select = format!("SELECT 1 FROM {} WHERE {rowid} = {}", table.path(), i64::MAX);

@@ -1,6 +1,8 @@
 //! What commands depend on besides the application's rows. It comes from the log, and is stored in the database.
 
-use raft_actor::Bytes;
+use std::collections::BTreeMap;
+
+use raft_actor::{Bytes, revision};
 use rusqlite::{Connection, OptionalExtension, Result, ffi};
 use serde::{Deserialize, Serialize};
 
@@ -27,11 +29,19 @@ pub(crate) struct Engine {
     /// The other versions that give the same results, according to the application.
     pub(crate) accepted: Vec<String>,
     pub(crate) steps_max: u64,
+    /// Its Rust functions, each with the version that it needs.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) functions: BTreeMap<String, u32>,
 }
 
 impl Default for Engine {
     fn default() -> Self {
-        Self { sqlite: rusqlite::version().to_owned(), accepted: Vec::new(), steps_max: STEPS_MAX }
+        Self {
+            sqlite: rusqlite::version().to_owned(),
+            accepted: Vec::new(),
+            steps_max: STEPS_MAX,
+            functions: BTreeMap::new(),
+        }
     }
 }
 
@@ -77,6 +87,9 @@ pub(crate) struct Settings {
     pub(crate) leader: Option<Engine>,
     /// Why the next migration was refused, if it was.
     pub(crate) refusal: Option<String>,
+    /// The revision at the last preamble, or 0 if version 0.1.3 has applied that.
+    #[serde(default)]
+    pub(crate) revision: u32,
 }
 
 impl Default for Settings {
@@ -89,6 +102,7 @@ impl Default for Settings {
             seed: Bytes::new(),
             leader: None,
             refusal: None,
+            revision: revision::NEWEST,
         }
     }
 }

@@ -1,16 +1,20 @@
 //! Statements and their values, as they travel between nodes.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use raft_actor::Bytes;
+use raft_actor::remote::NESTED_VALUE;
 use rusqlite::types::ValueRef;
 use rusqlite::{Result, ffi};
 use serde::{Deserialize, Serialize};
 
-use crate::errors::error;
+use crate::errors::{SqlError, error};
 
 /// The characters with which the name of a parameter begins.
 const NAME_PREFIXES: [char; 3] = [':', '@', '$'];
+/// How the call of a Rust function begins. It is no SQL, so builds without functions refuse it.
+const CALL: &str = "CALL ";
 
 /// One SQL statement with the values of its parameters. In JSON: `{"sql":"SELECT * FROM notes WHERE id = ?","params":[7]}`, or
 /// `{"sql":"SELECT * FROM notes WHERE id = :id","named":{"id":7}}`.
@@ -31,7 +35,7 @@ impl Statement {
         Self { sql: sql.into(), params: Vec::new(), named: BTreeMap::new() }
     }
 
-    /// Adds the value of the next `?`.
+    /// Adds the value of the next `?`, or of `?1`, `?2` and so on. [`Value::of`] converts a UUID, a date and other types.
     #[must_use]
     pub fn bind(mut self, value: impl Into<Value>) -> Self {
         self.params.push(value.into());
@@ -45,14 +49,50 @@ impl Statement {
         self
     }
 
+    /// Returns the call of a function. No function takes arguments that could not be encoded.
+    pub(crate) fn call(name: &str, arguments: Option<Bytes>) -> Self {
+        Self::new([CALL, name].concat()).bind([NESTED_VALUE, &arguments.unwrap_or_default()].concat())
+    }
+
+    /// Returns the name and the encoded arguments, if this is the call of a function.
+    pub(crate) fn as_call(&self) -> Option<(&str, &[u8])> {
+        let [Value::Blob { blob }] = &self.params[..] else { return None };
+        self.sql.strip_prefix(CALL).zip(blob.strip_prefix(NESTED_VALUE))
+    }
+
+    /// Returns how an error names this statement.
+    pub(crate) fn name(&self, number: u32) -> String {
+        format!("statement {number}: {:.100}", self.sql.trim())
+    }
+
+    fn named_value(&self, name: &str) -> Option<(&String, &Value)> {
+        self.named.get_key_value(name).or_else(|| self.named.get_key_value(name.strip_prefix(NAME_PREFIXES)?))
+    }
+
+    /// SQLite takes `$2` for a name, and counts names in the order of the text. Other databases take it for a number.
+    pub(crate) fn check_numbers(&self, prepared: &rusqlite::Statement<'_>) -> Result<()> {
+        let names = (1..=prepared.parameter_count()).map(|number| prepared.parameter_name(number).unwrap_or("?"));
+        let names = names.filter(|name| self.named_value(name).is_none());
+        let number = |name: &str| name.strip_prefix(NAME_PREFIXES)?.split("::").next()?.parse::<usize>().ok();
+        let is_misplaced = |(place, name): &(usize, &str)| number(name).is_some_and(|number| number != *place);
+        let Some((place, name)) = (1..).zip(names.clone()).find(is_misplaced) else { return Ok(()) };
+        if names.map(number).collect::<Option<Vec<_>>>().is_some_and(|numbers| numbers.is_sorted()) {
+            return Ok(());
+        }
+        let message = format!(
+            "SQLite would give {name} value {place}, because it counts such parameters in the order of the text. Number them as ?N, that is \
+             ?1, ?2 and so on"
+        );
+        Err(error(ffi::SQLITE_ERROR, message))
+    }
+
     /// Gives each parameter the value with its name, or else the next value without a name.
     pub(crate) fn bind_to(&self, prepared: &mut rusqlite::Statement<'_>) -> Result<()> {
         let wrong = |message: String| error(ffi::SQLITE_ERROR, message);
         let (mut params, mut unused) = (self.params.iter(), Vec::from_iter(self.named.keys()));
         for number in 1..=prepared.parameter_count() {
             let name = prepared.parameter_name(number).unwrap_or("?");
-            let spellings = [Some(name), name.strip_prefix(NAME_PREFIXES)].into_iter().flatten();
-            let named = spellings.into_iter().find_map(|spelling| self.named.get_key_value(spelling));
+            let named = self.named_value(name);
             unused.retain(|key| named.is_none_or(|(used, _)| used != *key));
             let value = named.map(|(_, value)| value).or_else(|| params.next());
             let value = value.ok_or_else(|| {
@@ -102,6 +142,27 @@ macro_rules! values_from {
 
 values_from!(bool => Self::Integer, i32 => Self::Integer, u32 => Self::Integer, i64 => Self::Integer, f64 => Self::Real);
 values_from!(&str => Self::Text, &String => Self::Text, String => Self::Text, Vec<u8> => |blob| Self::Blob { blob });
+values_from!(i8 => Self::Integer, u8 => Self::Integer, i16 => Self::Integer, u16 => Self::Integer, f32 => Self::Real);
+values_from!(char => Self::Text, Box<str> => Self::Text, Cow<'_, str> => Self::Text, Bytes => |blob| Self::Blob { blob });
+values_from!(&[u8] => |blob: Vec<u8>| Self::from(blob));
+
+impl From<&Vec<u8>> for Value {
+    fn from(blob: &Vec<u8>) -> Self {
+        blob.clone().into()
+    }
+}
+
+impl<const N: usize> From<[u8; N]> for Value {
+    fn from(blob: [u8; N]) -> Self {
+        blob.to_vec().into()
+    }
+}
+
+impl<const N: usize> From<&[u8; N]> for Value {
+    fn from(blob: &[u8; N]) -> Self {
+        blob.to_vec().into()
+    }
+}
 
 impl<T: Into<Self>> From<Option<T>> for Value {
     fn from(value: Option<T>) -> Self {
@@ -110,6 +171,35 @@ impl<T: Into<Self>> From<Option<T>> for Value {
 }
 
 impl Value {
+    /// Converts a value as serde writes it in JSON. A UUID, a date or a plain variant of an enum becomes its text, and a `u64` an integer.
+    /// A list or a struct becomes a text of JSON.
+    ///
+    /// # Errors
+    /// If it has no JSON, or is an integer above `i64::MAX`.
+    pub fn of(value: &(impl Serialize + ?Sized)) -> Result<Self, SqlError> {
+        Self::of_json(serde_json::to_value(value))
+    }
+
+    fn of_json(json: serde_json::Result<serde_json::Value>) -> Result<Self, SqlError> {
+        use serde_json::Value as Json;
+        let refuse =
+            |reason: String| SqlError::new(ffi::SQLITE_MISMATCH, format!("the value cannot be bound: {reason}"));
+        Ok(match json.map_err(|error| refuse(error.to_string()))? {
+            Json::Null => Self::Null,
+            Json::Bool(is_true) => is_true.into(),
+            Json::Number(number) if number.is_f64() => number.as_f64().into(),
+            Json::Number(number) => {
+                number.as_i64().ok_or_else(|| refuse(format!("{number} is too large for SQLite")))?.into()
+            }
+            Json::String(text) => text.into(),
+            mut nested => {
+                // The order of a `HashMap` would differ between members.
+                nested.sort_all_objects();
+                nested.to_string().into()
+            }
+        })
+    }
+
     pub(crate) fn of_sqlite(value: ValueRef<'_>) -> Self {
         match value {
             ValueRef::Null => Self::Null,

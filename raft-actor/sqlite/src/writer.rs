@@ -1,25 +1,31 @@
 //! The connection that writes. It makes the outcome of a transaction depend only on the rows and on the log entry.
 //!
 //! **Its state is that of a new connection.** It is opened again after each statement that may have changed the schema, the
-//! statistics, a flag or a virtual table, and each transaction begins with the same `last_insert_rowid()` and `changes()`.
+//! statistics or a flag, and each transaction begins with the same `last_insert_rowid()` and `changes()`. A virtual table that was written
+//! takes part in an empty transaction, whose rollback makes it forget what it has counted and cached.
 //!
 //! **An outcome that is in doubt is decided by another run**, which the same inputs make equal to the first:
 //!
 //! | doubt | the other run |
 //! |---|---|
 //! | Has it too many steps? The count depends a little on what the connection has cached. | A transaction that needs more than a tenth of the limit runs on a new connection, where all members count alike. |
-//! | Is a recursive statement endless, with values that make each step slow? | It runs first with small values only. If it needs larger ones, it runs with four times the size, and each step counts four times as much. |
+//! | Is a recursive statement endless, with values that make each step slow? | It runs first with small values only, and then with [larger ones](crate::large_values), whose steps count more. |
 //! | Is the disk full, or is no rowid left? Both have one code. | It runs without writing to the disk. |
 //! | Would `COMMIT` refuse it for a deferred foreign key? The response is needed before the commit. | It runs first with a real `COMMIT`, which a hook stops after the keys have passed. |
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use raft_actor::revision;
 use rusqlite::{Connection, ErrorCode, OpenFlags, Result, ffi};
 
-use crate::connection::{GuardedConnection, open_plain};
-use crate::errors::{Failure, SqlError, error, shows_damage};
+use crate::calls::Functions;
+use crate::connection::{GuardedConnection, STEPS_PER_LOOK, open_plain};
+use crate::errors::{ErrorDetails, Failure, SqlError, error, shows_damage};
 use crate::functions::{self, Inputs, Moment};
+use crate::guard::is_part_of;
+use crate::large_values::LargeValues;
 use crate::rules::{self, Transaction};
 use crate::{catalog, damage};
 
@@ -55,6 +61,9 @@ pub(crate) struct Writer {
     file: PathBuf,
     setup: Setup,
     open: OpenConnection,
+    /// The revision of the next transaction.
+    pub(crate) revision: u32,
+    pub(crate) functions: Functions,
     /// Number of times that the connection was opened again.
     pub(crate) generation: u64,
     wal_bytes_to_wait: u64,
@@ -64,8 +73,12 @@ pub(crate) struct Writer {
 struct OpenConnection {
     connection: GuardedConnection,
     may_defer_keys: bool,
+    /// The children and parents of the keys that may be deferred, in lower case.
+    deferring_tables: BTreeSet<String>,
     has_virtual_tables: bool,
-    has_full_tables: bool,
+    /// FTS3 and FTS4 keep settings that were rolled back.
+    has_early_full_text: bool,
+    full_tables: BTreeSet<String>,
     is_stale: bool,
 }
 
@@ -85,7 +98,8 @@ impl OpenConnection {
         }
         db.execute_batch("CREATE TEMP TABLE raft_sqlite_scratch (unused)")?;
         setup.flags.iter().try_for_each(|flag| db.execute_batch(flag))?;
-        let has_virtual_tables = !catalog::virtual_table_names(db)?.is_empty();
+        let mut virtual_tables = catalog::virtual_table_names(db)?;
+        let has_virtual_tables = !virtual_tables.is_empty();
         if !setup.has_old_rules {
             functions::install(db, &hooks)?;
             db.update_hook(Some(move |action, database: &str, table: &str, rowid| {
@@ -94,9 +108,18 @@ impl OpenConnection {
             connection.meet_virtual_tables(true)?;
         }
         let db = &connection.db;
-        let (may_defer_keys, has_full_tables) =
-            (catalog::may_defer_keys(db)?, !rules::find_full_tables(db)?.is_empty());
-        Ok(Self { connection, may_defer_keys, has_virtual_tables, has_full_tables, is_stale: avoids_disk })
+        let keys = catalog::foreign_keys(db, "DEFERRED")?;
+        virtual_tables.retain(|name| keys.iter().any(|(_, parent)| is_part_of(parent, name)));
+        let deferring_tables = keys.into_iter().flat_map(<[String; 2]>::from).chain(virtual_tables);
+        Ok(Self {
+            may_defer_keys: catalog::may_defer_keys(db)?,
+            deferring_tables: deferring_tables.map(|name| name.to_ascii_lowercase()).collect(),
+            has_virtual_tables,
+            has_early_full_text: catalog::has_early_full_text(db)?,
+            full_tables: rules::find_full_tables(db, catalog::table_names(db)?)?,
+            is_stale: avoids_disk,
+            connection,
+        })
     }
 }
 
@@ -106,7 +129,7 @@ struct Run {
     counts_exactly: bool,
     avoids_disk: bool,
     has_passed_commit: bool,
-    size_class: u32,
+    large_values: LargeValues,
 }
 
 impl Writer {
@@ -115,6 +138,8 @@ impl Writer {
             open: OpenConnection::new(&file, &setup, false)?,
             file,
             setup,
+            revision: 0,
+            functions: Functions::default(),
             generation: 0,
             wal_bytes_to_wait: WAL_BYTES_TO_WAIT,
         })
@@ -153,7 +178,37 @@ impl Writer {
     }
 
     pub(crate) fn reopen_if_stale(&mut self) -> Result<()> {
-        if self.open.is_stale { self.reopen(false) } else { Ok(()) }
+        if self.open.is_stale || !self.reset_virtual_tables()? { self.reopen(false) } else { Ok(()) }
+    }
+
+    /// Returns `false` if that needs a new connection.
+    fn reset_virtual_tables(&self) -> Result<bool> {
+        let written = std::mem::take(&mut self.open.connection.hooks.lock().guard.written_virtual_tables);
+        if written.is_empty() {
+            return Ok(true);
+        }
+        let run = |sql: &str| self.db().prepare_cached(sql)?.execute([]).map(drop);
+        let join = |name: &String| run(&format!("DELETE FROM main.{} WHERE 0", catalog::quote(name)));
+        let joined = run("BEGIN").and_then(|()| written.iter().try_for_each(join));
+        self.open.connection.roll_back().map(|()| joined.is_ok())
+    }
+
+    fn has_functions(&self) -> bool {
+        self.revision >= revision::SQL_FUNCTIONS
+    }
+
+    /// Returns whether a run with this error may have left the connection unlike a new one, beyond what a reset mends.
+    fn may_differ(&self, error: Option<&rusqlite::Error>) -> bool {
+        let (open, hooks) = (&self.open, self.open.connection.hooks.lock());
+        let has_written = !hooks.guard.written_virtual_tables.is_empty();
+        let is_harmless = |error: &rusqlite::Error| {
+            error.sqlite_error_code() == Some(ErrorCode::ConstraintViolation)
+                && self.has_functions()
+                && !(has_written && open.has_early_full_text)
+        };
+        hooks.guard.has_changed_connection
+            || (has_written && (hooks.guard.has_used_savepoint || !self.has_functions()))
+            || (open.has_virtual_tables && !error.is_none_or(is_harmless))
     }
 
     /// Runs `work` in a new transaction, which stays open if it succeeds. Its commit can then only fail through this machine.
@@ -163,8 +218,23 @@ impl Writer {
         work: &dyn Fn(&mut Transaction<'_>) -> Result<T>,
     ) -> Result<T, Failure> {
         if !self.db().is_autocommit() {
-            return Err(error(ffi::SQLITE_MISUSE, "the command before has not been committed").into());
+            let advice =
+                if self.has_functions() { "; to run Rust between statements, use Sqlite::with_function" } else { "" };
+            return Err(error(ffi::SQLITE_MISUSE, format!("the command before has not been committed{advice}")).into());
         }
+        let mut details = ErrorDetails::default();
+        self.run_until_decided(plan, work, &mut details).map_err(|failure| match failure {
+            Failure::Refused(refusal) => Failure::Refused(refusal.with(details)),
+            local => local,
+        })
+    }
+
+    fn run_until_decided<T>(
+        &mut self,
+        plan: Plan,
+        work: &dyn Fn(&mut Transaction<'_>) -> Result<T>,
+        details: &mut ErrorDetails,
+    ) -> Result<T, Failure> {
         let (mut run, last_rowid) =
             (Run::default(), if self.setup.has_old_rules { self.db().last_insert_rowid() } else { 0 });
         loop {
@@ -176,13 +246,13 @@ impl Writer {
                 Run { counts_exactly: true, .. } => plan.steps_max,
                 Run { .. } => plan.steps_max / 10,
             };
-            let result = self.run_once(Plan { steps_max: steps, ..plan }, (last_rowid, run.size_class), work);
-            let hooks = self.open.connection.hooks.lock();
+            let result = self.run_once(Plan { steps_max: steps, ..plan }, (last_rowid, run.large_values.clone()), work);
+            let mut hooks = self.open.connection.hooks.lock();
             let (has_run_away, has_changed) = (hooks.steps_left.is_none(), hooks.guard.has_changed_connection);
-            let needs_larger_values = hooks.needs_larger_values;
+            let large_values = std::mem::take(&mut hooks.large_values);
+            *details = std::mem::take(&mut hooks.details);
             drop(hooks);
-            // A virtual table may keep settings that were rolled back.
-            let may_differ = has_changed || (result.is_err() && self.open.has_virtual_tables);
+            let may_differ = self.may_differ(result.as_ref().err());
             self.open.is_stale |= plan.are_keys_off || (may_differ && !self.setup.has_old_rules);
             let result = match result {
                 Ok((value, may_fail)) if !has_run_away && (run.has_passed_commit || !may_fail) => return Ok(value),
@@ -194,8 +264,11 @@ impl Writer {
             self.reopen_if_stale().map_err(Failure::Local)?;
             match result {
                 Err(error) if shows_damage(&error) => return Err(self.judge_damage(error, has_changed)),
-                Err(_) if needs_larger_values => run.size_class += 1,
+                Err(_) if large_values.is_too_small => {
+                    run.large_values = large_values.widen(plan.steps_max / u64::from(STEPS_PER_LOOK))
+                }
                 _ if has_run_away && !run.counts_exactly => run.counts_exactly = true,
+                _ if has_run_away && self.has_functions() && run.large_values.begin_spans() => {}
                 _ if has_run_away => return Err(runaway(plan.steps_max)),
                 Ok(()) => run.has_passed_commit = true,
                 Err(error) if is_too_large_for_sqlite(&error) => return Err(too_large()),
@@ -209,7 +282,8 @@ impl Writer {
     /// Returns whether a further transaction could run within the open one as it would after a commit.
     pub(crate) fn can_extend(&self) -> bool {
         let is_plain = !self.open.is_stale && !self.open.may_defer_keys && !self.setup.has_old_rules;
-        is_plain && !self.db().is_autocommit() && !self.open.connection.hooks.lock().guard.has_used_savepoint
+        let (is_open, guard) = (!self.db().is_autocommit(), &self.open.connection.hooks.lock().guard);
+        is_plain && is_open && !guard.has_used_savepoint && guard.written_virtual_tables.is_empty()
     }
 
     /// Runs `work` within the open transaction. Unless that succeeds beyond doubt, it rolls the whole transaction back and returns `None`.
@@ -218,11 +292,9 @@ impl Writer {
         plan: Plan,
         work: &dyn Fn(&mut Transaction<'_>) -> Result<T>,
     ) -> Result<Option<T>> {
-        let result = self.run_once(Plan { steps_max: plan.steps_max / 10, ..plan }, (0, 0), work);
-        let hooks = self.open.connection.hooks.lock();
-        let (has_run_away, has_changed) = (hooks.steps_left.is_none(), hooks.guard.has_changed_connection);
-        drop(hooks);
-        self.open.is_stale |= has_changed || (result.is_err() && self.open.has_virtual_tables);
+        let result = self.run_once(Plan { steps_max: plan.steps_max / 10, ..plan }, Default::default(), work);
+        let has_run_away = self.open.connection.hooks.lock().steps_left.is_none();
+        self.open.is_stale |= self.may_differ(result.as_ref().err());
         match result {
             Ok((value, false)) if !has_run_away => Ok(Some(value)),
             _ => self.open.connection.roll_back().map(|()| None),
@@ -233,15 +305,17 @@ impl Writer {
     fn run_once<T>(
         &mut self,
         plan: Plan,
-        (last_rowid, size_class): (i64, u32),
+        (last_rowid, large_values): (i64, LargeValues),
         work: &dyn Fn(&mut Transaction<'_>) -> Result<T>,
     ) -> Result<(T, bool)> {
-        let OpenConnection { connection, may_defer_keys, has_virtual_tables, has_full_tables, .. } = &mut self.open;
+        let functions = self.has_functions().then_some(&self.functions);
+        let OpenConnection { connection, may_defer_keys, deferring_tables, has_virtual_tables, full_tables, .. } =
+            &mut self.open;
         let mut hooks = connection.hooks.lock();
         (hooks.inputs, hooks.steps_left, hooks.guard.are_keys_off) =
             (Inputs::at(plan.moment), Some(plan.steps_max), plan.are_keys_off);
-        (hooks.tables_at_largest_rowid, hooks.rows_after_clock, hooks.needs_larger_values) = Default::default();
-        hooks.guard.has_used_savepoint = false;
+        (hooks.tables_at_largest_rowid, hooks.rows_after_clock, hooks.details) = Default::default();
+        (hooks.guard.has_used_savepoint, hooks.large_values) = (false, large_values);
         drop(hooks);
         let db = &connection.db;
         if plan.are_keys_off {
@@ -256,7 +330,7 @@ impl Writer {
         for _ in 0..if self.setup.has_old_rules { 1 } else { 2 } {
             db.prepare_cached("DELETE FROM temp.raft_sqlite_scratch")?.execute([])?;
         }
-        let mut transaction = Transaction::new(connection, *has_full_tables, size_class);
+        let mut transaction = Transaction::new(connection, full_tables, functions);
         let value = work(&mut transaction)?;
         if transaction.has_changed_schema {
             *may_defer_keys |= catalog::may_defer_keys(db)?;
@@ -269,9 +343,13 @@ impl Writer {
         if !self.setup.has_old_rules {
             transaction.check_at_end(&self.setup.flags)?;
         }
+        let may_touch_keys = self.setup.has_old_rules
+            || transaction.has_changed_schema
+            || transaction.written_tables.iter().any(|table| deferring_tables.contains(&table.to_ascii_lowercase()));
         Ok((
             value,
-            (!plan.are_keys_off || transaction.has_switched_keys) && (*may_defer_keys || transaction.has_deferred_keys),
+            (!plan.are_keys_off || transaction.has_switched_keys)
+                && ((*may_defer_keys && may_touch_keys) || transaction.has_deferred_keys),
         ))
     }
 
@@ -324,7 +402,7 @@ fn runaway(steps_max: u64) -> Failure {
         "the transaction was ended after {steps_max} steps of SQLite. If it is not endless, split it, add an index, or raise Sqlite::with_steps_max. \
          The steps of a recursive statement count more if it has large values"
     );
-    Failure::Refused(SqlError { code: ffi::SQLITE_INTERRUPT, message })
+    Failure::Refused(SqlError::new(ffi::SQLITE_INTERRUPT, message))
 }
 
 /// SQLite reports a lack of memory for any single piece above 2 GiB. That is the cause if this machine grants twice as much.
@@ -337,10 +415,7 @@ fn is_too_large_for_sqlite(error: &rusqlite::Error) -> bool {
 }
 
 fn too_large() -> Failure {
-    Failure::Refused(SqlError {
-        code: ffi::SQLITE_TOOBIG,
-        message: "a function needs more than 2 GiB for one value".to_owned(),
-    })
+    Failure::Refused(SqlError::new(ffi::SQLITE_TOOBIG, "a function needs more than 2 GiB for one value".to_owned()))
 }
 
 fn no_rowid_left() -> Failure {
@@ -348,5 +423,5 @@ fn no_rowid_left() -> Failure {
         "no id is left, because a table with AUTOINCREMENT has used the id {}. Change that row, and lower seq in sqlite_sequence",
         i64::MAX
     );
-    Failure::Refused(SqlError { code: ffi::SQLITE_FULL, message })
+    Failure::Refused(SqlError::new(ffi::SQLITE_FULL, message))
 }

@@ -309,7 +309,7 @@ async fn burst_of_panics_in_a_large_state_is_refused_and_other_calls_go_on() {
     let raft = alone().supervised().start(Vault::default()).await.expect("starts").with_timeout(PATIENCE);
     let command = |amount| <Vault as raft_actor::messages::HandlesCommand<Add>>::wrap_command(Add(amount));
     let burst = join_all([UNLUCKY, 1].repeat(200).into_iter().map(|amount| raft.call(Add(amount))));
-    let (results, suspect) = futures_util::join!(burst, raft.write_once("till", 1, command(1_000)));
+    let (results, suspect) = futures_util::future::join(burst, raft.write_once("till", 1, command(1_000))).await;
     let is_refused = |result: &Result<u64, WriteError>| matches!(result, Err(WriteError::Overloaded { .. }));
     assert!(has_panicked(&results[0]) && results.iter().any(is_refused), "{results:?}");
     for (sum, pair) in (1..).zip(results.chunks(2)) {

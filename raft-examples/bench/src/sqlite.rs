@@ -15,23 +15,25 @@ use serde_json::json;
 use super::host_setup::HostSetup;
 use super::options::LogStorageKind;
 
+mod workloads;
+
+use workloads::{TRANSFER, Workload};
+
 type Outcome<T> = Result<T, Box<dyn Error>>;
 
-const SCHEMA: &str = "CREATE TABLE notes (id INTEGER PRIMARY KEY, text TEXT NOT NULL, at DEFAULT CURRENT_TIMESTAMP); CREATE TABLE large (text)";
-const INSERT: &str = "INSERT INTO notes (text) VALUES (?)";
-const TEXT_BYTES: usize = 100;
 const FILL_ONE_MB: &str = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 1000) INSERT INTO large SELECT hex(randomblob(500)) FROM n";
 const SCAN: &str = "SELECT count(*) FROM large WHERE text LIKE '%FFFFFF%'";
 const PATIENCE: Duration = Duration::from_secs(120);
 
 const METHOD: &str = "\
-Each write is a transaction that inserts a row with 100 bytes, and is durable when its client has the answer.
+Each write is a transaction, and is durable when its client has the answer.
   sqlite      One file in WAL mode with synchronous = FULL. The clients are threads that share a connection and a cached statement.
   raft-actor  Three nodes in this process, connected by TCP, on the same disk. The clients call apply_once at the leader.
   scan        One client writes to the cluster, while the leader scans a large table again and again, and without that.
 
 Example:
-  raft-bench sqlite --clients 1,64 --data-dir /var/tmp";
+  raft-bench sqlite --clients 1,64 --data-dir /var/tmp
+  raft-bench sqlite --clients 16 --workloads tables,keys,full-text,full-text-tables,worst,transfer";
 
 /// Measures a cluster on SQLite beside plain SQLite, in alternating runs.
 #[derive(Debug, Clone, Parser)]
@@ -40,6 +42,9 @@ pub struct SqliteBench {
     /// Number of clients that write; rows for each number
     #[arg(long, default_value = "1,64", value_delimiter = ',', value_name = "N,N,..", value_parser = value_parser!(u16).range(1..=1_024))]
     clients: Vec<u16>,
+    /// Schemas and writes to measure; the scan follows insert
+    #[arg(long, default_value = "insert", value_delimiter = ',', value_name = "NAME,NAME,..")]
+    workloads: Vec<Workload>,
     /// Duration of each run
     #[arg(long, default_value_t = 2_000, value_name = "MS", value_parser = value_parser!(u64).range(1..=600_000))]
     run_ms: u64,
@@ -78,14 +83,15 @@ impl Run {
 
 impl SqliteBench {
     /// Prints both systems of alternating runs, and the ratio of the second to the first.
-    fn print(&self, names: [&str; 2], clients: u16, pairs: &[[Run; 2]]) {
+    fn print(&self, workload: Workload, names: [&str; 2], clients: u16, pairs: &[[Run; 2]]) {
+        let workload = workload.name();
         for (at, system) in names.into_iter().enumerate() {
             let mut runs = Vec::from_iter(pairs.iter().map(|pair| &pair[at]));
             let max = runs.iter().map(|run| run.micros_at(1.0)).max().unwrap_or(0);
             runs.sort_by(|a, b| a.ops_per_s().total_cmp(&b.ops_per_s()));
             let run = runs[runs.len() / 2];
             let (ops, p50, p99) = (run.ops_per_s(), run.micros_at(0.5), run.micros_at(0.99));
-            let row = json!({ "system": system, "clients": clients, "ops_per_s": ops, "p50_us": p50, "p99_us": p99, "max_us": max });
+            let row = json!({ "system": system, "workload": workload, "clients": clients, "ops_per_s": ops, "p50_us": p50, "p99_us": p99, "max_us": max });
             let text = format!(
                 "{system:>12}, {clients} clients: {ops:.0} writes/s, p50 {p50} us, p99 {p99} us, slowest of all runs {max} us"
             );
@@ -94,7 +100,7 @@ impl SqliteBench {
         let mut ratios = Vec::from_iter(pairs.iter().map(|[first, second]| second.ops_per_s() / first.ops_per_s()));
         ratios.sort_by(f64::total_cmp);
         let (min, median, max) = (ratios[0], ratios[ratios.len() / 2], ratios[ratios.len() - 1]);
-        let row = json!({ "system": "ratio", "of": names[1], "to": names[0], "clients": clients, "min": min, "median": median, "max": max });
+        let row = json!({ "system": "ratio", "workload": workload, "of": names[1], "to": names[0], "clients": clients, "min": min, "median": median, "max": max });
         let text = format!("{:>12}, {clients} clients: {median:.2} ({min:.2} to {max:.2})", "ratio");
         println!("{}", if self.json { row.to_string() } else { text });
     }
@@ -105,46 +111,64 @@ impl SqliteBench {
 /// # Errors
 /// If a file cannot be used, or a request fails.
 pub async fn run(options: SqliteBench) -> Outcome<()> {
+    for &workload in &options.workloads {
+        if !options.json {
+            println!("{}:", workload.name());
+        }
+        measure(&options, workload).await?;
+    }
+    Ok(())
+}
+
+async fn measure(options: &SqliteBench, workload: Workload) -> Outcome<()> {
+    let schema = workload.schema();
     let (setup, founders) = HostSetup::three_over_tcp(LogStorageKind::Wal, options.data_dir.clone())?;
     let (place, lasts) = (setup.directory.path(), Duration::from_millis(options.run_ms));
     let plain = Mutex::new(Connection::open(place.join("plain.db"))?);
     plain
         .lock()
         .unwrap_or_else(PoisonError::into_inner)
-        .execute_batch(&format!("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; {SCHEMA}"))?;
-    let nodes = start_nodes(founders, place).await?;
+        .execute_batch(&format!("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA foreign_keys = ON; BEGIN; {schema} COMMIT"))?;
+    let nodes = start_nodes(founders, place, &schema).await?;
     for &clients in &options.clients {
         let mut pairs = Vec::new();
         for _ in 0..options.repeat {
-            pairs.push([write_plain(&plain, clients, lasts)?, write_replicated(&nodes, clients, lasts).await?]);
+            pairs.push([write_plain(&plain, workload, clients, lasts)?, write_replicated(&nodes, workload, clients, lasts).await?]);
         }
-        options.print(["sqlite", "raft-actor"], clients, &pairs);
+        options.print(workload, ["sqlite", "raft-actor"], clients, &pairs);
     }
+    if workload == Workload::Insert {
+        measure_scan(options, &nodes, lasts).await?;
+    }
+    join_all(nodes.iter().map(RaftHandle::shutdown)).await;
+    Ok(())
+}
+
+async fn measure_scan(options: &SqliteBench, nodes: &[RaftHandle<Sqlite>], lasts: Duration) -> Outcome<()> {
     for _ in 0..options.scan_mb {
-        leader(&nodes).apply_once(vec![Statement::new(FILL_ONE_MB)]).await??;
+        leader(nodes).apply_once(vec![Statement::new(FILL_ONE_MB)]).await??;
     }
     // Otherwise the snapshot that is due now would fall into some of the runs.
     try_join_all(nodes.iter().map(RaftHandle::snapshot)).await?;
     let mut pairs = Vec::new();
     for _ in 0..options.repeat {
-        let (alone, began) = (write_replicated(&nodes, 1, lasts).await?, Instant::now());
+        let (alone, began) = (write_replicated(nodes, Workload::Insert, 1, lasts).await?, Instant::now());
         let scan = async {
             while began.elapsed() < lasts {
-                leader(&nodes).read(Statement::new(SCAN)).await??;
+                leader(nodes).read(Statement::new(SCAN)).await??;
             }
             Ok(())
         };
-        pairs.push([alone, try_join(write_replicated(&nodes, 1, lasts), scan).await?.0]);
+        pairs.push([alone, try_join(write_replicated(nodes, Workload::Insert, 1, lasts), scan).await?.0]);
     }
-    options.print(["without scan", "with scan"], 1, &pairs);
-    join_all(nodes.iter().map(RaftHandle::shutdown)).await;
+    options.print(Workload::Insert, ["without scan", "with scan"], 1, &pairs);
     Ok(())
 }
 
-async fn start_nodes(founders: Vec<HostBuilder>, place: &Path) -> Outcome<Vec<RaftHandle<Sqlite>>> {
+async fn start_nodes(founders: Vec<HostBuilder>, place: &Path, schema: &str) -> Outcome<Vec<RaftHandle<Sqlite>>> {
     let mut nodes = Vec::new();
     for (id, host) in (1_u64..).zip(founders) {
-        let machine = Sqlite::open(place.join(format!("state-{id}")), SCHEMA)?;
+        let machine = Sqlite::open(place.join(format!("state-{id}")), schema)?.with_function(TRANSFER);
         // SQLite waits for the disk, so it must not run on its node's thread.
         nodes.push(host.placement(Placement::own_threads()).start(machine).await?.with_timeout(PATIENCE));
     }
@@ -157,13 +181,13 @@ fn leader(nodes: &[RaftHandle<Sqlite>]) -> &RaftHandle<Sqlite> {
 }
 
 /// The run lasts until all members have applied its writes.
-async fn write_replicated(nodes: &[RaftHandle<Sqlite>], clients: u16, lasts: Duration) -> Outcome<Run> {
-    let (leader, insert, began) = (leader(nodes), Statement::new(INSERT).bind("x".repeat(TEXT_BYTES)), Instant::now());
+async fn write_replicated(nodes: &[RaftHandle<Sqlite>], workload: Workload, clients: u16, lasts: Duration) -> Outcome<Run> {
+    let (leader, write, began) = (leader(nodes), workload.statement(), Instant::now());
     let client = async || {
         let mut latencies = Vec::new();
         while latencies.is_empty() || began.elapsed() < lasts {
             let sent = Instant::now();
-            leader.apply_once(vec![insert.clone()]).await??;
+            leader.apply_once(vec![write.clone()]).await??;
             latencies.push(sent.elapsed());
         }
         Outcome::Ok(latencies)
@@ -173,13 +197,13 @@ async fn write_replicated(nodes: &[RaftHandle<Sqlite>], clients: u16, lasts: Dur
     Ok(Run::of(latencies, began))
 }
 
-fn write_plain(db: &Mutex<Connection>, clients: u16, lasts: Duration) -> Outcome<Run> {
-    let (text, began) = ("x".repeat(TEXT_BYTES), Instant::now());
+fn write_plain(db: &Mutex<Connection>, workload: Workload, clients: u16, lasts: Duration) -> Outcome<Run> {
+    let began = Instant::now();
     let client = || {
         let mut latencies = Vec::new();
         while latencies.is_empty() || began.elapsed() < lasts {
             let sent = Instant::now();
-            db.lock().unwrap_or_else(PoisonError::into_inner).prepare_cached(INSERT)?.execute([&text])?;
+            workload.write_plain(&mut db.lock().unwrap_or_else(PoisonError::into_inner))?;
             latencies.push(sent.elapsed());
         }
         rusqlite::Result::Ok(latencies)

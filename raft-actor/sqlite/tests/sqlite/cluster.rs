@@ -4,8 +4,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use raft_actor::state_machine::{MachineStart, Preamble};
 use raft_actor::transport::LocalNetwork;
-use raft_actor::{ApplyContext, DesiredMembership, HostBuilder, RaftClient, RaftHandle, StateMachine};
+use raft_actor::{ApplyContext, DesiredMembership, HostBuilder, OnDisk, RaftClient, RaftHandle, Records, StateMachine};
 use raft_actor_sqlite::{Rows, SqlError, Sqlite, Statement, Value};
 use raft_test_clusters::TcpCluster;
 use raft_test_support::wait::wait_until;
@@ -149,4 +150,61 @@ pub(crate) fn assert_refused<T: std::fmt::Debug>(result: Result<T, impl ToString
 
 pub(crate) fn count_to(last: impl std::fmt::Display) -> String {
     format!("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT {last})")
+}
+
+/// A database without a cluster, whose commands have a revision of the test's choice.
+pub(crate) struct Alone {
+    pub(crate) db: Sqlite,
+    pub(crate) place: TempDir,
+    pub(crate) revision: u32,
+    index: u64,
+}
+
+impl Alone {
+    pub(crate) fn new(revision: u32, build: impl Build) -> Self {
+        let place = TempDir::new().expect("a directory");
+        let mut alone = Self { db: build(place.path()).expect("opens"), place, revision, index: 0 };
+        MachineStart::run(&mut alone.db);
+        alone.lead();
+        alone
+    }
+
+    pub(crate) fn reopen(self, build: impl Build) -> Self {
+        drop(self.db);
+        Self { db: build(self.place.path()).expect("opens"), ..self }
+    }
+
+    /// Applies the preamble of a leader with this build. Returns the number of applied migrations.
+    pub(crate) fn lead(&mut self) -> u32 {
+        self.index += 1;
+        let note = self.db.preamble_note().expect("it has one");
+        let mut preamble = Preamble::for_test(self.index, Duration::from_secs(1_800_000_000), self.db.version(), &note);
+        preamble.revision = self.revision;
+        let outcome = self.db.apply_preamble(&preamble).expect("no member stops");
+        self.commit();
+        outcome.version
+    }
+
+    pub(crate) fn commit(&mut self) {
+        self.db.commit(&Records::for_test(self.index)).expect("commits");
+    }
+
+    pub(crate) fn apply(&mut self, statements: Vec<Statement>) -> Result<Vec<Rows>, SqlError> {
+        let result = self.apply_in_batch(statements);
+        self.commit();
+        result
+    }
+
+    pub(crate) fn apply_in_batch(&mut self, statements: Vec<Statement>) -> Result<Vec<Rows>, SqlError> {
+        self.index += 1;
+        let mut ctx = ApplyContext::for_test(self.index, Duration::ZERO).with_revision(self.revision);
+        let result = self.db.apply(&mut ctx, statements);
+        assert!(ctx.take_failure().is_none(), "the node stops: {result:?}");
+        self.db.commit_or_defer(&Records::for_test(self.index)).expect("commits");
+        result
+    }
+
+    pub(crate) fn select(&self, sql: &str) -> String {
+        text(&self.db.query(Statement::new(sql)).expect(sql))
+    }
 }

@@ -4,8 +4,8 @@
 
 use std::path::Path;
 
-use raft_actor::RaftClient;
-use raft_actor_sqlite::{Sqlite, Statement, Value};
+use raft_actor::{RaftClient, StateMachine};
+use raft_actor_sqlite::{Function, Sqlite, Statement, Value};
 use raft_test_support::length::scaled;
 use rand::rngs::ChaCha8Rng;
 use rand::seq::IndexedRandom;
@@ -14,7 +14,7 @@ use rusqlite::Connection;
 use rusqlite::config::DbConfig;
 use rusqlite::types::ValueRef;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Alone, Cluster};
 
 const TABLES: [&str; 3] = ["t0", "t1", "t2"];
 const COMMANDS: usize = 150;
@@ -43,6 +43,15 @@ const VALUES: [&str; 21] = [
     "x'00ff'",
     "printf('%.5000c', 'x')",
 ];
+
+/// What a function reads after its statements, and writes into `log`.
+const SUMMARY: &str = "SELECT (SELECT count(*) FROM t0) + 100 * (SELECT count(*) FROM log)";
+
+const RUN_AND_LOG: Function<Vec<String>, ()> = Function::new("run and log", |db, statements| {
+    statements.iter().try_for_each(|sql| db.run(Statement::new(sql)).map(drop))?;
+    let summary: Option<i64> = db.run(Statement::new(SUMMARY))?.parse_first()?;
+    db.run(Statement::new("INSERT INTO log VALUES (?, 'function')").bind(summary)).map(drop)
+});
 
 struct Generator(ChaCha8Rng);
 
@@ -111,6 +120,17 @@ impl Generator {
         (0..self.0.random_range(1..=3)).map(|_| self.statement()).collect()
     }
 
+    /// Returns a command, which may call a function, and the SQL with the same effect.
+    fn command_or_call(&mut self) -> (Vec<Statement>, Vec<String>) {
+        let mut statements = self.command();
+        if statements[0].contains("foreign_keys = OFF") || self.0.random_ratio(2, 3) {
+            return (statements.iter().map(Statement::new).collect(), statements);
+        }
+        let call = RUN_AND_LOG.with(statements.clone());
+        statements.push(format!("INSERT INTO log VALUES (({SUMMARY}), 'function')"));
+        (vec![call.into()], statements)
+    }
+
     fn statement(&mut self) -> String {
         let conflict = "{||OR REPLACE|OR IGNORE|OR IGNORE|OR FAIL|OR ROLLBACK}";
         let pattern = match self.0.random_range(0..40) {
@@ -174,7 +194,8 @@ async fn run_seed(seed: u64) -> usize {
     let mut generator = Generator(ChaCha8Rng::seed_from_u64(seed));
     let schema = generator.schema();
     println!("seed {seed}:\n{schema}");
-    let (mut cluster, build) = (Cluster::new(3), |directory: &Path| Sqlite::open(directory, &schema));
+    let (mut cluster, build) =
+        (Cluster::new(3), |directory: &Path| Ok(Sqlite::open(directory, &schema)?.with_function(RUN_AND_LOG)));
     cluster.adjust = |host| {
         host.log_tail(0).settings(raft_actor::Settings {
             election_timeout_ms_min: 400,
@@ -185,11 +206,16 @@ async fn run_seed(seed: u64) -> usize {
     cluster.restart_all(build).await;
     let (plain, mut accepted) = (cluster.hosts.dir.path().join("plain.db"), 0);
     Connection::open(&plain).and_then(|db| db.execute_batch(&schema)).expect("valid");
+    // This member ends its batches at random.
+    let mut batched = Alone::new(raft_actor::revision::NEWEST, build);
     let joins_at = generator.0.random_range(20..COMMANDS - 20);
     for number in 0..COMMANDS {
-        let statements = generator.command();
-        let result =
-            cluster.any().apply_once(statements.iter().map(Statement::new).collect()).await.expect("no member stops");
+        let (command, statements) = generator.command_or_call();
+        let result = cluster.any().apply_once(command.clone()).await.expect("no member stops");
+        assert_eq!(batched.apply_in_batch(command).ok(), result.clone().ok(), "seed {seed}: {statements:?}");
+        if generator.0.random_ratio(1, 5) || number + 1 == COMMANDS {
+            batched.commit();
+        }
         println!("{statements:?}: {:?}", result.as_ref().map(drop));
         accepted += usize::from(result.is_ok());
         if !result.as_ref().is_err_and(|error| OWN_REFUSALS.iter().any(|words| error.message.contains(words))) {
@@ -228,6 +254,11 @@ async fn run_seed(seed: u64) -> usize {
         "SELECT name, sql FROM sqlite_schema WHERE name NOT LIKE 'raft%' ORDER BY 1",
     ];
     for sql in selects.chain(others.map(str::to_owned)) {
+        assert_eq!(
+            batched.db.query(Statement::new(&sql)).ok().map(|rows| rows.rows),
+            plain_rows(&db, &sql),
+            "seed {seed}: {sql}"
+        );
         for id in 1..=4 {
             let rows = cluster.node(id).read(Statement::new(&sql)).await.expect("served").ok().map(|rows| rows.rows);
             assert_eq!(rows, plain_rows(&db, &sql), "seed {seed}, node {id}: {sql}");

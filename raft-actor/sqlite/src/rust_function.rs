@@ -1,0 +1,138 @@
+//! Transactions that are Rust functions, and the typed messages that call them.
+
+use std::fmt;
+use std::marker::PhantomData;
+
+use raft_actor::messages::{HandlesCommand, HandlesQuery};
+use raft_actor::remote::{decode_answer, encode_answer, encode_request};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::calls::{Callable, Returned, Transaction};
+use crate::{Rows, SqlError, Sqlite, Statement, Value};
+
+/// A Rust function that runs as one transaction. It takes the arguments `A`, and returns `T`, or `E` to roll back.
+///
+/// Every member runs it, some more than once. So it must depend only on its arguments and on the rows that it reads, and change nothing
+/// else. [DATABASES](raft_actor::manual::guide::databases#rust-inside-a-transaction) has an example.
+pub struct Function<A, T, E = SqlError> {
+    pub(crate) name: &'static str,
+    pub(crate) since: u32,
+    run: fn(&mut Transaction<'_>, A) -> Result<T, E>,
+}
+
+impl<A, T, E> Function<A, T, E> {
+    /// Gives a function the name under which the log holds its calls. [`Sqlite::with_function`] has to list it.
+    pub const fn new(name: &'static str, run: fn(&mut Transaction<'_>, A) -> Result<T, E>) -> Self {
+        Self { name, since: 0, run }
+    }
+
+    /// Refuses calls until the database has had this many [migrations](Sqlite::with_migrations), and so all members have the function.
+    #[must_use]
+    pub const fn since(mut self, version: u32) -> Self {
+        self.since = version;
+        self
+    }
+
+    /// Returns a call with these arguments. Send it with `call`, or with `ask` if the function only reads.
+    pub fn with(&self, arguments: A) -> Call<T, E>
+    where
+        A: Serialize + DeserializeOwned + Send,
+    {
+        Call { statement: Statement::call(self.name, encode_request(arguments).ok()), result: PhantomData }
+    }
+}
+
+impl<A, T, E> fmt::Debug for Function<A, T, E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Function").field(&self.name).finish()
+    }
+}
+
+impl<A, T, E> Callable for Function<A, T, E>
+where
+    A: DeserializeOwned + Send,
+    T: Serialize + DeserializeOwned + Send,
+    E: Serialize + DeserializeOwned + Send,
+{
+    fn since(&self) -> u32 {
+        self.since
+    }
+
+    fn takes(&self, arguments: &[u8]) -> bool {
+        decode_answer::<A>(arguments).is_ok()
+    }
+
+    fn call(&self, transaction: &mut Transaction<'_>, arguments: &[u8]) -> Returned {
+        Ok(match (self.run)(transaction, decode_answer(arguments)?) {
+            Ok(mut value) => Ok(encode_answer(&mut value)?),
+            Err(mut error) => Err(encode_answer(&mut error)?),
+        })
+    }
+}
+
+/// A [`Function`] with its arguments. Its result is `Result<T, E>`, in which a refusal by SQLite or the library has become an `E`.
+pub struct Call<T, E> {
+    statement: Statement,
+    result: PhantomData<fn() -> Result<T, E>>,
+}
+
+impl<T, E> Clone for Call<T, E> {
+    fn clone(&self) -> Self {
+        Self { statement: self.statement.clone(), result: PhantomData }
+    }
+}
+
+impl<T, E> fmt::Debug for Call<T, E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.statement.sql)
+    }
+}
+
+/// For a command that has further statements, and for `check_on_disk`.
+impl<T, E> From<Call<T, E>> for Statement {
+    fn from(call: Call<T, E>) -> Self {
+        call.statement
+    }
+}
+
+impl<T: 'static, E: 'static> actix::Message for Call<T, E> {
+    type Result = Result<T, E>;
+}
+
+impl<T, E> HandlesCommand<Call<T, E>> for Sqlite
+where
+    T: DeserializeOwned + Send + 'static,
+    E: DeserializeOwned + From<SqlError> + Send + 'static,
+{
+    fn wrap_command(call: Call<T, E>) -> Vec<Statement> {
+        vec![call.statement]
+    }
+
+    fn unwrap_response(response: Result<Vec<Rows>, SqlError>) -> Option<Result<T, E>> {
+        <Self as HandlesQuery<Call<T, E>>>::unwrap_answer(response.map(|mut results| results.pop()).transpose()?)
+    }
+}
+
+impl<T, E> HandlesQuery<Call<T, E>> for Sqlite
+where
+    T: DeserializeOwned + Send + 'static,
+    E: DeserializeOwned + From<SqlError> + Send + 'static,
+{
+    fn wrap_query(call: Call<T, E>) -> Statement {
+        call.statement
+    }
+
+    fn unwrap_answer(answer: Result<Rows, SqlError>) -> Option<Result<T, E>> {
+        match answer {
+            Ok(rows) => {
+                let Value::Blob { blob } = rows.rows.first()?.first()? else { return None };
+                decode_answer(blob).ok().map(Ok)
+            }
+            Err(refusal) => {
+                let own = refusal.returned.as_ref().and_then(|error| decode_answer(error).ok());
+                Some(Err(own.unwrap_or_else(|| refusal.into())))
+            }
+        }
+    }
+}
