@@ -125,15 +125,17 @@ async fn measure(options: &SqliteBench, workload: Workload) -> Outcome<()> {
     let (setup, founders) = HostSetup::three_over_tcp(LogStorageKind::Wal, options.data_dir.clone())?;
     let (place, lasts) = (setup.directory.path(), Duration::from_millis(options.run_ms));
     let plain = Mutex::new(Connection::open(place.join("plain.db"))?);
-    plain
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner)
-        .execute_batch(&format!("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA foreign_keys = ON; BEGIN; {schema} COMMIT"))?;
+    plain.lock().unwrap_or_else(PoisonError::into_inner).execute_batch(&format!(
+        "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA foreign_keys = ON; BEGIN; {schema} COMMIT"
+    ))?;
     let nodes = start_nodes(founders, place, &schema).await?;
     for &clients in &options.clients {
         let mut pairs = Vec::new();
         for _ in 0..options.repeat {
-            pairs.push([write_plain(&plain, workload, clients, lasts)?, write_replicated(&nodes, workload, clients, lasts).await?]);
+            pairs.push([
+                write_plain(&plain, workload, clients, lasts)?,
+                write_replicated(&nodes, workload, clients, lasts).await?,
+            ]);
         }
         options.print(workload, ["sqlite", "raft-actor"], clients, &pairs);
     }
@@ -181,7 +183,12 @@ fn leader(nodes: &[RaftHandle<Sqlite>]) -> &RaftHandle<Sqlite> {
 }
 
 /// The run lasts until all members have applied its writes.
-async fn write_replicated(nodes: &[RaftHandle<Sqlite>], workload: Workload, clients: u16, lasts: Duration) -> Outcome<Run> {
+async fn write_replicated(
+    nodes: &[RaftHandle<Sqlite>],
+    workload: Workload,
+    clients: u16,
+    lasts: Duration,
+) -> Outcome<Run> {
     let (leader, write, began) = (leader(nodes), workload.statement(), Instant::now());
     let client = async || {
         let mut latencies = Vec::new();

@@ -155,7 +155,12 @@ async fn old_log_with_statistics_replays_and_the_flags_of_the_schema_last() {
     std::fs::remove_dir_all(cluster.state_dir(3)).expect("it exists");
     cluster.adjust = |host| host;
     cluster.restart_all(build).await;
-    cluster.any().watch().wait_for(|status| status.revision == 3).await.expect("it runs");
+    cluster
+        .any()
+        .watch()
+        .wait_for(|status| status.revision == raft_actor::revision::SQL_FUNCTIONS)
+        .await
+        .expect("it runs");
     cluster.must("INSERT INTO t VALUES ('a' LIKE 'A')").await;
     assert_eq!(cluster.select("SELECT a, 'a' LIKE 'A' FROM t ORDER BY rowid").await, "3|0, 0|0");
     cluster.assert_agreement().await;

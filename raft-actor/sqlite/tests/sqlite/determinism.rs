@@ -164,7 +164,12 @@ async fn old_rules_hold_until_all_members_agree_and_then_no_rowid_is_random() {
     cluster.restart(2, build).await;
     assert_refused(cluster.run("PRAGMA user_version = 1").await, "newer build");
     cluster.restart(3, build).await;
-    cluster.any().watch().wait_for(|status| status.revision == 3).await.expect("it runs");
+    cluster
+        .any()
+        .watch()
+        .wait_for(|status| status.revision == raft_actor::revision::SQL_FUNCTIONS)
+        .await
+        .expect("it runs");
     let insert = "INSERT INTO ids (v) VALUES ('next')";
     assert_refused(cluster.run(insert).await, "at random");
     assert_refused(cluster.run("DELETE FROM child; DELETE FROM ids; SELECT nothing_there").await, "no such column");

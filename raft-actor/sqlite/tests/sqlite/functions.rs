@@ -5,11 +5,13 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 use futures_util::future::{join, join_all};
 use raft_actor::prelude::*;
-use raft_actor::{StopReason, WriteError, revision};
+use raft_actor::recovery::StoredLog;
+use raft_actor::{GroupId, StopReason, WriteError, revision};
 use raft_actor_sqlite::{Function, SqlError, Sqlite, Statement, Transaction};
 use raft_test_support::wait::wait_until;
 
 use crate::cluster::{Alone, Build, Cluster, assert_refused, command, count_to};
+use crate::released::copy_directory;
 
 const SCHEMA: &str = "CREATE TABLE stock AS SELECT 10 AS n; CREATE TABLE orders (id INTEGER PRIMARY KEY, buyer UNIQUE)";
 
@@ -145,4 +147,24 @@ async fn member_that_lacks_a_function_or_panics_in_it_waits_for_the_right_build(
     assert_eq!(cluster.select("SELECT n FROM stock").await, "15");
     cluster.assert_agreement().await;
     cluster.hosts.shut_down().await;
+}
+
+/// The stored log has the calls of the buyers 7, 7 and 8.
+#[actix_rt::test]
+async fn stored_calls_are_replayed_and_printed() {
+    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/functions");
+    let mut log = StoredLog::open(stored.join("data"), GroupId::new(1), LogIndex::ZERO).expect("opens");
+    let first = log.next().expect("there is one").expect("it is intact");
+    assert_eq!(first.to_json(), r#"[{"sql":"CALL buy","params":[{"blob":7}]}]"#);
+    for has_database in [true, false] {
+        let mut cluster = Cluster::new(1);
+        copy_directory(&stored.join("data"), &cluster.hosts.data_dir(1));
+        if has_database {
+            copy_directory(&stored.join("state"), &cluster.state_dir(1));
+        }
+        cluster.restart(1, shop).await;
+        assert_eq!(cluster.any().call(BUY.with(9)).await.expect("served"), Ok(3));
+        assert_eq!(cluster.select("SELECT buyer FROM orders").await, "7, 8, 9");
+        cluster.hosts.shut_down().await;
+    }
 }

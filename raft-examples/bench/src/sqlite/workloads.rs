@@ -5,7 +5,8 @@ use raft_actor_sqlite::{Function, Statement};
 use rusqlite::Connection;
 
 const INSERT: &str = "INSERT INTO notes (text) VALUES (?)";
-const TEXT: &str = "A note of one hundred bytes has enough different words to give a full-text index some ordinary work.";
+const TEXT: &str =
+    "A note of one hundred bytes has enough different words to give a full-text index some ordinary work.";
 const BALANCE: &str = "SELECT balance FROM accounts WHERE id = ?";
 const SET_BALANCE: &str = "UPDATE accounts SET balance = ? WHERE id = ?";
 const FULL_TEXT: &str = "CREATE VIRTUAL TABLE words USING fts5(text, content = notes, content_rowid = id);
@@ -53,7 +54,8 @@ impl Workload {
             schema += FULL_TEXT;
         }
         if matches!(self, Self::Tables | Self::FullTextTables | Self::Worst) {
-            let table = |n| format!("CREATE TABLE t{n} (id INTEGER PRIMARY KEY, a, b, c{key}); CREATE INDEX i{n} ON t{n} (a);");
+            let table =
+                |n| format!("CREATE TABLE t{n} (id INTEGER PRIMARY KEY, a, b, c{key}); CREATE INDEX i{n} ON t{n} (a);");
             schema.extend((0..100).map(table));
         }
         schema
