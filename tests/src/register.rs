@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use raft_actor::{ApplyContext, StateMachine, View};
 use serde::{Deserialize, Serialize};
 
+mod apply_record;
 mod clients;
 mod key_histories;
 mod on_disk;

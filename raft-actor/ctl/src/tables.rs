@@ -70,6 +70,9 @@ pub(super) fn format_status(status: &Value) -> String {
     if let Some(known @ 1..) = status["commands_version_max"].as_u64() {
         row("commands", format!("version {}; this build knows {known}", format_cell(&status["commands_version"])));
     }
+    if let Some(reason) = status["refused_migration"].as_str() {
+        row("migration", format!("{reason}. Correct the script or the rows; the next leader tries again"));
+    }
     if status["was_removed"] == Value::Bool(true) {
         row(
             "removed",
@@ -210,4 +213,14 @@ pub(super) fn new_table<const N: usize>(header: [&str; N]) -> Table {
         column.set_cell_alignment(CellAlignment::Right);
     }
     table
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn status_shows_a_refused_migration() {
+        let reason = "migration 2 was refused: no such table: users";
+        assert!(super::format_status(&serde_json::json!({ "refused_migration": reason })).contains(reason));
+        assert!(!super::format_status(&serde_json::json!({})).contains("migration"));
+    }
 }

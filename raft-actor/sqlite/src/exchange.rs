@@ -17,16 +17,40 @@ use crate::snapshots::{open_scratch, vacuum_into};
 
 /// How every file of SQLite begins.
 const MAGIC: &[u8; 16] = b"SQLite format 3\0";
+/// Stands in the list of migrations for a script that a file has had before its import. Databases store it, so it must never change.
+pub(crate) const UNKNOWN_SCRIPT: &str = "-- applied before the import; the script is unknown";
+/// Maximum number of migrations that an import can be told. A larger number is probably the date in a migration's name.
+const MIGRATIONS_MAX: u32 = 100_000;
 
 /// Turns a SQLite file into a backup, with which `raftctl restore` begins the cluster `cluster`. The file is only read, and
 /// may be in use. Deleted rows are left out.
 ///
 /// The database takes the place of the program's schema. It gets all migrations, except for those that an [export] has listed in it.
+/// So this function logs a warning. Use [`import_migrated`] for a file that has had some of them.
 ///
 /// # Errors
 /// If the database is damaged, breaks a foreign key or needs an extension. Also if `backup` exists, or cannot be written.
 pub fn import(database: impl AsRef<Path>, backup: impl AsRef<Path>, cluster: &str) -> io::Result<()> {
-    import_file(database.as_ref(), backup.as_ref(), cluster)
+    import_file(database.as_ref(), backup.as_ref(), cluster, None)?;
+    tracing::warn!(
+        "the cluster will run all migrations on the imported database, except for those that an export has listed in it. If it has had \
+         others, use import_migrated"
+    );
+    Ok(())
+}
+
+/// Like [`import`], for a file that has had this number of the program's [migrations](crate::Sqlite::with_migrations), counted from the
+/// first. The cluster runs only the later ones. The program must still list them all.
+///
+/// # Errors
+/// As for [`import`]. Also if the file is an [export] that lists more migrations, or if the number is above 100 000.
+pub fn import_migrated(
+    database: impl AsRef<Path>,
+    backup: impl AsRef<Path>,
+    cluster: &str,
+    migrations: u32,
+) -> io::Result<()> {
+    import_file(database.as_ref(), backup.as_ref(), cluster, Some(migrations))
 }
 
 /// Writes the database of a backup as a file that `sqlite3` opens. Deleted rows are left out. Of the library's tables, the file has
@@ -38,7 +62,7 @@ pub fn export(backup: impl AsRef<Path>, database: impl AsRef<Path>) -> io::Resul
     export_file(backup.as_ref(), database.as_ref())
 }
 
-fn import_file(database: &Path, backup: &Path, cluster: &str) -> io::Result<()> {
+fn import_file(database: &Path, backup: &Path, cluster: &str, migrations: Option<u32>) -> io::Result<()> {
     fs::metadata(database).map_err(failed("read", database))?;
     let place = place_beside(backup)?;
     let (whole, compact) = (place.path().join("whole"), place.path().join("compact"));
@@ -50,6 +74,7 @@ fn import_file(database: &Path, backup: &Path, cluster: &str) -> io::Result<()> 
         remove_remains(&db)?;
         db.execute_batch(CREATE_RECORDS)?;
         Settings::create_tables(&db).and_then(|()| Settings::default().write(&db))?;
+        migrations.map_or(Ok(()), |count| list_migrations(&db, count))?;
         // A database in WAL mode can only be replaced by one with its own size of pages.
         db.execute_batch("PRAGMA page_size = 4096")?;
         vacuum_into(&db, &compact)
@@ -105,6 +130,23 @@ fn check_importable(db: &Connection) -> Result<()> {
         )),
         None => Ok(()),
     }
+}
+
+/// Extends the list of applied migrations to `count`.
+fn list_migrations(db: &Connection, count: u32) -> Result<()> {
+    let (listed, refused) = (applied_migrations(db)?.len(), |message: String| Err(error(ffi::SQLITE_ERROR, message)));
+    if count > MIGRATIONS_MAX {
+        return refused(format!(
+            "{count} migrations are too many. Say how many the file has had, not the name of the last one"
+        ));
+    }
+    if listed > count as usize {
+        return refused(format!("its table {MIGRATIONS_TABLE} shows that it has had {listed} migrations, not {count}"));
+    }
+    let mut insert = db.prepare(&format!("INSERT INTO {MIGRATIONS_TABLE} VALUES (?, ?, CURRENT_TIMESTAMP)"))?;
+    db.execute_batch("BEGIN")?;
+    (1..=count).skip(listed).try_for_each(|number| insert.execute((number, UNKNOWN_SCRIPT)).map(drop))?;
+    db.execute_batch("COMMIT")
 }
 
 /// Removes what belongs to one cluster, and what full-text indexes and statistics remember of deleted rows.

@@ -46,7 +46,7 @@ mod writer;
 
 pub use calls::Transaction;
 pub use errors::SqlError;
-pub use exchange::{export, import};
+pub use exchange::{export, import, import_migrated};
 pub use machine::Sqlite;
 pub use rows::Rows;
 pub use rust_function::{Call, Function};

@@ -16,6 +16,7 @@ use serde::de::DeserializeOwned;
 use crate::connection::open_plain;
 use crate::damage::DamageWatch;
 use crate::errors::{Failure, error};
+use crate::exchange::UNKNOWN_SCRIPT;
 use crate::functions::Moment;
 use crate::guard::{Mode, flags_in, turns_keys_off};
 use crate::preambles::{check_keys, create, millis, unix_ms};
@@ -166,8 +167,10 @@ impl Sqlite {
     fn check_migrations(&self) -> io::Result<()> {
         let applied = applied_migrations(self.writer.db()).map_err(|error| self.damage.describe(error))?;
         let words = |script| str::trim_start_matches(script, '\u{feff}').split_whitespace();
-        if let Some(at) =
-            applied.iter().zip(&self.own.migrations).position(|(applied, listed)| words(applied).ne(words(listed)))
+        if let Some(at) = applied
+            .iter()
+            .zip(&self.own.migrations)
+            .position(|(applied, listed)| applied != UNKNOWN_SCRIPT && words(applied).ne(words(listed)))
         {
             return Err(io::Error::other(format!(
                 "migration {} of this build is not the one that the database has had. List that one again, and add new migrations at the \
@@ -309,7 +312,7 @@ impl Sqlite {
                 )),
                 local => local,
             })?;
-            self.write_records(&records).and_then(|()| self.commit_transaction()).map_err(Failure::Local)?;
+            self.commit_with(Some(&records)).map_err(Failure::Local)?;
         }
         Ok(None)
     }
@@ -328,9 +331,18 @@ impl Sqlite {
     }
 
     fn commit_transaction(&mut self) -> Result<()> {
+        self.commit_with(None)
+    }
+
+    /// Commits the open transaction, after adding these records.
+    fn commit_with(&mut self, records: Option<&Records>) -> Result<()> {
+        records.map_or(Ok(()), |records| self.write_records(records))?;
+        let last_deferred = self.deferred.pop().map(|(.., records)| records);
         (self.deferred, self.last_command) = Default::default();
         let db = self.writer.db();
         db.prepare_cached("COMMIT")?.execute([])?;
+        // The commands are in the database now, whatever fails afterwards.
+        records.into_iter().chain(&last_deferred).for_each(Records::report_committed);
         self.writer.reopen_if_stale()?;
         if std::mem::replace(&mut self.readers_generation, self.writer.generation) != self.writer.generation {
             self.readers.renew(self.flags());
@@ -452,9 +464,7 @@ impl StateMachine for Sqlite {
 
 impl OnDisk for Sqlite {
     fn commit(&mut self, records: &Records) -> io::Result<()> {
-        self.write_records(records)
-            .and_then(|()| self.commit_transaction())
-            .map_err(|error| self.damage.describe(error))
+        self.commit_with(Some(records)).map_err(|error| self.damage.describe(error))
     }
 
     fn commit_or_defer(&mut self, records: &Records) -> io::Result<bool> {
@@ -501,6 +511,11 @@ impl OnDisk for Sqlite {
             self.commit_transaction().map_err(|error| self.damage.describe(error))?;
         }
         self.apply_leaders_preamble(preamble)
+    }
+
+    /// A build that has withdrawn the migration reports nothing.
+    fn refused_migration(&self) -> Option<&str> {
+        self.settings.as_ref()?.refusal.as_deref().filter(|_| self.applied_migrations < self.own.migrations.len())
     }
 
     fn erase_derived(&mut self) -> io::Result<()> {

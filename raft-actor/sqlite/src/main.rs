@@ -8,11 +8,14 @@ use clap::{Parser, Subcommand};
 
 const EXAMPLES: &str = "\
 Examples:
-  raft-sqlite import notes.db notes.backup --cluster notes
+  raft-sqlite import notes.db notes.backup --cluster notes --migrations 0
   raftctl restore notes.backup --data-dir data-1 --address 127.0.0.1:7101
 
   raftctl --node http://127.0.0.1:8101 backup monday.backup
   raft-sqlite export monday.backup monday.db";
+
+const MIGRATIONS_WARNING: &str = "the cluster will run all migrations on this database, except for those that an export has listed in \
+    it. If it has had others, remove the backup, and import it again with --migrations COUNT";
 
 /// Converts between SQLite files and the backups of a cluster
 #[derive(Parser)]
@@ -36,6 +39,9 @@ enum Command {
         /// Name of the new cluster
         #[arg(long, value_name = "NAME")]
         cluster: String,
+        /// How many of the program's migrations the file has had. The cluster runs only the later ones
+        #[arg(long, value_name = "COUNT")]
+        migrations: Option<u32>,
     },
     /// Writes the database of a backup as a file that sqlite3 opens
     Export {
@@ -49,8 +55,12 @@ enum Command {
 fn main() -> ExitCode {
     let Options { command, json } = Options::parse();
     let (written, file, next) = match &command {
-        Command::Import { database, backup, cluster } => (
-            raft_actor_sqlite::import(database, backup, cluster),
+        Command::Import { database, backup, cluster, migrations } => (
+            match migrations {
+                Some(count) => raft_actor_sqlite::import_migrated(database, backup, cluster, *count),
+                None => raft_actor_sqlite::import(database, backup, cluster)
+                    .inspect(|()| drop(writeln!(stderr(), "raft-sqlite: warning: {MIGRATIONS_WARNING}"))),
+            },
             backup,
             "Begin the cluster with: raftctl restore FILE --data-dir DIR --address HOST:PORT",
         ),

@@ -62,6 +62,9 @@ pub struct Status {
     pub commands_version: u32,
     /// The version of commands that this node's build understands. The group uses it once all members understand it.
     pub commands_version_max: u32,
+    /// Which migration of this build the state machine has [refused](crate::OnDisk::refused_migration), and why. The JSON leaves out `None`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refused_migration: Option<String>,
     /// The [revision](crate::ApplyContext::revision) of the library's own rules that the group uses.
     pub revision: u32,
     /// The highest index known to be committed.
@@ -245,6 +248,7 @@ impl Status {
             disk_room: DiskSpace::Enough,
             commands_version: versions.0,
             commands_version_max: versions.1,
+            refused_migration: None,
             revision: 0,
             commit_index: core.commit,
             last_applied: core.applied,

@@ -169,7 +169,14 @@ impl LoadedMachineProgress {
         owner: &StateOwner,
     ) -> Result<(), MachineError> {
         let Some(disk) = machine.on_disk() else { return Ok(()) };
-        on_disk::commit(disk, owner, &self.covered, &mut self.sessions, &mut self.stored)?;
+        on_disk::commit(
+            disk,
+            owner,
+            &self.covered,
+            &mut self.sessions,
+            &mut self.stored,
+            &on_disk::LastCommit::default(),
+        )?;
         on_disk::sync(disk)
     }
 }

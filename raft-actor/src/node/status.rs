@@ -35,6 +35,7 @@ pub(super) struct StatusPublisher {
     /// The version of commands that the group uses, and the one that this member understands.
     versions: (u32, u32),
     revision: u32,
+    refused_migration: Option<Box<str>>,
     was_removed: bool,
     has_unchecked_replay: bool,
     /// The core numbers each case in which another member has lost entries. This is the last one that was reported.
@@ -66,6 +67,7 @@ impl StatusPublisher {
             notify_at: Time::ZERO,
             versions: (in_use.commands, commands_version_max),
             revision: in_use.revision,
+            refused_migration: None,
             was_removed: false,
             has_unchecked_replay,
             losses_reported: 0,
@@ -86,6 +88,11 @@ impl StatusPublisher {
 
     pub(super) fn set_versions(&mut self, in_use: Versions) {
         (self.versions.0, self.revision) = (in_use.commands, in_use.revision);
+        self.mark_urgent();
+    }
+
+    pub(super) fn set_refused_migration(&mut self, reason: Option<Box<str>>) {
+        self.refused_migration = reason;
         self.mark_urgent();
     }
 
@@ -211,6 +218,7 @@ impl StatusPublisher {
         let cluster = Arc::clone(&self.cluster);
         let mut status = Status::new(cluster, &cx.raft.status(), self.versions, cx.now);
         status.revision = self.revision;
+        status.refused_migration = self.refused_migration.as_deref().map(String::from);
         status.set_log_terms(cx.raft.log());
         status.cannot_apply = cx.condition.cannot_apply.clone();
         status.was_removed = self.was_removed;

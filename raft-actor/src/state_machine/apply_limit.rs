@@ -111,6 +111,11 @@ impl ApplyLimit {
         self.exists = Some(exists.clone());
     }
 
+    /// Returns where the state machine has failed, unless it has got further since.
+    pub(super) fn stop_index(&self) -> Option<LogIndex> {
+        self.record.stop.as_ref().map(|stop| stop.index)
+    }
+
     /// Returns whether responses have to wait for [`advance`](Self::advance).
     pub(super) fn holds_responses(&self) -> bool {
         self.may_be_stored

@@ -77,9 +77,9 @@ impl<S: StateMachine> BatchReplies<S> {
         self.held.take().into_iter().flatten().for_each(|(index, outcome)| self.send(index, outcome));
     }
 
-    /// Forgets the answers that were held back. Their callers still wait.
-    pub(super) fn discard_deferred_replies(&mut self) {
-        self.held = None;
+    /// Forgets the answers that were held back for the entries after `last`. Their callers still wait.
+    pub(super) fn discard_replies_after(&mut self, last: LogIndex) {
+        self.held.iter_mut().for_each(|held| held.retain(|(index, _)| *index <= last));
     }
 
     fn send(&mut self, index: LogIndex, outcome: CommandOutcome<S>) {

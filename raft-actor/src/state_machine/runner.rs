@@ -11,7 +11,7 @@ use super::actor::{
 };
 use super::command::{self, LeaderStamp, SessionHeader};
 use super::guard::{SaveAtStop, StateGuard, Verdict, repair};
-use super::on_disk::{self, DamageReporter, MachineError, StateOwner, StoredRecordTracker};
+use super::on_disk::{DamageReporter, LastCommit, MachineError, StateOwner, StoredRecordTracker};
 use super::queries::{run_encoded_query, run_query, topic_of};
 use super::reader::ReadThreads;
 use super::replies::{BatchReplies, CommandOutcome, encode_response};
@@ -31,6 +31,7 @@ use crate::latency::Histogram;
 use crate::state_machine::views::{ViewPublisher, Views};
 
 mod batch;
+mod commits;
 mod guarded;
 mod halt_reason;
 mod keyed;
@@ -91,6 +92,14 @@ pub(super) struct MachineRunner<S: StateMachine> {
     is_on_disk: bool,
     /// Whether it has [deferred](super::OnDisk::commit_or_defer) its last commit.
     has_deferred_commit: bool,
+    last_commit: LastCommit,
+    /// The first command that the machine has got since this runner has last seen it commit.
+    first_uncommitted: Option<LogIndex>,
+    /// Where an earlier run of a machine on disk has failed. No commands share a commit up to there, so that a second failure names the
+    /// command that causes it, and so that commands pass which were only too large together.
+    commits_alone_through: LogIndex,
+    /// The [refusal](super::OnDisk::refused_migration) of which the node knows.
+    refused_migration: Option<Box<str>>,
     limit: Option<Box<ApplyLimit>>,
     notes: Option<Box<super::NoteWriter>>,
     /// Set when the state machine must not be used any more. Every later caller gets this error.
@@ -119,6 +128,8 @@ impl<S: StateMachine> MachineRunner<S> {
         if let Some(disk) = machine.on_disk() {
             disk.report_damage_to(damage_reporter(&feedback));
         }
+        let is_on_disk = machine.on_disk().is_some();
+        let failed_at = limit.as_ref().and_then(|limit| limit.stop_index()).filter(|_| is_on_disk);
         Self {
             read_threads: machine.reader().filter(|_| !saves_here).map(|reader| Box::new(ReadThreads::new(reader))),
             variants: VariantRecorder::new(
@@ -139,8 +150,12 @@ impl<S: StateMachine> MachineRunner<S> {
             halts_at_panic: parts.halts_at_panic,
             handlers: None,
             commits_each_command: machine.on_disk().is_some_and(|disk| disk.commits_each_command()),
-            is_on_disk: machine.on_disk().is_some(),
+            is_on_disk,
             has_deferred_commit: false,
+            last_commit: if is_on_disk { LastCommit::tracked() } else { LastCommit::default() },
+            first_uncommitted: None,
+            commits_alone_through: failed_at.unwrap_or(LogIndex::ZERO),
+            refused_migration: None,
             limit,
             notes: parts.notes,
             owner,
@@ -275,7 +290,9 @@ impl<S: StateMachine> MachineRunner<S> {
             },
             (None, None) => return Err(poison("neither a command nor a session".to_owned())),
         };
-        if self.commits_each_command && framed.command.is_some() {
+        if position.index <= self.commits_alone_through {
+            self.commit().map_err(HaltReason::Failed)?;
+        } else if self.commits_each_command && framed.command.is_some() {
             self.commit_or_defer().map_err(HaltReason::Failed)?;
         }
         if self.watch.traces_commands {
@@ -305,6 +322,7 @@ impl<S: StateMachine> MachineRunner<S> {
 
     fn apply_to_machine(&mut self, position: LogPosition, command: S::Command) -> Result<S::Response, HaltReason> {
         self.variants.record(&command);
+        self.first_uncommitted.get_or_insert(position.index);
         let mut ctx = ApplyContext::new(position, Duration::from_millis(self.time_ms), self.version.commands);
         (ctx.revision, ctx.variants) = (self.version.revision, Some(&mut self.variants));
         (ctx.handlers, ctx.history) = (self.handlers.as_deref_mut(), self.history);
@@ -345,25 +363,6 @@ impl<S: StateMachine> MachineRunner<S> {
             DuplicateCheck::Answered(answer) => CommandOutcome::repeated(&answer, Failure::Unknown),
             DuplicateCheck::Forgotten => CommandOutcome::Failed(Failure::SessionExpired),
         })
-    }
-
-    /// Lets a state machine on disk commit the applied entries in one transaction, together with the records that it
-    /// needs after a restart.
-    pub(super) fn commit(&mut self) -> Result<(), MachineError> {
-        let Some(disk) = self.machine.on_disk() else { return Ok(()) };
-        if self.has_deferred_commit && self.stored == Some(StoredRecordTracker::of(&self.covered)) {
-            on_disk::commit_deferred(disk, self.covered.position.index)?;
-        }
-        on_disk::commit(disk, &self.owner, &self.covered, self.sessions.lock(), &mut self.stored)?;
-        self.has_deferred_commit = false;
-        Ok(())
-    }
-
-    fn commit_or_defer(&mut self) -> Result<(), MachineError> {
-        let Some(disk) = self.machine.on_disk() else { return Ok(()) };
-        self.has_deferred_commit =
-            on_disk::commit_or_defer(disk, &self.owner, &self.covered, self.sessions.lock(), &mut self.stored)?;
-        Ok(())
     }
 
     /// Lets the entries through `applied` become visible. Stops the group and returns `false` if they must not.
@@ -412,6 +411,7 @@ impl<S: StateMachine> MachineRunner<S> {
 
 impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
     fn publish_view(&mut self) {
+        self.report_refused_migration();
         if self.diverged.is_some() || self.is_unproven() {
             return self.publisher.withdraw();
         }

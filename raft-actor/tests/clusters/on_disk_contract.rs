@@ -13,6 +13,7 @@ struct Numbers {
     file: PathBuf,
     numbers: Vec<u8>,
     mistake: &'static str,
+    deferred: Vec<Records>,
 }
 
 fn read(file: &Path) -> Content {
@@ -32,10 +33,16 @@ impl StateMachine for Numbers {
     type Answer = Vec<u8>;
 
     fn apply(&mut self, _: &mut ApplyContext<'_>, number: u8) -> bool {
-        let is_new = !self.numbers.contains(&number);
+        let seen = if self.mistake == "defers, stale read" { read(&self.file).0 } else { self.numbers.clone() };
+        let is_new = !seen.contains(&number);
         self.numbers.extend(is_new.then_some(number));
         match self.mistake {
-            "rollback" | "rollback of one command" if !is_new => self.numbers = read(&self.file).0,
+            "rollback" | "rollback of one command" | "defers, rollback" if !is_new => self.numbers = read(&self.file).0,
+            "defers, own commit" if !is_new && !self.deferred.is_empty() => {
+                self.commit(&Records::for_test(0)).expect("a file")
+            }
+            "defers, own commit without records" if !is_new => self.store(read(&self.file).1).expect("a file"),
+            "defers, false report" => self.deferred.iter().for_each(Records::report_committed),
             "autocommit" => self.store(read(&self.file).1).expect("a file"),
             "random" => self.numbers.extend(self.file.to_string_lossy().bytes()),
             _ => {}
@@ -55,7 +62,7 @@ impl StateMachine for Numbers {
 impl OnDisk for Numbers {
     fn commit(&mut self, records: &Records) -> io::Result<()> {
         let mut all = BTreeMap::from_iter(self.records()?);
-        for (key, value) in records.iter() {
+        for (key, value) in std::mem::take(&mut self.deferred).iter().chain([records]).flat_map(Records::iter) {
             match value {
                 Some(value) => all.insert(key.to_vec(), value.to_vec()),
                 None if self.mistake == "keeps records" => None,
@@ -74,7 +81,15 @@ impl OnDisk for Numbers {
     }
 
     fn commits_each_command(&self) -> bool {
-        self.mistake == "rollback of one command"
+        self.mistake == "rollback of one command" || self.mistake.starts_with("defers")
+    }
+
+    fn commit_or_defer(&mut self, records: &Records) -> io::Result<bool> {
+        if !self.mistake.starts_with("defers") {
+            return self.commit(records).map(|()| false);
+        }
+        self.deferred.push(records.clone());
+        Ok(true)
     }
 }
 
@@ -101,7 +116,7 @@ fn each_mistake_is_named() {
     let verdict = |mistake| {
         let open = move |directory: &Path| {
             let file = directory.join("numbers");
-            Ok(Numbers { numbers: read(&file).0, file, mistake })
+            Ok(Numbers { numbers: read(&file).0, file, mistake, deferred: Vec::new() })
         };
         let outcome = std::panic::catch_unwind(|| check_on_disk(open, [1, 2, 3, 1, 4], [()]));
         outcome.map_or_else(|panic| *panic.downcast().expect("a text"), |()| "passes".to_owned())
@@ -110,6 +125,12 @@ fn each_mistake_is_named() {
         ("none", "passes"),
         ("rollback of one command", "passes"),
         ("rollback", "[3, 4] has another result than before: a command must see the earlier ones of its batch"),
+        ("defers", "passes"),
+        ("defers, own commit", "passes"),
+        ("defers, stale read", "how commands share a commit"),
+        ("defers, rollback", "how commands share a commit"),
+        ("defers, own commit without records", "commands [3, 4] fails, the data must be that of the stored records"),
+        ("defers, false report", "command 1 is reported as committed, but is lost"),
         ("random", "random numbers"),
         ("autocommit", "command 1 must leave nothing behind"),
         ("keeps records", "remove records"),

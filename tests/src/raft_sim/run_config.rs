@@ -49,21 +49,22 @@ pub struct RunConfig {
 /// bug.
 pub trait Machine: StateMachine<Command = Command, Response = Response, Query = Get, Answer = Option<Value>> {
     /// Configures clusters of this state machine.
-    fn cluster(nodes: u64) -> SimCluster<Self>;
+    fn cluster(nodes: u64, seed: u64) -> SimCluster<Self>;
 }
 
 impl<S> Machine for S
 where
     S: StateMachine<Command = Command, Response = Response, Query = Get, Answer = Option<Value>> + Default,
 {
-    fn cluster(nodes: u64) -> SimCluster<Self> {
+    fn cluster(nodes: u64, _: u64) -> SimCluster<Self> {
         SimCluster::of(nodes)
     }
 }
 
 impl Machine for DiskRegister {
-    fn cluster(nodes: u64) -> SimCluster<Self> {
-        SimCluster::on_disk(nodes, Self::open)
+    /// The second half of every 400 seeds defers commits.
+    fn cluster(nodes: u64, seed: u64) -> SimCluster<Self> {
+        SimCluster::on_disk(nodes, if seed % 400 < 200 { Self::open } else { Self::open_deferring })
     }
 }
 
@@ -178,7 +179,7 @@ impl RunConfig {
     }
 
     pub(super) fn cluster<S: Machine>(&self) -> SimCluster<S> {
-        self.configure(S::cluster(self.nodes))
+        self.configure(S::cluster(self.nodes, self.seed))
     }
 
     pub(super) fn configure<S: StateMachine>(&self, cluster: SimCluster<S>) -> SimCluster<S> {

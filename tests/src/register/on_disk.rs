@@ -5,6 +5,8 @@
 //! the previous frame, so remains of an earlier journal are never mistaken for new frames. If a frame is incomplete, it
 //! and all later ones are ignored. Commits are not synced. Only [`sync`](OnDisk::sync) does that, so a power loss can
 //! erase as much as possible. A long journal is replaced by a new one with a single frame, under the same name.
+//!
+//! A register that [defers its commits](DiskRegister::open_deferring) syncs before each commit, so that a failing sync fails the commit.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind, Read, Write};
@@ -15,6 +17,7 @@ use raft_actor::log_storage::disk::{Disk, DiskFile};
 use raft_actor::{ApplyContext, LogIndex, OnDisk, Records, Snapshot, StateMachine, View};
 use serde::{Deserialize, Serialize};
 
+use super::apply_record::RecordCheck;
 use super::{Command, Get, Key, Register, Response, Value};
 
 const DIRECTORY: &str = "/machine";
@@ -34,6 +37,15 @@ pub struct DiskRegister {
     /// The changes since the last commit.
     batch: JournalFrame,
     journal: io::Result<Journal>,
+    /// `None` unless this register defers its commits.
+    deferring: Option<Deferring>,
+}
+
+#[derive(Debug)]
+struct Deferring {
+    /// The records of the last command whose commit is deferred.
+    records: Option<Records>,
+    check: RecordCheck,
 }
 
 #[derive(Debug)]
@@ -61,9 +73,39 @@ impl DiskRegister {
     /// Opens the state on a disk. An error is not returned here, but later by `records`.
     pub fn open(disk: Arc<dyn Disk>) -> Self {
         let (register, records, batch) = (Register::default(), BTreeMap::new(), JournalFrame::default());
-        let mut opened = Self { register, last: 0, records, batch, journal: Err(ErrorKind::NotFound.into()) };
+        let mut opened =
+            Self { register, last: 0, records, batch, journal: Err(ErrorKind::NotFound.into()), deferring: None };
         opened.journal = Journal::open(disk, |frame| opened.apply_frame(frame));
         opened
+    }
+
+    /// Like [`open`](Self::open), for a register that commits as SQLite does: a `Put` shares the commit of the commands before it, and
+    /// any other command first commits them inside `apply`.
+    ///
+    /// # Panics
+    /// If a commit has failed in an earlier run, and the member's apply record does not follow the last commit before it.
+    pub fn open_deferring(disk: Arc<dyn Disk>) -> Self {
+        let opened = Self::open(Arc::clone(&disk));
+        Self { deferring: Some(Deferring { records: None, check: RecordCheck::open(&*disk, opened.last) }), ..opened }
+    }
+
+    fn write_records(&mut self, records: &Records) {
+        for (key, value) in records.iter() {
+            self.batch.records.push((key.to_vec(), value.map(<[u8]>::to_vec)));
+            match value {
+                Some(value) => self.records.insert(key.to_vec(), value.to_vec()),
+                None => self.records.remove(key),
+            };
+        }
+    }
+
+    fn commit_batch(&mut self) -> io::Result<()> {
+        let frame = JournalFrame { last: self.last, ..std::mem::take(&mut self.batch) };
+        let journal = self.journal.as_mut().map_err(|error| error.kind())?;
+        let Some(Deferring { records, check }) = &mut self.deferring else { return journal.append(&frame) };
+        check.on_commit(self.last, journal.sync().and_then(|()| journal.append(&frame)))?;
+        records.take().iter().for_each(Records::report_committed);
+        Ok(())
     }
 
     fn apply_frame(&mut self, frame: JournalFrame) {
@@ -177,6 +219,14 @@ impl StateMachine for DiskRegister {
             ctx.index(),
             self.last
         );
+        if let Some(deferring) = &self.deferring
+            && deferring.records.is_some()
+            && !matches!(command, Command::Put { .. })
+            && let Err(error) = self.commit_batch()
+        {
+            ctx.fail(error);
+        }
+        self.deferring.iter_mut().for_each(|deferring| deferring.check.on_command(ctx.index().get()));
         let key = command.key();
         let response = self.register.execute(command);
         self.last = ctx.index().get();
@@ -215,16 +265,18 @@ impl StateMachine for DiskRegister {
 
 impl OnDisk for DiskRegister {
     fn commit(&mut self, records: &Records) -> io::Result<()> {
-        let mut frame = std::mem::take(&mut self.batch);
-        frame.last = self.last;
-        for (key, value) in records.iter() {
-            frame.records.push((key.to_vec(), value.map(<[u8]>::to_vec)));
-            match value {
-                Some(value) => self.records.insert(key.to_vec(), value.to_vec()),
-                None => self.records.remove(key),
-            };
-        }
-        self.journal()?.append(&frame)
+        self.write_records(records);
+        self.commit_batch()
+    }
+
+    fn commits_each_command(&self) -> bool {
+        self.deferring.is_some()
+    }
+
+    fn commit_or_defer(&mut self, records: &Records) -> io::Result<bool> {
+        self.write_records(records);
+        self.deferring.iter_mut().for_each(|deferring| deferring.records = Some(records.clone()));
+        Ok(true)
     }
 
     fn records(&self) -> io::Result<Vec<(Vec<u8>, Vec<u8>)>> {

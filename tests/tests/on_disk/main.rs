@@ -3,6 +3,7 @@
 mod backups;
 mod crashes;
 mod damaged_log_recovery;
+mod failed_batches;
 mod machine_log_mismatches;
 mod register_host;
 mod snapshots;

@@ -55,6 +55,13 @@ fn seeds_with_disk_machines_pass() {
 }
 
 #[test]
+fn seeds_with_deferred_commits_that_fail_pass() {
+    let faults = ["--virtual-seconds", "10", "--nodes", "3", "--faults", "sync_failure", "--on-disk"];
+    let Some(summary) = assert_seeds_pass(200..206, &faults) else { return };
+    assert!(summary["faults"]["sync_failure"].as_u64() >= Some(20), "{summary}");
+}
+
+#[test]
 fn seeds_with_several_groups_pass() {
     let Some(summary) = assert_seeds_pass(0..30, &["--virtual-seconds", "20", "--groups", "3", "--clients", "3"])
     else {

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use raft_actor::backup::{BackupFile, BackupWriter, NewCluster, restore};
-use raft_actor_sqlite::{Sqlite, export, import};
+use raft_actor_sqlite::{Sqlite, export, import, import_migrated};
 use rusqlite::Connection;
 
 use crate::cluster::{Build, Cluster, assert_refused, count_to, with_schema};
@@ -98,6 +98,33 @@ async fn database_in_utf16_is_imported_and_loaded_by_a_new_member() {
     assert_eq!(cluster.select("SELECT * FROM t").await, "Grüße, 1");
     cluster.assert_agreement().await;
     cluster.hosts.shut_down().await;
+}
+
+#[actix_rt::test]
+async fn import_skips_the_migrations_that_it_is_told_and_warns_otherwise() {
+    let scripts = ["UPDATE items SET price = price * 100", "UPDATE items SET price = price + 1"];
+    let build = |directory: &Path| Sqlite::open(directory, "")?.with_migrations(scripts);
+    for (option, price) in [(None, "50001"), (Some("--migrations=1"), "501"), (Some("--migrations=2"), "500")] {
+        let place = tempfile::tempdir().expect("a directory");
+        let [old, imported, backup, exported, again] =
+            ["old", "imported", "backup", "exported", "again"].map(|name| place.path().join(name));
+        write_database(&old, "CREATE TABLE items (price); INSERT INTO items VALUES (500)");
+        let mut program = Command::new(env!("CARGO_BIN_EXE_raft-sqlite"));
+        let output = program.args(["import", "--cluster=test"]).args([&old, &imported]).args(option).output();
+        let warning = String::from_utf8(output.expect("it starts").stderr).expect("text");
+        assert_eq!(warning.contains("--migrations COUNT"), option.is_none(), "{warning}");
+
+        let mut cluster = begin_with(&imported, build).await;
+        cluster.any().wait_for_version(2).await.expect("it runs");
+        cluster.restart(1, build).await;
+        assert_eq!(cluster.select("SELECT price FROM items").await, price);
+        back_up(&cluster, &backup).await;
+        cluster.hosts.shut_down().await;
+        export(&backup, &exported).expect("exported");
+        assert_refused(import_migrated(&exported, &again, "test", 1), "has had 2 migrations, not 1");
+        assert_refused(import_migrated(&exported, &again, "test", 20_270_101), "too many");
+        import_migrated(&exported, &again, "test", 3).expect("imported");
+    }
 }
 
 #[test]

@@ -7,6 +7,7 @@ mod corners;
 mod damage;
 mod determinism;
 mod exchange;
+mod failed_commits;
 mod first_state;
 mod functions;
 mod generated;

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use raft_actor::check_on_disk;
 use raft_actor_sqlite::{Sqlite, Statement};
+use raft_test_support::wait::wait_until;
 
 use crate::cluster::{Build, Cluster, assert_refused, command};
 
@@ -123,6 +124,28 @@ async fn refused_migration_changes_nothing_and_is_tried_again() {
     cluster.any().wait_for_version(2).await.expect("it runs");
     assert_eq!(cluster.select("SELECT count(*) FROM posts").await, "3");
     cluster.assert_agreement().await;
+    cluster.hosts.shut_down().await;
+}
+
+#[actix_rt::test]
+async fn status_shows_a_refused_migration_until_it_is_applied() {
+    let build = with(&["DROP TABLE missing"]);
+    let mut cluster = Cluster::of_three(build).await;
+    let refusal = |cluster: &Cluster, id| cluster.node(id).status().refused_migration.clone();
+    wait_until(|| (1..=3).all(|id| refusal(&cluster, id).is_some())).await;
+    let reason = refusal(&cluster, 1).expect("it is refused");
+    assert!(reason.starts_with("migration 1 was refused") && reason.contains("no such table: missing"), "{reason}");
+
+    // Without a majority, no leader tries again. So the reason comes from the database.
+    cluster.hosts.stop(2).await;
+    cluster.hosts.stop(3).await;
+    cluster.restart(1, build).await;
+    wait_until(|| refusal(&cluster, 1).is_some()).await;
+    assert_eq!(serde_json::json!(*cluster.node(1).status())["refused_migration"], reason);
+
+    cluster.restart_all(with(&[ADD_COLUMN])).await;
+    cluster.any().wait_for_version(1).await.expect("it runs");
+    wait_until(|| (1..=3).all(|id| refusal(&cluster, id).is_none())).await;
     cluster.hosts.shut_down().await;
 }
 

@@ -32,6 +32,7 @@ impl Member {
                 .queue
                 .write_unanswered(command::own_first_state_entry().into(), turn.now.after(DEFAULT_TIMEOUT)),
             GuardNotice::AwaitsStateOf(source) => self.parts.repairs().set_source(source),
+            GuardNotice::RefusedMigration(reason) => self.status.set_refused_migration(reason),
             GuardNotice::Resumed(position) => self.continue_after_repair(position, turn),
         }
     }

@@ -124,6 +124,8 @@ pub(crate) enum GuardNotice {
     AwaitsStateOf(NodeId),
     /// It has stopped waiting for a repair, and continues after this entry.
     Resumed(LogPosition),
+    /// It has refused a migration for this reason. `None` ends an earlier refusal.
+    RefusedMigration(Option<Box<str>>),
 }
 
 /// What the node tells the guard.

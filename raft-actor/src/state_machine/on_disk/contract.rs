@@ -8,7 +8,7 @@ use std::time::Duration;
 use raft_actor_core::LogIndex;
 use tempfile::TempDir;
 
-use super::{OnDisk, Preamble, Records};
+use super::{LastCommit, OnDisk, Preamble, Records};
 use crate::encoding::{decode, encode_answer, hash_value};
 use crate::state_machine::{ApplyContext, Digest, StateMachine};
 
@@ -22,6 +22,8 @@ use crate::state_machine::{ApplyContext, Digest, StateMachine};
 /// |---|---|
 /// | random numbers or a clock in `apply` | the same commands in a second database |
 /// | a refused command that undoes its batch, and one that does not see the batch | the same commands in larger batches |
+/// | an effect or a response that depends on which commands share a commit | batches whose commits are [deferred](OnDisk::commit_or_defer) |
+/// | data that a failed commit leaves without its records, and a false [report](Records::report_committed) | batches that lose their last commit, and are applied again |
 /// | changes that are stored before their `commit`, or not with it | a state machine that is dropped within a batch |
 /// | lost records | records that are written, replaced and removed |
 /// | a snapshot or a digest that shows later commands, and a `load` that keeps old rows | snapshots that are loaded over later states |
@@ -47,6 +49,9 @@ pub fn check_on_disk<S: StateMachine>(
     }
 }
 
+/// Numbers of commands in the batches that share a commit.
+const BATCH_SIZES: [usize; 3] = [2, 3, usize::MAX];
+
 struct Contract<'a, S> {
     open: &'a dyn Fn(&Path) -> io::Result<S>,
     commands: Vec<bytes::Bytes>,
@@ -66,6 +71,7 @@ struct Expected {
 struct Database<S> {
     machine: S,
     directory: TempDir,
+    last_commit: LastCommit,
 }
 
 impl<S: StateMachine> Contract<'_, S> {
@@ -80,25 +86,67 @@ impl<S: StateMachine> Contract<'_, S> {
         let has_changed = expected.states.iter().any(|state| *state != expected.states[0]);
         require(has_changed, "no query and no digest shows an effect of the commands, so nothing can be tested")?;
         self.check_batches(&expected, 1, "apply must not depend on random numbers, a clock or the order of a HashMap")?;
-        if !database.disk()?.commits_each_command() {
-            let rule = "a command must see the earlier ones of its batch, and a refused command must not undo them. Use a \
-                        savepoint for each command, or return true from OnDisk::commits_each_command";
-            [2, 3, usize::MAX].into_iter().try_for_each(|size| self.check_batches(&expected, size, rule))?;
-        }
+        let rule = if database.disk()?.commits_each_command() {
+            "nothing may depend on how commands share a commit. A command must see the deferred ones, and a refused command must not \
+             undo them. Read through the open transaction, or commit in OnDisk::commit_or_defer"
+        } else {
+            "a command must see the earlier ones of its batch, and a refused command must not undo them. Use a \
+             savepoint for each command, or return true from OnDisk::commits_each_command"
+        };
+        BATCH_SIZES.into_iter().try_for_each(|size| self.check_batches(&expected, size, rule))?;
         self.check_restarts(&expected)?;
+        BATCH_SIZES.into_iter().try_for_each(|size| self.check_failed_commits(&expected, size))?;
         [0, self.commands.len() / 2].into_iter().try_for_each(|taken_at| self.check_snapshot(&expected, taken_at))
     }
 
     fn check_batches(&self, expected: &Expected, size: usize, rule: &str) -> io::Result<()> {
         let mut database = self.create()?;
         for batch in Vec::from_iter(1..=self.commands.len()).chunks(size) {
-            let (last, mut is_same) = (batch[batch.len() - 1], true);
-            for number in batch {
-                is_same &= self.apply(&mut database, *number)? == expected.responses[*number];
+            self.check_batch(&mut database, expected, batch, rule)?;
+        }
+        Ok(())
+    }
+
+    fn check_batch(
+        &self,
+        database: &mut Database<S>,
+        expected: &Expected,
+        batch: &[usize],
+        rule: &str,
+    ) -> io::Result<()> {
+        let Some(&last) = batch.last() else { return Ok(()) };
+        let (mut is_same, mut remaining) = (true, None);
+        for &number in batch {
+            let response = self.apply(database, number);
+            let failed = |error| io::Error::other(format!("in a batch of the commands {batch:?}, {error}: {rule}"));
+            is_same &= response.map_err(failed)? == expected.responses[number];
+            remaining = database.end_command(number)?;
+        }
+        remaining.map_or(Ok(()), |records| database.commit_records(&records))?;
+        is_same &= self.state(database)? == expected.states[last];
+        require(is_same, &format!("a batch of the commands {batch:?} has another result than before: {rule}"))
+    }
+
+    /// Loses the commit at the end of each batch, and continues after the stored records, as a member does at its next start.
+    fn check_failed_commits(&self, expected: &Expected, size: usize) -> io::Result<()> {
+        let mut database = self.create()?;
+        for batch in Vec::from_iter(1..=self.commands.len()).chunks(size) {
+            database.disk()?.sync()?;
+            for &number in batch {
+                self.apply(&mut database, number)?;
+                database.end_command(number)?;
             }
-            database.commit(last)?;
-            is_same &= self.state(&database)? == expected.states[last];
-            require(is_same, &format!("a batch of the commands {batch:?} has another result than before: {rule}"))?;
+            let reported = database.last_commit.get().get();
+            database = self.reopen(database)?;
+            let head = database.records()?.remove(HEAD);
+            let kept =
+                batch.iter().position(|number| records_after(*number).remove(HEAD) == head).map_or(0, |at| at + 1);
+            let stored = batch[0] - 1 + kept;
+            let rule =
+                format!("if the commit of the commands {batch:?} fails, the data must be that of the stored records");
+            require(self.state(&database)? == expected.states[stored], &rule)?;
+            require(reported <= stored as u64, &format!("command {reported} is reported as committed, but is lost"))?;
+            self.check_batch(&mut database, expected, &batch[kept..], "a failed commit must leave nothing behind")?;
         }
         Ok(())
     }
@@ -159,7 +207,8 @@ impl<S: StateMachine> Contract<'_, S> {
 
     fn create(&self) -> io::Result<Database<S>> {
         let directory = TempDir::new()?;
-        let mut database = Database { machine: (self.open)(directory.path())?, directory };
+        let mut database =
+            Database { machine: (self.open)(directory.path())?, directory, last_commit: LastCommit::tracked() };
         super::MachineStart::run(&mut database.machine);
         if let Some(note) = database.disk()?.preamble_note() {
             let preamble = Preamble::for_test(1, Duration::from_secs(1_800_000_000), database.machine.version(), &note);
@@ -170,11 +219,11 @@ impl<S: StateMachine> Contract<'_, S> {
         Ok(database)
     }
 
-    fn reopen(&self, Database { machine, directory }: Database<S>) -> io::Result<Database<S>> {
+    fn reopen(&self, Database { machine, directory, last_commit }: Database<S>) -> io::Result<Database<S>> {
         drop(machine);
         let mut machine = (self.open)(directory.path())?;
         super::MachineStart::run(&mut machine);
-        Ok(Database { machine, directory })
+        Ok(Database { machine, directory, last_commit })
     }
 
     /// Returns the hash of the command's response.
@@ -201,12 +250,29 @@ impl<S: StateMachine> Database<S> {
 
     /// Commits the batch that ends with this command.
     fn commit(&mut self, number: usize) -> io::Result<()> {
+        self.commit_records(&self.changed_records(number))
+    }
+
+    fn commit_records(&mut self, records: &Records) -> io::Result<()> {
+        self.disk()?.commit(records).map_err(|error| failed_commit(records, &error))
+    }
+
+    /// Does what a member does after each command. Returns what is left to commit if the batch ends here.
+    fn end_command(&mut self, number: usize) -> io::Result<Option<Records>> {
+        let records = self.changed_records(number);
+        if !self.disk()?.commits_each_command() {
+            return Ok(Some(records));
+        }
+        let is_deferred = self.disk()?.commit_or_defer(&records).map_err(|error| failed_commit(&records, &error))?;
+        Ok(is_deferred.then_some(Records { changes: Vec::new(), ..records }))
+    }
+
+    fn changed_records(&self, number: usize) -> Records {
         let mut changes: BTreeMap<_, _> =
             records_after(number.saturating_sub(1)).into_keys().map(|key| (key, None)).collect();
         changes.extend(records_after(number).into_iter().map(|(key, value)| (key, Some(value.into()))));
-        let records = Records { through: LogIndex::new(number as u64), changes: changes.into_iter().collect() };
-        let failed = |error| io::Error::other(format!("the commit after command {number} fails: {error}"));
-        self.disk()?.commit(&records).map_err(failed)
+        let (through, last_commit) = (LogIndex::new(number as u64), self.last_commit.clone());
+        Records { through, changes: changes.into_iter().collect(), last_commit }
     }
 
     fn records(&mut self) -> io::Result<BTreeMap<Vec<u8>, Vec<u8>>> {
@@ -214,10 +280,17 @@ impl<S: StateMachine> Database<S> {
     }
 }
 
+fn failed_commit(records: &Records, error: &io::Error) -> io::Error {
+    io::Error::other(format!("the commit after command {} fails: {error}", records.through))
+}
+
+/// The key of the record that each commit replaces.
+const HEAD: &[u8] = &[0];
+
 /// Returns a record that each commit replaces, and an empty one that the next commit removes. Their keys are no text.
 fn records_after(number: usize) -> BTreeMap<Vec<u8>, Vec<u8>> {
     let bytes = (!number).to_le_bytes().to_vec();
-    [(vec![0], bytes.clone()), (bytes, Vec::new())].into_iter().filter(|_| number > 0).collect()
+    [(HEAD.to_vec(), bytes.clone()), (bytes, Vec::new())].into_iter().filter(|_| number > 0).collect()
 }
 
 fn compute(digest: Option<Digest>) -> io::Result<Option<u64>> {

@@ -15,6 +15,7 @@ use super::panic_message;
 use super::sessions::Sessions;
 
 mod contract;
+mod last_commit;
 pub(crate) mod preamble;
 mod records;
 pub(crate) mod start;
@@ -23,6 +24,7 @@ mod tests;
 
 pub use crate::machine_errors::on_disk::{MachineError, StateOwner};
 pub use contract::check_on_disk;
+pub(crate) use last_commit::LastCommit;
 pub use preamble::{Preamble, PreambleOutcome};
 pub(crate) use records::StoredRecordTracker;
 pub use start::MachineStart;
@@ -194,7 +196,9 @@ pub trait OnDisk {
 
     /// Takes the place of [`commit`](Self::commit) after each command, if the machine [commits each](Self::commits_each_command). It may
     /// keep the transaction open, and then returns `true`. A `commit` then follows before any caller gets its response. Until then, a
-    /// refused command must not undo the earlier ones.
+    /// command must see the earlier ones, and a refused command must not undo them.
+    ///
+    /// A machine that commits deferred commands by itself, for example in `apply`, must [report that](Records::report_committed).
     ///
     /// # Errors
     /// As for [`commit`](OnDisk::commit).
@@ -219,6 +223,12 @@ pub trait OnDisk {
     /// apply the preamble, and that nothing has changed. The member then applies nothing more, but still votes.
     fn apply_preamble(&mut self, preamble: &Preamble<'_>) -> io::Result<PreambleOutcome> {
         Ok(PreambleOutcome { version: preamble.version, ends_replay: false })
+    }
+
+    /// Returns why the next migration was refused, for the [status](crate::Status::refused_migration). Called when the machine starts,
+    /// and after each batch and each `load`.
+    fn refused_migration(&self) -> Option<&str> {
+        None
     }
 
     /// Removes the traces of deleted data that commands can read, such as the words in a full-text index. All members call this at the
@@ -274,6 +284,7 @@ impl fmt::Debug for DamageReporter {
 pub struct Records {
     through: LogIndex,
     changes: RecordChanges,
+    last_commit: LastCommit,
 }
 
 /// Keys with their new values. `None` means that the record must be removed.
@@ -282,7 +293,7 @@ type RecordChanges = Vec<(Vec<u8>, Option<Bytes>)>;
 impl Records {
     /// Returns no changes, for a unit test that commits the entry with this index.
     pub fn for_test(through: u64) -> Self {
-        Self { through: LogIndex::new(through), changes: Vec::new() }
+        Self { through: LogIndex::new(through), changes: Vec::new(), last_commit: LastCommit::default() }
     }
 
     /// Returns the keys to write with their values, and the keys to remove with `None`.
@@ -294,6 +305,15 @@ impl Records {
     /// messages; it need not be stored.
     pub fn through(&self) -> LogIndex {
         self.through
+    }
+
+    /// Reports that the transaction with these records is committed. If the batch fails later, the commands up to here still get their
+    /// responses, and no recovery drops them.
+    ///
+    /// Call this on a clone of [deferred](OnDisk::commit_or_defer) records that the machine has committed by itself, and in a
+    /// [`commit`](OnDisk::commit) that can still fail after its transaction has ended. A `commit` that succeeds needs no report.
+    pub fn report_committed(&self) {
+        self.last_commit.advance(self.through);
     }
 }
 
@@ -320,6 +340,7 @@ pub(crate) fn commit(
     covered: &SnapshotMeta,
     mut sessions: impl DerefMut<Target = Sessions>,
     stored: &mut Option<StoredRecordTracker>,
+    last_commit: &LastCommit,
 ) -> Result<(), MachineError> {
     let now = StoredRecordTracker::of(covered);
     if *stored == Some(now) || covered.position == LogPosition::ZERO {
@@ -327,7 +348,7 @@ pub(crate) fn commit(
     }
     let changes = records::changed_records(owner, covered, &mut sessions, *stored)?;
     drop(sessions);
-    let records = Records { through: covered.position.index, changes };
+    let records = Records { through: covered.position.index, changes, last_commit: last_commit.clone() };
     catch_panic("commit", || disk.commit(&records))?;
     *stored = Some(now);
     Ok(())
@@ -340,18 +361,23 @@ pub(crate) fn commit_or_defer(
     covered: &SnapshotMeta,
     mut sessions: impl DerefMut<Target = Sessions>,
     stored: &mut Option<StoredRecordTracker>,
+    last_commit: &LastCommit,
 ) -> Result<bool, MachineError> {
     let changes = records::changed_records(owner, covered, &mut sessions, *stored)?;
     drop(sessions);
-    let records = Records { through: covered.position.index, changes };
+    let records = Records { through: covered.position.index, changes, last_commit: last_commit.clone() };
     let is_deferred = catch_panic("commit", || disk.commit_or_defer(&records))?;
     *stored = Some(StoredRecordTracker::of(covered));
     Ok(is_deferred)
 }
 
 /// Ends a transaction that [`commit_or_defer`] has left open.
-pub(crate) fn commit_deferred(disk: &mut dyn OnDisk, through: LogIndex) -> Result<(), MachineError> {
-    catch_panic("commit", || disk.commit(&Records { through, changes: Vec::new() }))
+pub(crate) fn commit_deferred(
+    disk: &mut dyn OnDisk,
+    through: LogIndex,
+    last_commit: &LastCommit,
+) -> Result<(), MachineError> {
+    catch_panic("commit", || disk.commit(&Records { through, changes: Vec::new(), last_commit: last_commit.clone() }))
 }
 
 /// Makes all commits durable.

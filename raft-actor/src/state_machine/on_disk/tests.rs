@@ -109,7 +109,7 @@ impl MachineWithState {
 
     fn commit(&mut self, index: u64) -> Result<(), MachineError> {
         self.covered.position = at(index);
-        commit(&mut self.keeper, &owner(), &self.covered, &mut self.sessions, &mut self.stored)
+        commit(&mut self.keeper, &owner(), &self.covered, &mut self.sessions, &mut self.stored, &LastCommit::default())
     }
 
     /// Checks that a restart would restore the last applied entry, the members and the sessions.

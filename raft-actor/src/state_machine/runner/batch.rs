@@ -43,9 +43,11 @@ impl<S: StateMachine> MachineRunner<S> {
             if applied.is_err() {
                 // The entry that has panicked is not applied.
                 visible.index = visible.index.prev();
-            } else if committed.is_err() && (self.has_deferred_commit || !self.commits_each_command) {
-                replies.discard_deferred_replies();
-                visible = before;
+            }
+            if self.is_on_disk && !matches!((&applied, &committed), (Ok(Ok(())), Ok(()))) {
+                let kept = self.last_kept_entry(if committed.is_ok() { visible.index } else { before.index });
+                visible = entries.range(before.index.next(), kept).last_position().unwrap_or(before);
+                replies.discard_replies_after(visible.index);
             }
             if !self.advance_limit(visible) {
                 replies.fail_rest(self.halted.as_ref()?);
@@ -108,13 +110,13 @@ impl<S: StateMachine> MachineRunner<S> {
         notes: &BatchNotes,
         replies: &mut BatchReplies<S>,
     ) -> Result<(), HaltReason> {
-        // A state on disk has applied an entry only when it has committed the batch.
-        let committed = self.is_on_disk.then(|| self.applied());
         loop {
             let applied = self.applied();
             let entry = entries.range(applied.next(), applied.next());
             let Some(position) = entry.first_position() else { return Ok(()) };
-            self.notes.iter_mut().for_each(|writer| writer.begin_entry(notes, committed.unwrap_or(applied), position));
+            // A state on disk has applied a command only when it has committed it.
+            let kept = if self.is_on_disk { self.last_kept_entry(applied) } else { applied };
+            self.notes.iter_mut().for_each(|writer| writer.begin_entry(notes, kept, position));
             self.apply_past_marks(&entry, replies)?;
         }
     }

@@ -6,6 +6,7 @@ use super::{HaltReason, MachineRunner};
 use crate::history::HistoryId;
 use crate::revision;
 use crate::state_machine::command::{self, LeaderStamp};
+use crate::state_machine::guard::GuardNotice;
 use crate::state_machine::on_disk::preamble::PreambleEntry;
 use crate::state_machine::{MachineError, StateMachine, Versions};
 
@@ -24,6 +25,16 @@ impl<S: StateMachine> MachineRunner<S> {
         }
         self.version = self.version.highest(versions);
         Ok(())
+    }
+
+    /// Tells the node if a migration is refused, or no longer is.
+    pub(super) fn report_refused_migration(&mut self) {
+        let (Some(disk), Some(guard)) = (self.machine.on_disk(), &self.guard) else { return };
+        let refusal = disk.refused_migration();
+        if refusal != self.refused_migration.as_deref() {
+            self.refused_migration = refusal.map(Box::from);
+            guard.notify(GuardNotice::RefusedMigration(self.refused_migration.clone()));
+        }
     }
 
     pub(super) fn apply_preamble(&mut self, index: LogIndex, framed: &[u8]) -> Result<(), HaltReason> {
