@@ -40,6 +40,7 @@ mod rust_function;
 mod schema_changes;
 mod settings;
 mod snapshots;
+mod space;
 mod sql_text;
 mod statement;
 mod writer;

@@ -24,6 +24,8 @@ use crate::purge::PurgeState;
 use crate::readers::Readers;
 use crate::rules::Transaction;
 use crate::settings::{Note, Settings, applied_migrations};
+use crate::space::Space;
+use crate::sql_text::only_deletes;
 use crate::writer::{Plan, Setup, Writer};
 use crate::{Function, Rows, SqlError, Statement, calls, catalog, digest};
 
@@ -67,6 +69,7 @@ pub struct Sqlite {
     /// The commands whose transaction is still open.
     deferred: Vec<(Plan, Vec<Statement>, Records)>,
     pub(crate) purge: PurgeState,
+    pub(crate) space: Arc<Space>,
     _lock: File,
 }
 
@@ -96,6 +99,7 @@ impl Sqlite {
         let mut machine = Self {
             readers: Arc::new(Readers::new(file, damage.clone())),
             writer,
+            space: Space::new(&directory),
             directory,
             damage,
             own: Note { schema: Some(schema.to_owned()), flags: flags_in(schema), ..Note::default() },
@@ -192,6 +196,7 @@ impl Sqlite {
 
     /// Reads what the library keeps in a database that was just opened or replaced.
     pub(crate) fn read_settings(&mut self) -> Result<()> {
+        self.space.measure(self.writer.db())?;
         self.settings = Settings::read(self.writer.db())?;
         self.applied_migrations = applied_migrations(self.writer.db())?.len();
         self.readers.set_revision(self.settings.as_ref().map_or(0, |settings| settings.revision));
@@ -340,6 +345,7 @@ impl Sqlite {
         let last_deferred = self.deferred.pop().map(|(.., records)| records);
         (self.deferred, self.last_command) = Default::default();
         let db = self.writer.db();
+        self.space.measure(db)?;
         db.prepare_cached("COMMIT")?.execute([])?;
         // The commands are in the database now, whatever fails afterwards.
         records.into_iter().chain(&last_deferred).for_each(Records::report_committed);
@@ -452,6 +458,10 @@ impl StateMachine for Sqlite {
         self.own.migrations.len() as u32
     }
 
+    fn frees_space(statements: &Vec<Statement>) -> bool {
+        !statements.is_empty() && statements.iter().all(|statement| only_deletes(&statement.sql))
+    }
+
     fn digest(&self) -> Option<Digest> {
         let frozen = self.freeze();
         Some(Digest::of_bytes(|out| frozen.read(|db, damage| digest::write_rows(db, damage, out))))
@@ -484,6 +494,7 @@ impl OnDisk for Sqlite {
 
     /// The latest commits are in SQLite's write-ahead log. SQLite syncs the main file before it reuses that log.
     fn sync(&mut self) -> io::Result<()> {
+        self.shrink_if_short();
         File::open(self.directory.join(WAL_FILE))?.sync_data()?;
         File::open(&self.directory)?.sync_all()
     }
@@ -493,6 +504,7 @@ impl OnDisk for Sqlite {
         start.check_commands(move |statements: &Vec<Statement>| functions.check_arguments(statements));
         start.need_revision(revision::SQL_FUNCTIONS);
         self.shares_commits = start.is_machine::<Self>();
+        self.space.announce(start);
     }
 
     /// A savepoint for each command would not do, because a statement can roll back the whole transaction.

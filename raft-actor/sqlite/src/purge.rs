@@ -1,4 +1,4 @@
-//! Erases the remains of deleted rows.
+//! Erases the remains of deleted rows, and frees their space.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rusqlite::{OpenFlags, Result};
-use tempfile::TempDir;
 
 use crate::Sqlite;
 use crate::catalog::{has_table, quote, virtual_table_names};
@@ -88,24 +87,51 @@ impl Sqlite {
         Ok(statements)
     }
 
-    /// Overwrites the database with a compact copy, as if it loaded a snapshot, and empties SQLite's log. A plain `VACUUM` would
-    /// change hidden rowids.
+    /// Overwrites the database with a compact copy, as if it loaded a snapshot. A plain `VACUUM` would change hidden rowids.
+    fn compact(&mut self) -> io::Result<()> {
+        // The second copy is in SQLite's log.
+        let scratch = self.space.begin_copy(2 * self.space.used_bytes())?;
+        let compact = scratch.file(FILE);
+        let copied = open_plain(&self.directory.join(FILE), OpenFlags::SQLITE_OPEN_READ_WRITE)
+            .and_then(|mut db| scratch.watch(&mut db).and_then(|()| vacuum_into(&db, &compact)));
+        copied.map_err(|error| scratch.describe(error, &self.damage))?;
+        scratch.hold_all();
+        let replaced = self.replace_by(&compact);
+        // A copy that has failed takes space in that log too.
+        replaced.and(self.writer.empty_wal(QUERY_WAIT).map_err(|error| self.damage.stop_if_damaged(error)))
+    }
+
+    fn is_being_copied(&self) -> io::Result<bool> {
+        Ok(Arc::strong_count(&self.frozen) > 1 || fs::read_dir(self.directory.join(COPIES))?.next().is_some())
+    }
+
+    /// Gives SQLite's log and free pages back to a disk that is short of space, because deleting rows never shrinks the file.
+    pub(crate) fn shrink_if_short(&mut self) {
+        let mut shrink = || {
+            if !self.space.is_short() || !self.writer.db().is_autocommit() || self.is_being_copied()? {
+                return Ok(());
+            }
+            self.writer.empty_wal(QUERY_WAIT).map_err(|error| self.damage.stop_if_damaged(error))?;
+            // By the old rules, commands can see that the connection was opened again.
+            if self.space.is_worth_compacting() && !self.writer.has_old_rules() { self.compact() } else { Ok(()) }
+        };
+        if let Err(error) = shrink() {
+            tracing::warn!(%error, "the database cannot give its unused space back to the disk");
+        }
+    }
+
+    /// Compacts the database, and empties SQLite's log.
     pub(crate) fn rewrite_files(&mut self) -> io::Result<()> {
-        let (file, copies) = (self.directory.join(FILE), self.directory.join(COPIES));
         let busy =
             |reader| Err(io::Error::new(ErrorKind::WouldBlock, format!("{reader} still reads the old database")));
         if let Some(refusal) = &self.purge.refusal {
             return Err(io::Error::other(refusal.clone()));
         }
-        if Arc::strong_count(&self.frozen) > 1 || fs::read_dir(&copies)?.next().is_some() {
+        if self.is_being_copied()? {
             return busy("a snapshot, a check or a backup");
         }
         if !self.purge.is_rewritten {
-            let place = TempDir::new_in(&copies)?;
-            let compact = place.path().join(FILE);
-            let copied = open_plain(&file, OpenFlags::SQLITE_OPEN_READ_WRITE).and_then(|db| vacuum_into(&db, &compact));
-            copied.map_err(|error| self.damage.stop_if_damaged(error))?;
-            self.replace_by(&compact)?;
+            self.compact()?;
             self.purge.is_rewritten = true;
         }
         self.writer.empty_wal(QUERY_WAIT).map_err(|error| self.damage.stop_if_damaged(error))?;
@@ -114,6 +140,6 @@ impl Sqlite {
             return busy("a query or another program");
         }
         // The checkpoint has synced the database itself.
-        [log, copies].iter().try_for_each(|path| File::open(path)?.sync_all())
+        [log, self.directory.join(COPIES)].iter().try_for_each(|path| File::open(path)?.sync_all())
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,12 +18,16 @@ use crate::connection::open_plain;
 use crate::damage::DamageWatch;
 use crate::errors::error;
 use crate::machine::{COPIES, FILE};
+use crate::space::{DatabaseSize, Space};
+
+/// Number of pages that are copied between two measurements of the disk.
+const PAGES_PER_STEP: i32 = 64;
 
 /// A connection that keeps seeing one state, while later commands are committed.
 pub struct FrozenDatabase {
     db: Result<Connection>,
     damage: DamageWatch,
-    copies: PathBuf,
+    space: Arc<Space>,
     _count: Arc<()>,
 }
 
@@ -44,19 +48,22 @@ impl Snapshot for Sqlite {
         FrozenDatabase {
             db,
             damage: self.damage.clone(),
-            copies: self.directory.join(COPIES),
+            space: Arc::clone(&self.space),
             _count: Arc::clone(&self.frozen),
         }
     }
 
     /// It takes two copies, because `VACUUM` cannot run in the transaction that holds the frozen state.
-    fn save(FrozenDatabase { db, damage, copies, _count }: FrozenDatabase, out: &mut dyn Write) -> io::Result<()> {
-        let place = TempDir::new_in(copies)?;
-        let (whole, compact) = (place.path().join("whole"), place.path().join("compact"));
+    fn save(FrozenDatabase { db, damage, space, _count }: FrozenDatabase, out: &mut dyn Write) -> io::Result<()> {
+        let sized = db.and_then(|db| Ok((DatabaseSize::of(&db)?, db)));
+        let (size, db) = sized.map_err(|error| damage.stop_if_damaged(error))?;
+        let scratch = space.begin_copy(size.file_bytes + size.used_bytes)?;
+        let (whole, compact) = (scratch.file("whole"), scratch.file("compact"));
         let write_copies = || {
             let mut target = open_scratch(&whole)?;
-            copy(&db?, &mut target)?;
-            drop(_count);
+            copy(&db, &mut target, &|| scratch.measure())?;
+            drop((db, _count));
+            scratch.watch(&mut target)?;
             // The records name their cluster, and a backup may be restored under another name.
             target.execute_batch("PRAGMA journal_mode = OFF; DELETE FROM raft_records")?;
             if has_table(&target, "sqlite_stat4")? {
@@ -64,8 +71,9 @@ impl Snapshot for Sqlite {
             }
             vacuum_into(&target, &compact)
         };
-        write_copies().map_err(|error| damage.stop_if_damaged(error))?;
+        write_copies().map_err(|error| scratch.describe(error, &damage))?;
         fs::remove_file(whole)?;
+        scratch.measure();
         io::copy(&mut File::open(compact)?, out).map(drop)
     }
 
@@ -79,9 +87,11 @@ impl Snapshot for Sqlite {
 }
 
 impl Sqlite {
-    /// Replaces the whole database by the one in this file, in one transaction.
+    /// Replaces the whole database by the one in this temporary file, in one transaction, and removes that file.
     pub(crate) fn replace_by(&mut self, file: &Path) -> io::Result<()> {
-        let replaced = open_scratch(file).and_then(|source| copy(&source, self.writer.db_mut()));
+        let replaced = open_scratch(file).and_then(|source| copy(&source, self.writer.db_mut(), &|| true));
+        // The database needs this space to grow. If the file stays, it is removed with its directory.
+        drop(fs::remove_file(file));
         replaced.map_err(|error| {
             io::Error::other(format!("SQLite cannot copy a database into {}: {error}", self.directory.display()))
         })?;
@@ -132,9 +142,14 @@ pub(crate) fn vacuum_into(db: &Connection, file: &Path) -> Result<()> {
     Ok(())
 }
 
-fn copy(from: &Connection, to: &mut Connection) -> Result<()> {
-    match Backup::new(from, to)?.step(-1)? {
-        StepResult::Done => Ok(()),
-        _ => Err(error(ffi::SQLITE_BUSY, "another program has locked the database")),
+fn copy(from: &Connection, to: &mut Connection, has_space: &dyn Fn() -> bool) -> Result<()> {
+    let backup = Backup::new(from, to)?;
+    while has_space() {
+        match backup.step(PAGES_PER_STEP)? {
+            StepResult::Done => return Ok(()),
+            StepResult::More => {}
+            _ => return Err(error(ffi::SQLITE_BUSY, "another program has locked the database")),
+        }
     }
+    Err(error(ffi::SQLITE_FULL, "the disk is nearly full"))
 }

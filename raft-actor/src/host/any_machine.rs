@@ -10,6 +10,7 @@ use raft_actor_core::{Entries, LogIndex, SnapshotMeta};
 use super::StartError;
 use crate::clock::Clock;
 use crate::handle::{ClientQueue, HandleParts, NodeChannels, QueueLimits, RaftHandle, RequestQueue, SessionState};
+use crate::log_storage::machine_space::MachineSpace;
 use crate::revision;
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::{
@@ -76,6 +77,7 @@ pub(super) struct MachineToStart {
     /// The machine's own digest of that.
     pub(super) initial_digest: Option<Digest>,
     pub(super) preamble_note: Option<Bytes>,
+    pub(super) space: Option<MachineSpace>,
     pub(super) queue: ClientQueue,
     pub(super) into_actor: Box<dyn FnOnce(MachineActorSetup) -> StateMachineActor + Send>,
 }
@@ -186,7 +188,16 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
             if machine.on_disk().is_none() && machine.durable_through().is_some() { 0 } else { revision::NEWEST };
         let into_actor = Box::new(|parts| StateMachineActor::new(machine, views, parts));
         (
-            MachineToStart { version, revision, initial, initial_digest, preamble_note, queue: node_queue, into_actor },
+            MachineToStart {
+                version,
+                revision,
+                initial,
+                initial_digest,
+                preamble_note,
+                space: start.space,
+                queue: node_queue,
+                into_actor,
+            },
             queue,
         )
     }

@@ -231,6 +231,7 @@ impl HostActor {
         let sessions = SharedSessions::from(loaded.sessions);
         let (latencies, waiter_limit) = (GroupLatencies::default(), WaiterLimit::new(config.waiters_max));
         let (exists, machine_exists) = watch::channel(());
+        snapshots.plan_space(machine.space);
         snapshots.set_log_on_same_disk(self.storage.downgrade().recipient(), Arc::clone(&resources.log.counters));
 
         let relay = (thread > 0).then(|| self.relay.clone());

@@ -25,6 +25,7 @@ pub(crate) mod directory;
 pub mod disk;
 mod error;
 mod identity;
+pub(crate) mod machine_space;
 mod memory;
 mod reclaim_space;
 mod sealed_file;
@@ -133,6 +134,12 @@ pub trait LogStorage: Send + 'static {
     /// default is 1 MiB.
     fn reserve_bytes(&self) -> u64 {
         1 << 20
+    }
+
+    /// Asks the log to leave this much space to snapshots. From the next measurement on, its [room](Self::room) should be low before
+    /// entries take that space. The default does nothing.
+    fn keep_free(&mut self, bytes: u64) {
+        let _ = bytes;
     }
 
     /// Returns how many bytes the log can still write if its disk has no free space.

@@ -14,6 +14,8 @@
 //!    it would fill the disk. Groups take snapshots at the same time only as far as they surely fit together.
 //! 4. **One more try, then patience.** If a snapshot has failed and commands are refused, the log lends its reserve to
 //!    the next one. After that, the group waits for more free space, or for a time that doubles with each failure.
+//! 5. **Planned space is not free.** A state machine may tell what its snapshot needs. That replaces the last snapshot in rule 1,
+//!    and commands are refused before they take it, because the log could never be freed afterwards.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -25,6 +27,8 @@ use raft_actor_core::{DiskSpace, GroupId, Time};
 const AT_ONCE_MAX: usize = 32;
 /// Maximum size of a snapshot that is worth taking while commands are accepted, in multiples of the log that it frees.
 const SNAPSHOT_PER_LOG_MAX: u64 = 16;
+/// Minimum free space beyond the planned space while commands are accepted. A database's journal does not shrink with the unit.
+const HEADROOM_BYTES_MIN: u64 = 32 << 20;
 /// First wait after a failure, if commands are refused and the state has changed since. It may have become smaller.
 const RETRY_AFTER_CHANGE: Duration = Duration::from_secs(1);
 /// First wait after any other failure.
@@ -49,6 +53,8 @@ pub(super) struct GroupSpace {
     pub(super) log_bytes: u64,
     /// Size of the newest snapshot.
     pub(super) snapshot_bytes: u64,
+    /// The free space that the next snapshot still needs, if the state machine tells that.
+    pub(super) planned_bytes: Option<u64>,
     /// What has become of the last order to free the log.
     pub(super) attempt: LogReclaimState,
 }
@@ -92,9 +98,9 @@ struct FailedReclaimAttempt {
 }
 
 impl GroupSpace {
-    /// Returns the size that the next snapshot will hardly exceed.
+    /// Returns the space that the next snapshot will hardly exceed.
     fn next_snapshot_bytes_max(&self) -> u64 {
-        self.snapshot_bytes.saturating_add(self.log_bytes)
+        self.planned_bytes.unwrap_or(self.snapshot_bytes).saturating_add(self.log_bytes)
     }
 }
 
@@ -102,6 +108,7 @@ impl MeasuredSpace {
     /// Returns whether the host has to free space (rule 1).
     pub(super) fn is_short(&self, groups: &[GroupSpace]) -> bool {
         let needed = groups.iter().map(GroupSpace::next_snapshot_bytes_max).max().unwrap_or(0);
+        let needed = needed.max(kept_bytes(groups.iter().copied(), self.unit_bytes));
         self.refuses_commands() || self.free_bytes.saturating_sub(needed) < 2 * self.unit_bytes
     }
 
@@ -199,6 +206,14 @@ impl SpaceReclaimer {
         }
         chosen
     }
+}
+
+/// Returns the free space that commands must not take (rule 5). Groups can take their snapshots in turn, so the largest need counts.
+/// A group needs none while its log and its old snapshot are too small to be worth freeing.
+pub(super) fn kept_bytes(groups: impl Iterator<Item = GroupSpace>, unit_bytes: u64) -> u64 {
+    let large = groups.filter(|group| group.log_bytes.saturating_add(group.snapshot_bytes) >= unit_bytes / 4);
+    let planned = large.filter_map(|group| group.planned_bytes).max();
+    planned.map_or(0, |bytes| bytes.saturating_add(HEADROOM_BYTES_MIN.saturating_sub(unit_bytes)))
 }
 
 /// Returns how many bytes of commands each of `groups` groups may store on a full disk, of which the log can still

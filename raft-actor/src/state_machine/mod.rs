@@ -73,7 +73,8 @@ pub use digest::Digest;
 pub use initial_state::InitialState;
 pub use key_table::{FirstUse, KeyLimits, KeyTable};
 pub use on_disk::{
-    DamageReporter, MachineError, MachineStart, OnDisk, Preamble, PreambleOutcome, Records, StateOwner, check_on_disk,
+    DamageReporter, MachineError, MachineStart, OnDisk, Preamble, PreambleOutcome, Records, SpaceNeeds, StateOwner,
+    check_on_disk,
 };
 pub(crate) use queries::{panic_message, run_query};
 pub use reader::{ReadCaller, Reader};

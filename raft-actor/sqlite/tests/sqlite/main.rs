@@ -20,3 +20,5 @@ mod released;
 mod rows;
 mod touched_tables;
 mod wrappers;
+#[cfg(target_os = "linux")]
+mod small_disks;

@@ -2,8 +2,8 @@
 //! free their logs. The module `reclaimer` decides the latter.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use actix::prelude::*;
@@ -11,7 +11,10 @@ use raft_actor_core::{DiskSpace, GroupId};
 
 use super::{LogReplyRecipients, LogStorageActor};
 use crate::log_storage::LogError;
-use crate::log_storage::reclaim_space::{GroupSpace, LogReclaimState, MeasuredSpace, SpaceReclaimer, allowance_bytes};
+use crate::log_storage::machine_space::MachineSpace;
+use crate::log_storage::reclaim_space::{
+    GroupSpace, LogReclaimState, MeasuredSpace, SpaceReclaimer, allowance_bytes, kept_bytes,
+};
 
 /// Time between two measurements of the free space.
 const MEASURE_EVERY: Duration = Duration::from_secs(1);
@@ -46,6 +49,8 @@ pub(crate) struct GroupSpaceUsage {
     pub(crate) log_bytes: AtomicU64,
     /// Size of the newest snapshot.
     pub(crate) snapshot_bytes: AtomicU64,
+    /// The space that the state machine needs, if it tells that.
+    pub(crate) machine: OnceLock<Arc<MachineSpace>>,
     is_freeing: AtomicBool,
     has_failed: AtomicBool,
 }
@@ -64,7 +69,8 @@ impl GroupSpaceUsage {
             (false, false) => LogReclaimState::Succeeded,
         };
         let [log_bytes, snapshot_bytes] = [&self.log_bytes, &self.snapshot_bytes].map(|n| n.load(Ordering::Relaxed));
-        GroupSpace { group, log_bytes, snapshot_bytes, attempt }
+        let planned_bytes = self.machine.get().map(|machine| machine.planned_bytes(snapshot_bytes));
+        GroupSpace { group, log_bytes, snapshot_bytes, planned_bytes, attempt }
     }
 }
 
@@ -134,6 +140,9 @@ impl LogStorageActor {
     /// Returns `None` if the log knows of no limit to its space.
     fn measure_space(&mut self) -> Option<MeasuredSpace> {
         let mut storage = self.storage.lock();
+        let groups = self.watch.usages.iter().map(|(group, usage)| usage.read(*group));
+        let kept_bytes = kept_bytes(groups, storage.reserve_bytes());
+        storage.keep_free(kept_bytes);
         let (free_bytes, level) = (storage.measure_room(), storage.room());
         self.share.counters.record_free_bytes(free_bytes);
         self.watch.unmeasured_bytes = 0;

@@ -7,7 +7,7 @@ fn disk(level: DiskSpace, free_bytes: u64) -> MeasuredSpace {
 }
 
 fn group(id: u64, log_bytes: u64, snapshot_bytes: u64) -> GroupSpace {
-    GroupSpace { group: id.into(), log_bytes, snapshot_bytes, attempt: LogReclaimState::Succeeded }
+    GroupSpace { group: id.into(), log_bytes, snapshot_bytes, planned_bytes: None, attempt: LogReclaimState::Succeeded }
 }
 
 fn at(seconds: u64) -> Time {

@@ -134,6 +134,7 @@ pub struct Wal {
     is_scarce: bool,
     /// Whether a snapshot may use the space of the reserve, so that the log must not take it back.
     is_lending: bool,
+    kept_space: space_reserve::KeptSpace,
     /// The segments below this number hold bytes that must be erased, so their files are not used again.
     erases_below: u32,
 }
@@ -199,6 +200,7 @@ impl Wal {
             free_bytes: 0,
             is_scarce: false,
             is_lending: false,
+            kept_space: space_reserve::KeptSpace::default(),
             erases_below: 0,
         };
         wal.recycle_segments(usize::MAX)?;
@@ -446,6 +448,10 @@ impl LogStorage for Wal {
 
     fn reserve_left_bytes(&self) -> u64 {
         self.reserve.bytes() + (self.active.length - self.active.end)
+    }
+
+    fn keep_free(&mut self, bytes: u64) {
+        self.kept_space.wanted_bytes = bytes;
     }
 
     fn lend_reserve(&mut self, is_lent: bool) -> Result<(), LogError> {

@@ -48,6 +48,25 @@ impl SpaceReserve {
     }
 }
 
+/// The free space that the log leaves to the snapshots of state machines.
+#[derive(Debug, Default)]
+pub(super) struct KeptSpace {
+    pub(super) wanted_bytes: u64,
+    /// The space that was kept at the last measurement.
+    kept_bytes: u64,
+}
+
+impl KeptSpace {
+    /// Returns the space to keep now. That is none if the disk never had it, or has suddenly lost much of it to other files, because
+    /// refusing commands would then save no snapshot. But a log that refuses commands for it does not give it up.
+    fn update(&mut self, free_bytes: u64, level: DiskSpace) -> u64 {
+        let is_lost = level == DiskSpace::Enough && self.kept_bytes.saturating_sub(free_bytes) > RESERVE_BYTES_MAX;
+        let keeps = self.wanted_bytes <= free_bytes || (self.kept_bytes > 0 && !is_lost);
+        self.kept_bytes = if keeps { self.wanted_bytes } else { 0 };
+        self.kept_bytes
+    }
+}
+
 impl Wal {
     /// Returns the size of a complete reserve in bytes.
     pub(super) fn full_reserve_bytes(&self) -> u64 {
@@ -74,15 +93,16 @@ impl Wal {
         // Accept commands again only when there is more space than when the log began to refuse them. Otherwise the
         // leadership would go back and forth. The smallest gain for which a snapshot is taken has to be enough.
         let enough = 2 * reserve_bytes + if self.space_level == DiskSpace::Enough { 0 } else { reserve_bytes / 8 };
+        let kept_bytes = self.kept_space.update(free, self.space_level);
         self.space_level = match usable {
             usable if usable < reserve_bytes => DiskSpace::Full,
-            usable if usable < enough => DiskSpace::Low,
+            usable if usable.saturating_sub(kept_bytes) < enough => DiskSpace::Low,
             _ => DiskSpace::Enough,
         };
         self.free_bytes = free;
         // The limits are two segments apart, because the log prepares up to that much space.
-        self.is_scarce =
-            self.space_level != DiskSpace::Enough || free < if self.is_scarce { 4 } else { 2 } * reserve_bytes;
+        self.is_scarce = self.space_level != DiskSpace::Enough
+            || free.saturating_sub(kept_bytes) < if self.is_scarce { 4 } else { 2 } * reserve_bytes;
         if matches!(self.active.shortage, MissingResource::None | MissingResource::Disk) {
             self.active.shortage = if self.is_scarce { MissingResource::Disk } else { MissingResource::None };
         }

@@ -300,6 +300,9 @@ impl Snapshots {
                 *usage = watched;
                 self.report_size(cx, usage);
                 disk_space::report_log_size(cx, usage);
+                if let Some(space) = self.store.machine_space() {
+                    usage.machine.get_or_init(|| Arc::clone(space));
+                }
             }
             DiskSpaceNotice::Allowance(bytes) => cx.change(LocalChange::FullDiskAllowance(bytes)),
             DiskSpaceNotice::Changed(space) => {

@@ -22,6 +22,7 @@ pub(crate) mod start;
 #[cfg(test)]
 mod tests;
 
+pub use crate::log_storage::machine_space::SpaceNeeds;
 pub use crate::machine_errors::on_disk::{MachineError, StateOwner};
 pub use contract::check_on_disk;
 pub(crate) use last_commit::LastCommit;

@@ -3,6 +3,7 @@
 use std::any::{Any, TypeId};
 use std::fmt;
 
+use crate::log_storage::machine_space::{MachineSpace, SpaceNeeds};
 use crate::state_machine::StateMachine;
 
 /// Says why a command must not enter the log.
@@ -13,12 +14,13 @@ pub struct MachineStart {
     machine: TypeId,
     pub(crate) revision: u32,
     pub(crate) command_check: Option<CommandCheck>,
+    pub(crate) space: Option<MachineSpace>,
 }
 
 impl MachineStart {
     /// Starts a machine, as its group does. A unit test may call this too.
     pub fn run<S: StateMachine>(machine: &mut S) -> Self {
-        let mut start = Self { machine: TypeId::of::<S>(), revision: 0, command_check: None };
+        let mut start = Self { machine: TypeId::of::<S>(), revision: 0, command_check: None, space: None };
         if let Some(disk) = machine.on_disk() {
             disk.on_start(&mut start);
         }
@@ -33,6 +35,13 @@ impl MachineStart {
     /// Lets the group rise to this [revision](crate::revision) as soon as all members understand it.
     pub fn need_revision(&mut self, revision: u32) {
         self.revision = self.revision.max(revision);
+    }
+
+    /// Lets the node [plan its disk](crate::manual::operate::operating#how-a-node-saves-space) for a machine that needs temporary files to
+    /// save or load its state. They count as files on the disk of the log. The log's thread calls `needs` often, so it must neither
+    /// wait nor panic.
+    pub fn plan_space(&mut self, needs: impl Fn() -> SpaceNeeds + Send + Sync + 'static) {
+        self.space = Some(MachineSpace::new(Box::new(needs)));
     }
 
     /// Keeps commands out of the log for which `check` fails, as if they could not be decoded. It runs on the threads of callers, and

@@ -171,8 +171,9 @@ impl PartialSnapshot {
         }
         let known = usize::try_from(self.received - offset).unwrap_or(usize::MAX);
         let Some(news) = bytes.get(known..).filter(|news| !news.is_empty()) else { return Ok(()) };
-        self.file
-            .write_at(news, self.received)
+        self.shared
+            .check_space_to_load(self.id, self.received)
+            .and_then(|()| self.file.write_at(news, self.received))
             .map_err(io_error("write to", &self.path))
             .inspect_err(|error| self.shared.on_write_failure(error))?;
         if let Err(error) = self.sync.record_write(self.file.as_ref(), news.len()) {

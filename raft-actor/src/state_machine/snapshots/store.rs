@@ -3,7 +3,7 @@
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use actix::WeakRecipient;
 use raft_actor_core::{GroupId, LogIndex, SnapshotMeta};
@@ -17,8 +17,9 @@ use super::id::{STOP_STATE_FILE, SnapshotFileName, SnapshotId, name_while_writin
 use super::memory_disk::MemoryDisk;
 use super::partial::{IncomingSnapshots, PartialSnapshot, ReceivedSnapshot, receive};
 use super::preload::{self, LoadState};
-use super::space_margin::FileWithFreeSpaceMargin;
+use super::space_margin::{FileWithFreeSpaceMargin, MARGIN_BYTES_MAX};
 use crate::log_storage::disk::{Disk, DiskFile, GradualSync};
+use crate::log_storage::machine_space::MachineSpace;
 use crate::log_storage::{LogCounters, ReleaseSpace};
 use crate::machine_errors::snapshot::{io_error, remove_obsolete_file};
 
@@ -46,6 +47,8 @@ pub(super) struct StoreState {
     log: Mutex<Option<(WeakRecipient<ReleaseSpace>, Arc<LogCounters>)>>,
     /// How to load a snapshot while it is received, if the state machine allows that.
     load_state: Mutex<Option<LoadState>>,
+    /// The space that the state machine needs, if it tells that.
+    machine_space: OnceLock<Arc<MachineSpace>>,
 }
 
 /// The error of operations on a closed store. Another host may use the directory by then.
@@ -81,6 +84,22 @@ impl StoreState {
         lock(&self.log)
             .as_ref()
             .map_or_else(GradualSync::default, |(_, counters)| GradualSync::beside_log(Arc::clone(counters)))
+    }
+
+    /// Fails unless there is space to receive the rest of a snapshot and to load it, because a load that fails stops the member.
+    pub(super) fn check_space_to_load(&self, id: SnapshotId, received: u64) -> io::Result<()> {
+        let Some(space) = self.machine_space.get() else { return Ok(()) };
+        let Ok(Some(free)) = self.disk.free_bytes(&self.directory) else { return Ok(()) };
+        // The old snapshot is removed before the new one is loaded.
+        let old_bytes = lock(&self.newest).as_ref().map_or(0, |newest| newest.id().size_bytes);
+        let load_bytes = space.load_bytes(id.size_bytes).saturating_sub(old_bytes);
+        let needed = load_bytes.saturating_add(id.size_bytes - received).saturating_add(MARGIN_BYTES_MAX.min(free / 4));
+        if needed <= free {
+            return Ok(());
+        }
+        let message =
+            format!("receiving and loading the snapshot needs {} MiB of free space", needed.div_ceil(1 << 20));
+        Err(io::Error::new(io::ErrorKind::StorageFull, message))
     }
 
     /// Reacts to a failed write. If the disk was full, asks the log to free space for the next snapshot.
@@ -221,6 +240,7 @@ impl SnapshotStore {
             is_closed: AtomicBool::new(false),
             log: Mutex::default(),
             load_state: Mutex::default(),
+            machine_space: OnceLock::new(),
         };
         Self { shared: Arc::new(shared) }
     }
@@ -235,6 +255,17 @@ impl SnapshotStore {
     /// should not delay.
     pub(crate) fn set_log_on_same_disk(&self, log: WeakRecipient<ReleaseSpace>, counters: Arc<LogCounters>) {
         *lock(&self.shared.log) = Some((log, counters));
+    }
+
+    /// Records the space that the state machine needs, if it tells that.
+    pub(crate) fn plan_space(&self, space: Option<MachineSpace>) {
+        if let Some(space) = space {
+            self.shared.machine_space.get_or_init(|| Arc::new(space));
+        }
+    }
+
+    pub(crate) fn machine_space(&self) -> Option<&Arc<MachineSpace>> {
+        self.shared.machine_space.get()
     }
 
     /// Lets large snapshots be loaded with this function while they are received.
@@ -279,8 +310,11 @@ impl SnapshotStore {
         fill: impl FnOnce(&mut dyn Write) -> io::Result<()>,
         check: impl FnOnce(&mut dyn Read) -> Result<(), SnapshotError>,
     ) -> Result<SnapshotFile, SnapshotError> {
-        self.write_file(meta, format, Box::new(fill), Box::new(check))
-            .inspect_err(|error| self.shared.on_write_failure(error))
+        let written = self.write_file(meta, format, Box::new(fill), Box::new(check));
+        if let Some(space) = self.machine_space() {
+            space.record_written(0);
+        }
+        written.inspect_err(|error| self.shared.on_write_failure(error))
     }
 
     fn write_file(
@@ -300,7 +334,8 @@ impl SnapshotStore {
             (TemporaryFile { shared, path: Some(path.clone()) }, path, file)
         };
         let path = &path;
-        let with_margin = FileWithFreeSpaceMargin::new(file.as_ref(), shared.disk.as_ref(), &shared.directory);
+        let mut with_margin = FileWithFreeSpaceMargin::new(file.as_ref(), shared.disk.as_ref(), &shared.directory);
+        with_margin.machine_space = self.machine_space().map(Arc::as_ref);
         let writer = SnapshotWriter::begin(&with_margin, shared.group, meta, format);
         let mut writer = writer.map_err(io_error("write to", path))?;
         writer.sync = shared.gradual_sync();
