@@ -1,12 +1,14 @@
 //! Plans the disk space for copies of the database. A commit that finds no space stops the member, while a copy that fails costs
 //! nothing. So a copy begins only if it fits, and ends early if the disk fills up meanwhile.
 
-use std::fs;
+#![expect(clippy::disallowed_methods, reason = "the clock only decides when the disk is measured")]
+
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+use std::{fs, thread};
 
 use raft_actor::state_machine::{MachineStart, SpaceNeeds};
 use rusqlite::{Connection, Error, ErrorCode, Result};
@@ -23,6 +25,10 @@ const SHORT_BYTES: u64 = 128 << 20;
 const WAL_BYTES_USUAL: u64 = 32 << 20;
 /// How long a copy waits for the space that another one has.
 const COPY_WAIT: Duration = Duration::from_secs(60);
+/// How long after the end of a copy more space may become free, because its snapshot replaces the old one and the log.
+const CLEANUP_WAIT: Duration = Duration::from_secs(10);
+/// Time between two attempts of a copy that waits.
+const RETRY_AFTER: Duration = Duration::from_millis(20);
 /// Time between two measurements of the disk during a `VACUUM`. Its steps are no measure, because rows may have any size.
 const MEASURE_EVERY: Duration = Duration::from_millis(1);
 /// Number of steps of a `VACUUM` between two looks at the clock.
@@ -52,9 +58,14 @@ pub(crate) struct Space {
     used_bytes: AtomicU64,
     /// The space that the copies in progress have taken.
     held_bytes: AtomicU64,
-    /// The space that they may take.
-    promised_bytes: Mutex<u64>,
-    copy_ended: Condvar,
+    promises: Mutex<Promises>,
+}
+
+#[derive(Default)]
+struct Promises {
+    /// The space that the copies in progress may take.
+    bytes: u64,
+    last_ended_at: Option<Instant>,
 }
 
 impl Space {
@@ -109,24 +120,30 @@ impl Space {
 
     /// Returns a directory for copies that take up to `bytes`, or an error of the kind `StorageFull`.
     pub(crate) fn begin_copy(self: &Arc<Self>, bytes: u64) -> io::Result<Arc<Scratch>> {
-        let available = |promised: u64| {
-            free_bytes(&self.copies).saturating_sub(promised.saturating_sub(self.held_bytes.load(Relaxed)))
-        };
-        let margin = |free: u64| MARGIN_BYTES_MAX.min(free / 4);
-        let fits = |free: u64| bytes + margin(free) <= free;
-        let promised = self.promised_bytes.lock().unwrap_or_else(PoisonError::into_inner);
-        let (mut promised, _) = self
-            .copy_ended
-            .wait_timeout_while(promised, COPY_WAIT, |promised| *promised > 0 && !fits(available(*promised)))
-            .unwrap_or_else(PoisonError::into_inner);
-        let free = available(*promised);
-        if !fits(free) {
-            return Err(self.lack_of_space(bytes));
+        let began_at = Instant::now();
+        loop {
+            let mut promises = self.promises();
+            let owed_bytes = promises.bytes.saturating_sub(self.held_bytes.load(Relaxed));
+            let free = free_bytes(&self.copies).saturating_sub(owed_bytes);
+            let margin = MARGIN_BYTES_MAX.min(free / 4);
+            if bytes + margin <= free {
+                let place = TempDir::new_in(&self.copies)?;
+                promises.bytes += bytes;
+                let promise = Promise { space: Arc::clone(self), bytes, held_bytes: AtomicU64::new(0) };
+                return Ok(Arc::new(Scratch { place, promise, free_bytes_min: margin / 2 }));
+            }
+            let may_fit_soon =
+                promises.bytes > 0 || promises.last_ended_at.is_some_and(|at| at.elapsed() < CLEANUP_WAIT);
+            if !may_fit_soon || began_at.elapsed() >= COPY_WAIT {
+                return Err(self.lack_of_space(bytes));
+            }
+            drop(promises);
+            thread::sleep(RETRY_AFTER);
         }
-        let place = TempDir::new_in(&self.copies)?;
-        *promised += bytes;
-        let promise = Promise { space: Arc::clone(self), bytes, held_bytes: AtomicU64::new(0) };
-        Ok(Arc::new(Scratch { place, promise, free_bytes_min: margin(free) / 2 }))
+    }
+
+    fn promises(&self) -> MutexGuard<'_, Promises> {
+        self.promises.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn lack_of_space(&self, bytes: u64) -> io::Error {
@@ -161,10 +178,10 @@ impl Promise {
 
 impl Drop for Promise {
     fn drop(&mut self) {
-        let mut promised = self.space.promised_bytes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut promises = self.space.promises();
         self.hold(0);
-        *promised -= self.bytes;
-        self.space.copy_ended.notify_all();
+        promises.bytes -= self.bytes;
+        promises.last_ended_at = Some(Instant::now());
     }
 }
 
@@ -186,7 +203,6 @@ impl Scratch {
     }
 
     /// Interrupts the statements of this connection when the disk is nearly full.
-    #[expect(clippy::disallowed_methods, reason = "the clock only decides when the disk is measured")]
     pub(crate) fn watch(self: &Arc<Self>, db: &mut Connection) -> Result<()> {
         let (scratch, mut measured_at) = (Arc::clone(self), Instant::now());
         let must_end = move || {

@@ -1,5 +1,6 @@
 //! Nodes on real file systems that are small.
 
+use std::io::Write;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -7,9 +8,9 @@ use std::{env, fs, io, thread};
 
 use raft_actor::consensus::DiskSpace;
 use raft_actor::log_storage::disk::{Disk, RealDisk};
-use raft_actor::{DesiredMembership, WriteError};
+use raft_actor::{DesiredMembership, OnDisk, WriteError};
 use raft_actor_sqlite::{Sqlite, Statement};
-use raft_test_support::wait::wait_until;
+use raft_test_support::wait::{Patience, wait_until};
 use tempfile::TempDir;
 
 use crate::cluster::{Cluster, PATIENCE, assert_refused, count_to, with_schema};
@@ -55,7 +56,8 @@ async fn node_on_disk_of(mib: u64) -> Cluster {
 /// Fills the disk with the file `other`, except for this space.
 fn leave_free(disk: &Path, mib: u64) {
     let free = RealDisk.free_bytes(disk).expect("measured").expect("known");
-    fs::write(disk.join("other"), vec![0; (free - (mib << 20)) as usize]).expect("it fits");
+    let mut other = fs::File::options().create(true).append(true).open(disk.join("other")).expect("a file");
+    other.write_all(&vec![0; free.saturating_sub(mib << 20) as usize]).expect("it fits");
 }
 
 /// Writes a row of 1 MiB through the log. Returns whether there was space.
@@ -132,14 +134,17 @@ async fn copies_that_do_not_fit_fail_before_they_take_space() {
     if runs_elsewhere() {
         return;
     }
-    let cluster = node_on_disk_of(200).await;
+    let mut cluster = node_on_disk_of(200).await;
     insert_zeros(&cluster, 60).await;
     leave_free(cluster.hosts.dir.path(), 28);
     let words = "no space for copies of the database, which need 137 MiB";
     assert_refused(back_up(&cluster).await, words);
     assert_refused(cluster.any().snapshot().await, words);
-    assert_refused(cluster.any().admin().purge(PATIENCE).await, words);
+    assert_refused(cluster.any().admin().purge(Duration::from_secs(2)).await, "purge again");
     assert!(put(&cluster, 1).await);
+    cluster.hosts.stop(1).await;
+    let mut database = Sqlite::open(cluster.state_dir(1), SCHEMA).expect("it opens");
+    assert_refused(database.erase_deleted(), "no space for copies");
 }
 
 #[tokio::test]
@@ -149,11 +154,18 @@ async fn deleting_frees_a_disk_that_other_files_have_filled() {
     }
     let cluster = node_on_disk_of(200).await;
     insert_zeros(&cluster, 60).await;
-    leave_free(cluster.hosts.dir.path(), 10);
-    wait_for_room(&cluster, DiskSpace::Low).await;
+    // Both logs give space back at first.
+    cluster.must("DELETE FROM files WHERE id = 60").await;
+    wait_until(|| {
+        leave_free(cluster.hosts.dir.path(), 10);
+        cluster.any().status().disk_room == DiskSpace::Low
+    })
+    .await;
     assert!(!put(&cluster, 0).await);
     cluster.must("DELETE FROM files WHERE id > 2").await;
-    cluster.any().snapshot().await.expect("the rest fits");
+    // A state check that still reads the old rows keeps the file from shrinking.
+    let patience = Patience { limit: PATIENCE, pause: Duration::from_millis(100) };
+    patience.expect("the rest fits", async || cluster.any().snapshot().await.ok()).await;
     assert!(fs::metadata(cluster.state_dir(1).join("state.db")).expect("it exists").len() < 3 << 20);
     put_patiently(&cluster, 0).await;
     assert_eq!(cluster.select("SELECT id FROM files").await, "0, 1, 2");
