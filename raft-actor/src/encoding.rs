@@ -46,7 +46,7 @@ pub(crate) use head::value_length;
 pub(crate) use json::{to_json, variant_of};
 use large_stack::on_large_stack;
 use reader::Reader;
-pub(crate) use state_hash::{hash_command, hash_in_order, hash_state, hash_value};
+pub(crate) use state_hash::{NESTED, hash_command, hash_in_order, hash_state, hash_value, split_nested};
 pub(crate) use stream::{check, read_state, write_state};
 use tokens::{Dialect, Tokens};
 use writer::{EncodingForm, LossyConstructs, Writable, write, write_stream};

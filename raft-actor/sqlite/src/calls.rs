@@ -14,6 +14,7 @@ use rusqlite::{Connection, Result, ffi};
 
 use crate::connection::{GuardedConnection, RESULT_BYTES_MAX};
 use crate::errors::{SqlError, error, unless_refused};
+use crate::functions::BYTES_PER_STEP;
 use crate::{Rows, Statement, Value};
 
 /// What each statement of a function counts beyond its steps, so that a loop of short ones ends too.
@@ -63,7 +64,8 @@ impl Transaction<'_> {
             return Err(refusal.clone());
         }
         self.statements = self.statements.saturating_add(1);
-        let is_spent = self.connection.hooks.lock().take_steps(STEPS_PER_STATEMENT);
+        let is_spent =
+            self.connection.hooks.lock().take_steps(STEPS_PER_STATEMENT + statement.bytes() as u64 / BYTES_PER_STEP);
         let result = if is_spent { Err(error(ffi::SQLITE_INTERRUPT, "interrupted")) } else { (self.run)(&statement) };
         let describe = |error: &rusqlite::Error| SqlError {
             statement: Some(statement.name(self.statements)),

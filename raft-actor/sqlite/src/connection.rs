@@ -27,7 +27,7 @@ pub(crate) const VALUE_BYTES_MAX: i32 = 128 << 20;
 const RECURSION_LIMITS: [(Limit, i32); 2] =
     [(Limit::SQLITE_LIMIT_LIKE_PATTERN_LENGTH, 5_000), (Limit::SQLITE_LIMIT_CTES, 500)];
 /// Number of steps of SQLite's virtual machine between two looks at the budget.
-pub(crate) const STEPS_PER_LOOK: u16 = 1_000;
+const STEPS_PER_LOOK: u16 = 1_000;
 
 /// What the hooks and the functions of a connection share. Never call SQLite while it is locked.
 #[derive(Default)]
@@ -139,7 +139,9 @@ impl GuardedConnection {
         let (prepared, facts) = self.guarded(mode, || batch.next())?;
         let mut prepared = prepared.ok_or_else(|| error(ffi::SQLITE_ERROR, "the statement is empty"))?;
         match self.guarded(mode, || batch.next()) {
-            Ok((None, _)) => statement.bind_to(&mut prepared).map(|()| (prepared, facts)),
+            Ok((None, _)) => statement
+                .bind_to(&mut prepared)
+                .map(|()| (prepared, StatementFacts { bytes: statement.bytes(), ..facts })),
             Err(error) if may_be_local(&error) => Err(error),
             _ => Err(error(
                 ffi::SQLITE_ERROR,

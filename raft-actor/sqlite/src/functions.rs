@@ -28,7 +28,7 @@ const KEYWORDS: [(&str, &str); 3] =
     [("current_date", "date"), ("current_time", "time"), ("current_timestamp", "datetime")];
 const VOLATILE: FunctionFlags = FunctionFlags::SQLITE_UTF8.union(FunctionFlags::SQLITE_INNOCUOUS);
 /// A blob counts as one step for so many bytes, so that a loop cannot fill the disks with few steps.
-const BYTES_PER_STEP: u64 = 8;
+pub(crate) const BYTES_PER_STEP: u64 = 8;
 
 /// What the log entry gives a transaction in place of a clock and random numbers.
 #[derive(Debug, Clone, Copy, Default)]

@@ -86,6 +86,8 @@ pub(crate) struct StatementFacts {
     pub(crate) checks_integrity: bool,
     pub(crate) is_recursive: bool,
     pub(crate) calls_function: bool,
+    /// The size of its text and its values. It is 0 in a script.
+    pub(crate) bytes: usize,
     pub(crate) reads_data_version: bool,
     pub(crate) uses_virtual_table: bool,
     /// What a script asks for with `PRAGMA foreign_keys` or `PRAGMA writable_schema`.

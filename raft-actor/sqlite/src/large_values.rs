@@ -11,11 +11,16 @@ use std::ops::Range;
 use rusqlite::Connection;
 
 use crate::connection::VALUE_BYTES_MAX;
+use crate::guard::StatementFacts;
 
 /// The size of the largest value with which steps count once.
 const SMALL_VALUE_BYTES: i64 = 2 << 10;
 /// Number of spans after which the last one has no end.
 const SPANS_MAX: usize = 256;
+/// The same holds once the abandoned runs have taken this many times the limit of steps.
+const REPEATED_LIMITS_MAX: u64 = 4;
+/// How many times a step counts at most outside of the spans, if it may be reading a large constant.
+const DOUBTFUL_WEIGHT: u32 = 16;
 
 scoped_tls::scoped_thread_local! {
     /// The connection of the recursive statement that is running, whose limit the progress handler changes.
@@ -29,14 +34,16 @@ pub(crate) struct LargeValues {
     size_class: u32,
     /// `None` if that limit holds everywhere.
     spans: Option<Vec<Range<u64>>>,
-    /// The looks of all runs that have ended to add a span.
-    repeated_looks: u64,
+    /// The steps of all runs that have ended to add a span.
+    repeated_steps: u64,
     look: u64,
     /// The first look of the running statement, if that is recursive.
     began_at: Option<u64>,
     /// Whether this run has met a value that another run can allow.
     pub(crate) is_too_small: bool,
-    may_keep_value: bool,
+    /// SQLite checks a parameter or a constant only at the beginning, but a function may read it in each round.
+    may_keep_constant: bool,
+    may_keep_parameter: bool,
 }
 
 impl LargeValues {
@@ -46,7 +53,8 @@ impl LargeValues {
 
     /// Returns how many times a step counts now.
     pub(crate) fn weight(&self) -> u32 {
-        if self.began_at.is_some() && self.is_in_span() { 1 << (2 * self.size_class) } else { 1 }
+        let full = if self.began_at.is_some() { 1 << (2 * self.size_class) } else { 1 };
+        if self.is_in_span() { full } else { full.min(if self.may_keep_constant { DOUBTFUL_WEIGHT } else { 1 }) }
     }
 
     fn bytes_max(&self) -> i32 {
@@ -67,24 +75,29 @@ impl LargeValues {
         Some(self.bytes_max())
     }
 
-    pub(crate) fn end_statement(&mut self, is_too_big: bool, calls_function: bool) {
+    pub(crate) fn end_statement(&mut self, is_too_big: bool, facts: &StatementFacts) {
         self.is_too_small = is_too_big && self.bytes_max() < VALUE_BYTES_MAX;
-        // SQLite checks a parameter or a constant only at the beginning, but a function may read it in each round.
-        self.may_keep_value = self.began_at.take() == Some(self.look) && calls_function;
+        let is_early = self.began_at.take().is_some_and(|first| self.look <= first + 1);
+        if self.is_too_small && self.spans.is_some() && facts.calls_function {
+            self.may_keep_constant |= is_early;
+            self.may_keep_parameter |= facts.bytes as i64 > SMALL_VALUE_BYTES * i64::from(DOUBTFUL_WEIGHT);
+        }
     }
 
     /// Returns the limits for the run after this one, which [was too small](Self::is_too_small).
-    pub(crate) fn widen(mut self, repeated_looks_max: u64) -> Self {
-        let (look, is_in_span) = (self.look, self.is_in_span());
+    pub(crate) fn widen(mut self, steps_taken: u64, steps_max: u64) -> Self {
+        // SQLite may look once more on its way out, so the value can lie before the last look.
+        let (start, is_in_span) = (self.look.saturating_sub(1), self.is_in_span());
         match self.spans.as_mut().filter(|_| !is_in_span) {
             None => self.size_class += 1,
             Some(spans) => {
-                self.repeated_looks += look;
-                let is_last =
-                    self.may_keep_value || spans.len() >= SPANS_MAX || self.repeated_looks > repeated_looks_max;
-                let near = spans.last().filter(|last| look.saturating_sub(last.end) < last.end - last.start);
-                let length = near.map_or(1, |last| (last.end - last.start).saturating_mul(2));
-                spans.push(look..if is_last { u64::MAX } else { look.saturating_add(length) });
+                self.repeated_steps = self.repeated_steps.saturating_add(steps_taken);
+                let is_last = self.may_keep_parameter
+                    || spans.len() >= SPANS_MAX
+                    || self.repeated_steps / REPEATED_LIMITS_MAX > steps_max;
+                let near = spans.last().filter(|last| start.saturating_sub(last.end) < last.end - last.start);
+                let length = near.map_or(2, |last| (last.end - last.start).saturating_mul(2));
+                spans.push(start..if is_last { u64::MAX } else { start.saturating_add(length) });
             }
         }
         Self { look: 0, is_too_small: false, ..self }

@@ -50,5 +50,5 @@ pub use errors::SqlError;
 pub use exchange::{export, import, import_migrated};
 pub use machine::Sqlite;
 pub use rows::Rows;
-pub use rust_function::{Call, Function};
+pub use rust_function::{Function, FunctionCall};
 pub use statement::{Statement, Value};

@@ -233,19 +233,22 @@ impl Sqlite {
     fn judge_build(&self, ctx: &ApplyContext<'_>, statements: &[Statement]) -> Result<Option<String>, String> {
         let leader = self.settings.as_ref().and_then(|settings| settings.leader.as_ref()).unwrap_or(&self.own.engine);
         self.own.engine.check_fits(leader)?;
-        let mut names = statements.iter().filter_map(Statement::as_call).map(|(name, _)| name);
-        let refusal = names.clone().find_map(|name| match leader.functions.get(name) {
+        let mut calls = statements.iter().filter_map(Statement::as_call);
+        let refusal = calls.clone().find_map(|(name, arguments)| match leader.functions.get(name) {
             _ if ctx.revision() < revision::SQL_FUNCTIONS => Some(
                 "a function needs all members to run version 0.1.4 or later, without --commands-version".to_owned(),
             ),
+            Some(_) if arguments.is_empty() => {
+                Some(format!("the arguments of {name} cannot be encoded; check their serde attributes"))
+            }
             Some(&since) => (since as usize > self.applied_migrations).then(|| calls::too_early(name, since)),
             None => Some(calls::unknown(name, "the leader's build")),
         });
         if refusal.is_some() {
             return Ok(refusal);
         }
-        match names.find(|name| !self.own.engine.functions.contains_key(*name)) {
-            Some(name) => Err(calls::unknown(name, "this build")),
+        match calls.find(|(name, _)| !self.own.engine.functions.contains_key(*name)) {
+            Some((name, _)) => Err(calls::unknown(name, "this build")),
             None => self.writer.functions.check_arguments(statements).map(|()| None),
         }
     }

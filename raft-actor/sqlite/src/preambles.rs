@@ -183,7 +183,10 @@ impl Sqlite {
                 }
                 let Some((number, reason)) = defect else { return Ok(()) };
                 running.set(number as usize);
-                Err(error(ffi::SQLITE_ERROR, reason))
+                Err(error(
+                    ffi::SQLITE_ERROR,
+                    format!("{reason}. If another cluster has had this script, add one that removes that part"),
+                ))
             };
             match self.writer.transact(plan, &run_scripts) {
                 Ok(()) => break,

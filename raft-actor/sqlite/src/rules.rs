@@ -15,6 +15,7 @@ use crate::functions::DATE_FUNCTIONS;
 use crate::guard::{Mode, StatementFacts, is_library_table};
 use crate::large_values::RUNNING;
 use crate::schema_changes::{self, Schema, changed_tables, read_schema};
+use crate::sql_text::first_letters;
 use crate::{Rows, Statement};
 
 /// Maximum number of rows of a table that are checked one by one for a use of the clock. Beyond it, the whole table is.
@@ -29,7 +30,7 @@ pub(crate) struct Transaction<'a> {
     functions: Option<&'a Functions>,
     /// The schema before its first change, from that revision on.
     schema_before: Option<Schema>,
-    /// The tables that may have lost a key to which others refer, and those that were altered, in lower case.
+    /// The tables that were created, dropped or renamed or have lost an index, and those that were altered, in lower case.
     changed_parents: BTreeSet<String>,
     altered_tables: BTreeSet<String>,
     changes_before: u64,
@@ -113,7 +114,13 @@ impl<'a> Transaction<'a> {
         let (prepared, facts) = self.connection.prepare(Mode::Command, statement)?;
         statement.check_numbers(&prepared)?;
         let (changes_schema, reads_catalog) = (facts.changes_schema, facts.reads_catalog || facts.reads_catalog_rowid);
-        if (reads_catalog && !changes_schema) || facts.reads_data_version || prepared.is_explain() != 0 {
+        // These read the catalog by themselves, and return no rows.
+        let is_definition = || {
+            ["create", "alter", "drop", "analyze", "reindex"]
+                .iter()
+                .any(|verb| first_letters(&statement.sql).starts_with(verb))
+        };
+        if (reads_catalog && !is_definition()) || facts.reads_data_version || prepared.is_explain() != 0 {
             return Err(refusal(
                 "sqlite_schema, the statistics, data_version and EXPLAIN differ between members, so only a query can read them",
             ));
@@ -233,7 +240,7 @@ impl<'a> Transaction<'a> {
 
     /// Notes whose foreign keys a statement may have broken.
     fn note_changed_keys(&mut self, facts: &StatementFacts) -> Result<()> {
-        let parents = facts.written_tables.iter().chain(&facts.dropped_table).chain(&facts.created_table);
+        let parents = facts.dropped_table.iter().chain(&facts.created_table);
         self.changed_parents.extend(parents.chain(&facts.table_of_dropped_index).map(|name| name.to_ascii_lowercase()));
         if let Some(name) = &facts.altered_table {
             let is_renamed = !catalog::has_table(self.db(), name)?;
@@ -275,10 +282,7 @@ impl<'a> Transaction<'a> {
         if counts_size {
             db.set_limit(Limit::SQLITE_LIMIT_LENGTH, VALUE_BYTES_MAX)?;
             let is_too_big = rows.as_ref().is_err_and(|failure| failure.sqlite_error_code() == Some(ErrorCode::TooBig));
-            hooks
-                .lock()
-                .large_values
-                .end_statement(is_too_big && self.result_bytes <= RESULT_BYTES_MAX, facts.calls_function);
+            hooks.lock().large_values.end_statement(is_too_big && self.result_bytes <= RESULT_BYTES_MAX, facts);
         }
         rows.map_err(|failure| match failure.sqlite_error_code() {
             Some(ErrorCode::DatabaseBusy) => refusal(format!("{failure} by the statement itself; split it")),
@@ -310,7 +314,12 @@ impl<'a> Transaction<'a> {
         let names = if self.has_changed_schema {
             let is_touched = |name: &String| {
                 let name = name.to_ascii_lowercase();
-                is_changed(&name) || self.changed_parents.contains(&name)
+                is_changed(&name)
+                    || self
+                        .changed_parents
+                        .iter()
+                        .chain(&self.written_tables)
+                        .any(|table| table.eq_ignore_ascii_case(&name))
             };
             catalog::table_names(db)?.into_iter().filter(is_touched).collect()
         } else {

@@ -4,7 +4,7 @@ use std::fmt;
 use std::marker::PhantomData;
 
 use raft_actor::messages::{HandlesCommand, HandlesQuery};
-use raft_actor::remote::{decode_answer, encode_answer, encode_request};
+use raft_actor::remote::{decode_answer, encode_answer, nest};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -35,11 +35,11 @@ impl<A, T, E> Function<A, T, E> {
     }
 
     /// Returns a call with these arguments. Send it with `call`, or with `ask` if the function only reads.
-    pub fn with(&self, arguments: A) -> Call<T, E>
+    pub fn with(&self, arguments: A) -> FunctionCall<T, E>
     where
         A: Serialize + DeserializeOwned + Send,
     {
-        Call { statement: Statement::call(self.name, encode_request(arguments).ok()), result: PhantomData }
+        FunctionCall { statement: Statement::call(self.name, nest(arguments).ok()), result: PhantomData }
     }
 }
 
@@ -72,54 +72,56 @@ where
 }
 
 /// A [`Function`] with its arguments. Its result is `Result<T, E>`, in which a refusal by SQLite or the library has become an `E`.
-pub struct Call<T, E> {
+pub struct FunctionCall<T, E> {
     statement: Statement,
     result: PhantomData<fn() -> Result<T, E>>,
 }
 
-impl<T, E> Clone for Call<T, E> {
+impl<T, E> Clone for FunctionCall<T, E> {
     fn clone(&self) -> Self {
         Self { statement: self.statement.clone(), result: PhantomData }
     }
 }
 
-impl<T, E> fmt::Debug for Call<T, E> {
+impl<T, E> fmt::Debug for FunctionCall<T, E> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.statement.sql)
     }
 }
 
 /// For a command that has further statements, and for `check_on_disk`.
-impl<T, E> From<Call<T, E>> for Statement {
-    fn from(call: Call<T, E>) -> Self {
+impl<T, E> From<FunctionCall<T, E>> for Statement {
+    fn from(call: FunctionCall<T, E>) -> Self {
         call.statement
     }
 }
 
-impl<T: 'static, E: 'static> actix::Message for Call<T, E> {
+impl<T: 'static, E: 'static> actix::Message for FunctionCall<T, E> {
     type Result = Result<T, E>;
 }
 
-impl<T, E> HandlesCommand<Call<T, E>> for Sqlite
+impl<T, E> HandlesCommand<FunctionCall<T, E>> for Sqlite
 where
     T: DeserializeOwned + Send + 'static,
     E: DeserializeOwned + From<SqlError> + Send + 'static,
 {
-    fn wrap_command(call: Call<T, E>) -> Vec<Statement> {
+    fn wrap_command(call: FunctionCall<T, E>) -> Vec<Statement> {
         vec![call.statement]
     }
 
     fn unwrap_response(response: Result<Vec<Rows>, SqlError>) -> Option<Result<T, E>> {
-        <Self as HandlesQuery<Call<T, E>>>::unwrap_answer(response.map(|mut results| results.pop()).transpose()?)
+        <Self as HandlesQuery<FunctionCall<T, E>>>::unwrap_answer(
+            response.map(|mut results| results.pop()).transpose()?,
+        )
     }
 }
 
-impl<T, E> HandlesQuery<Call<T, E>> for Sqlite
+impl<T, E> HandlesQuery<FunctionCall<T, E>> for Sqlite
 where
     T: DeserializeOwned + Send + 'static,
     E: DeserializeOwned + From<SqlError> + Send + 'static,
 {
-    fn wrap_query(call: Call<T, E>) -> Statement {
+    fn wrap_query(call: FunctionCall<T, E>) -> Statement {
         call.statement
     }
 

@@ -8,7 +8,7 @@ use crate::catalog::{self, Table};
 use crate::errors::may_be_local;
 use crate::functions::DATE_FUNCTIONS;
 use crate::guard::MEMBER_FUNCTIONS;
-use crate::sql_text::calls_in;
+use crate::sql_text::{calls_in, has_name};
 
 /// A table, an index or a trigger.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -18,6 +18,12 @@ pub(crate) struct Definition {
     table: String,
     is_trigger: bool,
     sql: String,
+}
+
+impl Definition {
+    fn body(&self) -> Option<&str> {
+        self.sql.split_once('(').map(|(_, body)| body)
+    }
 }
 
 pub(crate) type Schema = BTreeSet<Definition>;
@@ -60,17 +66,17 @@ pub(crate) fn find_broken_key(
 /// Says why no command could use something that was added since `before`. A table may be renamed or rebuilt with what it had.
 pub(crate) fn find_added_defect(db: &Connection, before: &Schema) -> Result<Option<String>> {
     let after = read_schema(db)?;
-    let mut inherited = Vec::from_iter(before.difference(&after).flat_map(defects));
+    let inherited = Vec::from_iter(before.difference(&after).flat_map(defects));
+    let is_renamed = |added: &Definition| before.iter().any(|old| old.body() == added.body());
     for added in after.difference(before) {
-        for defect in defects(added) {
-            match inherited.iter().position(|old| *old == defect) {
-                Some(at) => drop(inherited.swap_remove(at)),
-                None => return Ok(Some(format!("{} uses {defect}", added.name))),
-            }
+        if let Some(defect) =
+            defects(added).into_iter().find(|defect| !inherited.contains(defect) && !is_renamed(added))
+        {
+            return Ok(Some(format!("{} uses {defect}", added.name)));
         }
     }
     for table in BTreeSet::from_iter(after.difference(before).map(|added| &added.table)) {
-        let is_new = |name: &String| !before.iter().flat_map(|old| calls_in(&old.sql)).any(|call| call.name == *name);
+        let is_new = |name: &String| !before.iter().any(|old| has_name(&old.sql, name));
         if let Some(name) = missing_functions(db, table)?.into_iter().find(is_new) {
             return Ok(Some(format!("a default or a trigger of {table} uses {name}(), which SQLite does not have")));
         }
@@ -83,12 +89,14 @@ fn defects(definition: &Definition) -> Vec<String> {
     for call in calls_in(&definition.sql) {
         let is_date = DATE_FUNCTIONS.iter().any(|(name, ..)| *name == call.name);
         let has = |text| is_date && call.arguments.split(|token| token == ",").any(|argument| argument == [text]);
+        let lacks_date = call.arguments.len() == usize::from(call.name == "strftime");
+        let reads_clock = (is_date && lacks_date) || has("'now'") || has("\"now\"");
         if has("'localtime'") || has("\"localtime\"") {
             defects.push(
                 "'localtime', which depends on each member's time zone. Store UTC, and convert it in a query"
                     .to_owned(),
             );
-        } else if has("'now'") && !call.is_in_default && !definition.is_trigger {
+        } else if reads_clock && !call.is_in_default && !definition.is_trigger {
             defects.push("'now' in an index, a CHECK constraint or a generated column. Use a trigger".to_owned());
         } else if MEMBER_FUNCTIONS.contains(&&*call.name) && definition.is_trigger {
             defects.push(format!("{}(), which differs between members", call.name));

@@ -16,13 +16,12 @@ use tempfile::TempDir;
 
 use crate::damage::DamageWatch;
 use crate::machine::{COPIES, WAL_FILE};
+use crate::writer::WAL_BYTES_KEPT;
 
 /// Maximum size of the space that must remain after a copy. On a fuller disk, it is a quarter of the free space.
 const MARGIN_BYTES_MAX: u64 = 16 << 20;
 /// A disk is short of space if a snapshot would leave less than this.
 const SHORT_BYTES: u64 = 128 << 20;
-/// Size to which commits shorten SQLite's log.
-const WAL_BYTES_USUAL: u64 = 32 << 20;
 /// How long a copy waits for the space that another one has.
 const COPY_WAIT: Duration = Duration::from_secs(60);
 /// How long after the end of a copy more space may become free, because its snapshot replaces the old one and the log.
@@ -113,7 +112,7 @@ impl Space {
     fn temporary_bytes(&self) -> u64 {
         match self.held_bytes.load(Relaxed) {
             0 => fs::metadata(self.copies.with_file_name(WAL_FILE))
-                .map_or(0, |log| log.len().saturating_sub(WAL_BYTES_USUAL)),
+                .map_or(0, |log| log.len().saturating_sub(WAL_BYTES_KEPT)),
             held_bytes => held_bytes,
         }
     }

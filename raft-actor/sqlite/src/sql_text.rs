@@ -46,6 +46,11 @@ pub(crate) fn only_deletes(sql: &str) -> bool {
     })
 }
 
+/// Returns whether SQL has this word, also as a quoted name.
+pub(crate) fn has_name(sql: &str, name: &str) -> bool {
+    tokens(sql).any(|token| token.trim_matches(['"', '`', '[', ']']).eq_ignore_ascii_case(name))
+}
+
 /// A word with parentheses behind it, in lower case.
 pub(crate) struct WrittenCall {
     pub(crate) name: String,
@@ -61,6 +66,7 @@ pub(crate) fn calls_in(sql: &str) -> Vec<WrittenCall> {
         match token {
             "(" => {
                 let is_in_default = before == "default" || open.last().is_some_and(|call| call.is_in_default);
+                open.last_mut().into_iter().for_each(|call| call.arguments.push(token.to_owned()));
                 open.push(WrittenCall { name: before.to_owned(), arguments: Vec::new(), is_in_default });
             }
             ")" => calls.extend(open.pop()),

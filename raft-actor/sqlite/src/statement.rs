@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use raft_actor::Bytes;
-use raft_actor::remote::NESTED_VALUE;
+use raft_actor::remote::nested;
 use rusqlite::types::ValueRef;
 use rusqlite::{Result, ffi};
 use serde::{Deserialize, Serialize};
@@ -49,15 +49,21 @@ impl Statement {
         self
     }
 
-    /// Returns the call of a function. No function takes arguments that could not be encoded.
+    /// Returns the call of a function. Arguments that could not be encoded are empty.
     pub(crate) fn call(name: &str, arguments: Option<Bytes>) -> Self {
-        Self::new([CALL, name].concat()).bind([NESTED_VALUE, &arguments.unwrap_or_default()].concat())
+        Self::new([CALL, name].concat()).bind(arguments.unwrap_or_default())
     }
 
     /// Returns the name and the encoded arguments, if this is the call of a function.
     pub(crate) fn as_call(&self) -> Option<(&str, &[u8])> {
         let [Value::Blob { blob }] = &self.params[..] else { return None };
-        self.sql.strip_prefix(CALL).zip(blob.strip_prefix(NESTED_VALUE))
+        self.sql.strip_prefix(CALL).zip(Some(nested(blob).unwrap_or_default()))
+    }
+
+    /// Returns the size of the text and the values.
+    pub(crate) fn bytes(&self) -> usize {
+        let values = self.params.iter().chain(self.named.values());
+        self.sql.len() + values.map(|value| value.to_sqlite().as_bytes().map_or(0, <[u8]>::len)).sum::<usize>()
     }
 
     /// Returns how an error names this statement.

@@ -21,7 +21,7 @@ use raft_actor::revision;
 use rusqlite::{Connection, ErrorCode, OpenFlags, Result, ffi};
 
 use crate::calls::Functions;
-use crate::connection::{GuardedConnection, STEPS_PER_LOOK, open_plain};
+use crate::connection::{GuardedConnection, open_plain};
 use crate::errors::{ErrorDetails, Failure, SqlError, error, shows_damage};
 use crate::functions::{self, Inputs, Moment};
 use crate::guard::is_part_of;
@@ -31,7 +31,7 @@ use crate::{catalog, damage};
 
 /// Size of SQLite's write-ahead log in pages at which it is copied into the database, and the size in bytes that the file keeps.
 const CHECKPOINT_PAGES: u32 = 4_000;
-const WAL_BYTES_KEPT: u64 = 32 << 20;
+pub(crate) const WAL_BYTES_KEPT: u64 = 32 << 20;
 /// Size of that log from which a write waits for the queries that keep it from being reused.
 const WAL_BYTES_TO_WAIT: u64 = 256 << 20;
 /// How long it waits for each `WAL_BYTES_TO_WAIT`.
@@ -202,9 +202,12 @@ impl Writer {
         let (open, hooks) = (&self.open, self.open.connection.hooks.lock());
         let has_written = !hooks.guard.written_virtual_tables.is_empty();
         let is_harmless = |error: &rusqlite::Error| {
-            error.sqlite_error_code() == Some(ErrorCode::ConstraintViolation)
-                && self.has_functions()
-                && !(has_written && open.has_early_full_text)
+            self.has_functions()
+                && match error.sqlite_error_code() {
+                    Some(ErrorCode::ConstraintViolation) => !(has_written && open.has_early_full_text),
+                    Some(ErrorCode::Unknown) | None => !has_written,
+                    Some(_) => false,
+                }
         };
         hooks.guard.has_changed_connection
             || (has_written && (hooks.guard.has_used_savepoint || !self.has_functions()))
@@ -250,6 +253,7 @@ impl Writer {
             let mut hooks = self.open.connection.hooks.lock();
             let (has_run_away, has_changed) = (hooks.steps_left.is_none(), hooks.guard.has_changed_connection);
             let large_values = std::mem::take(&mut hooks.large_values);
+            let steps_taken = steps - hooks.steps_left.unwrap_or(0);
             *details = std::mem::take(&mut hooks.details);
             drop(hooks);
             let may_differ = self.may_differ(result.as_ref().err());
@@ -265,7 +269,7 @@ impl Writer {
             match result {
                 Err(error) if shows_damage(&error) => return Err(self.judge_damage(error, has_changed)),
                 Err(_) if large_values.is_too_small => {
-                    run.large_values = large_values.widen(plan.steps_max / u64::from(STEPS_PER_LOOK))
+                    run.large_values = large_values.widen(steps_taken, plan.steps_max)
                 }
                 _ if has_run_away && !run.counts_exactly => run.counts_exactly = true,
                 _ if has_run_away && self.has_functions() && run.large_values.begin_spans() => {}
@@ -343,7 +347,8 @@ impl Writer {
         if !self.setup.has_old_rules {
             transaction.check_at_end(&self.setup.flags)?;
         }
-        let may_touch_keys = self.setup.has_old_rules
+        let may_touch_keys = functions.is_none()
+            || connection.hooks.lock().guard.has_changed_connection
             || transaction.has_changed_schema
             || transaction.written_tables.iter().any(|table| deferring_tables.contains(&table.to_ascii_lowercase()));
         Ok((

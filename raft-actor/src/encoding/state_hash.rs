@@ -18,6 +18,13 @@ use super::{DEPTH_MAX, on_large_stack};
 /// Number of items of a list or a map after which the hasher asks whether its result is still needed.
 const ASK_EVERY: u64 = 4096;
 
+/// Binary data with a [nested value](crate::remote::nest) has these bytes, the value's [`hash_command`] (u64), and the encoded value.
+pub(crate) const NESTED: &[u8] = b"\xc1value";
+
+pub(crate) fn split_nested(data: &[u8]) -> Option<(u64, &[u8])> {
+    data.strip_prefix(NESTED)?.split_first_chunk().map(|(hash, encoded)| (u64::from_le_bytes(*hash), encoded))
+}
+
 /// Returns the hash of a value.
 pub(crate) fn hash_value(value: impl Serialize + Send) -> io::Result<u64> {
     on_large_stack(move || value.serialize(ValueHasher::new(Purpose::State, &|| true)))?.map_err(io::Error::other)
@@ -44,6 +51,12 @@ pub(crate) fn hash_state(value: impl Serialize + Send, is_needed: &(dyn Fn() -> 
 ///
 /// Fields with the default of a standard type do not count, so that a build with a new field recognises the command of an earlier one.
 pub(crate) fn hash_command(value: impl Serialize + Send) -> io::Result<u64> {
+    // A shallow value needs no other thread.
+    if let Ok(hash) =
+        value.serialize(ValueHasher { depth: DEPTH_MAX - 16, ..ValueHasher::new(Purpose::Command, &|| true) })
+    {
+        return Ok(hash);
+    }
     let hash = move || value.serialize(ValueHasher::new(Purpose::Command, &|| true));
     on_large_stack(hash)?.map_err(io::Error::other)
 }
@@ -297,6 +310,11 @@ impl<'a> Serializer for ValueHasher<'a> {
     }
 
     fn serialize_bytes(self, value: &[u8]) -> Result<u64, Error> {
+        if self.purpose == Purpose::Command
+            && let Some((hash, _)) = split_nested(value)
+        {
+            return Ok(hash);
+        }
         let hash = xxh3_64(value);
         self.spot.add(if value.is_empty() { 0 } else { hash });
         Ok(hash)

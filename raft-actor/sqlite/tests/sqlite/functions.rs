@@ -82,11 +82,16 @@ fn function_can_swallow_only_a_violated_constraint() {
         ("SELECT rootpage FROM sqlite_schema", 1, "differ between members"),
         ("EXPLAIN SELECT * FROM orders", 1, "differ between members"),
         ("PRAGMA main.data_version", 1, "differ between members"),
+        (&*format!("SELECT length('{}')", "x".repeat(100_000)), 100, "was ended after"),
         ("COMMIT", 1, "not authorized"),
     ] {
         assert_refused(alone.apply(vec![CARELESS.with((sql.to_owned(), times)).into()]), words);
         assert_eq!(alone.select("SELECT count(*) FROM orders"), "0", "{sql}");
     }
+    let now = CARELESS.with(("INSERT OR FAIL INTO days VALUES ('now'), ('now')".to_owned(), 1));
+    alone.apply(command("CREATE TABLE days (day UNIQUE); CREATE INDEX i ON days (date(day))")).expect("valid");
+    assert_refused(alone.apply(vec![now.into(), Statement::new("CREATE TABLE more (a)")]), "non-deterministic");
+    assert_refused(alone.apply(vec![Statement::new("CALL buy").bind(b"")]), "cannot be encoded");
     let repeat = || vec![CARELESS.with(("INSERT INTO orders VALUES (1, 1)".to_owned(), 1)).into()];
     alone.apply(repeat()).expect("it goes on");
     assert_eq!(alone.select("SELECT id FROM orders ORDER BY id"), "1, 2");
@@ -146,6 +151,29 @@ async fn member_that_lacks_a_function_or_panics_in_it_waits_for_the_right_build(
     cluster.restart(3, right).await;
     assert_eq!(cluster.select("SELECT n FROM stock").await, "15");
     cluster.assert_agreement().await;
+    cluster.hosts.shut_down().await;
+}
+
+#[actix_rt::test]
+async fn key_recognises_a_call_whose_arguments_have_a_new_field() {
+    #[derive(serde::Serialize, serde::Deserialize)]
+    struct Old {
+        buyer: i64,
+    }
+    #[derive(serde::Serialize, serde::Deserialize)]
+    struct New {
+        buyer: i64,
+        coupon: Option<String>,
+    }
+    const OLD: Function<Old, i64> =
+        Function::new("order", |db, _| number(db, "UPDATE stock SET n = n - 1 RETURNING n"));
+    const NEW: Function<New, i64> = Function::new("order", |_, _| Ok(0));
+    let mut cluster = Cluster::new(1);
+    cluster.restart(1, |directory: &Path| Ok(shop(directory)?.with_function(OLD))).await;
+    let keyed = || cluster.any().once(Some("bill"));
+    assert_eq!(keyed().call(OLD.with(Old { buyer: 1 })).await.expect("served"), Ok(9));
+    assert_eq!(keyed().call(NEW.with(New { buyer: 1, coupon: None })).await.expect("served"), Ok(9));
+    assert!(matches!(keyed().call(OLD.with(Old { buyer: 2 })).await, Err(WriteError::KeyReused { .. })));
     cluster.hosts.shut_down().await;
 }
 

@@ -18,7 +18,7 @@ mod reads;
 mod refusals;
 mod released;
 mod rows;
-mod touched_tables;
-mod wrappers;
 #[cfg(target_os = "linux")]
 mod small_disks;
+mod touched_tables;
+mod wrappers;

@@ -93,6 +93,30 @@ fn large_rows_use_up_only_their_own_steps() {
 }
 
 #[test]
+fn large_row_may_lie_at_any_step() {
+    let schema =
+        format!("CREATE TABLE t (id INTEGER PRIMARY KEY, body); {} INSERT INTO t SELECT i, '' FROM n", count_to(1_500));
+    let mut alone =
+        Alone::new(revision::NEWEST, |directory: &Path| Ok(Sqlite::open(directory, &schema)?.with_steps_max(0)));
+    let scan = format!("{} SELECT sum(length(upper(body))) FROM n CROSS JOIN t ON id = i", count_to(1_500));
+    for id in [1].into_iter().chain(700..750) {
+        let fill = format!("UPDATE t SET body = iif(id = {id}, printf('%.100000c', 'x'), ''); {scan}");
+        assert_eq!(alone.apply(command(&fill)).expect(&fill)[1].parse(), Ok(vec![100_000]));
+    }
+}
+
+#[test]
+fn write_by_a_select_cannot_fail_the_commit() {
+    let schema = "CREATE VIRTUAL TABLE f USING fts4(a);
+        CREATE TABLE c (level, idx, FOREIGN KEY (level, idx) REFERENCES f_segdir DEFERRABLE INITIALLY DEFERRED)";
+    let mut alone = Alone::new(revision::NEWEST, with_schema(schema));
+    for sql in ["INSERT INTO f VALUES ('a')", "INSERT INTO f VALUES ('b')", "INSERT INTO c VALUES (0, 1)"] {
+        alone.apply(command(sql)).expect(sql);
+    }
+    assert_refused(alone.apply(command("SELECT optimize(f) FROM f LIMIT 1")), "FOREIGN KEY");
+}
+
+#[test]
 fn migration_checks_the_keys_that_it_can_have_broken() {
     let schema = "CREATE TABLE P (id); CREATE UNIQUE INDEX ids ON p (id); CREATE TABLE c (p REFERENCES p (id)); CREATE TABLE o (id UNIQUE);
         INSERT INTO p VALUES (1); INSERT INTO c VALUES (1); INSERT INTO o VALUES (2)";
@@ -125,6 +149,7 @@ fn migration_may_keep_what_can_never_work_but_not_add_it() {
         (local, "u uses 'localtime'"),
         ("CREATE TRIGGER r AFTER INSERT ON t BEGIN UPDATE t SET a = date(a, 'localtime'); END", "r uses 'localtime'"),
         ("CREATE TABLE u (at CHECK (at < date('now')))", "'now' in an index"),
+        ("CREATE TABLE u (at CHECK (at < unixepoch()))", "'now' in an index"),
         ("CREATE TABLE u (id DEFAULT (gen_uuid()))", "gen_uuid()"),
         ("CREATE TRIGGER r AFTER DELETE ON t BEGIN SELECT now(); END", "now()"),
     ] {
@@ -139,5 +164,8 @@ fn migration_may_keep_what_can_never_work_but_not_add_it() {
         migrate(revision::NEWEST, local, &["ALTER TABLE u ADD b", &rebuild, "ALTER TABLE u RENAME TO x", harmless]),
         Ok(())
     );
+    assert_eq!(migrate(revision::NEWEST, local, &["ALTER TABLE u RENAME TO old", local]), Ok(()));
+    let regexp = "CREATE TABLE t (a); CREATE TRIGGER r AFTER DELETE ON t BEGIN SELECT old.a REGEXP 'x'; END";
+    assert_eq!(migrate(revision::NEWEST, regexp, &["CREATE INDEX i ON t (date((a)))"]), Ok(()));
     assert_eq!(migrate(revision::NEWEST, "", &[local, "ALTER TABLE u DROP at"]), Ok(()));
 }
