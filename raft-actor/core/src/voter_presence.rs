@@ -80,7 +80,7 @@ pub enum AbsenceReason {
     Behind,
     /// It has no vote yet.
     New,
-    /// It is the member that is to be stopped.
+    /// It is the member that is to be stopped, or its stop has begun.
     Stopped,
     /// Its state machine cannot apply the log, and neither can that of another voter that would be left.
     CannotApply,
@@ -102,12 +102,14 @@ impl fmt::Display for QuorumShortfall {
         let voters: Vec<String> = self.voters.iter().map(ToString::to_string).collect();
         let (left, needed) = (voters.len().saturating_sub(self.absent.len()), majority(voters.len()));
         write!(f, "{left} of the voters {} would be left, and a majority is {needed}", voters.join(", "))?;
+        let stopped = self.absent.values().filter(|absence| **absence == AbsenceReason::Stopped).count();
         self.absent.iter().try_for_each(|(id, absence)| match absence {
             AbsenceReason::Silent => write!(f, "; node {id} does not answer"),
             AbsenceReason::Damaged => write!(f, "; node {id} is being repaired"),
             AbsenceReason::Full => write!(f, "; the disk of node {id} is full"),
             AbsenceReason::Behind => write!(f, "; node {id} has not caught up"),
             AbsenceReason::New => write!(f, "; node {id} has no vote yet"),
+            AbsenceReason::Stopped if stopped > 1 => write!(f, "; node {id} would be down"),
             AbsenceReason::Stopped => Ok(()),
             AbsenceReason::CannotApply => write!(f, "; node {id} cannot apply the log, so it cannot lead"),
         })
@@ -148,6 +150,16 @@ pub struct PresenceFindings {
 }
 
 impl PresenceFindings {
+    /// Returns these findings with further members absent, which still answer although their stops have begun.
+    #[must_use]
+    pub fn without(&self, stopping: impl IntoIterator<Item = NodeId>) -> Self {
+        let mut findings = self.clone();
+        for id in stopping {
+            findings.absent.entry(id).or_insert(AbsenceReason::Stopped);
+        }
+        findings
+    }
+
     /// Returns whether the voters of `current` may change to `voters`, or `None` while that depends on answers that may
     /// still arrive.
     pub fn allows_change(

@@ -242,6 +242,22 @@ impl<E: Entity> EntityRef<E> {
     }
 }
 
+/// The host of the deliveries of an outbox within an entity.
+struct OutboxHost {
+    workers: Arc<Workers>,
+    owner: String,
+}
+
+impl DeliveryHost for OutboxHost {
+    fn workers(&self) -> &Workers {
+        &self.workers
+    }
+
+    fn owner(&self) -> Option<&str> {
+        Some(&self.owner)
+    }
+}
+
 impl<E: Entity> RaftClient<E> for EntityRef<E> {
     type WriteError = EntityError;
     type ReadError = EntityError;
@@ -266,7 +282,8 @@ impl<E: Entity> RaftClient<E> for EntityRef<E> {
     fn delivery_host(&self) -> Arc<dyn DeliveryHost> {
         let workers: Option<Arc<Workers>> =
             self.entities.reader().router().ok().map(|router| Arc::clone(router.host.workers()));
-        workers.unwrap_or_default()
+        let owner = format!("{} {:?}", E::NAME, format!("{:.200}", self.key));
+        Arc::new(OutboxHost { workers: workers.unwrap_or_default(), owner })
     }
 
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {

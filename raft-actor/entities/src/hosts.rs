@@ -123,12 +123,13 @@ pub(crate) fn check_stop(findings: &Findings, view: &ClusterView, host: NodeId) 
         if let Some(host) = findings.older_leader_of(shard.group) {
             return Err(AdminError::OlderBuild { host });
         }
-        let others = &shard.present - &Hosts::from([host]);
+        let mut others = &shard.present - &Hosts::from([host]);
+        others.retain(|other| findings.report(*other).is_none_or(|report| !report.is_stopping));
         match sets.map(|sets| sets.iter().find(|voters| 2 * voters.intersection(&others).count() <= voters.len())) {
             None => leaderless.push(shard.shard),
             Some(Some(voters)) => {
                 at_risk.push(shard.shard);
-                absent.extend(voters.difference(&shard.present).filter(|other| **other != host));
+                absent.extend(voters.difference(&others).filter(|other| **other != host));
             }
             Some(None) => {}
         }

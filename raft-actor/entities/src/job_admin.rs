@@ -4,6 +4,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use raft_actor::revision;
 
+use crate::routing::host_requests::HostRequest;
 use crate::routing::{UNEXPECTED, encode};
 use crate::shard::protocol::{ShardAnswer, ShardCommand, ShardQuery, ShardResponse};
 use crate::{AdminError, EntityAdmin, EntityError, JobId, JobReport};
@@ -15,7 +16,21 @@ impl EntityAdmin {
     /// If the shard has no leader within the timeout, or one with an older build.
     pub async fn jobs(&self, shard: u32) -> Result<Vec<JobReport>, AdminError> {
         let answer = self.router.read(shard, ShardQuery::Jobs(shard), self.timeout).await?;
-        if let ShardAnswer::Jobs(report) = answer { Ok(report) } else { Err(UNEXPECTED.into()) }
+        let ShardAnswer::Jobs(reports) = answer else { return Err(UNEXPECTED.into()) };
+        if reports.is_empty() {
+            return Ok(reports);
+        }
+        Ok(self.router.within(self.timeout, Box::pin(self.jobs_at_present(shard))).await.flatten().unwrap_or(reports))
+    }
+
+    /// The state of an idle shard has the time of its last entry, so the ages need the clock of its leader. An older build does not tell that.
+    async fn jobs_at_present(&self, shard: u32) -> Option<Vec<JobReport>> {
+        let (router, timeout) = (&self.router, self.timeout);
+        let (leader, _) = router.summary(shard, timeout).await.ok()?;
+        let group = router.directory.latest().shard(shard)?.group;
+        let time: Option<_> = router.ask_host(leader, HostRequest::LogTime(group), timeout).await.ok()?;
+        let answer = router.read(shard, ShardQuery::JobsAt(shard, time?), timeout).await.ok()?;
+        if let ShardAnswer::Jobs(reports) = answer { Some(reports) } else { None }
     }
 
     /// Keeps the workers of all hosts from claiming the jobs with this name, or lets them again. Running attempts go on. A pause is in

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Either, select};
 use raft_actor::RaftClient;
-use raft_actor::client::DeliveryOptions;
+use raft_actor::client::{DeliveryOptions, HostedJob};
 use raft_actor::collections::{Delivery, Retry, RetryTime};
 use raft_actor::remote;
 use serde::de::DeserializeOwned;
@@ -202,7 +202,7 @@ fn run_workers(
         let (outbox, worker) =
             (ShardPart::<JobOutbox>::new(reader.clone(), shard, Part::Jobs, name), Arc::clone(&worker));
         let (timeout, options) = (reader.timeout, options.clone());
-        let results = Arc::new(Results::default());
+        let results = Arc::clone(&outbox.results);
         async move {
             router.leading.wait_until(shard, true).await;
             outbox
@@ -270,7 +270,7 @@ impl WaitingResults {
 }
 
 #[derive(Default)]
-struct Results {
+pub(crate) struct Results {
     waiting: Mutex<WaitingResults>,
     has_new: Notify,
 }
@@ -285,6 +285,27 @@ impl Results {
             }
             has_new.await;
         }
+    }
+}
+
+/// What a delivery knows of a job. An attempt that is cancelled before its job has ended leaves its result to the next one.
+pub(crate) struct ClaimedJob {
+    pub(crate) id: JobId,
+    pub(crate) name: String,
+    pub(crate) results: Arc<Results>,
+}
+
+impl HostedJob for ClaimedJob {
+    fn name(&self) -> String {
+        self.name.clone()
+    }
+
+    fn until_result(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.results.wait_for(self.id).map(drop))
+    }
+
+    fn forget_result(&self) {
+        lock(&self.results).forget(self.id);
     }
 }
 

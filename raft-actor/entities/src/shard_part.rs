@@ -10,12 +10,13 @@ use bytes::Bytes;
 use futures_util::TryStreamExt;
 use futures_util::future::{BoxFuture, select};
 use futures_util::stream::FuturesUnordered;
-use raft_actor::client::{DeliveryHost, Workers};
+use raft_actor::client::{DeliveryHost, HostedJob, Workers};
 use raft_actor::remote::{LastSeenAnswer, ObservedAnswer};
 use raft_actor::{RaftClient, StateMachine};
 use tokio::sync::Notify;
 
 use crate::EntityError;
+use crate::jobs::{ClaimedJob, Results};
 use crate::routing::{Router, UNEXPECTED, decode, encode};
 use crate::shard::jobs::DueJob;
 use crate::shard::protocol::{Part, ShardCommand, ShardQuery, ShardResponse};
@@ -90,18 +91,20 @@ pub(crate) struct ShardPart<S> {
     shard: u32,
     part: Part,
     name: &'static str,
+    /// The results that wait, if the part has jobs.
+    pub(crate) results: Arc<Results>,
     machine: PhantomData<fn() -> S>,
 }
 
 impl<S> ShardPart<S> {
     pub(crate) fn new(reader: ShardReader, shard: u32, part: Part, name: &'static str) -> Self {
-        Self { reader, shard, part, name, machine: PhantomData }
+        Self { reader, shard, part, name, results: Arc::default(), machine: PhantomData }
     }
 }
 
 impl<S> Clone for ShardPart<S> {
     fn clone(&self) -> Self {
-        Self::new(self.reader.clone(), self.shard, self.part, self.name)
+        Self { reader: self.reader.clone(), results: Arc::clone(&self.results), ..*self }
     }
 }
 
@@ -150,7 +153,7 @@ impl<S: StateMachine> RaftClient<S> for ShardPart<S> {
 
     fn delivery_host(&self) -> Arc<dyn DeliveryHost> {
         let router = Arc::clone(self.reader.router().expect("only hosts run jobs"));
-        Arc::new(JobHost { router, shard: self.shard, name: self.name })
+        Arc::new(JobHost { router, shard: self.shard, name: self.name, results: Arc::clone(&self.results) })
     }
 
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
@@ -163,6 +166,7 @@ struct JobHost {
     router: Arc<Router>,
     shard: u32,
     name: &'static str,
+    results: Arc<Results>,
 }
 
 impl DeliveryHost for JobHost {
@@ -174,8 +178,14 @@ impl DeliveryHost for JobHost {
         Box::pin(self.router.leading.wait_until(self.shard, true))
     }
 
-    fn name_of(&self, message: &dyn std::any::Any) -> Option<String> {
+    fn job_name(&self) -> Option<&str> {
+        Some(self.name)
+    }
+
+    fn job_of(&self, message: &dyn std::any::Any) -> Option<Arc<dyn HostedJob>> {
         let job: &DueJob = message.downcast_ref()?;
-        Some(format!("{} ({} of {} {:?})", job.id(self.shard), self.name, job.entity_type, format!("{:.200}", job.key)))
+        let id = job.id(self.shard);
+        let name = format!("{id} ({} of {} {:?})", self.name, job.entity_type, format!("{:.200}", job.key));
+        Some(Arc::new(ClaimedJob { id, name, results: Arc::clone(&self.results) }))
     }
 }

@@ -55,10 +55,9 @@ pub(crate) async fn outboxes(admin: Result<RaftAdmin>, http: HttpRequest, body: 
     let (order, bad) = (Order::read(body).await?, |detail: String| InvalidRequest::BadParameter { detail });
     let outcome = match &order {
         Order::Drop(id) => {
-            let parts = id.split_once('-').and_then(|(name, id)| Some((name, id.parse().ok()?)));
-            let (name, id) =
-                parts.ok_or_else(|| bad("an id has the name of its outbox and a number, as in mail-17".into()))?;
-            admin.drop_outbox_message(name, id).await
+            let (name, id, origin) = parse_id(id)
+                .ok_or_else(|| bad("an id has the name of its outbox and a number, as in mail-17".into()))?;
+            admin.drop_outbox_message(name, id, origin).await
         }
         Order::Pause(name) => admin.set_outbox_paused(name, true).await,
         Order::Resume(name) => admin.set_outbox_paused(name, false).await,
@@ -73,6 +72,13 @@ pub(crate) async fn outboxes(admin: Result<RaftAdmin>, http: HttpRequest, body: 
     }
 }
 
+/// Splits an id into the name of the outbox, the number of the message, and the origin that a delivery's key also has.
+fn parse_id(id: &str) -> Option<(&str, u64, Option<u64>)> {
+    let mut parts = id.splitn(3, '-');
+    let (name, number) = (parts.next()?, parts.next()?.parse().ok()?);
+    Some((name, number, parts.next().map(|origin| u64::from_str_radix(origin, 16)).transpose().ok()?))
+}
+
 fn describe(outbox: &OutboxReport) -> Value {
     let id = |id| format!("{}-{id}", outbox.name);
     let failing = outbox.oldest_failing.map(|(number, attempts)| json!({ "id": id(number), "attempts": attempts }));
@@ -80,4 +86,15 @@ fn describe(outbox: &OutboxReport) -> Value {
         "job": outbox.name, "count": outbox.pending, "ready": outbox.ready, "failing": outbox.failing, "is_paused": outbox.is_paused,
         "oldest": outbox.oldest.map(id).unwrap_or_default(), "oldest_failing": Value::from_iter(failing),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::parse_id;
+
+    #[test]
+    fn id_may_end_with_an_origin() {
+        assert_eq!(["mail-17", "mail-17-1f"].map(parse_id), [Some(("mail", 17, None)), Some(("mail", 17, Some(31)))]);
+        assert_eq!(["mail", "mail-17-", "mail-17-1f-2"].map(parse_id), [None; 3]);
+    }
 }

@@ -23,7 +23,7 @@ use futures_core::future::BoxFuture;
 use futures_util::future::{AbortHandle, Abortable, Either, abortable, select, try_join_all};
 use futures_util::stream::poll_fn;
 use futures_util::{FutureExt, StreamExt};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
 
 use super::RaftClient;
 use crate::clock::millis;
@@ -37,7 +37,7 @@ mod options;
 mod worker;
 
 use any_outbox::{AnyOutbox, Claimed, Failed, TypedOutbox};
-pub use host::{DeliveryHost, Workers};
+pub use host::{DeliveryHost, HostedJob, Workers};
 pub use options::DeliveryOptions;
 use worker::Attempt;
 pub(super) use worker::Worker;
@@ -62,8 +62,9 @@ type AttemptId = (u64, u32);
 /// An attempt that has begun.
 struct Running {
     delivery: Delivery<()>,
-    /// The id that `raftctl jobs` takes.
+    /// It begins with the id by which the message can be dropped.
     name: String,
+    job: Option<Arc<dyn HostedJob>>,
     answer: Abortable<Attempt>,
 }
 
@@ -111,8 +112,18 @@ fn run_any(
     options: DeliveryOptions,
 ) -> BoxFuture<'static, Result<(), Failed>> {
     let (idle_turn, attempts, is_worker_silent) = Default::default();
-    let this = Deliverer { name: outbox.name(), outbox, host, options, idle_turn, attempts, is_worker_silent };
+    let name = host.job_name().map_or_else(|| outbox.name(), str::to_owned);
+    let this = Deliverer { name, outbox, host, options, idle_turn, attempts, is_worker_silent };
     Box::pin(async move { this.run().await })
+}
+
+/// Gives up a place in the host's limit when a job has its result, because a shard without a majority never takes that. Never returns.
+async fn release_at_result<T>(job: Option<Arc<dyn HostedJob>>, permit: &mut Option<SemaphorePermit<'_>>) -> T {
+    if let Some(job) = job {
+        job.until_result().await;
+        *permit = None;
+    }
+    pending().await
 }
 
 impl Deliverer {
@@ -160,7 +171,8 @@ impl Deliverer {
                 drop(turn.take());
                 let has_claimed = claimed.is_some();
                 if let Some(claimed) = claimed {
-                    finished = self.deliver(claimed, &overdue).await;
+                    let release = pin!(release_at_result(claimed.job.clone(), &mut permit));
+                    finished = select(pin!(self.deliver(claimed, &overdue)), release).await.factor_first().0;
                 }
                 // A delivery that waits for the limit gets this place first.
                 drop(permit);
@@ -173,8 +185,12 @@ impl Deliverer {
         self.host.until_responsible().now_or_never().is_some()
     }
 
+    fn is_open(&self) -> bool {
+        self.host.workers().is_open() && !self.host.was_removed()
+    }
+
     fn may_claim(&self) -> bool {
-        self.host.workers().is_open() && self.outbox.has_worker_stopped() != Some(true) && self.is_responsible()
+        self.is_open() && self.outbox.has_worker_stopped() != Some(true) && self.is_responsible()
     }
 
     async fn worker_stops(&self) {
@@ -189,8 +205,7 @@ impl Deliverer {
 
     /// Waits until a message is ready, or this host has ceased to be responsible. Fails only if the client is of no further use.
     async fn message_is_ready(&self) -> Result<(), Failed> {
-        let is_done =
-            |status: &OutboxStatus| (status.ready > 0 && self.host.workers().is_open()) || !self.is_responsible();
+        let is_done = |status: &OutboxStatus| (status.ready > 0 && self.is_open()) || !self.is_responsible();
         for failures in 1_u64.. {
             self.host.until_responsible().await;
             let Err(failed) = self.outbox.wait(None, &is_done).await else { break };
@@ -225,15 +240,19 @@ impl Deliverer {
     }
 
     /// Returns `None` if the message has just succeeded.
-    fn begin(&self, Claimed { delivery, name, attempt }: Claimed) -> Option<Running> {
+    fn begin(&self, Claimed { delivery, job, attempt }: Claimed) -> Option<Running> {
         // Counting here includes the attempts whose process has died.
         let (mut attempts, failures) = (self.lock_attempts(), delivery.attempt.saturating_sub(1));
         // Without an origin, the id may stand for another message after a recovery.
         if failures > 0 && delivery.origin != 0 && attempts.successes.contains(&(delivery.id, delivery.origin)) {
             return None;
         }
-        let (name, (answer, cancel)) =
-            (name.unwrap_or_else(|| format!("{}-{}", self.name, delivery.id)), abortable(attempt));
+        let (name, remedy) = match (&job, self.host.owner()) {
+            (Some(job), _) => (job.name(), "raftctl jobs drop"),
+            (None, Some(owner)) => (format!("{} ({} of {owner})", delivery.id, self.name), "OutboxStep::drop_message"),
+            (None, None) => (format!("{}-{}", self.name, delivery.id), "raftctl jobs drop or OutboxStep::drop_message"),
+        };
+        let (answer, cancel) = abortable(attempt);
         attempts.claimed.push(((delivery.id, delivery.attempt), cancel));
         if delivery.origin == 0 && !std::mem::replace(&mut attempts.has_warned_of_short_id, true) {
             tracing::warn!(id = %name,
@@ -242,10 +261,9 @@ impl Deliverer {
         }
         if failures > 1 && failures.is_power_of_two() {
             tracing::warn!(id = %name, failures,
-                "a job keeps failing. Repair its receiver, let the worker give up on it, or remove it with raftctl jobs drop or \
-                 OutboxStep::drop_message");
+                "a job keeps failing. Repair its receiver, let the worker give up on it, or remove it with {remedy}");
         }
-        Some(Running { delivery, name, answer })
+        Some(Running { delivery, name, job, answer })
     }
 
     /// Gives a message to the worker, and waits for its answer for as long as the claim lasts. Returns what to report.
@@ -271,7 +289,7 @@ impl Deliverer {
         }
         tracing::warn!(id = %running.name, attempt, claim = ?self.options.claim_for,
             "the worker has not answered within its claim, so this attempt counts as failed. If the work needs more time, \
-             raise DeliveryOptions::claim_for or renew_up_to");
+             raise DeliveryOptions::claim_for or renew_up_to. If it waits for a limit of its own, use host_concurrency instead");
         self.mark_overdue((id, attempt));
         let report = running.delivery.report(Err(Retry), self.options.retry_delays);
         // The receiver lives as long as the loops.
@@ -312,7 +330,12 @@ impl Deliverer {
                     Some(Err(Retry))
                 }
             },
-            () = self.message_ends(id), if may_have_twin => None,
+            () = self.message_ends(id), if may_have_twin => {
+                if let Some(job) = &running.job {
+                    job.forget_result();
+                }
+                None
+            }
         };
         let (Attempts { claimed, overdue, successes, .. }, has_succeeded) =
             (&mut *self.lock_attempts(), answer == Some(Ok(())));

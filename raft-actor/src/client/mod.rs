@@ -24,7 +24,7 @@ mod follow;
 mod waiting_read;
 
 use delivery::Worker;
-pub use delivery::{DeliveryHost, DeliveryOptions, Workers};
+pub use delivery::{DeliveryHost, DeliveryOptions, HostedJob, Workers};
 pub use follow::{FeedBatch, FollowError};
 
 /// Uses a replicated state machine: through a [`RaftHandle`](crate::RaftHandle) of any member, or through the

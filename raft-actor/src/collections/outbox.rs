@@ -218,6 +218,10 @@ impl<M: Clone> Outbox<M> {
                 }
             }
             Some(FinishedAttempt { id, attempt: NO_ATTEMPT, retry_ms: None }) if has_retries => {
+                let PendingMessage(_, _, Stamp(origin, _)) = self.messages.get(&id)?;
+                if step.origin.is_some_and(|named| named != *origin) && ctx.uses_revision(revision::JOB_CONTROL) {
+                    return None;
+                }
                 let dropped = self.remove(id, ctx)?;
                 self.retries.dropped += 1;
                 return Some(dropped.delivery(id, M::clone));

@@ -86,6 +86,8 @@ pub(crate) enum Carried {
     /// The sender's digests after single commands before the check at this index. They precede its answer for that check.
     CommandDigests(LogIndex, Vec<CommandDigest>),
     Repair(Box<super::repair::RepairMessage>),
+    /// The sender shuts down when its workers have finished. This also replaces its answer to [`PeerQuestion::CanApply`].
+    Stopping,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -298,6 +300,7 @@ mod tests {
             (Carried::LogTime(ClockReading { time, valid_through: index }), b"\x81\xa7LogTime\x92\x05\x09"),
             (Carried::RecordLogTime, b"\xadRecordLogTime"),
             (Carried::CommitNotice(term, index), b"\x81\xacCommitNotice\x92\x03\x09"),
+            (Carried::Stopping, b"\xa8Stopping"),
             (Carried::HasWaiters, b"\xaaHasWaiters"),
             (Carried::Speed(SpeedReport { disk: time, ..SpeedReport::default() }),
                 b"\x81\xa5Speed\x83\xa4disk\x05\xa7machine\x00\xacdeclines_for\x00"),

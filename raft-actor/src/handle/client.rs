@@ -14,14 +14,27 @@ use tokio::sync::oneshot;
 use super::admin::NodeChannels;
 use super::admin::wait_for_answer;
 use super::queue::TypeErasedQueue;
-use super::{DirectRequest, RaftHandle, ReadError, WriteBatch, WriteError};
+use super::{DirectRequest, RaftAdmin, RaftHandle, ReadError, WriteBatch, WriteError};
 use crate::callers::observation::{LastSeenAnswer, ObservedAnswer, ObservedReads};
 use crate::callers::permits::RequestCountAndBytes;
 use crate::callers::{Failure, RequestKind, WaitingCallers};
-use crate::client::{DeliveryHost, RaftClient};
+use crate::client::{DeliveryHost, RaftClient, Workers};
 use crate::messages::HandlesCommand;
 use crate::state_machine::waiters::{Waiter, WaiterReply};
 use crate::state_machine::{StateMachine, WriteRequests};
+
+/// The host of the deliveries that use a member's handle.
+struct MemberHost(RaftAdmin);
+
+impl DeliveryHost for MemberHost {
+    fn workers(&self) -> &Workers {
+        &self.0.node.workers
+    }
+
+    fn was_removed(&self) -> bool {
+        self.0.status().was_removed
+    }
+}
 
 impl<S: StateMachine> RaftClient<S> for RaftHandle<S> {
     type WriteError = WriteError;
@@ -52,7 +65,7 @@ impl<S: StateMachine> RaftClient<S> for RaftHandle<S> {
     }
 
     fn delivery_host(&self) -> Arc<dyn DeliveryHost> {
-        Arc::clone(&self.admin().node.workers) as _
+        Arc::new(MemberHost(self.admin()))
     }
 
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {

@@ -33,6 +33,8 @@ pub(crate) enum DirectRequest {
         timeout: Duration,
         answer: OneshotSender<Result<StateCheck, StateCheckError>>,
     },
+    /// The member will shut down when the workers have finished.
+    AnnounceStop,
     /// Answer with the present log time.
     LogTime(OneshotSender<Duration>),
     /// See [`HostExtension::pass_on_versions`](crate::host::HostExtension::pass_on_versions).

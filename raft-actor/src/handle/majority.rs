@@ -48,6 +48,12 @@ pub enum CanStopError {
 }
 
 impl RaftAdmin {
+    /// Returns whether this member was told to shut down while workers were busy. It serves during their
+    /// [grace period](crate::HostBuilder::stop_grace), but it is not ready, and counts as absent for [`can_stop`](Self::can_stop).
+    pub fn is_stopping(&self) -> bool {
+        self.node.workers.is_stopping()
+    }
+
     /// Asks whether the group keeps a majority if `node` is stopped now. Any member accepts the question.
     ///
     /// The leader asks all members. A voter counts if it answers, holds all committed entries, and has neither a full

@@ -65,12 +65,13 @@ impl RaftAdmin {
         Err(OutboxError::NeedsUpgrade {})
     }
 
-    /// [Drops](OutboxStep::drop_message) a message of the outbox with this name.
+    /// [Drops](OutboxStep::drop_message) a message of the outbox with this name. With an
+    /// [origin](crate::collections::Delivery::origin), a message that has another one stays.
     ///
     /// # Errors
     /// See [`OutboxError`].
-    pub async fn drop_outbox_message(&self, name: &str, id: u64) -> Result<(), OutboxError> {
-        let (before, after) = self.step_outbox(name, OutboxStep::drop_message(id)).await?;
+    pub async fn drop_outbox_message(&self, name: &str, id: u64, origin: Option<u64>) -> Result<(), OutboxError> {
+        let (before, after) = self.step_outbox(name, OutboxStep::drop_message(id).with_origin(origin)).await?;
         // Revision 0 counts no dropped messages.
         let is_gone = after.dropped > before.dropped || (self.status().revision == 0 && after.pending < before.pending);
         if is_gone { Ok(()) } else { Err(OutboxError::UnknownMessage {}) }

@@ -12,9 +12,9 @@ use raft_actor_core::{GroupId, Role};
 
 use super::actor::HostActor;
 use crate::client::Workers;
-use crate::handle::{RaftAdmin, StopReason};
+use crate::handle::{DirectRequest, RaftAdmin, StopReason};
 
-/// How often a member that leads tries to hand over. A planned leader gets its leadership back.
+/// How often a member that leads tries to hand over. A transfer can fail, and the member is elected again if no other one is.
 const HAND_OVER_EVERY: Duration = Duration::from_secs(1);
 
 /// Shuts one of several groups down when its closed workers have finished.
@@ -55,6 +55,10 @@ impl HostActor {
         ctx: &mut Context<Self>,
     ) {
         tracing::info!(node = %self.resources.node, "this node hands over, and stops when its workers have finished their jobs");
+        for member in &members {
+            member.node.workers.mark_stopping();
+            member.node.requests.do_send(DirectRequest::AnnounceStop);
+        }
         let clock = self.resources.clock.clone();
         let finished = async move {
             let finished = futures_util::FutureExt::shared(join_all(busy.iter().map(|workers| workers.finish(&clock))));

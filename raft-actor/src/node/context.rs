@@ -42,6 +42,8 @@ pub(super) struct Condition {
     pub(super) cannot_apply: Option<UndecodableEntry>,
     /// Whether a committed configuration has removed this member, in this run.
     pub(super) has_left: bool,
+    /// Whether the member shuts down as soon as its host's workers have finished. It serves until then.
+    pub(super) is_stopping: bool,
     pub(super) is_shutting_down: bool,
 }
 

@@ -53,6 +53,7 @@ pub(super) async fn ready(http: HttpRequest, target: Target) -> actix_web::Resul
     };
     let is_in_doubt = |node: &&RaftAdmin| match node.problem() {
         Some(GroupProblem::NotMember) => false,
+        _ if node.is_stopping() => true,
         Some(problem) if problem <= GroupProblem::DiskFull => true,
         Some(_) | None => Some(node.status())
             .is_some_and(|status| status.last_applied < status.last_log_index || status.lacks_own_vote()),
@@ -79,6 +80,9 @@ pub fn membership_fault(node: &RaftAdmin) -> Option<HttpResponse> {
 }
 
 async fn group_ready(node: &RaftAdmin, timeout: Duration) -> actix_web::Result<HttpResponse> {
+    if node.is_stopping() {
+        return Ok(unhealthy_response("shutting_down", "this node stops when its workers have finished their jobs"));
+    }
     if let Some((error, detail)) = degraded_reason(&node.status()) {
         return Ok(unhealthy_response(error, detail));
     }

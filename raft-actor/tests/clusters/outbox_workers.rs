@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use actix::prelude::*;
 use futures_util::future::{BoxFuture, try_join_all};
-use raft_actor::client::RequestError;
+use raft_actor::client::{DeliveryHost, HostedJob, RequestError, Workers};
 use raft_actor::clock::Clock;
 use raft_actor::collections::OutboxStatus;
 use raft_actor::handle::OutboxError;
@@ -370,8 +370,9 @@ fn success_of_another_worker_ends_a_renewed_attempt() {
 }
 
 /// A client that counts its commands. The second one, a worker's first report, fails with an error that allows no retry.
+/// The last field is the host of its deliveries.
 #[derive(Clone)]
-struct LosesFirstReport(RaftHandle<Jobs>, Arc<AtomicU32>);
+struct LosesFirstReport(RaftHandle<Jobs>, Arc<AtomicU32>, Arc<dyn DeliveryHost>);
 
 type Reply<T, E> = BoxFuture<'static, Result<T, E>>;
 
@@ -394,6 +395,10 @@ impl RaftClient<Jobs> for LosesFirstReport {
         RaftClient::observe(&self.0, query, seen)
     }
 
+    fn delivery_host(&self) -> Arc<dyn DeliveryHost> {
+        Arc::clone(&self.2)
+    }
+
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
         RaftClient::sleep(&self.0, duration)
     }
@@ -403,7 +408,7 @@ impl RaftClient<Jobs> for LosesFirstReport {
 fn lost_success_is_reported_again_without_repeating_the_job() {
     in_virtual_time(async {
         let ((raft, _), commands) = (node_with(&[Job::Succeed]).await, Arc::default());
-        let client = LosesFirstReport(raft.clone(), Arc::clone(&commands));
+        let client = LosesFirstReport(raft.clone(), Arc::clone(&commands), raft.delivery_host());
         let attempts = spawn_worker(&client, DeliveryOptions::default(), work);
         let status = await_status(&raft, |status| status.pending == 0).await;
         assert_eq!((attempts_after(SLOW, &attempts).await, status.dropped), (vec![1], 0));
@@ -431,12 +436,116 @@ fn operator_pauses_drops_resumes_and_sees_the_age() {
         assert_eq!(attempts_after(3 * SLOW, &attempts).await.len(), 0);
         assert_eq!(report().await, (true, 2, 0, Some(ids[0]), 2));
 
-        admin.drop_outbox_message("jobs", ids[0]).await.expect("it is pending");
-        assert!(matches!(admin.drop_outbox_message("jobs", ids[0]).await, Err(OutboxError::UnknownMessage { .. })));
+        admin.drop_outbox_message("jobs", ids[0], None).await.expect("it is pending");
+        assert!(matches!(
+            admin.drop_outbox_message("jobs", ids[0], None).await,
+            Err(OutboxError::UnknownMessage { .. })
+        ));
         assert_eq!(report().await, (true, 1, 1, Some(second), 1));
 
         admin.set_outbox_paused("jobs", false).await.expect("served");
         assert_eq!(attempts_after(3 * SLOW, &attempts).await, [1]);
         assert_eq!(report().await, (false, 0, 1, None, 0));
+    });
+}
+
+#[test]
+fn drop_spares_a_message_with_another_origin() {
+    in_virtual_time(async {
+        let ((raft, ids), (sender, origins)) = (node_with(&[Job::Hang]).await, mpsc::channel());
+        let attempts = spawn_worker(&raft, DeliveryOptions::default(), move |delivery| {
+            sender.send(delivery.origin).expect("the test listens");
+            work(delivery)
+        });
+        assert_eq!(attempts_after(SLOW / 6, &attempts).await, [1]);
+        let (admin, origin) = (raft.admin(), origins.try_recv().expect("delivered"));
+        let foreign = admin.drop_outbox_message("jobs", ids[0], Some(origin + 1)).await;
+        assert!(matches!(foreign, Err(OutboxError::UnknownMessage { .. })), "{foreign:?}");
+        admin.drop_outbox_message("jobs", ids[0], Some(origin)).await.expect("it is pending");
+    });
+}
+
+/// Starts three nodes, of which the first has this role and has begun a slow job. Also returns its further attempts.
+async fn nodes_with_busy(role: Role) -> (Vec<RaftHandle<Jobs>>, mpsc::Receiver<u32>) {
+    let network = LocalNetwork::default();
+    let starts = [1, 2, 3].map(|id| host_on_this_thread(&network, id, 3).stop_grace(SLOW).start(Jobs::default()));
+    let mut nodes = try_join_all(starts).await.expect("they start");
+    nodes[0].with_timeout(SLOW).call(Job::SucceedSlowly).await.expect("served");
+    nodes.sort_by_key(|node| node.status().role != role);
+    let attempts = spawn_worker(&nodes[0], DeliveryOptions::default().claim_for(10 * SLOW), work);
+    assert_eq!(attempts_after(SLOW / 10, &attempts).await, [1]);
+    (nodes, attempts)
+}
+
+#[test]
+fn stopping_node_counts_as_absent_and_refuses_to_lead() {
+    for role in [Role::Leader, Role::Follower] {
+        in_virtual_time(async {
+            let (nodes, _attempts) = nodes_with_busy(role).await;
+            let ([stopping, other], admin) = ([0, 1].map(|at| nodes[at].status().node_id), nodes[1].admin());
+            admin.can_stop(other).await.expect("all run");
+            let stop = actix::spawn(nodes[0].shutdown());
+            Clock::start().sleep(SLOW / 10).await;
+            let refusal = admin.can_stop(other).await.expect_err("one node would be left").to_string();
+            assert!(refusal.contains(&format!("node {stopping} would be down")), "{refusal}");
+            admin.can_stop(stopping).await.expect("two nodes are left");
+            admin.transfer_leadership(stopping).await.expect_err("it refuses");
+            assert!(nodes[0].admin().is_stopping() && !stop.is_finished());
+        });
+    }
+}
+
+#[test]
+fn removed_node_claims_no_further_message() {
+    in_virtual_time(async {
+        let (nodes, attempts) = nodes_with_busy(Role::Follower).await;
+        nodes[1].call(Job::Succeed).await.expect("served");
+        // The job ends while the leader still listens to the removed node.
+        Clock::start().sleep(SLOW * 9 / 10 - SLOW / 60).await;
+        let others = raft_actor::DesiredMembership::of_voters([1, 2].map(|at| nodes[at].status().node_id));
+        nodes[1].admin().change_membership(others).await.expect("served");
+        assert_eq!(attempts_after(SLOW, &attempts).await.len(), 0);
+        let status = await_status(&nodes[1], |_| true).await;
+        assert_eq!((status.pending, status.ready), (1, 1));
+    });
+}
+
+/// A host whose jobs have their results at once. It counts how many of these it has to forget.
+#[derive(Clone, Default)]
+struct KeepsResults(Arc<Workers>, Arc<AtomicU32>);
+
+impl DeliveryHost for KeepsResults {
+    fn workers(&self) -> &Workers {
+        &self.0
+    }
+
+    fn job_of(&self, _: &dyn std::any::Any) -> Option<Arc<dyn HostedJob>> {
+        Some(Arc::new(self.clone()))
+    }
+}
+
+impl HostedJob for KeepsResults {
+    fn name(&self) -> String {
+        String::new()
+    }
+
+    fn until_result(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
+
+    fn forget_result(&self) {
+        self.1.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+#[test]
+fn result_is_forgotten_when_its_job_ends_elsewhere() {
+    in_virtual_time(async {
+        let ((raft, ids), host) = (node_with(&[Job::Hang]).await, KeepsResults::default());
+        let client = LosesFirstReport(raft.clone(), Arc::default(), Arc::new(host.clone()));
+        let attempts = spawn_worker(&client, DeliveryOptions::default().renew_up_to(10 * SLOW), work);
+        assert_eq!((attempts_after(SLOW, &attempts).await, host.1.load(Ordering::Relaxed)), (vec![1], 0));
+        raft.call(OutboxStep::<Job>::drop_message(ids[0])).await.expect("served");
+        assert_eq!((attempts_after(SLOW, &attempts).await, host.1.load(Ordering::Relaxed)), (vec![], 1));
     });
 }

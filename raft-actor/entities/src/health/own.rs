@@ -228,6 +228,7 @@ pub(crate) async fn report(host: &RaftHost, router: &Router, request: ReportRequ
         is_disk_low: status.disk_room != DiskSpace::Enough,
         is_disk_full: status.disk_room == DiskSpace::Full,
         disk_hangs: own.disk_hangs,
+        is_stopping: directory.is_stopping(),
         cut_from: router.links.detoured(),
         revision: router.directory.latest().revision,
         is_current: own.is_current,

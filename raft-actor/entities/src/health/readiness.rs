@@ -25,7 +25,7 @@ use crate::routing::Router;
 #[error("{detail}")]
 #[non_exhaustive]
 pub struct NotReady {
-    /// `not_member`, `cut_off`, `disk`, `disk_full`, `member_failed` or `rebuilding`.
+    /// `not_member`, `cut_off`, `disk`, `disk_full`, `member_failed`, `rebuilding` or `shutting_down`.
     pub error: &'static str,
     /// What is wrong.
     pub detail: String,
@@ -42,8 +42,11 @@ impl EntityAdmin {
     /// It asks the other hosts only if this one has a symptom. If they take longer than the timeout, it repeats the last verdict.
     ///
     /// # Errors
-    /// If this host has a fault that not all hosts have, or has not held its share of the shards since its start.
+    /// If this host is stopping, has a fault that not all hosts have, or has not held its share of the shards since its start.
     pub async fn check_ready(&self) -> Result<(), NotReady> {
+        if self.directory().is_stopping() {
+            return not_ready("shutting_down", "it stops when its workers have finished their jobs");
+        }
         let (router, did_hang) = (&*self.router, self.router.health.lock().disk_hangs);
         let verdict = router.within(self.timeout, evaluate(self.host(), router));
         match join(verdict, check_disk(router, self.timeout)).await {

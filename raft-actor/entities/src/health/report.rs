@@ -20,6 +20,9 @@ pub(crate) struct HostReport {
     /// Whether the disk is too full for the entries of other leaders.
     pub(crate) is_disk_full: bool,
     pub(crate) disk_hangs: bool,
+    /// Whether it shuts down when its workers have finished.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) is_stopping: bool,
     /// The hosts that it reaches only through another.
     pub(crate) cut_from: Vec<NodeId>,
     /// The revision of the host's copy of the directory.

@@ -130,6 +130,13 @@ fn missing_member_shows_on_a_host_that_does_not_hold_the_shard() {
 }
 
 #[test]
+fn stopping_host_counts_for_no_majority() {
+    let mut findings = cluster("....", &[&[2, 3, 4]]);
+    findings.host(4).is_stopping = true;
+    assert_eq!([1, 2, 3, 4].map(|host| findings.can_stop(host)), [true, false, false, true]);
+}
+
+#[test]
 fn ages_and_stalls_show_at_their_limits() {
     for (below, expected) in [
         (SECOND, [None; 3]),

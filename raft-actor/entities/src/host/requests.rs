@@ -71,6 +71,10 @@ async fn answer(router: &Router, exporter: &ReplicaExporter, request: Bytes, tim
             router.health.lock().absences = Some((absences, router.now()));
             Ok(Bytes::new())
         }
+        HostRequest::LogTime(group) => {
+            let member = exporter.host.admins().into_iter().find(|member| member.group() == group);
+            Ok(encode(if let Some(member) = member { member.log_time().await.ok() } else { None }))
+        }
         HostRequest::Salvage(request) => Ok(encode(Box::pin(exporter.answer(router, request)).await)),
     }
 }

@@ -36,6 +36,8 @@ pub(crate) enum HostRequest {
     /// For how long the directory's leader has missed these hosts, so that its successor need not count from zero.
     Absences(BTreeMap<NodeId, Duration>),
     Salvage(ReplicaRequest),
+    /// Returns the present log time of a group, or `None` if the host runs no member of it.
+    LogTime(GroupId),
 }
 
 #[derive(Clone, Copy, Serialize, Deserialize)]

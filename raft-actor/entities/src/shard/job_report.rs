@@ -14,7 +14,7 @@ pub struct JobReport {
     pub bytes: u64,
     /// The id of the one that has been due for longest, or else of the oldest one.
     pub oldest: String,
-    /// For how long a job has been due, at the time of the shard's last entry.
+    /// For how long that job has been due.
     #[serde(default)]
     pub age_seconds: u64,
     /// Whether an operator has paused them.

@@ -321,6 +321,8 @@ pub(crate) enum ShardQuery {
     JobOwner(u64),
     /// The same, if the job has this origin.
     OwnerByOrigin(u64, u64),
+    /// Like `Jobs`, with the ages at this log time.
+    JobsAt(u32, Duration),
     Mirror(Key),
     Backlog,
     Export {

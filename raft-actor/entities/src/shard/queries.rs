@@ -106,6 +106,9 @@ impl ShardCore {
             ShardQuery::Inbox { from } => ShardAnswer::Inbox(self.inbox_status(from)),
             ShardQuery::Messages => ShardAnswer::Messages(state.report(self.failing.timers())),
             ShardQuery::Jobs(shard) => ShardAnswer::Jobs(outside.jobs.report(shard, timeline.time(ctx.time()))),
+            ShardQuery::JobsAt(shard, time) => {
+                ShardAnswer::Jobs(outside.jobs.report(shard, timeline.time(time.max(ctx.time()))))
+            }
             ShardQuery::JobOwner(number) => ShardAnswer::JobOwner(outside.jobs.owner_of_due(number, None)),
             ShardQuery::OwnerByOrigin(number, origin) => {
                 ShardAnswer::JobOwner(outside.jobs.owner_of_due(number, Some(origin)))

@@ -134,6 +134,9 @@ async fn planned_stop_hands_over_first_and_repeats_no_job() -> Outcome {
     // Only another leader can begin this job.
     let second = shop.entity::<Order>("b").call(Place).await?;
     wait_until(|| provider.calls().len() >= 2).await;
+    assert_eq!(hosts[busy].admin().check_ready().await.map_err(|fault| fault.error), Err("shutting_down"));
+    let other = hosts[(busy + 1) % 3].admin();
+    assert!(other.can_stop(other.host().node()).await.is_err());
     assert!(!stop.is_finished());
     provider.answers.add_permits(2);
     in_time(stop).await?;
@@ -165,6 +168,23 @@ async fn host_concurrency_limits_all_shards_before_they_claim() -> Outcome {
     Ok(())
 }
 
+/// The healthy shard is in a second cluster, whose worker shares the limit.
+#[actix_rt::test]
+async fn result_without_a_majority_leaves_the_limit_to_other_shards() -> Outcome {
+    let (site, (_cluster, healthy)) = (Site::of(3)?, start(1).await?);
+    let hosts = try_join_all((1..=3).map(|id| EntityHost::<Shop>::start(site.host(id), EntityOptions::new(1)))).await?;
+    hosts[0].admin().wait_until_balanced().await?;
+    let shops = Vec::from_iter(hosts.iter().map(|host| host.entities().with_timeout(PATIENCE)).chain([healthy]));
+    let provider = Provider::serve(&shops, &DeliveryOptions::default().host_concurrency(1));
+    shops[0].entity::<Order>("a").call(Place).await?;
+    wait_until(|| !provider.calls().is_empty()).await;
+    site.network.isolate(hosts[provider.calls()[0].0].admin().host().node());
+    shops[3].entity::<Order>("b").call(Place).await?;
+    provider.answers.add_permits(2);
+    assert_eq!(results(&shops[3], "b").await?, [1]);
+    Ok(())
+}
+
 #[actix_rt::test]
 async fn paused_job_ages_until_it_is_resumed() -> Outcome {
     let (cluster, shop) = start(1).await?;
@@ -175,8 +195,7 @@ async fn paused_job_ages_until_it_is_resumed() -> Outcome {
     let (id, shard) = (shop.entity::<Order>("a").call(Place).await?, admin.host().admins().remove(1));
     wait_until(|| shard.oldest_job_age() >= Duration::from_secs(1)).await;
     let report = eventually_async("the report has an age", async || {
-        // The report has the time of the last entry.
-        admin.set_jobs_paused("charge", true).await.expect("served");
+        // No entry moves the time of the shard meanwhile.
         admin.jobs(0).await.expect("served").pop().filter(|report| report.age_seconds > 0)
     })
     .await;
@@ -222,5 +241,12 @@ async fn stored_keys_and_long_job_ids_survive_a_start_and_a_restore() -> Outcome
         assert_eq!(results(&shop, "b").await?, [1]);
         assert_eq!(Vec::from_iter(provider.calls().iter().map(|(_, id)| id.to_string())).join("\n"), ids);
     }
+    Ok(())
+}
+
+#[actix_rt::test]
+async fn outbox_within_an_entity_is_named_by_its_owner() -> Outcome {
+    let (_cluster, shop) = start(1).await?;
+    assert_eq!(shop.entity::<Order>("a").delivery_host().owner(), Some(r#"order "a""#));
     Ok(())
 }

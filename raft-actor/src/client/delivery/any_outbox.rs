@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_core::future::BoxFuture;
 
-use super::host::DeliveryHost;
+use super::host::{DeliveryHost, HostedJob};
 use super::worker::{Attempt, Worker};
 use crate::client::waiting_read::encode_query;
 use crate::client::{RaftClient, RequestError};
@@ -29,8 +29,8 @@ fn erase(error: impl RequestError) -> Failed {
 /// A message that belongs to this worker for a while.
 pub(super) struct Claimed {
     pub(super) delivery: Delivery<()>,
-    /// See [`DeliveryHost::name_of`].
-    pub(super) name: Option<String>,
+    /// See [`DeliveryHost::job_of`].
+    pub(super) job: Option<Arc<dyn HostedJob>>,
     /// The worker gets the message when this is polled.
     pub(super) attempt: Attempt,
 }
@@ -70,7 +70,7 @@ where
         Box::pin(async move {
             Ok(response.await.map_err(erase)?.map(|delivery| Claimed {
                 delivery: delivery.without_message(),
-                name: self.host.name_of(&delivery.message),
+                job: self.host.job_of(&delivery.message),
                 attempt: self.worker.attempt(delivery),
             }))
         })

@@ -5,7 +5,7 @@
 
 use std::any::Any;
 use std::pin::pin;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_core::future::BoxFuture;
@@ -27,11 +27,38 @@ pub trait DeliveryHost: Send + Sync {
         Box::pin(async {})
     }
 
-    /// Returns how the log names a message, if its outbox and its id would not help an operator.
-    fn name_of(&self, message: &dyn Any) -> Option<String> {
+    /// Returns whether this host was removed from its cluster, which soon takes none of its reports.
+    fn was_removed(&self) -> bool {
+        false
+    }
+
+    /// Returns the name of the jobs, if the outbox holds jobs of entities.
+    fn job_name(&self) -> Option<&str> {
+        None
+    }
+
+    /// Returns how the log names the entity whose state has the outbox, if there is one. `raftctl jobs` does not reach such an outbox.
+    fn owner(&self) -> Option<&str> {
+        None
+    }
+
+    /// Returns the job of an entity that a message stands for.
+    fn job_of(&self, message: &dyn Any) -> Option<Arc<dyn HostedJob>> {
         let _ = message;
         None
     }
+}
+
+/// A message whose attempts first work, and then store a result. Applications do not need it.
+pub trait HostedJob: Send + Sync {
+    /// Returns how the log names the job.
+    fn name(&self) -> String;
+
+    /// Waits until the work is done. Storing its result does not count for the limit of the host.
+    fn until_result(&self) -> BoxFuture<'_, ()>;
+
+    /// Forgets the result, because the job has ended while an attempt was running.
+    fn forget_result(&self);
 }
 
 /// The workers of one group on its host, or those of the host's [extension](crate::host::HostExtension::workers).
@@ -46,6 +73,8 @@ pub struct Workers {
 struct State {
     busy: usize,
     is_closed: bool,
+    /// Whether a stop has had to wait for any workers of the host.
+    is_stopping: bool,
     is_grace_over: bool,
 }
 
@@ -88,6 +117,14 @@ impl Workers {
     pub(super) fn begin(&self) -> Option<Busy<'_>> {
         Some(self.lock()).filter(|state| !state.is_closed)?.busy += 1;
         Some(Busy(self))
+    }
+
+    pub(crate) fn mark_stopping(&self) {
+        self.lock().is_stopping = true;
+    }
+
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.lock().is_stopping
     }
 
     /// Ends all claiming. Returns whether a delivery is still busy.

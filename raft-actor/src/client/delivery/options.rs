@@ -45,7 +45,7 @@ impl DeliveryOptions {
 
     /// Sets how many attempts run at a time in all shards of this host together, and in all other deliveries with clones of these options.
     /// A message is claimed only when it may begin, so waiting uses up no claim. [`concurrency`](Self::concurrency) holds too, and overdue
-    /// attempts do not count. Default: no limit.
+    /// attempts do not count. Neither does a job whose result waits for its shard. Default: no limit.
     pub fn host_concurrency(self, attempts: usize) -> Self {
         let total = Semaphore::new(attempts.clamp(1, Semaphore::MAX_PERMITS));
         Self { total: Some(Arc::new(AssertUnwindSafe(total))), ..self }

@@ -102,6 +102,9 @@ pub struct OutboxStep<M> {
     pub(super) renews: bool,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) pauses: Option<bool>,
+    /// The origin that a message must have to be dropped. Earlier revisions ignore it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) origin: Option<u64>,
     #[serde(skip)]
     outbox: PhantomData<fn() -> M>,
 }
@@ -117,11 +120,15 @@ pub(crate) struct FinishedAttempt {
 
 impl<M> OutboxStep<M> {
     pub(crate) fn new(finished: Option<FinishedAttempt>, claim_ms: Option<u64>) -> Self {
-        Self { finished, claim_ms, delays: None, renews: false, pauses: None, outbox: PhantomData }
+        Self { finished, claim_ms, delays: None, renews: false, pauses: None, origin: None, outbox: PhantomData }
     }
 
     pub(crate) fn with_delays(self, delays: RetryDelays) -> Self {
         Self { delays: self.claim_ms.and(Some(delays)), ..self }
+    }
+
+    pub(crate) fn with_origin(self, origin: Option<u64>) -> Self {
+        Self { origin, ..self }
     }
 
     pub(crate) fn renewal(id: u64, attempt: u32, claim_ms: u64) -> Self {
@@ -129,8 +136,8 @@ impl<M> OutboxStep<M> {
     }
 
     pub(crate) fn cast<N>(self) -> OutboxStep<N> {
-        let Self { finished, claim_ms, delays, renews, pauses, .. } = self;
-        OutboxStep { finished, claim_ms, delays, renews, pauses, outbox: PhantomData }
+        let Self { finished, claim_ms, delays, renews, pauses, origin, .. } = self;
+        OutboxStep { finished, claim_ms, delays, renews, pauses, origin, outbox: PhantomData }
     }
 
     /// Returns the command that keeps all workers from claiming messages, or lets them again. Running attempts go on. It does nothing

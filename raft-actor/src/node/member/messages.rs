@@ -9,7 +9,7 @@ use crate::envelope::{Carried, CompactMessage, Forward, ForwardKind, PeerAnswer,
 use crate::handle::{ChangeMembership, DirectRequest, StopReason, TakeSnapshotError, TransferLeadership};
 use crate::log_storage::DiskSpaceNotice;
 use crate::node::context::Order;
-use crate::node::membership::{changes, introductions, leadership, removal};
+use crate::node::membership::{changes, introductions, leadership, removal, successors};
 use crate::node::messages::{MemberMessage, SendReply};
 use crate::node::requests::incoming::{self, AcceptedClientRequest};
 use crate::node::requests::leader_request::LeaderRequest;
@@ -178,6 +178,10 @@ impl Member {
                         let may_write = self.parts.snapshots().turns().may_write(cx, from, question);
                         PeerAnswer::SnapshotTurn { may_write: Some(may_write) }
                     }
+                    PeerQuestion::CanApply if cx.condition.is_stopping => {
+                        cx.send(from, Carried::Stopping);
+                        return;
+                    }
                     PeerQuestion::CanApply => PeerAnswer::CanApply(cx.raft.can_apply()),
                     PeerQuestion::Digest => PeerAnswer::Digest(self.parts.state_checks().answer(cx, from, id)),
                 };
@@ -219,6 +223,7 @@ impl Member {
                 self.parts.state_checks().on_command_digests(from, check, digests)
             }
             Carried::Repair(message) => self.parts.repairs().receive(cx, &mut self.machine.progress, from, *message),
+            Carried::Stopping => self.parts.changes().successors().on_stopping(cx, from),
             Carried::HasWaiters => self.commit_notices.record_follower_waiters(cx, from),
             Carried::Speed(report) => self.parts.speeds().on_report(cx, from, report),
         }
@@ -352,6 +357,10 @@ impl Member {
             DirectRequest::StoredBytes(answer) => {
                 let snapshot = self.links.streams.snapshots.newest().map_or(0, |newest| newest.id().size_bytes);
                 let _ = answer.send(snapshot + cx.raft.applied_log_bytes());
+            }
+            DirectRequest::AnnounceStop => {
+                successors::announce_stop(cx);
+                self.change_condition().is_stopping = true;
             }
             DirectRequest::LogTime(answer) => drop(answer.send(self.log_time.present_time(cx.raft, cx.now))),
         }

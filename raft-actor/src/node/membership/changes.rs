@@ -228,6 +228,7 @@ impl Changes {
         }
         let outcome: Option<Result<(), QuorumShortfall>> = match change.purpose {
             ChangePurpose::AskToStop(id) => {
+                let presence = presence.map(|presence| presence.without(self.successors.stopping(cx)));
                 presence.and_then(|presence| match presence.allows_stop(log.configurations_from(commit), id)? {
                     Ok(()) => {
                         presence.leaves_a_leader(&latest.voters, id, |voter| self.successors.can_apply(cx, voter))

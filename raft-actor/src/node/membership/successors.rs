@@ -2,6 +2,11 @@
 //!
 //! A voter whose state machine cannot apply the log still acknowledges entries, so its leader does not notice that. The
 //! leader therefore asks all voters whenever it has to say whether a member can be stopped.
+//!
+//! A member whose stop waits for its workers acknowledges entries, too. It announces its stop, and repeats that in place of an answer.
+//! It counts as absent until it answers again, which it does after its restart.
+
+use std::collections::BTreeSet;
 
 use litemap::LiteMap;
 use raft_actor_core::NodeId;
@@ -14,6 +19,8 @@ use crate::node::context::PartContext;
 pub(crate) struct Successors {
     asked: Option<u64>,
     can_apply: LiteMap<NodeId, bool>,
+    /// The members that have announced a stop, and have not answered since.
+    stopping: BTreeSet<NodeId>,
 }
 
 impl Successors {
@@ -21,8 +28,10 @@ impl Successors {
     pub(super) fn ask_voters(&mut self, cx: &mut PartContext<'_>) {
         let (question, timeout) = (PeerQuestion::CanApply, cx.raft.settings().election_timeout_min());
         let id = question.id(cx.next_id());
-        *self = Self { asked: Some(id), can_apply: LiteMap::new() };
-        for &voter in cx.raft.log().configuration().voters.iter().filter(|voter| **voter != cx.node()) {
+        (self.asked, self.can_apply) = (Some(id), LiteMap::new());
+        let latest = cx.raft.log().configuration();
+        self.stopping.retain(|member| latest.is_member(*member));
+        for &voter in latest.voters.union(&self.stopping).filter(|voter| **voter != cx.node()) {
             cx.send(voter, Carried::Question { id, question, timeout });
         }
     }
@@ -35,6 +44,25 @@ impl Successors {
     pub(in crate::node) fn on_answer(&mut self, from: NodeId, id: u64, can_apply: bool) {
         if self.asked == Some(id) {
             self.can_apply.insert(from, can_apply);
+            self.stopping.remove(&from);
         }
+    }
+
+    pub(in crate::node) fn on_stopping(&mut self, cx: &PartContext<'_>, from: NodeId) {
+        if cx.raft.log().configuration().is_member(from) {
+            self.stopping.insert(from);
+        }
+    }
+
+    /// Returns the members whose stops have begun, which may include this one.
+    pub(super) fn stopping(&self, cx: &PartContext<'_>) -> impl Iterator<Item = NodeId> {
+        self.stopping.iter().copied().chain(cx.condition.is_stopping.then(|| cx.node()))
+    }
+}
+
+/// Tells all other members that this one stops, because any of them may lead next.
+pub(in crate::node) fn announce_stop(cx: &PartContext<'_>) {
+    for member in cx.raft.log().configuration().members().into_iter().filter(|member| *member != cx.node()) {
+        cx.send(member, Carried::Stopping);
     }
 }

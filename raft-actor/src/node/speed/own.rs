@@ -87,6 +87,8 @@ impl OwnSpeed {
     pub(in crate::node) fn report_backlog(&mut self, cx: &mut PartContext<'_>, apply: &ApplyProgress) {
         let waited = backlog(cx, apply).map(|_| self.machine.age(cx.now));
         let is_far_behind = waited.is_some_and(|waited| waited >= cx.raft.settings().election_timeout_min() / 2);
+        // The same rules suit a member that stops: it refuses transfers, and leads only if no other member can.
+        let is_far_behind = is_far_behind || cx.condition.is_stopping;
         if std::mem::replace(&mut self.is_far_behind, is_far_behind) != is_far_behind {
             cx.change(LocalChange::FarBehind(is_far_behind));
         }
