@@ -473,3 +473,13 @@ tests:
             exp_annotations:
               summary: The term of d has changed 4 times in 15 minutes.
               what_to_do: docs/reference/METRICS.md#frequent-elections
+  - name: a mirror stalls under changing leaders, and another one recovers
+    interval: 15s
+    input_series:
+      - {series: 'raft_entity_mirror_stalled_seconds{cluster="c",node="1",event="stuck"}', values: 0+15x9 stale _x11 0+15x9}
+      - {series: 'raft_entity_mirror_stalled_seconds{cluster="c",node="2",event="stuck"}', values: _x11 0+15x9 stale}
+      - {series: 'raft_entity_mirror_stalled_seconds{cluster="c",node="1",event="brief"}', values: 0+15x12 0x20}
+    promql_expr_test:
+      - expr: count by (event) (last_over_time(ALERTS{alertname="Mirror stalled",alertstate="firing"}[1d]))
+        eval_time: 7m
+        exp_samples: [{labels: '{event="stuck"}', value: 1}]

@@ -90,11 +90,12 @@ groups:
           summary: "A job on node {{ $labels.node }} of {{ $labels.cluster }} has waited for {{ $value | humanizeDuration }}."
           what_to_do: docs/reference/METRICS.md#old-job
       - alert: Mirror stalled
-        expr: raft_entity_mirror_stalled_seconds > 300
-        for: 1m
+        # Each new leader counts from 0, so the rule joins the hosts, and bridges the change.
+        expr: max by (cluster, event) (max_over_time(raft_entity_mirror_stalled_seconds[2m])) > 20
+        for: 6m
         labels: {severity: ticket}
         annotations:
-          summary: "The mirror of {{ $labels.event }} on node {{ $labels.node }} of {{ $labels.cluster }} stands still."
+          summary: "The mirror of {{ $labels.event }} in {{ $labels.cluster }} stands still."
           what_to_do: docs/reference/METRICS.md#mirror-stalled
       - alert: Keys fill up
         expr: raft_idempotency_key_fill_percent > 80

@@ -152,14 +152,19 @@ pub fn frame(sequence: Option<Sequence<'_>>, command: &[u8]) -> Result<Bytes, Ma
     })
 }
 
-/// Encodes a command with an [idempotency key](crate::RaftHandle::once), as it is stored in the log.
+/// Encodes a command with an [idempotency key](crate::RaftHandle::once), as it is stored in the log. The key outlives all attempts
+/// within `timeout`.
 ///
 /// # Errors
 /// [`WriteError::BadKey`], or [`WriteError::BadRequest`] if the command cannot be encoded.
-pub fn frame_keyed<T: Serialize + DeserializeOwned + Send>(key: &[u8], mut command: T) -> Result<Bytes, WriteError> {
+pub fn frame_keyed<T: Serialize + DeserializeOwned + Send>(
+    key: &[u8],
+    mut command: T,
+    timeout: std::time::Duration,
+) -> Result<Bytes, WriteError> {
     let (hash, encoded) = (encoding::hash_command(&mut command), encode_request(command));
     let (hash, encoded) = hash.ok().zip(encoded.ok()).ok_or(WriteError::BadRequest { reason: None })?;
-    let header = command::keyed::header(command::keyed::hash_key(key).ok_or(WriteError::BadKey {})?, hash);
+    let header = command::keyed::header(command::keyed::hash_key(key).ok_or(WriteError::BadKey {})?, hash, timeout);
     Ok([&header[..], &encoded].concat().into())
 }
 

@@ -1,7 +1,7 @@
 //! Checks and restores the backup of a whole cluster of entities.
 
 use std::fs::File;
-use std::io::{self, Read, Seek};
+use std::io::{self, Read, Seek, Write};
 use std::path::Path;
 
 use raft_actor::backup::BackupWriter;
@@ -25,6 +25,10 @@ const LINES_MAX: usize = 20;
 
 pub(crate) const MIRROR_WARNING: &str = "If the program has a mirror, save its database first: after the restore, the mirror deletes all rows that \
     the backup lacks. Restored jobs run at once, unless the hosts have --pause-jobs.";
+
+fn warn_of_mirrors_on_stderr() {
+    let _ = writeln!(io::stderr(), "raftctl: {MIRROR_WARNING}");
+}
 
 fn unusable(error: AdminError) -> Failure {
     Failure::EntityBackup(Box::new(error))
@@ -181,6 +185,9 @@ pub(super) fn print_next_steps(
          If one host cannot hold all entities, found an empty cluster instead, and restore without --data-dir.\n\
          Do not start hosts with their old directories: they would continue the old cluster."
     );
+    if out.json {
+        warn_of_mirrors_on_stderr();
+    }
     out.print(|| text, [object])
 }
 
@@ -203,7 +210,9 @@ pub(super) fn upload(node: &NodeClient, out: Printer, path: &Path) -> Result<(),
         }
         answer => drop(answer?),
     }
-    if !out.json {
+    if out.json {
+        warn_of_mirrors_on_stderr();
+    } else {
         out.print(|| MIRROR_WARNING.to_owned(), [])?;
     }
     let progress = ProgressLine::new("restored", summary.size_bytes, !out.json);

@@ -145,14 +145,22 @@ impl<T: EntityTypes> ShardRef<T> {
         &self,
         after: LogIndex,
     ) -> BoxStream<'static, Result<Changes<C>, FollowError<EntityError>>> {
-        self.changes_from(HistoryId::default(), after)
+        self.decoded_changes(None, after)
     }
 
     /// Like [`changes`](Self::changes), from a stored [history](Changes::history) and position. That of another cluster or of another
-    /// history is `Compacted`. The history 0 is not checked.
+    /// history is `Compacted`. With the history 0, the stream keeps to the first one that it meets.
     pub fn changes_from<C: ChangeEvent<Types = T>>(
         &self,
         history: HistoryId,
+        after: LogIndex,
+    ) -> BoxStream<'static, Result<Changes<C>, FollowError<EntityError>>> {
+        self.decoded_changes(Some(history), after)
+    }
+
+    fn decoded_changes<C: ChangeEvent<Types = T>>(
+        &self,
+        history: Option<HistoryId>,
         after: LogIndex,
     ) -> BoxStream<'static, Result<Changes<C>, FollowError<EntityError>>> {
         let batches =
@@ -186,10 +194,13 @@ pub(crate) type EncodedChanges = FeedBatch<(Key, Bytes)>;
 
 pub(crate) fn encoded_changes(
     feed: ShardPart<ChangeFeed>,
-    history: HistoryId,
+    history: Option<HistoryId>,
     after: LogIndex,
 ) -> BoxStream<'static, Result<EncodedChanges, FollowError<EntityError>>> {
-    feed.follow_from(history, after, ChangesAfter)
+    match history {
+        Some(history) => feed.follow_from(history, after, ChangesAfter),
+        None => feed.follow_batches(after, ChangesAfter),
+    }
 }
 
 impl<T> fmt::Debug for ShardRef<T> {

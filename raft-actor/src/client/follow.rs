@@ -43,8 +43,8 @@ pub struct FeedBatch<E> {
 
 /// What a stream knows of its consumer.
 struct Cursor {
-    /// The history that the consumer has named.
-    history: HistoryId,
+    /// The history that the consumer has named, or was last told. `None` if it stores only positions.
+    history: Option<HistoryId>,
     /// The index that the next query names.
     after: LogIndex,
     /// The index through which the consumer has all events. It is later than `after` if an empty page has reached the
@@ -62,7 +62,7 @@ impl Cursor {
         let is_other_history = self.seen.as_ref().is_none_or(|(_, gaps)| *gaps != observed.gaps);
         let is_lost = self.position > observed.index() || (is_other_history && observed.gaps.contains(self.position));
         let (history, has_position) = (observed.history(), self.position > LogIndex::ZERO);
-        let is_foreign = has_position && !self.history.is_unnamed() && self.history != history;
+        let is_foreign = has_position && self.history.is_some_and(|own| !own.is_unnamed() && own != history);
         // A node of a build without waiting reads does not tell its index.
         if (is_lost || is_foreign) && observed.index() > LogIndex::ZERO {
             return Err(Compacted { oldest: observed.index().next() });
@@ -77,9 +77,9 @@ impl Cursor {
         let is_news = is_news && !(has_ended && events.is_empty());
         // Any history has the position 0. One that is unused has not checked another position.
         let is_checked = !has_position || observed.index() > LogIndex::ZERO;
-        let history = if is_checked { history } else { self.history };
+        let history = if is_checked { history } else { self.history.unwrap_or_default() };
         *self = Self {
-            history: if self.history.is_unnamed() { self.history } else { history },
+            history: self.history.and(Some(history)),
             has_ended,
             after: self.after.max(through),
             position,
@@ -91,7 +91,7 @@ impl Cursor {
 
 pub(super) fn batches<S, C, Q, E>(
     client: C,
-    history: HistoryId,
+    history: Option<HistoryId>,
     after: LogIndex,
     query: impl FnMut(LogIndex) -> Q + Send + 'static,
 ) -> BoxStream<'static, Result<FeedBatch<E>, FollowError<C::ReadError>>>

@@ -259,11 +259,11 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
         Q: Message<Result = FeedPage<E>> + 'static,
         E: Send + 'static,
     {
-        self.follow_from(HistoryId::default(), after, query)
+        follow::batches(self.clone(), None, after, query)
     }
 
     /// Like [`follow_batches`](Self::follow_batches), from a stored [history](FeedBatch::history) and position. Any other history refuses
-    /// that position as compacted, also that of another cluster. The history 0 is not checked.
+    /// that position as compacted, also that of another cluster. With the history 0, the stream keeps to the first one that it meets.
     fn follow_from<Q, E>(
         &self,
         history: HistoryId,
@@ -275,7 +275,7 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
         Q: Message<Result = FeedPage<E>> + 'static,
         E: Send + 'static,
     {
-        follow::batches(self.clone(), history, after, query)
+        follow::batches(self.clone(), Some(history), after, query)
     }
 
     /// Passes the messages of an [`Outbox`](crate::collections::Outbox) to an async function, while the future runs. Spawn

@@ -176,6 +176,12 @@ impl<M: Clone> Outbox<M> {
 
     /// Adds this outbox to the [backlog](crate::StateMachine::report_backlog). `name` is the variant of the command with its steps.
     pub fn report(&self, name: &'static str, ctx: &QueryContext, backlog: &mut Backlog) {
+        if let Some((_, pushed_at)) = self.oldest() {
+            backlog.add_job(ctx.time().saturating_sub(pushed_at));
+        }
+        if backlog.wants_only_age {
+            return;
+        }
         let OutboxStatus { pending, ready, failing, oldest_failing, dropped, is_paused, .. } = self.status();
         let oldest = self.messages.iter().next().map(|(id, _)| *id);
         let oldest_failing = oldest_failing.and_then(|id| Some((id, self.messages.get(&id)?.1)));
@@ -189,9 +195,6 @@ impl<M: Clone> Outbox<M> {
             dropped,
             is_paused,
         });
-        if let Some((_, pushed_at)) = self.oldest() {
-            backlog.add_job(ctx.time().saturating_sub(pushed_at));
-        }
     }
 
     /// Returns the [failing](OutboxStatus::failing) messages by ascending id, each with the number of its latest attempt.

@@ -11,7 +11,7 @@ use raft_actor_core::Time;
 
 use super::{RaftHandle, WriteError};
 use crate::client::RaftClient;
-use crate::client::engine::{Attempts, Repetition, Route, UPGRADE_DELAYS_MS};
+use crate::client::engine::{Attempts, KEYED_TIMEOUT_MAX, Repetition, Route, UPGRADE_DELAYS_MS};
 use crate::clock::Clock;
 use crate::encoding::hash_command;
 use crate::messages::HandlesCommand;
@@ -65,14 +65,15 @@ impl<S: StateMachine> KeyedHandle<S> {
     /// The future needs a tokio runtime with timers, such as that of actix-web or axum.
     pub fn apply_once(self, command: S::Command) -> BoxFuture<'static, Result<S::Response, WriteError>> {
         let Some(key) = self.key.filter(|_| !self.raft.needs_write_once) else { return self.raft.apply_once(command) };
-        let framed = match Self::encode(&self.raft, key, command) {
+        let timeout = self.raft.timeout().min(KEYED_TIMEOUT_MAX);
+        let framed = match Self::encode(&self.raft, key, command, timeout) {
             Ok(framed) => framed,
             Err(error) => return Box::pin(async { Err(error) }),
         };
         let queue = Arc::clone(self.raft.queue());
         let mut attempts = Attempts::new(Repetition::SafeWrite, Route::Connection);
         attempts.begin(queue.now());
-        let mut retries = Retries { deadline: queue.deadline(self.raft.timeout()), attempts, delays: 0 };
+        let mut retries = Retries { deadline: queue.deadline(timeout), attempts, delays: 0 };
         let mut attempt = queue.enqueue_encoded_command(framed.clone(), retries.deadline);
         Box::pin(async move {
             loop {
@@ -103,9 +104,10 @@ impl<S: StateMachine> KeyedHandle<S> {
         raft: &RaftHandle<S>,
         key: Result<KeyHashes, WriteError>,
         mut command: S::Command,
+        timeout: Duration,
     ) -> Result<Bytes, WriteError> {
         let hash = hash_command(&mut command);
-        let mut framed = keyed::header(key?, *hash.as_ref().unwrap_or(&0));
+        let mut framed = keyed::header(key?, *hash.as_ref().unwrap_or(&0), timeout);
         // Encode even without a hash. The encoder has the better error, and drops a deeply nested command on a large stack.
         raft.queue().encode(command, &mut framed, 0)?;
         match hash {

@@ -169,6 +169,10 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
         initial.needed_revision = initial.needed_revision.max(S::needs_revision().into());
         if let Some(revision) = S::first_revision() {
             initial.needed_revision = revision;
+        } else {
+            let mut backlog = crate::state_machine::Backlog::default();
+            machine.report_backlog(&crate::state_machine::QueryContext::default(), &mut backlog);
+            initial.wants_history = !backlog.outboxes.is_empty();
         }
         if machine.on_disk().is_some() || machine.durable_through().is_some() {
             initial.plain = None;

@@ -267,6 +267,7 @@ impl HostActor {
                 exists,
             };
             let begins_with_history = machine.initial.saved.is_some();
+            let wants_history = machine.initial.wants_history;
             let needed_revision = machine.initial.needed_revision.max(config.needed_revision(is_supervised));
             let initial_digest = machine.initial_digest.and_then(|digest| digest.compute(&|| true).ok());
             let initial_state_entry = machine.initial.into_entry(build, initial_digest.map(|hash| hash.whole));
@@ -301,6 +302,7 @@ impl HostActor {
                 revision_max,
                 needed_revision,
                 begins_with_history,
+                wants_history,
                 follows_versions: config.follows_versions,
                 version_holders: config.version_holders.clone().filter(|_| config.is_directory()),
                 budget: Arc::clone(&resources.budget),

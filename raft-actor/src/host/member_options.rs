@@ -492,7 +492,8 @@ macro_rules! member_option_setters {
         }
 
         /// Sets for how much log time a new [idempotency key](crate::RaftHandle::once) is remembered, from a second to 49 days. The
-        /// leader's value applies to all members. Stored keys keep their lifetimes. Default: a day.
+        /// leader's value applies to all members. Stored keys keep their lifetimes. The key of a group lives for at least twice
+        /// the timeout of its call. Default: a day.
         pub fn key_lifetime(mut self, lifetime: std::time::Duration) -> Self {
             self.member.key_lifetime = Some(lifetime);
             self

@@ -104,6 +104,8 @@ pub(crate) struct MemberSetup {
     pub(crate) needed_revision: u32,
     /// Whether the state has applied nothing, and has an outbox or a feed.
     pub(crate) begins_with_history: bool,
+    /// Whether the state has outboxes. Their next message already needs a history, and the pending ones need an age.
+    pub(crate) wants_history: bool,
     /// Whether another group decides the version and the revision.
     pub(crate) follows_versions: bool,
     /// The member offers no new version while this has an owner.

@@ -290,6 +290,7 @@ impl CommandVersions {
             has_preambles: setup.preamble_note.is_some(),
             is_unused: time_ms == 0,
             needed_revision: setup.needed_revision,
+            wants_history: setup.wants_history,
             needs_history_at_once: is_plain
                 && (setup.begins_with_history || setup.needed_revision >= revision::HISTORIES),
             founding: if has_history { Founding::Over } else { Founding::Possible },

@@ -6,8 +6,8 @@ use std::time::Duration;
 use raft_actor_core::Time;
 use serde::Serialize;
 
-use super::{KeyLimits, KeyTable, QueryContext, SharedSessions};
-use crate::clock::Clock;
+use super::{KeyLimits, KeyTable, QueryContext, SharedSessions, StateMachine};
+use crate::clock::{Clock, millis};
 use crate::revision;
 
 /// Collects what a state machine [reports](super::StateMachine::report_backlog).
@@ -20,6 +20,8 @@ pub struct Backlog {
     pub(crate) key_bytes: u64,
     /// New keys are refused from 100 on.
     pub(crate) key_fill_percent: u64,
+    /// Whether outboxes leave out their reports, which would allocate.
+    pub(crate) wants_only_age: bool,
 }
 
 /// What an operator learns about an [`Outbox`](crate::collections::Outbox).
@@ -45,6 +47,13 @@ pub struct OutboxReport {
 }
 
 impl Backlog {
+    /// Returns the age of the oldest job that a state reports, for a state machine that contains others.
+    pub fn oldest_job_of(state: &impl StateMachine, ctx: &QueryContext) -> Option<Duration> {
+        let mut backlog = Self { wants_only_age: true, ..Self::default() };
+        state.report_backlog(ctx, &mut backlog);
+        backlog.oldest_job
+    }
+
     /// Reports a job that has waited for this long, at the time of the last entry.
     pub fn add_job(&mut self, age: Duration) {
         self.oldest_job = self.oldest_job.max(Some(age));
@@ -52,8 +61,14 @@ impl Backlog {
 
     /// Reports a table of idempotency keys.
     pub fn add_keys(&mut self, table: &KeyTable, limits: KeyLimits) {
-        (self.keys, self.key_bytes) = (self.keys + table.count(), self.key_bytes + table.bytes());
-        self.key_fill_percent = self.key_fill_percent.max(100 * table.lasting_bytes() / limits.bytes_max.max(1));
+        self.add_keys_at(table, limits, 0);
+    }
+
+    /// Leaves out the keys that have ended before this log time.
+    fn add_keys_at(&mut self, table: &KeyTable, limits: KeyLimits, time_ms: u64) {
+        let (count, lasting_bytes, large_bytes) = table.usage_at(time_ms);
+        (self.keys, self.key_bytes) = (self.keys + count, self.key_bytes + lasting_bytes + large_bytes);
+        self.key_fill_percent = self.key_fill_percent.max(100 * lasting_bytes / limits.bytes_max.max(1));
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -82,9 +97,11 @@ impl SharedBacklog {
         *last = (backlog, ctx.time(), if ctx.time() == last.1 { last.2 } else { self.clock.now() });
     }
 
+    /// Only an entry removes the keys that have ended, so an idle group still stores them. They do not count.
     pub(crate) fn read(&self) -> Backlog {
-        let mut backlog = self.last.lock().unwrap_or_else(PoisonError::into_inner).0.clone();
-        backlog.add_keys(&self.sessions.lock().keys, self.key_limits);
+        let (mut backlog, time, since) = self.last.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let keys = self.sessions.lock().keys.clone();
+        backlog.add_keys_at(&keys, self.key_limits, millis(time + self.clock.now().since(since)));
         backlog
     }
 

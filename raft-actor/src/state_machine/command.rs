@@ -250,9 +250,11 @@ pub(crate) fn stamp(framed: &mut [u8], stamp: LeaderStamp) {
         return;
     }
     let asked_ms = if framed[FLAGS_AT] & MAY_OPEN == 0 { 0 } else { (&framed[LIFETIME_AT..]).get_u32_le() };
+    // The lifetime of sessions does not apply to a key.
+    let lifetime_ms = keyed::parse(framed).map_or(stamp.lifetime_ms.max(asked_ms), |keyed| keyed.lifetime_ms);
     let mut place = &mut framed[1..];
     place.put_u64_le(stamp.time_ms);
-    place.put_u32_le(stamp.lifetime_ms.max(asked_ms));
+    place.put_u32_le(lifetime_ms);
 }
 
 /// Writes the lifetime on which a client relies into a command that may open its session. The leader grants at least that, whatever its

@@ -47,6 +47,11 @@ impl QueryContext {
         self.revision
     }
 
+    /// Returns the history to which the [index](Self::index) belongs. It is 0 in the query of an entity.
+    pub const fn history(&self) -> HistoryId {
+        self.history
+    }
+
     /// Returns the index of the last applied entry. The state contains all commands up to it, and no later one.
     pub const fn index(&self) -> LogIndex {
         self.index

@@ -32,6 +32,8 @@ pub struct InitialState {
     pub(crate) hash: Option<StateHash>,
     /// The revision that its timers and outboxes need.
     pub(crate) needed_revision: u32,
+    /// Whether it reports an outbox. This is also known of a state that comes from a snapshot.
+    pub(crate) wants_history: bool,
 }
 
 impl InitialState {
@@ -67,6 +69,7 @@ impl InitialState {
             plain,
             hash: is_saved.then(|| Digest::of(state.clone()).compute(&|| true).ok()).flatten(),
             needed_revision: found.needs_revision.into(),
+            wants_history: false,
         }
     }
 }

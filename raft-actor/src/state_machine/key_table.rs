@@ -232,9 +232,26 @@ impl KeyTable {
     /// Returns keys that have ended before this time, each with its [lasting bytes](Self::lasting_bytes). If there are more than
     /// [`FORGOTTEN_MAX`](Self::FORGOTTEN_MAX), members may choose other ones.
     pub fn ended(&self, time_ms: u64) -> impl Iterator<Item = ([u8; 16], u64)> {
+        self.ended_records(time_ms).take(Self::FORGOTTEN_MAX).map(|record| (record.key(), record.size()))
+    }
+
+    fn ended_records(&self, time_ms: u64) -> impl Iterator<Item = Record<'_>> {
         let pages = self.ends.iter().take_while(move |(ends_ms, _)| *ends_ms < time_ms);
-        let ended = pages.flat_map(|(_, page)| records(&self.pages[page])).filter(move |it| it.ends_ms() < time_ms);
-        ended.take(Self::FORGOTTEN_MAX).map(|record| (record.key(), record.size()))
+        pages.flat_map(|(_, page)| records(&self.pages[page])).filter(move |it| it.ends_ms() < time_ms)
+    }
+
+    /// Returns the number, the lasting bytes and the other bytes of the keys that have not ended before this time.
+    pub(crate) fn usage_at(&self, time_ms: u64) -> (u64, u64, u64) {
+        let (mut count, mut lasting_bytes, mut large_bytes) = (self.count, self.lasting_bytes, self.large_bytes);
+        if self.earliest_end_ms().is_some_and(|ends_ms| ends_ms < time_ms) {
+            for record in self.ended_records(time_ms) {
+                (count, lasting_bytes) = (count - 1, lasting_bytes - record.size());
+            }
+            for (_, part) in self.large.iter().take_while(|((ends_ms, ..), _)| *ends_ms < time_ms) {
+                large_bytes -= part.len() as u64 + LARGE_OVERHEAD_BYTES;
+            }
+        }
+        (count, lasting_bytes, large_bytes)
     }
 
     /// Returns about this many bytes of the keys from `first` on, and the key after them. Each key is followed by its end (u64), and by its

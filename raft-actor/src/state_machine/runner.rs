@@ -72,6 +72,8 @@ pub(super) struct MachineRunner<S: StateMachine> {
     backlog: Option<Arc<super::SharedBacklog>>,
     /// Whether the last report had anything.
     has_backlog: bool,
+    /// The log time of the last view. The gauges of keys need to know when it has moved.
+    published_time_ms: u64,
     pub(super) snapshots: SnapshotStore,
     pub(super) saves_here: bool,
     /// `None` only while it works on this runner.
@@ -169,6 +171,7 @@ impl<S: StateMachine> MachineRunner<S> {
             history,
             backlog: parts.backlog,
             has_backlog: false,
+            published_time_ms: 0,
             snapshots,
             saves_here,
             halted: None,
@@ -419,7 +422,9 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
         self.publisher.publish(&self.machine, ctx);
         let mut backlog = super::Backlog::default();
         self.machine.report_backlog(&ctx, &mut backlog);
-        if (std::mem::replace(&mut self.has_backlog, !backlog.is_empty()) || self.has_backlog)
+        let have_keys_aged = std::mem::replace(&mut self.published_time_ms, self.time_ms) != self.time_ms
+            && self.sessions.lock().has_keys();
+        if (std::mem::replace(&mut self.has_backlog, !backlog.is_empty()) || self.has_backlog || have_keys_aged)
             && let Some(shared) = &self.backlog
         {
             shared.publish(backlog, &ctx);

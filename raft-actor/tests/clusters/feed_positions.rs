@@ -4,11 +4,14 @@ use std::path::Path;
 use std::time::Duration;
 
 use actix::Message;
+use futures_util::future::BoxFuture;
 use futures_util::{StreamExt, TryStreamExt};
 use raft_actor::backup::{BackupFile, NewCluster, restore};
+use raft_actor::collections::HistoryId;
 use raft_actor::prelude::*;
+use raft_actor::remote::{LastSeenAnswer, ObservedAnswer};
 use raft_actor::transport::LocalNetwork;
-use raft_actor::{DesiredMembership, HostBuilder};
+use raft_actor::{Bytes, DesiredMembership, HostBuilder};
 use serde::{Deserialize, Serialize};
 
 use crate::support::{LONG_TIMEOUT, host_on_disk, local_peers, single_host};
@@ -227,5 +230,48 @@ async fn position_of_another_cluster_is_compacted() {
     assert_eq!(first_note(&own, stored.position).await.expect("it is its own"), (2, true));
     assert!(matches!(first_note(&other, stored.position).await, Err(FollowError::Compacted(_))));
     assert_eq!(first_note(&other, LogIndex::ZERO).await.expect("each history has it"), (7, false));
+    tokio::join!(own.shutdown(), other.shutdown());
+}
+
+/// A client whose address leads to another cluster after the first answer.
+#[derive(Clone)]
+struct Redirected<C>([C; 2]);
+
+impl<S: StateMachine, C: RaftClient<S>> RaftClient<S> for Redirected<C> {
+    type WriteError = C::WriteError;
+    type ReadError = C::ReadError;
+
+    fn write(&self, command: S::Command) -> BoxFuture<'static, Result<S::Response, C::WriteError>> {
+        self.0[0].apply_once(command)
+    }
+
+    fn read(&self, query: S::Query) -> BoxFuture<'static, Result<S::Answer, C::ReadError>> {
+        self.0[0].read(query)
+    }
+
+    fn observe(
+        &self,
+        query: Bytes,
+        seen: Option<LastSeenAnswer>,
+    ) -> BoxFuture<'static, Result<ObservedAnswer, C::ReadError>> {
+        self.0[usize::from(seen.is_some())].observe(query, None)
+    }
+
+    fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
+        self.0[0].sleep(duration)
+    }
+}
+
+#[tokio::test]
+async fn consumer_without_a_history_keeps_to_the_first_one() {
+    let new_cluster = || start(single_host(&LocalNetwork::default()).in_memory());
+    let (own, other) = (new_cluster().await, new_cluster().await);
+    let (index, _) = write(&own, 1).await;
+    while write(&other, 7).await.0 <= index.plus(20) {}
+    let client = Redirected([own.clone(), other.clone()]);
+    let checked = client.follow_from(HistoryId::default(), LogIndex::ZERO, After).skip(1).next().await;
+    assert!(matches!(checked, Some(Err(FollowError::Compacted(_)))), "{checked:?}");
+    let unchecked = client.follow(LogIndex::ZERO, After).skip(1).next().await;
+    assert_eq!(unchecked.expect("it goes on").expect("the index alone is accepted").event, 7);
     tokio::join!(own.shutdown(), other.shutdown());
 }

@@ -96,7 +96,7 @@ async fn full_table_erases_large_responses_before_it_refuses_keys() {
 #[test]
 fn keys_fill_the_gauges_until_their_lifetime_ends() {
     in_virtual_time(async {
-        let lifetime = Duration::from_secs(60);
+        let lifetime = 5 * PATIENCE;
         let host = host_on_this_thread(&LocalNetwork::default(), 1, 1).key_bytes_max(2 * 46).key_lifetime(lifetime);
         let raft = host.start(Counter::default()).await.expect("starts");
         let gauges = || {
@@ -109,6 +109,7 @@ fn keys_fill_the_gauges_until_their_lifetime_ends() {
         assert_eq!((write(&raft, "b", 1).await, gauges()), (Ok(2), [2, 92, 100]));
         assert_eq!([write(&raft, "c", 1).await, write(&raft, "a", 1).await], [Err((503, "too_many_keys")), Ok(1)]);
         Clock::start().sleep(lifetime / 2).await;
+        assert_eq!(gauges(), [1, 46, 50], "a key also ends in an idle group");
         assert_eq!(
             [write(&raft, "c", 1).await, write(&raft, "b", 1).await],
             [Ok(3), Ok(2)],
@@ -116,5 +117,17 @@ fn keys_fill_the_gauges_until_their_lifetime_ends() {
         );
         Clock::start().sleep(2 * lifetime).await;
         assert_eq!((write(&raft, "a", 1).await, gauges()), (Ok(4), [1, 46, 50]));
+    });
+}
+
+#[test]
+fn key_lives_for_twice_the_timeout_of_its_call() {
+    in_virtual_time(async {
+        let host = host_on_this_thread(&LocalNetwork::default(), 1, 1).key_lifetime(Duration::from_secs(1));
+        let raft = host.start(Counter::default()).await.expect("starts");
+        for sum in [1, 1, 2] {
+            assert_eq!(write(&raft, "a", 1).await, Ok(sum));
+            Clock::start().sleep(PATIENCE * 3 / 2).await;
+        }
     });
 }

@@ -104,6 +104,35 @@ impl StateMachine for Mailer {
     }
 
     fn query(&self, (): ()) {}
+
+    fn report_backlog(&self, ctx: &QueryContext, backlog: &mut raft_actor::state_machine::Backlog) {
+        self.0.report("mails", ctx, backlog);
+    }
+}
+
+#[test]
+fn existing_group_with_an_outbox_gets_a_history_without_a_push() {
+    for has_snapshot in [false, true] {
+        in_virtual_time(async {
+            let site = Site::new();
+            let host = || {
+                single_host(&site.network)
+                    .disk(site.disks[0].process())
+                    .data_dir("/data")
+                    .log_segment_bytes(64 << 10)
+                    .placement(Placement::current_thread())
+            };
+            let held = host().commands_version_max(0).start(Mailer::default()).await.unwrap();
+            assert_eq!(held.write(1).await.unwrap(), 0);
+            if has_snapshot {
+                held.snapshot().await.unwrap();
+            }
+            held.shutdown().await;
+            let upgraded = host().start(Mailer::default()).await.unwrap();
+            sleep(SETTLING).await;
+            assert_eq!(upgraded.write(1).await.unwrap(), u64::from(revision::HISTORIES), "snapshot: {has_snapshot}");
+        });
+    }
 }
 
 /// Returns the response to the first command, and the revision, of a group whose third founder has fallen silent.

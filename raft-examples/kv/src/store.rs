@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use imbl::OrdMap;
 use raft_actor::Digest;
+use raft_actor::collections::HistoryId;
 use raft_actor::messages::HandlesQuery;
 use raft_actor::prelude::{ApplyContext, Feed, FeedPage, LogIndex, QueryContext, StateMachine, Timers, View};
 use serde::{Deserialize, Serialize};
@@ -184,6 +185,9 @@ pub enum Answer {
 pub struct Listing {
     /// The index of the state. A watch from there misses no change.
     pub index: LogIndex,
+    /// The history to which the index belongs, or 0 if the cluster has none yet.
+    #[serde(default)]
+    pub history: HistoryId,
     /// The keys in order.
     pub items: Vec<Item>,
     /// Whether further keys with the prefix follow.
@@ -386,10 +390,10 @@ impl Store {
                 bytes += super::json_text::item_len(key, value);
             }
             if items.len() == limit || (bytes > LISTING_BYTES_MAX && !items.is_empty()) {
-                return Listing { index: ctx.index(), items, more: true };
+                return Listing { index: ctx.index(), history: ctx.history(), items, more: true };
             }
             items.push(Item { key: Arc::clone(key), value: Arc::clone(value) });
         }
-        Listing { index: ctx.index(), items, more: false }
+        Listing { index: ctx.index(), history: ctx.history(), items, more: false }
     }
 }

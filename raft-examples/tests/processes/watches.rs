@@ -64,6 +64,21 @@ fn listing_has_pages_and_watch_continues_it() {
 }
 
 #[test]
+fn watch_of_another_history_is_gone() {
+    let cluster = kv::start(1);
+    let node = &cluster.clients[0];
+    send(node, "PUT", "/kv/a", "x");
+    let listing = send(node, "GET", "/kv", "").json();
+    let history = listing["history"].as_u64().expect("a number");
+    let path = |history| format!("/watch?after={}&history={history}", listing["index"]);
+    for accepted in [0, history] {
+        let response = ureq::head(format!("{}{}", node.base(), path(accepted))).call().expect("status 200");
+        assert_eq!(response.headers()["Raft-History"], history.to_string());
+    }
+    assert_eq!(send(node, "HEAD", &path(history + 1), "").status, 410);
+}
+
+#[test]
 fn watch_of_forgotten_changes_is_gone() {
     let cluster = kv::start(1);
     let (node, value) = (&cluster.clients[0], "x".repeat(1 << 20));

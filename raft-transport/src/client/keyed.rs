@@ -7,7 +7,7 @@ use std::time::Duration;
 use actix::Message;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use raft_actor::client::engine::{Repetition, UPGRADE_DELAYS_MS};
+use raft_actor::client::engine::{KEYED_TIMEOUT_MAX, Repetition, UPGRADE_DELAYS_MS};
 use raft_actor::envelope::ForwardKind;
 use raft_actor::messages::HandlesCommand;
 use raft_actor::{RaftClient, StateMachine, WriteError, remote};
@@ -40,8 +40,10 @@ impl<S: StateMachine> KeyedClient<S> {
     /// See [`RemoteError`]. After a temporary one, you can repeat the command under its key.
     pub fn apply_once(self, command: S::Command) -> BoxFuture<'static, Result<S::Response, RemoteError>> {
         let Some(key) = self.key else { return self.client.apply_once(command) };
-        let framed = remote::frame_keyed(&key, command).map_err(convert).and_then(|it| self.client.check_size(it));
-        let response = framed.map(|framed| write(self.client.core, framed, self.client.timeout));
+        let timeout = self.client.timeout.min(KEYED_TIMEOUT_MAX);
+        let framed =
+            remote::frame_keyed(&key, command, timeout).map_err(convert).and_then(|it| self.client.check_size(it));
+        let response = framed.map(|framed| write(self.client.core, framed, timeout));
         Box::pin(async { remote::decode_answer(&response?.await?).map_err(|_| BAD_ANSWER) })
     }
 

@@ -167,6 +167,17 @@ async fn clients_and_handles_share_idempotency_keys() {
     hosts.shut_down().await;
 }
 
+#[tokio::test]
+async fn key_outlives_a_lifetime_below_the_timeout_of_its_call() {
+    const LIFETIME: Duration = Duration::from_secs(1);
+    let hosts = cluster_of(1).found(async |host| counter(host.key_lifetime(LIFETIME)).await).await;
+    let client = client_of(&hosts).await.with_timeout(WAIT_MAX);
+    assert_eq!(client.once(Some("a")).apply_once(5).await.unwrap(), 5);
+    client.sleep(2 * LIFETIME).await;
+    assert_eq!(client.once(Some("a")).apply_once(5).await.unwrap(), 5);
+    hosts.shut_down().await;
+}
+
 /// A relay withholds the first response of a session for longer than the cluster's lifetime of sessions, and then closes the connection.
 #[tokio::test]
 async fn retry_after_a_short_session_lifetime_is_not_applied_again() {

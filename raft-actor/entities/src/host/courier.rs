@@ -61,6 +61,11 @@ pub(super) async fn run(member: &ShardMember) {
 }
 
 async fn warn_of_old_jobs(member: &ShardMember) {
+    if let Ok(ShardAnswer::OldestOutbox(Some((name, key)))) = member.state.read_local(ShardQuery::OldestOutbox).await {
+        tracing::warn!(entity_type = %name, key = ?format!("{key:.200}"),
+            "a message in the outbox of an entity has waited for {} minutes; check its workers", member.raft.oldest_job_age().as_secs() / 60);
+        return;
+    }
     let Ok(ShardAnswer::Jobs(reports)) = member.state.read_local(ShardQuery::Jobs(member.shard)).await else { return };
     if let Some(report) = reports.iter().filter(|report| report.count > 0).max_by_key(|report| report.age_seconds) {
         tracing::warn!(job = report.job, id = %report.oldest, report.count, report.ready, report.is_paused,

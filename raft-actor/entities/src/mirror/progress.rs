@@ -1,6 +1,6 @@
 //! For how long the mirrors of this host have stood still.
 
-use std::sync::atomic::AtomicU32;
+use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
@@ -24,6 +24,7 @@ pub(super) struct Progress {
     shard: u32,
     behind_since: Mutex<Option<Time>>,
     pub(super) unfinished_scans: AtomicU32,
+    pub(super) has_warned_of_unused: AtomicBool,
 }
 
 impl Progress {
@@ -37,7 +38,13 @@ pub(crate) struct RunningMirrors(Mutex<Vec<Weak<Progress>>>);
 
 impl RunningMirrors {
     pub(super) fn add(&self, event: &'static str, shard: u32) -> Arc<Progress> {
-        let progress = Arc::new(Progress { event, shard, behind_since: Mutex::default(), unfinished_scans: 0.into() });
+        let progress = Arc::new(Progress {
+            event,
+            shard,
+            behind_since: Mutex::default(),
+            unfinished_scans: 0.into(),
+            has_warned_of_unused: false.into(),
+        });
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         all.retain(|other| other.strong_count() > 0);
         all.push(Arc::downgrade(&progress));

@@ -87,13 +87,7 @@ impl Task {
         let (shard, event) = (self.shard, self.mirror.event);
         self.set_behind(true);
         let mut stored = (self.mirror.position)(shard).await?;
-        if stored.position > 0 {
-            // An unused shard may be about to get its backup, so the copy stays as it is until then.
-            let is_used = |status: MirrorStatus| {
-                self.set_behind(!status.is_unused);
-                !status.is_unused
-            };
-            let (status, history) = self.wait_for(&is_used).await?;
+        if let Some((status, history)) = self.wait_until_used(&mut stored).await? {
             if status.lacks_scan || stored.history != self.number_of(history) {
                 tracing::warn!(
                     shard,
@@ -108,6 +102,31 @@ impl Task {
             self.scan(&mut stored).await?;
             self.follow(&mut stored).await?;
         }
+    }
+
+    /// An unused shard may be about to get its backup, so the copy of another cluster stays until then. Returns `None` as soon as the
+    /// store has no position.
+    async fn wait_until_used(&self, stored: &mut MirrorPosition) -> Outcome<Option<(MirrorStatus, HistoryId)>> {
+        let (shard, event) = (self.shard, self.mirror.event);
+        let is_used = |status: MirrorStatus| {
+            if status.is_unused && !self.progress.has_warned_of_unused.swap(true, Ordering::Relaxed) {
+                tracing::warn!(
+                    shard,
+                    event,
+                    "a mirror keeps the rows of another cluster, because its shard is unused; restore a backup, or delete its position"
+                );
+            }
+            !status.is_unused
+        };
+        let mut used = Box::pin(self.wait_for(&is_used));
+        while stored.position > 0 {
+            let idle = Box::pin(self.router.sleep(self.router.election_timeout() * CHECK_AFTER));
+            if let Either::Left((outcome, _)) = select(&mut used, idle).await {
+                return outcome.map(Some);
+            }
+            *stored = (self.mirror.position)(shard).await?;
+        }
+        Ok(None)
     }
 
     fn set_behind(&self, is_behind: bool) {
@@ -190,7 +209,7 @@ impl Task {
     async fn follow(&self, stored: &mut MirrorPosition) -> Outcome {
         let (shard, event) = (self.shard, self.mirror.event);
         let feed = ShardPart::new(self.reader.clone(), shard, Part::CompleteChanges, event);
-        let mut changes = encoded_changes(feed, HistoryId::default(), LogIndex::new(stored.position));
+        let mut changes = encoded_changes(feed, None, LogIndex::new(stored.position));
         loop {
             let idle = Box::pin(self.router.sleep(self.router.election_timeout() * CHECK_AFTER));
             let next = select(changes.try_next(), idle).await;
@@ -227,6 +246,7 @@ impl Task {
                 events,
             )
             .await?;
+            *self.progress.behind_since() = Some(self.router.now());
             rest = &rest[last + 1..];
         }
         Ok(())

@@ -65,7 +65,7 @@ use lives::Lives;
 use mirrors::MirrorMarks;
 use protocol::{Layout, Part, Refusal, ShardCommand, ShardResponse, Stage, is_default};
 use queues::{Cause, Limit, Queues};
-use schedule::Schedule;
+use schedule::{Schedule, Slot};
 use senders::Senders;
 use set_aside::SetAside;
 use table::Tables;
@@ -111,6 +111,8 @@ struct ShardCore {
     state: ShardState,
     types: Types,
     schedule: Schedule,
+    /// For each entity with messages in its outboxes, when the oldest one was pushed. Only reports depend on it.
+    oldest_messages: Schedule,
     /// How often in a row the alarm of an entity has left itself due.
     repeats: BTreeMap<EntityId, u32>,
     exporter: Exporter,
@@ -218,14 +220,6 @@ impl ShardState {
         // The number of keys is left out, because members may differ in which ones they still store after their ends.
         encode((numbers, outside.jobs.counts(), outside.keyed_calls.is_full))
     }
-
-    fn report_backlog(&self, ctx: &QueryContext, backlog: &mut Backlog) {
-        let Contents { outside, timeline, .. } = &self.contents;
-        backlog.add_keys(&outside.keyed_calls.table, self.key_limits);
-        if let Some(due_at) = outside.jobs.oldest_due_at().filter(|_| !self.stage.is_restoring()) {
-            backlog.add_job(timeline.time(ctx.time()).saturating_sub(due_at));
-        }
-    }
 }
 
 impl ShardCore {
@@ -236,6 +230,7 @@ impl ShardCore {
             state,
             types,
             schedule: Schedule::default(),
+            oldest_messages: Schedule::default(),
             repeats: BTreeMap::new(),
             exporter,
             failing: FailingWork::default(),
@@ -250,6 +245,15 @@ impl ShardCore {
     /// Returns a copy for rehearsals. It tells no task anything, and needs no schedule, because it chooses no timers.
     fn fork(&self) -> Self {
         Self { state: self.state.clone(), ..Self::new(self.types, Arc::default(), false) }
+    }
+
+    fn report_backlog(&self, ctx: &QueryContext, backlog: &mut Backlog) {
+        let Contents { outside, timeline, .. } = &self.state.contents;
+        backlog.add_keys(&outside.keyed_calls.table, self.state.key_limits);
+        let oldest = [outside.jobs.oldest_due_at(), self.oldest_messages.all().next().map(Slot::deadline)];
+        for due_at in oldest.into_iter().flatten().filter(|_| !self.state.stage.is_restoring()) {
+            backlog.add_job(timeline.time(ctx.time()).saturating_sub(due_at));
+        }
     }
 
     fn check_serving(&self) -> Result<(), Refusal> {

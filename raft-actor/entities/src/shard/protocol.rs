@@ -324,6 +324,8 @@ pub(crate) enum ShardQuery {
     /// Like `Jobs`, with the ages at this log time.
     JobsAt(u32, Duration),
     Mirror(Key),
+    /// The type and the key of the entity with the oldest outbox message, unless a job is older. A host asks only its own member.
+    OldestOutbox,
     Backlog,
     Export {
         cut: u64,
@@ -354,6 +356,7 @@ pub(crate) enum ShardAnswer {
     Jobs(Vec<JobReport>),
     JobOwner(Option<EntityId>),
     Mirror(MirrorStatus),
+    OldestOutbox(Option<(Key, Key)>),
     Backlog {
         /// The number of calls that this member has applied since its start.
         calls: u64,

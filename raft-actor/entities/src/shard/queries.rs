@@ -11,7 +11,8 @@ use super::lives::bucket_topic;
 use super::mirrors::MirrorStatus;
 use super::protocol::{Life, Part, Refusal, Scanned, ShardAnswer, ShardQuery, ShardSummary, Stage};
 use super::queues::Cause;
-use super::table::{answer, place_of, table_number};
+use super::schedule::Slot;
+use super::table::{Place, answer, place_of, table_number};
 use super::timeline::{Progress, Timeline};
 use super::{Contents, ShardCore};
 use crate::EntityQueryContext;
@@ -58,7 +59,9 @@ impl ShardCore {
                 let mut sent = self.restored_timeline();
                 if let Part::CompleteChanges = part {
                     let through = state.mirrors.incomplete_through(&name, outside.changes.contains_key(&name));
-                    sent.get_or_insert_default().lost.push((LogIndex::ZERO, through));
+                    // A backup does not say which copies were incomplete.
+                    let restored_at = timeline.lost.last().map_or(LogIndex::ZERO, |(_, end)| *end);
+                    sent.get_or_insert_default().lost.push((LogIndex::ZERO, through.max(restored_at)));
                 }
                 ShardAnswer::Feed(
                     answer?,
@@ -108,6 +111,13 @@ impl ShardCore {
             ShardQuery::Jobs(shard) => ShardAnswer::Jobs(outside.jobs.report(shard, timeline.time(ctx.time()))),
             ShardQuery::JobsAt(shard, time) => {
                 ShardAnswer::Jobs(outside.jobs.report(shard, timeline.time(time.max(ctx.time()))))
+            }
+            ShardQuery::OldestOutbox => {
+                let oldest = self.oldest_messages.all().next();
+                let oldest = oldest.filter(|slot| outside.jobs.oldest_due_at().is_none_or(|job| slot.deadline() < job));
+                ShardAnswer::OldestOutbox(oldest.map(Slot::place).map(|Place { table, position }| {
+                    (tables[table].name().into(), tables[table].keys().at(position).clone())
+                }))
             }
             ShardQuery::JobOwner(number) => ShardAnswer::JobOwner(outside.jobs.owner_of_due(number, None)),
             ShardQuery::OwnerByOrigin(number, origin) => {

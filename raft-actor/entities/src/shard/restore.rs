@@ -73,7 +73,7 @@ impl ShardCore {
                 // Backups and restores draw their numbers together. So no earlier backup can copy this shard afterwards.
                 (state.cut, state.copy, state.page) = (state.cut.max(restore), None, Assembly::default());
                 (state.stage, self.schedule) = (Restoring { restore, pages: 0 }, Schedule::default());
-                state.whole_page = None;
+                (state.whole_page, self.oldest_messages) = (None, Schedule::default());
                 let jobs = std::mem::take(&mut state.contents.outside.jobs);
                 state.contents = Contents { tables: (self.types.empty_tables)(), ..Contents::default() };
                 state.contents.outside.jobs.keep_pauses(&jobs, ctx);

@@ -158,6 +158,7 @@ impl ShardCore {
         input: &mut dyn Read,
         load_first: fn(&mut dyn Read) -> io::Result<FirstFormat<Tables>>,
     ) -> io::Result<()> {
+        self.oldest_messages = Schedule::default();
         match read_format(input)? {
             SECOND_FORMAT => {
                 self.state = load_second(&mut BufReader::new(input), &(self.types.empty_tables)())?;

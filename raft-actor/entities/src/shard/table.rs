@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor::collections::CollectionsWithin;
-use raft_actor::state_machine::decode_command;
+use raft_actor::state_machine::{Backlog, decode_command};
 use raft_actor::{LogIndex, QueryContext, Snapshot, StateMachine, remote};
 use serde::ser::SerializeSeq;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -26,6 +26,8 @@ pub trait AnyEntity: Any + Send + Sync {
     fn answer(&self, query: &[u8], ctx: &QueryContext) -> Result<Bytes, Refusal>;
     /// Returns the deadline of the alarm.
     fn deadline(&self, ctx: &QueryContext) -> Option<Duration>;
+    /// Also returns when the oldest outbox message was pushed. Each handler needs both, so they share one dynamic call.
+    fn deadline_and_oldest_push(&self, ctx: &QueryContext) -> (Option<Duration>, Option<Duration>);
     /// Returns the deadline of the alarm at this time, and its command as a message to this key.
     fn alarm_message(&self, key: &str, ctx: &QueryContext, time: Duration) -> Option<(Duration, Bytes)>;
     /// Returns how often that command is due.
@@ -55,6 +57,10 @@ impl<E: Entity> AnyEntity for E {
 
     fn deadline(&self, ctx: &QueryContext) -> Option<Duration> {
         Some(self.alarm(ctx)?.0)
+    }
+
+    fn deadline_and_oldest_push(&self, ctx: &QueryContext) -> (Option<Duration>, Option<Duration>) {
+        (self.deadline(ctx), Backlog::oldest_job_of(self, ctx).map(|age| ctx.time().saturating_sub(age)))
     }
 
     fn alarm_message(&self, key: &str, ctx: &QueryContext, time: Duration) -> Option<(Duration, Bytes)> {

@@ -47,7 +47,7 @@ impl ShardCore {
         self.ask(place, |entity| entity.alarm_message(key, ctx, time))
     }
 
-    /// Gives the schedule the deadline that an entity has now.
+    /// Gives the schedule the deadline that an entity has now, and notes its oldest outbox message.
     pub(super) fn follow_alarm(&mut self, place: Place, ctx: &QueryContext) {
         let planned = self.schedule.get(place).filter(|slot| slot.waits_for().is_none()).map(Slot::deadline);
         let keeps_turn = |deadline: Duration| {
@@ -55,7 +55,13 @@ impl ShardCore {
                 planned == deadline || (planned.max(deadline) <= ctx.time() && !self.state.progress.has_old_rules())
             })
         };
-        let deadline = self.ask(place, |entity| entity.deadline(ctx));
+        let (deadline, pushed_at) =
+            self.ask(place, |entity| Some(entity.deadline_and_oldest_push(ctx))).unwrap_or_default();
+        match pushed_at {
+            _ if pushed_at == self.oldest_messages.get(place).map(Slot::deadline) => {}
+            Some(pushed_at) => self.oldest_messages.set(place, pushed_at, None),
+            None => _ = self.oldest_messages.cancel(place),
+        }
         let (table, is_due) = (&self.state.contents.tables[place.table], deadline.is_some_and(|at| at <= ctx.time()));
         let keeps_turn = deadline.is_some_and(keeps_turn);
         let waits_for_retry =
@@ -70,7 +76,7 @@ impl ShardCore {
     /// Asks all entities, because they were loaded, or because a new version may list further timers.
     pub(super) fn rebuild_schedule(&mut self) {
         let ctx = self.state.query_context();
-        self.schedule = Schedule::default();
+        (self.schedule, self.oldest_messages) = (Schedule::default(), Schedule::default());
         for table in 0..self.state.contents.tables.len() {
             for position in 0..self.state.contents.tables[table].keys().count() {
                 self.follow_alarm(Place { table, position }, &ctx);

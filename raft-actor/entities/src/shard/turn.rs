@@ -255,6 +255,7 @@ impl<'a, 'b> Turn<'a, 'b> {
         let table = &mut self.shard.state.contents.tables[place.table];
         table.swap_remove(place.position);
         self.shard.schedule.swap_remove(place, table.keys().count());
+        self.shard.oldest_messages.swap_remove(place, table.keys().count());
     }
 }
 

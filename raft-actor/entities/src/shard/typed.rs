@@ -198,7 +198,7 @@ impl<T: EntityTypes> StateMachine for Shard<T> {
     }
 
     fn report_backlog(&self, ctx: &QueryContext, backlog: &mut Backlog) {
-        self.0.state.report_backlog(ctx, backlog);
+        self.0.report_backlog(ctx, backlog);
     }
 
     fn erase_history(&mut self, through: raft_actor::LogIndex) {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures_util::{StreamExt, TryStreamExt};
 use raft_actor_entities::prelude::*;
 use raft_actor_entities::{Entity, EntityHost};
+use raft_test_support::wait::wait_until;
 
 use crate::builds::{Act, Events, Refund, Site, Sum, first, second, take_snapshots, third};
 use crate::office::{Outcome, PATIENCE, in_time};
@@ -54,6 +55,7 @@ in_both_homes!(
     snapshot_with_an_unknown_command_keeps_the_old_build_out,
     listed_feed_forgets_old_events_without_a_write,
     failed_job_returns_with_its_id,
+    outbox_message_has_an_age_until_it_is_delivered,
 );
 
 async fn timers_survive_a_snapshot_and_fire_in_the_order_of_set<H: Home>(site: &Site) -> Outcome {
@@ -137,5 +139,19 @@ async fn failed_job_returns_with_its_id<H: Home>(site: &Site) -> Outcome {
         assert_eq!(attempts.recv().await, Some((id, attempt, 7)));
     }
     shop.ask_until(AskOutbox::<u64>::default(), |jobs| jobs.pending == 0).await?;
+    Ok(())
+}
+
+async fn outbox_message_has_an_age_until_it_is_delivered<H: Home>(site: &Site) -> Outcome {
+    let has_age = |host: &RaftHost| host.admins().iter().any(|member| !member.oldest_job_age().is_zero());
+    let (host, shop) = H::start::<first::Shop>(site).await?;
+    shop.call(Act::Ring(7)).await?;
+    wait_until(|| has_age(&host)).await;
+    take_snapshots(&host).await?;
+    host.shutdown().await;
+    let (host, shop) = H::start::<first::Shop>(site).await?;
+    wait_until(|| has_age(&host)).await;
+    actix::spawn(shop.deliver_to(DeliveryOptions::default(), async |_: Delivery<u64>| Ok(())));
+    wait_until(|| !has_age(&host)).await;
     Ok(())
 }

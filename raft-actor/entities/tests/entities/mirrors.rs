@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::future::{pending, ready};
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::{Instant, SystemTime};
 
 use actix::Message;
 use futures_util::future::try_join_all;
@@ -13,6 +14,7 @@ use raft_test_support::wait::wait_until;
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinHandle;
 
+use crate::backups::back_up;
 use crate::builds::Site;
 use crate::office::{Outcome, PATIENCE, in_time, key_in};
 
@@ -226,5 +228,64 @@ async fn mirror_that_scanned_before_its_version_scans_again() -> Outcome {
         assert_eq!(early.lock().updates, [(true, 5, true); 2], "the first store hangs: {hangs}");
         host.shutdown().await;
     }
+    Ok(())
+}
+
+#[actix_rt::test]
+async fn mirror_of_an_unused_shard_is_behind_until_a_foreign_position_is_deleted() -> Outcome {
+    let (site, database) = (Site::of(1)?, Database::default());
+    let host = EntityHost::<New>::start(site.host(1), EntityOptions::new(1)).await?;
+    database.lock().positions[0] = MirrorPosition::new(7, 7);
+    database.lock().rows.insert((0, "foreign".into()), 9);
+    database.mirror(host.entities());
+    wait_until(|| host.admin().mirrors().iter().any(|report| report.stalled_for.as_secs() > 0)).await;
+    assert!(database.has(&[9]), "a restore may still come");
+    database.lock().positions[0] = MirrorPosition::default();
+    wait_until(|| database.has(&[]) && host.admin().mirrors().iter().any(|report| report.stalled_for.is_zero())).await;
+    Ok(())
+}
+
+#[actix_rt::test]
+async fn mirror_without_a_history_scans_after_a_restore() -> Outcome {
+    let ((old, pages), database) = (start().await?, Database::default());
+    let position = pages.shards().await?[0].position().await?.get();
+    database.lock().positions[0] = MirrorPosition::new(0, position);
+    let new = LocalEntityCluster::<New>::start(1, EntityOptions::new(1)).await?;
+    let (restored, writer) = (new.node(1).with_timeout(PATIENCE), database.clone());
+    in_time(restored.wait_for_version(1)).await?;
+    new.admin(1)
+        .restore(futures_util::stream::iter([Ok(back_up(old.admin(1)).await?.into())]), SystemTime::now())
+        .await?;
+    let store = move |update| ready(writer.lock().store(update));
+    actix_rt::spawn(restored.mirror(|page: Page<1>| Visits::<1>(page.0), move |_| ready(Ok(position)), store));
+    wait_until(|| database.has(&[1; 5])).await;
+    assert_eq!(database.lock().updates, [(true, 5, true)]);
+    Ok(())
+}
+
+#[actix_rt::test]
+async fn each_stored_part_of_a_batch_ends_a_stall() -> Outcome {
+    let ((cluster, pages), database) = (start().await?, Database::default());
+    let stall = || cluster.admin(1).mirrors().first().map(|report| report.stalled_for);
+    let first = database.mirror(&pages);
+    wait_until(|| database.has(&[1; 5]) && stall().is_some_and(|stall| stall.is_zero())).await;
+    first.abort();
+    assert!(first.await.is_err());
+    visit_five(&pages).await?;
+    let (sender, mut parts) = tokio::sync::mpsc::unbounded_channel();
+    // An update ends when the test drops its guard.
+    let store = move |_| {
+        let (guard, dropped) = tokio::sync::oneshot::channel::<()>();
+        drop(sender.send(guard));
+        async { dropped.await.or(Ok(())) }
+    };
+    let position = move |_| ready(Ok(database.lock().positions[0]));
+    actix_rt::spawn(pages.mirror_in_parts(2, |page: Page<1>| Visits::<1>(page.0), position, store));
+    let part = in_time(parts.recv()).await;
+    wait_until(|| stall().is_some_and(|stall| stall.as_millis() > 100)).await;
+    let stored_at = Instant::now();
+    drop(part);
+    let _next = in_time(parts.recv()).await;
+    assert!(stall().ok_or("it runs")? <= stored_at.elapsed(), "the stall begins after the stored part");
     Ok(())
 }

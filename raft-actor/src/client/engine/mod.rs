@@ -37,3 +37,6 @@ pub(crate) use sessions::{Opening, safe_time};
 /// In a group with an earlier revision, the first idempotency key makes the leader raise it, and fails as if its session had expired. The
 /// command is sent again after these delays, in milliseconds.
 pub const UPGRADE_DELAYS_MS: &[u64] = &[4, 16, 64, 256, 1_024];
+
+/// Maximum timeout of a command with an idempotency key. Its key lives for twice the timeout, and no caller asks for more than the default.
+pub const KEYED_TIMEOUT_MAX: std::time::Duration = std::time::Duration::from_secs(43_200);

@@ -91,7 +91,8 @@ fn every_window_size_gives_the_present_entries_of_one_group() {
 
 #[test]
 fn sessions_and_keys_are_shown_and_entries_of_the_library_are_not() {
-    let (mut in_session, mut with_key) = (Vec::new(), keyed::header((5_u128.to_le_bytes(), None), 0));
+    let (mut in_session, mut with_key) =
+        (Vec::new(), keyed::header((5_u128.to_le_bytes(), None), 0, std::time::Duration::ZERO));
     let header = SessionHeader { client: "till", sequence: 7, acknowledged: 0, may_open: true };
     command::begin_in_session(&header, &mut in_session).expect("a valid header");
     command::note_commit_lag(&mut with_key, 2);

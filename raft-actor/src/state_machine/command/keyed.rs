@@ -7,6 +7,8 @@
 //! From revision 5 on, the lifetime in the stamp is that of the key. For a key in quotes, the hash of the text within them takes the place of
 //! the two sequence numbers.
 
+use std::time::Duration;
+
 use bytes::{Buf, BufMut};
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -43,10 +45,11 @@ pub(crate) struct KeyedCommand<'a> {
     pub(crate) command: &'a [u8],
 }
 
-/// Returns all that precedes the command.
-pub(crate) fn header((key, unquoted): KeyHashes, command_hash: u64) -> Vec<u8> {
+/// Returns all that precedes the command. It asks for a lifetime of twice the caller's timeout, so that the key outlives all attempts.
+pub(crate) fn header((key, unquoted): KeyHashes, command_hash: u64, timeout: Duration) -> Vec<u8> {
     let mut out = Vec::new();
     keep_alive(CLIENT, 0, &mut out).expect("the name is short");
+    write_lifetime(&mut out, timeout.saturating_mul(2));
     (&mut out[FLAGS_AT + 1..]).put_slice(&unquoted.unwrap_or_default());
     out.put_u8(0);
     out.put_slice(&key);
@@ -75,11 +78,11 @@ pub(crate) fn parse(framed: &[u8]) -> Option<KeyedCommand<'_>> {
     })
 }
 
-/// Writes the leader's decision into an entry, if it has a key.
-pub(crate) fn decide_on_new_key(framed: &mut [u8], lifetime: std::time::Duration, has_capacity: impl FnOnce() -> bool) {
-    if parse(framed).is_some() {
+/// Writes the leader's decision into an entry, if it has a key. The key lives at least as long as its caller has asked for.
+pub(crate) fn decide_on_new_key(framed: &mut [u8], lifetime: Duration, has_capacity: impl FnOnce() -> bool) {
+    if let Some(KeyedCommand { lifetime_ms: asked_ms, .. }) = parse(framed) {
         framed[MAY_BE_NEW_AT] = has_capacity().into();
-        write_lifetime(framed, lifetime);
+        write_lifetime(framed, lifetime.max(Duration::from_millis(asked_ms.into())));
     }
 }
 
@@ -90,7 +93,7 @@ mod tests {
 
     #[test]
     fn entry_keeps_its_format_and_is_no_command_to_earlier_builds() {
-        let mut framed = header(([7; 16], None), 9);
+        let mut framed = header(([7; 16], None), 9, Duration::ZERO);
         framed.extend(b"pay");
         let keyed = KeyedCommand {
             may_be_new: false,
@@ -101,7 +104,7 @@ mod tests {
             command: b"pay",
         };
         assert_eq!(parse(&framed), Some(keyed));
-        decide_on_new_key(&mut framed, std::time::Duration::ZERO, || true);
+        decide_on_new_key(&mut framed, Duration::ZERO, || true);
         assert_eq!(parse(&framed), Some(KeyedCommand { may_be_new: true, ..keyed }));
         let head = [&[1][..], &[0; 12], &[2], &[0; 16], b"\x04\0key"].concat();
         assert_eq!(framed, [&head[..], &[1], &[7; 16], b"\x09\0\0\0\0\0\0\0pay"].concat());

@@ -9,8 +9,8 @@
 //! | `POST /txn` `{"if":[..],"then":[..]}` | all changes or none: 200 `{"index":N}`, 409 `{"current":{..}}` |
 //! | header `If-None-Match: *` on `PUT` | 412 if the key has a value; other preconditions are refused with 400 |
 //! | `?ttl=30s` on `PUT` and `cas` | the key is deleted after that much log time |
-//! | `GET /kv?prefix=P&after=KEY&limit=N` | 200 `{"index":N,"items":[{"key":..,"value":..}],"more":bool}` |
-//! | `GET /watch?prefix=P&after=INDEX` | each later change as a server-sent event; 410 `{"error":"compacted","oldest":N}` |
+//! | `GET /kv?prefix=P&after=KEY&limit=N` | 200 `{"index":N,"history":H,"items":[{"key":..,"value":..}],"more":bool}` |
+//! | `GET /watch?prefix=P&after=INDEX&history=H` | each later change as a server-sent event; 410 `{"error":"compacted","oldest":N}` |
 //! | headers `Raft-Client-Id`, `Raft-Sequence` on a write | a write with the same pair is applied once, and each repetition gets the first answer; 409 `{"error":"session_expired","maybe_applied":true}` if the cluster has forgotten the client |
 //! | `GET /`, and every path below `/raft/` and `/health/` | the routes of `raft-actor-server`, which any application has |
 //! | any request that cannot be served now | 503 `{"error":..,"maybe_applied":bool,"leader_id":..}` |

@@ -98,8 +98,9 @@ pub(super) async fn list(http: HttpRequest, raft: RaftHandle<Store>) -> actix_we
 }
 
 /// Returns the response with a listing, and the size of its body.
-fn listing_response(Listing { index, items, more }: Listing) -> (HttpResponse, usize) {
-    let (start, end) = (format!(r#"{{"index":{index},"items":["#), format!(r#"],"more":{more}}}"#));
+fn listing_response(Listing { index, history, items, more }: Listing) -> (HttpResponse, usize) {
+    let history = history.get();
+    let (start, end) = (format!(r#"{{"index":{index},"history":{history},"items":["#), format!(r#"],"more":{more}}}"#));
     let with_commas: usize = items.iter().map(|item| item_len(&item.key, &item.value)).sum();
     let bytes = start.len() + with_commas.saturating_sub(1) + end.len();
     let items = items.into_iter().enumerate().flat_map(|(at, Item { key, value })| {
@@ -113,6 +114,7 @@ fn listing_response(Listing { index, items, more }: Listing) -> (HttpResponse, u
 mod tests {
     use actix_web::body::to_bytes;
     use raft_actor::LogIndex;
+    use raft_actor::collections::HistoryId;
 
     use super::*;
 
@@ -121,7 +123,12 @@ mod tests {
         let items = [("a\"\n", "\u{1}ä".repeat(20_000)), ("b", String::new()), ("c", "\\".to_owned())];
         let items = items.map(|(key, value)| Item { key: key.into(), value: value.into() });
         for count in 0..=items.len() {
-            let listing = Listing { index: LogIndex::new(7), items: items[..count].to_vec(), more: count == 1 };
+            let listing = Listing {
+                index: LogIndex::new(7),
+                history: HistoryId::new(9),
+                items: items[..count].to_vec(),
+                more: count == 1,
+            };
             let expected = serde_json::to_vec(&listing).expect("texts");
             let (response, bytes) = listing_response(listing);
             assert_eq!(to_bytes(response.into_body()).await.expect("it is in memory"), expected);

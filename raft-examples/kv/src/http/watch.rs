@@ -15,6 +15,7 @@ use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder};
 use futures_util::stream::{BoxStream, iter, unfold};
 use futures_util::{Stream, StreamExt};
 use raft_actor::client::FeedBatch;
+use raft_actor::collections::HistoryId;
 use raft_actor::prelude::{Compacted, FeedEvent, FollowError, LogIndex, RaftClient, RaftHandle};
 use raft_actor::web::explained;
 use raft_actor::{ReadError, StateMachine};
@@ -38,6 +39,8 @@ struct WatchParameters {
     #[serde(default)]
     prefix: String,
     after: Option<u64>,
+    #[serde(default)]
+    history: HistoryId,
     timeout_ms: Option<u64>,
 }
 
@@ -61,7 +64,7 @@ enum WatchItem {
     End(String),
 }
 
-/// `GET /watch?prefix=P&after=INDEX`. The stream ends if this node cannot continue it; the client then resumes at any node.
+/// `GET /watch?prefix=P&after=INDEX&history=H`. The stream ends if this node cannot continue it; the client then resumes at any node.
 pub(super) async fn watch(http: HttpRequest, raft: actix_web::Result<RaftHandle<Store>>) -> HttpResponse {
     let begun = async { begin(&http, raft?).await };
     let response = begun.await.unwrap_or_else(HttpResponse::from_error);
@@ -71,8 +74,8 @@ pub(super) async fn watch(http: HttpRequest, raft: actix_web::Result<RaftHandle<
 
 async fn begin(http: &HttpRequest, raft: RaftHandle<Store>) -> actix_web::Result<HttpResponse> {
     refuse_foreign_or_conditional(http)?;
-    let WatchParameters { prefix, after, timeout_ms } =
-        parse_query(http, "prefix=TEXT, after=INDEX and timeout_ms=MILLISECONDS")?;
+    let WatchParameters { prefix, after, history, timeout_ms } =
+        parse_query(http, "prefix=TEXT, after=INDEX, history=NUMBER and timeout_ms=MILLISECONDS")?;
     check_key_length(&prefix)?;
     // A browser resumes with its first URL and this header.
     let after = last_event_id(http)?.or(after).map(LogIndex::new);
@@ -81,16 +84,17 @@ async fn begin(http: &HttpRequest, raft: RaftHandle<Store>) -> actix_web::Result
     let now = feed_position(&raft, timeout).await?;
     let after = after.unwrap_or(now);
     let query = move |after| Watch { prefix: prefix.clone(), after };
-    match raft.follow_batches(after, query.clone()).next().await {
+    let history = match raft.follow_from(history, after, query.clone()).next().await {
         Some(Err(FollowError::Compacted(compacted))) => return Ok(compacted_response(compacted)),
         Some(Err(FollowError::Read(error))) => return Err(explained(&raft.admin())(error)),
-        Some(Ok(_)) | None => {}
-    }
+        Some(Ok(batch)) => batch.history,
+        None => history,
+    };
     if http.method() == Method::HEAD {
-        return Ok(event_stream().body(actix_web::body::None::new()));
+        return Ok(event_stream(history).body(actix_web::body::None::new()));
     }
     let open = move |after| lines(after, raft.follow_batches(after, query.clone()));
-    Ok(event_stream().streaming(watch_body(http, after, open)))
+    Ok(event_stream(history).streaming(watch_body(http, after, open)))
 }
 
 /// Returns the server-sent events of the batches that follow an index, in chunks of whole events.
@@ -109,11 +113,12 @@ fn lines(
     })
 }
 
-fn event_stream() -> HttpResponseBuilder {
+fn event_stream(history: HistoryId) -> HttpResponseBuilder {
     let mut response = HttpResponse::Ok();
     response.content_type("text/event-stream; charset=utf-8").insert_header((header::CACHE_CONTROL, "no-cache"));
     // Without this header, nginx would collect the events in its buffer.
     response.insert_header(("x-accel-buffering", "no"));
+    response.insert_header(("raft-history", history.get()));
     response
 }
 

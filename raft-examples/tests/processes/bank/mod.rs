@@ -104,7 +104,8 @@ fn backup_under_load_is_restored_onto_other_numbers_of_hosts() {
     site.fail(1, "restore half", "cut short");
     assert_eq!(site.http.post(1, "/raft/restore", half).json()["error"], "bad_backup");
     assert_eq!(site.http.post(2, "/accounts/0/deposit", r#"{"amount":1}"#).json()["error"], "restoring");
-    site.succeed(4, "restore monday");
+    let output = site.raftctl(4, "restore monday --json");
+    assert!(output.status.success() && String::from_utf8_lossy(&output.stderr).contains("has a mirror"), "{output:?}");
     let restored = site.audit(3);
     if is_short_run() {
         return;
