@@ -173,7 +173,7 @@ async fn key_outlives_a_lifetime_below_the_timeout_of_its_call() {
     let hosts = cluster_of(1).found(async |host| counter(host.key_lifetime(LIFETIME)).await).await;
     let client = client_of(&hosts).await.with_timeout(WAIT_MAX);
     assert_eq!(client.once(Some("a")).apply_once(5).await.unwrap(), 5);
-    client.sleep(2 * LIFETIME).await;
+    tokio::time::sleep(2 * LIFETIME).await;
     assert_eq!(client.once(Some("a")).apply_once(5).await.unwrap(), 5);
     hosts.shut_down().await;
 }
