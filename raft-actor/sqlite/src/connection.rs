@@ -37,6 +37,8 @@ pub(crate) struct Hooks {
     /// The budget of the application's statements. `None` once it is used up.
     pub(crate) steps_left: Option<u64>,
     pub(crate) large_values: LargeValues,
+    /// How many more rows the statements may change, if they have a limit. It is negative once they have exceeded that.
+    pub(crate) rows_left: Option<i64>,
     pub(crate) details: ErrorDetails,
     pub(crate) caller: Option<ReadCaller>,
     /// The tables that hold the largest rowid without `AUTOINCREMENT`, and those in which a statement has written it.
@@ -55,7 +57,9 @@ impl Hooks {
     /// Like [`spend`](Self::spend), also between statements.
     pub(crate) fn take_steps(&mut self, steps: u64) -> bool {
         self.steps_left = self.steps_left.and_then(|left| left.checked_sub(steps));
-        self.steps_left.is_none() || self.caller.as_ref().is_some_and(|caller| !caller.is_waiting())
+        self.steps_left.is_none()
+            || self.rows_left.is_some_and(|left| left < 0)
+            || self.caller.as_ref().is_some_and(|caller| !caller.is_waiting())
     }
 }
 

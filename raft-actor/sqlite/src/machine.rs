@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use raft_actor::revision;
 use raft_actor::state_machine::{DamageReporter, MachineStart, Preamble, PreambleOutcome, Reader};
@@ -184,8 +184,14 @@ impl Sqlite {
             )));
         }
         if applied.len() > self.own.migrations.len() {
+            let is_imported = applied.last().is_some_and(|script| script == UNKNOWN_SCRIPT);
+            let or = if is_imported {
+                ", or import the file again with fewer --migrations; the schema does not count"
+            } else {
+                ""
+            };
             return Err(io::Error::other(format!(
-                "the database has had migration {}, and this build lists only {}. Run a build that lists them all",
+                "the database has had migration {}, and this build lists only {}. Run a build that lists them all{or}",
                 applied.len(),
                 self.own.migrations.len()
             )));
@@ -272,7 +278,11 @@ impl Sqlite {
             self.writer.use_setup(has_old_rules, &settings.flags);
         }
         let is_old_database = has_old_rules && settings.is_provisional;
+        let scarce_bytes = settings.scarce_bytes.filter(|_| Self::frees_space(&statements));
         let work = |transaction: &mut Transaction<'_>| {
+            if let Some(free_bytes) = scarce_bytes {
+                return transaction.delete_within(free_bytes, &statements);
+            }
             if is_old_database {
                 Settings::drop_tables(transaction.db())?;
             }
@@ -288,7 +298,7 @@ impl Sqlite {
         } else if let Some(settings) = self.settings.as_mut().filter(|settings| settings.is_provisional) {
             settings.is_provisional = false;
             settings.write(self.writer.db()).map_err(Failure::Local)?;
-        } else if self.shares_commits && !has_call {
+        } else if self.shares_commits && !has_call && scarce_bytes.is_none() {
             self.last_command = Some((plan, statements));
         }
         Ok(results)
@@ -349,12 +359,16 @@ impl Sqlite {
         (self.deferred, self.last_command) = Default::default();
         let db = self.writer.db();
         self.space.measure(db)?;
-        db.prepare_cached("COMMIT")?.execute([])?;
+        db.prepare_cached("COMMIT")?.execute([]).inspect_err(|_| self.writer.drop_uncommitted())?;
         // The commands are in the database now, whatever fails afterwards.
         records.into_iter().chain(&last_deferred).for_each(Records::report_committed);
         self.writer.reopen_if_stale()?;
         if std::mem::replace(&mut self.readers_generation, self.writer.generation) != self.writer.generation {
             self.readers.renew(self.flags());
+        }
+        if self.settings.as_ref().is_some_and(|settings| settings.scarce_bytes.is_some()) {
+            // The next deletion needs this space. If it stays taken, that one gets a lower limit.
+            drop(self.writer.empty_wal(Duration::ZERO));
         }
         self.commits = (self.commits + 1) % COMMITS_PER_LOOK;
         // A snapshot keeps the log for long, so waiting would be in vain.

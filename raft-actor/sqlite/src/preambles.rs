@@ -93,6 +93,7 @@ impl Sqlite {
             (millis(preamble.unix_time), millis(preamble.time), Bytes::copy_from_slice(&preamble.seed));
         let (moment, mut reached) = (next.moment(preamble.index.get(), next.time_ms), preamble.version);
         let mut outcome = PreambleOutcome::default();
+        next.scarce_bytes = preamble.scarce_bytes;
         (next.revision, self.writer.revision) = (preamble.revision, preamble.revision);
         if let Some(Note { engine, schema, flags, migrations }) = note {
             let schema =

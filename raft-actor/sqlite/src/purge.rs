@@ -90,7 +90,7 @@ impl Sqlite {
     /// Overwrites the database with a compact copy, as if it loaded a snapshot. A plain `VACUUM` would change hidden rowids.
     fn compact(&mut self) -> io::Result<()> {
         // The second copy is in SQLite's log.
-        let scratch = self.space.begin_copy(2 * self.space.used_bytes())?;
+        let scratch = self.space.begin_copy(2 * self.space.used_bytes(), false)?;
         let compact = scratch.file(FILE);
         let copied = open_plain(&self.directory.join(FILE), OpenFlags::SQLITE_OPEN_READ_WRITE)
             .and_then(|mut db| scratch.watch(&mut db).and_then(|()| vacuum_into(&db, &compact)));

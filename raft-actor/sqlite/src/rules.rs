@@ -20,6 +20,9 @@ use crate::{Rows, Statement};
 
 /// Maximum number of rows of a table that are checked one by one for a use of the clock. Beyond it, the whole table is.
 const LISTED_ROWS_MAX: usize = 10_000;
+/// What a deletion on a low disk leaves free, and what it plans for a row: a page each in its table and in three indexes.
+const UNUSED_BYTES: u64 = 4 << 20;
+const BYTES_PER_DELETED_ROW: u64 = 16 << 10;
 
 /// One run of a transaction.
 pub(crate) struct Transaction<'a> {
@@ -92,6 +95,23 @@ impl<'a> Transaction<'a> {
             rows
         };
         (1..).zip(statements).map(run).collect()
+    }
+
+    /// Runs deletions on a disk with so little space, and refuses them if their changed pages might fill it.
+    pub(crate) fn delete_within(&mut self, free_bytes: u64, statements: &[Statement]) -> Result<Vec<Rows>> {
+        let rows_max = free_bytes.saturating_sub(UNUSED_BYTES) / BYTES_PER_DELETED_ROW;
+        self.connection.hooks.lock().rows_left = Some(rows_max.cast_signed());
+        let results = self.run_statements(Mode::Command, statements);
+        let is_exceeded = self.connection.hooks.lock().rows_left.take().is_some_and(|left| left < 0);
+        // The hook ends a statement early, but misses the tables without rowids.
+        if is_exceeded || (results.is_ok() && self.db().total_changes() - self.changes_before > rows_max) {
+            let message = format!(
+                "the leader's disk has space to delete {rows_max} rows at a time. Delete in portions, as with WHERE rowid IN \
+                 (SELECT rowid FROM .. LIMIT ..), end long queries, or free some space"
+            );
+            return Err(error(ffi::SQLITE_TOOBIG, message));
+        }
+        results
     }
 
     fn run_statement(&mut self, mode: Mode, statement: &Statement) -> Result<Rows> {
@@ -385,6 +405,7 @@ fn alone<T>(db: &Connection, run: impl FnOnce() -> Result<T>) -> Result<T> {
 
 /// Notes a row that a statement has written. SQLite calls this for each row of a table with rowids.
 pub(crate) fn note_row(hooks: &mut Hooks, action: Action, (database, table): (&str, &str), rowid: i64) {
+    hooks.rows_left.iter_mut().for_each(|left| *left -= 1);
     if hooks.guard.mode == Mode::Library || action == Action::SQLITE_DELETE {
         return;
     }

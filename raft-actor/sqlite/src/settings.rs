@@ -90,6 +90,9 @@ pub(crate) struct Settings {
     /// The revision at the last preamble, or 0 if version 0.1.3 has applied that.
     #[serde(default)]
     pub(crate) revision: u32,
+    /// The leader's free space, if deletions need a limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) scarce_bytes: Option<u64>,
 }
 
 impl Default for Settings {
@@ -102,6 +105,7 @@ impl Default for Settings {
             seed: Bytes::new(),
             leader: None,
             refusal: None,
+            scarce_bytes: None,
             revision: revision::NEWEST,
         }
     }

@@ -15,7 +15,7 @@ use rusqlite::{Connection, Error, ErrorCode, Result};
 use tempfile::TempDir;
 
 use crate::damage::DamageWatch;
-use crate::machine::{COPIES, WAL_FILE};
+use crate::machine::{COPIES, FILE, WAL_FILE};
 use crate::writer::WAL_BYTES_KEPT;
 
 /// Maximum size of the space that must remain after a copy. On a fuller disk, it is a quarter of the free space.
@@ -88,6 +88,7 @@ impl Space {
             needs.state_bytes = space.used_bytes();
             needs.scratch_bytes = space.file_bytes.load(Relaxed);
             needs.held_bytes = space.temporary_bytes();
+            needs.owed_bytes = space.growth_bytes();
             // One is SQLite's log. The other is first the file that is loaded, and then the growth of the database.
             needs.load_copies = 2;
             needs
@@ -96,6 +97,12 @@ impl Space {
 
     pub(crate) fn used_bytes(&self) -> u64 {
         self.used_bytes.load(Relaxed)
+    }
+
+    /// Returns by how much the file grows when SQLite's log is copied into it.
+    fn growth_bytes(&self) -> u64 {
+        fs::metadata(self.copies.with_file_name(FILE))
+            .map_or(0, |file| self.file_bytes.load(Relaxed).saturating_sub(file.len()))
     }
 
     pub(crate) fn is_short(&self) -> bool {
@@ -117,13 +124,14 @@ impl Space {
         }
     }
 
-    /// Returns a directory for copies that take up to `bytes`, or an error of the kind `StorageFull`.
-    pub(crate) fn begin_copy(self: &Arc<Self>, bytes: u64) -> io::Result<Arc<Scratch>> {
+    /// Returns a directory for copies that take up to `bytes`, or an error of the kind `StorageFull`. Unless it `may_wait`
+    /// for the space of another copy, the kind is `WouldBlock` in that case.
+    pub(crate) fn begin_copy(self: &Arc<Self>, bytes: u64, may_wait: bool) -> io::Result<Arc<Scratch>> {
         let began_at = Instant::now();
         loop {
             let mut promises = self.promises();
             let owed_bytes = promises.bytes.saturating_sub(self.held_bytes.load(Relaxed));
-            let free = free_bytes(&self.copies).saturating_sub(owed_bytes);
+            let free = free_bytes(&self.copies).saturating_sub(owed_bytes + self.growth_bytes());
             let margin = MARGIN_BYTES_MAX.min(free / 4);
             if bytes + margin <= free {
                 let place = TempDir::new_in(&self.copies)?;
@@ -135,6 +143,9 @@ impl Space {
                 promises.bytes > 0 || promises.last_ended_at.is_some_and(|at| at.elapsed() < CLEANUP_WAIT);
             if !may_fit_soon || began_at.elapsed() >= COPY_WAIT {
                 return Err(self.lack_of_space(bytes));
+            }
+            if !may_wait {
+                return Err(io::Error::new(ErrorKind::WouldBlock, self.lack_of_space(bytes)));
             }
             drop(promises);
             thread::sleep(RETRY_AFTER);

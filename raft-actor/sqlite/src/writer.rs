@@ -14,6 +14,7 @@
 //! | Would `COMMIT` refuse it for a deferred foreign key? The response is needed before the commit. | It runs first with a real `COMMIT`, which a hook stops after the keys have passed. |
 
 use std::collections::BTreeSet;
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -32,6 +33,9 @@ use crate::{catalog, damage};
 /// Size of SQLite's write-ahead log in pages at which it is copied into the database, and the size in bytes that the file keeps.
 const CHECKPOINT_PAGES: u32 = 4_000;
 pub(crate) const WAL_BYTES_KEPT: u64 = 32 << 20;
+/// Sizes of the headers of that log, and of each page in it.
+const WAL_HEAD_BYTES: u64 = 32;
+const FRAME_HEAD_BYTES: u64 = 24;
 /// Size of that log from which a write waits for the queries that keep it from being reused.
 const WAL_BYTES_TO_WAIT: u64 = 256 << 20;
 /// How long it waits for each `WAL_BYTES_TO_WAIT`.
@@ -264,6 +268,9 @@ impl Writer {
                 result => result.map(drop),
             };
             self.open.connection.roll_back().map_err(Failure::Local)?;
+            if result.as_ref().is_err_and(|error| error.sqlite_error_code() == Some(ErrorCode::DiskFull)) {
+                self.drop_uncommitted();
+            }
             // With a flag that was refused, the connection may not even read the schema.
             self.reopen_if_stale().map_err(Failure::Local)?;
             match result {
@@ -393,6 +400,24 @@ impl Writer {
         }
         self.wal_bytes_to_wait = 2 * wal_bytes;
         self.empty_wal(WAL_WAIT * (wal_bytes / WAL_BYTES_TO_WAIT) as u32)
+    }
+
+    /// Rolls back, and cuts the pages of that transaction off SQLite's log. If they have filled the disk, the member could otherwise
+    /// neither record why it stops, nor open the database again.
+    pub(crate) fn drop_uncommitted(&self) {
+        let number = |pragma, column| self.db().query_row(pragma, [], |row| row.get::<_, u32>(column)).map(u64::from);
+        let committed_bytes = self.open.connection.roll_back().and_then(|()| {
+            let (frames, page_bytes) =
+                (number("PRAGMA main.wal_checkpoint(NOOP)", 1)?, number("PRAGMA main.page_size", 0)?);
+            Ok(WAL_HEAD_BYTES + frames * (FRAME_HEAD_BYTES + page_bytes))
+        });
+        let cut = |bytes: u64| {
+            let log = File::options().write(true).open(self.file.with_extension("db-wal"))?;
+            log.set_len(bytes.min(log.metadata()?.len()))
+        };
+        if let Err(error) = committed_bytes.map_err(std::io::Error::other).and_then(cut) {
+            tracing::warn!(%error, "the space of a failed transaction cannot be freed");
+        }
     }
 
     /// Empties SQLite's log, unless queries still read from it after `wait`.

@@ -13,6 +13,8 @@ pub struct SpaceNeeds {
     pub scratch_bytes: u64,
     /// Size of the temporary files that exist now, and whose space will be free again.
     pub held_bytes: u64,
+    /// Space that the files will still take for changes that are committed already.
+    pub owed_bytes: u64,
     /// Maximum space that loading a snapshot takes in addition to it, in multiples of its size.
     pub load_copies: u64,
 }
@@ -29,6 +31,10 @@ impl MachineSpace {
         Self { needs, written_bytes: AtomicU64::new(0) }
     }
 
+    pub(crate) fn needs(&self) -> SpaceNeeds {
+        (self.needs)()
+    }
+
     pub(crate) fn record_written(&self, bytes: u64) {
         self.written_bytes.store(bytes, Ordering::Relaxed);
     }
@@ -36,9 +42,9 @@ impl MachineSpace {
     /// Returns the free space that the next snapshot still needs. If it is larger than the one that it replaces, the difference
     /// counts twice, so that the snapshot after it fits too.
     pub(super) fn planned_bytes(&self, snapshot_bytes: u64) -> u64 {
-        let SpaceNeeds { state_bytes, scratch_bytes, held_bytes, .. } = (self.needs)();
+        let SpaceNeeds { state_bytes, scratch_bytes, held_bytes, owed_bytes, .. } = (self.needs)();
         let taken_bytes = held_bytes.saturating_add(self.written_bytes.load(Ordering::Relaxed));
-        let growth_bytes = state_bytes.saturating_sub(snapshot_bytes);
+        let growth_bytes = state_bytes.saturating_sub(snapshot_bytes).saturating_add(owed_bytes);
         state_bytes.saturating_add(scratch_bytes).saturating_add(growth_bytes).saturating_sub(taken_bytes)
     }
 

@@ -209,9 +209,12 @@ impl SpaceReclaimer {
 }
 
 /// Returns the free space that commands must not take (rule 5). Groups can take their snapshots in turn, so the largest need counts.
-/// A group needs none while its log and its old snapshot are too small to be worth freeing.
+/// A group needs none while its log and its old snapshot are too small to be worth freeing, unless its state is large.
 pub(super) fn kept_bytes(groups: impl Iterator<Item = GroupSpace>, unit_bytes: u64) -> u64 {
-    let large = groups.filter(|group| group.log_bytes.saturating_add(group.snapshot_bytes) >= unit_bytes / 4);
+    let large = groups.filter(|group| {
+        group.log_bytes.saturating_add(group.snapshot_bytes) >= unit_bytes / 4
+            || group.planned_bytes >= Some(unit_bytes)
+    });
     let planned = large.filter_map(|group| group.planned_bytes).max();
     planned.map_or(0, |bytes| bytes.saturating_add(HEADROOM_BYTES_MIN.saturating_sub(unit_bytes)))
 }

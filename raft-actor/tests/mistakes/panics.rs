@@ -285,7 +285,6 @@ async fn call_that_has_timed_out_in_its_rehearsal_does_not_reach_the_next_leader
 struct Vault(u64);
 
 impl Clone for Vault {
-    #[expect(clippy::disallowed_methods, reason = "the clone of a large state blocks its thread")]
     fn clone(&self) -> Self {
         std::thread::sleep(Duration::from_millis(100));
         Self(self.0)

@@ -8,12 +8,12 @@ use std::{env, fs, io, thread};
 
 use raft_actor::consensus::DiskSpace;
 use raft_actor::log_storage::disk::{Disk, RealDisk};
-use raft_actor::{DesiredMembership, OnDisk, WriteError};
+use raft_actor::{ApplyContext, DesiredMembership, OnDisk, Records, StateMachine, WriteError, revision};
 use raft_actor_sqlite::{Sqlite, Statement};
 use raft_test_support::wait::{Patience, wait_until};
 use tempfile::TempDir;
 
-use crate::cluster::{Cluster, PATIENCE, assert_refused, count_to, with_schema};
+use crate::cluster::{Alone, Cluster, PATIENCE, assert_refused, command, count_to, with_schema};
 
 const SCHEMA: &str = "CREATE TABLE files (id INTEGER PRIMARY KEY, body)";
 const SEGMENT_MIB: u64 = 16;
@@ -140,7 +140,7 @@ async fn copies_that_do_not_fit_fail_before_they_take_space() {
     let words = "no space for copies of the database, which need 137 MiB";
     assert_refused(back_up(&cluster).await, words);
     assert_refused(cluster.any().snapshot().await, words);
-    assert_refused(cluster.any().admin().purge(Duration::from_secs(2)).await, "purge again");
+    assert_refused(cluster.any().admin().purge(Duration::from_secs(2)).await, "twice its state");
     assert!(put(&cluster, 1).await);
     cluster.hosts.stop(1).await;
     let mut database = Sqlite::open(cluster.state_dir(1), SCHEMA).expect("it opens");
@@ -169,6 +169,40 @@ async fn deleting_frees_a_disk_that_other_files_have_filled() {
     assert!(fs::metadata(cluster.state_dir(1).join("state.db")).expect("it exists").len() < 3 << 20);
     put_patiently(&cluster, 0).await;
     assert_eq!(cluster.select("SELECT id FROM files").await, "0, 1, 2");
+}
+
+#[tokio::test]
+async fn deletion_that_would_fill_the_disk_is_refused_and_its_portions_are_taken() {
+    if runs_elsewhere() {
+        return;
+    }
+    let cluster = node_on_disk_of(200).await;
+    cluster.must(&format!("{} INSERT INTO files SELECT i, zeroblob(1000) FROM n", count_to(30_000))).await;
+    wait_until(|| {
+        leave_free(cluster.hosts.dir.path(), 12);
+        cluster.any().status().disk_room == DiskSpace::Low
+    })
+    .await;
+    assert_refused(cluster.run("DELETE FROM files WHERE id % 2").await, "Delete in portions");
+    cluster.must("DELETE FROM files WHERE id <= 200").await;
+    assert_eq!(cluster.select("SELECT count(*) FROM files").await, "29800");
+}
+
+#[test]
+fn commit_that_fills_the_disk_gives_its_space_back() {
+    if runs_elsewhere() {
+        return;
+    }
+    mount(&env::temp_dir(), 8);
+    let mut alone = Alone::new(revision::NEWEST, with_schema(SCHEMA));
+    alone.apply(command("INSERT INTO files VALUES (1, zeroblob(1 << 20))")).expect("it fits");
+    drop(alone.db.apply(
+        &mut ApplyContext::for_test(3, Duration::ZERO),
+        command("INSERT INTO files VALUES (2, zeroblob(9 << 20))"),
+    ));
+    assert_refused(alone.db.commit(&Records::for_test(3)), "full");
+    assert!(RealDisk.free_bytes(alone.place.path()).expect("measured") > Some(4 << 20));
+    assert_eq!(alone.reopen(with_schema(SCHEMA)).select("SELECT id, length(body) FROM files"), "1|1048576");
 }
 
 #[tokio::test]

@@ -76,6 +76,13 @@ impl PurgingHost {
                     "it limits the version of commands, so that older builds can read its log; remove that limit",
                 ));
             }
+            // No member can skip the entry of a purge, which may rebuild a database's indexes.
+            if let Some(free) = member.as_ref().and_then(|member| member.snapshots.scarce_bytes(2)) {
+                return Err(Waiting(format!(
+                    "group {group} needs free space of twice its state, and the disk has {} MiB",
+                    free >> 20
+                )));
+            }
         }
         self.check_no_recovery_files().await
     }

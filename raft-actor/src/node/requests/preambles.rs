@@ -1,7 +1,8 @@
 //! Decides when a leader writes a [preamble](crate::state_machine::Preamble).
 //!
 //! A database computes the date of a command from the last preamble and the log time. The log time stands still without a leader,
-//! so each leader writes a preamble before its first command. It writes another one when its clock has been set.
+//! so each leader writes a preamble before its first command. It writes another one when its clock has been set, or
+//! its disk has become so low that deletions need a limit.
 
 use std::time::Duration;
 
@@ -10,10 +11,12 @@ use raft_actor_core::Time;
 
 use crate::clock::Clock;
 use crate::node::context::PartContext;
+use crate::node::snapshots::disk_space;
 use crate::node::time::log_time::LogTime;
 use crate::revision;
 use crate::state_machine::Versions;
 use crate::state_machine::on_disk::preamble::PreambleEntry;
+use crate::state_machine::snapshots::SnapshotStore;
 
 /// Maximum difference between the leader's clock and the date of its commands, in milliseconds.
 const DRIFT_MS_MAX: u64 = 100;
@@ -24,8 +27,10 @@ const SEED_LIFETIME: Duration = Duration::from_secs(60);
 pub(super) struct Preambles {
     note: Bytes,
     clock: Clock,
-    /// Whether this member has applied a preamble.
-    is_in_use: bool,
+    snapshots: SnapshotStore,
+    revision: u32,
+    /// What the last preamble has said of the free space.
+    scarcity: u8,
     /// Whether this leader has appended a preamble.
     has_appended: bool,
     /// The date at log time zero by the last preamble that this leader has proposed, and when it did that.
@@ -33,21 +38,21 @@ pub(super) struct Preambles {
 }
 
 impl Preambles {
-    pub(super) fn new(note: Bytes, clock: Clock, in_use: Versions) -> Self {
-        Self { note, clock, is_in_use: in_use.revision >= revision::PREAMBLES, has_appended: false, last: None }
+    pub(super) fn new(note: Bytes, clock: Clock, snapshots: SnapshotStore, in_use: Versions) -> Self {
+        Self { note, clock, snapshots, revision: in_use.revision, scarcity: 0, has_appended: false, last: None }
     }
 
     /// Returns the preamble that must precede the next commands, if they need one.
     pub(super) fn before_commands(&mut self, cx: &PartContext<'_>, log_time: &mut LogTime) -> Option<Vec<u8>> {
         // A leader that applies nothing knows no log time, and must not impose its note on the members that do.
-        if !(self.is_in_use || self.has_appended) || cx.condition.is_halted() {
+        if !(self.revision >= revision::PREAMBLES || self.has_appended) || cx.condition.is_halted() {
             return None;
         }
         let origin_ms = self.clock.unix_ms().saturating_sub(log_time.time_ms(cx.now));
         let is_valid = |(last_ms, at): (u64, Time)| {
             last_ms.abs_diff(origin_ms) <= DRIFT_MS_MAX && cx.now.since(at) < SEED_LIFETIME
         };
-        if self.last.is_some_and(is_valid) {
+        if self.last.is_some_and(is_valid) && self.scarcity == self.measure_scarcity(cx) {
             return None;
         }
         Some(self.write(cx, log_time, Versions { commands: 0, revision: revision::PREAMBLES }, self.last.is_none()))
@@ -63,11 +68,17 @@ impl Preambles {
         (versions.revision >= revision::PREAMBLES).then(|| self.write(cx, log_time, versions, true))
     }
 
+    fn measure_scarcity(&self, cx: &PartContext<'_>) -> u8 {
+        let is_low = self.revision >= revision::SQL_FUNCTIONS && disk_space::is_full(cx);
+        is_low.then(|| self.snapshots.scarce_bytes(1)).flatten().map_or(0, |free| free.max(1).ilog2() as u8 + 1)
+    }
+
     fn write(&mut self, cx: &PartContext<'_>, log_time: &mut LogTime, versions: Versions, has_note: bool) -> Vec<u8> {
+        self.scarcity = self.measure_scarcity(cx);
         let (clock, time_ms) = (&self.clock, log_time.stamp_own_entry(cx.now));
         let (unix_ms, note) = (clock.unix_ms(), if has_note { &self.note[..] } else { &[] });
         self.last = Some((unix_ms.saturating_sub(time_ms), cx.now));
-        PreambleEntry { versions, time_ms, unix_ms, seed: clock.seed(), note }.encode()
+        PreambleEntry { versions, time_ms, unix_ms, scarcity: self.scarcity, seed: clock.seed(), note }.encode()
     }
 
     /// The core has appended or refused the entries that were just proposed.
@@ -77,7 +88,7 @@ impl Preambles {
     }
 
     pub(super) fn on_applied(&mut self, in_use: Versions) {
-        self.is_in_use = in_use.revision >= revision::PREAMBLES;
+        self.revision = in_use.revision;
     }
 
     pub(super) fn on_role_change(&mut self) {

@@ -70,10 +70,14 @@ impl Proposals {
     pub(in crate::node) fn new(setup: &MemberSetup) -> Self {
         let (_, in_use) = setup.sessions.time_and_version();
         Self {
-            preambles: setup
-                .preamble_note
-                .clone()
-                .map(|note| Box::new(Preambles::new(note, setup.links.streams.clock.clone(), in_use))),
+            preambles: setup.preamble_note.clone().map(|note| {
+                Box::new(Preambles::new(
+                    note,
+                    setup.links.streams.clock.clone(),
+                    setup.links.streams.snapshots.clone(),
+                    in_use,
+                ))
+            }),
             proposing: None,
             unapplied_noop: None,
             initial_state: setup.initial_state_entry.clone(),

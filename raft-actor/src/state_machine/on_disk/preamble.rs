@@ -31,6 +31,9 @@ pub struct Preamble<'a> {
     pub version: u32,
     /// The [revision](crate::revision) that the group uses from this entry on.
     pub revision: u32,
+    /// The leader's free space, rounded down to a power of two, if its disk is so low that a deletion might fill it. Only a machine that
+    /// [plans its space](super::MachineStart::plan_space) gets this.
+    pub scarce_bytes: Option<u64>,
     /// Whether no command and no log time has come before.
     pub is_first: bool,
     /// The leader's [note](super::OnDisk::preamble_note). It is empty if the entry only renews the date and the seed.
@@ -54,6 +57,8 @@ pub(crate) struct PreambleEntry<'a> {
     pub(crate) versions: Versions,
     pub(crate) time_ms: u64,
     pub(crate) unix_ms: u64,
+    /// The number of binary digits of [`Preamble::scarce_bytes`], or 0.
+    pub(crate) scarcity: u8,
     pub(crate) seed: [u8; 32],
     pub(crate) note: &'a [u8],
 }
@@ -64,7 +69,8 @@ impl<'a> PreambleEntry<'a> {
         framed.put_u32_le(self.versions.commands);
         framed.put_u32_le(self.versions.revision);
         framed.put_u64_le(self.time_ms);
-        framed.put_u64_le(self.unix_ms);
+        framed.put_uint_le(self.unix_ms, 7);
+        framed.put_u8(self.scarcity);
         [&framed[..], &self.seed, self.note].concat()
     }
 
@@ -72,9 +78,10 @@ impl<'a> PreambleEntry<'a> {
     pub(crate) fn decode(framed: &'a [u8]) -> Option<Self> {
         let mut rest = framed.strip_prefix(&[PREAMBLE])?;
         let versions = Versions { commands: rest.try_get_u32_le().ok()?, revision: rest.try_get_u32_le().ok()? };
-        let (time_ms, unix_ms) = (rest.try_get_u64_le().ok()?, rest.try_get_u64_le().ok()?);
+        let (time_ms, unix_ms) = (rest.try_get_u64_le().ok()?, rest.try_get_uint_le(7).ok()?);
+        let scarcity = rest.try_get_u8().ok()?;
         let (seed, note) = rest.split_first_chunk()?;
-        Some(Self { versions, time_ms, unix_ms, seed: *seed, note })
+        Some(Self { versions, time_ms, unix_ms, scarcity, seed: *seed, note })
     }
 
     pub(crate) fn at(&self, index: LogIndex, is_first: bool, revision_before: u32) -> Preamble<'a> {
@@ -85,6 +92,7 @@ impl<'a> PreambleEntry<'a> {
             seed: self.seed,
             version: self.versions.commands,
             revision: self.versions.revision.max(revision_before),
+            scarce_bytes: self.scarcity.checked_sub(1).and_then(|power| 1_u64.checked_shl(power.into())),
             is_first,
             note: self.note,
         }
@@ -102,6 +110,7 @@ impl<'a> Preamble<'a> {
             seed,
             version,
             revision: crate::revision::NEWEST,
+            scarce_bytes: None,
             is_first: index == 1,
             note,
         }
@@ -116,7 +125,7 @@ mod tests {
     #[test]
     fn preamble_has_its_documented_bytes_and_is_no_command() {
         let versions = Versions { commands: 2, revision: 3 };
-        let entry = PreambleEntry { versions, time_ms: 5, unix_ms: 6, seed: [7; 32], note: b"note" };
+        let entry = PreambleEntry { versions, time_ms: 5, unix_ms: 6, scarcity: 0, seed: [7; 32], note: b"note" };
         let framed = entry.encode();
         let numbers = b"\x03\x02\0\0\0\x03\0\0\0\x05\0\0\0\0\0\0\0\x06\0\0\0\0\0\0\0";
         assert_eq!(framed, [&numbers[..], &[7; 32], b"note"].concat());

@@ -372,7 +372,8 @@ fn mutated_records_are_refused_or_round_trip() {
         let Ok(Some(held)) = read_stored(&keeper, &owner()) else { continue };
         let mut copy = MachineWithState { covered: held.covered, ..MachineWithState::new() };
         copy.sessions.replace(held.sessions);
-        commit(&mut copy.keeper, &owner(), &copy.covered, &mut copy.sessions, &mut copy.stored).expect("it works");
+        commit(&mut copy.keeper, &owner(), &copy.covered, &mut copy.sessions, &mut copy.stored, &LastCommit::default())
+            .expect("it works");
         copy.check();
         accepted += 1;
     }

@@ -264,6 +264,13 @@ impl SnapshotStore {
         }
     }
 
+    /// Returns the free space that the state machine can use, if that is too little to rewrite its state so many times.
+    pub(crate) fn scarce_bytes(&self, copies: u64) -> Option<u64> {
+        let needs = self.machine_space()?.needs();
+        let free = self.shared.disk.free_bytes(&self.shared.directory).ok()??.saturating_sub(needs.owed_bytes);
+        (free < needs.state_bytes.saturating_mul(copies).saturating_add(MARGIN_BYTES_MAX)).then_some(free)
+    }
+
     pub(crate) fn machine_space(&self) -> Option<&Arc<MachineSpace>> {
         self.shared.machine_space.get()
     }
