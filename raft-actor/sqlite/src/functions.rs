@@ -2,6 +2,7 @@
 //!
 //! A replacement calls SQLite's own function in a second, empty connection, with the date in place of `'now'`.
 
+use std::cell::RefCell;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use rand::rngs::ChaCha20Rng;
@@ -136,9 +137,15 @@ pub(crate) fn install(db: &mut Connection, hooks: &SharedHooks) -> Result<()> {
     }
     for (keyword, name) in KEYWORDS {
         let (builtins, hooks) = shared();
+        let last = RefCell::new((u64::MAX, Value::Null));
         db.create_scalar_function(keyword, 0, VOLATILE, move |_| {
             let seconds = hooks.lock().inputs.moment.unix_ms / 1000;
-            builtins.call(name, &[ValueRef::Integer(seconds.cast_signed()), ValueRef::Text(b"unixepoch")])
+            if last.borrow().0 != seconds {
+                let text =
+                    builtins.call(name, &[ValueRef::Integer(seconds.cast_signed()), ValueRef::Text(b"unixepoch")])?;
+                last.replace((seconds, text));
+            }
+            Ok(last.borrow().1.clone())
         })?;
     }
     let (of_random, of_changes) = (hooks.clone(), hooks.clone());

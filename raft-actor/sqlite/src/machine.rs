@@ -1,5 +1,6 @@
 //! The state machine: its directory, its commands and queries, and the framework's records.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -335,9 +336,11 @@ impl Sqlite {
         Ok(None)
     }
 
-    fn write_records(&self, records: &Records) -> Result<()> {
-        let db = begin_unless_open(self.writer.db())?;
-        for (key, value) in records.iter() {
+    /// Writes the records of the deferred commands, and then these. Most commands replace the same ones, so only the last value is written.
+    fn write_records(&self, records: Option<&Records>) -> Result<()> {
+        let (db, mut latest) = (begin_unless_open(self.writer.db())?, BTreeMap::new());
+        latest.extend(self.deferred.iter().map(|(.., records)| records).chain(records).flat_map(Records::iter));
+        for (key, value) in latest {
             match value {
                 Some(value) => {
                     db.prepare_cached("REPLACE INTO main.raft_records VALUES (?, ?)")?.execute([key, value])?
@@ -354,7 +357,7 @@ impl Sqlite {
 
     /// Commits the open transaction, after adding these records.
     fn commit_with(&mut self, records: Option<&Records>) -> Result<()> {
-        records.map_or(Ok(()), |records| self.write_records(records))?;
+        self.write_records(records).inspect_err(|_| self.writer.drop_uncommitted())?;
         let last_deferred = self.deferred.pop().map(|(.., records)| records);
         (self.deferred, self.last_command) = Default::default();
         let db = self.writer.db();
@@ -497,7 +500,6 @@ impl OnDisk for Sqlite {
     fn commit_or_defer(&mut self, records: &Records) -> io::Result<bool> {
         let last = self.last_command.take().filter(|_| self.deferred.len() < DEFERRED_MAX && self.writer.can_extend());
         let Some((plan, statements)) = last else { return self.commit(records).map(|()| false) };
-        self.write_records(records).map_err(|error| self.damage.describe(error))?;
         self.deferred.push((plan, statements, records.clone()));
         Ok(true)
     }

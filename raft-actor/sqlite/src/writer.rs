@@ -337,10 +337,8 @@ impl Writer {
             db.prepare_cached("BEGIN IMMEDIATE")?.execute([])?;
         }
         // Only an insert sets `last_insert_rowid()`. By the old rules, `changes()` began with the 1 of the framework's record.
-        db.prepare_cached("INSERT INTO temp.raft_sqlite_scratch (rowid) VALUES (?)")?.execute([last_rowid])?;
-        for _ in 0..if self.setup.has_old_rules { 1 } else { 2 } {
-            db.prepare_cached("DELETE FROM temp.raft_sqlite_scratch")?.execute([])?;
-        }
+        db.prepare_cached("REPLACE INTO temp.raft_sqlite_scratch (rowid) VALUES (?)")?.execute([last_rowid])?;
+        db.prepare_cached("DELETE FROM temp.raft_sqlite_scratch WHERE ?")?.execute([self.setup.has_old_rules])?;
         let mut transaction = Transaction::new(connection, full_tables, functions);
         let value = work(&mut transaction)?;
         if transaction.has_changed_schema {
