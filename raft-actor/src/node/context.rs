@@ -95,6 +95,8 @@ pub(super) enum Order {
     ParkForRetry(LeaderRequest),
     /// What parked requests have waited for is over, so try them again.
     RetryParked,
+    /// Fail the reads that need entries which this node will not get.
+    FailReadsAfterRemoval,
     /// Propose these commands if this member leads in this term.
     ProposeAsLeader(Term, WriteBatch),
     /// Propose an entry for which no caller waits.

@@ -427,6 +427,21 @@ async fn removed_node_refuses_every_request_at_once() {
     cluster.shutdown().await;
 }
 
+#[actix_rt::test]
+async fn node_that_is_removed_amid_writes_learns_of_it() {
+    let cluster = cluster(3).await;
+    let writes = async || {
+        while cluster.node(3).status().voters.len() == 3 {
+            drop(cluster.node(1).write(1).await);
+        }
+    };
+    let admin = admin_with_long_timeout(cluster.node(1));
+    let (changed, ..) = tokio::join!(admin.change_membership(membership(&[1, 2], &[])), writes(), writes(), writes());
+    changed.expect("changed");
+    raft_test_support::wait::wait_until(|| cluster.node(3).status().was_removed).await;
+    cluster.shutdown().await;
+}
+
 /// A removed node does not hear of the next leader. So it must not keep its callers waiting until their deadlines.
 #[actix_rt::test]
 async fn removed_leaderless_node_fails_waiting_callers() {

@@ -10,6 +10,7 @@ use crate::node::context::Order;
 use crate::node::membership::{autopilot, removal};
 use crate::node::requests::leader_request::LeaderRequest;
 use crate::node::requests::proposals::OwnEntry;
+use crate::node::requests::reads;
 use crate::state_machine::Applied;
 
 impl Member {
@@ -22,6 +23,7 @@ impl Member {
             Order::Rehearse => self.advance_rehearsals(turn),
             Order::Dispatch(request) => self.dispatch(request, turn),
             Order::ParkForRetry(request) => self.parts.forwarding().park_for_retry(cx, request),
+            Order::FailReadsAfterRemoval => reads::fail_reads_after_removal(cx, &mut self.pending),
             Order::RetryParked => self.parts.forwarding().retry_at_once(),
             Order::ProposeAsLeader(term, batch) => {
                 if !cx.is_leader() || cx.raft.term() != term {

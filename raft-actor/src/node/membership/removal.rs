@@ -11,7 +11,7 @@ use raft_actor_core::{LogIndex, NodeId, Raft, Time};
 
 use crate::envelope::{Carried, PeerAnswer, PeerQuestion};
 use crate::node::MemberSetup;
-use crate::node::context::PartContext;
+use crate::node::context::{Order, PartContext};
 use crate::node::parts::Part;
 use crate::node::status::StatusPublisher;
 
@@ -29,6 +29,8 @@ pub(crate) struct OwnRemovalState {
     started_with: LogIndex,
     /// Whether the status says that this node was removed.
     was_removed: bool,
+    /// When to look again at a removal that other entries have followed. It shows only once the leader has fallen silent.
+    look_again_at: Option<Time>,
 }
 
 impl OwnRemovalState {
@@ -37,6 +39,8 @@ impl OwnRemovalState {
         let is_removed = cx.condition.has_left && is_removed(cx);
         let was_removed = is_removed || self.has_started_removed(cx);
         self.set_removed(status, was_removed);
+        let is_undecided = cx.condition.has_left && !is_removed && !is_member_in_log(cx);
+        self.look_again_at = is_undecided.then(|| cx.now.after(cx.raft.settings().election_timeout_min()));
         is_removed
     }
 
@@ -88,6 +92,9 @@ impl OwnRemovalState {
     /// Asks the other members whether this node is still one of them, if it has had no leader for a while. This needs
     /// no deadline: a node without a leader wakes often enough, because it tries to be elected.
     pub(in crate::node) fn run(&mut self, cx: &mut PartContext<'_>, status: &mut StatusPublisher) {
+        if self.look_again_at.is_some_and(|at| at <= cx.now) && self.update_from_members(cx, status) {
+            cx.order(Order::FailReadsAfterRemoval);
+        }
         let (own, latest) = (cx.node(), cx.raft.log().configuration());
         if !cx.condition.has_left && !latest.is_member(own) && !self.has_started_removed(cx) {
             self.set_removed(status, false);
@@ -115,6 +122,10 @@ impl Part for OwnRemovalState {
         Self { started_with: setup.raft.log().last().index, ..Self::default() }
     }
 
+    fn next_deadline(&self, _: &PartContext<'_>) -> Time {
+        self.look_again_at.unwrap_or(Time::NEVER)
+    }
+
     fn watches(&self, _: &PartContext<'_>) -> bool {
         self.next.is_some() || self.was_removed
     }
@@ -126,7 +137,7 @@ pub(in crate::node) fn is_removed(cx: &PartContext<'_>) -> bool {
     if is_member_in_log(cx) {
         return false;
     }
-    // The leader sends a removed member the log up to the configuration without it, and no further.
+    // The leader sends a removed member no further entries once the configuration without it is committed.
     let log = cx.raft.log();
     let ends_with_removal = cx.condition.has_left && log.last().index == log.configured_at().index;
     ends_with_removal || !cx.raft.hears_leader(cx.now)

@@ -72,7 +72,7 @@ impl PromptChecks {
             (self.is_unchecked || self.must_repeat || cx.condition.has_diverged()) && cx.raft.leader().is_some();
         let is_able = !cx.condition.is_halted() && !cx.condition.is_shutting_down && !cx.condition.has_left;
         let Some(digests) = self.digests.as_ref().filter(|_| is_wanted && is_able) else { return Time::NEVER };
-        let delay = digests.cost().map_or(DEFAULT_INTERVAL, |cost| {
+        let delay = digests.steady_cost().map_or(DEFAULT_INTERVAL, |cost| {
             (cost * DELAY_FACTOR)
                 .max(DELAY_MIN * (1 << self.idle_checks))
                 .min(DEFAULT_INTERVAL)

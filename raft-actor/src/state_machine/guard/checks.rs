@@ -59,6 +59,7 @@ struct Digests {
     marks: BTreeMap<LogIndex, Mark>,
     /// How long the last digest took. `None` if it has failed.
     cost: Option<Duration>,
+    steady_cost: Duration,
     traced: Vec<TracedCommand>,
 }
 
@@ -74,6 +75,13 @@ impl RecentDigests {
     /// Returns how long the last digest took, or `None` if it has failed.
     pub(crate) fn cost(&self) -> Option<Duration> {
         self.lock().cost
+    }
+
+    /// Like [`cost`](Self::cost), but it rises only step by step. A digest has a low priority, so a busy machine can make one of a small
+    /// state take long, and that must not postpone the next check by minutes.
+    pub(crate) fn steady_cost(&self) -> Option<Duration> {
+        let all = self.lock();
+        all.cost.map(|_| all.steady_cost)
     }
 
     /// Returns the traced commands between the last agreement and this entry.
@@ -107,6 +115,7 @@ impl RecentDigests {
     fn finish(&self, position: LogPosition, computed: Option<(u64, StateHash)>, cost: Duration) {
         let mut all = self.lock();
         all.cost = computed.as_ref().map(|_| cost);
+        all.steady_cost = cost.min(4 * all.steady_cost.max(Duration::from_millis(1)));
         let digest = computed.map_or(MemberDigest::Missing, |(build, hash)| {
             let digest = MemberDigest::Ready { build, hash: hash.whole };
             all.marks.insert(position.index, Mark { position, hash });
