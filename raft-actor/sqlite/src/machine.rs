@@ -71,7 +71,16 @@ pub struct Sqlite {
     deferred: Vec<(Plan, Vec<Statement>, Records)>,
     pub(crate) purge: PurgeState,
     pub(crate) space: Arc<Space>,
-    _lock: File,
+    _lock: DirectoryLock,
+}
+
+struct DirectoryLock(File);
+
+impl Drop for DirectoryLock {
+    /// Closing the file would not do, because a child process that is just starting has it open too.
+    fn drop(&mut self) {
+        drop(self.0.unlock());
+    }
 }
 
 impl Sqlite {
@@ -113,7 +122,7 @@ impl Sqlite {
             last_command: None,
             deferred: Vec::new(),
             purge: PurgeState::default(),
-            _lock: lock,
+            _lock: DirectoryLock(lock),
         };
         machine.read_settings().map_err(|error| machine.damage.describe(error))?;
         Ok(machine)

@@ -152,6 +152,7 @@ impl Member {
                 }
                 // No caller waits for these.
                 Order::RetryParked
+                | Order::FailReadsAfterRemoval
                 | Order::Propose(_)
                 | Order::Rehearse
                 | Order::Applied(_)
