@@ -27,7 +27,7 @@ pub(crate) const VALUE_BYTES_MAX: i32 = 128 << 20;
 const RECURSION_LIMITS: [(Limit, i32); 2] =
     [(Limit::SQLITE_LIMIT_LIKE_PATTERN_LENGTH, 5_000), (Limit::SQLITE_LIMIT_CTES, 500)];
 /// Number of steps of SQLite's virtual machine between two looks at the budget.
-const STEPS_PER_LOOK: u16 = 1_000;
+pub(crate) const STEPS_PER_LOOK: u16 = 1_000;
 
 /// What the hooks and the functions of a connection share. Never call SQLite while it is locked.
 #[derive(Default)]

@@ -10,7 +10,7 @@ use std::ops::Range;
 
 use rusqlite::Connection;
 
-use crate::connection::VALUE_BYTES_MAX;
+use crate::connection::{STEPS_PER_LOOK, VALUE_BYTES_MAX};
 use crate::guard::StatementFacts;
 
 /// The size of the largest value with which steps count once.
@@ -37,6 +37,8 @@ pub(crate) struct LargeValues {
     /// The steps of all runs that have ended to add a span.
     repeated_steps: u64,
     look: u64,
+    /// The beginning of each statement counts as a look too.
+    statements: u64,
     /// The first look of the running statement, if that is recursive.
     began_at: Option<u64>,
     /// Whether this run has met a value that another run can allow.
@@ -63,22 +65,22 @@ impl LargeValues {
 
     /// Returns the limit with which a recursive statement begins.
     pub(crate) fn begin_statement(&mut self) -> i32 {
-        self.look += 1;
+        (self.look, self.statements) = (self.look + 1, self.statements + 1);
         self.began_at = Some(self.look);
         self.bytes_max()
     }
 
     /// Returns the limit until the next look, if it may have changed.
     pub(crate) fn on_look(&mut self) -> Option<i32> {
-        self.began_at.and(self.spans.as_ref())?;
+        self.began_at?;
         self.look += 1;
-        Some(self.bytes_max())
+        self.spans.is_some().then(|| self.bytes_max())
     }
 
     pub(crate) fn end_statement(&mut self, is_too_big: bool, facts: &StatementFacts) {
         self.is_too_small = is_too_big && self.bytes_max() < VALUE_BYTES_MAX;
         let is_early = self.began_at.take().is_some_and(|first| self.look <= first + 1);
-        if self.is_too_small && self.spans.is_some() && facts.calls_function {
+        if self.is_too_small && facts.calls_function {
             self.may_keep_constant |= is_early;
             self.may_keep_parameter |= facts.bytes as i64 > SMALL_VALUE_BYTES * i64::from(DOUBTFUL_WEIGHT);
         }
@@ -100,7 +102,17 @@ impl LargeValues {
                 spans.push(start..if is_last { u64::MAX } else { start.saturating_add(length) });
             }
         }
-        Self { look: 0, is_too_small: false, ..self }
+        Self { look: 0, statements: 0, is_too_small: false, ..self }
+    }
+
+    /// Begins with spans at once if the next run could not even get as far as this one without them. Each run is long then, so the
+    /// limit rises as far as a hundred spans can afford.
+    pub(crate) fn skip_hopeless_runs(&mut self, steps_max: u64) {
+        let steps_of = |looks: u64, class: u32| looks.saturating_mul(u64::from(STEPS_PER_LOOK) << (2 * class));
+        if self.spans.is_none() && steps_of(self.look - self.statements, self.size_class + 1) > steps_max {
+            let affordable = (0..=4).rfind(|class| steps_of(100 * 2, *class) <= steps_max).unwrap_or(0);
+            (self.size_class, self.spans) = (affordable.max(self.size_class + 1), Some(Vec::new()));
+        }
     }
 
     /// Confines the higher limit to spans. Returns `false` if that cannot save any more steps.

@@ -256,7 +256,7 @@ impl Writer {
             let result = self.run_once(Plan { steps_max: steps, ..plan }, (last_rowid, run.large_values.clone()), work);
             let mut hooks = self.open.connection.hooks.lock();
             let (has_run_away, has_changed) = (hooks.steps_left.is_none(), hooks.guard.has_changed_connection);
-            let large_values = std::mem::take(&mut hooks.large_values);
+            let mut large_values = std::mem::take(&mut hooks.large_values);
             let steps_taken = steps - hooks.steps_left.unwrap_or(0);
             *details = std::mem::take(&mut hooks.details);
             drop(hooks);
@@ -276,6 +276,9 @@ impl Writer {
             match result {
                 Err(error) if shows_damage(&error) => return Err(self.judge_damage(error, has_changed)),
                 Err(_) if large_values.is_too_small => {
+                    if run.counts_exactly && self.has_functions() {
+                        large_values.skip_hopeless_runs(plan.steps_max);
+                    }
                     run.large_values = large_values.widen(steps_taken, plan.steps_max)
                 }
                 _ if has_run_away && !run.counts_exactly => run.counts_exactly = true,
