@@ -73,23 +73,26 @@ impl StateMachine for Filler {
 }
 
 /// Each key takes 45 bytes, and its response about 390. Equal commands are recognised in any order of their maps.
-#[tokio::test]
-async fn full_table_erases_large_responses_before_it_refuses_keys() {
-    let cluster =
-        LocalCluster::<Filler>::builder(1).key_bytes_max(22 * 45).start(Filler::default).await.expect("starts");
-    let fill = async |key: u64| {
-        let sizes = (0..16).map(|part| (part, 16)).collect();
-        write(cluster.node(1), &key.to_string(), sizes).await.map(|(count, _)| count)
-    };
-    let erased = Err((410, "result_erased"));
-    assert_eq!([fill(1).await, fill(2).await, fill(1).await], [Ok(1), Ok(2), Ok(1)]);
-    assert_eq!([fill(3).await, fill(2).await, fill(1).await], [Ok(3), Ok(2), erased]);
-    for key in 4..=22 {
-        assert_eq!(fill(key).await, Ok(key));
-    }
-    assert_eq!([fill(23).await, fill(22).await], [Err((503, "too_many_keys")), erased]);
-    assert_eq!(cluster.node(1).write(HashMap::new()).await.expect("it needs no key").0, 23);
-    cluster.shutdown().await;
+#[test]
+fn full_table_erases_large_responses_before_it_refuses_keys() {
+    in_virtual_time(async {
+        let host = host_on_this_thread(&LocalNetwork::default(), 1, 1).key_bytes_max(22 * 45);
+        let raft = host.start(Filler::default()).await.expect("starts");
+        let fill = async |key: u64| {
+            // Keys of the same millisecond are equally old, and lose their responses in any order.
+            Clock::start().sleep(Duration::from_secs(1)).await;
+            let sizes = (0..16).map(|part| (part, 16)).collect();
+            write(&raft, &key.to_string(), sizes).await.map(|(count, _)| count)
+        };
+        let erased = Err((410, "result_erased"));
+        assert_eq!([fill(1).await, fill(2).await, fill(1).await], [Ok(1), Ok(2), Ok(1)]);
+        assert_eq!([fill(3).await, fill(2).await, fill(1).await], [Ok(3), Ok(2), erased]);
+        for key in 4..=22 {
+            assert_eq!(fill(key).await, Ok(key));
+        }
+        assert_eq!([fill(23).await, fill(22).await], [Err((503, "too_many_keys")), erased]);
+        assert_eq!(raft.write(HashMap::new()).await.expect("it needs no key").0, 23);
+    });
 }
 
 /// Each key takes 46 bytes with its response.

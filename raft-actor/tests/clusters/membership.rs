@@ -430,15 +430,18 @@ async fn removed_node_refuses_every_request_at_once() {
 #[actix_rt::test]
 async fn node_that_is_removed_amid_writes_learns_of_it() {
     let cluster = cluster(3).await;
+    // A slow node may never receive the new members. It then learns of its removal by asking.
+    let is_unaware = |status: &Status| status.voters.len() == 3 && !status.was_removed;
     let writes = async || {
-        while cluster.node(3).status().voters.len() == 3 {
+        while is_unaware(&cluster.node(3).status()) {
             drop(cluster.node(1).write(1).await);
         }
     };
-    let admin = admin_with_long_timeout(cluster.node(1));
-    let (changed, ..) = tokio::join!(admin.change_membership(membership(&[1, 2], &[])), writes(), writes(), writes());
-    changed.expect("changed");
-    raft_test_support::wait::wait_until(|| cluster.node(3).status().was_removed).await;
+    let removal = async {
+        change_members(cluster.node(1), membership(&[1, 2], &[])).await.expect("changed");
+        raft_test_support::wait::wait_until(|| cluster.node(3).status().was_removed).await;
+    };
+    tokio::join!(removal, writes(), writes(), writes());
     cluster.shutdown().await;
 }
 
