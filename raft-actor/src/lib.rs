@@ -71,7 +71,7 @@
 //! | to | use | read |
 //! |---|---|---|
 //! | write and test a state machine | [`StateMachine`], [`LocalCluster`] | [A counter](manual::guide::start) |
-//! | add typed messages, timers and workers | [`replicated_actor!`], [`collections`] | [Actors](manual::guide::actors) |
+//! | write an actor, with timers and workers | [`attributes`], [`collections`] | [Actors](manual::guide::actors) |
 //! | make it a program that you can deploy | the crate `raft-actor-server` | [Services](manual::guide::services) |
 //! | run it with TLS and metrics | the tool `raftctl` | [A cluster](manual::guide::cluster) |
 //! | shard it, with an actor for each key | the crate `raft-actor-entities` | [Entities](manual::guide::entities) |
@@ -152,6 +152,7 @@ compile_error!(
      raft_transport::RemoteClient need Unix or Windows"
 );
 
+pub mod attributes;
 pub mod backup;
 mod busy_poll;
 mod callers;

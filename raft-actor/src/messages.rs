@@ -1,6 +1,7 @@
 //! State machines that handle actix messages, each in an impl of its own.
 //!
-//! Implement [`Update`] for each message that changes the state, and [`Answer`] for each one that reads it. Then list
+//! The [attributes](crate::attributes) write all of this for you. Without them,
+//! implement [`Update`] for each message that changes the state, and [`Answer`] for each one that reads it. Then list
 //! them in [`replicated_actor!`](crate::replicated_actor), which implements [`StateMachine`]. Callers get the result type
 //! of each message from [`RaftClient::call`](crate::RaftClient::call) and [`ask`](crate::RaftClient::ask), or from an
 //! actor's address with [`Call`](crate::handle::Call) and [`Ask`](crate::handle::Ask).
@@ -85,8 +86,8 @@ pub trait Answer<Q: Message> {
 /// state machine with an enum of its own implements it by hand, and keeps its stored bytes.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` does not handle the command `{M}`",
-    note = "list it under `commands` in `replicated_actor!`; if it is a query, send it with `ask`",
-    note = "`deliver` needs the field of the outbox under `outboxes`"
+    note = "give it a handler with `&mut self`; if it is a query, send it with `ask`",
+    note = "in `replicated_actor!`, list it under `commands`, and the field of an outbox under `outboxes`"
 )]
 pub trait HandlesCommand<M: Message>: StateMachine {
     /// Returns the command for a message.
@@ -94,12 +95,21 @@ pub trait HandlesCommand<M: Message>: StateMachine {
 
     /// Returns the result in a response, or `None` if it is the response to another message.
     fn unwrap_response(response: Self::Response) -> Option<M::Result>;
+
+    /// Returns the message in a command, or `None` if it is another one. Only a unit test that looks at sent messages needs this.
+    ///
+    /// # Panics
+    /// Unless it is implemented.
+    fn unwrap_command(_command: Self::Command) -> Option<M> {
+        panic!("this test needs HandlesCommand::unwrap_command for {}", std::any::type_name::<M>())
+    }
 }
 
 /// Says which query of a state machine a message is, as [`HandlesCommand`] does for commands.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` does not handle the query `{Q}`",
-    note = "list it under `queries` in `replicated_actor!`; if it is a command, send it with `call`"
+    note = "give it a handler with `&self`; if it is a command, send it with `call`",
+    note = "in `replicated_actor!`, list it under `queries`"
 )]
 pub trait HandlesQuery<Q: Message>: StateMachine {
     /// Returns the query for a message.
@@ -110,6 +120,9 @@ pub trait HandlesQuery<Q: Message>: StateMachine {
 }
 
 /// Implements [`StateMachine`] for a state that handles [typed messages](crate::messages).
+///
+/// The [attributes](crate::attributes) expand to this macro, and cannot forget a field: **timers that are not listed never fire**. Unlike
+/// them, it leaves [supervision](crate::HostBuilder::supervised) to the program.
 ///
 /// Every section is optional, but they come in this order:
 ///
@@ -127,11 +140,11 @@ pub trait HandlesQuery<Q: Message>: StateMachine {
 ///
 /// The log stores each command under its NAME, and the alarms of timers and the steps of an outbox under their FIELD. So
 /// never change these. You may rename the types and reorder the lists. The messages and their results need `Serialize`
-/// and `Deserialize`, and the crate needs the dependency `serde` with the feature `derive`.
+/// and `Deserialize`.
 ///
 /// Each timer that is due gets a log entry of its own, in the order of the deadlines. Its result is dropped. Among equal
 /// deadlines, fields come in the order of their names, and the timers of a field in the order in which they were set.
-/// Timers with `#[since(N)]` fire only once the group uses [version](StateMachine::version) N of its commands.
+/// Timers and feeds with `#[since(N)]` act only once the group uses [version](StateMachine::version) N of its commands.
 ///
 /// A leader whose disk is nearly full still takes the commands under [`frees_space`](StateMachine::frees_space), and
 /// those of timers and outboxes.
@@ -141,32 +154,33 @@ pub trait HandlesQuery<Q: Message>: StateMachine {
 #[macro_export]
 macro_rules! replicated_actor {
     ($state:ty {
+        $(@checked($checked:ty))?
         $(commands { $($command:ident: $command_type:ty),* $(,)? })?
         $(queries { $($query:ident: $query_type:ty),* $(,)? })?
         $(timers { $($(#[since($since:expr)])? $timers:ident $(: $key:ty)?),* $(,)? })?
         $(outboxes { $($outbox:ident: $item:ty),* $(,)? })?
-        $(feeds { $($feed:ident),* $(,)? })?
+        $(feeds { $($(#[since($feed_since:expr)])? $feed:ident),* $(,)? })?
         $(frees_space { $($freeing:ident),* $(,)? })?
         $(methods { $($method:tt)* })?
     }) => {
         $crate::replicated_actor! {
-            @implement $state;
+            @implement $state [$($checked)?];
             [$($($command: $command_type,)*)? $($($outbox: $crate::collections::OutboxStep<$item>,)*)?]
             [$($($query: $query_type,)*)? $($($outbox: $crate::collections::AskOutbox<$item>,)*)?]
             [$($($timers: [$($since)?],)*)?]
             [$($($outbox: $item,)*)?]
-            [$($($feed)*)?]
+            [$($($feed: [$($feed_since)?],)*)?]
             [$($($freeing)*)?]
             $($($method)*)?
         }
     };
     (
-        @implement $state:ty;
+        @implement $state:ty [$($checked:ty)?];
         [$($command:ident: $command_type:ty,)*]
         [$($query:ident: $query_type:ty,)*]
         [$($timers:ident: [$($since:expr)?],)*]
         [$($outbox:ident: $item:ty,)*]
-        [$($feed:ident)*]
+        [$($feed:ident: [$($feed_since:expr)?],)*]
         [$($freeing:ident)*]
         $($method:tt)*
     ) => {
@@ -176,7 +190,8 @@ macro_rules! replicated_actor {
             use ::core::option::Option::{self, None, Some};
             use $crate::messages::support as __support;
 
-            #[derive(::serde::Serialize, ::serde::Deserialize)]
+            #[derive(__support::serde::Serialize, __support::serde::Deserialize)]
+            #[serde(crate = "__support::serde")]
             pub enum __Command {
                 #[serde(rename = "$alarm")]
                 __Alarm,
@@ -184,21 +199,25 @@ macro_rules! replicated_actor {
                 __Timers(::std::vec::Vec<__TimerField>),
                 $($command($command_type),)*
             }
-            #[derive(Clone, Copy, ::serde::Serialize, ::serde::Deserialize)]
+            #[derive(Clone, Copy, __support::serde::Serialize, __support::serde::Deserialize)]
+            #[serde(crate = "__support::serde")]
             pub enum __TimerField {
                 $($timers,)*
             }
-            #[derive(::serde::Serialize, ::serde::Deserialize)]
+            #[derive(__support::serde::Serialize, __support::serde::Deserialize)]
+            #[serde(crate = "__support::serde")]
             pub enum __Response {
                 #[serde(rename = "$alarm")]
                 __Alarm,
                 $($command(<$command_type as __support::Message>::Result),)*
             }
-            #[derive(::serde::Serialize, ::serde::Deserialize)]
+            #[derive(__support::serde::Serialize, __support::serde::Deserialize)]
+            #[serde(crate = "__support::serde")]
             pub enum __Query {
                 $($query($query_type),)*
             }
-            #[derive(::serde::Serialize, ::serde::Deserialize)]
+            #[derive(__support::serde::Serialize, __support::serde::Deserialize)]
+            #[serde(crate = "__support::serde")]
             pub enum __Answer {
                 $($query(<$query_type as __support::Message>::Result),)*
             }
@@ -207,11 +226,12 @@ macro_rules! replicated_actor {
             fn __listed_timers(version: u32) -> impl ::core::iter::Iterator<Item = (&'static str, __TimerField)> {
                 let listed: &[(&str, __TimerField, &[u32])] =
                     const { &[$((::core::stringify!($timers), __TimerField::$timers, &[$($since)?])),*] };
-                let fires = move |(.., since): &&(_, _, &[u32])| since.iter().all(|since| version >= *since);
+                let fires = move |(.., since): &&(_, _, &[u32])| __support::has_begun(version, since);
                 listed.iter().filter(fires).map(|(name, field, _)| (*name, *field))
             }
 
             fn __next_deadline(state: &$state, field: __TimerField) -> Option<::core::time::Duration> {
+                $(let state: &$checked = state;)?
                 match field {
                     $(__TimerField::$timers => state.$timers.next_deadline(),)*
                 }
@@ -219,8 +239,12 @@ macro_rules! replicated_actor {
 
             /// Applies an alarm: ends the delays of outboxes, ages feeds, and fires the earliest due timer of these fields.
             fn __ring(state: &mut $state, fields: &[__TimerField], ctx: &mut $crate::ApplyContext<'_>) -> __Response {
+                // If the attributes have reported a mistake, this type is unknown, and causes no further error.
+                $(let state: &mut $checked = state;)?
                 $(state.$outbox.release_due(ctx);)*
-                $(state.$feed.forget_due(ctx);)*
+                $(if __support::has_begun(ctx.version(), &[$($feed_since)?]) {
+                    state.$feed.forget_due(ctx);
+                })*
                 match __support::earliest_field(fields, |field| __next_deadline(state, field)) {
                     $(Some(__TimerField::$timers) => {
                         __support::identify_timer(ctx, &|| state.$timers.next_deadline().map(|at| (at, state.$timers.count_due(at))));
@@ -270,14 +294,19 @@ macro_rules! replicated_actor {
 
                 fn alarm(&self, ctx: &$crate::QueryContext) -> Option<(::core::time::Duration, __Command)> {
                     let timers = __listed_timers(ctx.version()).filter_map(|(_, field)| __next_deadline(self, field)).min();
-                    let deadline = __support::earliest([timers, $(self.$outbox.next_deadline(),)* $(self.$feed.next_deadline()),*])?;
+                    let deadline = __support::earliest([
+                        timers,
+                        $(self.$outbox.next_deadline(),)*
+                        $(self.$feed.next_deadline().filter(|_| __support::has_begun(ctx.version(), &[$($feed_since)?])),)*
+                    ])?;
                     let has_timers = |field| __next_deadline(self, field).is_some();
                     let fields = __support::fields_to_name(__listed_timers(ctx.version()), has_timers, ctx);
                     Some((deadline, fields.map_or(__Command::__Alarm, __Command::__Timers)))
                 }
 
                 fn alarms_due(&self, time: ::core::time::Duration) -> usize {
-                    0 $(+ self.$timers.count_due(time))*
+                    let state $(: &$checked)? = self;
+                    0 $(+ state.$timers.count_due(time))*
                 }
 
                 fn is_taken_on_low_disk(command: &__Command) -> bool {
@@ -297,6 +326,12 @@ macro_rules! replicated_actor {
 
                 fn erase_history(&mut self, through: $crate::LogIndex) {
                     $(self.$feed.forget_through(through);)*
+                }
+
+                fn erase_history_at(&mut self, ctx: &$crate::QueryContext, through: $crate::LogIndex) {
+                    $(if __support::has_begun(ctx.version(), &[$($feed_since)?]) {
+                        self.$feed.forget_through(through);
+                    })*
                 }
 
                 fn needs_revision() -> bool {
@@ -330,6 +365,11 @@ macro_rules! replicated_actor {
             $(impl $crate::messages::HandlesCommand<$command_type> for $state {
                 fn wrap_command(message: $command_type) -> __Command {
                     __Command::$command(message)
+                }
+
+                #[inline]
+                fn unwrap_command(command: __Command) -> Option<$command_type> {
+                    if let __Command::$command(message) = command { Some(message) } else { None }
                 }
 
                 fn unwrap_response(response: Self::Response) -> Option<<$command_type as __support::Message>::Result> {
@@ -382,6 +422,7 @@ pub mod support {
     use std::time::Duration;
 
     pub use actix::Message;
+    pub use serde;
 
     use crate::revision;
     use crate::state_machine::{ApplyContext, QueryContext};
@@ -398,6 +439,12 @@ pub mod support {
     /// Returns whether to run the handler of this timer, which the operator may have dropped.
     pub fn begin_timer<M>(ctx: &mut ApplyContext<'_>, field: &'static str, _: &M) -> bool {
         ctx.begin_timer(field, std::any::type_name::<M>())
+    }
+
+    /// `since` has the number of a field's `#[since]`, or nothing.
+    #[inline]
+    pub fn has_begun(version: u32, since: &[u32]) -> bool {
+        since.iter().all(|since| version >= *since)
     }
 
     pub fn record_worker_step(ctx: &mut ApplyContext<'_>) {

@@ -9,6 +9,7 @@ pub use crate::web::{admin_routes, host_routes};
 pub use crate::{
     ApplyContext, HostBuilder, LocalCluster, RaftAdmin, RaftClient, RaftHandle, RaftHost, ReadError, StateMachine,
     WriteError,
+    attributes::{handlers, replicated},
     client::{DeliveryOptions, FollowError},
     collections::{
         AskOutbox, Compacted, Delivery, Feed, FeedEvent, FeedPage, Outbox, OutboxFull, OutboxStep, Retry, Timers,

@@ -9,85 +9,65 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use actix::Message;
 use actix_web::web::{self, Json, Path};
 use actix_web::{HttpRequest, Result, error::ErrorBadRequest};
 use raft_actor::prelude::*;
 use raft_actor_server::Server;
-use serde::{Deserialize, Serialize};
 
 /// An auction ends when it has had no better bid for this long.
 const OPEN_FOR: Duration = Duration::from_secs(3600);
 
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[replicated]
+#[derive(Default)]
 struct Auctions {
     best: BTreeMap<String, u64>,
-    ends: Timers<Close>,
-    sold: Outbox<Bid>,
+    ends: Timers<auctions::Close>,
+    sold: Outbox<auctions::Bid>,
 }
 
-#[derive(Debug, Clone, Message, Serialize, Deserialize)]
-#[rtype(result = "bool")]
-struct Bid(String, u64);
-
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Message, Serialize, Deserialize)]
-#[rtype(result = "()")]
-struct Close(String);
-
-#[derive(Message, Serialize, Deserialize)]
-#[rtype(result = "Option<u64>")]
-struct Best(String);
-
-impl Update<Bid> for Auctions {
-    fn update(&mut self, Bid(item, amount): Bid, ctx: &mut ApplyContext<'_>) -> bool {
+// The data of this service has its messages as tuples. A new actor needs no such attributes.
+#[handlers]
+impl Auctions {
+    #[handler(tuple)]
+    fn bid(&mut self, item: String, amount: u64, ctx: &mut ApplyContext<'_>) -> bool {
         let is_best = self.best.get(&item).is_none_or(|best| amount > *best);
         if is_best {
             self.best.insert(item.clone(), amount);
-            self.ends.set(Close(item), OPEN_FOR, ctx);
+            self.ends.set(auctions::Close(item), OPEN_FOR, ctx);
         }
         is_best
     }
-}
 
-impl Update<Close> for Auctions {
-    fn update(&mut self, Close(item): Close, ctx: &mut ApplyContext<'_>) {
-        match self.sold.push(Bid(item.clone(), self.best[&item]), ctx) {
+    #[handler(tuple)]
+    fn close(&mut self, item: String, ctx: &mut ApplyContext<'_>) {
+        match self.sold.push(auctions::Bid(item.clone(), self.best[&item]), ctx) {
             Ok(_id) => drop(self.best.remove(&item)),
-            Err(_full) => self.ends.set(Close(item), Duration::from_secs(1), ctx),
+            Err(_full) => self.ends.set(auctions::Close(item), Duration::from_secs(1), ctx),
         }
     }
-}
 
-impl Answer<Best> for Auctions {
-    fn answer(&self, Best(item): Best, _: &QueryContext) -> Option<u64> {
+    #[handler(tuple)]
+    fn best(&self, item: String) -> Option<u64> {
         self.best.get(&item).copied()
     }
 }
 
-replicated_actor!(Auctions {
-    commands { bid: Bid }
-    queries { best: Best }
-    timers { ends }
-    outboxes { sold: Bid }
-});
-
 async fn bid(raft: RaftHandle<Auctions>, item: Path<String>, http: HttpRequest, body: String) -> Result<Json<bool>> {
     let amount = body.trim().parse().map_err(|_| ErrorBadRequest("the body has to be a whole number, such as 5"))?;
-    Ok(Json(raft.once(http.headers().get("Idempotency-Key")).call(Bid(item.into_inner(), amount)).await?))
+    Ok(Json(raft.once(http.headers().get("Idempotency-Key")).bid(item.into_inner(), amount).await?))
 }
 
 async fn best(raft: RaftHandle<Auctions>, item: Path<String>) -> Result<Option<Json<u64>>> {
-    Ok(raft.ask(Best(item.into_inner())).await?.map(Json))
+    Ok(raft.best(item.into_inner()).await?.map(Json))
 }
 
-async fn send_invoice(sale: Delivery<Bid>) -> Result<(), Retry> {
+async fn send_invoice(sale: Delivery<auctions::Bid>) -> Result<(), Retry> {
     tracing::info!("invoice {}: {:?}", sale.id, sale.message);
     Ok(())
 }
 
 fn main() -> std::process::ExitCode {
     Server::new("auction_service", |_| Ok(Auctions::default()))
-        .supervised()
         .routes(|app| app.route("/auctions/{item}/bids", web::post().to(bid)))
         .routes(|app| app.route("/auctions/{item}", web::get().to(best)))
         .multi_threaded_http()

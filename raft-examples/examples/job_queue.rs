@@ -2,30 +2,24 @@
 //!
 //! Run it with: cargo run -p raft-demos --bin job_queue
 
-use actix::Message;
 use raft_actor::prelude::*;
-use serde::{Deserialize, Serialize};
 
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[replicated]
+#[derive(Default)]
 struct Jobs {
-    mail: Outbox<SendMail>,
+    mail: Outbox<String>,
 }
 
-#[derive(Clone, Message, Serialize, Deserialize)]
-#[rtype(result = "Result<u64, OutboxFull>")]
-struct SendMail(String);
-
-impl Update<SendMail> for Jobs {
-    fn update(&mut self, job: SendMail, ctx: &mut ApplyContext<'_>) -> Result<u64, OutboxFull> {
-        self.mail.push(job, ctx)
+#[handlers]
+impl Jobs {
+    fn send_mail(&mut self, to: String, ctx: &mut ApplyContext<'_>) -> Result<u64, OutboxFull> {
+        self.mail.push(to, ctx)
     }
 }
 
-replicated_actor!(Jobs { commands { send_mail: SendMail } outboxes { mail: SendMail } });
-
 /// The worker. Unlike a handler of the state, it may wait, read clocks and use the network.
-async fn send_mail(node: u64, job: Delivery<SendMail>) -> Result<(), Retry> {
-    let SendMail(to) = job.message;
+async fn send_mail(node: u64, job: Delivery<String>) -> Result<(), Retry> {
+    let to = job.message;
     if to == "nobody" {
         return Err(Retry);
     }
@@ -44,15 +38,15 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         actix::spawn(cluster.node(node).deliver_to(DeliveryOptions::default(), move |job| send_mail(node, job)));
     }
     for to in ["nobody", "ann", "bob", "cleo"] {
-        cluster.node(1).call(SendMail(to.into())).await??;
+        cluster.node(1).send_mail(to.into()).await??;
     }
     // The first job never succeeds, and holds up no other.
     let raft = cluster.node(2);
-    let outbox = raft.ask_until(AskOutbox::<SendMail>::default(), |now| now.pending == 1 && now.failing == 1).await?;
+    let outbox = raft.ask_until(AskOutbox::<String>::default(), |now| now.pending == 1 && now.failing == 1).await?;
     if let Some(id) = outbox.oldest_failing
-        && let Some(job) = raft.call(OutboxStep::<SendMail>::drop_message(id)).await?
+        && let Some(job) = raft.call(OutboxStep::<String>::drop_message(id)).await?
     {
-        println!("job {id} for {} is dropped after {} attempts", job.message.0, job.attempt);
+        println!("job {id} for {} is dropped after {} attempts", job.message, job.attempt);
     }
     println!("the other {} jobs are done", outbox.pushed - 1);
     Ok(())

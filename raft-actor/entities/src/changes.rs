@@ -31,8 +31,12 @@ use crate::{Entities, EntityError, Scan};
 /// How long a task of a shard waits for its next start.
 const RESTART_PAUSE: Duration = Duration::from_secs(1);
 
-/// An event that handlers can [publish](crate::EntityContext::publish). Only [`entities!`](crate::entities) implements this trait.
-#[diagnostic::on_unimplemented(message = "`{Self}` is not a change", note = "list it under `changes` in `entities!`")]
+/// An event that handlers can [publish](crate::EntityContext::publish). Only [`#[sharded]`](crate::sharded) and
+/// [`entities!`](crate::entities) implement this trait.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is not a change",
+    note = "list it with `#[change]` in your `#[sharded]` struct"
+)]
 pub trait ChangeEvent: Serialize + DeserializeOwned + Send + 'static {
     /// All entity types of the application.
     type Types: EntityTypes;

@@ -13,8 +13,7 @@ use crate::shard_reader::check_size;
 use crate::types::{Entity, Key, KeyHash};
 use crate::{ChangeEvent, JobId, JobMessage};
 
-const OUTSIDE: &str =
-    "this handler belongs to an entity. In a unit test, pass ApplyContext::for_test(..).for_entity(key)";
+const OUTSIDE: &str = "only an entity can call this method of its context. In a unit test, pass ApplyContext::for_test(..).for_entity(key)";
 
 /// The entity whose handler runs, and what the handler has asked for. The shard carries that out afterwards.
 #[derive(Default)]
@@ -23,7 +22,7 @@ pub(crate) struct HandlerScope {
     pub(crate) types: Option<TypeId>,
     pub(crate) key: Key,
     /// `send` only borrows the context, so that its arguments can borrow the key.
-    sent: Mutex<Vec<(KeyHash, Bytes)>>,
+    pub(crate) sent: Mutex<Vec<(KeyHash, Bytes)>>,
     /// The kind, the number and the message of each job.
     pub(crate) started: Vec<(&'static str, u64, Bytes)>,
     pub(crate) published: Vec<(&'static str, Bytes)>,
@@ -46,7 +45,7 @@ impl HandlerScope {
         self.deletes || !self.sent().is_empty() || !self.started.is_empty() || !self.published.is_empty()
     }
 
-    fn borrowed_from<'a>(ctx: &'a ApplyContext<'_>) -> &'a Self {
+    pub(crate) fn borrowed_from<'a>(ctx: &'a ApplyContext<'_>) -> &'a Self {
         ctx.extension().and_then(|scope| scope.downcast_ref()).expect(OUTSIDE)
     }
 
@@ -55,7 +54,7 @@ impl HandlerScope {
     }
 }
 
-/// A message that the state machine `S` lists under its `commands`.
+/// A message that the state machine `S` handles as a command.
 pub trait CommandOf<S: StateMachine> {
     #[doc(hidden)]
     fn into_command(self) -> S::Command;
@@ -86,30 +85,30 @@ pub trait EntityContext: sealed::Sealed {
     /// again later.
     ///
     /// # Panics
-    /// If serde cannot write the message and read it back, or if `E` is listed in another `entities!`.
+    /// If serde cannot write the message and read it back, or if `E` belongs to another list of entity types.
     fn send<E: Entity>(&self, key: impl AsRef<str>, message: impl CommandOf<E>);
 
-    /// Starts a job, which a [worker](crate::Entities::work) runs at least once, after all earlier jobs of this entity. If the entity lists
-    /// [`Done<M>`](crate::Done) under its `commands`, it gets the result exactly once, unless it is deleted before.
+    /// Starts a job, which a [worker](crate::Entities::work) runs at least once, after all earlier jobs of this entity. If the entity handles
+    /// [`Done<M>`](crate::Done), it gets the result exactly once, unless it is deleted before.
     ///
     /// If the shard has 65 536 jobs of this type, or 256 MiB of them, the handler is undone as for a full queue, and its caller gets
     /// [`TooManyJobs`](crate::EntityError::TooManyJobs).
     ///
     /// # Panics
-    /// If serde cannot write the message and read it back, or if `M` is listed in another `entities!`.
+    /// If serde cannot write the message and read it back, or if `M` belongs to another list of entity types.
     fn start<M: JobMessage>(&mut self, message: M) -> JobId;
 
     /// Adds an event to the [changes](crate::ShardRef::changes) of this entity's shard. It stays there when the entity is deleted.
     ///
     /// # Panics
-    /// If serde cannot write the event and read it back, or if `C` is listed in another `entities!`.
+    /// If serde cannot write the event and read it back, or if `C` belongs to another list of entity types.
     fn publish<C: ChangeEvent>(&mut self, event: C);
 
     /// Deletes this entity with its timers when the handler returns. What it has sent still arrives, and workers still get the messages
     /// of its outboxes. Followers get its last events, and then `Compacted`. The next message to its key begins a new entity.
     fn delete(&mut self);
 
-    /// Returns the context for a unit test of an entity with this key. What the handler sends goes nowhere.
+    /// Returns the context for a unit test of an entity with this key. It [shows](crate::HandlerEffects) what handlers have done.
     #[must_use]
     fn for_entity(self, key: &str) -> Self;
 }

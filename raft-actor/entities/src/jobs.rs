@@ -33,8 +33,11 @@ const RESULT_PAUSE: Duration = Duration::from_millis(200);
 const RESULT_PAUSES_MAX: u32 = 8;
 
 /// A message that handlers can [start](crate::EntityContext::start) as a job. Its `Result` is what the worker returns. Only
-/// [`entities!`](crate::entities) implements this trait.
-#[diagnostic::on_unimplemented(message = "`{Self}` is not a job", note = "list it under `jobs` in `entities!`")]
+/// [`#[sharded]`](crate::sharded) and [`entities!`](crate::entities) implement this trait.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is not a job",
+    note = "list it with `#[job]` in your `#[sharded]` struct"
+)]
 pub trait JobMessage:
     Message<Result: Serialize + DeserializeOwned + Send> + Serialize + DeserializeOwned + Send + 'static
 {

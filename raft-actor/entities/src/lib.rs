@@ -2,49 +2,47 @@
 //! spread over the hosts by themselves. A message from one entity to another is applied exactly once, and in order.
 //!
 //! ```
-//! use actix::Message;
 //! use raft_actor_entities::prelude::*;
-//! use serde::{Deserialize, Serialize};
 //!
-//! #[derive(Clone, Default, Serialize, Deserialize)]
+//! #[replicated]
+//! #[derive(Default)]
 //! struct Page {
 //!     visits: u64,
 //! }
 //!
-//! #[derive(Message, Serialize, Deserialize)]
-//! #[rtype(result = "u64")]
-//! struct Visit;
-//!
-//! impl Update<Visit> for Page {
-//!     fn update(&mut self, _: Visit, ctx: &mut ApplyContext<'_>) -> u64 {
+//! #[handlers]
+//! impl Page {
+//!     fn visit(&mut self, ctx: &mut ApplyContext<'_>) -> u64 {
 //!         if ctx.key() != "total" {
-//!             ctx.send::<Page>("total", Visit);
+//!             ctx.send::<Page>("total", page::Visit);
 //!         }
 //!         self.visits += 1;
 //!         self.visits
 //!     }
 //! }
 //!
-//! replicated_actor!(Page { commands { visit: Visit } });
-//! entities!(Site { page: Page });
+//! #[sharded]
+//! struct Site {
+//!     page: Page,
+//! }
 //!
 //! #[actix::main]
 //! async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //!     let cluster = LocalEntityCluster::<Site>::start(3, EntityOptions::new(8)).await?;
-//!     assert_eq!(cluster.node(1).entity::<Page>("/about").call(Visit).await?, 1);
-//!     assert_eq!(cluster.node(2).entity::<Page>("/about").call(Visit).await?, 2);
+//!     assert_eq!(cluster.node(1).page("/about").visit().await?, 1);
+//!     assert_eq!(cluster.node(2).page("/about").visit().await?, 2);
 //!     Ok(())
 //! }
 //! ```
 //!
 //! | to | see |
 //! |---|---|
-//! | make entities of replicated actors | [`entities!`], and [`EntityContext`] for their handlers |
+//! | make entities of replicated actors | [`#[sharded]`](sharded), and [`EntityContext`] for their handlers |
 //! | call or [scan](Scan) them, on a host or from a remote client | [`Entities`] |
 //! | reach the outside | [`Entities::work`] for jobs, [`ShardRef::changes`] for events, and [`EntityRef::once`] for retries |
 //! | run a host | the crate `raft-actor-server`, or [`EntityHost`] |
 //! | see the whole cluster, add and remove hosts, back up and restore, set messages aside | [`EntityAdmin`] |
-//! | test them | [`LocalEntityCluster`], and the module `sim` of the feature `sim` |
+//! | test them | [`HandlerEffects`], [`LocalEntityCluster`], and the module `sim` of the feature `sim` |
 //!
 //! [ENTITIES](raft_actor::manual::guide::entities) has the guarantees, and
 //! [SHARDING](raft_actor::manual::internals::sharding) the design.
@@ -62,6 +60,7 @@ mod changes;
 mod client;
 mod context;
 mod directory;
+mod effects;
 mod error;
 mod health;
 mod host;
@@ -89,6 +88,7 @@ pub use backup::{BackupCheck, BackupSummary, SalvageReport};
 pub use changes::{ChangeEvent, Changes, ShardRef};
 pub use client::{Entities, EntityRef};
 pub use context::{CommandOf, EntityContext, EntityQueryContext};
+pub use effects::HandlerEffects;
 pub use error::{AdminError, EntityError};
 pub use health::readiness::NotReady;
 pub use health::view::{ClusterView, DirectorySummary, HostProblem, HostView, ShardProblem, ShardView};
@@ -105,28 +105,55 @@ pub use shard::report::{MessageGroup, MessageReport, MessageState};
 pub use shard::salvage::MessagesInDoubt;
 pub use shard::set_aside::MessageFilter;
 pub use types::{Entity, EntityTypes, shard_of};
+#[cfg(feature = "actix-web")]
+pub use web::call_with_json;
+
+/// Lists the entity types of an application, and their jobs and events. The struct then stands for all of them, as in
+/// [`Entities<Shop>`](Entities). The trait `ShopMethods` gives that a method for each entity type, as in `shop.cart("ada")`.
+///
+/// | field | lists |
+/// |---|---|
+/// | `cart: Cart` | a [replicated actor](raft_actor::attributes), each of which begins as its `Default` |
+/// | `charge: fn(cents: u64) -> bool` | a job with its result. Handlers [start](EntityContext::start) it as `shop::Charge { cents }` |
+/// | `#[job] charge: Charge` | a job that is an actix message of your own |
+/// | `#[change] status: NewStatus` | an event that they [publish](EntityContext::publish) |
+///
+/// Logs, snapshots and backups store the names of the fields, so never remove one. To rename one, pin its old name, as in
+/// `#[entity(name = "cart")] basket: Cart` or `#[job(name = "charge")]`. You may rename the types, reorder the fields, and add some.
+///
+/// All types share their shards, so the program is supervised if one of them is.
+///
+pub use raft_actor_macros::sharded;
 
 /// Everything that entities and their callers need, with the prelude of `raft-actor`.
 pub mod prelude {
     #[doc(no_inline)]
-    pub use raft_actor::prelude::*;
+    pub use ::raft_actor::prelude::*;
 
     #[doc(no_inline)]
     pub use crate::{
-        Entities, EntityContext, EntityError, EntityOptions, EntityQueryContext as _, LocalEntityCluster, entities,
+        Entities, EntityContext, EntityError, EntityOptions, EntityQueryContext as _, HandlerEffects as _,
+        LocalEntityCluster, entities, sharded,
     };
+
+    // The expansion of the attributes names this crate, on which the program need not depend.
+    #[doc(hidden)]
+    pub use ::raft_actor;
 }
 
 /// What the expansion of [`entities!`] uses.
 #[doc(hidden)]
 pub mod support {
     pub use raft_actor::StateMachine;
+    pub use raft_actor::attributes::IsEntity;
 
     pub use bytes::Bytes;
+    pub use serde;
 
     pub use crate::jobs::result_probe;
     pub use crate::shard::keys::Keys;
     pub use crate::shard::protocol::Refusal;
     pub use crate::shard::table::{AnyEntity, AnyTable, Table};
     pub use crate::shard::turn::Turn;
+    pub use crate::types::{CanBeEntity, CanBeJob};
 }

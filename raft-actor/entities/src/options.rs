@@ -19,6 +19,8 @@ pub struct EntityOptions {
     pub(crate) queue_bytes_max: u64,
     pub(crate) awaits_restore: bool,
     pub(crate) is_supervised: bool,
+    /// A simulation should fail at a panic, so it ignores that an entity type is supervised by default.
+    pub(crate) is_simulated: bool,
     pub(crate) awaited_hosts: Hosts,
     pub(crate) takes_spares: bool,
     /// A larger message travels in pieces. Simulations lower it.
@@ -44,6 +46,7 @@ impl EntityOptions {
             queue_bytes_max: 4 << 20,
             awaits_restore: false,
             is_supervised: false,
+            is_simulated: false,
             awaited_hosts: Hosts::new(),
             takes_spares: false,
             busy_batches: 32,

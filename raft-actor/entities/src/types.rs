@@ -42,8 +42,11 @@ impl EntityId {
     }
 }
 
-/// A replicated actor of which there is one for each key. Only [`entities!`](crate::entities) implements this trait.
-#[diagnostic::on_unimplemented(message = "`{Self}` is not an entity type", note = "list it in `entities!`")]
+/// A replicated actor of which there is one for each key. Only [`#[sharded]`](crate::sharded) and [`entities!`](crate::entities) implement this trait.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is not an entity type",
+    note = "list it in your `#[sharded]` struct"
+)]
 pub trait Entity: StateMachine + Clone + Default + Serialize + DeserializeOwned + Sync {
     /// All entity types of the application.
     type Types: EntityTypes;
@@ -54,9 +57,11 @@ pub trait Entity: StateMachine + Clone + Default + Serialize + DeserializeOwned 
     fn wrap(command: Self::Command) -> <Self::Types as EntityTypes>::Command;
     #[doc(hidden)]
     fn unwrap(response: <Self::Types as EntityTypes>::Response) -> Option<Self::Response>;
+    #[doc(hidden)]
+    fn unwrap_sent(command: <Self::Types as EntityTypes>::Command) -> Option<Self::Command>;
 }
 
-/// All entity types of an application. Only [`entities!`](crate::entities) implements this trait.
+/// All entity types of an application. Only [`#[sharded]`](crate::sharded) and [`entities!`](crate::entities) implement this trait.
 pub trait EntityTypes: Clone + Default + Serialize + DeserializeOwned + Send + Sync + 'static {
     #[doc(hidden)]
     type Command: Serialize + DeserializeOwned + Send + 'static;
@@ -77,7 +82,34 @@ pub trait EntityTypes: Clone + Default + Serialize + DeserializeOwned + Send + S
     fn table_mut(&mut self, name: &str) -> Option<&mut dyn AnyTable>;
 }
 
-/// Declares the entity types of an application: `entities!(Chat { room: Room, user: User })`.
+/// The check of a field in a `#[sharded]` struct.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot be an entity type",
+    note = "write `#[replicated]` and `#[derive(Default)]` on its struct, and `#[handlers]` on its `impl`",
+    note = "if it is a job or an event, write `#[job]` or `#[change]` on this field"
+)]
+pub trait CanBeEntity {
+    /// Generated code depends on this.
+    const OK: usize = 0;
+}
+
+#[diagnostic::do_not_recommend]
+impl<E: StateMachine + Default> CanBeEntity for E {}
+
+/// The check of a field with `#[job]`.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot be a job",
+    note = "write `#[derive(Message, Serialize, Deserialize)]` on it, and `#[derive(Serialize, Deserialize)]` on its result"
+)]
+pub trait CanBeJob {
+    /// Generated code depends on this.
+    const OK: usize = 0;
+}
+
+#[diagnostic::do_not_recommend]
+impl<M: actix::Message<Result: Serialize + DeserializeOwned> + Serialize + DeserializeOwned> CanBeJob for M {}
+
+/// Declares the entity types of an application: `entities!(Chat { room: Room, user: User })`. [`#[sharded]`](crate::sharded) expands to it.
 ///
 /// It defines the type `Chat`, which stands for all of them, as in [`Entities<Chat>`](crate::Entities). Write `pub Chat` if the entity
 /// types are public. Each is a state machine in memory, usually a [`replicated_actor!`](raft_actor::replicated_actor), and begins as
@@ -118,7 +150,7 @@ macro_rules! entities {
         $($crate::entities!(@job $types $name $job $entities);)*
     };
     (
-        $visibility:vis $types:ident { $($name:ident: $entity:ty),+ $(,)? }
+        $(#[$doc:meta])* $visibility:vis $types:ident { $($name:ident: $entity:ty),+ $(,)? }
         $(jobs { $($job_name:ident: $job:ty),* $(,)? })?
         $(changes { $($change_name:ident: $change:ty),* $(,)? })?
     ) => {
@@ -136,9 +168,10 @@ macro_rules! entities {
             enum __Changes { $($($change_name,)*)? }
         };
 
+        $(#[$doc])*
         /// The entity types of this application.
-        #[derive(Clone, Default, ::serde::Serialize, ::serde::Deserialize)]
-        #[serde(default, deny_unknown_fields)]
+        #[derive(Clone, Default, $crate::support::serde::Serialize, $crate::support::serde::Deserialize)]
+        #[serde(crate = "::raft_actor_entities::support::serde", default, deny_unknown_fields)]
         $visibility struct $types {
             // A build that lacks a type can load a snapshot without such entities, and refuses any other.
             $(#[serde(skip_serializing_if = "::raft_actor_entities::support::Table::is_empty")]
@@ -151,11 +184,13 @@ macro_rules! entities {
             use ::core::option::Option::{self, None, Some};
             use $crate::support as __support;
 
-            #[derive(::serde::Serialize, ::serde::Deserialize)]
+            #[derive(__support::serde::Serialize, __support::serde::Deserialize)]
+            #[serde(crate = "__support::serde")]
             pub enum __EntityCommand {
                 $($name(<$entity as __support::StateMachine>::Command),)+
             }
-            #[derive(::serde::Serialize, ::serde::Deserialize)]
+            #[derive(__support::serde::Serialize, __support::serde::Deserialize)]
+            #[serde(crate = "__support::serde")]
             pub enum __EntityResponse {
                 $($name(<$entity as __support::StateMachine>::Response),)+
             }
@@ -199,12 +234,22 @@ macro_rules! entities {
                 }
             }
 
+            $(impl __support::IsEntity for $entity {})+
+
             $(impl $crate::Entity for $entity {
                 type Types = $types;
                 const NAME: &'static str = ::core::stringify!($name);
 
                 fn wrap(command: <Self as __support::StateMachine>::Command) -> __EntityCommand {
                     __EntityCommand::$name(command)
+                }
+
+                #[inline]
+                fn unwrap_sent(command: __EntityCommand) -> Option<<Self as __support::StateMachine>::Command> {
+                    match command {
+                        __EntityCommand::$name(command) => Some(command),
+                        _ => None,
+                    }
                 }
 
                 fn unwrap(response: __EntityResponse) -> Option<<Self as __support::StateMachine>::Response> {

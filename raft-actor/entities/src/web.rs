@@ -1,14 +1,18 @@
-//! The integration into actix-web: an extractor for [`Entities`], and errors as HTTP responses.
+//! The integration into actix-web: extractors, a route for a handler, and errors as HTTP responses.
 
 use std::future::{Ready, ready};
 
+use actix::Message;
 use actix_web::dev::Payload;
 use actix_web::error::ErrorInternalServerError;
 use actix_web::http::StatusCode;
+use actix_web::web::{Json, Path};
 use actix_web::{FromRequest, HttpRequest, HttpResponse, ResponseError};
+use raft_actor::RaftClient;
+use raft_actor::messages::HandlesCommand;
 use serde::Serialize;
 
-use crate::{Entities, EntityError, EntityTypes};
+use crate::{Entities, Entity, EntityError, EntityRef, EntityTypes};
 
 /// Extracts the entities from the application's data: `App::new().app_data(host.entities().clone())`.
 impl<T: EntityTypes> FromRequest for Entities<T> {
@@ -19,6 +23,38 @@ impl<T: EntityTypes> FromRequest for Entities<T> {
         let missing = || ErrorInternalServerError("the server is not configured: its App has no Entities in app_data");
         ready(request.app_data().cloned().ok_or_else(missing))
     }
+}
+
+/// Extracts the entity whose key is the only variable part of the route, as in `/carts/{user}`.
+impl<E: Entity> FromRequest for EntityRef<E> {
+    type Error = actix_web::Error;
+    type Future = Ready<Result<Self, Self::Error>>;
+
+    fn from_request(request: &HttpRequest, _: &mut Payload) -> Self::Future {
+        ready(key_in_path(request).and_then(|key| Ok(Entities::<E::Types>::extract(request).into_inner()?.entity(key))))
+    }
+}
+
+fn key_in_path(request: &HttpRequest) -> actix_web::Result<String> {
+    if request.match_info().segment_count() != 1 {
+        return Err(ErrorInternalServerError(
+            "the server is not configured: the route of an EntityRef needs exactly one {key}",
+        ));
+    }
+    Ok(Path::<String>::extract(request).into_inner()?.into_inner())
+}
+
+/// A route for a command: `app.route("/carts/{user}", web::post().to(call_with_json::<Cart, cart::Add>))`. The path has the entity's key, the
+/// body has the parameters, and the response has the result. A request with an `Idempotency-Key` is applied [once](EntityRef::once).
+///
+/// # Errors
+/// Those of the call. A handler that returns `Err` has not failed, so its response has the status 200.
+pub async fn call_with_json<E: Entity + HandlesCommand<M>, M: Message>(
+    entity: EntityRef<E>,
+    request: HttpRequest,
+    Json(message): Json<M>,
+) -> Result<Json<M::Result>, EntityError> {
+    entity.once(request.headers().get("Idempotency-Key")).call(message).await.map(Json)
 }
 
 #[derive(Serialize)]

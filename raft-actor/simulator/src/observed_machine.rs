@@ -231,8 +231,8 @@ impl<S: StateMachine> StateMachine for ObservedMachine<S> {
         if let ObservedQuery::Waiting(query) = query { self.machine.topic(query) } else { None }
     }
 
-    fn erase_history(&mut self, through: raft_actor::LogIndex) {
-        self.machine.erase_history(through);
+    fn erase_history_at(&mut self, ctx: &QueryContext, through: raft_actor::LogIndex) {
+        self.machine.erase_history_at(ctx, through);
     }
 
     fn changed_topics(&mut self) -> Option<&mut raft_actor::state_machine::ChangedTopics> {

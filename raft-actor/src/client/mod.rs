@@ -293,11 +293,12 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
     /// ```
     /// use raft_actor::prelude::*;
     ///
-    /// #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
+    /// #[replicated]
     /// struct Shop {
     ///     mail: Outbox<String>,
     /// }
-    /// replicated_actor!(Shop { outboxes { mail: String } });
+    /// # #[handlers]
+    /// # impl Shop {}
     ///
     /// fn send_mail(raft: &RaftHandle<Shop>) {
     ///     tokio::spawn(raft.deliver_to(DeliveryOptions::default(), |mail: Delivery<String>| async move {

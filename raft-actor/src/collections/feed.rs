@@ -149,6 +149,11 @@ impl<E: Clone + Serialize> Feed<E> {
         Self { events_max, bytes_max, events, bytes: SizeInBuild(0), compacted: LogIndex::ZERO, aging: None, reserve }
     }
 
+    /// Returns the events that the feed still has, oldest first.
+    pub fn iter(&self) -> impl Iterator<Item = &E> {
+        self.events.iter_after(|_| false).map(|(.., event)| event)
+    }
+
     /// Returns the maximum number of events, and of their bytes.
     pub fn limits(&self) -> (u64, u64) {
         (self.events_max, self.bytes_max)
@@ -169,7 +174,7 @@ impl<E: Clone + Serialize> Feed<E> {
     /// Lets each event stay for at least half of this log time, and at most for all of it, so that deleted data leaves
     /// the feed. Events that exist count as new. By default, and with `None`, events stay at any age.
     ///
-    /// List the field under `feeds` in [`replicated_actor!`](crate::replicated_actor). Another state machine lets its
+    /// A [replicated actor](crate::attributes) needs nothing more. Another state machine lets its
     /// [alarm](crate::StateMachine::alarm) call [`forget_due`](Self::forget_due) at [`next_deadline`](Self::next_deadline).
     pub fn set_age_max(&mut self, age_max: Option<Duration>, ctx: &ApplyContext<'_>) {
         if age_max != self.age_max() {

@@ -197,6 +197,11 @@ impl<M: Clone> Outbox<M> {
         });
     }
 
+    /// Returns the pending messages, oldest first.
+    pub fn iter(&self) -> impl Iterator<Item = &M> {
+        self.messages.iter().map(|(_, PendingMessage(message, ..))| &**message)
+    }
+
     /// Returns the [failing](OutboxStatus::failing) messages by ascending id, each with the number of its latest attempt.
     /// A query of the application can list them with it.
     pub fn failing(&self) -> impl Iterator<Item = Delivery<&M>> {

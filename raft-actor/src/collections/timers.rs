@@ -19,7 +19,7 @@ const OVERDUE: Duration = Duration::from_secs(5);
 
 /// Timers in [log time](ApplyContext::time), at most one for each key.
 ///
-/// In a [`replicated_actor!`](crate::replicated_actor), the key is the message that the state gets when the timer is due.
+/// In a [replicated actor](crate::attributes), the key is the message that the state gets when the timer is due.
 /// Another state machine returns [`next_deadline`](Self::next_deadline) from its [alarm](crate::StateMachine::alarm),
 /// and calls [`pop_due`](Self::pop_due) for the alarm's command.
 ///
@@ -115,6 +115,11 @@ impl<K: Ord + Clone> Timers<K> {
     /// Returns how many timers are due at this log time, up to 1 024; see [`alarms_due`](crate::StateMachine::alarms_due).
     pub fn count_due(&self, time: Duration) -> usize {
         self.queue.iter().take(COUNTED_MAX).take_while(|(due, _)| due.deadline_ms <= millis(time)).count()
+    }
+
+    /// Returns the keys with their deadlines, in the order in which they fire.
+    pub fn iter(&self) -> impl Iterator<Item = (&K, Duration)> {
+        self.in_order().map(|(key, deadline_ms)| (key, Duration::from_millis(deadline_ms)))
     }
 
     /// Returns the number of timers.

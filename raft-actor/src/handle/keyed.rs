@@ -9,7 +9,8 @@ use bytes::Bytes;
 use futures_core::future::BoxFuture;
 use raft_actor_core::Time;
 
-use super::{RaftHandle, WriteError};
+use super::{RaftHandle, ReadError, WriteError};
+use crate::callers::observation::{LastSeenAnswer, ObservedAnswer};
 use crate::client::RaftClient;
 use crate::client::engine::{Attempts, KEYED_TIMEOUT_MAX, Repetition, Route, UPGRADE_DELAYS_MS};
 use crate::clock::Clock;
@@ -114,6 +115,38 @@ impl<S: StateMachine> KeyedHandle<S> {
             Ok(_) => Ok(framed.into_boxed_slice().into()),
             Err(error) => Err(WriteError::BadRequest { reason: Some(error.to_string().into()) }),
         }
+    }
+}
+
+impl<S: StateMachine> Clone for KeyedHandle<S> {
+    fn clone(&self) -> Self {
+        Self { raft: self.raft.clone(), key: self.key.clone() }
+    }
+}
+
+/// This gives it the methods of an actor, as in `once(key).deposit(5)`. The key serves one command, and queries ignore it.
+impl<S: StateMachine> RaftClient<S> for KeyedHandle<S> {
+    type WriteError = WriteError;
+    type ReadError = ReadError;
+
+    fn write(&self, command: S::Command) -> BoxFuture<'static, Result<S::Response, WriteError>> {
+        Self::apply_once(self.clone(), command)
+    }
+
+    fn read(&self, query: S::Query) -> BoxFuture<'static, Result<S::Answer, ReadError>> {
+        RaftClient::read(&self.raft, query)
+    }
+
+    fn observe(
+        &self,
+        query: Bytes,
+        seen: Option<LastSeenAnswer>,
+    ) -> BoxFuture<'static, Result<ObservedAnswer, ReadError>> {
+        self.raft.observe(query, seen)
+    }
+
+    fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
+        self.raft.sleep(duration)
     }
 }
 

@@ -14,8 +14,8 @@ use crate::log_storage::machine_space::MachineSpace;
 use crate::revision;
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::{
-    Digest, InitialState, LoadedMachineProgress, MachineActorSetup, OnDisk, Replay, Sessions, SnapshotError,
-    StateMachine, StateMachineActor, check_stored, freeze, load, save,
+    Declaration, Digest, InitialState, LoadedMachineProgress, MachineActorSetup, OnDisk, Replay, Sessions,
+    SnapshotError, StateMachine, StateMachineActor, check_stored, freeze, load, save,
 };
 
 /// A state machine of any type, whose group does not run yet.
@@ -61,6 +61,7 @@ pub(super) struct MachineTraits {
     pub(super) is_strict: bool,
     pub(super) is_in_memory: bool,
     pub(super) can_fork: bool,
+    pub(super) declaration: Declaration,
 }
 
 /// The [`RequestQueue`] of any state machine.
@@ -119,6 +120,7 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
             has_digest: own.is_some() || (is_in_memory && S::loader_of_new_state().is_some()),
             is_strict: own.is_some_and(|digest| digest.makes_strict()),
             is_in_memory,
+            declaration: S::declaration(),
             can_fork: is_in_memory && self.0.fork().is_some(),
         }
     }

@@ -86,6 +86,8 @@ pub(super) struct MemberConfig {
     /// Before the number of new entries triggers a snapshot, they must be this many times as large as the last
     /// snapshot.
     pub(super) snapshot_expansion: u32,
+    /// The expansion of a strict program, if no option says when to take snapshots.
+    expansion_if_strict: Option<u32>,
     pub(super) staggers_snapshots_from_bytes: u64,
     pub(super) spreads_leaders: bool,
     pub(super) check_state_every: Option<Duration>,
@@ -163,13 +165,8 @@ impl MemberOptions {
     fn with_defaults(&self, mut settings: Settings, quiesce_after: Duration, log_cache_bytes: u64) -> MemberConfig {
         let quiesce_after = self.quiesce_after.unwrap_or(quiesce_after);
         settings.rest_after_ms = u64::try_from(quiesce_after.as_millis()).unwrap_or(u64::MAX);
-        let mut expansion = 0;
-        if self.is_strict
-            && self.snapshot_entries.is_none()
-            && (settings.snapshot_entries, settings.snapshot_bytes) == (0, 0)
-        {
-            (settings.snapshot_entries, expansion, settings.snapshot_bytes) = STRICT_SNAPSHOTS;
-        }
+        let lacks_snapshots =
+            self.snapshot_entries.is_none() && (settings.snapshot_entries, settings.snapshot_bytes) == (0, 0);
         let election_timeout_ms_min = settings.election_timeout_ms_min;
         let lease_reads = |drift_percent_max| LeaseReadSettings { election_timeout_ms_min, drift_percent_max };
         MemberConfig {
@@ -178,7 +175,8 @@ impl MemberOptions {
             settings,
             lease_reads: self.lease_drift_percent_max.flatten().map(lease_reads),
             log_cache_bytes: self.log_cache_bytes.unwrap_or(log_cache_bytes),
-            snapshot_expansion: self.snapshot_expansion.unwrap_or(expansion),
+            snapshot_expansion: self.snapshot_expansion.unwrap_or(0),
+            expansion_if_strict: lacks_snapshots.then_some(self.snapshot_expansion.unwrap_or(STRICT_SNAPSHOTS.1)),
             staggers_snapshots_from_bytes: self.staggers_snapshots_from_bytes.unwrap_or(STAGGERED_BYTES_MIN),
             spreads_leaders: self.spreads_leaders.unwrap_or(false),
             check_state_every: self.check_state_every,
@@ -208,6 +206,17 @@ impl MemberOptions {
 }
 
 impl MemberConfig {
+    /// Adds what the type of the state machine asks for, and the snapshots of a strict program.
+    pub(super) fn adapt_to(&mut self, declared: &crate::state_machine::Declaration) -> Result<(), StartError> {
+        self.is_supervised |= declared.is_supervised;
+        self.is_strict |= declared.is_supervised;
+        if let Some(expansion) = self.expansion_if_strict.filter(|_| self.is_strict) {
+            (self.settings.snapshot_entries, _, self.settings.snapshot_bytes) = STRICT_SNAPSHOTS;
+            self.snapshot_expansion = expansion;
+        }
+        declared.mistake.clone().map_or(Ok(()), |what| Err(StartError::Settings { what }))
+    }
+
     /// Returns whether this is an extension's own group, whose versions the others follow.
     pub(super) fn is_directory(&self) -> bool {
         self.version_holders.is_some() && !self.follows_versions

@@ -39,13 +39,14 @@ impl RaftHost {
         &self,
         group: GroupId,
         mut machine: AnyMachine,
-        config: MemberConfig,
+        mut config: MemberConfig,
         mut claim: GroupClaim,
         lifetime: GroupLifetime,
     ) -> Result<StartedGroup, GroupError> {
         let home = &self.shared.home;
         let may_block = !home.is_memory() || machine.on_disk().is_some();
         let traits = machine.describe();
+        config.adapt_to(&traits.declaration)?;
         let snapshots = {
             let home = home.clone();
             self.run_blocking(may_block, move || home.snapshots(group)).await?.map_err(StartError::from)?

@@ -302,6 +302,17 @@ pub trait StateMachine: Snapshot + Send + 'static {
         let _ = through;
     }
 
+    /// Like [`erase_history`](Self::erase_history), which it calls by default, for a state that needs the version of commands.
+    fn erase_history_at(&mut self, ctx: &QueryContext, through: LogIndex) {
+        let _ = ctx;
+        self.erase_history(through);
+    }
+
+    /// Returns what the [attributes](crate::attributes) of an actor say about its start. A wrapper passes it on.
+    fn declaration() -> Declaration {
+        Declaration::default()
+    }
+
     /// Called if the response to a command of a session cannot be encoded in `bytes_max`. A response with the results of several
     /// callers can replace the faulty ones, so that the others arrive.
     fn repair_response(response: &mut Self::Response, bytes_max: usize) {
@@ -377,6 +388,16 @@ pub trait StateMachine: Snapshot + Send + 'static {
     fn durable_through(&self) -> Option<LogIndex> {
         None
     }
+}
+
+/// See [`StateMachine::declaration`].
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct Declaration {
+    /// Whether the program is [supervised](crate::HostBuilder::supervised), even if its builder does not say so.
+    pub is_supervised: bool,
+    /// Why this type must not start, and how to correct it.
+    pub mistake: Option<String>,
 }
 
 /// Decodes a command, or returns why that is not possible.

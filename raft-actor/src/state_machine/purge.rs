@@ -30,7 +30,8 @@ pub(super) fn index_in_entry(framed: &[u8]) -> Option<LogIndex> {
 
 impl<S: StateMachine> MachineRunner<S> {
     pub(super) fn apply_purge(&mut self, through: LogIndex) -> Result<(), MachineError> {
-        self.machine.erase_history(through);
+        let ctx = self.query_context();
+        self.machine.erase_history_at(&ctx, through);
         self.is_unchecked = true;
         self.waiters.wake_topics(None);
         if through > LogIndex::ZERO {

@@ -199,7 +199,7 @@ impl<S: StateMachine> MachineRunner<S> {
         self.history = self.sessions.lock().history;
     }
 
-    fn query_context(&self) -> QueryContext {
+    pub(super) fn query_context(&self) -> QueryContext {
         let mut ctx = QueryContext::new(self.applied(), Duration::from_millis(self.time_ms), self.version.commands);
         ctx.history = self.history;
         ctx.with_revision(self.version.revision)

@@ -9,7 +9,8 @@ use tempfile::TempDir;
 
 use crate::examples::seats_are_reserved_once;
 
-const PACKAGES: [&str; 5] = ["raft-actor-core", "raft-actor-spec", "raft-actor", "raft-simulator", "raft-transport"];
+const PACKAGES: [&str; 6] =
+    ["raft-actor-core", "raft-actor-macros", "raft-actor-spec", "raft-actor", "raft-simulator", "raft-transport"];
 
 /// Runs `command`, and checks that it succeeds.
 fn run_checked(command: &mut Command) {

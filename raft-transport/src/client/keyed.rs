@@ -10,6 +10,7 @@ use futures_util::future::BoxFuture;
 use raft_actor::client::engine::{KEYED_TIMEOUT_MAX, Repetition, UPGRADE_DELAYS_MS};
 use raft_actor::envelope::ForwardKind;
 use raft_actor::messages::HandlesCommand;
+use raft_actor::remote::{LastSeenAnswer, ObservedAnswer};
 use raft_actor::{RaftClient, StateMachine, WriteError, remote};
 use tokio::sync::oneshot;
 
@@ -57,6 +58,38 @@ impl<S: StateMachine> KeyedClient<S> {
     {
         let response = self.apply_once(S::wrap_command(message));
         Box::pin(async { S::unwrap_response(response.await?).ok_or(BAD_ANSWER) })
+    }
+}
+
+impl<S: StateMachine> Clone for KeyedClient<S> {
+    fn clone(&self) -> Self {
+        Self { client: self.client.clone(), key: self.key.clone() }
+    }
+}
+
+/// This gives it the methods of an actor, as in `once(key).deposit(5)`. The key serves one command, and queries ignore it.
+impl<S: StateMachine> RaftClient<S> for KeyedClient<S> {
+    type WriteError = RemoteError;
+    type ReadError = RemoteError;
+
+    fn write(&self, command: S::Command) -> BoxFuture<'static, Result<S::Response, RemoteError>> {
+        Self::apply_once(self.clone(), command)
+    }
+
+    fn read(&self, query: S::Query) -> BoxFuture<'static, Result<S::Answer, RemoteError>> {
+        RaftClient::read(&self.client, query)
+    }
+
+    fn observe(
+        &self,
+        query: Bytes,
+        seen: Option<LastSeenAnswer>,
+    ) -> BoxFuture<'static, Result<ObservedAnswer, RemoteError>> {
+        self.client.observe(query, seen)
+    }
+
+    fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
+        self.client.sleep(duration)
     }
 }
 

@@ -13,12 +13,13 @@ mod source;
 use source::{find_forbidden_words, manifest_keys, read, sources};
 
 /// The directories with Rust code of this project.
-const CRATES: [&str; 14] = [
+const CRATES: [&str; 15] = [
     "raft-actor/src",
     "raft-actor/core/src",
     "raft-actor/ctl/src",
     "raft-actor/entities/src",
     "raft-actor/explorer/src",
+    "raft-actor/macros/src",
     "raft-actor/simulator/src",
     "raft-actor/spec/src",
     "raft-actor/server/src",
@@ -96,7 +97,7 @@ fn framework_does_not_depend_on_its_transports() {
 
 /// The modules of the framework, from the bottom to the top.
 const MODULE_ORDER: &str = "revision manual group tasks executable latency metrics clock registry busy_poll encoding member_recipient events envelope observer \
-    transport log_storage machine_errors history callers state_machine messages collections client recovery backup \
+    transport log_storage machine_errors history callers state_machine messages collections attributes client recovery backup \
     handle replication node host remote local_cluster test_counter web prelude";
 
 /// A module uses only those before it, so there is no cycle. Only the last two may use the crate's re-exports.

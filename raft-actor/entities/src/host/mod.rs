@@ -33,6 +33,7 @@ use crate::health::{own, readiness};
 use crate::messages::KnownNames;
 use crate::routing::exchange::Exchange;
 use crate::routing::{QUEUED_MAX, Router, calls, links};
+use crate::shard::table::AnyTable;
 use crate::shard::typed::Shard;
 use crate::{Entities, EntityAdmin, EntityOptions, EntityTypes};
 use any_shard::{StartShard, salvage_shard, start_shard};
@@ -73,14 +74,14 @@ impl<T: EntityTypes> EntityHost<T> {
     /// The errors of [`HostBuilder::start`], also for invalid options and for a shard that cannot be opened. If a shard's files
     /// are damaged, the host starts, and rebuilds it.
     pub async fn start(builder: HostBuilder, options: EntityOptions) -> Result<Self, StartError> {
-        let versions = T::default().tables().map(|table| (table.version(), table.name())).collect();
+        let tables = Shard::<T>::erase(T::default());
         let (calls, queue) = mpsc::channel(QUEUED_MAX);
         let dispatch: Dispatch = Box::new(|router| Box::pin(calls::dispatch(router, queue)));
         let admin = start(
             builder,
             EntityOptions { jobs: T::JOBS, ..options },
             TypedParts {
-                versions,
+                tables,
                 start_shard: start_shard::<T>,
                 salvage_shard: salvage_shard::<T>,
                 check_message: Shard::<T>::check_message,
@@ -113,8 +114,8 @@ type Dispatch = Box<dyn FnOnce(&Router) -> LocalBoxFuture<'_, ()> + Send>;
 
 /// All that a host needs of its entity types.
 struct TypedParts {
-    /// The version and the name of each type.
-    versions: Vec<(u32, &'static str)>,
+    /// An empty table of each type.
+    tables: Vec<Box<dyn AnyTable>>,
     start_shard: StartShard,
     salvage_shard: SalvageShard,
     check_message: fn(&[u8]) -> Result<(), String>,
@@ -127,9 +128,16 @@ fn start(
     parts: TypedParts,
 ) -> BoxFuture<'static, Result<EntityAdmin, StartError>> {
     Box::pin(async move {
-        options.check().and_then(|()| check_versions(&parts.versions)).map_err(|what| StartError::Settings { what })?;
-        let version = parts.versions.iter().map(|(version, _)| *version).max().unwrap_or(0);
-        let builder = if options.is_supervised { builder.supervised() } else { builder };
+        let versions: Vec<_> = parts.tables.iter().map(|table| (table.version(), table.name())).collect();
+        let declared: Vec<_> = parts.tables.iter().map(|table| table.declaration()).collect();
+        let mistake = declared.iter().find_map(|declared| declared.mistake.clone());
+        mistake
+            .map_or_else(|| options.check(), Err)
+            .and_then(|()| check_versions(&versions))
+            .map_err(|what| StartError::Settings { what })?;
+        let version = versions.iter().map(|(version, _)| *version).max().unwrap_or(0);
+        let is_declared = !options.is_simulated && declared.iter().any(|declared| declared.is_supervised);
+        let builder = if options.is_supervised || is_declared { builder.supervised() } else { builder };
         let (builder, _opening) = raft_actor::host::HostExtension::with_directory(builder);
         let (host, directory) =
             builder.start_host_with(DirectoryMachine { directory: Directory::default(), version }).await?;
@@ -157,7 +165,7 @@ async fn start_tasks(
         host.clone(),
         Arc::clone(&router),
         KnownNames {
-            types: parts.versions.iter().map(|(_, name)| *name).collect(),
+            types: parts.tables.iter().map(|table| table.name()).collect(),
             check_message: parts.check_message,
         },
     );

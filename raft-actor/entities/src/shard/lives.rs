@@ -123,6 +123,7 @@ impl Lives {
     /// are empty tables, because only a table can change a shared entity.
     pub(super) fn erase_history(
         &mut self,
+        ctx: &raft_actor::QueryContext,
         through: LogIndex,
         tables: &Tables,
         mut scratch: Tables,
@@ -137,7 +138,7 @@ impl Lives {
             };
             let table = &mut scratch[number];
             let position = table.push(deletion.key.clone(), SharedEntity::clone(entity));
-            table.get_mut(position).erase_through(through);
+            table.get_mut(position).erase_through(ctx, through);
             *entity = table.share(position);
             table.swap_remove(position);
         }

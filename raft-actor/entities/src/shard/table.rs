@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor::collections::CollectionsWithin;
-use raft_actor::state_machine::{Backlog, decode_command};
+use raft_actor::state_machine::{Backlog, Declaration, decode_command};
 use raft_actor::{LogIndex, QueryContext, Snapshot, StateMachine, remote};
 use serde::ser::SerializeSeq;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -35,7 +35,7 @@ pub trait AnyEntity: Any + Send + Sync {
     /// Moves the outboxes with pending messages to another entity of this type, and returns whether there was one.
     fn leave_outboxes_to(&mut self, heir: &mut dyn Any) -> bool;
     /// Erases the history through this index.
-    fn erase_through(&mut self, through: LogIndex);
+    fn erase_through(&mut self, ctx: &QueryContext, through: LogIndex);
     /// Returns a hash that changes with the state.
     fn state_hash(&self) -> Option<u64>;
     /// Returns what others may still read.
@@ -76,8 +76,8 @@ impl<E: Entity> AnyEntity for E {
         self.pass_on_outboxes(heir.downcast_mut().expect(SAME_TYPE))
     }
 
-    fn erase_through(&mut self, through: LogIndex) {
-        self.erase_history(through);
+    fn erase_through(&mut self, ctx: &QueryContext, through: LogIndex) {
+        self.erase_history_at(ctx, through);
     }
 
     fn state_hash(&self) -> Option<u64> {
@@ -130,6 +130,8 @@ pub trait AnyTable: Any + Send + Sync {
     fn name(&self) -> &'static str;
     /// Returns the latest version of commands that the type knows.
     fn version(&self) -> u32;
+    /// Returns what the attributes of the type say.
+    fn declaration(&self) -> Declaration;
     /// Returns whether the type has a digest of all its fields, which makes the program strict. A shard always compares all fields.
     fn has_digest(&self) -> bool;
     /// Returns the keys with their positions.
@@ -169,6 +171,10 @@ impl<E: Entity> AnyTable for Table<E> {
 
     fn version(&self) -> u32 {
         E::default().version()
+    }
+
+    fn declaration(&self) -> Declaration {
+        E::declaration()
     }
 
     fn has_digest(&self) -> bool {

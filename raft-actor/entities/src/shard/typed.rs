@@ -126,7 +126,7 @@ impl<T: EntityTypes> Shard<T> {
         decode_command::<(Key, T::Command)>(message).map(drop)
     }
 
-    fn erase(entities: T) -> Tables {
+    pub(crate) fn erase(entities: T) -> Tables {
         entities.tables().map(|table| table.boxed_clone()).collect()
     }
 
@@ -201,8 +201,8 @@ impl<T: EntityTypes> StateMachine for Shard<T> {
         self.0.report_backlog(ctx, backlog);
     }
 
-    fn erase_history(&mut self, through: raft_actor::LogIndex) {
-        self.0.erase_history(through);
+    fn erase_history_at(&mut self, ctx: &QueryContext, through: raft_actor::LogIndex) {
+        self.0.erase_history(ctx, through);
     }
 
     fn alarms_due(&self, time: Duration) -> usize {

@@ -145,7 +145,8 @@ impl Hosts {
             }
             let (hosts, workload, options) = (Rc::clone(&hosts), Arc::clone(&workload), options.clone());
             Box::pin(async move {
-                let host = EntityHost::<T>::start(builder, options).await?;
+                let host =
+                    EntityHost::<T>::start(builder, crate::EntityOptions { is_simulated: true, ..options }).await?;
                 let caller =
                     Rc::new(SimCaller { entities: host.entities().clone(), admin: host.admin().clone(), hosts });
                 for _ in 0..clients {

@@ -1,0 +1,141 @@
+//! Each mistake gives one error, at the user's line, that says what to write.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+/// A correct program. A case adds a line at one of the comments, or replaces a text.
+const PROGRAM: &str = "
+use raft_actor_entities::prelude::*;
+struct Socket;
+#[replicated] #[derive(Default)] struct Cart {
+    count: u8,
+    // FIELD
+}
+#[handlers] impl Cart {
+    fn add(&mut self, count: u8) -> u8 { self.count += count; self.count }
+    // METHOD
+}
+// ITEM
+async fn caller(raft: RaftHandle<Cart>) -> u8 { raft.add(1).await.unwrap() + raft.call(cart::Add { count: 1 }).await.unwrap() }
+";
+
+/// Returns the errors of the compiler, and the line of each.
+fn errors_of(program: &str) -> Vec<(usize, String)> {
+    // Cargo has just built the library, so the newest one is of today's sources.
+    let libraries = std::env::current_exe().expect("a test is a file").with_file_name("");
+    let files = fs::read_dir(&libraries).expect("it is there").flatten().map(|file| file.path());
+    let is_library = |name: &str| name.contains("libraft_actor_entities-") && name.ends_with(".rlib");
+    let library = files
+        .filter(|file| is_library(&file.to_string_lossy()))
+        .max_by_key(|file| file.metadata().and_then(|it| it.modified()).ok())
+        .expect("the test needs it");
+    let place = tempfile::tempdir().expect("a temporary directory");
+    fs::write(place.path().join("case.rs"), program).expect("there is space");
+    let output = Command::new(Path::new(env!("CARGO")).with_file_name("rustc"))
+        .current_dir(&place)
+        .args(["case.rs", "--edition=2024", "--crate-type=lib", "--emit=metadata", "-Awarnings"])
+        .arg(format!("--extern=raft_actor_entities={}", library.display()))
+        .arg(format!("-Ldependency={}", libraries.display()))
+        .output()
+        .expect("rustc is beside cargo");
+    let text = format!("\n{}", String::from_utf8_lossy(&output.stderr));
+    let line = |error: &str| error.split_once("--> case.rs:")?.1.split(':').next()?.parse().ok();
+    let errors = text.split("\nerror").skip(1).filter(|error| !error.starts_with(": aborting"));
+    errors.map(|error| (line(error).unwrap_or(0), error.to_owned())).collect()
+}
+
+/// Each case has the code for this place, and a part of its advice.
+fn check(program: &str, place: &str, cases: &[(&str, &str)]) {
+    let line = 1 + program.lines().position(|line| line.contains(place)).expect("the program has the place");
+    let mut wrong = String::new();
+    for (code, advice) in cases {
+        let errors = errors_of(&program.replace(place, code));
+        if !matches!(&errors[..], [(at, error)] if *at == line && error.contains(advice)) {
+            wrong += &format!("\n=== {code}\n");
+            wrong.extend(errors.iter().map(|(_, error)| format!("error{error}")));
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong}");
+}
+
+#[test]
+fn program_needs_no_further_dependency() {
+    assert_eq!(errors_of(&PROGRAM.replace("// ITEM", "#[sharded] struct Shop { cart: Cart, pay: fn(cents: u8) }")), []);
+}
+
+#[test]
+fn mistake_in_a_handler() {
+    const DERIVE: &str = "write `#[derive(Serialize, Deserialize)]`";
+    let cases = [
+        ("async fn pay(&mut self) -> u8 { async { 1 }.await }", "Remove `async`"),
+        ("fn join(&mut self, socket: Socket) {}", DERIVE),
+        ("#[handler(tuple)] fn join(&mut self, socket: Socket, more: Vec<Socket>) -> Socket { socket }", DERIVE),
+        ("fn socket(&self) -> Option<Socket> { None }", DERIVE),
+        ("fn name(&self, ctx: &QueryContext) -> String { ctx.key() }", "list `Cart` in a `#[sharded]` struct"),
+        ("fn put(&mut self, text: &str) -> usize { text.len() }", "`String` for `&str`"),
+        ("fn name(&self) -> &str { \"\" }", "`String` for `&str`"),
+        ("fn put<T: ToString>(&mut self, text: T) {}", "cannot be generic"),
+        ("fn put(&mut self, text: impl Into<String>) {}", "cannot be generic"),
+        ("fn end(self) {}", "write `&mut self`"),
+        ("fn put(&mut self, ctx: &mut Self::Context) {}", "Write `&mut ApplyContext<'_>`"),
+        ("fn get(&self, ctx: &mut ApplyContext<'_>) {}", "Write `&QueryContext`"),
+        ("fn shutdown(&mut self) {}", "Give this handler another name"),
+        ("fn version(&self) -> u32 { 1 }", "#[replicated(version = N)]"),
+        ("fn put(&mut self, (a, b): (u8, u8)) {}", "Give it one"),
+        ("fn put(&mut self, #[serde(default)] note: u8) {}", "#[serde(default, rename = \"note\")]"),
+        ("fn put(&mut self, step: OutboxStep<u8>) {}", "Write `#[handler(message)]`"),
+        ("#[handler(message)] fn put(&mut self, count: u8) {}", "write `#[derive(Message)]`"),
+        ("#[handler(message)] fn put(&mut self, step: OutboxStep<u8>) -> u8 { 1 }", "`Option<Delivery<u8>>`"),
+        ("#[handler(message)] fn put(&mut self) {}", "as the only parameter"),
+        ("#[handler(name = \"add\")] fn put(&mut self) {}", "Choose another name"),
+        ("#[handler(rename = \"a\")] fn put(&mut self) {}", "write `name = "),
+        ("#[cfg(test)] fn put(&mut self) {}", "Remove the `cfg`"),
+    ];
+    check(PROGRAM, "// METHOD", &cases);
+}
+
+#[test]
+fn key_in_a_plain_actor_with_either_prelude() {
+    let case = (
+        "fn end(&mut self, ctx: &mut ApplyContext<'_>) { println!(\"{}\", ctx.key()); ctx.delete() }",
+        "only an entity",
+    );
+    for prelude in ["prelude::*", "prelude::raft_actor::{self, prelude::*}"] {
+        check(&PROGRAM.replace("prelude::*", prelude), "// METHOD", &[case]);
+    }
+}
+
+#[test]
+fn mistake_in_a_state() {
+    let program = PROGRAM.replace("// ITEM", "type News = Feed<u8>; #[derive(Clone)] struct Mail;");
+    let cases = [
+        ("sockets: Vec<Socket>", "write `#[derive(Serialize, Deserialize)]`"),
+        ("mail: Outbox<Mail>", "write `#[derive(Serialize, Deserialize)]`"),
+        ("news: News", "an alias hides this collection"),
+        ("ends: Timers<String>", "write a method with `&mut self`"),
+        ("#[since(1)] news: Feed<u8>", "#[replicated(version = ..)]"),
+        ("#[since(1)] sum: u8", "test `ctx.version()`"),
+        ("#[serde(skip)] ends: Timers<cart::Add>", "Remove its `cfg` or `skip`"),
+        ("mail: Outbox<u8>, more: Outbox<u8>", "a type of its own"),
+    ];
+    check(&program, "// FIELD", &cases);
+}
+
+#[test]
+fn mistake_in_an_item() {
+    let cases = [
+        ("#[replicated(verison = 1)] struct Till;", "write `version = N`"),
+        ("#[handlers] impl Socket { fn get(&self) {} }", "Socket_needs_the_attribute_replicated"),
+        ("#[replicated] struct Till<T>(T); #[handlers] impl<T> Till<T> {}", "cannot be generic"),
+        ("#[replicated] struct Till(Feed<u8>);", "with named fields"),
+        (
+            "#[replicated] struct Till; #[handlers] impl Till {} #[sharded] struct Shop { till: Till }",
+            "#[derive(Default)]",
+        ),
+        ("#[sharded] struct Shop { cart: Cart, #[job] pay: Socket }", "#[derive(Message, Serialize, Deserialize)]"),
+        ("#[sharded] struct Shop { cart: Cart, pay: fn(to: Socket) }", "#[derive(Serialize, Deserialize)]"),
+        ("#[sharded] struct Shop { scan: Cart }", "Give this field another name"),
+    ];
+    check(PROGRAM, "// ITEM", &cases);
+}

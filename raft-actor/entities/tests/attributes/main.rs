@@ -1,0 +1,12 @@
+//! Actors and entities that are written with `#[replicated]`, `#[handlers]` and `#[sharded]`.
+#![allow(clippy::disallowed_methods, reason = "these hosts run in real time")]
+
+mod compile_errors;
+mod hidden_collections;
+mod rewritten;
+mod shop;
+mod stored_forms;
+
+const PATIENCE: std::time::Duration = std::time::Duration::from_secs(120);
+
+type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;

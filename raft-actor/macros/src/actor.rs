@@ -1,0 +1,137 @@
+//! Joins a state and its handlers: makes the module of messages, the methods of clients, and the call of `replicated_actor!`.
+
+use std::collections::BTreeSet;
+
+use proc_macro2::TokenStream;
+use quote::{format_ident, quote, quote_spanned};
+use syn::ext::IdentExt;
+use syn::parse::ParseStream;
+use syn::{ImplItemFn, Type};
+
+use crate::checks::Checks;
+use crate::handler::{Handler, Methods, is_job_result};
+use crate::message::{Message, declare_module};
+use crate::state::{Collection, State};
+use crate::syntax::{Mistakes, at, in_own_scope, text_of};
+
+/// Takes the options of `#[replicated]` in parentheses, the struct, and its `impl`.
+pub(crate) fn expand(input: ParseStream<'_>) -> syn::Result<TokenStream> {
+    let options;
+    syn::parenthesized!(options in input);
+    // Both attributes have reported their own mistakes.
+    let state = State::read(options.parse()?, input.parse()?, &mut Mistakes::default());
+    let name = &state.item.ident;
+    let Methods { mut handlers, of_state_machine } = Methods::read(&mut input.parse()?, name, &mut Mistakes::default());
+    let mistakes = separate_stored_names(&state, &mut handlers);
+    let messages: Vec<_> = handlers.iter().map(|handler| Message::of(name, &state.module, handler)).collect();
+    let mut checks = Checks::new(name, Some(quote!(#name::__FIELDS_CHECKED)));
+    let (types, impls): (Vec<_>, TokenStream) = messages.iter().map(|message| message.implement(&mut checks)).unzip();
+    for timers in state.collections.iter().filter(|collection| collection.kind == "Timers") {
+        checks.require(&timers.item, quote!(__support::IsTimerOf<#name>));
+    }
+    let lists = lists(&state, &handlers, &types, &checks);
+    let methods = state_machine_methods(&state, &of_state_machine, &checks);
+    let (module, (client_trait, client_impl)) =
+        (declare_module(name, &state.item.vis, &state.module, &messages), client_methods(&state, &messages, &types));
+    let checked = checks.checked(name);
+    let machine = quote_spanned!(at(name)=> raft_actor::replicated_actor!(#name { @checked(#checked) #lists methods { #methods } }););
+    let scope = in_own_scope(quote! {
+        #checks #impls #client_impl #machine
+    });
+    Ok(quote!(#mistakes #module #client_trait #scope))
+}
+
+/// Reports each handler whose stored name is taken, and gives it another one.
+fn separate_stored_names(state: &State, handlers: &mut [Handler]) -> Mistakes {
+    let outboxes = state.collections.iter().filter(|collection| collection.kind == "Outbox");
+    let mut taken: BTreeSet<_> =
+        outboxes.flat_map(|outbox| [true, false].map(|is_command| (is_command, outbox.field.unraw()))).collect();
+    let mut mistakes = Mistakes::default();
+    for Handler { stored_name, is_command, method, .. } in handlers {
+        if !taken.insert((*is_command, stored_name.unraw())) {
+            mistakes.add(
+                &*stored_name,
+                format!("an outbox or another handler is stored as `{stored_name}`. Choose another name with `#[handler(name = \"..\")]`"),
+            );
+            *stored_name = format_ident!("__{}", method);
+        }
+    }
+    mistakes
+}
+
+/// Returns the lists of `replicated_actor!`.
+fn lists(state: &State, handlers: &[Handler], types: &[Type], checks: &Checks) -> TokenStream {
+    let [commands, queries] = [true, false].map(|is_command| {
+        let listed = handlers.iter().zip(types).filter(move |(handler, _)| handler.is_command == is_command);
+        listed.map(|(Handler { stored_name, .. }, ty)| quote!(#stored_name: #ty))
+    });
+    let of_kind = |kind| state.collections.iter().filter(move |collection| collection.kind == kind);
+    let [timers, feeds] = ["Timers", "Feed"].map(|kind| {
+        of_kind(kind).map(|Collection { field, since, .. }| {
+            let since = since.iter();
+            quote!(#(#[since(#since)])* #field)
+        })
+    });
+    let outboxes = of_kind("Outbox").map(|Collection { field, item, .. }| {
+        let item = checks.checked(item);
+        quote!(#field: #item)
+    });
+    let freeing = handlers.iter().filter(|handler| handler.frees_space).map(|handler| &handler.stored_name);
+    quote! {
+        commands { #(#commands),* }
+        queries { #(#queries),* }
+        timers { #(#timers),* }
+        outboxes { #(#outboxes),* }
+        feeds { #(#feeds),* }
+        frees_space { #(#freeing),* }
+    }
+}
+
+fn state_machine_methods(state: &State, own: &[ImplItemFn], checks: &Checks) -> TokenStream {
+    let (version, is_supervised) = (state.version.iter(), state.is_supervised);
+    let searches = state.searched.iter().map(|field| {
+        let (name, ty) = (field.ident.as_ref().map_or_else(|| text_of(&field.ty), text_of), checks.checked(&field.ty));
+        let search = if state.is_deserialized(field) { quote!(collection_within) } else { quote!(collection_named_by) };
+        quote!((#name, raft_actor::attributes::support::#search::<#ty>()))
+    });
+    quote! {
+        #(fn version(&self) -> u32 { #version })*
+
+        fn declaration() -> raft_actor::state_machine::Declaration {
+            raft_actor::attributes::support::declare(::core::any::type_name::<Self>(), #is_supervised, &[#(#searches),*])
+        }
+
+        #(#own)*
+    }
+}
+
+/// Returns the trait with a method for each handler, and its impl for all clients.
+fn client_methods(State { item, .. }: &State, messages: &[Message<'_>], types: &[Type]) -> (TokenStream, TokenStream) {
+    let (state, visibility) = (&item.ident, &item.vis);
+    let (name, client) = (format_ident!("{}Methods", state, span = at(state)), quote!(raft_actor::RaftClient<#state>));
+    let is_for_callers = |(message, _): &(&Message<'_>, _)| {
+        !message.handler.has_taken_name() && !message.existing().is_some_and(|parameter| is_job_result(&parameter.ty))
+    };
+    let method = |(message, ty): (&Message<'_>, &Type)| {
+        let Handler { method, docs, is_command, parameters, result, .. } = message.handler;
+        let (send, error) =
+            if *is_command { (quote!(call), quote!(WriteError)) } else { (quote!(ask), quote!(ReadError)) };
+        let (names, types) = (parameters.iter().map(|it| &it.name), parameters.iter().map(|it| &it.ty));
+        let signature = quote! {
+            fn #method(&self, #(#names: #types),*) -> raft_actor::attributes::Reply<#result, <Self as #client>::#error>
+        };
+        let literal = message.literal();
+        (quote!(#(#docs)* #signature;), quote!(#signature { <Self as #client>::#send::<#ty>(self, #literal) }))
+    };
+    let (declared, implemented): (TokenStream, TokenStream) =
+        messages.iter().zip(types).filter(is_for_callers).map(method).unzip();
+    let doc = format!("The handlers of `{state}`, as methods of each of its clients.");
+    (
+        quote! {
+            #[doc = #doc]
+            #[allow(dead_code, missing_docs, unreachable_pub, clippy::all)]
+            #visibility trait #name: #client { #declared }
+        },
+        quote!(impl<__Client: #client> #name for __Client { #implemented }),
+    )
+}

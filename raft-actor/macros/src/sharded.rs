@@ -1,0 +1,108 @@
+//! `#[sharded]`: turns the list of an application's entity types into `entities!`, and a method for each type.
+
+use proc_macro2::{Span, TokenStream};
+use quote::{format_ident, quote};
+use syn::{Field, ItemStruct, Type};
+
+use crate::checks::Checks;
+use crate::handler::Handler;
+use crate::message::{Message, declare_module, module_name};
+use crate::syntax::{Mistakes, at, in_own_scope, is_one_of, stored_name, take_attributes};
+
+/// The methods that `Entities` has anyway.
+const TAKEN: &str =
+    "at_leaders clone entity into mirror mirror_in_parts scan shards wait_for_version with_timeout work";
+
+pub(crate) fn expand(options: TokenStream, tokens: TokenStream) -> syn::Result<TokenStream> {
+    let usage = || {
+        syn::Error::new(
+            Span::call_site(),
+            "write `#[sharded] struct Shop { cart: Cart }`, with a field for each entity type",
+        )
+    };
+    let ItemStruct { attrs, vis, ident: types, fields, generics, .. } = syn::parse2(tokens).map_err(|_| usage())?;
+    let (mut mistakes, mut checks) = (Mistakes::default(), Checks::new(&types, None));
+    let [mut entities, mut jobs, mut changes, mut declared, mut implemented] = [(); 5].map(|()| TokenStream::new());
+    let (module, mut new_jobs, mut impls) = (module_name(&types), Vec::new(), TokenStream::new());
+    // An entity may contain the result of a job, so the checks of that must not wait for those of the entity.
+    let mut fields = Vec::from_iter(fields);
+    fields.sort_by_key(|field| !matches!(field.ty, Type::BareFn(_)));
+    for Field { mut attrs, ident, ty, .. } in fields {
+        let method = ident.ok_or_else(usage)?;
+        let docs = take_attributes(&mut attrs, "doc");
+        let (mut name, mut kind) = (method.clone(), "entity".to_owned());
+        for attribute in attrs {
+            match attribute.path().get_ident().filter(|kind| is_one_of(kind, "entity job change")) {
+                Some(named) => {
+                    kind = named.to_string();
+                    name = mistakes.note(pinned_name(&attribute)).flatten().unwrap_or(name);
+                }
+                None => mistakes.add(attribute, "write `#[job]`, `#[change]` or `#[entity(name = \"..\")]`"),
+            }
+        }
+        if let Type::BareFn(job) = &ty {
+            let job = Handler::of_job(&method, job, &types, &mut mistakes);
+            let message = Message::of(&types, &module, &job);
+            let path = message.path();
+            impls.extend(message.implement_new(&mut checks));
+            jobs.extend(quote!(#name: #path,));
+            new_jobs.push(job);
+        } else if kind == "entity" {
+            let ty = checks.require(&ty, quote!(::raft_actor_entities::support::CanBeEntity));
+            entities.extend(quote!(#name: #ty,));
+            if is_one_of(&method, TAKEN) {
+                mistakes.add(
+                    &method,
+                    format!(
+                        "`Entities` has a method `{method}` of its own. Give this field another name. \
+                    If it was stored as `{method}` before, add `#[entity(name = \"{method}\")]`"
+                    ),
+                );
+            }
+            let signature = quote!(fn #method(&self, key: impl ::core::convert::AsRef<str>) -> ::raft_actor_entities::EntityRef<#ty>);
+            declared.extend(quote!(#(#docs)* #signature;));
+            implemented.extend(quote!(#signature { self.entity::<#ty>(key) }));
+        } else if kind == "job" {
+            let ty = checks.require(&ty, quote!(::raft_actor_entities::support::CanBeJob));
+            jobs.extend(quote!(#name: #ty,));
+        } else {
+            let ty = checks.require_stored(&ty);
+            changes.extend(quote!(#name: #ty,));
+        }
+    }
+    if entities.is_empty() || !options.is_empty() || !generics.params.is_empty() {
+        return Err(usage());
+    }
+    let (docs, others): (Vec<_>, Vec<_>) = attrs.into_iter().partition(|attribute| attribute.path().is_ident("doc"));
+    others.iter().for_each(|other| mistakes.add(other, "this struct only lists types. Remove this attribute"));
+    let name = format_ident!("{}Methods", types, span = at(&types));
+    let doc = format!("Returns the addresses of the entities of `{types}`, by their keys.");
+    let messages: Vec<_> = new_jobs.iter().map(|job| Message::of(&types, &module, job)).collect();
+    let (module, impls) =
+        ((!messages.is_empty()).then(|| declare_module(&types, &vis, &module, &messages)), in_own_scope(impls));
+    // The compiler takes an impl for a checked type as public, and would not let it name a private struct.
+    let hidden = (!matches!(vis, syn::Visibility::Public(_))).then(|| quote!(#[doc(hidden)] #[allow(unreachable_pub)]));
+    Ok(quote! {
+        #mistakes #checks #module #impls
+        ::raft_actor_entities::entities!(#(#docs)* #hidden pub #types { #entities } jobs { #jobs } changes { #changes });
+
+        #[doc = #doc]
+        #[allow(dead_code, missing_docs, unreachable_pub)]
+        #vis trait #name { #declared }
+
+        impl #name for ::raft_actor_entities::Entities<#types> { #implemented }
+    })
+}
+
+fn pinned_name(attribute: &syn::Attribute) -> syn::Result<Option<syn::Ident>> {
+    let mut name = None;
+    if !matches!(attribute.meta, syn::Meta::Path(_)) {
+        attribute.parse_nested_meta(|option| {
+            if !option.path.is_ident("name") {
+                return Err(option.error("write `name = \"..\"`"));
+            }
+            stored_name(&option).map(|pinned| name = Some(pinned))
+        })?;
+    }
+    Ok(name)
+}

@@ -1,0 +1,234 @@
+//! `#[replicated]`: finds the collections of a state, and implements the traits that its snapshots need.
+
+use proc_macro2::{Span, TokenStream};
+use quote::{format_ident, quote, quote_spanned};
+use syn::parse::Parser;
+use syn::{Data, DeriveInput, Expr, Field, Ident, LitBool, Type};
+
+use crate::checks::{Checks, has_own_encoding};
+use crate::message::module_name;
+use crate::syntax::{
+    Mistakes, at, has_option, head_of, in_own_scope, is_one_of, is_plain, mentions, take_attributes, text_of,
+    tokens_in, without_self,
+};
+
+const COLLECTIONS: &str = "Timers Outbox Feed";
+const IMPLEMENTED: &str = "Clone Serialize Deserialize";
+
+/// The state of an actor, as its struct declares it.
+pub(crate) struct State {
+    /// The item without the attributes of this package.
+    pub(crate) item: DeriveInput,
+    /// The module of the messages.
+    pub(crate) module: Ident,
+    pub(crate) version: Option<Expr>,
+    pub(crate) is_supervised: bool,
+    handwritten: Vec<Ident>,
+    pub(crate) collections: Vec<Collection>,
+    /// The fields whose types may hide a collection.
+    pub(crate) searched: Vec<Field>,
+}
+
+pub(crate) struct Collection {
+    pub(crate) field: Ident,
+    /// One of [`COLLECTIONS`].
+    pub(crate) kind: Ident,
+    pub(crate) item: Type,
+    pub(crate) since: Option<Expr>,
+}
+
+/// Returns the macro that holds the struct. If it is missing, the compiler's error has only this name to give advice.
+pub(crate) fn macro_name(state: &Ident) -> Ident {
+    format_ident!("{}_needs_the_attribute_replicated_in_this_module", state, span = at(state))
+}
+
+pub(crate) fn expand(options: TokenStream, tokens: TokenStream) -> syn::Result<TokenStream> {
+    let item: DeriveInput = syn::parse2(tokens.clone()).map_err(|_| {
+        syn::Error::new(Span::call_site(), "write `#[replicated]` on the struct, and `#[handlers]` on its `impl`")
+    })?;
+    if !item.generics.params.is_empty() {
+        return Err(syn::Error::new_spanned(item.generics, "a replicated actor cannot be generic. Name its types"));
+    }
+    let (mut mistakes, mut checks) = (Mistakes::default(), Checks::new(&item.ident, None));
+    let mut state = State::read(options.clone(), item, &mut mistakes);
+    let (derives, impls) = state.implement_traits(&mut checks);
+    let (assertions, outcome) = (state.assertions(), checks.outcome());
+    let (item, name, holder) = (&state.item, &state.item.ident, macro_name(&state.item.ident));
+    let scope = in_own_scope(quote! {
+        #checks #impls #assertions
+        impl #name {
+            const __FIELDS_CHECKED: usize = #outcome;
+        }
+    });
+    Ok(quote! {
+        #mistakes #derives #item #scope
+
+        #[allow(unused_macros)]
+        macro_rules! #holder {
+            ($($methods:tt)*) => { raft_actor::attributes::support::expand_actor! { (#options) #tokens $($methods)* } };
+        }
+        #[allow(unused_imports, clippy::single_component_path_imports)]
+        use #holder;
+    })
+}
+
+fn fields_mut(data: &mut Data) -> Vec<&mut Field> {
+    match data {
+        Data::Struct(data) => data.fields.iter_mut().collect(),
+        Data::Enum(data) => data.variants.iter_mut().flat_map(|variant| &mut variant.fields).collect(),
+        Data::Union(_) => Vec::new(),
+    }
+}
+
+impl State {
+    pub(crate) fn read(options: TokenStream, item: DeriveInput, mistakes: &mut Mistakes) -> Self {
+        let mut data = item.data.clone();
+        let mut state = Self {
+            module: module_name(&item.ident),
+            item,
+            version: None,
+            is_supervised: true,
+            handwritten: Vec::new(),
+            collections: Vec::new(),
+            searched: Vec::new(),
+        };
+        mistakes.note(syn::meta::parser(|option| state.read_option(&option)).parse2(options));
+        for field in fields_mut(&mut data) {
+            field.ty = without_self(&field.ty, &state.item.ident);
+            state.read_field(field, mistakes);
+        }
+        state.item.data = data;
+        state
+    }
+
+    fn read_option(&mut self, option: &syn::meta::ParseNestedMeta<'_>) -> syn::Result<()> {
+        match option.path.require_ident()?.to_string().as_str() {
+            "version" => self.version = Some(option.value()?.parse()?),
+            "module" => self.module = option.value()?.parse()?,
+            "supervised" => self.is_supervised = option.value()?.parse::<LitBool>()?.value,
+            "handwritten" => option.parse_nested_meta(|inner| {
+                let name = inner.path.get_ident().filter(|name| is_one_of(name, IMPLEMENTED));
+                self.handwritten.push(name.ok_or(inner.error("write `Clone`, `Serialize` or `Deserialize`"))?.clone());
+                Ok(())
+            })?,
+            _ => {
+                return Err(
+                    option.error("write `version = N`, `module = NAME`, `supervised = false` or `handwritten(TRAIT)`")
+                );
+            }
+        }
+        Ok(())
+    }
+
+    fn read_field(&mut self, field: &mut Field, mistakes: &mut Mistakes) {
+        let since = take_attributes(&mut field.attrs, "since").pop();
+        let is_unmanaged = !take_attributes(&mut field.attrs, "unmanaged").is_empty();
+        let is_conditional = has_option(&field.attrs, "cfg", "cfg");
+        let found = head_of(&field.ty).and_then(|(kind, item)| Some((kind, item?)));
+        let found = found.filter(|(kind, _)| !is_unmanaged && is_one_of(kind, COLLECTIONS));
+        if let Some(since) = since.as_ref().filter(|_| found.is_none_or(|(kind, _)| kind == "Outbox")) {
+            mistakes.add(
+                since,
+                "only `Timers` and a `Feed` act by themselves. Remove this, and test `ctx.version()` in the handlers",
+            );
+        }
+        let Some((kind, item)) = found else {
+            if !is_unmanaged && !is_conditional && !is_plain(&field.ty) {
+                self.searched.push(field.clone());
+            }
+            return;
+        };
+        let Some(name) = field.ident.clone().filter(|_| matches!(self.item.data, Data::Struct(_))) else {
+            return mistakes
+                .add(&field.ty, "the log stores the name of this field. Make the state a struct with named fields");
+        };
+        if is_conditional || has_option(&field.attrs, "serde", "skip skip_serializing skip_deserializing") {
+            return mistakes.add(name, "all members and snapshots need this field. Remove its `cfg` or `skip`");
+        }
+        let is_twin = |other: &Collection| other.kind == *kind && text_of(&other.item) == text_of(item);
+        if kind == "Outbox" && self.collections.iter().any(is_twin) {
+            return mistakes.add(item, "a worker finds its outbox by this type. Give each outbox a type of its own");
+        }
+        let since = since.and_then(|since| mistakes.note(since.parse_args()));
+        self.collections.push(Collection { field: name, kind: kind.clone(), item: item.clone(), since });
+    }
+
+    /// Returns the attributes and the impls for the traits that the user has not provided.
+    fn implement_traits(&mut self, checks: &mut Checks) -> (TokenStream, TokenStream) {
+        let (name, attributes) = (self.item.ident.clone(), self.item.attrs.clone());
+        let lacks = |wanted: &str| {
+            !self.handwritten.iter().any(|own| own == wanted) && !has_option(&attributes, "derive", wanted)
+        };
+        let serde: Vec<_> =
+            ["Serialize", "Deserialize"].into_iter().filter(|it| lacks(it)).map(|it| format_ident!("{it}")).collect();
+        let is_custom = has_option(&attributes, "serde", "from try_from into crate");
+        // Another macro may read the attributes of serde, so they stay on such a struct.
+        let is_shared = mentions(&self.item, "serde serde_as") && attributes.iter().any(is_of_other_macro);
+        let is_simple = serde.len() == 2 && !is_custom && !is_shared && !mentions(&self.item, "cfg cfg_attr");
+        let copy = self.item.clone();
+        let (Data::Struct(data), true) = (&mut self.item.data, is_simple) else {
+            let clone = lacks("Clone").then(|| quote!(::core::clone::Clone,));
+            let path = (serde.len() == 2 && !has_option(&attributes, "serde", "crate"))
+                .then(|| quote!(#[serde(crate = "raft_actor::attributes::support::serde")]));
+            // A macro such as `serde_as` has to run before the derives, and the attributes of serde come after them.
+            let options = take_attributes(&mut self.item.attrs, "serde");
+            let others = std::mem::replace(&mut self.item.attrs, options);
+            return (
+                quote!(#(#others)* #[derive(#clone #(raft_actor::attributes::support::serde::#serde),*)] #path),
+                quote!(),
+            );
+        };
+        let mut impls = checks.implement_serde(&quote!(#name), copy, false);
+        take_attributes(&mut self.item.attrs, "serde");
+        data.fields.iter_mut().for_each(|field| drop(take_attributes(&mut field.attrs, "serde")));
+        if lacks("Clone") {
+            let (members, types) = (data.fields.members(), data.fields.iter().map(|field| checks.checked(&field.ty)));
+            impls.extend(quote! {
+                #[automatically_derived]
+                impl ::core::clone::Clone for #name {
+                    #[inline]
+                    fn clone(&self) -> Self {
+                        Self { #(#members: <#types as ::core::clone::Clone>::clone(&self.#members)),* }
+                    }
+                }
+            });
+        }
+        (quote!(), impls)
+    }
+
+    /// Returns whether the type of a field is known to implement `Deserialize`.
+    pub(crate) fn is_deserialized(&self, field: &Field) -> bool {
+        !has_own_encoding(&field.attrs)
+            && !self.handwritten.iter().any(|own| own == "Deserialize")
+            && !has_option(&self.item.attrs, "serde", "from try_from")
+            && !has_option(&field.attrs, "serde_as", "serde_as")
+    }
+
+    /// Returns the checks that need the compiler's knowledge of types and constants.
+    fn assertions(&self) -> TokenStream {
+        let aliases = self.searched.iter().map(|Field { ty, .. }| {
+            quote_spanned! {at(ty)=>
+                const _: () = ::core::assert!(
+                    !__support::Probe::<#ty>::IS_COLLECTION,
+                    "an alias hides this collection. Write its type as `Timers<..>`, `Outbox<..>` or `Feed<..>`"
+                );
+            }
+        });
+        let version = self.version.as_ref().map_or(quote!(0), |version| quote!(#version));
+        let versions = self.collections.iter().filter_map(|collection| collection.since.as_ref()).map(|since| {
+            quote_spanned! {at(since)=>
+                const _: () = ::core::assert!(
+                    ::core::primitive::u32::saturating_sub(#since, #version) == 0,
+                    "the actor never reaches this version. Write it in `#[replicated(version = ..)]` too"
+                );
+            }
+        });
+        quote!(#(#aliases)* #(#versions)*)
+    }
+}
+
+fn is_of_other_macro(attribute: &syn::Attribute) -> bool {
+    const STANDARD: &str = "derive , Clone Copy Debug Default Eq Hash Ord PartialEq PartialOrd";
+    !attribute.path().get_ident().is_some_and(|name| is_one_of(name, "doc serde allow expect"))
+        && !tokens_in(&attribute.meta).iter().all(|token| is_one_of(token, STANDARD))
+}

@@ -1,0 +1,109 @@
+//! A replicated actor is a struct with [`#[replicated]`](replicated), and its methods under [`#[handlers]`](handlers).
+//!
+//! ```
+//! use raft_actor::prelude::*;
+//!
+//! #[replicated]
+//! #[derive(Default)]
+//! struct Counter(u64);
+//!
+//! #[handlers]
+//! impl Counter {
+//!     fn add(&mut self, amount: u64) -> u64 {
+//!         self.0 += amount;
+//!         self.0
+//!     }
+//!
+//!     fn is_even(&self) -> bool {
+//!         self.0 % 2 == 0
+//!     }
+//! }
+//!
+//! # #[actix_rt::main]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! let cluster = LocalCluster::<Counter>::start(3).await?;
+//! assert_eq!(cluster.node(1).add(5).await?, 5);
+//! assert!(!cluster.node(2).addr().send(Ask(counter::IsEven)).await??);
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! The attributes expand to the traits of [`messages`](crate::messages), through [`replicated_actor!`](crate::replicated_actor).
+//! [ACTORS](crate::manual::guide::actors) is their guide.
+//!
+//! # Rewriting a `replicated_actor!`
+//! The new build opens the old data, and runs beside the old build, if it keeps all that is stored:
+//!
+//! | the old build has | write |
+//! |---|---|
+//! | `commands { add: Add }`, or such a query | a method `add`, or any method with `#[handler(name = "add")]` |
+//! | `struct Add { product: String }` or `struct Add;` | the same fields as parameters, with their attributes of serde |
+//! | `struct Add(String)` | `#[handler(tuple)]` |
+//! | an `Option` field that was added later | `#[serde(default, rename = "its_name")]` on the parameter |
+//! | any other type, or one that you want to keep | `#[handler(message)]` |
+//! | timers or a **feed that the lists omit** | a higher `version`, and `#[since(VERSION)]` on the field. Otherwise old members stop at its alarms, or keep the events that new ones purge |
+//! | an outbox that the list omits | `#[unmanaged]` |
+//! | `timers { b, a }`, and a log from version 0.1.1 | the fields in that order |
+//! | members whose states may differ, or clones that share data | `supervised = false` |
+
+#[doc(hidden)]
+pub mod support;
+mod type_search;
+
+/// Marks the state of an actor. It implements `Clone`, `Serialize` and `Deserialize`, so write it above any `#[derive]`. The attributes of
+/// serde work as usual.
+///
+/// | option | meaning |
+/// |---|---|
+/// | `version = 2` | the [version of commands](crate::StateMachine::version) |
+/// | `supervised = false` | the program is [supervised](crate::HostBuilder::supervised) or strict only if its builder says so |
+/// | `module = messages` | another name for the module of messages |
+/// | `handwritten(Clone)` | the traits of those three that you implement yourself |
+///
+/// The actor manages each field of type `Timers<..>`, `Outbox<..>` or `Feed<..>`. The log stores the names of the first two kinds.
+///
+/// | on a field | meaning |
+/// |---|---|
+/// | `#[since(2)]` | these timers fire, or this feed is aged and purged, only from that version on |
+/// | `#[unmanaged]` | the collections in this field are plain data: no timer fires, no worker comes, and a purge erases nothing |
+///
+/// A collection behind an alias does not compile, and with one inside another type the node does not start. That search follows
+/// `Deserialize`, so it cannot see into an enum with `tag` or `untagged`, a struct with `flatten`, or a field with `with`.
+///
+pub use raft_actor_macros::replicated;
+
+/// Makes a handler of each method with `self` in this `impl`. A state has one such block, in the module of its struct.
+///
+/// A method with `&mut self` is a command, and may take `&mut ApplyContext<'_>`. One with `&self` is a query, and may take `&QueryContext`.
+/// For `Cart::add(&mut self, product: String)`, these items appear beside the struct, with its visibility:
+///
+/// - The message `cart::Add { product }`. It is `Clone`, `Debug`, `Eq` and `Ord` as far as its fields are.
+/// - The trait `CartMethods`, which gives each [`RaftClient<Cart>`](crate::RaftClient) the method `add(product)`.
+///
+/// | on a method | meaning |
+/// |---|---|
+/// | `#[handler(name = "add")]` | the stored name, in place of the method's |
+/// | `#[handler(message)]` | the only parameter is a message of your own. A job's `Done<..>` needs no attribute |
+/// | `#[handler(tuple)]` | the message is `Add(product)`, which stores its values by position |
+/// | `#[handler(fields)]` | the message has named fields, even if there are none, or the only one is a message |
+/// | `#[handler(frees_space)]` | the command [only makes the state smaller](crate::StateMachine::frees_space) |
+/// | `#[state_machine]` | this is no handler, but a method of [`StateMachine`](crate::StateMachine), such as `digest` |
+///
+/// A parameter is stored under its name, without a leading underscore. It takes the attributes of a field, so `#[serde(rename = "product")]`
+/// pins that name. A stored command that lacks a parameter is an error, even for an `Option`, unless that has both `default` and `rename`.
+///
+pub use raft_actor_macros::handlers;
+
+/// What the method of a client returns; see [`RaftClient::call`](crate::RaftClient::call) and [`ask`](crate::RaftClient::ask).
+pub type Reply<T, E> = futures_core::future::BoxFuture<'static, Result<T, E>>;
+
+/// Marks an actor whose handlers may use the context of an entity. The crate `raft-actor-entities` implements it for you.
+#[diagnostic::on_unimplemented(
+    message = "only an entity can call this method, and `{Self}` is a plain actor",
+    label = "a method for entities",
+    note = "list `{Self}` in a `#[sharded]` struct. Or take the key as a parameter, and use an `Outbox` or a `Feed`"
+)]
+pub trait IsEntity {
+    #[doc(hidden)]
+    const OK: usize = 0;
+}

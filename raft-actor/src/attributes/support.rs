@@ -1,0 +1,108 @@
+//! What the expansion of the attributes uses. `checks.rs` of `raft-actor-macros` explains the constants `OK`.
+
+use std::any::type_name;
+use std::marker::PhantomData;
+
+pub use actix::Message;
+pub use raft_actor_macros::expand_actor;
+pub use serde;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::type_search::{Search, find_type};
+use crate::collections::{Feed, Outbox, Timers};
+use crate::state_machine::Declaration;
+
+/// Is `T`, unless the constant has failed to compile. `Owner` is any type of the user, without which impls for two such types would conflict.
+pub type Checked<Owner, T, const OK: usize> = <Owner as Passes<T, OK>>::Type;
+
+pub trait Passes<T, const OK: usize> {
+    type Type;
+}
+
+impl<Owner: ?Sized, T, const OK: usize> Passes<T, OK> for Owner {
+    type Type = T;
+}
+
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot be stored, because it lacks `Serialize` or `Deserialize`",
+    label = "this value travels between nodes",
+    note = "write `#[derive(Serialize, Deserialize)]` on your type. Keep connections and addresses in an ordinary actor"
+)]
+pub trait Stored {
+    const OK: usize = 0;
+}
+
+#[diagnostic::do_not_recommend]
+impl<T: Serialize + DeserializeOwned> Stored for T {}
+
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is no message with the result `{R}`",
+    note = "write `#[derive(Message)]` on it, and let the handler return the type in its `#[rtype(result = \"..\")]`"
+)]
+pub trait IsMessage<R> {
+    const OK: usize = 0;
+}
+
+#[diagnostic::do_not_recommend]
+impl<M: Message> IsMessage<M::Result> for M {}
+
+#[diagnostic::on_unimplemented(
+    message = "a timer of `{S}` cannot send `{Self}`",
+    note = "write a method with `&mut self`, and name its message, as in `Timers<cart::Expire>`. Its parameters need `Ord`"
+)]
+pub trait IsTimerOf<S> {
+    const OK: usize = 0;
+}
+
+#[diagnostic::do_not_recommend]
+impl<S: crate::messages::Update<M>, M: Message + Ord + Clone> IsTimerOf<S> for M {}
+
+/// Answers questions about a type. The compiler takes the constant of [`Otherwise`] only where none of its own applies.
+pub struct Probe<T>(PhantomData<T>);
+
+pub trait Otherwise {
+    const IS_COLLECTION: bool = false;
+    const IS_MESSAGE: bool = false;
+}
+
+impl<T> Otherwise for Probe<T> {}
+
+impl<M: Message> Probe<M> {
+    pub const IS_MESSAGE: bool = true;
+}
+
+impl<C: Collection> Probe<C> {
+    pub const IS_COLLECTION: bool = true;
+}
+
+pub trait Collection {}
+
+impl<K> Collection for Timers<K> {}
+impl<M: Clone> Collection for Outbox<M> {}
+impl<E: Clone> Collection for Feed<E> {}
+
+fn names_collection(name: &str) -> bool {
+    let collections = [type_name::<Timers<()>>(), type_name::<Outbox<()>>(), type_name::<Feed<()>>()];
+    collections.iter().any(|with_unit| name.contains(with_unit.trim_end_matches("()>")))
+}
+
+pub fn collection_named_by<T>() -> Option<&'static str> {
+    Some(type_name::<T>()).filter(|name| names_collection(name))
+}
+
+pub fn collection_within<T: DeserializeOwned>() -> Option<&'static str> {
+    find_type(names_collection, |search: &mut Search| drop(search.enter(PhantomData::<T>)))
+}
+
+/// `fields`: the name of each field that was searched, and the collection in it.
+pub fn declare(actor: &str, is_supervised: bool, fields: &[(&str, Option<&str>)]) -> Declaration {
+    let mistake = fields.iter().find_map(|(field, found)| {
+        Some(format!(
+            "the field `{field}` of {actor} contains {}. An actor fires, delivers and purges only collections that are its own fields. \
+             Make this one a field of the actor, or write #[unmanaged] on `{field}` to keep it as plain data",
+            (*found)?
+        ))
+    });
+    Declaration { is_supervised, mistake }
+}
