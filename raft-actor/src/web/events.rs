@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use actix_web::http::header;
 use actix_web::web::Bytes;
-use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder};
-use futures_util::stream::{self, Stream};
+use actix_web::{HttpMessage, HttpRequest, HttpResponse, HttpResponseBuilder};
+use futures_util::stream::{self, Stream, StreamExt};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::bad_request::BadRequest;
 use super::status::StatusResponse;
+use super::stop_signal::{EndsAtSignal, after_stop_signal};
 use super::{PageOptions, Target};
 use crate::events::Events;
 use crate::handle::EventStreamFactory;
@@ -41,7 +42,9 @@ pub(super) async fn events(http: HttpRequest, target: Target) -> actix_web::Resu
     let page = http.app_data::<PageOptions>().cloned();
     // An open connection must not keep the node running. So the stream gets a listener, and no handle.
     let source = EventStream { listener: node.event_stream_factory(), page, events: None, limit };
-    Ok(headers().streaming(json_lines(source)))
+    let ends_at_signal = http.extensions().contains::<EndsAtSignal>();
+    let end = async move { if ends_at_signal { after_stop_signal().await } else { std::future::pending().await } };
+    Ok(headers().streaming(json_lines(source).take_until(end)))
 }
 
 /// `HEAD /raft/events`: only the headers.

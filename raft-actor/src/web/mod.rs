@@ -31,7 +31,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use actix_web::{Error, HttpRequest, web};
+use actix_web::{Error, HttpMessage, HttpRequest, web};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
@@ -52,6 +52,7 @@ mod request_checks;
 mod route_table;
 mod snapshot;
 mod status;
+mod stop_signal;
 pub mod support;
 mod targets;
 mod transfer;
@@ -109,7 +110,10 @@ fn add_routes(config: &mut web::ServiceConfig, find: fn(&HttpRequest) -> Result<
             config,
             route.path(),
             route.methods(),
-            Rc::new(move |http, body| route.answer(find(&http), http, body)),
+            Rc::new(move |http, body| {
+                http.extensions_mut().insert(stop_signal::EndsAtSignal);
+                route.answer(find(&http), http, body)
+            }),
         );
     }
 }
