@@ -34,6 +34,12 @@ pub(crate) fn with_data_dir(message: &dyn Display, data_dir: &Path) -> String {
     message.to_string().replace(COMMAND, &format!("{COMMAND} --data-dir '{quoted}'"))
 }
 
+/// Returns the last message of `dev`. A recovery leaves a cluster of one node, which `dev` cannot continue.
+pub(crate) fn for_dev(message: &dyn Display) -> String {
+    let advice = "correct the program and start it again, or begin anew with another --data-dir";
+    message.to_string().replace("the entry can be dropped: raftctl recover --fatal-entry", advice)
+}
+
 /// Returns advice if the cause of an error is that this user may not use a file.
 pub(crate) fn owner_advice(error: &(dyn Error + 'static)) -> Option<&'static str> {
     let mut causes = std::iter::successors(Some(error), |error| (*error).source())
@@ -53,6 +59,7 @@ mod tests {
     fn last_message_ends_with_the_whole_command() {
         let reason =
             raft_actor::StopReason::ApplyPanicked { index: raft_actor::LogIndex::new(57), message: "no".into() };
+        assert!(for_dev(&reason).ends_with("with another --data-dir"));
         let message = with_data_dir(&crate::failure::Failure::Stopped { id: 1, reason }, Path::new("/data/it's"));
         assert!(message.ends_with(r"raftctl recover --fatal-entry --data-dir '/data/it'\''s'"), "{message}");
     }

@@ -28,9 +28,23 @@ pub(crate) struct Application {
     pub(crate) own_options: Vec<String>,
     pub(crate) roles: Option<Arc<Roles>>,
     pub(crate) retry_headers: RetryHeaders,
+    /// Whether the node lets allowed origins use the application's routes.
+    pub(crate) has_default_cors: bool,
+    /// The path before the routes for operators, without a slash at its end, if the node is embedded.
+    pub(crate) embedded_at: Option<String>,
 }
 
 impl Application {
+    /// Returns the path before the routes for operators, which may be empty.
+    pub(crate) fn scope(&self) -> &str {
+        self.embedded_at.as_deref().unwrap_or_default()
+    }
+
+    /// Returns what the data directory and the backups say about this program.
+    pub(crate) fn record_text(&self) -> String {
+        self.record().text(self.embedded_at.as_deref())
+    }
+
     pub(crate) fn record(&self) -> ProgramRecord {
         let Program { name, port, .. } = self.program;
         ProgramRecord {
@@ -43,6 +57,6 @@ impl Application {
     /// Adds the application's settings to those that the options have given.
     pub(crate) fn configure(&self, host: HostBuilder) -> HostBuilder {
         let host = self.program.version.into_iter().fold(host, HostBuilder::program_version);
-        (self.adjust_host)(host.program_name(&self.record().text()))
+        (self.adjust_host)(host.program_name(&self.record_text()))
     }
 }

@@ -17,7 +17,7 @@ const ACTIONS: &str = "raft/chaos";
 /// Which other pages may read a node.
 #[derive(Debug, Clone, Default, Args)]
 pub struct CorsOptions {
-    /// Let pages from this origin, such as https://HOST, read the status, the metrics and the events, and send changes to the
+    /// Let pages from this origin, such as https://HOST, read the status, the metrics and the events, and use the
     /// application's routes; with commas for several. The pages of the cluster's own nodes always may
     #[arg(long = "allow-origin", value_name = "URL", value_delimiter = ',', value_parser = parse_origin)]
     pub allowed_origins: Vec<String>,

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 
-use crate::advice::with_data_dir;
+use crate::advice::{for_dev, with_data_dir};
 use crate::application::Application;
 use crate::config::ValidatedConfig;
 use crate::failure::Failure;
@@ -52,18 +52,15 @@ pub(crate) fn run_program(
             return code;
         }
         let log = log_to_stderr(&default_filter(matches!(config.command, Command::Dev(_)), log_target));
-        let (data_dir, is_shared) = match &config.command {
-            Command::Node(options) => (options.data_dir.clone(), false),
-            Command::Dev(options) => (options.data_dir.clone(), true),
+        let data_dir = match &config.command {
+            Command::Node(options) => Some(options.data_dir.clone()),
+            Command::Dev(_) => None,
         };
         match run(config, application, Some(log.lines())).await {
             Ok(()) => ExitCode::SUCCESS,
             Err(failure) => {
-                let data_dir = match &failure {
-                    Failure::Stopped { id, .. } if is_shared => data_dir.join(id.to_string()),
-                    _ => data_dir,
-                };
-                log.lines().push_line(format_args!("{name}: {}", with_data_dir(&failure, &data_dir)));
+                let message = data_dir.map_or_else(|| for_dev(&failure), |data_dir| with_data_dir(&failure, &data_dir));
+                log.lines().push_line(format_args!("{name}: {message}"));
                 ExitCode::from(failure.exit_code())
             }
         }

@@ -8,6 +8,7 @@ use crate::failure::Failure;
 
 const HAS_PORT: &str = "app";
 const HAS_ENTITIES: &str = "entities";
+const EMBEDDED_AT: &str = "embedded:";
 
 /// The file that has the [`ProgramRecord`].
 pub const PROGRAM_FILE: &str = "program";
@@ -48,10 +49,17 @@ impl ProgramRecord {
         Self { name, has_port: has(HAS_PORT), has_entities: has(HAS_ENTITIES) }
     }
 
-    pub(crate) fn text(&self) -> String {
+    /// Returns the scope of the routes for operators, if this text is the record of an [embedded](crate::Server::embed) node. Such a
+    /// program takes its options without the command `node`.
+    pub fn embedded_scope(text: &str) -> Option<&str> {
+        text.lines().skip(1).find_map(|line| line.trim().strip_prefix(EMBEDDED_AT))
+    }
+
+    pub(crate) fn text(&self, embedded_at: Option<&str>) -> String {
+        let scope = embedded_at.map(|scope| format!("{EMBEDDED_AT}{scope}"));
         let name = self.name.as_deref().unwrap_or_default();
         let lines = [Some(name), self.has_port.then_some(HAS_PORT), self.has_entities.then_some(HAS_ENTITIES)];
-        lines.into_iter().flatten().collect::<Vec<_>>().join("\n")
+        lines.into_iter().flatten().chain(scope.as_deref()).collect::<Vec<_>>().join("\n")
     }
 
     /// Returns the record of a data directory. It is the default if there is none.
@@ -64,13 +72,7 @@ impl ProgramRecord {
         if Self::read(data_dir) == *self {
             return Ok(());
         }
-        let (mut options, next) = (File::options(), data_dir.join(PROGRAM_FILE).with_extension("tmp"));
-        #[cfg(unix)]
-        std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-        // There is such a file only after a crash.
-        let _ = fs::remove_file(&next);
-        writeln!(options.write(true).create_new(true).open(&next)?, "{}", self.text())?;
-        fs::rename(next, data_dir.join(PROGRAM_FILE))
+        write_record(&self.text(None), data_dir)
     }
 
     /// Refuses the data directory of another program, because this one would add commands that the other cannot apply.
@@ -84,6 +86,21 @@ impl ProgramRecord {
         };
         Err(Failure::OtherProgram { path: data_dir.to_owned(), owner, record: data_dir.join(PROGRAM_FILE) })
     }
+}
+
+/// Stores the text of a [`ProgramRecord`], unless the directory has it already.
+pub(crate) fn write_record(text: &str, data_dir: &Path) -> io::Result<()> {
+    let path = data_dir.join(PROGRAM_FILE);
+    if crate::input::read_text_file(&path).is_ok_and(|stored| stored.trim_end() == text) {
+        return Ok(());
+    }
+    let (mut options, next) = (File::options(), path.with_extension("tmp"));
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    // There is such a file only after a crash.
+    let _ = fs::remove_file(&next);
+    writeln!(options.write(true).create_new(true).open(&next)?, "{text}")?;
+    fs::rename(next, path)
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ use super::open_ports;
 use super::options::Dev;
 use super::program::PortServer;
 use super::raft_transport_setup::bind;
-use super::serve::{ServedNode, check_start, listen, prepare_process, serve};
+use super::serve::{ServedNode, Serving, check_start, listen, prepare_process};
 use super::service::{ApplicationPort, NodePlace};
 use super::status_output::StatusPrinter;
 use crate::output::{LineSender, Output};
@@ -115,7 +115,7 @@ pub(super) async fn run(
         );
     }
     report.print_hint(&example_commands(&application, &options, &more));
-    serve(application, nodes, log, guard, more.http, signals).await?;
+    Serving::new(&application, nodes, log, guard, more.http, signals)?.run().await?;
     report.print("stopped; the data is kept", &json!({ "event": "stopped" }));
     Ok(())
 }

@@ -18,6 +18,7 @@
 //!
 //! `counter dev` then runs a cluster of three in one process, and `counter node` runs one node of a real cluster. Begin with
 //! [`Server`], or with [SERVICES](raft_actor::manual::guide::services). [`Server::entities`] runs entities in shards in the same way.
+//! An application with its own `main` and `HttpServer` calls [`Server::embed`].
 //!
 //! Most programs need none of the modules. [`http`] and [`input`] help with routes and options of your own, and [`data_dir`],
 //! [`access`] and [`signals`] with tools for operators. The others let a program [run with options](Server::run_config) that it has built itself.
@@ -29,7 +30,8 @@
 
 // `server` is the builder. It reads the `config`, and erases the application's types into an `application`. The commands `dev`
 // and `node` start nodes in a `node_slot` each, and `serve` runs their HTTP servers and `tasks` until a signal comes. All that
-// differs between `one_group` and `entities` is behind the trait in `service`.
+// differs between `one_group` and `entities` is behind the trait in `service`. An `embedded` node is the command `node`
+// with the application's HTTP server.
 mod advice;
 mod application;
 #[cfg_attr(not(feature = "tls"), path = "certificates_absent.rs")]
@@ -37,6 +39,7 @@ mod certificates;
 mod commands;
 mod connection_limit;
 mod dev;
+mod embedded;
 mod entities;
 mod fault_switch;
 mod history;
@@ -46,6 +49,7 @@ mod job_orders;
 mod log_command;
 mod node;
 mod node_context;
+mod node_options;
 mod node_slot;
 mod one_group;
 mod open_ports;
@@ -77,9 +81,11 @@ use raft_test_support::fuzz;
 
 #[doc(inline)]
 pub use access::Role;
+pub use embedded::{EmbeddedError, EmbeddedNode};
 #[doc(inline)]
 pub use failure::BoxError;
 pub use node_context::{AccessDenied, NodeSetup, RunningNode};
+pub use node_options::NodeOptions;
 #[doc(hidden)]
 pub use released_paths::{private_files, program_record};
 pub use server::Server;

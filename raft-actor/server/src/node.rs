@@ -17,7 +17,7 @@ use super::node_slot::NodeSlot;
 use super::open_ports;
 use super::options::{Node, Timing};
 use super::raft_transport_setup::transport;
-use super::serve::{ServedNode, check_start, listen, prepare_process, serve};
+use super::serve::{ServedNode, Serving, check_start, listen, prepare_process};
 use super::service::{ApplicationPort, NodePlace};
 use super::status_output::StatusPrinter;
 use crate::output::{LineSender, Output};
@@ -30,7 +30,7 @@ fn load_files(
 ) -> Result<(Option<Arc<ReloadableAccessList>>, Certificates), Failure> {
     options.check()?;
     application.record().check_owns(&options.data_dir)?;
-    let url = http_url(options, more).parse::<Uri>().unwrap_or_default();
+    let url = http_url(application, options, more).parse::<Uri>().unwrap_or_default();
     let files = (options.access.load_access_list()?, Certificates::load(options, url.host().unwrap_or_default())?);
     for warning in open_ports::of_node(options, more.app.zip(application.program.port)) {
         tracing::warn!("{warning}");
@@ -53,10 +53,22 @@ pub(super) async fn run(
     more: MoreOptions,
     log: Option<LineSender>,
 ) -> Result<(), Failure> {
+    let out = Output::stdout();
+    let Some(serving) = start(application, options, more, log, &out).await? else { return Ok(()) };
+    serving.run().await
+}
+
+/// Starts one node, and opens its ports. Returns `None` if the process is asked to stop meanwhile.
+pub(super) async fn start(
+    application: Arc<Application>,
+    options: Node,
+    more: MoreOptions,
+    log: Option<LineSender>,
+    out: &Output,
+) -> Result<Option<Serving>, Failure> {
     let (guard, certificates) = load_files(&application, &options, &more)?;
     let mut signals = prepare_process()?;
-    let out = Output::stdout();
-    let report = StatusPrinter::new(&out, options.json);
+    let report = StatusPrinter::new(out, options.json);
     let listener = listen(options.http, "--http")?;
     let Node { id, http, listen: raft, ref cluster, .. } = options;
     let port = more.app.map(|app| listen(app, "--app").map(ApplicationPort::new)).transpose()?;
@@ -74,7 +86,7 @@ pub(super) async fn run(
         ((options.clone(), certificates.clone()), (Arc::clone(&application), options.clone()));
     let (tls, scheme) = (if options.tls.tls_cert.is_some() { ", with TLS" } else { "" }, http_scheme(&options));
     let urls = options.http_peers.iter().map(|peer| peer.url.clone()).chain(options.readers.allowed_origins.clone());
-    let host_names = HostNames::of_urls(urls.chain([http_url(&options, &more)]));
+    let host_names = HostNames::of_urls(urls.chain([http_url(&application, &options, &more)]));
     let bind = move || transport(&of_transport.0, &of_transport.1);
     let http_options = more.http;
     let build = move || host_builder(&of_host.0, &of_host.1, &more);
@@ -85,7 +97,7 @@ pub(super) async fn run(
     // Loading a large state takes a while. To end at any moment of that loses nothing.
     tokio::select! {
         started = slot.start(slot.bind()?) => started?,
-        () = signals.stop() => return Ok(()),
+        () = signals.stop() => return Ok(None),
     }
 
     report.print(
@@ -95,12 +107,13 @@ pub(super) async fn run(
     if slot.node().is_some_and(|node| node.status().voters.is_empty()) && options.joining.join.is_some() {
         tracing::info!(
             "this node belongs to no cluster yet, and waits. If its cluster exists, add it through a member: raftctl \
-             --node URL add {id}=HOST:PORT. If the cluster is new, found it once: raftctl --node {scheme}://{http} init"
+             --node URL add {id}=HOST:PORT. If the cluster is new, found it once: raftctl --node {scheme}://{http}{} init",
+            application.scope()
         );
     }
     tokio::spawn(report.report_leaders(slot.watch_node()));
     let node = ServedNode { slot: Arc::new(slot), listener, page, certificates, host_names };
-    serve(application, vec![node], log, guard, http_options, signals).await
+    Serving::new(&application, vec![node], log, guard, http_options, signals).map(Some)
 }
 
 fn http_scheme(options: &Node) -> &'static str {
@@ -108,10 +121,13 @@ fn http_scheme(options: &Node) -> &'static str {
 }
 
 /// Returns the URL of this node that it tells the others.
-fn http_url(options: &Node, more: &MoreOptions) -> String {
+fn http_url(application: &Application, options: &Node, more: &MoreOptions) -> String {
     let address = more.http_as_typed.clone().unwrap_or_else(|| options.http.to_string());
     let own = options.http_peers.iter().find(|peer| peer.id == options.id);
-    own.map_or_else(|| format!("{}://{address}", http_scheme(options)), |own| own.url.trim_end_matches('/').to_owned())
+    own.map_or_else(
+        || format!("{}://{address}{}", http_scheme(options), application.scope()),
+        |own| own.url.trim_end_matches('/').to_owned(),
+    )
 }
 
 /// Returns the settings of the node, except for its transport.
@@ -119,7 +135,7 @@ fn host_builder(application: &Application, options: &Node, more: &MoreOptions) -
     let host = RaftHost::builder()
         .node(options.id)
         .cluster(&options.cluster)
-        .http_url(http_url(options, more))
+        .http_url(http_url(application, options, more))
         .data_dir(&options.data_dir)
         .settings(options.timing.settings())
         .lease_reads(options.timing.lease_reads)

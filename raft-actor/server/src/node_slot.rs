@@ -157,7 +157,7 @@ impl NodeSlot {
         };
         self.node.send_replace(Some(service.start(host, self.place.clone(), launch).await?));
         // Ignore an error, because a node has to start on a full disk, too.
-        let _ = self.application.record().write(&self.place.data_dir);
+        let _ = crate::data_dir::write_record(&self.application.record_text(), &self.place.data_dir);
         Ok(())
     }
 
@@ -171,7 +171,7 @@ impl NodeSlot {
         try_join_all(self.application.tasks.iter().map(|task| task(node, &self.place))).await.map(drop)
     }
 
-    fn started(&self) -> Option<StartedNode> {
+    pub(super) fn started(&self) -> Option<StartedNode> {
         self.node.borrow().clone()
     }
 

@@ -152,11 +152,18 @@ impl Output {
 
 impl Drop for Output {
     fn drop(&mut self) {
-        let shared = &self.lines.shared;
+        self.lines.shared.lock_queue().is_closed = true;
+        self.lines.shared.changed.notify_all();
+        self.lines.wait_until_written();
+    }
+}
+
+impl LineSender {
+    /// Waits until the queue is empty, for at most two seconds.
+    pub(crate) fn wait_until_written(&self) {
+        let shared = &self.shared;
         let give_up_at = Instant::now() + LAST_LINES_TIMEOUT;
         let mut queue = shared.lock_queue();
-        queue.is_closed = true;
-        shared.changed.notify_all();
         while queue.is_writing || !queue.waiting.is_empty() {
             let left = give_up_at.saturating_duration_since(Instant::now());
             if left.is_zero() {
@@ -165,9 +172,7 @@ impl Drop for Output {
             queue = shared.changed.wait_timeout(queue, left).unwrap_or_else(PoisonError::into_inner).0;
         }
     }
-}
 
-impl LineSender {
     /// Adds a message to the queue, followed by a new line.
     pub fn push_line(&self, message: impl Display) {
         self.push(format!("{message}\n").into_bytes());

@@ -5,8 +5,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix_web::App;
-use actix_web::middleware::from_fn;
+use actix_server::Server;
 use futures_util::FutureExt;
 use futures_util::future::{join_all, select_all, try_join_all};
 use raft_actor::log_storage::LogError;
@@ -22,10 +21,11 @@ use super::certificates::Certificates;
 use super::config::HttpOptions;
 use super::failure::Failure;
 use super::http::answers::AnswerBudget;
-use super::http::current_node::CurrentNode;
+use super::http::chaos;
 use super::http::host_names::HostNames;
-use super::http::{self, chaos};
+use super::http::port_data::PortData;
 use super::http_server::{IdleConnections, StalledReaders, http_server};
+use super::https;
 use super::node_slot::NodeSlot;
 use super::program::PortServer;
 use super::signals::{Request, Signals};
@@ -93,98 +93,130 @@ pub(super) fn check_start(
     Ok(())
 }
 
-/// Serves HTTP until the process is asked to stop, or a node stops by itself. If `guard` is set, clients need a token
-/// or certificate from its access list.
-#[cfg_attr(not(feature = "tls"), allow(clippy::clone_on_copy, reason = "the settings for TLS are not `Copy`"))]
-pub(super) async fn serve(
-    application: Arc<Application>,
-    nodes: Vec<ServedNode>,
-    log: Option<LineSender>,
+/// An open HTTP port of a node.
+pub(super) struct HttpPort {
+    pub(super) listener: TcpListener,
+    pub(super) https: Option<https::Config>,
+    pub(super) data: PortData,
+}
+
+/// The nodes of this process after their start, with the ports that wait for a server.
+pub(super) struct Serving {
+    pub(super) ports: Vec<HttpPort>,
+    slots: Vec<Arc<NodeSlot>>,
+    certificates: Vec<Certificates>,
     guard: Option<Arc<ReloadableAccessList>>,
     options: HttpOptions,
     signals: Signals,
-) -> Result<(), Failure> {
-    let mut background = JoinSet::new();
-    if let Some(guard) = guard.clone() {
-        background.spawn(guard.reload_on_change().map(drop));
-    }
-    if let Some(filter) = log.as_ref().and_then(LineSender::filter) {
-        background.spawn(async move { filter.expire_temporary_levels().map(drop).await });
-    }
-    let slots: Vec<Arc<NodeSlot>> = nodes.iter().map(|node| Arc::clone(&node.slot)).collect();
-    let certificates = nodes.iter().map(|node| node.certificates.clone()).collect();
-    let (mut servers, idle) = (Vec::new(), IdleConnections::new(options.idle_timeout));
-    for ServedNode { slot, listener, page, certificates, host_names } in nodes {
-        let recorded = Arc::clone(&slot);
-        background.spawn(super::history::record(Arc::clone(&slot.history), move || recorded.node(), log.clone()));
-        let history = Arc::clone(&slot.history);
-        let page = page.discover_removed_nodes(move || history.removed_urls());
-        let (https, answers, stalled) =
-            (certificates.start_https(), AnswerBudget::default(), StalledReaders::default());
-        let mut ports = vec![(listener, None)];
-        if let Some(port) = slot.application_port().filter(|_| application.program.port == Some(PortServer::Node)) {
-            ports.push((port.listener.try_clone()?, Some(port)));
+    /// These tasks end when it is dropped.
+    background: JoinSet<()>,
+}
+
+impl Serving {
+    /// If `guard` is set, clients need a token or certificate from its access list.
+    #[cfg_attr(not(feature = "tls"), allow(clippy::clone_on_copy, reason = "the settings for TLS are not `Copy`"))]
+    pub(super) fn new(
+        application: &Arc<Application>,
+        nodes: Vec<ServedNode>,
+        log: Option<LineSender>,
+        guard: Option<Arc<ReloadableAccessList>>,
+        options: HttpOptions,
+        signals: Signals,
+    ) -> Result<Self, Failure> {
+        let mut background = JoinSet::new();
+        if let Some(guard) = guard.clone() {
+            background.spawn(guard.reload_on_change().map(drop));
         }
-        let slots = chaos::NodeSlots { own: slot, all: slots.clone() };
-        // Both ports get their data and their checks here, so that no protection covers only one of them.
-        for (listener, port) in ports {
-            // Tokens and certificates keep foreign pages out by themselves.
-            let is_open =
-                guard.is_none() && https.is_none() && listener.local_addr()?.ip().to_canonical().is_loopback();
-            let host_names = host_names.clone().checked_for_all_requests(is_open);
-            let (slots, page, log, certificates) = (slots.clone(), page.clone(), log.clone(), certificates.clone());
-            let (guard, application) = (guard.clone(), Arc::clone(&application));
-            let (answers, of_app) = (answers.clone(), stalled.clone());
-            let threads = if port.is_some() { options.app_threads } else { options.route_threads };
-            let app = move || {
-                let app = App::new().app_data(slots.clone()).app_data(page.clone()).app_data(log.clone());
-                let app = app
-                    .app_data(certificates.clone())
-                    .app_data(guard.clone())
-                    .app_data(CurrentNode::from_slot(&slots.own));
-                let app = app.app_data(host_names.clone()).app_data(Arc::clone(&application));
-                let app = app.app_data(answers.clone()).app_data(of_app.clone());
-                app.wrap(from_fn(http::middleware::check_request)).configure(|config| match port.clone() {
-                    None => http::routes::add_all(config, &application),
-                    Some(port) => http::routes::add_application_port(config, port),
-                })
-            };
-            let server = http_server(listener, https.clone(), stalled.clone(), idle.clone(), threads, app)?;
-            servers.push((server.handle(), tokio::spawn(server)));
+        if let Some(filter) = log.as_ref().and_then(LineSender::filter) {
+            background.spawn(async move { filter.expire_temporary_levels().map(drop).await });
         }
+        let slots: Vec<Arc<NodeSlot>> = nodes.iter().map(|node| Arc::clone(&node.slot)).collect();
+        let certificates = nodes.iter().map(|node| node.certificates.clone()).collect();
+        let mut ports = Vec::new();
+        for ServedNode { slot, listener, page, certificates, host_names } in nodes {
+            let recorded = Arc::clone(&slot);
+            background.spawn(super::history::record(Arc::clone(&slot.history), move || recorded.node(), log.clone()));
+            let history = Arc::clone(&slot.history);
+            let page = page.discover_removed_nodes(move || history.removed_urls());
+            let (https, answers, stalled) =
+                (certificates.start_https(), AnswerBudget::default(), StalledReaders::default());
+            let mut listeners = vec![(listener, None)];
+            if let Some(port) = slot.application_port().filter(|_| application.program.port == Some(PortServer::Node)) {
+                listeners.push((port.listener.try_clone()?, Some(port)));
+            }
+            let slots = chaos::NodeSlots { own: slot, all: slots.clone() };
+            // Both ports get their data and their checks here, so that no protection covers only one of them.
+            for (listener, application_port) in listeners {
+                // Tokens and certificates keep foreign pages out by themselves.
+                let is_open =
+                    guard.is_none() && https.is_none() && listener.local_addr()?.ip().to_canonical().is_loopback();
+                let data = PortData {
+                    application: Arc::clone(application),
+                    slots: slots.clone(),
+                    page: page.clone(),
+                    log: log.clone(),
+                    certificates: certificates.clone(),
+                    guard: guard.clone(),
+                    host_names: host_names.clone().checked_for_all_requests(is_open),
+                    answers: answers.clone(),
+                    stalled: stalled.clone(),
+                    application_port,
+                };
+                ports.push(HttpPort { listener, https: https.clone(), data });
+            }
+        }
+        Ok(Self { ports, slots, certificates, guard, options, signals, background })
     }
 
-    let stopped = slots.iter().map(|slot| Box::pin(slot.stopped()));
-    let is_ending = watch::Sender::new(false);
-    let mut tasks = Box::pin(try_join_all(slots.iter().map(|slot| tasks::run(slot, is_ending.subscribe()))).fuse());
-    let result = tokio::select! {
-        () = reload_until_stopped(signals, guard, certificates) => Ok(()),
-        (failure, _, _) = select_all(stopped) => Err(failure),
-        outcome = &mut tasks => outcome.map(drop),
-    };
-
-    // Stop the nodes first. They answer all waiting requests, so that the servers do not have to wait for any.
-    is_ending.send_replace(true);
-    let stop = async {
-        let nodes_stopped = join_all(slots.iter().map(|slot| slot.shut_down())).shared();
-        tokio::select! {
-            _ = tasks => {}
-            () = nodes_stopped.clone().then(|_| tokio::time::sleep(TASKS_END_WITHIN)) => {}
+    /// Serves all ports with the server of this crate.
+    pub(super) async fn run(mut self) -> Result<(), Failure> {
+        let HttpOptions { idle_timeout, app_threads, route_threads, .. } = self.options;
+        let (mut servers, idle) = (Vec::new(), IdleConnections::new(idle_timeout));
+        for HttpPort { listener, https, data } in self.ports.drain(..) {
+            let threads = if data.application_port.is_some() { app_threads } else { route_threads };
+            servers
+                .push(http_server(listener, https, data.stalled.clone(), idle.clone(), threads, move || data.app())?);
         }
-        nodes_stopped.await;
-        idle.close_all().await;
-        join_all(servers.into_iter().map(|(handle, server)| async move {
-            handle.stop(true).await;
-            let _ = server.await;
-        }))
-        .await;
-    };
-    if tokio::time::timeout(options.stop_timeout, stop).await.is_err() {
-        tracing::warn!(
-            "the stop has taken all of --stop-timeout, so the program ends now. No acknowledged write is lost"
-        );
+        self.run_with(servers, Some(idle)).await
     }
-    result
+
+    /// Runs these servers and the application's tasks until the process is asked to stop, or a node or a server stops by itself.
+    pub(super) async fn run_with(self, servers: Vec<Server>, idle: Option<IdleConnections>) -> Result<(), Failure> {
+        let Self { slots, certificates, guard, options, signals, background: _background, .. } = self;
+        let handles: Vec<_> = servers.iter().map(Server::handle).collect();
+        let mut servers: JoinSet<_> = servers.into_iter().collect();
+        let stopped = slots.iter().map(|slot| Box::pin(slot.stopped()));
+        let is_ending = watch::Sender::new(false);
+        let mut tasks = Box::pin(try_join_all(slots.iter().map(|slot| tasks::run(slot, is_ending.subscribe()))).fuse());
+        let result = tokio::select! {
+            () = reload_until_stopped(signals, guard, certificates) => Ok(()),
+            (failure, _, _) = select_all(stopped) => Err(failure),
+            outcome = &mut tasks => outcome.map(drop),
+            Some(ended) = servers.join_next() => ended.unwrap_or_else(|panic| Err(panic.into())).map_err(Failure::from),
+        };
+
+        // Stop the nodes first. They answer all waiting requests, so that the servers do not have to wait for any.
+        is_ending.send_replace(true);
+        let stop = async {
+            let nodes_stopped = join_all(slots.iter().map(|slot| slot.shut_down())).shared();
+            tokio::select! {
+                _ = tasks => {}
+                () = nodes_stopped.clone().then(|_| tokio::time::sleep(TASKS_END_WITHIN)) => {}
+            }
+            nodes_stopped.await;
+            if let Some(idle) = idle {
+                idle.close_all().await;
+            }
+            join_all(handles.iter().map(|handle| handle.stop(true))).await;
+            while servers.join_next().await.is_some() {}
+        };
+        if tokio::time::timeout(options.stop_timeout, stop).await.is_err() {
+            tracing::warn!(
+                "the stop has taken all of --stop-timeout, so the program ends now. No acknowledged write is lost"
+            );
+        }
+        result
+    }
 }
 
 /// Reads the tokens and certificates again at each SIGHUP, until the process is asked to stop.

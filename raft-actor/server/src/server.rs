@@ -35,7 +35,7 @@ type AdjustHost<O> = dyn Fn(HostBuilder, &O) -> HostBuilder + Send + Sync;
 pub struct Server<S, O = ()> {
     program: Program,
     /// The crate that builds this server. Its messages are logged like those of the library.
-    log_target: &'static str,
+    pub(crate) log_target: &'static str,
     service: &'static dyn Service,
     launch: Box<Launch<O>>,
     adjust_host: Vec<Box<AdjustHost<O>>>,
@@ -43,6 +43,7 @@ pub struct Server<S, O = ()> {
     is_http_multi_threaded: bool,
     roles: Option<Arc<Roles>>,
     retry_headers: RetryHeaders,
+    has_default_cors: bool,
     tasks: Vec<Box<Task<S, O>>>,
 }
 
@@ -94,6 +95,7 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
             is_http_multi_threaded: false,
             roles,
             retry_headers: RetryHeaders::Unknown { warning: Once::new() },
+            has_default_cors: true,
             tasks,
         }
     }
@@ -157,6 +159,13 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     /// first such request logs a warning.
     pub fn retry_headers(mut self, are_honoured: impl Fn(&str, &str) -> bool + Send + Sync + 'static) -> Self {
         self.retry_headers = RetryHeaders::Declared(Box::new(are_honoured));
+        self
+    }
+
+    /// Keeps the pages of `--allow-origin` from reading the answers of the application's routes, unless a CORS middleware of the
+    /// application allows that. By default, the node adds the CORS headers where no middleware has.
+    pub fn without_default_cors(mut self) -> Self {
+        self.has_default_cors = false;
         self
     }
 
@@ -309,6 +318,8 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
             own_options: own_names(O::augment_args),
             roles,
             retry_headers,
+            has_default_cors: self.has_default_cors,
+            embedded_at: None,
         }
     }
 }

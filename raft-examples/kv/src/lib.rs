@@ -45,6 +45,7 @@ fn server() -> Server<Store, HistoryOptions> {
         .host(|host, _| host.placement(Placement::own_threads().apply_inline()))
         .routes(move |app| app.app_data(bodies.clone()).configure(http::data_routes))
         .multi_threaded_http()
+        .without_default_cors()
         .retry_headers(|_method, _path| true)
         .task(|node| node.options().enforce(node.raft().clone()))
 }

@@ -69,19 +69,23 @@ impl ConfigError {
 
     pub(crate) fn print_as(&self, name: &str) -> u8 {
         // Ignore a failure to write, because the exit code still reports the error. `eprintln!` would panic.
-        let (_, code) = match self {
-            Self::Usage { error, origins } if origins.is_empty() => (error.print(), error.exit_code()),
+        let _ = match self {
+            Self::Usage { error, origins } if origins.is_empty() => error.print(),
             Self::Usage { error, origins } => {
-                (error.print().and_then(|()| writeln!(io::stderr(), "{}", origins.trim_start())), error.exit_code())
+                error.print().and_then(|()| writeln!(io::stderr(), "{}", origins.trim_start()))
             }
-            Self::Options { .. } => (
-                writeln!(io::stderr(), "{name}: {self}\n{name} --help and {name} node --help have complete examples."),
-                2,
-            ),
+            Self::Options { .. } => {
+                writeln!(io::stderr(), "{name}: {self}\n{name} --help and {name} node --help have complete examples.")
+            }
             Self::Value { .. } | Self::MistypedVariable { .. } | Self::File { .. } => {
-                (writeln!(io::stderr(), "{name}: {self}"), 2)
+                writeln!(io::stderr(), "{name}: {self}")
             }
         };
+        self.exit_code()
+    }
+
+    pub(crate) fn exit_code(&self) -> u8 {
+        let code = if let Self::Usage { error, .. } = self { error.exit_code() } else { 2 };
         // The name server may answer at the next start, and supervisors do not repeat a start that has ended with 2.
         if self.to_string().contains(UNKNOWN_HOST) { 1 } else { u8::try_from(code).unwrap_or(1) }
     }

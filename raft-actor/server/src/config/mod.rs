@@ -16,6 +16,7 @@ mod validated;
 mod value_origins;
 
 pub use error::ConfigError;
+pub(crate) use option_catalog::variable_name;
 pub use origin::{Origin, Setting};
 pub use validated::ValidatedConfig;
 pub(crate) use validated::{HttpOptions, MoreOptions};

@@ -59,7 +59,7 @@ impl OptionCatalog {
 
     /// Returns the environment variable of an option.
     pub(super) fn variable(&self, option: &str) -> String {
-        format!("{}_{option}", self.program()).to_uppercase().replace(|letter: char| !letter.is_alphanumeric(), "_")
+        variable_name(self.program(), option)
     }
 
     /// Returns the name of the command, `dev` or `node`.
@@ -116,6 +116,11 @@ impl OptionCatalog {
             }
         }
     }
+}
+
+/// Returns the environment variable of a program's option.
+pub(crate) fn variable_name(program: &str, option: &str) -> String {
+    format!("{program}_{option}").to_uppercase().replace(|letter: char| !letter.is_alphanumeric(), "_")
 }
 
 fn options_of<'a>(program: &'a Command, command: &str) -> impl Iterator<Item = &'a Arg> + use<'a> {

@@ -6,13 +6,13 @@ use actix_web::dev::ServiceRequest;
 use actix_web::http::Method;
 use actix_web::http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_METHOD,
-    AUTHORIZATION, HeaderValue, ORIGIN, VARY, WWW_AUTHENTICATE,
+    AUTHORIZATION, HeaderValue, ORIGIN, UPGRADE, VARY, WWW_AUTHENTICATE,
 };
 use actix_web::{HttpRequest, HttpResponse, ResponseError};
 use futures_util::future::LocalBoxFuture;
 use raft_actor::web::PageOptions;
 
-use super::paths::{for_each_reading, operator_path};
+use super::paths::{EmbeddedAt, for_each_reading, operator_path};
 use super::request_errors::InvalidRequest;
 use crate::access::{AccessList, CredentialHolder, ReloadableAccessList, Role};
 use crate::application::{Application, Roles};
@@ -38,11 +38,17 @@ fn required_role(request: &HttpRequest, of_application: Option<&Roles>) -> Optio
     let is_read = [Method::GET, Method::HEAD].contains(request.method());
     match (operator_path(request), of_application) {
         (None, Some(roles)) => highest_role(request, roles),
-        (None, None) => Some(if is_read { Role::Read } else { Role::Write }),
+        (None, None) => Some(if is_read && !opens_socket(request) { Role::Read } else { Role::Write }),
         (Some("/" | "/health/live" | "/health/ready"), _) if is_read => None,
         (Some(path), _) if is_read && SHOWN.contains(&path) => Some(Role::Read),
         (Some(_), _) => Some(Role::Administer),
     }
+}
+
+/// Returns whether a request opens a WebSocket of an embedded node. That counts as a change, because the client can send commands
+/// through it. The routes of a `Server` were released with the rules of `GET`.
+pub(super) fn opens_socket(request: &HttpRequest) -> bool {
+    request.app_data::<EmbeddedAt>().is_some() && request.headers().get_all(UPGRADE).any(|protocol| protocol != "h2c")
 }
 
 /// Returns the highest role that the application asks for any reading of the request. The handler of `GET` also answers `HEAD`.
@@ -142,10 +148,13 @@ fn refusal_response(request: &ServiceRequest, problem: &InvalidRequest) -> HttpR
     answer
 }
 
+pub(super) fn is_preflight(request: &ServiceRequest) -> bool {
+    request.method() == Method::OPTIONS && request.headers().contains_key(ACCESS_CONTROL_REQUEST_METHOD)
+}
+
 /// Answers the question of a browser whether a page of another node may send a token.
 fn cors_preflight_response(request: &ServiceRequest) -> Option<HttpResponse> {
-    let is_asked = request.method() == Method::OPTIONS && request.headers().contains_key(ACCESS_CONTROL_REQUEST_METHOD);
-    let _ = allowed_origin(request).filter(|_| is_asked)?;
+    let _ = allowed_origin(request).filter(|_| is_preflight(request))?;
     let mut answer = HttpResponse::NoContent();
     answer
         .insert_header((ACCESS_CONTROL_ALLOW_HEADERS, "authorization"))

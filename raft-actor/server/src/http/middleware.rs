@@ -12,10 +12,10 @@ use actix_web::middleware::Next;
 use actix_web::{Error, HttpResponse, ResponseError};
 use raft_actor::web::{is_foreign_page, precondition};
 
-use super::paths::operator_path;
+use super::paths::{EmbeddedAt, operator_path};
 use super::request_errors::InvalidRequest;
 use super::revocable_body::RevocableBody;
-use super::{access, answers, chaos, host_names};
+use super::{access, answers, chaos, cors, host_names};
 use crate::application::Application;
 use crate::connection_limit;
 use crate::http_server::ConnectionInUse;
@@ -33,7 +33,13 @@ pub(crate) async fn check_request(
     let _in_use = ConnectionInUse::of(request.request());
     let closes = connection_limit::is_over_limit(&request);
     let refusal = connection_limit::overload_response(&request)
-        .or_else(|| check_headers(&request).err().map(|invalid| invalid.error_response()))
+        .or_else(|| check_headers(&request).err().map(|invalid| invalid.error_response()));
+    if refusal.is_none() && access::is_preflight(&request) && operator_path(request.request()).is_none() {
+        // The box keeps the future of all other requests small.
+        return Ok(Box::pin(cors::answer_preflight(request, next)).await?.map_into_right_body());
+    }
+    let origin = cors::default_origin(&request);
+    let refusal = refusal
         .or_else(|| access::denial_response(&request))
         .or_else(|| check_retry_headers(&request).err().map(|invalid| invalid.error_response()))
         .or_else(|| chaos::add_current_node(&mut request));
@@ -56,12 +62,17 @@ pub(crate) async fn check_request(
                     None => answer,
                     Some(revoked) => answer.map_body(|head, body| RevocableBody::wrap(head, body, revoked)),
                 };
-                answers::pace(answer).map_into_right_body()
+                // An application's own server does not close stalled connections, so these would keep the budget for ever.
+                let is_embedded = answer.request().app_data::<EmbeddedAt>().is_some();
+                if is_embedded { answer } else { answers::pace(answer) }.map_into_right_body()
             } else {
                 answer.map_into_left_body()
             }
         }
     };
+    if let Some(origin) = origin {
+        cors::allow(origin, answer.headers_mut());
+    }
     if closes {
         answer.response_mut().head_mut().set_connection_type(ConnectionType::Close);
     }
@@ -73,11 +84,11 @@ pub(crate) async fn check_request(
 fn check_headers(request: &ServiceRequest) -> Result<(), InvalidRequest> {
     let (http, is_for_operators) = (request.request(), operator_path(request.request()).is_some());
     host_names::check_if_open(http)?;
-    if !http.method().is_safe()
+    if (!http.method().is_safe() || access::opens_socket(http))
         && is_foreign_page(http)
         && (is_for_operators || access::allowed_origin(request).is_none())
     {
-        return Err(InvalidRequest::ForeignPage);
+        return Err(if is_for_operators { InvalidRequest::ForeignPage } else { InvalidRequest::ForeignOrigin });
     }
     let header = is_for_operators.then(|| precondition(http)).flatten();
     header.map_or(Ok(()), |header| Err(InvalidRequest::BadPrecondition { header: header.to_string() }))

@@ -10,16 +10,27 @@ const DECODINGS: usize = 2;
 /// Marks the server of `--app`, where all paths belong to the application.
 pub(crate) struct OnApplicationPort;
 
-/// Returns whether a path, as the router of `--http` reads it, belongs to the server and not to the application.
-pub(super) fn is_for_operators(path: &str) -> bool {
-    path == "/" || path.starts_with("/raft/") || path.starts_with("/health/")
+/// Marks the server of an application that embeds its node. It has the scope of the routes for operators.
+pub(crate) struct EmbeddedAt(pub(crate) String);
+
+/// The second path of the page within a scope. It also works behind a middleware that trims slashes.
+pub(super) const SCOPED_PAGE: &str = "/raft-page";
+
+/// Returns the part after `scope` of a path, as the router of `--http` reads it, if the path belongs to the server and not to the
+/// application. All paths of the page give `/`.
+pub(super) fn within_scope<'a>(scope: &str, path: &'a str) -> Option<&'a str> {
+    match path.strip_prefix(scope)? {
+        "" | SCOPED_PAGE if !scope.is_empty() => Some("/"),
+        path => (path == "/" || path.starts_with("/raft/") || path.starts_with("/health/")).then_some(path),
+    }
 }
 
-/// Returns the path of a request for the server's own routes, without a slash at its end. Returns `None` if the request is for the
-/// application.
+/// Returns the path of a request for the server's own routes, without their scope and without a slash at its end. Returns `None` if
+/// the request is for the application.
 pub(crate) fn operator_path(request: &HttpRequest) -> Option<&str> {
-    let path = request.match_info().as_str();
-    (is_for_operators(path) && request.app_data::<OnApplicationPort>().is_none()).then(|| without_last_slash(path))
+    let scope = request.app_data::<EmbeddedAt>().map_or("", |EmbeddedAt(scope)| scope);
+    let path = within_scope(scope, request.match_info().as_str())?;
+    request.app_data::<OnApplicationPort>().is_none().then(|| without_last_slash(path))
 }
 
 /// Calls `visit` with each path that the application may take this request for, without a slash at its end.

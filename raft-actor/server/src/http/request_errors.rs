@@ -21,6 +21,8 @@ pub(crate) enum InvalidRequest {
          address, name that in --http-peer"
     )]
     ForeignPage,
+    #[error("a page of another origin may not do that; if it is your front end, name its origin in --allow-origin")]
+    ForeignOrigin,
     #[error(
         "{host} is not known as a name of this node, and a page of another site could use it. Ask the node by its address, \
          or start it with --allow-origin http://{host}"
@@ -77,7 +79,7 @@ impl InvalidRequest {
         match self {
             Self::BadParameter { .. } => (StatusCode::BAD_REQUEST, "bad_parameter"),
             Self::ChaosNotAllowed => (StatusCode::FORBIDDEN, "chaos_not_allowed"),
-            Self::ForeignPage => (StatusCode::FORBIDDEN, "foreign_page"),
+            Self::ForeignPage | Self::ForeignOrigin => (StatusCode::FORBIDDEN, "foreign_page"),
             Self::UnknownHost { .. } => (StatusCode::FORBIDDEN, "foreign_page"),
             Self::BadPrecondition { .. } | Self::UnsafeRetry { .. } => (StatusCode::BAD_REQUEST, "bad_precondition"),
             Self::TooManyAnswers { .. } => (StatusCode::SERVICE_UNAVAILABLE, "overloaded"),

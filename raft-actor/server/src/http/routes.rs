@@ -8,14 +8,14 @@ use actix_web::dev::Url;
 use actix_web::error::JsonPayloadError;
 use actix_web::guard::{GuardContext, fn_guard};
 use actix_web::http::Method;
-use actix_web::http::header::{ALLOW, HeaderValue};
+use actix_web::http::header::{ALLOW, HeaderValue, LOCATION};
 use actix_web::{HttpRequest, HttpResponse, ResponseError, web};
 use futures_util::{FutureExt, TryFutureExt};
 use raft_actor::StateMachine;
 use raft_actor::web::page;
 use raft_actor::web::support::{AdminRoute, Answer, JsonError, Methods, add_route};
 
-use super::paths::{OnApplicationPort, is_for_operators};
+use super::paths::{OnApplicationPort, SCOPED_PAGE, within_scope};
 use super::request_errors::InvalidRequest;
 use super::{chaos, init, log_level, metrics, metrics_history};
 use crate::advice::with_options;
@@ -27,13 +27,26 @@ use crate::service::{ApplicationPort, Service};
 /// with each of them.
 pub(crate) fn add_all(config: &mut web::ServiceConfig, application: &Application) {
     let routes = |config: &mut _| add_operator_routes(config, application.service);
-    let guard = |request: &GuardContext<'_>| match &request.head().uri {
-        uri if uri.path().contains('%') => is_for_operators(Url::new(uri.clone()).path()),
-        uri => is_for_operators(uri.path()),
+    let prefix = application.scope().to_owned();
+    let guard = move |request: &GuardContext<'_>| match &request.head().uri {
+        uri if uri.path().contains('%') => within_scope(&prefix, Url::new(uri.clone()).path()).is_some(),
+        uri => within_scope(&prefix, uri.path()).is_some(),
     };
-    let scope = web::scope("").guard(fn_guard(guard)).configure(routes).default_service(web::to(no_such_route));
-    config.app_data(json_config()).service(scope).default_service(web::to(no_such_route));
+    let mut scope = web::scope(application.scope()).guard(fn_guard(guard)).configure(routes);
+    if !application.scope().is_empty() {
+        scope = scope.route(SCOPED_PAGE, page()).route("", web::get().to(redirect_to_page));
+    }
+    config.service(scope.default_service(web::to(no_such_route)));
+    if application.embedded_at.is_none() {
+        config.app_data(json_config()).default_service(web::to(no_such_route));
+    }
     application.routes.iter().for_each(|add| add(config));
+}
+
+/// The page finds the other routes relative to its own path, so that has to lie within the scope.
+async fn redirect_to_page(http: HttpRequest) -> HttpResponse {
+    let query = http.uri().query().map(|query| format!("?{query}")).unwrap_or_default();
+    HttpResponse::TemporaryRedirect().insert_header((LOCATION, format!("{}{SCOPED_PAGE}{query}", http.path()))).finish()
 }
 
 /// Passes all requests to the handler that the application has given for its own port.

@@ -52,8 +52,11 @@ where
 {
     let server = Server::build().workers(threads).shutdown_timeout(SHUTDOWN_TIMEOUT_SECONDS).disable_signals();
     let shutdown = server.graceful_shutdown_signal();
+    // `url_for` takes its scheme from here. actix-web has no other constructor, and keeps this one for the crate actix-test.
+    let address = listener.local_addr()?;
+    let config = AppConfig::__priv_test_new(https.is_some(), address.to_string(), address);
     let server = server.listen("http", listener, move || {
-        let (shutdown, limiter) = (shutdown.clone(), ConnectionLimiter::default());
+        let (shutdown, config, limiter) = (shutdown.clone(), config.clone(), ConnectionLimiter::default());
         let http = HttpService::build()
             // This turns the timer of actix-http off. Each connection has an `IdleTimer`.
             .keep_alive(KeepAlive::Os)
@@ -68,7 +71,7 @@ where
                     limiter.check_connection(socket, data);
                 }
             })
-            .finish(map_config(app().into_factory(), |()| AppConfig::default()));
+            .finish(map_config(app().into_factory(), move |()| config.clone()));
         let with_protocol = |connection: Connection| {
             let peer = connection.socket().and_then(|socket| socket.peer_addr().ok());
             (connection, Protocol::Http1, peer)
