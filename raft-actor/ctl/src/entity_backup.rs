@@ -182,6 +182,7 @@ pub(super) fn print_next_steps(
          PROGRAM node --id {id} --cluster {cluster} --data-dir {data_dir} --listen {address} --http {http} --join\n\
          Start each other host with --join and an empty directory, and add it. Do not run raftctl init:\n  \
          raftctl --node http://{http} add ID=HOST:PORT\n\
+         For an embedded node, leave out the word node, and add its scope to the URL.\n\
          If one host cannot hold all entities, found an empty cluster instead, and restore without --data-dir.\n\
          Do not start hosts with their old directories: they would continue the old cluster."
     );

@@ -11,7 +11,7 @@ use raft_actor::backup::BackupError;
 pub enum Failure {
     /// The address of the node is not valid.
     #[error(
-        "{url:?} is not the address of a node; expected http://HOST:PORT, as in --node http://127.0.0.1:8101 (without a path)"
+        "{url:?} is not the address of a node; expected http://HOST:PORT, as in --node http://127.0.0.1:8101, and a path only if the routes have a scope, as in /admin"
     )]
     BadNode {
         /// The invalid address that the user gave.
@@ -294,6 +294,7 @@ fn other_server_advice(status: u16, text: &str) -> String {
     let advice = match status {
         502..=504 => "if it is a proxy, check that its node runs, or ask another one",
         400 if text.contains("HTTPS") => "write https://",
+        404 => "correct --node; an embedded node needs its scope, as in http://HOST:PORT/admin",
         _ => "correct --node",
     };
     format!("(HTTP {status}: {:.200}); {advice}", title.map_or(text, |(title, _)| title))

@@ -4,8 +4,8 @@ use raft_actor_server::data_dir::ProgramRecord;
 
 /// The only node of a restored or recovered cluster, and the former members that may join it.
 pub(super) struct NewClusterPlan<'a> {
-    /// What the data says about its program.
-    pub(super) program: &'a ProgramRecord,
+    /// The text of the data's [`ProgramRecord`].
+    pub(super) program: &'a str,
     pub(super) cluster: &'a str,
     pub(super) node: u64,
     /// Where the node listens for other nodes.
@@ -19,7 +19,10 @@ impl NewClusterPlan<'_> {
     /// Returns the shell commands that start the cluster, with instructions for the operator.
     pub(super) fn commands(&self) -> String {
         let Self { program, cluster, node, address, data_dir, others } = *self;
-        let name = shell_quote(program.name.as_deref().unwrap_or("raft-kv"));
+        let (scope, program) = (ProgramRecord::embedded_scope(program), ProgramRecord::parse(program));
+        let name = shell_quote(program.name.as_deref().unwrap_or("PROGRAM"));
+        let start = if scope.is_some() { name } else { format!("{name} node") };
+        let scope = scope.filter(|scope| !scope.is_empty()).map(shell_quote).unwrap_or_default();
         let app = |address| {
             if program.has_port { format!(" --app {}", guess_address(address, 2_000)) } else { String::new() }
         };
@@ -30,20 +33,20 @@ impl NewClusterPlan<'_> {
         // With `--join`, no node founds a cluster if its directory is empty one day.
         let mut text = format!(
             "Start this node:\n  \
-             {name} node --id {node} --cluster {cluster} --data-dir {data_dir} --listen {address} --http {http}{own_app} --join --peer {peers}\n\
+             {start} --id {node} --cluster {cluster} --data-dir {data_dir} --listen {address} --http {http}{own_app} --join --peer {peers}\n\
              Start each other node with --join and an empty directory, and add it:"
         );
         let example = [(node + 1, "HOST:PORT")];
         for (id, address) in if others.is_empty() { &example } else { others } {
             let (its_http, its_app) = (guess_http_address(address), app(address));
             text.push_str(&format!(
-                "\n  {name} node --join --id {id} --cluster {cluster} --data-dir NEW_DIRECTORY --listen {address} --http {its_http}{its_app} --peer {peers}\n  \
-                 raftctl --node http://{http} add {id}={address}"
+                "\n  {start} --join --id {id} --cluster {cluster} --data-dir NEW_DIRECTORY --listen {address} --http {its_http}{its_app} --peer {peers}\n  \
+                 raftctl --node http://{http}{scope} add {id}={address}"
             ));
         }
         if program.name.is_none() {
             text.push_str(
-                "\nThe data does not name its program. If that is another one, start it with these settings instead.",
+                "\nThe data does not name its program. If yours has other options, give it the same settings.",
             );
         }
         let guessed = if program.has_port { "--http and --app" } else { "--http" };
@@ -82,16 +85,10 @@ mod tests {
 
     #[test]
     fn no_printed_command_founds_a_cluster() {
-        let text = NewClusterPlan {
-            program: &ProgramRecord::default(),
-            cluster: "c",
-            node: 1,
-            address: "a:1",
-            data_dir: "d",
-            others: &[(2, "b:2")],
-        }
-        .commands();
-        let starts = text.lines().filter(|line| line.contains("raft-kv node"));
+        let text =
+            NewClusterPlan { program: "", cluster: "c", node: 1, address: "a:1", data_dir: "d", others: &[(2, "b:2")] }
+                .commands();
+        let starts = text.lines().filter(|line| line.contains("PROGRAM node"));
         let is_safe = |line: &str| line.contains(" --join ") && line.ends_with(" --peer 1=a:1,2=b:2");
         assert_eq!(starts.map(is_safe).collect::<Vec<_>>(), [true; 2], "{text}");
     }

@@ -297,17 +297,20 @@ fn scheme_or_certificate_problem(url: &str, error: &ureq::Error) -> Option<Strin
         .then(|| "what it sends is not HTTP. If the node runs with --https, write https://, with --ca FILE".to_owned())
 }
 
-/// Returns the address of a node as `http://HOST:PORT` or `https://HOST:PORT`, and its host. People omit `http://`, or copy a slash at the
-/// end.
+/// Returns the address of a node as `http://HOST:PORT` or `https://HOST:PORT` with the scope of its routes, and its host. People omit
+/// `http://`, or copy a slash at the end.
 fn base_url(text: &str) -> Option<(String, String)> {
     let text = text.trim();
     let url = if text.contains("://") { text.to_owned() } else { format!("http://{text}") };
     let uri: Uri = url.trim_end_matches('/').parse().ok()?;
     let scheme = uri.scheme_str().filter(|scheme| ["http", "https"].contains(scheme))?;
-    let is_base = uri.path() == "/" && uri.query().is_none();
+    let scope = uri.path().trim_end_matches('/');
+    // People also copy the URL of the page, or of a route.
+    let scope = scope.strip_suffix("/raft-page").unwrap_or(scope);
+    let is_base = !scope.ends_with("/raft/status") && uri.query().is_none();
     let authority = uri.authority().filter(|_| is_base)?;
     let host = authority.host().trim_matches(['[', ']']).to_lowercase();
-    (!host.is_empty()).then(|| (format!("{scheme}://{authority}"), host))
+    (!host.is_empty()).then(|| (format!("{scheme}://{authority}{scope}"), host))
 }
 
 /// Returns whether the host is this machine. People copy `0.0.0.0` from the output of a node.
@@ -328,6 +331,9 @@ mod tests {
         }
         assert_eq!(base_url("[::1]:8101"), Some(("http://[::1]:8101".to_owned(), "::1".to_owned())));
         assert_eq!(base_url("https://db-1:8101/"), Some(("https://db-1:8101".to_owned(), "db-1".to_owned())));
+        for text in ["db:1/my/admin", "http://db:1/my/admin/", "http://db:1/my/admin/raft-page"] {
+            assert_eq!(base_url(text), Some(("http://db:1/my/admin".to_owned(), "db".to_owned())), "{text}");
+        }
         for text in ["ftp://localhost:8101", "http://localhost:8101/raft/status", "", "http://", "a b", "::1:8101"] {
             assert_eq!(base_url(text), None, "{text}");
         }

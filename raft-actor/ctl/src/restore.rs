@@ -162,7 +162,8 @@ fn next_steps(
 ) -> String {
     let RestoreReport { cluster, node, address, continues_above, .. } = restored;
     let (index, data_dir) = (info.position.index, &options.data_dir.to_string_lossy());
-    let beginning = NewClusterPlan { program: &program_of(info), cluster, node: node.get(), address, data_dir, others };
+    let program = info.program.as_deref().unwrap_or_default();
+    let beginning = NewClusterPlan { program, cluster, node: node.get(), address, data_dir, others };
     format!(
         "{} has the state of cluster {:?} after entry {index}, as a new cluster with node {node} alone.\n\
          Its indexes continue above {continues_above}.\n\
