@@ -9,6 +9,7 @@ mod backup;
 mod bank;
 mod benchmarks;
 mod blocked_output;
+mod chat;
 mod cluster_founding;
 #[cfg(target_os = "linux")]
 mod connection_limits;

@@ -2,6 +2,8 @@
 
 mod advice;
 mod backups;
+mod embedded;
+mod front_ends;
 mod options;
 mod reloads;
 mod requests;

@@ -41,6 +41,7 @@ fn foreign_pages_change_nothing() {
     for path in ["/raft/status", "/raft/metrics", "/raft/events", "/raft/log-level", "/raft/chaos", "/health/live"] {
         assert!(head(path).contains("access-control-allow-origin: https://tools.example"), "{path}");
     }
+    assert!(!head("/kv/a").contains("access-control-allow-origin"), "the keys stay closed to other pages");
     assert!(head("/raft/events").contains("x-accel-buffering: no"));
     for path in ["/raft/events", "/watch", "/raft/backup"] {
         assert!(head(path).starts_with("HTTP/1.1 200") && !head(path).contains("content-length"), "{}", head(path));

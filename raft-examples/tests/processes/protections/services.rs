@@ -21,7 +21,7 @@ const KIND_VARIABLE: &str = "PROTECTED_SERVICE_KIND";
 const ONCE: [(&str, &str); 2] = [("Raft-Client-Id", "till-7"), ("Raft-Sequence", "1")];
 
 #[derive(Clone, Default, Serialize, Deserialize)]
-struct Sum(u64);
+pub(super) struct Sum(u64);
 
 impl StateMachine for Sum {
     type Command = u64;
@@ -39,7 +39,7 @@ impl StateMachine for Sum {
     }
 }
 
-async fn add(raft: RaftHandle<Sum>, amount: web::Json<u64>) -> actix_web::Result<String> {
+pub(super) async fn add(raft: RaftHandle<Sum>, amount: web::Json<u64>) -> actix_web::Result<String> {
     Ok(raft.with_timeout(DEADLINE).apply_once(*amount).await?.to_string())
 }
 
@@ -97,7 +97,7 @@ fn start(site: &Site, kind: &str, more: &str) -> Process {
 }
 
 /// Returns the status, and the code of the error or else the body.
-fn send(client: &Client, method: &str, path: &str, body: &str, headers: &[(&str, &str)]) -> String {
+pub(super) fn send(client: &Client, method: &str, path: &str, body: &str, headers: &[(&str, &str)]) -> String {
     let answer = client.send_with(method, path, body.as_bytes(), headers).expect("an answer");
     format!("{} {}", answer.status, answer.json()["error"].as_str().unwrap_or(&answer.text))
 }
