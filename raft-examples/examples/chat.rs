@@ -8,7 +8,6 @@
 //! A line is acknowledged when it comes back. After a crash, connect to any node with `?after=` and the last `position`,
 //! and send the other lines again. Their unique ids keep them from appearing twice.
 
-use actix::Message;
 use actix_web::web::{Path, Query};
 use actix_web::{HttpResponse, HttpServer, get};
 use actix_ws::{AggregatedMessage as Frame, CloseCode, WebSocket};
@@ -18,7 +17,8 @@ use raft_actor::prelude::*;
 use raft_actor_server::{BoxError, NodeOptions, Server};
 use serde::{Deserialize, Serialize};
 
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[replicated]
+#[derive(Default)]
 struct Rooms {
     lines: Feed<(String, Line)>,
 }
@@ -29,27 +29,16 @@ struct Line {
     text: String,
 }
 
-#[derive(Message, Serialize, Deserialize)]
-#[rtype(result = "()")]
-struct Say(String, Line);
-
-#[derive(Message, Serialize, Deserialize)]
-#[rtype(result = "FeedPage<(String, Line)>")]
-struct Lines(String, LogIndex);
-
-impl Update<Say> for Rooms {
-    fn update(&mut self, Say(room, line): Say, ctx: &mut ApplyContext<'_>) {
+#[handlers]
+impl Rooms {
+    fn say(&mut self, room: String, line: Line, ctx: &mut ApplyContext<'_>) {
         self.lines.push((room, line), ctx);
     }
-}
 
-impl Answer<Lines> for Rooms {
-    fn answer(&self, Lines(room, after): Lines, _: &QueryContext) -> FeedPage<(String, Line)> {
+    fn lines(&self, room: String, after: LogIndex) -> FeedPage<(String, Line)> {
         self.lines.after(after, |(said_in, _)| *said_in == room)
     }
 }
-
-replicated_actor!(Rooms { commands { say: Say } queries { lines: Lines } feeds { lines } });
 
 #[derive(Deserialize)]
 struct Resume {
@@ -60,14 +49,16 @@ struct Resume {
 async fn join(rooms: RaftHandle<Rooms>, room: Path<String>, resume: Query<Resume>, ws: WebSocket) -> HttpResponse {
     let (mut frames, mut client) = (ws.stream, ws.session.clone());
     let talk = async move {
-        let (name, now) = (room.clone(), rooms.ask_stamped(Lines(room.clone(), LogIndex::ZERO)).await?.index);
-        let mut batches = rooms.follow_batches(resume.after.unwrap_or(now), move |after| Lines(name.clone(), after));
+        let name = room.clone();
+        let lines = move |after| rooms::Lines { room: name.clone(), after };
+        let now = rooms.ask_stamped(lines(LogIndex::ZERO)).await?.index;
+        let mut batches = rooms.follow_batches(resume.after.unwrap_or(now), lines);
         loop {
             tokio::select! {
                 frame = frames.try_next() => match frame? {
                     Some(Frame::Text(json)) => {
                         let line: Line = serde_json::from_str(&json)?;
-                        rooms.once(Some(&line.id)).call(Say(room.clone(), line)).await?;
+                        rooms.once(Some(&line.id)).say(room.clone(), line).await?;
                     }
                     Some(Frame::Ping(bytes)) => client.pong(&bytes).await?,
                     Some(Frame::Close(_)) | None => return Ok::<_, BoxError>(()),
@@ -91,7 +82,7 @@ async fn join(rooms: RaftHandle<Rooms>, room: Path<String>, resume: Query<Resume
 #[actix_web::main]
 async fn main() -> Result<(), BoxError> {
     // The rooms are public, so --tokens protects only /admin.
-    let rooms = Server::new("chat", |_| Ok(Rooms::default())).supervised().roles(|_, _| None);
+    let rooms = Server::new("chat", |_| Ok(Rooms::default())).roles(|_, _| None);
     let node = rooms.embed(NodeOptions::parse(), "/admin").await?;
     let shared = node.clone();
     Ok(node.run(HttpServer::new(move || shared.app().service(join))).await?)
