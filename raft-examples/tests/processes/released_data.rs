@@ -1,9 +1,9 @@
-//! `raft-kv` and `sqlite_service` continue the data directories that their released builds wrote.
+//! `raft-kv` and the examples continue the data directories that their released builds wrote.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use raft_tests::released::{KvView, NotesService, unpack_directory};
+use raft_tests::released::{KvView, NotesService, continue_examples, unpack_directory};
 use tempfile::TempDir;
 
 use crate::examples::example_path;
@@ -33,5 +33,13 @@ fn released_kv_keeps_times_to_live_and_watch_positions() {
         let place = TempDir::new().expect("a temporary directory");
         unpack_directory(&fs::read(pack).expect("it is there"), &place.path().join("data")).expect("there is space");
         view.check_and_continue(Path::new(env!("CARGO_BIN_EXE_raft-kv")), place.path());
+    }
+}
+
+#[test]
+fn released_bank_and_orders_keep_their_entities_keys_and_jobs() {
+    let [examples, _] = ["bank", "orders"].map(|name| example_path(name).with_file_name(""));
+    for pack in packs("examples.pack") {
+        continue_examples(&examples, &fs::read(pack).expect("it is there")).expect("there is space");
     }
 }

@@ -6,7 +6,9 @@ use std::process::ExitCode;
 use std::{fs, io};
 
 use clap::Parser;
-use raft_tests::released::{ActorScenario, KvView, NotesService, Scenario, frame_digits, greeting, messages, pack};
+use raft_tests::released::{
+    ActorScenario, KvView, NotesService, Scenario, frame_digits, greeting, messages, pack, write_examples,
+};
 use serde::Serialize;
 
 /// Writes data directories with this build (logs, snapshots, sessions, a state machine on disk, a backup, timers, an
@@ -19,14 +21,14 @@ struct Options {
     /// The directory to create and write to; name it after the commit
     #[arg(value_name = "DIRECTORY")]
     directory: PathBuf,
-    /// The `raft-kv` of the same commit, with `raftctl` and `examples/sqlite_service` beside it. They write some of the data
+    /// The `raft-kv` of the same commit, with `raftctl` and `examples/` beside it. They write some of the data
     #[arg(long, value_name = "FILE", default_value = "target/debug/raft-kv")]
     raft_kv: PathBuf,
 }
 
 const EXAMPLE: &str = "\
 Example, within the repository:
-  cargo build -p raft-examples --bins --example sqlite_service
+  cargo build -p raft-examples --bins --examples
   cargo run -p raft-tests --bin raft-released -- tests/released/$(git rev-parse --short=8 HEAD)";
 
 fn main() -> ExitCode {
@@ -50,6 +52,7 @@ fn write_fixtures(Options { directory, raft_kv }: &Options) -> io::Result<()> {
         raftctl: raft_kv.with_file_name("raftctl"),
     };
     fs::write(directory.join("sqlite.pack"), notes.write()?)?;
+    fs::write(directory.join("examples.pack"), write_examples(&raft_kv.with_file_name("examples"))?)?;
     for scenario in Scenario::ALL {
         let (disks, expected) = system.block_on(scenario.write());
         save(&directory.join(scenario.name()), &pack(&disks), &expected)?;
