@@ -67,5 +67,8 @@ pub const GUARDED_ENTITIES: u32 = 5;
 /// migration touches, and counts large values only in the steps that handle them.
 pub const SQL_FUNCTIONS: u32 = 5;
 
+/// Since 0.1.4. Members keep the calls to an [address](crate::Gateway) in order, so that many can be in flight.
+pub const ORDERED_CALLS: u32 = 5;
+
 /// The newest revision that this version of the library understands. It rises with later versions.
 pub const NEWEST: u32 = 5;

@@ -7,6 +7,7 @@ mod idempotency_keys;
 mod member_replacement;
 mod mistakes;
 mod options;
+mod ordered_calls;
 mod panics;
 mod remote_clients;
 mod replicated_actor;

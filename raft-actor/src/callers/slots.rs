@@ -76,7 +76,7 @@ pub(crate) enum WakeUp<R: RequestKind> {
     Posted(Waker),
     /// An actor or task that sent its request as a message to the `Gateway` actor. This is actix's own reply channel.
     Sender(OneshotSender<Outcome<R>>),
-    /// No caller: the future was dropped, or the message was sent with `do_send`.
+    /// No caller: the future was dropped.
     Nobody,
 }
 

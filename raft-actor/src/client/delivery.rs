@@ -37,6 +37,7 @@ mod options;
 mod worker;
 
 use any_outbox::{AnyOutbox, Claimed, Failed, TypedOutbox};
+pub(crate) use host::FinishCalls;
 pub use host::{DeliveryHost, HostedJob, Workers};
 pub use options::DeliveryOptions;
 use worker::Attempt;

@@ -23,6 +23,7 @@ pub mod engine;
 mod follow;
 mod waiting_read;
 
+pub(crate) use delivery::FinishCalls;
 use delivery::Worker;
 pub use delivery::{DeliveryHost, DeliveryOptions, HostedJob, Workers};
 pub use follow::{FeedBatch, FollowError};

@@ -87,6 +87,8 @@ pub(crate) struct NodeChannels {
     pub(crate) disk: Option<DiskCheck>,
     pub(crate) waiter_limit: WaiterLimit,
     pub(crate) workers: Arc<crate::client::Workers>,
+    /// Set when the gateway starts.
+    pub(crate) failed_messages: std::sync::OnceLock<Arc<super::gateway::FailedMessages>>,
     pub(crate) backlog: Arc<crate::state_machine::SharedBacklog>,
     pub(crate) queue: Arc<dyn super::queue::TypeErasedQueue>,
     /// A semaphore with one permit, so that only one backup is made at a time.

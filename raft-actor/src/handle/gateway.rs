@@ -1,11 +1,15 @@
 //! The node as an actor, for applications that consist of actors.
 
+use std::any::type_name;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Arc;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{self, Poll};
 use std::time::Duration;
 
 use actix::dev::{MessageResponse, OneshotSender, channel};
-use actix::prelude::{Actor, Addr, Context, Handler, Message, ResponseFuture};
+use actix::prelude::{Actor, ActorFuture, Addr, AsyncContext, Context, Handler, Message, ResponseFuture};
+use tokio::sync::oneshot;
 
 use super::admin::HostShutdownHandle;
 use super::queue::RequestQueue;
@@ -13,17 +17,35 @@ use super::session::SessionState;
 use super::{ReadError, WriteError};
 use crate::callers::DEFAULT_TIMEOUT;
 use crate::callers::RequestKind;
-use crate::callers::slots::{Outcome, WakeUp};
+use crate::callers::slots::{CallerFuture, WakeUp};
+use crate::client::FinishCalls;
 use crate::messages::{HandlesCommand, HandlesQuery};
 use crate::state_machine::StateMachine;
 use crate::state_machine::views::Consistency;
 
-/// The number of messages that an actor's mailbox holds unless the actor says otherwise.
-const MAILBOX_CAPACITY: usize = 16;
+mod calls;
+mod failed;
+
+use calls::{Calls, Reply, RevisionSource};
+pub(super) use failed::FailedMessages;
+
+/// At a full mailbox, `send` keeps its message until the future is polled, so that later messages overtake it. The gateway empties its
+/// mailbox at once, and has limits of its own.
+const MAILBOX_CAPACITY: usize = 1 << 20;
 
 /// The node as an actor: `raft.addr().send(Write(command)).await`.
 ///
-/// It is for programs that consist of actors. [`RaftHandle`](super::RaftHandle) does the same with one message less.
+/// It is for programs that consist of actors. [`RaftHandle`](super::RaftHandle) does the same with one message less,
+/// but without an order.
+///
+/// - [`Call`]s are applied in the order of sending, each at most once, also if the leader changes.
+/// - A call that fails does not stop later ones, and is never applied after one of them.
+/// - An [`Ask`] sees the calls before it. It may also see later ones.
+/// - [`Write`] and [`Read`] have no place in that order.
+/// - A `Call` or `Write` that fails after `do_send` is logged, and counted in `raft_failed_messages_total`.
+///
+/// [CLIENTS](crate::manual::guide::clients#the-order-of-an-address) has the timeouts and limits.
+///
 /// The compiler rejects a command of another state machine:
 ///
 /// ```compile_fail,E0308
@@ -47,17 +69,19 @@ const MAILBOX_CAPACITY: usize = 16;
 /// ```
 pub struct Gateway<S: StateMachine> {
     queue: Arc<RequestQueue<S>>,
-    session: Arc<SessionState>,
     timeout: Duration,
+    /// Only the gateway's own task locks them.
+    calls: Arc<Mutex<Calls<S>>>,
+    failed: Arc<FailedMessages>,
 }
 
 /// Message to a [`Gateway`]: apply this [typed message](crate::messages) once, as
-/// [`RaftClient::call`](crate::RaftClient::call) does. A `Recipient<Call<M>>` does not name the state machine.
+/// [`RaftClient::call`](crate::RaftClient::call) does, and after the calls before it. A `Recipient<Call<M>>` does not name the state machine.
 #[derive(Debug)]
 pub struct Call<M>(pub M);
 
 /// Message to a [`Gateway`]: answer this [typed query](crate::messages) linearizably, as
-/// [`RaftClient::ask`](crate::RaftClient::ask) does.
+/// [`RaftClient::ask`](crate::RaftClient::ask) does, once the calls before it have ended.
 #[derive(Debug)]
 pub struct Ask<Q>(pub Q);
 
@@ -69,26 +93,79 @@ impl<Q: Message> Message for Ask<Q> {
     type Result = Result<Q::Result, ReadError>;
 }
 
-impl<S: HandlesCommand<M>, M: Message> Handler<Call<M>> for Gateway<S> {
-    type Result = ResponseFuture<Result<M::Result, WriteError>>;
+impl<S: HandlesCommand<M>, M: Message<Result: Send>> Handler<Call<M>> for Gateway<S> {
+    type Result = QueuedCall<S>;
 
     fn handle(&mut self, Call(message): Call<M>, _: &mut Self::Context) -> Self::Result {
-        // The user's code encodes the command. If it panics, the gateway must keep running for all other senders.
-        let write =
-            catch_unwind(AssertUnwindSafe(|| self.session.write(&self.queue, self.timeout, S::wrap_command(message))));
-        Box::pin(async {
-            let write = write.map_err(|_| WriteError::BadRequest { reason: Some("it panicked".into()) })?;
-            S::unwrap_response(write.await?).ok_or(WriteError::BadResponse {})
-        })
+        let command = catch_unwind(AssertUnwindSafe(|| S::wrap_command(message))).ok();
+        QueuedCall { calls: Arc::clone(&self.calls), command }
     }
+}
+
+/// A call that has yet to get actix's reply channel. Only that shows whether a sender waits.
+pub struct QueuedCall<S: StateMachine> {
+    calls: Arc<Mutex<Calls<S>>>,
+    command: Option<S::Command>,
+}
+
+impl<S: HandlesCommand<M>, M: Message<Result: Send>> MessageResponse<Gateway<S>, Call<M>> for QueuedCall<S> {
+    fn handle(self, ctx: &mut Context<Gateway<S>>, reply: Option<OneshotSender<Result<M::Result, WriteError>>>) {
+        let mut calls = lock(&self.calls);
+        calls.push(type_name::<M>(), self.command, reply_to_call(reply, S::unwrap_response));
+        if !std::mem::replace(&mut calls.is_driven, true) {
+            ctx.spawn(DriveCalls);
+        }
+    }
+}
+
+fn reply_to_call<R: 'static, T: Send + 'static>(
+    sender: Option<OneshotSender<Result<T, WriteError>>>,
+    unwrap: fn(R) -> Option<T>,
+) -> Reply<R> {
+    Box::new(move |outcome| {
+        let result = outcome.and_then(|response| unwrap(response).ok_or(WriteError::BadResponse {}));
+        match sender {
+            Some(sender) => sender.send(result).err()?.err(),
+            None => result.err(),
+        }
+    })
+}
+
+/// Runs until no call is left, and keeps the gateway alive that long. The context polls it whenever it has handled messages.
+struct DriveCalls;
+
+impl<S: StateMachine> ActorFuture<Gateway<S>> for DriveCalls {
+    type Output = ();
+
+    fn poll(
+        self: Pin<&mut Self>,
+        gateway: &mut Gateway<S>,
+        _: &mut Context<Gateway<S>>,
+        cx: &mut task::Context<'_>,
+    ) -> Poll<()> {
+        let mut calls = lock(&gateway.calls);
+        calls.poll(cx).map(|()| calls.is_driven = false)
+    }
+}
+
+fn lock<T>(calls: &Mutex<T>) -> MutexGuard<'_, T> {
+    calls.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl<S: HandlesQuery<Q>, Q: Message> Handler<Ask<Q>> for Gateway<S> {
     type Result = ResponseFuture<Result<Q::Result, ReadError>>;
 
     fn handle(&mut self, Ask(query): Ask<Q>, _: &mut Self::Context) -> Self::Result {
-        let read = self.queue.read(S::wrap_query(query), Consistency::Linearizable, self.timeout);
+        let read = self.read_after_calls(S::wrap_query(query));
         Box::pin(async { S::unwrap_answer(read.await?).ok_or(ReadError::BadRequest {}) })
+    }
+}
+
+impl<S: StateMachine> Handler<FinishCalls> for Gateway<S> {
+    type Result = ();
+
+    fn handle(&mut self, FinishCalls(signal): FinishCalls, _: &mut Self::Context) {
+        lock(&self.calls).drop_after_calls(signal);
     }
 }
 
@@ -136,8 +213,26 @@ impl<S: StateMachine> Message for Read<S> {
 
 impl<S: StateMachine> Gateway<S> {
     /// Returns a gateway to this queue.
-    pub(super) fn new(queue: Arc<RequestQueue<S>>, session: Arc<SessionState>) -> Self {
-        Self { queue, session, timeout: DEFAULT_TIMEOUT }
+    pub(super) fn new(
+        queue: Arc<RequestQueue<S>>,
+        session: &SessionState,
+        revision: RevisionSource,
+        failed: Arc<FailedMessages>,
+    ) -> Self {
+        let calls = Calls::new(Arc::clone(&queue), session.call_order(DEFAULT_TIMEOUT), revision, Arc::clone(&failed));
+        Self { queue, timeout: DEFAULT_TIMEOUT, calls: Arc::new(Mutex::new(calls)), failed }
+    }
+
+    /// Later calls do not wait for the answer. All actors of a program share the address, so each query would stall all their calls.
+    fn read_after_calls(&self, query: S::Query) -> ResponseFuture<Result<S::Answer, ReadError>> {
+        let (mut calls, (signal, ended)) = (lock(&self.calls), oneshot::channel());
+        let capacity = calls.admit(0).inspect(|_| calls.drop_after_calls(signal));
+        let (queue, timeout) = (Arc::clone(&self.queue), self.timeout);
+        Box::pin(async move {
+            let _capacity = capacity?;
+            _ = ended.await;
+            queue.read(query, Consistency::Linearizable, timeout).await
+        })
     }
 
     /// Starts the gateway on the thread of the node. Only [`RaftHandle::addr`](super::RaftHandle::addr)
@@ -162,6 +257,21 @@ pub struct QueuedWrite<S: StateMachine> {
     queue: Arc<RequestQueue<S>>,
     timeout: Duration,
     command: S::Command,
+    failed: Arc<FailedMessages>,
+}
+
+impl<S: StateMachine> QueuedWrite<S> {
+    fn write_without_caller(self) {
+        let Self { queue, timeout, command, failed } = self;
+        let write = catch_unwind(AssertUnwindSafe(|| queue.write(command, timeout))).unwrap_or_else(|_| {
+            CallerFuture::ready(Err(WriteError::BadRequest { reason: Some("it panicked".into()) }))
+        });
+        actix_rt::spawn(async move {
+            if let Err(error) = write.await {
+                failed.record(type_name::<S::Command>(), &error, queue.now());
+            }
+        });
+    }
 }
 
 /// Like [`QueuedWrite`], for a query.
@@ -175,7 +285,7 @@ impl<S: StateMachine> Handler<Write<S>> for Gateway<S> {
     type Result = QueuedWrite<S>;
 
     fn handle(&mut self, Write(command): Write<S>, _: &mut Self::Context) -> Self::Result {
-        QueuedWrite { queue: Arc::clone(&self.queue), timeout: self.timeout, command }
+        QueuedWrite { queue: Arc::clone(&self.queue), timeout: self.timeout, command, failed: Arc::clone(&self.failed) }
     }
 }
 
@@ -189,9 +299,10 @@ impl<S: StateMachine> Handler<Read<S>> for Gateway<S> {
 
 impl<S: StateMachine> MessageResponse<Gateway<S>, Write<S>> for QueuedWrite<S> {
     fn handle(self, _: &mut Context<Gateway<S>>, reply: Option<OneshotSender<<Write<S> as Message>::Result>>) {
+        let Some(reply) = reply else { return self.write_without_caller() };
         // The user's code encodes the command. If it panics, the gateway must keep running for all other senders. Only
         // this sender is affected: its reply channel is closed.
-        let push = || self.queue.push_write(self.command, self.timeout, waiter_for_reply(reply));
+        let push = || self.queue.push_write(self.command, self.timeout, WakeUp::Sender(reply));
         match catch_unwind(AssertUnwindSafe(push)) {
             Ok(Ok(_)) => {}
             Ok(Err(refused)) => refuse(refused.waiter, refused.error),
@@ -210,10 +321,6 @@ impl<S: StateMachine> MessageResponse<Gateway<S>, Read<S>> for QueuedRead<S> {
             refuse(refused.waiter, refused.error);
         }
     }
-}
-
-fn waiter_for_reply<R: RequestKind>(reply: Option<OneshotSender<Outcome<R>>>) -> WakeUp<R> {
-    reply.map_or(WakeUp::Nobody, WakeUp::Sender)
 }
 
 fn refuse<R: RequestKind>(waiter: WakeUp<R>, error: R::Error) {

@@ -299,6 +299,10 @@ impl<S: StateMachine> RequestQueue<S> {
         Ok(place)
     }
 
+    pub(super) fn limits(&self) -> QueueLimits {
+        self.limits
+    }
+
     pub(crate) fn clock(&self) -> &Clock {
         &self.clock
     }

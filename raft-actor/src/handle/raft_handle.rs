@@ -11,7 +11,7 @@ use raft_actor_core::{DesiredMembership, LogIndex, LogPosition, NodeId};
 
 use super::admin::{NodeChannels, RaftAdmin};
 use super::events::RaftEvent;
-use super::gateway::Gateway;
+use super::gateway::{FailedMessages, Gateway};
 use super::queue::RequestQueue;
 use super::session::{SessionState, SessionWrite};
 use super::{
@@ -223,6 +223,7 @@ impl<S: StateMachine> RaftHandle<S> {
     }
 
     /// Returns the node as an actor, for programs that consist of actors. Its requests have the default timeout.
+    /// All clones of this handle return the same address, whose calls [keep their order](Gateway).
     ///
     /// ```
     /// use raft_actor::{Read, Write};
@@ -241,7 +242,15 @@ impl<S: StateMachine> RaftHandle<S> {
         let mut gateway = gateway.lock().unwrap_or_else(PoisonError::into_inner);
         gateway
             .get_or_insert_with(|| {
-                Gateway::new(Arc::clone(queue), Arc::clone(session)).start_on_node_thread(&*node.host)
+                let status = node.status.clone();
+                let failed = node
+                    .failed_messages
+                    .get_or_init(|| Arc::new(FailedMessages::new(status.read().node_id, self.admin().group())));
+                let revision = Box::new(move || status.read().revision);
+                let addr = Gateway::new(Arc::clone(queue), session, revision, Arc::clone(failed))
+                    .start_on_node_thread(&*node.host);
+                node.workers.add_gateway(addr.clone().recipient());
+                addr
             })
             .clone()
     }

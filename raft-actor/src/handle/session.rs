@@ -14,7 +14,7 @@ use super::WriteError;
 use super::queue::RequestQueue;
 use super::raft_handle::RaftHandle;
 use crate::callers::slots::CallerFuture;
-use crate::client::engine::{Attempts, ClientSession, Opening, Repetition, Route, safe_time};
+use crate::client::engine::{Attempts, CallOrder, ClientSession, Opening, Repetition, Route, safe_time};
 use crate::state_machine::command::Sequence;
 use crate::state_machine::command::{self, SessionHeader};
 use crate::state_machine::{StateMachine, WriteRequests};
@@ -66,6 +66,11 @@ impl SessionState {
     pub(crate) fn shared(run: u64, lifetime: Duration) -> Arc<Self> {
         let names = Arc::new(SessionNameGenerator { run, count: AtomicU64::new(0), lifetime });
         Arc::new(Self { names, is_shared: true, numbers: Mutex::default() })
+    }
+
+    /// Returns the ordered session for the only gateway of this run.
+    pub(super) fn call_order(&self, timeout: Duration) -> CallOrder {
+        CallOrder::new(self.names.run, self.names.lifetime, timeout)
     }
 
     /// Writes a command of this session.

@@ -150,6 +150,7 @@ impl HostActor {
             events: started.events,
             host: control,
             workers,
+            failed_messages: Default::default(),
             queue,
             backlog: started.backlog,
         };

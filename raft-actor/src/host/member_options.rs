@@ -516,7 +516,8 @@ macro_rules! member_option_setters {
         }
 
         /// Sets how long a shutdown waits for the attempts of this node's [workers](crate::RaftClient::deliver_to). The leadership moves
-        /// first. Attempts that take longer are cancelled, and other workers get their jobs at once. Default: 5 s.
+        /// first. Attempts that take longer are cancelled, and other workers get their jobs at once. The calls that wait at
+        /// [`addr`](crate::RaftHandle::addr) get the same time. Default: 5 s.
         pub fn stop_grace(mut self, grace: std::time::Duration) -> Self {
             self.member.stop_grace = Some(grace);
             self

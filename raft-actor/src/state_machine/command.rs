@@ -42,12 +42,15 @@ pub(crate) mod keyed;
 /// Maximum length of a client's name, in bytes.
 pub(crate) const CLIENT_BYTES_MAX: usize = 128;
 
+/// How the name of an ordered session begins. The flags have no bit left, and every build takes such a name.
+pub(crate) const ORDERED_PREFIX: &str = "\0>";
+
 const PLAIN: u8 = 0;
 const SESSION: u8 = 1;
 const VERSION: u8 = 2;
 /// Size of everything before the client's name: the first byte, the leader's time stamp, the flags, the two sequence
 /// numbers, and the length of the name.
-const SESSION_HEAD_BYTES: usize = 1 + STAMP_BYTES + 1 + 8 + 8 + 1;
+pub(crate) const SESSION_HEAD_BYTES: usize = 1 + STAMP_BYTES + 1 + 8 + 8 + 1;
 const STAMP_BYTES: usize = 8 + 4;
 const LIFETIME_AT: usize = 1 + 8;
 /// Offset of the flags in a command of a session.
@@ -89,6 +92,11 @@ pub(crate) struct SessionHeader<'a> {
 }
 
 impl SessionHeader<'_> {
+    /// Returns whether the commands of this session must be applied in the order of their numbers.
+    pub(crate) fn is_ordered(&self) -> bool {
+        self.client.starts_with(ORDERED_PREFIX)
+    }
+
     /// Returns whether the numbers are possible: `acknowledged` must be below `sequence`, because the client cannot
     /// have received the answer to a command that it is only sending now. Otherwise the new answer would count as
     /// forgotten already, and nothing would ever remove it.

@@ -361,6 +361,8 @@ impl<S: StateMachine> MachineRunner<S> {
                 let mut sessions = self.sessions.lock();
                 sessions.remember(once.client, once.sequence, answer);
                 self.wanted_revision = self.wanted_revision.max(sessions.wanted_revision());
+                // Ordered calls have the revision of histories, and like them need no snapshot when the group rises to it.
+                self.wants_history |= once.is_ordered();
                 CommandOutcome::Response(response, for_caller)
             }
             DuplicateCheck::Answered(answer) => CommandOutcome::repeated(&answer, Failure::Unknown),

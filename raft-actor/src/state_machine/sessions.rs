@@ -125,6 +125,7 @@ pub(crate) enum DuplicateCheck {
     /// The command was applied before, with this answer.
     Answered(Bytes),
     /// The client or the answer is forgotten, so the command may have been applied before. It must not be applied now.
+    /// Neither must a command of an ordered session that comes too early.
     Forgotten,
 }
 
@@ -201,11 +202,13 @@ impl Sessions {
             self.ends.insert((0, once.client.to_owned()));
             record_changed_key(&mut self.changed, || SessionKey::Client(once.client.to_owned()));
         }
+        let is_ordered = once.is_ordered() && self.revision >= revision::ORDERED_CALLS;
         let Some(client) = self.touch(once.client, stamp) else { return DuplicateCheck::Forgotten };
         let seen = match client.answers.get(&once.sequence) {
             Some(answer) if answer.is_empty() => DuplicateCheck::Forgotten,
             Some(answer) => DuplicateCheck::Answered(answer.clone()),
             None if once.sequence <= client.forgotten => DuplicateCheck::Forgotten,
+            None if is_ordered && client.lacks_predecessor(once) => DuplicateCheck::Forgotten,
             None => DuplicateCheck::New,
         };
         self.forget_through(once.client, once.acknowledged);
@@ -543,6 +546,12 @@ impl Sessions {
 }
 
 impl ClientSession {
+    /// Returns whether the command before this one may yet be applied. `client/engine/call_order.rs` says why that is enough for the order.
+    fn lacks_predecessor(&self, once: &SessionHeader<'_>) -> bool {
+        let before = once.sequence.saturating_sub(1);
+        before > self.forgotten.max(once.acknowledged) && !self.answers.contains_key(&before)
+    }
+
     fn size(&self) -> u64 {
         self.answers.values().map(size).sum()
     }

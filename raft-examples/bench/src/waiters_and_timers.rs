@@ -1,4 +1,4 @@
-//! `raft-bench actors`: how soon waiting reads wake, and what waiters and timers cost writers.
+//! `raft-bench actors`: how soon waiting reads wake, and what waiters and timers cost writers. Or what the order of an address costs.
 
 use std::cell::Cell;
 use std::error::Error;
@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 
 use clap::Parser;
 use futures_util::future::try_join_all;
-use raft_actor::WriteError;
+use raft_actor::handle::Call;
+use raft_actor::messages::HandlesCommand;
 use raft_actor::prelude::{ApplyContext, QueryContext, RaftClient, RaftHandle, StateMachine, Timers};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -41,6 +42,9 @@ pub struct ActorsBench {
     /// Number of pairs of runs, one without and one with the waiters or timers; a row shows the median ratio
     #[arg(long, default_value_t = 9, value_name = "PAIRS", value_parser = clap::value_parser!(u64).range(1..=1000))]
     pub repeat: u64,
+    /// Compare ordered calls through raft.addr() with unordered ones through raft.call(), and measure nothing else
+    #[arg(long)]
+    pub ordered: bool,
     /// Print one JSON object per line
     #[arg(long)]
     pub json: bool,
@@ -95,6 +99,20 @@ impl StateMachine for Machine {
     }
 }
 
+#[derive(actix::Message)]
+#[rtype(result = "u64")]
+struct Count;
+
+impl HandlesCommand<Count> for Machine {
+    fn wrap_command(_: Count) -> Command {
+        Command::Write
+    }
+
+    fn unwrap_response(writes: u64) -> Option<u64> {
+        Some(writes)
+    }
+}
+
 /// The nodes, with the leader first.
 struct Nodes(Vec<(RaftHandle<Machine>, Machine)>);
 
@@ -117,20 +135,8 @@ impl Nodes {
     }
 
     async fn writes_per_second(&self, clients: u64, options: &ActorsBench) -> Result<f64, Box<dyn Error>> {
-        let (began, count) = (Instant::now(), std::rc::Rc::new(Cell::new(0_u32)));
-        let ends = began + Duration::from_millis(options.run_ms);
-        let client = |_| {
-            let (leader, count) = (self.leader().clone(), count.clone());
-            spawn_local(async move {
-                while Instant::now() < ends {
-                    leader.write(Command::Write).await?;
-                    count.update(|count| count + 1);
-                }
-                Ok::<_, WriteError>(())
-            })
-        };
-        try_join_all((0..clients).map(client)).await?.into_iter().collect::<Result<(), _>>()?;
-        Ok(f64::from(count.get()) / began.elapsed().as_secs_f64())
+        let leader = self.leader().clone();
+        requests_per_second(clients, options, async move || Ok(leader.write(Command::Write).await?)).await
     }
 
     /// Returns once all the waiters have their first answer. Dropping the result ends them.
@@ -150,6 +156,55 @@ impl Nodes {
     }
 }
 
+async fn requests_per_second(
+    clients: u64,
+    options: &ActorsBench,
+    request: impl AsyncFn() -> Result<u64, Box<dyn Error>> + Clone + 'static,
+) -> Result<f64, Box<dyn Error>> {
+    let (began, count) = (Instant::now(), std::rc::Rc::new(Cell::new(0_u32)));
+    let ends = began + Duration::from_millis(options.run_ms);
+    let client = |_| {
+        let (request, count) = (request.clone(), count.clone());
+        spawn_local(async move {
+            while Instant::now() < ends {
+                request().await?;
+                count.update(|count| count + 1);
+            }
+            Ok::<_, Box<dyn Error>>(())
+        })
+    };
+    try_join_all((0..clients).map(client)).await?.into_iter().collect::<Result<(), _>>()?;
+    Ok(f64::from(count.get()) / began.elapsed().as_secs_f64())
+}
+
+async fn measure_ordered_calls(options: &ActorsBench) -> Result<(), Box<dyn Error>> {
+    let nodes = Nodes::start().await?;
+    for ((node, _), role) in nodes.0.iter().zip(["leader", "follower"]) {
+        for &clients in &options.clients {
+            let (mut rates, mut ratios) = (Vec::new(), Vec::new());
+            for _ in 0..options.repeat {
+                let (raft, addr) = (node.clone(), node.addr());
+                let unordered =
+                    requests_per_second(clients, options, async move || Ok(raft.call(Count).await?)).await?;
+                let ordered =
+                    requests_per_second(clients, options, async move || Ok(addr.send(Call(Count)).await??)).await?;
+                rates.push(ordered);
+                ratios.push(ordered / unordered);
+            }
+            let (rate, ratios) = (sorted(rates)[ratios.len() / 2].round(), sorted(ratios));
+            let (min, median, max) = (ratios[0], ratios[ratios.len() / 2], ratios[ratios.len() - 1]);
+            let row = json!({
+                "measured": "ordered", "at": role, "clients": clients, "ops_per_s": rate, "min": min, "median": median, "max": max,
+            });
+            let text = format!(
+                "{clients} clients at a {role}: {rate} ordered calls/s, {median:.2} of unordered ones ({min:.2} to {max:.2})"
+            );
+            println!("{}", if options.json { row.to_string() } else { text });
+        }
+    }
+    Ok(())
+}
+
 fn sorted(mut values: Vec<f64>) -> Vec<f64> {
     values.sort_by(f64::total_cmp);
     values
@@ -160,6 +215,9 @@ fn sorted(mut values: Vec<f64>) -> Vec<f64> {
 /// # Errors
 /// If a node cannot start, or a request fails.
 pub async fn run(options: ActorsBench) -> Result<(), Box<dyn Error>> {
+    if options.ordered {
+        return measure_ordered_calls(&options).await;
+    }
     let (plain, with_timers) = (Nodes::start().await?, Nodes::start().await?);
     measure_wake_ups(&plain, SAMPLES_PER_REPEAT * options.repeat, options.json).await?;
     for first in (0..options.timers).step_by(TIMERS_PER_COMMAND as usize) {

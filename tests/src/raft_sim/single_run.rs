@@ -100,6 +100,7 @@ pub fn attempt_recorded<S: Machine>(run: &RunConfig, traced: bool, recording: Op
             }
             if !run.no_scripts {
                 idempotency_keys::run(run, traced)?;
+                super::ordered_calls::run(run, traced)?;
             }
             return Ok(report);
         }

@@ -135,6 +135,12 @@ fn clusters_on_small_disks_get_their_space_back() {
     assert_seeds_pass(2367..2368, &[]);
 }
 
+/// A single seed keeps its further runs, also in a short test run.
+#[test]
+fn calls_to_an_address_keep_their_order() {
+    assert_seeds_pass(0..1, &["--virtual-seconds", "3", "--actors", "--nodes", "3", "--groups", "1", "--clients", "1"]);
+}
+
 #[test]
 fn seeds_with_replicated_actors_pass() {
     let Some(summary) = assert_seeds_pass(0..40, &["--virtual-seconds", "20", "--actors"]) else { return };

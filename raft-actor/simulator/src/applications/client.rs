@@ -4,11 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use actix::{Message, Recipient};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use raft_actor::RaftHandle;
 use raft_actor::client::RequestError;
 use raft_actor::consensus::{GroupId, NodeId};
+use raft_actor::handle::{Ask, Call};
+use raft_actor::messages::{HandlesCommand, HandlesQuery};
 use raft_actor::remote::{self, LastSeenAnswer, ObservedAnswer};
 use raft_actor::{QueryContext, RaftClient, ReadError, StateMachine, WriteError};
 use tokio::sync::Notify;
@@ -27,6 +30,26 @@ pub struct SimClient<S: StateMachine> {
     pub(super) member: (GroupId, NodeId),
     pub(super) checks: ClusterChecks,
     pub(super) audit: Arc<LostWakeUpAudit>,
+}
+
+impl<S: HandlesCommand<M>, M: Message> HandlesCommand<M> for ObservedMachine<S> {
+    fn wrap_command(message: M) -> Self::Command {
+        CommandWithRequestId::new(UNREQUESTED, S::wrap_command(message))
+    }
+
+    fn unwrap_response(response: Self::Response) -> Option<M::Result> {
+        S::unwrap_response(response.value)
+    }
+}
+
+impl<S: HandlesQuery<Q>, Q: Message> HandlesQuery<Q> for ObservedMachine<S> {
+    fn wrap_query(query: Q) -> Self::Query {
+        ObservedQuery::Read(S::wrap_query(query))
+    }
+
+    fn unwrap_answer(answer: Self::Answer) -> Option<Q::Result> {
+        S::unwrap_answer(answer.value)
+    }
 }
 
 /// Finds reads that wait although their answers have changed.
@@ -65,6 +88,22 @@ impl<S: StateMachine> SimClient<S> {
     /// Returns the members whose state has differed from the others' at the last check, as this server knows it.
     pub fn diverged(&self) -> Vec<NodeId> {
         self.handle.status().diverged.clone()
+    }
+
+    /// Returns this server's [address](RaftHandle::addr) for calls of one type, to give it to an actor.
+    pub fn call_recipient<M: Message<Result: Send> + Send + 'static>(&self) -> Recipient<Call<M>>
+    where
+        S: HandlesCommand<M>,
+    {
+        self.handle.addr().recipient()
+    }
+
+    /// Returns the same address for queries of one type.
+    pub fn ask_recipient<Q: Message<Result: Send> + Send + 'static>(&self) -> Recipient<Ask<Q>>
+    where
+        S: HandlesQuery<Q>,
+    {
+        self.handle.addr().recipient()
     }
 
     /// Takes part in audits for as long as the read waits. Never returns.

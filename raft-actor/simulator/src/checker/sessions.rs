@@ -26,6 +26,8 @@ const VERSION: u8 = 2;
 const MAY_OPEN: u8 = 1;
 /// Flag: the entry has no command, and only keeps the client's session alive.
 const KEEP_ALIVE: u8 = 2;
+/// How the name of a session begins whose commands are applied in order.
+const ORDERED: &str = "\0>";
 /// Limits from `docs/guide/CLIENTS.md#sessions`: number of clients, answers for each client, and total size of all answers.
 /// `ANSWER_BYTES` is the overhead of each answer.
 const CLIENTS_MAX: usize = 65_536;
@@ -232,11 +234,14 @@ impl ExpectedSessions {
         self.ends.remove(&(known.ends_ms, client.clone()));
         known.ends_ms = self.time_ms + u64::from(lifetime_ms);
         self.ends.insert((known.ends_ms, client.clone()));
+        // Before revision 5, an address must not send a command that can come early.
+        let is_early = client.starts_with(ORDERED)
+            && (known.forgotten.max(acknowledged) + 1..sequence).any(|earlier| !known.answered.contains_key(&earlier));
         let due = if flags & KEEP_ALIVE != 0 {
             ExpectedOutcome::Nothing
         } else if known.answered.contains_key(&sequence) {
             ExpectedOutcome::Remembered
-        } else if sequence <= known.forgotten {
+        } else if sequence <= known.forgotten || is_early {
             ExpectedOutcome::Forgotten
         } else {
             known.answered.insert(sequence, 0);

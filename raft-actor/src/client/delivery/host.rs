@@ -8,9 +8,10 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use actix::{Message, Recipient};
 use futures_core::future::BoxFuture;
-use futures_util::future::select;
-use tokio::sync::Notify;
+use futures_util::future::{join, select};
+use tokio::sync::{Notify, oneshot};
 
 use crate::clock::Clock;
 
@@ -76,7 +77,13 @@ struct State {
     /// Whether a stop has had to wait for any workers of the host.
     is_stopping: bool,
     is_grace_over: bool,
+    gateway: Option<Recipient<FinishCalls>>,
 }
+
+/// Tells a gateway to drop this sender when the calls before this message have ended.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(crate) struct FinishCalls(pub(crate) oneshot::Sender<()>);
 
 /// Counts a delivery as busy until it is dropped.
 pub(super) struct Busy<'a>(&'a Workers);
@@ -119,6 +126,11 @@ impl Workers {
         Some(Busy(self))
     }
 
+    /// Lets a stop also wait for the calls that were sent to this gateway before it.
+    pub(crate) fn add_gateway(&self, gateway: Recipient<FinishCalls>) {
+        self.lock().gateway = Some(gateway);
+    }
+
     pub(crate) fn mark_stopping(&self) {
         self.lock().is_stopping = true;
     }
@@ -127,11 +139,11 @@ impl Workers {
         self.lock().is_stopping
     }
 
-    /// Ends all claiming. Returns whether a delivery is still busy.
+    /// Ends all claiming. Returns whether a delivery is still busy, or a gateway may be.
     pub(crate) fn close(&self) -> bool {
         let mut state = self.lock();
         state.is_closed = true;
-        state.busy > 0
+        state.busy > 0 || state.gateway.is_some()
     }
 
     /// Waits for the attempts of closed workers, and cancels those that take too long.
@@ -145,7 +157,13 @@ impl Workers {
                 "no leader has taken the reports of this node's workers, so their jobs run again when their claims end"
             );
         };
-        select(pin!(self.until(|state| state.busy == 0)), pin!(give_up)).await;
+        let (signal, calls_ended) = oneshot::channel();
+        self.lock().gateway.iter().zip([signal]).for_each(|(gateway, signal)| gateway.do_send(FinishCalls(signal)));
+        join(
+            select(pin!(self.until(|state| state.busy == 0)), pin!(give_up)),
+            select(calls_ended, pin!(clock.sleep(self.grace))),
+        )
+        .await;
     }
 
     pub(super) async fn until_grace_is_over(&self) {

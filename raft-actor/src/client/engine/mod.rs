@@ -24,11 +24,13 @@
 //! ```
 
 mod backoff;
+mod call_order;
 mod leader_search;
 mod retries;
 mod sessions;
 
 pub use backoff::Backoff;
+pub(crate) use call_order::{CallAttempt, CallOrder, CallStep};
 pub use leader_search::LeaderSearch;
 pub use retries::{Attempts, Next, Repetition, Route};
 pub use sessions::{ClientSession, DEFAULT_LIFETIME};

@@ -5,12 +5,18 @@ use actix::prelude::*;
 use super::support::*;
 use crate::callers::Failure;
 use crate::client::engine::DEFAULT_LIFETIME;
+use crate::handle::gateway::FailedMessages;
 use crate::handle::queue::RequestQueue;
 use crate::handle::{ClientQueue, Gateway, Read, ReadError, SessionState, Write, WriteError};
 
+fn start_on<S: crate::StateMachine>(queue: std::sync::Arc<RequestQueue<S>>) -> Addr<Gateway<S>> {
+    let failed = FailedMessages::new(1.into(), 0.into());
+    Gateway::new(queue, &SessionState::shared(7, DEFAULT_LIFETIME), Box::new(|| 0), failed.into()).start()
+}
+
 fn start_gateway() -> (Addr<Gateway<WordList>>, std::sync::Arc<RequestQueue<WordList>>, ClientQueue) {
     let (queue, node) = words();
-    (Gateway::new(queue.clone(), SessionState::shared(7, DEFAULT_LIFETIME)).start(), queue, node)
+    (start_on(queue.clone()), queue, node)
 }
 
 async fn batch(node: &ClientQueue) -> crate::handle::ClientBatch {
@@ -97,7 +103,7 @@ impl crate::StateMachine for PanicsOnEncode {
 async fn gateway_survives_panic_in_encoding() {
     let (queue, node) =
         RequestQueue::<PanicsOnEncode>::new(crate::handle::QueueLimits::default(), crate::clock::Clock::start());
-    let gateway = Gateway::new(queue, SessionState::shared(7, DEFAULT_LIFETIME)).start();
+    let gateway = start_on(queue);
     assert!(gateway.send(Write(PanicsOnEncode)).await.is_err(), "told that there will be no answer");
     let request = gateway.send(Read(()));
     let gone = async { drop(batch(&node).await) };

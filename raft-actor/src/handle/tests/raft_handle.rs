@@ -125,6 +125,7 @@ fn parts() -> HandleFixture {
         address_rule: None,
         disk: None,
         workers: Arc::default(),
+        failed_messages: Default::default(),
         queue: Arc::clone(&queue) as _,
         backlog: Arc::new(crate::state_machine::SharedBacklog::new(
             crate::state_machine::Sessions::default().into(),

@@ -1,0 +1,218 @@
+//! Decides when the calls to one address are sent, so that they are applied in order, and each at most once.
+//!
+//! The calls are the consecutive commands of one *ordered session*. They end in order, and each attempt acknowledges those that have ended.
+//!
+//! **Order.** Members apply a command of such a session only if the one before it is applied or acknowledged, and never apply an
+//! acknowledged one. So once a call is applied, no earlier one can follow, even if that has failed and a copy is still on its way. Before
+//! [`ORDERED_CALLS`](crate::revision::ORDERED_CALLS), members lack the first rule. Only the oldest call is sent then, which needs none.
+//!
+//! **Retries.** Members refuse a command that comes too early as they refuse one without a session. After any error, all attempts in
+//! flight end first, and then the remaining calls are sent again. The oldest cannot come too early, so each round gets further.
+//!
+//! **Expiry.** If the oldest call finds no session and is not in doubt, no later call was applied either. So it can open the session
+//! again. It keeps the name, so that its acknowledgement still excludes the failed calls. The leader refuses that for an evicted name. A
+//! new name is safe once no copy of a failed call can open the old one. Like every [session](super::sessions), this assumes that no message
+//! travels for half a lifetime.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use bytes::Bytes;
+use raft_actor_core::Time;
+
+use super::{Attempts, Repetition, Route, safe_time};
+use crate::callers::WriteError;
+use crate::state_machine::command::{self, SessionHeader};
+use crate::state_machine::sessions::ANSWERS_MAX;
+
+/// The calls to one address that have not ended.
+pub(crate) struct CallOrder {
+    run: u64,
+    renames: u32,
+    name: String,
+    lifetime: Duration,
+    timeout: Duration,
+    calls: VecDeque<OrderedCall>,
+    /// Number of calls that have ended. The oldest of `calls` has the next sequence number.
+    ended: u64,
+    /// The place in `calls` at which this round goes on.
+    next: usize,
+    in_flight: usize,
+    /// Whether an attempt of this round has failed.
+    is_round_over: bool,
+    /// Whether the session has answered since it was last found missing.
+    is_open: bool,
+    /// Whether the last call has failed. The next one goes alone, so that a run of failures does not fill the log with refused copies.
+    has_failed: bool,
+    answered_at: Time,
+    /// Until then, a copy of a failed call may open the session.
+    keeps_name_until: Time,
+    /// Whether the group's revision has the rule for ordered sessions.
+    pub(crate) members_keep_order: bool,
+}
+
+struct OrderedCall {
+    encoded: Bytes,
+    /// When the call arrived, and later when it was first sent. With only the rest of its time, each call of a backlog could time out.
+    waits_since: Time,
+    attempts: Attempts,
+    has_renamed: bool,
+    outcome: Option<Result<(), WriteError>>,
+}
+
+/// One copy of a call on its way.
+pub(crate) struct CallAttempt {
+    sequence: u64,
+    is_oldest: bool,
+    may_open: bool,
+    pub(crate) deadline: Time,
+    call_deadline: Time,
+}
+
+/// What the driver does next.
+pub(crate) enum CallStep {
+    /// Write this command, and [report](CallOrder::on_outcome) its outcome.
+    Send(CallAttempt, Bytes),
+    /// The oldest call has ended.
+    End(Result<(), WriteError>),
+}
+
+/// All names have one length, so that a command's size is known when it arrives.
+fn session_name(run: u64, renames: u32) -> String {
+    format!("{}{run:016x}{renames:08x}", command::ORDERED_PREFIX)
+}
+
+impl CallOrder {
+    /// `run`: a number that no other address of the group has had. `lifetime`: how long the cluster remembers an idle session.
+    pub(crate) fn new(run: u64, lifetime: Duration, timeout: Duration) -> Self {
+        Self {
+            run,
+            renames: 0,
+            name: session_name(run, 0),
+            lifetime,
+            timeout,
+            calls: VecDeque::new(),
+            ended: 0,
+            next: 0,
+            in_flight: 0,
+            is_round_over: false,
+            is_open: false,
+            has_failed: false,
+            answered_at: Time::ZERO,
+            keeps_name_until: Time::ZERO,
+            members_keep_order: false,
+        }
+    }
+
+    /// Returns the size of the header that each attempt puts before its command.
+    pub(crate) fn header_bytes(&self) -> usize {
+        command::SESSION_HEAD_BYTES + self.name.len()
+    }
+
+    /// Adds a call with the state machine's own bytes.
+    pub(crate) fn push(&mut self, encoded: Bytes, now: Time) {
+        let attempts = Attempts::new(Repetition::SafeWrite, Route::Connection);
+        self.calls.push_back(OrderedCall { encoded, waits_since: now, attempts, has_renamed: false, outcome: None });
+    }
+
+    /// Returns `None` only if there is no call, or an attempt is in flight. So the driver needs no timer.
+    pub(crate) fn next_step(&mut self, now: Time) -> Option<CallStep> {
+        if let Some(outcome) = self.calls.front_mut()?.outcome.take() {
+            return Some(self.end_oldest(outcome, now));
+        }
+        if self.in_flight == 0 {
+            (self.next, self.is_round_over) = (0, false);
+        }
+        while self.calls.get(self.next)?.outcome.as_ref().is_some_and(is_answer) {
+            self.next += 1;
+        }
+        let window = if self.members_keep_order && self.is_open && !self.has_failed { ANSWERS_MAX } else { 1 };
+        let call = &self.calls[self.next];
+        // The calls behind a failed one would come too early until that is acknowledged.
+        if self.is_round_over || self.next >= window || call.outcome.is_some() {
+            return None;
+        }
+        // No call times out only because many are before it.
+        if now >= call.waits_since.max(self.answered_at).after(self.timeout) {
+            let error = WriteError::TimedOut { maybe_applied: call.attempts.maybe_applied() };
+            return (self.next == 0).then(|| self.end_oldest(Err(error), now));
+        }
+        Some(self.send_next(now))
+    }
+
+    fn send_next(&mut self, now: Time) -> CallStep {
+        let mut framed = Vec::with_capacity(self.header_bytes() + self.calls[self.next].encoded.len());
+        let (call, is_oldest) = (&mut self.calls[self.next], self.next == 0);
+        if call.attempts.first_sent_at().is_none() {
+            call.waits_since = now;
+        }
+        call.attempts.begin(now);
+        (self.next, self.in_flight) = (self.next + 1, self.in_flight + 1);
+        // Later, the cluster may have applied the call and forgotten the session.
+        let safe_until = call.attempts.in_doubt_since().unwrap_or(now).after(safe_time(self.lifetime));
+        let (sequence, may_open) = (self.ended + self.next as u64, !self.is_open && now < safe_until);
+        let call_deadline = call.waits_since.max(self.answered_at).after(self.timeout);
+        let deadline = if may_open { call_deadline.min(safe_until) } else { call_deadline };
+        let header = SessionHeader { client: &self.name, sequence, acknowledged: self.ended, may_open };
+        command::begin_in_session(&header, &mut framed).expect("the name is short, and the call has not ended");
+        command::ask_for_lifetime(&mut framed, self.lifetime);
+        framed.extend_from_slice(&call.encoded);
+        CallStep::Send(CallAttempt { sequence, is_oldest, may_open, deadline, call_deadline }, framed.into())
+    }
+
+    fn end_oldest(&mut self, outcome: Result<(), WriteError>, now: Time) -> CallStep {
+        let is_in_doubt = self.calls.pop_front().is_some_and(|call| call.attempts.maybe_applied());
+        (self.ended, self.next, self.has_failed) = (self.ended + 1, self.next.saturating_sub(1), !is_answer(&outcome));
+        if !self.has_failed {
+            (self.is_open, self.answered_at, self.keeps_name_until) = (true, now, Time::ZERO);
+        } else if is_in_doubt && !self.is_open {
+            self.keeps_name_until = now.after(safe_time(self.lifetime));
+        }
+        CallStep::End(outcome)
+    }
+
+    /// Returns how many calls that have not ended are before that of this attempt.
+    pub(crate) fn place_of(&self, attempt: &CallAttempt) -> usize {
+        usize::try_from(attempt.sequence - self.ended - 1).expect("it is within the window")
+    }
+
+    /// Records how an attempt has ended.
+    pub(crate) fn on_outcome(&mut self, attempt: &CallAttempt, outcome: Result<(), WriteError>, now: Time) {
+        let place = self.place_of(attempt);
+        self.in_flight -= 1;
+        self.is_round_over |= !is_answer(&outcome);
+        let attempts = &mut self.calls[place].attempts;
+        self.calls[place].outcome = match outcome {
+            Ok(()) | Err(WriteError::Panicked {}) => Some(outcome),
+            Err(WriteError::SessionExpired {}) => {
+                attempts.take_back();
+                (attempt.is_oldest && !self.reopen(attempt, now)).then_some(outcome)
+            }
+            Err(error) => {
+                attempts.on_write_error(error, (attempt.deadline..attempt.call_deadline).contains(&now)).err().map(Err)
+            }
+        };
+    }
+
+    /// Lets the oldest call open the session again. Returns `false` if that is not safe, or of no use.
+    fn reopen(&mut self, refused: &CallAttempt, now: Time) -> bool {
+        let call = &mut self.calls[0];
+        if call.attempts.maybe_applied() || (refused.may_open && (call.has_renamed || now < self.keeps_name_until)) {
+            return false;
+        }
+        if refused.may_open {
+            (call.has_renamed, self.renames) = (true, self.renames.wrapping_add(1));
+            self.name = session_name(self.run, self.renames);
+        }
+        self.is_open = false;
+        true
+    }
+}
+
+/// Returns whether the session remembers this outcome, so that the next call can follow.
+fn is_answer(outcome: &Result<(), WriteError>) -> bool {
+    matches!(outcome, Ok(()) | Err(WriteError::Panicked {}))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,177 @@
+//! Runs the rule against the members' sessions.
+
+use super::*;
+use crate::revision::ORDERED_CALLS;
+use crate::state_machine::Versions;
+use crate::state_machine::command::LeaderStamp;
+use crate::state_machine::sessions::{DuplicateCheck, Sessions};
+
+const LIFETIME_MS: u32 = 60_000;
+
+struct Bench {
+    order: CallOrder,
+    sessions: Sessions,
+    now_ms: u64,
+    evicted: Vec<String>,
+    applied: Vec<u8>,
+    outcomes: Vec<Result<(), WriteError>>,
+}
+
+impl Bench {
+    /// Call 0 has opened the session.
+    fn new(revision: u32) -> Self {
+        let mut order = CallOrder::new(7, Duration::from_millis(LIFETIME_MS.into()), Duration::from_secs(5));
+        order.members_keep_order = revision >= ORDERED_CALLS;
+        let mut sessions = Sessions::default();
+        sessions.raise_versions(Versions { commands: 0, revision });
+        let mut bench = Self { order, sessions, now_ms: 1, evicted: vec![], applied: vec![], outcomes: vec![] };
+        bench.push(0..1);
+        bench.finish();
+        bench
+    }
+
+    fn push(&mut self, calls: std::ops::Range<u8>) {
+        calls.for_each(|call| self.order.push(vec![call].into(), Time::from_millis(self.now_ms)));
+    }
+
+    fn round(&mut self) -> Vec<(CallAttempt, Bytes)> {
+        let mut sent = Vec::new();
+        while let Some(step) = self.order.next_step(Time::from_millis(self.now_ms)) {
+            match step {
+                CallStep::Send(attempt, framed) => sent.push((attempt, framed)),
+                CallStep::End(outcome) => self.outcomes.push(outcome),
+            }
+        }
+        sent
+    }
+
+    fn apply(&mut self, framed: &[u8]) -> Result<(), WriteError> {
+        let parsed = command::parse(framed).unwrap();
+        let (once, _) = parsed.once.unwrap();
+        if self.evicted.iter().any(|name| name == once.client) {
+            return Err(WriteError::SessionExpired {});
+        }
+        match self.sessions.look_up(&once, LeaderStamp { time_ms: self.now_ms, lifetime_ms: LIFETIME_MS }) {
+            DuplicateCheck::New => {
+                self.applied.extend(parsed.command.unwrap());
+                self.sessions.remember(once.client, once.sequence, Bytes::from_static(b"\x01"));
+            }
+            DuplicateCheck::Answered(_) => {}
+            DuplicateCheck::Forgotten => return Err(WriteError::SessionExpired {}),
+        }
+        Ok(())
+    }
+
+    fn report(&mut self, attempt: &CallAttempt, outcome: Result<(), WriteError>) {
+        self.order.on_outcome(attempt, outcome, Time::from_millis(self.now_ms));
+    }
+
+    /// Runs a round without faults, which takes a second. Returns its size.
+    fn deliver(&mut self) -> usize {
+        let round = self.round();
+        self.now_ms += 1_000;
+        for (attempt, framed) in &round {
+            let outcome = self.apply(framed);
+            self.report(attempt, outcome);
+        }
+        round.len()
+    }
+
+    fn finish(&mut self) -> Vec<usize> {
+        std::iter::repeat_with(|| self.deliver()).take_while(|size| *size > 0).collect()
+    }
+}
+
+/// Each of the first five attempts meets each of seven fates. Delayed copies arrive after each round, the newest first.
+#[test]
+fn calls_keep_their_order_under_all_short_runs_of_faults() {
+    for (revision, plan) in (0..7_u32.pow(5)).flat_map(|plan| [(0, plan), (ORDERED_CALLS, plan)]) {
+        let (mut bench, mut fates, mut delayed) = (Bench::new(revision), plan, Vec::<Bytes>::new());
+        bench.push(1..5);
+        while bench.outcomes.len() < 5 {
+            let late = std::mem::take(&mut delayed);
+            for (attempt, framed) in bench.round() {
+                match fates % 7 {
+                    1 | 2 => delayed.push(framed.clone()),
+                    3 => drop(bench.apply(&framed)),
+                    5 => bench.sessions.erase_answers(),
+                    6 => bench.evicted.push(bench.order.name.clone()),
+                    _ => {}
+                }
+                let outcome = match fates % 7 {
+                    1 => Err(WriteError::TimedOut { maybe_applied: true }),
+                    2 | 3 => Err(WriteError::Unknown {}),
+                    4 => Err(WriteError::Overloaded {}),
+                    _ => bench.apply(&framed),
+                };
+                bench.report(&attempt, outcome);
+                fates /= 7;
+            }
+            late.iter().rev().for_each(|framed| drop(bench.apply(framed)));
+        }
+        assert!(bench.applied.is_sorted_by(|a, b| a < b), "{revision}, {plan}: {:?}", bench.applied);
+        for (call, outcome) in (0..).zip(&bench.outcomes) {
+            let is_unknown = outcome.as_ref().is_err_and(WriteError::maybe_applied);
+            assert!(is_unknown || outcome.is_ok() == bench.applied.contains(&call), "{revision}, {plan}: call {call}");
+        }
+    }
+}
+
+#[test]
+fn refusal_fails_only_its_own_call() {
+    let mut bench = Bench::new(ORDERED_CALLS);
+    bench.push(1..6);
+    for (call, (attempt, framed)) in (1..).zip(bench.round()) {
+        let outcome = if call == 2 { Err(WriteError::DiskFull { free_bytes: None }) } else { bench.apply(&framed) };
+        bench.report(&attempt, outcome);
+    }
+    assert_eq!((bench.finish(), bench.applied), (vec![1, 2], vec![0, 1, 3, 4, 5]));
+}
+
+#[test]
+fn calls_in_flight_fit_remembered_responses() {
+    let mut bench = Bench::new(ORDERED_CALLS);
+    (0..5).for_each(|_| bench.push(0..250));
+    assert_eq!(bench.finish(), [1_024, 226]);
+}
+
+#[test]
+fn backlog_at_an_old_revision_does_not_time_out() {
+    let mut bench = Bench::new(4);
+    bench.push(1..21);
+    assert_eq!((bench.finish(), bench.applied), (vec![1; 20], Vec::from_iter(0..21)));
+}
+
+#[test]
+fn expiry_and_eviction_fail_no_call() {
+    let mut bench = Bench::new(ORDERED_CALLS);
+    bench.now_ms += 2 * u64::from(LIFETIME_MS);
+    bench.push(1..4);
+    assert_eq!((bench.finish(), bench.order.renames), (vec![3, 1, 2], 0));
+    bench.evicted.push(bench.order.name.clone());
+    bench.push(4..7);
+    assert_eq!((bench.finish(), bench.order.renames), (vec![3, 1, 1, 2], 1));
+    assert_eq!(bench.applied, Vec::from_iter(0..7));
+}
+
+#[test]
+fn name_stays_while_a_failed_call_may_open_it() {
+    let mut bench = Bench::new(ORDERED_CALLS);
+    bench.evicted.push(bench.order.name.clone());
+    bench.push(1..3);
+    bench.deliver();
+    let (opening, _) = bench.round().remove(0);
+    bench.report(&opening, Err(WriteError::TimedOut { maybe_applied: true }));
+    bench.finish();
+    bench.now_ms += u64::from(LIFETIME_MS / 2);
+    bench.push(3..4);
+    bench.finish();
+    assert_eq!(bench.applied, [0, 3]);
+}
+
+/// The stored form of call 2, which acknowledges nothing. Old members apply it without call 1, so new ones must do so beside them.
+#[test]
+fn stored_call_waits_for_its_predecessor_from_revision_5() {
+    let stored = [&[1][..], &[0; 12], &[1, 2], &[0; 15], b"\x1a\0>000000000000000900000000\x09"].concat();
+    assert_eq!([4, 5].map(|revision| Bench::new(revision).apply(&stored).is_ok()), [true, false]);
+}

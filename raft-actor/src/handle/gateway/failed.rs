@@ -1,0 +1,37 @@
+//! Reports the messages that fail without a caller.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use raft_actor_core::{GroupId, NodeId, Time};
+
+use crate::callers::WriteError;
+
+/// Minimum time between two warnings.
+const WARN_EVERY: Duration = Duration::from_secs(10);
+
+/// Counts the failed messages of one gateway for which no sender has waited.
+pub(crate) struct FailedMessages {
+    member: (NodeId, GroupId),
+    count: AtomicU64,
+    warns_at_us: AtomicU64,
+}
+
+impl FailedMessages {
+    pub(in crate::handle) fn new(node: NodeId, group: GroupId) -> Self {
+        Self { member: (node, group), count: AtomicU64::new(0), warns_at_us: AtomicU64::new(0) }
+    }
+
+    pub(in crate::handle) fn count(&self) -> u64 {
+        self.count.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn record(&self, message_type: &str, error: &WriteError, now: Time) {
+        let ((node, group), total) = (self.member, self.count.fetch_add(1, Ordering::Relaxed) + 1);
+        if self.warns_at_us.load(Ordering::Relaxed) <= now.as_micros() {
+            self.warns_at_us.store(now.after(WARN_EVERY).as_micros(), Ordering::Relaxed);
+            tracing::warn!(%node, %group, message_type, %error, maybe_applied = error.maybe_applied(), total,
+                "a message to raft.addr() has failed, and no caller waits for it. To handle such errors, await send in place of do_send");
+        }
+    }
+}

@@ -1,0 +1,129 @@
+//! The calls to an address keep their order, and none fails in silence. The simulator adds the faults of networks and disks.
+
+use actix::Message;
+use futures_util::future::join_all;
+use raft_actor::handle::{Ask, Call, Metrics};
+use raft_actor::messages::HandlesCommand;
+use raft_actor::prelude::*;
+use raft_actor::transport::LocalNetwork;
+use raft_actor::{LocalClusterBuilder, Placement, QueueLimits, Write, WriteError};
+use raft_test_support::wait::wait_until;
+use serde::{Deserialize, Serialize};
+
+use crate::support::PATIENCE;
+use crate::warnings::Warnings;
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Chat(Vec<String>);
+
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "usize")]
+struct Say(String);
+
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "Vec<String>")]
+struct Lines;
+
+impl Update<Say> for Chat {
+    fn update(&mut self, Say(line): Say, _: &mut ApplyContext<'_>) -> usize {
+        assert_ne!(line, "panic");
+        self.0.push(line);
+        self.0.len()
+    }
+}
+
+impl Answer<Lines> for Chat {
+    fn answer(&self, _: Lines, _: &QueryContext) -> Vec<String> {
+        self.0.clone()
+    }
+}
+
+replicated_actor!(Chat { commands { say: Say } queries { lines: Lines } });
+
+fn builder(nodes: u64) -> LocalClusterBuilder {
+    LocalCluster::<Chat>::builder(nodes).stop_grace(PATIENCE)
+}
+
+async fn start(builder: LocalClusterBuilder) -> LocalCluster<Chat> {
+    let cluster = builder.start(Chat::default).await.unwrap();
+    cluster.leader().await;
+    cluster
+}
+
+fn numbers(count: usize) -> Vec<String> {
+    (0..count).map(|number| number.to_string()).collect()
+}
+
+#[actix_rt::test]
+async fn shutdown_applies_queued_calls_at_any_revision() {
+    for (builder, count) in [(builder(3), 3_000), (builder(3).commands_version_max(0), 100)] {
+        let cluster = start(builder).await;
+        let leader = cluster.leader().await;
+        let other = cluster.node(leader.status().node_id.get() % 3 + 1);
+        numbers(count).into_iter().for_each(|line| leader.clone().addr().do_send(Call(Say(line))));
+        leader.shutdown().await;
+        assert_eq!(other.with_timeout(PATIENCE).ask(Lines).await.unwrap(), numbers(count));
+    }
+}
+
+#[actix_rt::test]
+async fn order_is_that_of_sending_and_not_of_awaiting() {
+    let cluster = start(builder(1)).await;
+    let chat = cluster.node(1).addr();
+    let sent = Vec::from_iter(numbers(200).into_iter().map(|line| chat.send(Call(Say(line)))));
+    assert_eq!(chat.send(Ask(Lines)).await.unwrap().unwrap(), numbers(200));
+    assert!(join_all(sent).await.into_iter().map(|count| count.unwrap().unwrap()).eq(1..=200));
+}
+
+#[actix_rt::test]
+async fn failures_without_a_caller_are_reported_and_stop_no_later_call() {
+    let (warnings, limits) = (Warnings::default(), QueueLimits { command_bytes_max: 500, ..QueueLimits::default() });
+    let _subscribed = tracing::subscriber::set_default(warnings.clone());
+    let host =
+        RaftHost::builder().node(1).in_memory().transport(LocalNetwork::default().transport(1)).peers([(1, "local:1")]);
+    let raft = host
+        .placement(Placement::current_thread())
+        .supervised()
+        .queue_limits(limits)
+        .start(Chat::default())
+        .await
+        .unwrap();
+    let (chat, large) = (raft.addr(), "x".repeat(500));
+    for line in ["0", "1", "panic", "2", &large, "3"] {
+        chat.do_send(Call(Say(line.into())));
+    }
+    chat.do_send(Write(Chat::wrap_command(Say(large))));
+    assert!(matches!(chat.send(Call(Say("panic".into()))).await.unwrap(), Err(WriteError::Panicked { .. })));
+    assert_eq!(chat.send(Ask(Lines)).await.unwrap().unwrap(), numbers(4));
+    let metrics = Metrics::of(&raft.admin()).to_string();
+    assert!(
+        metrics.lines().any(|line| line.starts_with("raft_failed_messages_total") && line.ends_with(" 3")),
+        "{metrics}"
+    );
+    let lines = warnings.0.lock().unwrap().clone();
+    // The two large messages fail together, so only the first is logged.
+    let logged = Vec::from_iter(lines.iter().filter(|line| line.contains("do_send") && line.contains("at most 500")));
+    assert!(logged.len() == 1 && logged[0].contains("Say"), "{lines:?}");
+}
+
+#[actix_rt::test]
+async fn waiting_calls_are_limited() {
+    let mut cluster = start(builder(2).queue_limits(QueueLimits { requests_max: 4, ..QueueLimits::default() })).await;
+    cluster.stop(2).await;
+    let chat = cluster.node(1).addr();
+    numbers(4).into_iter().for_each(|line| chat.do_send(Call(Say(line))));
+    assert!(matches!(chat.send(Call(Say("more".into()))).await.unwrap(), Err(WriteError::Overloaded { .. })));
+}
+
+#[actix_rt::test]
+async fn first_call_raises_the_revision_of_an_existing_group() {
+    let data = tempfile::tempdir().unwrap();
+    let old = start(builder(1).data_dir(data.path()).commands_version_max(0)).await;
+    old.node(1).with_timeout(PATIENCE).call(Say("0".into())).await.unwrap();
+    old.shutdown().await;
+    let cluster = start(builder(1).data_dir(data.path())).await;
+    let raft = cluster.node(1).with_timeout(PATIENCE);
+    assert_eq!((raft.call(Say("1".into())).await.unwrap(), raft.status().revision), (2, 0));
+    raft.addr().do_send(Call(Say("2".into())));
+    wait_until(|| raft.status().revision == raft_actor::revision::ORDERED_CALLS).await;
+}

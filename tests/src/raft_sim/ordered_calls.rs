@@ -1,0 +1,114 @@
+//! A further run for seeds of `--actors`, with the same faults: each server sends numbered calls to its address, many at a time.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use actix::Message;
+use raft_actor::handle::{Ask, Call};
+use raft_actor::messages::{HandlesCommand, HandlesQuery};
+use raft_actor::prelude::*;
+use raft_simulator::{Failure, Report, Request, SimClient, SimCluster, SimRng};
+use serde::{Deserialize, Serialize};
+
+use super::run_config::RunConfig;
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Chat {
+    /// The number of each sender's last line.
+    last: BTreeMap<u64, u64>,
+    /// The first line that came late or twice. Its sender may be gone by then.
+    disorder: Option<String>,
+}
+
+/// Returns the number of the sender's previous line.
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "u64")]
+struct Line {
+    sender: u64,
+    number: u64,
+}
+
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "Result<u64, String>")]
+struct LastOf(u64);
+
+/// The sender for the simulator's own clients, which use no address.
+const UNORDERED: u64 = 0;
+
+impl Update<Line> for Chat {
+    fn update(&mut self, Line { sender, number }: Line, _: &mut ApplyContext<'_>) -> u64 {
+        let previous = self.last.insert(sender, number).unwrap_or(0);
+        if number <= previous && sender != UNORDERED {
+            self.disorder.get_or_insert(format!("call {number} of sender {sender} is applied after call {previous}"));
+        }
+        previous
+    }
+}
+
+impl Answer<LastOf> for Chat {
+    fn answer(&self, LastOf(sender): LastOf, _: &QueryContext) -> Result<u64, String> {
+        self.disorder.clone().map_or(Ok(self.last.get(&sender).copied().unwrap_or(0)), Err)
+    }
+}
+
+replicated_actor!(Chat { commands { line: Line } queries { last_of: LastOf } });
+
+#[derive(Default)]
+struct Counts {
+    senders: AtomicU64,
+    /// The requests of the simulator's own clients. The senders stop when these do.
+    requests: AtomicU64,
+}
+
+/// Runs the cluster of this seed. If `traced`, every event goes to standard output.
+pub(super) fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
+    let (counts, seed) = (Arc::new(Counts::default()), run.seed);
+    let shared = Arc::clone(&counts);
+    let cluster = run.configure(SimCluster::<Chat>::of(run.nodes)).clients(2);
+    let cluster = cluster.server_task(move |raft| send_lines(raft, Arc::clone(&shared), seed));
+    if traced { cluster.traced() } else { cluster }.run(seed, move |_: usize, chance: &mut SimRng| {
+        let number = counts.requests.fetch_add(1, Ordering::Relaxed);
+        match chance.happens(500_000) {
+            true => Request::Write(Chat::wrap_command(Line { sender: UNORDERED, number })),
+            false => Request::Read(Chat::wrap_query(LastOf(UNORDERED))),
+        }
+    })
+}
+
+async fn send_lines(raft: SimClient<Chat>, counts: Arc<Counts>, seed: u64) -> Result<(), String> {
+    let sender = counts.senders.fetch_add(1, Ordering::Relaxed) + 1;
+    let (calls, queries) = (raft.call_recipient::<Line>(), raft.ask_recipient::<LastOf>());
+    // `possible`: the lines that can be the last applied one, according to the outcomes.
+    let (mut chance, mut number, mut possible) = (SimRng::new(seed ^ (sender << 32)), 0, vec![0]);
+    loop {
+        let requests = counts.requests.load(Ordering::Relaxed);
+        raft.sleep(Duration::from_millis(*chance.pick(&[20, 100, 300]))).await;
+        if counts.requests.load(Ordering::Relaxed) == requests {
+            continue;
+        }
+        let mut sent = Vec::new();
+        for _ in 0..chance.between(1..=12) {
+            raft.sleep(Duration::from_millis(*chance.pick(&[0, 0, 1, 5, 40]))).await;
+            number += 1;
+            sent.push((number, calls.send(Call(Line { sender, number }))));
+        }
+        let last = queries.send(Ask(LastOf(sender)));
+        for (number, outcome) in sent {
+            match outcome.await {
+                Ok(Ok(previous)) if possible.contains(&previous) => possible = vec![number],
+                Ok(Ok(previous)) => {
+                    return Err(format!("call {number} follows call {previous}, and none of {possible:?}"));
+                }
+                Ok(Err(error)) if !error.maybe_applied() => {}
+                Ok(Err(_)) | Err(_) => possible.push(number),
+            }
+        }
+        if let Ok(Ok(last)) = last.await
+            && !possible.contains(&last.clone()?)
+        {
+            return Err(format!("a query after call {number} sees {last:?}, and none of {possible:?}"));
+        }
+    }
+}
