@@ -121,6 +121,8 @@ pub use web::call_with_json;
 /// Logs, snapshots and backups store the names of the fields, so never remove one. To rename one, pin its old name, as in
 /// `#[entity(name = "cart")] basket: Cart` or `#[job(name = "charge")]`. You may rename the types, reorder the fields, and add some.
 ///
+/// `#[sharded(module = jobs)]` gives the module of the jobs another name than `shop`.
+///
 /// All types share their shards, so the program is supervised if one of them is.
 ///
 pub use raft_actor_macros::sharded;
@@ -132,8 +134,8 @@ pub mod prelude {
 
     #[doc(no_inline)]
     pub use crate::{
-        Entities, EntityContext, EntityError, EntityOptions, EntityQueryContext as _, HandlerEffects as _,
-        LocalEntityCluster, entities, sharded,
+        Entities, EntityContext, EntityError, EntityOptions, EntityQueryContext as _, LocalEntityCluster, entities,
+        sharded,
     };
 
     // The expansion of the attributes names this crate, on which the program need not depend.

@@ -11,6 +11,8 @@ use actix_web::{FromRequest, HttpRequest, HttpResponse, ResponseError};
 use raft_actor::RaftClient;
 use raft_actor::messages::HandlesCommand;
 use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde::de::value::{self, UnitDeserializer};
 
 use crate::{Entities, Entity, EntityError, EntityRef, EntityTypes};
 
@@ -48,13 +50,18 @@ fn key_in_path(request: &HttpRequest) -> actix_web::Result<String> {
 /// body has the parameters, and the response has the result. A request with an `Idempotency-Key` is applied [once](EntityRef::once).
 ///
 /// # Errors
-/// Those of the call. A handler that returns `Err` has not failed, so its response has the status 200.
-pub async fn call_with_json<E: Entity + HandlesCommand<M>, M: Message>(
+/// Those of the body and of the call. A handler that returns `Err` has not failed, so its response has the status 200.
+pub async fn call_with_json<E: Entity + HandlesCommand<M>, M: Message + DeserializeOwned>(
     entity: EntityRef<E>,
     request: HttpRequest,
-    Json(message): Json<M>,
-) -> Result<Json<M::Result>, EntityError> {
-    entity.once(request.headers().get("Idempotency-Key")).call(message).await.map(Json)
+    body: actix_web::Result<Json<M>>,
+) -> actix_web::Result<Json<M::Result>> {
+    // A command without parameters needs no body.
+    let message = body.map(Json::into_inner).or_else(|error| {
+        let unit = (size_of::<M>() == 0).then(|| M::deserialize(UnitDeserializer::<value::Error>::new()));
+        unit.and_then(Result::ok).ok_or(error)
+    })?;
+    Ok(Json(entity.once(request.headers().get("Idempotency-Key")).call(message).await?))
 }
 
 #[derive(Serialize)]

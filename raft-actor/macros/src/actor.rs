@@ -12,7 +12,7 @@ use crate::checks::Checks;
 use crate::handler::{Handler, Methods, is_job_result};
 use crate::message::{Message, declare_module};
 use crate::state::{Collection, State};
-use crate::syntax::{Mistakes, at, in_own_scope, text_of};
+use crate::syntax::{Mistakes, at, conditions, in_own_scope, text_of};
 
 /// Takes the options of `#[replicated]` in parentheses, the struct, and its `impl`.
 pub(crate) fn expand(input: ParseStream<'_>) -> syn::Result<TokenStream> {
@@ -92,7 +92,8 @@ fn state_machine_methods(state: &State, own: &[ImplItemFn], checks: &Checks) -> 
     let searches = state.searched.iter().map(|field| {
         let (name, ty) = (field.ident.as_ref().map_or_else(|| text_of(&field.ty), text_of), checks.checked(&field.ty));
         let search = if state.is_deserialized(field) { quote!(collection_within) } else { quote!(collection_named_by) };
-        quote!((#name, raft_actor::attributes::support::#search::<#ty>()))
+        let conditions = conditions(field);
+        quote!(#conditions (#name, raft_actor::attributes::support::#search::<#ty>()))
     });
     quote! {
         #(fn version(&self) -> u32 { #version })*

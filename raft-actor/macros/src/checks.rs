@@ -5,9 +5,9 @@
 
 use proc_macro2::TokenStream;
 use quote::{ToTokens, format_ident, quote, quote_spanned};
-use syn::{Attribute, DeriveInput, Fields, Type};
+use syn::{Attribute, DeriveInput, Field, Fields, Type};
 
-use crate::syntax::{at, has_option, is_plain, mentions};
+use crate::syntax::{at, fields_mut, has_option, is_plain, mentions};
 
 /// A chain of checks, of which only the first that fails is reported. It expands to their constants.
 pub(crate) struct Checks {
@@ -57,16 +57,20 @@ impl Checks {
         needs_all_fields: bool,
     ) -> TokenStream {
         let syn::Data::Struct(data) = &mut copy.data else { unreachable!("an enum derives the traits itself") };
+        // Serde reads a missing `Option` as `None`, which drops the stored values after a rename. So such fields become required.
+        let is_required = |field: &Field| {
+            let may_be_option = !is_plain(&field.ty) || mentions(&field.ty, "Option");
+            needs_all_fields
+                && may_be_option
+                && !has_own_decoding(&field.attrs)
+                && !has_option(&field.attrs, "serde", "default flatten")
+        };
+        let required: Vec<_> = data.fields.iter().map(is_required).collect();
+        let has_options = data.fields.iter().any(|field| is_required(field) && mentions(&field.ty, "Option"));
         for field in &mut data.fields {
             field.attrs.retain(|attribute| attribute.path().is_ident("serde"));
-            if !has_own_encoding(&field.attrs) {
-                // Serde reads a missing `Option` as `None`, which drops the stored values after a rename. This makes it an error.
-                let may_be_option = !is_plain(&field.ty) || mentions(&field.ty, "Option");
-                if needs_all_fields && may_be_option && !has_option(&field.attrs, "serde", "default flatten") {
-                    field
-                        .attrs
-                        .push(syn::parse_quote!(#[serde(deserialize_with = "__serde::Deserialize::deserialize")]));
-                }
+            if !has_own_decoding(&field.attrs) && !has_option(&field.attrs, "serde", "skip_serializing serialize_with")
+            {
                 field.ty = self.require_stored(&field.ty);
             }
         }
@@ -77,14 +81,27 @@ impl Checks {
         copy.attrs.retain(|attribute| attribute.path().is_ident("serde"));
         copy.vis = syn::Visibility::Inherited;
         let checked = self.checked(target);
+        let options = quote!(#[serde(crate = "__serde", remote = #remote, #rename)]);
+        // The JSON of a request may still leave them out.
+        let from_text = has_options.then(|| {
+            quote! {
+                if __serde::Deserializer::is_human_readable(&__from) {
+                    #[derive(__serde::Deserialize)]
+                    #options #copy
+                    return __Copy::deserialize(__from);
+                }
+            }
+        });
+        for (field, _) in fields_mut(&mut copy.data).into_iter().zip(required).filter(|(_, is_required)| *is_required) {
+            field.attrs.push(syn::parse_quote!(#[serde(deserialize_with = "__serde::Deserialize::deserialize")]));
+        }
         quote! {
             const _: () = {
                 use __support::serde as __serde;
                 type __Target = #checked;
 
                 #[derive(__serde::Serialize, __serde::Deserialize)]
-                #[serde(crate = "__serde", remote = #remote, #rename)]
-                #copy
+                #options #copy
 
                 impl __serde::Serialize for #target {
                     fn serialize<__S: __serde::Serializer>(&self, __to: __S) -> ::core::result::Result<__S::Ok, __S::Error> {
@@ -94,6 +111,7 @@ impl Checks {
 
                 impl<'de> __serde::Deserialize<'de> for #target {
                     fn deserialize<__D: __serde::Deserializer<'de>>(__from: __D) -> ::core::result::Result<Self, __D::Error> {
+                        #from_text
                         __Copy::deserialize(__from)
                     }
                 }
@@ -108,7 +126,7 @@ impl ToTokens for Checks {
     }
 }
 
-/// Returns whether the type of a field may lack the traits of serde.
-pub(crate) fn has_own_encoding(attributes: &[Attribute]) -> bool {
-    has_option(attributes, "serde", "skip skip_serializing skip_deserializing with serialize_with deserialize_with")
+/// Returns whether the type of a field may lack `Deserialize`.
+pub(crate) fn has_own_decoding(attributes: &[Attribute]) -> bool {
+    has_option(attributes, "serde", "skip skip_deserializing with deserialize_with")
 }

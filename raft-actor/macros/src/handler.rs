@@ -210,18 +210,22 @@ impl Handler {
         if self.shape == Shape::Default && is_job_result(&ty) {
             self.shape = Shape::Message;
         }
+        if !self.is_command && self.shape == Shape::Message && is_job_result(&ty) {
+            mistakes.add(&ty, "the result of a job is a command. Write `&mut self`");
+        }
         // The underscore of an unused parameter is not stored, because the compiler suggests that edit.
         let name = if let Pat::Ident(name) = &*argument.pat { name.ident.unraw().to_string() } else { String::new() };
         let name = identifier(name.strip_prefix('_').unwrap_or(&name), at(&argument.pat));
         if matches!(self.shape, Shape::Default | Shape::Fields) {
+            let has = |names| has_option(&serde, "serde", names);
             match &name {
                 None => mistakes.add(
                     &argument.pat,
                     "the log stores the name of this parameter. Give it one, or write `#[handler(message)]` if it is a message",
                 ),
-                Some(name) if has_option(&serde, "serde", "default") && !has_option(&serde, "serde", "rename") => mistakes.add(
+                Some(name) if has("default skip_serializing_if") && !(has("default") && has("rename")) => mistakes.add(
                     &argument.pat,
-                    format!("a default would hide a later rename. Write `#[serde(default, rename = \"{}\")]`", name.unraw()),
+                    format!("a parameter that may be missing would hide a later rename. Write `#[serde(default, rename = \"{}\")]`", name.unraw()),
                 ),
                 Some(_) => {}
             }
@@ -270,15 +274,17 @@ fn check_signature(method: &ImplItemFn, mistakes: &mut Mistakes) {
 /// If the body uses a method that only the context of an entity has, begins it with the [check](crate::checks) that the state is one.
 fn require_entity(PatType { pat, ty, .. }: &PatType, body: &mut syn::Block, state: &Ident) {
     let Pat::Ident(syn::PatIdent { ident: context, mutability, .. }) = &**pat else { return };
-    let tokens = tokens_in(body);
+    // The first token lets a body begin with the call.
+    let tokens = tokens_in(&quote!(; #body));
     let is_call = |call: &&[_]| {
-        is_one_of(&call[0], &context.to_string())
-            && is_one_of(&call[1], ".")
-            && is_one_of(&call[2], "key send start publish delete")
+        !is_one_of(&call[0], ".")
+            && is_one_of(&call[1], &context.to_string())
+            && is_one_of(&call[2], ".")
+            && is_one_of(&call[3], "key send start publish delete")
     };
-    let Some(call) = tokens.windows(3).find(is_call) else { return };
+    let Some(call) = tokens.windows(4).find(is_call) else { return };
     let mut state = state.clone();
-    state.set_span(call[2].span());
+    state.set_span(call[3].span());
     body.stmts.insert(0, parse_quote! {
         let #mutability #context: raft_actor::attributes::support::Checked<Self, #ty, { <#state as raft_actor::attributes::IsEntity>::OK }> = #context;
     });

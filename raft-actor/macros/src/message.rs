@@ -7,7 +7,7 @@ use syn::ext::IdentExt;
 use syn::{Ident, Member, Type, Visibility, parse_quote};
 
 use crate::checks::Checks;
-use crate::handler::{Handler, Parameter, Shape};
+use crate::handler::{Handler, Parameter, Shape, is_job_result};
 use crate::syntax::{at, identifier, is_plain, text_of};
 
 pub(crate) struct Message<'a> {
@@ -116,13 +116,13 @@ impl<'a> Message<'a> {
         let copy = self.declare_with(|_, Parameter { ty, serde, .. }| (quote!(#(#serde)*), quote!(#ty)));
         let serde = checks.implement_serde(&path, parse_quote!(#copy), self.handler.shape != Shape::Tuple);
         let result = checks.require_stored(&self.handler.result);
-        let (positions, types) = (0..self.members.len(), self.handler.parameters.iter().map(|parameter| &parameter.ty));
+        let fields = self.handler.parameters.iter().enumerate().map(|(position, Parameter { ty, .. })| {
+            quote_spanned!(at(ty)=> impl #module::__Parameter<#position> for #path { type Type = #ty; })
+        });
+        let message =
+            quote_spanned!(at(&self.handler.result)=> impl __support::Message for #path { type Result = #result; });
         let (standard, assertion) = (self.implement_standard_traits(), self.refuse_wrapped_message());
-        quote! {
-            #(impl #module::__Parameter<#positions> for #path { type Type = #types; })*
-            impl __support::Message for #path { type Result = #result; }
-            #serde #standard #assertion
-        }
+        quote!(#(#fields)* #message #serde #standard #assertion)
     }
 
     /// Each impl applies only if all parameters have its trait. With `for<'a>`, a bound that does not hold is no error.
@@ -184,15 +184,18 @@ impl<'a> Message<'a> {
 
     /// A message within a new one has another stored form, and the result of a job would never reach its handler.
     fn refuse_wrapped_message(&self) -> Option<TokenStream> {
-        let [Parameter { ty, .. }] = &self.handler.parameters[..] else { return None };
-        (self.handler.shape == Shape::Default && !self.handler.has_mistake && !is_plain(ty)).then(|| {
-            quote_spanned! {at(ty)=>
-                const _: () = ::core::assert!(
-                    !__support::Probe::<#ty>::IS_MESSAGE,
-                    "this type is a message. Write `#[handler(message)]` to handle it as it is, or `#[handler(fields)]` to wrap it"
-                );
-            }
-        })
+        let Handler { shape, parameters, has_mistake, .. } = self.handler;
+        let (ty, advice) = match (parameters.iter().find(|it| is_job_result(&it.ty)), &parameters[..]) {
+            (Some(done), _) => (&done.ty, "the result of a job would never arrive here. Remove `tuple` or `fields`"),
+            (None, [only]) if *shape == Shape::Default && !is_plain(&only.ty) => (
+                &only.ty,
+                "this type is a message. Write `#[handler(message)]` to handle it as it is, or `#[handler(fields)]` to wrap it",
+            ),
+            (None, _) => return None,
+        };
+        (!has_mistake).then(
+            || quote_spanned!(at(ty)=> const _: () = ::core::assert!(!__support::Probe::<#ty>::IS_MESSAGE, #advice);),
+        )
     }
 }
 

@@ -1,13 +1,16 @@
 //! `#[sharded]`: turns the list of an application's entity types into `entities!`, and a method for each type.
 
+use std::collections::BTreeSet;
+
 use proc_macro2::{Span, TokenStream};
 use quote::{format_ident, quote};
+use syn::parse::Parser;
 use syn::{Field, ItemStruct, Type};
 
 use crate::checks::Checks;
 use crate::handler::Handler;
 use crate::message::{Message, declare_module, module_name};
-use crate::syntax::{Mistakes, at, in_own_scope, is_one_of, stored_name, take_attributes};
+use crate::syntax::{Mistakes, at, in_own_scope, is_one_of, stored_name, take_attributes, text_of};
 
 /// The methods that `Entities` has anyway.
 const TAKEN: &str =
@@ -23,14 +26,25 @@ pub(crate) fn expand(options: TokenStream, tokens: TokenStream) -> syn::Result<T
     let ItemStruct { attrs, vis, ident: types, fields, generics, .. } = syn::parse2(tokens).map_err(|_| usage())?;
     let (mut mistakes, mut checks) = (Mistakes::default(), Checks::new(&types, None));
     let [mut entities, mut jobs, mut changes, mut declared, mut implemented] = [(); 5].map(|()| TokenStream::new());
-    let (module, mut new_jobs, mut impls) = (module_name(&types), Vec::new(), TokenStream::new());
+    let (mut module, mut new_jobs, mut impls, mut listed) =
+        (module_name(&types), Vec::new(), TokenStream::new(), BTreeSet::new());
+    let read_option = syn::meta::parser(|option| {
+        module = if option.path.is_ident("module") {
+            option.value()?.parse()?
+        } else {
+            return Err(option.error("write `module = NAME`"));
+        };
+        Ok(())
+    });
+    mistakes.note(read_option.parse2(options));
     // An entity may contain the result of a job, so the checks of that must not wait for those of the entity.
     let mut fields = Vec::from_iter(fields);
     fields.sort_by_key(|field| !matches!(field.ty, Type::BareFn(_)));
     for Field { mut attrs, ident, ty, .. } in fields {
         let method = ident.ok_or_else(usage)?;
         let docs = take_attributes(&mut attrs, "doc");
-        let (mut name, mut kind) = (method.clone(), "entity".to_owned());
+        let (mut name, mut kind) =
+            (method.clone(), if matches!(ty, Type::BareFn(_)) { "job" } else { "entity" }.to_owned());
         for attribute in attrs {
             match attribute.path().get_ident().filter(|kind| is_one_of(kind, "entity job change")) {
                 Some(named) => {
@@ -40,7 +54,13 @@ pub(crate) fn expand(options: TokenStream, tokens: TokenStream) -> syn::Result<T
                 None => mistakes.add(attribute, "write `#[job]`, `#[change]` or `#[entity(name = \"..\")]`"),
             }
         }
-        if let Type::BareFn(job) = &ty {
+        let is_new_type = matches!(ty, Type::BareFn(_)) || listed.insert(format!("{kind}: {}", text_of(&ty)));
+        if !is_new_type || !listed.insert(format!("{kind} {name}")) {
+            mistakes.add(&method, "another field has this type or stored name. List each once");
+        } else if let Type::BareFn(job) = &ty {
+            if kind != "job" {
+                mistakes.add(job, "only a job is declared as a function. Name a type");
+            }
             let job = Handler::of_job(&method, job, &types, &mut mistakes);
             let message = Message::of(&types, &module, &job);
             let path = message.path();
@@ -70,7 +90,7 @@ pub(crate) fn expand(options: TokenStream, tokens: TokenStream) -> syn::Result<T
             changes.extend(quote!(#name: #ty,));
         }
     }
-    if entities.is_empty() || !options.is_empty() || !generics.params.is_empty() {
+    if entities.is_empty() || !generics.params.is_empty() {
         return Err(usage());
     }
     let (docs, others): (Vec<_>, Vec<_>) = attrs.into_iter().partition(|attribute| attribute.path().is_ident("doc"));

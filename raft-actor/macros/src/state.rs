@@ -3,13 +3,14 @@
 use proc_macro2::{Span, TokenStream};
 use quote::{format_ident, quote, quote_spanned};
 use syn::parse::Parser;
+use syn::punctuated::Punctuated;
 use syn::{Data, DeriveInput, Expr, Field, Ident, LitBool, Type};
 
-use crate::checks::{Checks, has_own_encoding};
+use crate::checks::{Checks, has_own_decoding};
 use crate::message::module_name;
 use crate::syntax::{
-    Mistakes, at, has_option, head_of, in_own_scope, is_one_of, is_plain, mentions, take_attributes, text_of,
-    tokens_in, without_self,
+    Mistakes, at, conditions, fields_mut, has_option, head_of, in_own_scope, is_one_of, is_plain, mentions,
+    take_attributes, text_of, tokens_in, without_self,
 };
 
 const COLLECTIONS: &str = "Timers Outbox Feed";
@@ -51,10 +52,15 @@ pub(crate) fn expand(options: TokenStream, tokens: TokenStream) -> syn::Result<T
     }
     let (mut mistakes, mut checks) = (Mistakes::default(), Checks::new(&item.ident, None));
     let mut state = State::read(options.clone(), item, &mut mistakes);
+    for Collection { item, .. } in state.collections.iter().filter(|collection| collection.kind == "Timers") {
+        checks.require(item, quote!(__support::TimerKey));
+    }
+    let imports = take_over_derives(&mut state.item.attrs);
     let (derives, impls) = state.implement_traits(&mut checks);
     let (assertions, outcome) = (state.assertions(), checks.outcome());
     let (item, name, holder) = (&state.item, &state.item.ident, macro_name(&state.item.ident));
     let scope = in_own_scope(quote! {
+        #(use #imports as _;)*
         #checks #impls #assertions
         impl #name {
             const __FIELDS_CHECKED: usize = #outcome;
@@ -70,14 +76,6 @@ pub(crate) fn expand(options: TokenStream, tokens: TokenStream) -> syn::Result<T
         #[allow(unused_imports, clippy::single_component_path_imports)]
         use #holder;
     })
-}
-
-fn fields_mut(data: &mut Data) -> Vec<&mut Field> {
-    match data {
-        Data::Struct(data) => data.fields.iter_mut().collect(),
-        Data::Enum(data) => data.variants.iter_mut().flat_map(|variant| &mut variant.fields).collect(),
-        Data::Union(_) => Vec::new(),
-    }
 }
 
 impl State {
@@ -133,7 +131,7 @@ impl State {
             );
         }
         let Some((kind, item)) = found else {
-            if !is_unmanaged && !is_conditional && !is_plain(&field.ty) {
+            if !is_unmanaged && !is_plain(&field.ty) {
                 self.searched.push(field.clone());
             }
             return;
@@ -151,6 +149,17 @@ impl State {
         }
         let since = since.and_then(|since| mistakes.note(since.parse_args()));
         self.collections.push(Collection { field: name, kind: kind.clone(), item: item.clone(), since });
+        if kind != "Timers" && !is_plain(item) {
+            // The struct itself needs this trait, so the check has to stand in the type of its field.
+            let checked = syn::parse_quote_spanned! {syn::spanned::Spanned::span(item)=>
+                <raft_actor::attributes::support::Checked<(), #item, { <#item as raft_actor::attributes::support::Item>::OK }>>
+            };
+            if let Type::Path(ty) = &mut field.ty
+                && let Some(last) = ty.path.segments.last_mut()
+            {
+                last.arguments = syn::PathArguments::AngleBracketed(checked);
+            }
+        }
     }
 
     /// Returns the attributes and the impls for the traits that the user has not provided.
@@ -161,10 +170,15 @@ impl State {
         };
         let serde: Vec<_> =
             ["Serialize", "Deserialize"].into_iter().filter(|it| lacks(it)).map(|it| format_ident!("{it}")).collect();
-        let is_custom = has_option(&attributes, "serde", "from try_from into crate");
+        let is_custom = has_option(&attributes, "serde", "from try_from into crate default")
+            || fields_mut(&mut self.item.data)
+                .iter()
+                .flat_map(|field| &field.attrs)
+                .chain(&attributes)
+                .any(needs_own_struct);
         // Another macro may read the attributes of serde, so they stay on such a struct.
         let is_shared = mentions(&self.item, "serde serde_as") && attributes.iter().any(is_of_other_macro);
-        let is_simple = serde.len() == 2 && !is_custom && !is_shared && !mentions(&self.item, "cfg cfg_attr");
+        let is_simple = serde.len() == 2 && !is_custom && !is_shared;
         let copy = self.item.clone();
         let (Data::Struct(data), true) = (&mut self.item.data, is_simple) else {
             let clone = lacks("Clone").then(|| quote!(::core::clone::Clone,));
@@ -198,7 +212,7 @@ impl State {
 
     /// Returns whether the type of a field is known to implement `Deserialize`.
     pub(crate) fn is_deserialized(&self, field: &Field) -> bool {
-        !has_own_encoding(&field.attrs)
+        !has_own_decoding(&field.attrs)
             && !self.handwritten.iter().any(|own| own == "Deserialize")
             && !has_option(&self.item.attrs, "serde", "from try_from")
             && !has_option(&field.attrs, "serde_as", "serde_as")
@@ -206,8 +220,10 @@ impl State {
 
     /// Returns the checks that need the compiler's knowledge of types and constants.
     fn assertions(&self) -> TokenStream {
-        let aliases = self.searched.iter().map(|Field { ty, .. }| {
+        let aliases = self.searched.iter().map(|field| {
+            let (ty, conditions) = (&field.ty, conditions(field));
             quote_spanned! {at(ty)=>
+                #conditions
                 const _: () = ::core::assert!(
                     !__support::Probe::<#ty>::IS_COLLECTION,
                     "an alias hides this collection. Write its type as `Timers<..>`, `Outbox<..>` or `Feed<..>`"
@@ -227,8 +243,29 @@ impl State {
     }
 }
 
+/// Removes the user's derives of the traits that the attribute implements with fewer errors. Returns them, so that their imports stay in use.
+fn take_over_derives(attributes: &mut [syn::Attribute]) -> Vec<syn::Path> {
+    let (mut taken, is_shared) = (Vec::new(), attributes.iter().any(is_of_other_macro));
+    for derive in attributes.iter_mut().filter(|it| !is_shared && it.path().is_ident("derive")) {
+        let Ok(listed) = derive.parse_args_with(Punctuated::<syn::Path, syn::Token![,]>::parse_terminated) else {
+            continue;
+        };
+        let (ours, others): (Vec<_>, Vec<_>) = listed.into_iter().partition(|path| mentions(path, IMPLEMENTED));
+        *derive = syn::parse_quote!(#[derive(#(#others),*)]);
+        taken.extend(ours);
+    }
+    taken
+}
+
+/// Returns whether the attribute would not work on a copy of the struct.
+fn needs_own_struct(attribute: &syn::Attribute) -> bool {
+    mentions(attribute.path(), "cfg cfg_attr")
+        || (attribute.path().is_ident("serde") && text_of(attribute).contains("Self"))
+}
+
 fn is_of_other_macro(attribute: &syn::Attribute) -> bool {
-    const STANDARD: &str = "derive , Clone Copy Debug Default Eq Hash Ord PartialEq PartialOrd";
+    const STANDARD: &str =
+        "derive , : serde Serialize Deserialize Clone Copy Debug Default Eq Hash Ord PartialEq PartialOrd";
     !attribute.path().get_ident().is_some_and(|name| is_one_of(name, "doc serde allow expect"))
         && !tokens_in(&attribute.meta).iter().all(|token| is_one_of(token, STANDARD))
 }

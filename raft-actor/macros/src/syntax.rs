@@ -5,7 +5,7 @@ use std::fmt::Display;
 use proc_macro2::{Group, Span, TokenStream, TokenTree};
 use quote::{ToTokens, quote};
 use syn::spanned::Spanned;
-use syn::{Attribute, GenericArgument, Ident, LitStr, PathArguments, Type};
+use syn::{Attribute, Data, Field, GenericArgument, Ident, LitStr, PathArguments, Type};
 
 /// Returns the span for generated code whose errors belong to this part of the user's code.
 pub(crate) fn at(part: &impl Spanned) -> Span {
@@ -42,6 +42,19 @@ pub(crate) fn has_option(attributes: &[Attribute], attribute: &str, names: &str)
 /// Removes the attributes with this name, and returns them.
 pub(crate) fn take_attributes(attributes: &mut Vec<Attribute>, name: &str) -> Vec<Attribute> {
     attributes.extract_if(.., |attribute| attribute.path().is_ident(name)).collect()
+}
+
+/// Returns the `#[cfg(..)]` of a field.
+pub(crate) fn conditions(field: &Field) -> TokenStream {
+    field.attrs.iter().filter(|it| it.path().is_ident("cfg")).map(ToTokens::to_token_stream).collect()
+}
+
+pub(crate) fn fields_mut(data: &mut Data) -> Vec<&mut Field> {
+    match data {
+        Data::Struct(data) => data.fields.iter_mut().collect(),
+        Data::Enum(data) => data.variants.iter_mut().flat_map(|variant| &mut variant.fields).collect(),
+        Data::Union(_) => Vec::new(),
+    }
 }
 
 /// Returns the last name in the path of a type, and its first type argument: `Feed` and `E` for `a::Feed<E>`.

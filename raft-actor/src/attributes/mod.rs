@@ -38,6 +38,7 @@
 //! |---|---|
 //! | `commands { add: Add }`, or such a query | a method `add`, or any method with `#[handler(name = "add")]` |
 //! | `struct Add { product: String }` or `struct Add;` | the same fields as parameters, with their attributes of serde |
+//! | a field such as `_id` | `#[serde(rename = "_id")]` on the parameter |
 //! | `struct Add(String)` | `#[handler(tuple)]` |
 //! | an `Option` field that was added later | `#[serde(default, rename = "its_name")]` on the parameter |
 //! | any other type, or one that you want to keep | `#[handler(message)]` |
@@ -68,7 +69,8 @@ mod type_search;
 /// | `#[unmanaged]` | the collections in this field are plain data: no timer fires, no worker comes, and a purge erases nothing |
 ///
 /// A collection behind an alias does not compile, and with one inside another type the node does not start. That search follows
-/// `Deserialize`, so it cannot see into an enum with `tag` or `untagged`, a struct with `flatten`, or a field with `with`.
+/// `Deserialize`, so it cannot see into an enum with `tag` or `untagged`, a struct with `flatten` or a field with `with`, nor past an
+/// element of a tuple that refuses made-up values.
 ///
 pub use raft_actor_macros::replicated;
 

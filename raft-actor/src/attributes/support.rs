@@ -49,14 +49,36 @@ impl<M: Message> IsMessage<M::Result> for M {}
 
 #[diagnostic::on_unimplemented(
     message = "a timer of `{S}` cannot send `{Self}`",
-    note = "write a method with `&mut self`, and name its message, as in `Timers<cart::Expire>`. Its parameters need `Ord`"
+    note = "write a method with `&mut self`, and name its message, as in `Timers<cart::Expire>`"
 )]
 pub trait IsTimerOf<S> {
     const OK: usize = 0;
 }
 
 #[diagnostic::do_not_recommend]
-impl<S: crate::messages::Update<M>, M: Message + Ord + Clone> IsTimerOf<S> for M {}
+impl<S: crate::messages::Update<M>, M: Message> IsTimerOf<S> for M {}
+
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is the key of a timer, so it needs `Ord` and `Clone`",
+    note = "write `#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]` on your types in it, and use no float"
+)]
+pub trait TimerKey {
+    const OK: usize = 0;
+}
+
+#[diagnostic::do_not_recommend]
+impl<K: Ord + Clone> TimerKey for K {}
+
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot be in a feed or an outbox",
+    note = "write `#[derive(Clone, Serialize, Deserialize)]` on your type"
+)]
+pub trait Item {
+    const OK: usize = 0;
+}
+
+#[diagnostic::do_not_recommend]
+impl<T: Clone + Stored> Item for T {}
 
 /// Answers questions about a type. The compiler takes the constant of [`Otherwise`] only where none of its own applies.
 pub struct Probe<T>(PhantomData<T>);

@@ -166,3 +166,39 @@ fn scanner_finds_nested_paths_and_hidden_items() {
     let code = "#[doc(hidden)]\n#[must_use]\npub const fn a() {}\n#[doc(hidden)]\npub use b::{c, D as E};\npub mod f;";
     assert_eq!(hidden_items(code), [("fn", "a"), ("use", "c"), ("use", "E")]);
 }
+
+/// A client's own method hides the typed method of a handler with its name. So a new one can change what a released program calls.
+#[test]
+fn attributes_refuse_the_names_of_all_methods_of_clients() {
+    let macros: String = code_in("raft-actor/macros/src").into_values().collect();
+    let list = |name| macros.split_once(name).and_then(|(_, rest)| rest.split(';').next()).expect("the list exists");
+    let (of_clients, of_entities) = (list("const CLIENT_METHODS"), list("const TAKEN"));
+    let code: String = ["raft-actor/src", "raft-actor/entities/src", "raft-transport/src"]
+        .into_iter()
+        .flat_map(code_in)
+        .map(|file| file.1)
+        .collect();
+    let mut found = Vec::new();
+    for (head, keyword, refused) in [
+        ("pub trait RaftClient<", "\n    fn ", of_clients),
+        ("> RaftHandle<S> {", "pub ", of_clients),
+        ("> RemoteClient<S> {", "pub ", of_clients),
+        ("> EntityRef<E> {", "pub ", of_clients),
+        ("> Entities<T> {", "pub ", of_entities),
+    ] {
+        let blocks = code.match_indices(head).filter(|(at, _)| !code[..*at].ends_with('-'));
+        let functions =
+            blocks.flat_map(|(at, _)| code[at..].split("\n}").take(1)).flat_map(|block| block.split(keyword).skip(1));
+        let methods =
+            functions.filter(|text| text.split(['{', ';']).take(1).flat_map(names).any(|name| name == "self"));
+        let methods: Vec<_> =
+            methods.filter_map(|text| names(text).find(|name| !["async", "const", "fn"].contains(name))).collect();
+        assert!(!methods.is_empty(), "{head}");
+        found
+            .extend(methods.into_iter().filter(|method| !names(refused).any(|name| name == *method)).map(String::from));
+    }
+    assert_none(
+        found,
+        "give the method to `RaftAdmin`, or choose a name that no handler would have and add it to the list",
+    );
+}

@@ -77,6 +77,12 @@ fn mistake_in_a_handler() {
         ("fn name(&self) -> &str { \"\" }", "`String` for `&str`"),
         ("fn put<T: ToString>(&mut self, text: T) {}", "cannot be generic"),
         ("fn put(&mut self, text: impl Into<String>) {}", "cannot be generic"),
+        ("fn paid(&self, done: raft_actor_entities::Done<cart::Add>) {}", "Write `&mut self`"),
+        ("#[handler(tuple)] fn paid(&mut self, done: raft_actor_entities::Done<cart::Add>) {}", "Remove `tuple`"),
+        (
+            "fn put(&mut self, #[serde(skip_serializing_if = \"Option::is_none\")] note: Option<u8>) {}",
+            "default, rename",
+        ),
         ("fn end(self) {}", "write `&mut self`"),
         ("fn put(&mut self, ctx: &mut Self::Context) {}", "Write `&mut ApplyContext<'_>`"),
         ("fn get(&self, ctx: &mut ApplyContext<'_>) {}", "Write `&QueryContext`"),
@@ -111,7 +117,9 @@ fn mistake_in_a_state() {
     let program = PROGRAM.replace("// ITEM", "type News = Feed<u8>; #[derive(Clone)] struct Mail;");
     let cases = [
         ("sockets: Vec<Socket>", "write `#[derive(Serialize, Deserialize)]`"),
-        ("mail: Outbox<Mail>", "write `#[derive(Serialize, Deserialize)]`"),
+        ("mail: Outbox<Mail>", "write `#[derive(Clone, Serialize, Deserialize)]`"),
+        ("news: Feed<Socket>", "write `#[derive(Clone, Serialize, Deserialize)]`"),
+        ("ends: Timers<f64>", "needs `Ord`"),
         ("news: News", "an alias hides this collection"),
         ("ends: Timers<String>", "write a method with `&mut self`"),
         ("#[since(1)] news: Feed<u8>", "#[replicated(version = ..)]"),
@@ -135,6 +143,11 @@ fn mistake_in_an_item() {
         ),
         ("#[sharded] struct Shop { cart: Cart, #[job] pay: Socket }", "#[derive(Message, Serialize, Deserialize)]"),
         ("#[sharded] struct Shop { cart: Cart, pay: fn(to: Socket) }", "#[derive(Serialize, Deserialize)]"),
+        ("#[sharded] struct Shop { cart: Cart, basket: Cart }", "List each once"),
+        (
+            "use raft_actor_entities::support::serde; #[replicated] #[derive(Clone, serde::Serialize)] struct Till { to: Socket }",
+            "cannot be stored",
+        ),
         ("#[sharded] struct Shop { scan: Cart }", "Give this field another name"),
     ];
     check(PROGRAM, "// ITEM", &cases);

@@ -49,6 +49,11 @@ fn collection_is_found_in_any_place_of_a_type() {
     assert!(is_refused!(Option<Outbox<u8>>));
     assert!(is_refused!(imbl::OrdMap<String, Option<Room>>));
     assert!(is_refused!(Vec<(String, Ipv4Addr, Tree, Phase)>));
+    assert!(is_refused!(
+        #[cfg(test)]
+        #[serde(serialize_with = "Serialize::serialize")]
+        Room
+    ));
     assert!(!is_refused!(Tree));
     assert!(!is_refused!(FeedPage<u8>));
     assert!(!is_refused!(

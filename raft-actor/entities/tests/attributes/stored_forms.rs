@@ -21,7 +21,7 @@ pub(crate) struct Notes {
 
 #[handlers]
 impl Notes {
-    fn put(&mut self, _text: Option<String>) {}
+    fn put(&mut self, #[serde(serialize_with = "Serialize::serialize")] _text: Option<String>) {}
 
     #[handler(name = "move", frees_space)]
     fn shift(&mut self, #[serde(rename = "text")] _body: String, #[serde(default, rename = "by")] _steps: u8) {}
@@ -102,4 +102,17 @@ fn state_may_be_an_enum_within_a_function_or_derive_its_traits() {
     let (mut state, stored) = (Match::Open, encoded(map("move", map("type", 3))));
     state.apply(&mut ApplyContext::for_test(1, Default::default()), decode_command(&stored).expect("it is known"));
     assert_eq!(encoded(state), encoded(map("Won", 3)));
+}
+
+#[test]
+fn state_may_take_missing_fields_from_its_default() {
+    #[replicated]
+    #[derive(Default)]
+    #[serde(default)]
+    struct Till {
+        sum: u8,
+        added: u8,
+    }
+
+    assert_eq!(decode_command(&encoded(map("sum", 3))).map(|Till { sum, added }| (sum, added)), Ok((3, 0)));
 }
