@@ -26,7 +26,7 @@ use crate::state_machine::views::Consistency;
 mod calls;
 mod failed;
 
-use calls::{Calls, Reply, RevisionSource};
+use calls::{Calls, RevisionSource};
 pub(super) use failed::FailedMessages;
 
 /// At a full mailbox, `send` keeps its message until the future is polled, so that later messages overtake it. The gateway empties its
@@ -42,9 +42,10 @@ const MAILBOX_CAPACITY: usize = 1 << 20;
 /// - A call that fails does not stop later ones, and is never applied after one of them.
 /// - An [`Ask`] sees the calls before it. It may also see later ones.
 /// - [`Write`] and [`Read`] have no place in that order.
-/// - A `Call` or `Write` that fails after `do_send` is logged, and counted in `raft_failed_messages_total`.
+/// - Each `Call` that fails, and each `Write` that fails after `do_send`, is logged and counted in `raft_failed_messages_total`.
 ///
-/// [CLIENTS](crate::manual::guide::clients#the-order-of-an-address) has the timeouts and limits.
+/// [CLIENTS](crate::manual::guide::clients#the-order-of-an-address) has the timeouts and limits, and says when a group with old
+/// members gives up the order.
 ///
 /// The compiler rejects a command of another state machine:
 ///
@@ -93,42 +94,23 @@ impl<Q: Message> Message for Ask<Q> {
     type Result = Result<Q::Result, ReadError>;
 }
 
-impl<S: HandlesCommand<M>, M: Message<Result: Send>> Handler<Call<M>> for Gateway<S> {
-    type Result = QueuedCall<S>;
+impl<S: HandlesCommand<M>, M: Message> Handler<Call<M>> for Gateway<S> {
+    type Result = ResponseFuture<Result<M::Result, WriteError>>;
 
-    fn handle(&mut self, Call(message): Call<M>, _: &mut Self::Context) -> Self::Result {
+    fn handle(&mut self, Call(message): Call<M>, ctx: &mut Self::Context) -> Self::Result {
         let command = catch_unwind(AssertUnwindSafe(|| S::wrap_command(message))).ok();
-        QueuedCall { calls: Arc::clone(&self.calls), command }
-    }
-}
-
-/// A call that has yet to get actix's reply channel. Only that shows whether a sender waits.
-pub struct QueuedCall<S: StateMachine> {
-    calls: Arc<Mutex<Calls<S>>>,
-    command: Option<S::Command>,
-}
-
-impl<S: HandlesCommand<M>, M: Message<Result: Send>> MessageResponse<Gateway<S>, Call<M>> for QueuedCall<S> {
-    fn handle(self, ctx: &mut Context<Gateway<S>>, reply: Option<OneshotSender<Result<M::Result, WriteError>>>) {
-        let mut calls = lock(&self.calls);
-        calls.push(type_name::<M>(), self.command, reply_to_call(reply, S::unwrap_response));
+        let (mut calls, (reply, outcome)) = (lock(&self.calls), oneshot::channel());
+        calls.push(type_name::<M>(), command, reply);
         if !std::mem::replace(&mut calls.is_driven, true) {
             ctx.spawn(DriveCalls);
         }
+        let (failed, queue) = (Arc::clone(&self.failed), Arc::clone(&self.queue));
+        Box::pin(async move {
+            S::unwrap_response(outcome.await.unwrap_or(Err(WriteError::Unknown {}))?)
+                .ok_or(WriteError::BadResponse {})
+                .inspect_err(|error| failed.record(type_name::<M>(), error, queue.now()))
+        })
     }
-}
-
-fn reply_to_call<R: 'static, T: Send + 'static>(
-    sender: Option<OneshotSender<Result<T, WriteError>>>,
-    unwrap: fn(R) -> Option<T>,
-) -> Reply<R> {
-    Box::new(move |outcome| {
-        let result = outcome.and_then(|response| unwrap(response).ok_or(WriteError::BadResponse {}));
-        match sender {
-            Some(sender) => sender.send(result).err()?.err(),
-            None => result.err(),
-        }
-    })
 }
 
 /// Runs until no call is left, and keeps the gateway alive that long. The context polls it whenever it has handled messages.

@@ -66,7 +66,7 @@ impl Metrics {
         let help = "Panics of handlers in the groups that this node has led. Each has failed one call, or lets a message or a timer wait.";
         self.counter("raft_handler_panics_total", help, groups.iter().map(|group| group.status().handler_panics).sum());
         let failed = groups.iter().filter_map(|group| group.node.failed_messages.get()).map(|failed| failed.count());
-        let help = "Messages to the addresses of this node that have failed while no caller waited, as after do_send.";
+        let help = "Failed messages to the addresses of this node: each Call, and each Write after do_send.";
         self.counter("raft_failed_messages_total", help, failed.sum());
         self.write_backlog(groups);
         let help = "Nodes that refuse this one or are refused by it, because they belong to another cluster.";

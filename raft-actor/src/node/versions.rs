@@ -62,6 +62,7 @@ pub(super) struct CommandVersions {
     /// The revision that the state machine needs, as far as this node knows.
     needed_revision: u32,
     wants_history: bool,
+    has_ordered_calls: bool,
     /// Whether the first command of a plain group may already need the revision with histories and supervision.
     needs_history_at_once: bool,
     founding: Founding,
@@ -119,6 +120,7 @@ impl CommandVersions {
             in_use,
             needed_revision: 0,
             wants_history: false,
+            has_ordered_calls: false,
             needs_history_at_once: false,
             founding: Founding::Over,
             followed: None,
@@ -157,7 +159,14 @@ impl CommandVersions {
     }
 
     fn asked_revision(&self) -> u32 {
-        self.needed_revision.max(if self.wants_history { revision::HISTORIES } else { 0 })
+        let for_calls = if self.has_ordered_calls { revision::ORDERED_CALLS } else { 0 };
+        self.needed_revision.max(if self.wants_history { revision::HISTORIES } else { 0 }).max(for_calls)
+    }
+
+    /// A new group must not lose the order of its calls only because a founder is late.
+    fn founds_with_ordered_calls(&self) -> bool {
+        let is_old = |peer: &PeerVersion| matches!(peer, PeerVersion::Understands(its) if its.revision < revision::ORDERED_CALLS);
+        self.has_ordered_calls && self.founding == Founding::Begun && !self.others.values().any(is_old)
     }
 
     /// Returns what the group would use if this node were its only member.
@@ -361,6 +370,9 @@ impl CommandVersions {
         if applied.wants_history && !self.wants_history {
             (self.wants_history, self.must_check) = (true, true);
         }
+        if applied.has_ordered_calls && !self.has_ordered_calls {
+            (self.has_ordered_calls, self.must_check) = (true, true);
+        }
         if applied.wanted_revision > self.needed_revision {
             (self.needed_revision, self.must_check) = (applied.wanted_revision, true);
         }
@@ -407,7 +419,12 @@ impl CommandVersions {
         }
         match self.next(others()) {
             Some(version) => self.propose(cx, version),
-            None => self.report_held_migration(others()),
+            None => {
+                self.report_held_migration(others());
+                if self.founds_with_ordered_calls() {
+                    self.raise_revision_without_silent(cx);
+                }
+            }
         }
     }
 

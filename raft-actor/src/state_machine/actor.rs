@@ -62,6 +62,8 @@ pub(crate) struct Applied {
     pub(crate) wanted_revision: u32,
     /// Whether an outbox or a feed has asked for a history.
     pub(crate) wants_history: bool,
+    /// Whether a call to an address has been applied.
+    pub(crate) has_ordered_calls: bool,
     /// Whether a command came before an entry with a version.
     pub(crate) had_commands_at_raise: bool,
     /// Whether a [preamble](super::PreambleOutcome::ends_replay) among these entries asks for a snapshot.

@@ -57,6 +57,7 @@ pub(super) struct MachineRunner<S: StateMachine> {
     /// See [`Applied::wanted_revision`].
     wanted_revision: u32,
     wants_history: bool,
+    has_ordered_calls: bool,
     /// See [`Applied::had_commands_at_raise`].
     had_commands_at_raise: bool,
     ends_replay: bool,
@@ -141,6 +142,7 @@ impl<S: StateMachine> MachineRunner<S> {
             ),
             wanted_revision: 0,
             wants_history: false,
+            has_ordered_calls: false,
             had_commands_at_raise: false,
             ends_replay: false,
             undecodable: None,
@@ -361,8 +363,7 @@ impl<S: StateMachine> MachineRunner<S> {
                 let mut sessions = self.sessions.lock();
                 sessions.remember(once.client, once.sequence, answer);
                 self.wanted_revision = self.wanted_revision.max(sessions.wanted_revision());
-                // Ordered calls have the revision of histories, and like them need no snapshot when the group rises to it.
-                self.wants_history |= once.is_ordered();
+                self.has_ordered_calls |= once.is_ordered();
                 CommandOutcome::Response(response, for_caller)
             }
             DuplicateCheck::Answered(answer) => CommandOutcome::repeated(&answer, Failure::Unknown),
@@ -387,6 +388,7 @@ impl<S: StateMachine> MachineRunner<S> {
             version: self.version,
             wanted_revision: self.wanted_revision,
             wants_history: self.wants_history,
+            has_ordered_calls: self.has_ordered_calls,
             had_commands_at_raise: self.had_commands_at_raise,
             ends_replay: std::mem::take(&mut self.ends_replay),
             is_unchecked: self.is_unchecked,

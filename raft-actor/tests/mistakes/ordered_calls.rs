@@ -56,7 +56,7 @@ fn numbers(count: usize) -> Vec<String> {
 
 #[actix_rt::test]
 async fn shutdown_applies_queued_calls_at_any_revision() {
-    for (builder, count) in [(builder(3), 3_000), (builder(3).commands_version_max(0), 100)] {
+    for (builder, count) in [(builder(3), 3_000), (builder(3).commands_version_max(0), 15)] {
         let cluster = start(builder).await;
         let leader = cluster.leader().await;
         let other = cluster.node(leader.status().node_id.get() % 3 + 1);
@@ -76,7 +76,7 @@ async fn order_is_that_of_sending_and_not_of_awaiting() {
 }
 
 #[actix_rt::test]
-async fn failures_without_a_caller_are_reported_and_stop_no_later_call() {
+async fn failures_are_reported_and_stop_no_later_call() {
     let (warnings, limits) = (Warnings::default(), QueueLimits { command_bytes_max: 500, ..QueueLimits::default() });
     let _subscribed = tracing::subscriber::set_default(warnings.clone());
     let host =
@@ -97,7 +97,7 @@ async fn failures_without_a_caller_are_reported_and_stop_no_later_call() {
     assert_eq!(chat.send(Ask(Lines)).await.unwrap().unwrap(), numbers(4));
     let metrics = Metrics::of(&raft.admin()).to_string();
     assert!(
-        metrics.lines().any(|line| line.starts_with("raft_failed_messages_total") && line.ends_with(" 3")),
+        metrics.lines().any(|line| line.starts_with("raft_failed_messages_total") && line.ends_with(" 4")),
         "{metrics}"
     );
     let lines = warnings.0.lock().unwrap().clone();
@@ -126,4 +126,51 @@ async fn first_call_raises_the_revision_of_an_existing_group() {
     assert_eq!((raft.call(Say("1".into())).await.unwrap(), raft.status().revision), (2, 0));
     raft.addr().do_send(Call(Say("2".into())));
     wait_until(|| raft.status().revision == raft_actor::revision::ORDERED_CALLS).await;
+}
+
+#[actix_rt::test]
+async fn backlog_at_an_old_revision_is_served_with_one_warning() {
+    let warnings = Warnings::default();
+    let _subscribed = tracing::subscriber::set_default(warnings.clone());
+    let host =
+        RaftHost::builder().node(1).in_memory().transport(LocalNetwork::default().transport(1)).peers([(1, "local:1")]);
+    let raft =
+        host.placement(Placement::current_thread()).commands_version_max(0).start(Chat::default()).await.unwrap();
+    for total in [2_000, 4_000] {
+        numbers(2_000).into_iter().for_each(|line| raft.addr().do_send(Call(Say(line))));
+        assert_eq!(raft.addr().send(Ask(Lines)).await.unwrap().unwrap().len(), total);
+    }
+    assert_eq!(warnings.0.lock().unwrap().iter().filter(|line| line.contains("lose their order")).count(), 1);
+}
+
+#[test]
+#[expect(clippy::disallowed_methods, reason = "it sleeps in virtual time")]
+fn new_group_orders_calls_without_its_late_founder() {
+    let paused = || tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
+    actix_rt::System::with_tokio_rt(paused).block_on(async {
+        let network = LocalNetwork::default();
+        let founders = join_all([1, 2, 3].map(async |id| {
+            let host = RaftHost::builder().node(id).in_memory().transport(network.transport(id));
+            let host = host.peers([(1, "local:1"), (2, "local:2"), (3, "local:3")]);
+            host.placement(Placement::current_thread()).start(Chat::default()).await.unwrap()
+        }))
+        .await;
+        while founders.iter().any(|founder| founder.status().last_log_index == LogIndex::ZERO) {
+            tokio::time::sleep(std::time::Duration::from_millis(1)).await;
+        }
+        network.isolate(3);
+        let raft = founders[0].with_timeout(PATIENCE);
+        assert_eq!((raft.call(Say("0".into())).await.unwrap(), raft.status().revision), (1, 0));
+        numbers(200).into_iter().skip(1).for_each(|line| raft.addr().do_send(Call(Say(line))));
+        assert_eq!(raft.addr().send(Ask(Lines)).await.unwrap().unwrap(), numbers(200));
+        tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+        assert_eq!(raft.status().revision, raft_actor::revision::ORDERED_CALLS);
+    });
+}
+
+/// Version 0.1.3 has released this result, and no further bounds.
+fn _handler_of_calls<S: HandlesCommand<M>, M: Message>(
+    result: <raft_actor::Gateway<S> as actix::Handler<Call<M>>>::Result,
+) -> actix::ResponseFuture<Result<M::Result, WriteError>> {
+    result
 }

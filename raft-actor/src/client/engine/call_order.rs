@@ -6,6 +6,9 @@
 //! acknowledged one. So once a call is applied, no earlier one can follow, even if that has failed and a copy is still on its way. Before
 //! [`ORDERED_CALLS`](crate::revision::ORDERED_CALLS), members lack the first rule. Only the oldest call is sent then, which needs none.
 //!
+//! **Backlog.** One call at a time may be too slow, and serving matters more than the order. So a backlog is sent at once at any revision.
+//! That costs the order only if the *log* lacks the revision, however little of it this member has applied.
+//!
 //! **Retries.** Members refuse a command that comes too early as they refuse one without a session. After any error, all attempts in
 //! flight end first, and then the remaining calls are sent again. The oldest cannot come too early, so each round gets further.
 //!
@@ -13,6 +16,9 @@
 //! again. It keeps the name, so that its acknowledgement still excludes the failed calls. The leader refuses that for an evicted name. A
 //! new name is safe once no copy of a failed call can open the old one. Like every [session](super::sessions), this assumes that no message
 //! travels for half a lifetime.
+//!
+//! If later calls may have overtaken the oldest, the lost session may have applied them. Those in doubt then fail, and the session takes
+//! a new name, so that it applies no copy that is still on its way.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -24,6 +30,11 @@ use super::{Attempts, Repetition, Route, safe_time};
 use crate::callers::WriteError;
 use crate::state_machine::command::{self, SessionHeader};
 use crate::state_machine::sessions::ANSWERS_MAX;
+
+/// Calls are a backlog if an answer leaves more than this many, or one that has waited this long.
+const BACKLOG: (usize, Duration) = (8, Duration::from_millis(20));
+/// The first call makes the leader raise the revision if it can. That takes a few round trips, so this many calls are never a backlog.
+const ANSWERS_BEFORE_BACKLOG: u64 = 16;
 
 /// The calls to one address that have not ended.
 pub(crate) struct CallOrder {
@@ -45,6 +56,13 @@ pub(crate) struct CallOrder {
     /// Whether the last call has failed. The next one goes alone, so that a run of failures does not fill the log with refused copies.
     has_failed: bool,
     answered_at: Time,
+    answers: u64,
+    /// Whether there has been a backlog since `calls` was last empty.
+    has_backlog: bool,
+    /// The highest sequence number that may have overtaken a lower one under this name, or 0.
+    unordered_through: u64,
+    /// Whether the calls that are in doubt at the end of this round must not be sent again.
+    gives_up_doubts: bool,
     /// Until then, a copy of a failed call may open the session.
     keeps_name_until: Time,
     /// Whether the group's revision has the rule for ordered sessions.
@@ -99,6 +117,10 @@ impl CallOrder {
             is_open: false,
             has_failed: false,
             answered_at: Time::ZERO,
+            answers: 0,
+            has_backlog: false,
+            unordered_through: 0,
+            gives_up_doubts: false,
             keeps_name_until: Time::ZERO,
             members_keep_order: false,
         }
@@ -107,6 +129,11 @@ impl CallOrder {
     /// Returns the size of the header that each attempt puts before its command.
     pub(crate) fn header_bytes(&self) -> usize {
         command::SESSION_HEAD_BYTES + self.name.len()
+    }
+
+    /// Returns whether calls were sent that the members may apply in another order.
+    pub(crate) fn has_risked_order(&self) -> bool {
+        self.unordered_through > 0
     }
 
     /// Adds a call with the state machine's own bytes.
@@ -122,11 +149,17 @@ impl CallOrder {
         }
         if self.in_flight == 0 {
             (self.next, self.is_round_over) = (0, false);
+            if std::mem::take(&mut self.gives_up_doubts) {
+                for call in self.calls.iter_mut().filter(|call| call.attempts.maybe_applied()) {
+                    call.outcome.get_or_insert(Err(WriteError::SessionExpired {}));
+                }
+            }
         }
         while self.calls.get(self.next)?.outcome.as_ref().is_some_and(is_answer) {
             self.next += 1;
         }
-        let window = if self.members_keep_order && self.is_open && !self.has_failed { ANSWERS_MAX } else { 1 };
+        let sends_many = self.members_keep_order || self.has_backlog;
+        let window = if sends_many && self.is_open && !self.has_failed { ANSWERS_MAX } else { 1 };
         let call = &self.calls[self.next];
         // The calls behind a failed one would come too early until that is acknowledged.
         if self.is_round_over || self.next >= window || call.outcome.is_some() {
@@ -151,6 +184,9 @@ impl CallOrder {
         // Later, the cluster may have applied the call and forgotten the session.
         let safe_until = call.attempts.in_doubt_since().unwrap_or(now).after(safe_time(self.lifetime));
         let (sequence, may_open) = (self.ended + self.next as u64, !self.is_open && now < safe_until);
+        if !is_oldest && !self.members_keep_order {
+            self.unordered_through = self.unordered_through.max(sequence);
+        }
         let call_deadline = call.waits_since.max(self.answered_at).after(self.timeout);
         let deadline = if may_open { call_deadline.min(safe_until) } else { call_deadline };
         let header = SessionHeader { client: &self.name, sequence, acknowledged: self.ended, may_open };
@@ -165,9 +201,13 @@ impl CallOrder {
         (self.ended, self.next, self.has_failed) = (self.ended + 1, self.next.saturating_sub(1), !is_answer(&outcome));
         if !self.has_failed {
             (self.is_open, self.answered_at, self.keeps_name_until) = (true, now, Time::ZERO);
+            self.answers += 1;
+            let is_late = self.calls.front().is_some_and(|call| now.since(call.waits_since) >= BACKLOG.1);
+            self.has_backlog |= self.answers >= ANSWERS_BEFORE_BACKLOG && (self.calls.len() > BACKLOG.0 || is_late);
         } else if is_in_doubt && !self.is_open {
             self.keeps_name_until = now.after(safe_time(self.lifetime));
         }
+        self.has_backlog &= !self.calls.is_empty();
         CallStep::End(outcome)
     }
 
@@ -200,7 +240,9 @@ impl CallOrder {
         if call.attempts.maybe_applied() || (refused.may_open && (call.has_renamed || now < self.keeps_name_until)) {
             return false;
         }
-        if refused.may_open {
+        self.gives_up_doubts = self.unordered_through > refused.sequence;
+        if refused.may_open || self.gives_up_doubts {
+            self.unordered_through = 0;
             (call.has_renamed, self.renames) = (true, self.renames.wrapping_add(1));
             self.name = session_name(self.run, self.renames);
         }

@@ -19,8 +19,7 @@ use crate::handle::queue::RequestQueue;
 use crate::revision;
 use crate::state_machine::{StateMachine, WriteRequests};
 
-/// Passes an outcome to the sender of a call. Returns the error if there is one, and no sender waits for it.
-pub(super) type Reply<R> = Box<dyn FnOnce(Result<R, WriteError>) -> Option<WriteError> + Send>;
+type Reply<R> = oneshot::Sender<Result<R, WriteError>>;
 
 /// Returns the revision that this member has applied.
 pub(in crate::handle) type RevisionSource = Box<dyn Fn() -> u32 + Send>;
@@ -46,6 +45,7 @@ pub(super) struct Calls<S: StateMachine> {
     admission: AdmissionControl,
     revision: RevisionSource,
     failed: Arc<FailedMessages>,
+    has_warned_of_order: bool,
     /// Whether the gateway's context polls these calls.
     pub(super) is_driven: bool,
 }
@@ -66,6 +66,7 @@ impl<S: StateMachine> Calls<S> {
             admission,
             revision,
             failed,
+            has_warned_of_order: false,
             is_driven: false,
         }
     }
@@ -123,6 +124,9 @@ impl<S: StateMachine> Calls<S> {
                     CallStep::End(outcome) => self.end_oldest(outcome),
                 }
             }
+            if self.order.has_risked_order() && !std::mem::replace(&mut self.has_warned_of_order, true) {
+                self.failed.warn_of_order();
+            }
             let sent = self.in_flight.len();
             while let Some((attempt, outcome)) = self.in_flight.front_mut()
                 && let Poll::Ready(outcome) = Pin::new(outcome).poll(cx)
@@ -145,10 +149,10 @@ impl<S: StateMachine> Calls<S> {
     }
 
     fn answer(&self, message: &'static str, reply: Reply<S::Response>, outcome: Result<S::Response, WriteError>) {
-        // The user's code unwraps the response. A panic closes only this reply channel.
-        if let Ok(Some(error)) = catch_unwind(AssertUnwindSafe(|| reply(outcome))) {
-            self.failed.record(message, &error, self.queue.now());
+        if let Err(error) = &outcome {
+            self.failed.record(message, error, self.queue.now());
         }
+        _ = reply.send(outcome);
     }
 }
 

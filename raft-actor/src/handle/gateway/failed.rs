@@ -1,4 +1,4 @@
-//! Reports the messages that fail without a caller.
+//! Reports the messages that fail, because no caller may wait for them.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -10,7 +10,7 @@ use crate::callers::WriteError;
 /// Minimum time between two warnings.
 const WARN_EVERY: Duration = Duration::from_secs(10);
 
-/// Counts the failed messages of one gateway for which no sender has waited.
+/// Counts the failed messages of one gateway.
 pub(crate) struct FailedMessages {
     member: (NodeId, GroupId),
     count: AtomicU64,
@@ -26,12 +26,20 @@ impl FailedMessages {
         self.count.load(Ordering::Relaxed)
     }
 
+    pub(super) fn warn_of_order(&self) {
+        let (node, group) = self.member;
+        tracing::warn!(%node, %group,
+            "raft.addr() has a backlog and sends many calls at once. They can lose their order unless the group uses revision 5, \
+             which this node has not seen. For that revision, all members must run version 0.1.4 or later without \
+             --commands-version, and a state machine with durable_through needs OnDisk");
+    }
+
     pub(super) fn record(&self, message_type: &str, error: &WriteError, now: Time) {
         let ((node, group), total) = (self.member, self.count.fetch_add(1, Ordering::Relaxed) + 1);
         if self.warns_at_us.load(Ordering::Relaxed) <= now.as_micros() {
             self.warns_at_us.store(now.after(WARN_EVERY).as_micros(), Ordering::Relaxed);
             tracing::warn!(%node, %group, message_type, %error, maybe_applied = error.maybe_applied(), total,
-                "a message to raft.addr() has failed, and no caller waits for it. To handle such errors, await send in place of do_send");
+                "a message to raft.addr() has failed. Its sender gets this error from send, but not from do_send");
         }
     }
 }

@@ -428,6 +428,7 @@ impl Snapshots {
             version,
             wanted_revision: 0,
             wants_history: false,
+            has_ordered_calls: false,
             had_commands_at_raise: false,
             ends_replay: false,
             is_unchecked: false,

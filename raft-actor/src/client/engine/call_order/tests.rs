@@ -136,10 +136,53 @@ fn calls_in_flight_fit_remembered_responses() {
 }
 
 #[test]
-fn backlog_at_an_old_revision_does_not_time_out() {
+fn old_revision_gets_many_calls_only_from_a_backlog() {
     let mut bench = Bench::new(4);
-    bench.push(1..21);
-    assert_eq!((bench.finish(), bench.applied), (vec![1; 20], Vec::from_iter(0..21)));
+    bench.push(1..100);
+    assert_eq!(bench.finish(), [vec![1; 15], vec![84]].concat());
+    bench.push(100..105);
+    for _ in 100..105 {
+        let [(attempt, framed)] = &bench.round()[..] else { panic!("a few calls with fast answers are no backlog") };
+        let outcome = bench.apply(framed);
+        bench.report(attempt, outcome);
+    }
+    bench.push(105..110);
+    assert_eq!((bench.finish(), bench.applied), (vec![1, 4], Vec::from_iter(0..110)));
+}
+
+/// Returns the attempts of calls 16 to 19. The address knows nothing of the revision.
+fn backlog_in_flight(revision: u32) -> (Bench, Vec<(CallAttempt, Bytes)>) {
+    let mut bench = Bench::new(revision);
+    bench.order.members_keep_order = false;
+    bench.push(1..20);
+    (1..16).for_each(|_| assert_eq!(bench.deliver(), 1));
+    let round = bench.round();
+    (bench, round)
+}
+
+#[test]
+fn backlog_keeps_its_order_before_the_member_has_replayed_the_revision() {
+    let (mut bench, round) = backlog_in_flight(ORDERED_CALLS);
+    for (attempt, framed) in round.iter().rev() {
+        let outcome = bench.apply(framed);
+        bench.report(attempt, outcome);
+    }
+    bench.finish();
+    assert_eq!(bench.applied, Vec::from_iter(0..20));
+}
+
+#[test]
+fn call_that_has_overtaken_is_not_applied_again_in_a_new_session() {
+    let (mut bench, round) = backlog_in_flight(4);
+    round[1..3].iter().for_each(|(_, framed)| bench.apply(framed).unwrap());
+    bench.sessions = Sessions::default();
+    let outcomes = [bench.apply(&round[0].1), Err(WriteError::Unknown {}), Ok(()), bench.apply(&round[3].1)];
+    round.iter().zip(outcomes).for_each(|((attempt, _), outcome)| bench.report(attempt, outcome));
+    bench.deliver();
+    round[1..3].iter().for_each(|(_, late_copy)| drop(bench.apply(late_copy)));
+    bench.finish();
+    assert_eq!(bench.applied[16..], [17, 18, 16, 19]);
+    assert!(matches!(&bench.outcomes[16..], [Ok(()), Err(error), Ok(()), Ok(())] if error.maybe_applied()));
 }
 
 #[test]
