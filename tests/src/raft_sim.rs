@@ -24,6 +24,7 @@ mod two_builds;
 pub use command::{main, main_with};
 pub use event_recording::EventLogFile;
 pub use options::{Options, SeedRange};
+pub use ordered_calls::run as run_ordered_calls;
 pub use run_config::{Machine, RunConfig};
 pub use seed_range::run_all;
 pub use shrink::{ShrinkLimits, SmallestRun, shrink};

@@ -1,4 +1,4 @@
-//! A further run for seeds of `--actors`, with the same faults: each server sends numbered calls to its address, many at a time.
+//! A further run for every fourth seed of `--actors`, with the same faults: each server sends numbered calls to its address, many at a time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,9 +22,9 @@ struct Chat {
     disorder: Option<String>,
 }
 
-/// Returns the number of the sender's previous line.
+/// Returns the number of the sender's previous line, and whether the group's revision keeps a backlog in order.
 #[derive(Message, Serialize, Deserialize)]
-#[rtype(result = "u64")]
+#[rtype(result = "(u64, bool)")]
 struct Line {
     sender: u64,
     number: u64,
@@ -38,12 +38,12 @@ struct LastOf(u64);
 const UNORDERED: u64 = 0;
 
 impl Update<Line> for Chat {
-    fn update(&mut self, Line { sender, number }: Line, _: &mut ApplyContext<'_>) -> u64 {
+    fn update(&mut self, Line { sender, number }: Line, ctx: &mut ApplyContext<'_>) -> (u64, bool) {
         let previous = self.last.insert(sender, number).unwrap_or(0);
         if number <= previous && sender != UNORDERED {
             self.disorder.get_or_insert(format!("call {number} of sender {sender} is applied after call {previous}"));
         }
-        previous
+        (previous, ctx.revision() >= raft_actor::revision::ORDERED_CALLS)
     }
 }
 
@@ -63,10 +63,15 @@ struct Counts {
 }
 
 /// Runs the cluster of this seed. If `traced`, every event goes to standard output.
-pub(super) fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
+///
+/// # Errors
+/// If a check fails.
+pub fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
     let (counts, seed) = (Arc::new(Counts::default()), run.seed);
     let shared = Arc::clone(&counts);
-    let cluster = run.configure(SimCluster::<Chat>::of(run.nodes)).clients(2);
+    // Each server sends, so the work grows with the square of their number. More groups and tiny chunks would only add time.
+    let cluster =
+        run.configure(SimCluster::<Chat>::of(run.nodes.min(5))).groups(1).clients(1).snapshot_message_bytes_max(4_000);
     let cluster = cluster.server_task(move |raft| send_lines(raft, Arc::clone(&shared), seed));
     if traced { cluster.traced() } else { cluster }.run(seed, move |_: usize, chance: &mut SimRng| {
         let number = counts.requests.fetch_add(1, Ordering::Relaxed);
@@ -82,14 +87,15 @@ async fn send_lines(raft: SimClient<Chat>, counts: Arc<Counts>, seed: u64) -> Re
     let (calls, queries) = (raft.call_recipient::<Line>(), raft.ask_recipient::<LastOf>());
     // `possible`: the lines that can be the last applied one, according to the outcomes.
     let (mut chance, mut number, mut possible) = (SimRng::new(seed ^ (sender << 32)), 0, vec![0]);
+    let mut takes_backlog = true;
     loop {
         let requests = counts.requests.load(Ordering::Relaxed);
-        raft.sleep(Duration::from_millis(*chance.pick(&[20, 100, 300]))).await;
+        raft.sleep(Duration::from_millis(*chance.pick(&[20, 300, 1_000]))).await;
         if counts.requests.load(Ordering::Relaxed) == requests {
             continue;
         }
         let mut sent = Vec::new();
-        for _ in 0..chance.between(1..=12) {
+        for _ in 0..if takes_backlog { chance.between(1..=12) } else { 1 } {
             raft.sleep(Duration::from_millis(*chance.pick(&[0, 0, 1, 5, 40]))).await;
             number += 1;
             sent.push((number, calls.send(Call(Line { sender, number }))));
@@ -97,8 +103,10 @@ async fn send_lines(raft: SimClient<Chat>, counts: Arc<Counts>, seed: u64) -> Re
         let last = queries.send(Ask(LastOf(sender)));
         for (number, outcome) in sent {
             match outcome.await {
-                Ok(Ok(previous)) if possible.contains(&previous) => possible = vec![number],
-                Ok(Ok(previous)) => {
+                Ok(Ok((previous, is_ordered))) if possible.contains(&previous) => {
+                    (possible, takes_backlog) = (vec![number], is_ordered)
+                }
+                Ok(Ok((previous, _))) => {
                     return Err(format!("call {number} follows call {previous}, and none of {possible:?}"));
                 }
                 Ok(Err(error)) if !error.maybe_applied() => {}

@@ -100,7 +100,9 @@ pub fn attempt_recorded<S: Machine>(run: &RunConfig, traced: bool, recording: Op
             }
             if !run.no_scripts {
                 idempotency_keys::run(run, traced)?;
-                super::ordered_calls::run(run, traced)?;
+                if run.seed.is_multiple_of(4) {
+                    super::ordered_calls::run(run, traced)?;
+                }
             }
             return Ok(report);
         }

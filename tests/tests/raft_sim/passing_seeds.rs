@@ -135,10 +135,12 @@ fn clusters_on_small_disks_get_their_space_back() {
     assert_seeds_pass(2367..2368, &[]);
 }
 
-/// A single seed keeps its further runs, also in a short test run.
+/// A short test run leaves out the further runs of `--actors`.
 #[test]
 fn calls_to_an_address_keep_their_order() {
-    assert_seeds_pass(0..1, &["--virtual-seconds", "3", "--actors", "--nodes", "3", "--groups", "1", "--clients", "1"]);
+    let run =
+        raft_sim::RunConfig { nodes: 3, lasting: std::time::Duration::from_secs(6), ..raft_sim::RunConfig::of(1) };
+    raft_sim::run_ordered_calls(&run, false).unwrap_or_else(|failure| panic!("{failure}"));
 }
 
 #[test]
