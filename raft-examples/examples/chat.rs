@@ -58,7 +58,8 @@ async fn join(rooms: RaftHandle<Rooms>, room: Path<String>, resume: Query<Resume
                 frame = frames.try_next() => match frame? {
                     Some(Frame::Text(json)) => {
                         let line: Line = serde_json::from_str(&json)?;
-                        rooms.once(Some(&line.id)).say(room.clone(), line).await?;
+                        let key = serde_json::to_string(&(room.as_str(), &line.id))?;
+                        rooms.once(Some(key)).say(room.clone(), line).await?;
                     }
                     Some(Frame::Ping(bytes)) => client.pong(&bytes).await?,
                     Some(Frame::Close(_)) | None => return Ok::<_, BoxError>(()),
