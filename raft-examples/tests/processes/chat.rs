@@ -93,7 +93,8 @@ fn lines_arrive_once_and_in_order_after_the_leader_is_killed() {
     let [mut ada, mut bob] = ["ada", "bob"]
         .map(|name| Guest { own: (0..100).map(|number| format!("{name}-{number}")).collect(), ..Guest::default() });
     let mut elsewhere = Socket::open(&third, "/rooms/kitchen").expect("the node serves");
-    elsewhere.say("cook-1").expect("it is open");
+    // An id is unique only within its room.
+    elsewhere.say("ada-1").expect("it is open");
 
     // Both have lines on their way at the kill, and some of Ada's are applied that she has not seen.
     let sockets = (ada.talk(&first, 5), bob.talk(&second, 30));
