@@ -294,7 +294,7 @@ fn other_server_advice(status: u16, text: &str) -> String {
     let advice = match status {
         502..=504 => "if it is a proxy, check that its node runs, or ask another one",
         400 if text.contains("HTTPS") => "write https://",
-        404 => "correct --node; an embedded node needs its scope, as in http://HOST:PORT/admin",
+        200 | 404 => "correct --node; an embedded node needs its scope, as in http://HOST:PORT/admin",
         _ => "correct --node",
     };
     format!("(HTTP {status}: {:.200}); {advice}", title.map_or(text, |(title, _)| title))

@@ -30,6 +30,8 @@ pub(crate) struct Application {
     pub(crate) retry_headers: RetryHeaders,
     /// Whether the node lets allowed origins use the application's routes.
     pub(crate) has_default_cors: bool,
+    /// Whether the middleware of scopes has asked for the preflights, which have no token.
+    pub(crate) passes_preflights: bool,
     /// The path before the routes for operators, without a slash at its end, if the node is embedded.
     pub(crate) embedded_at: Option<String>,
 }

@@ -4,16 +4,24 @@ use std::fmt::{self, Debug};
 use std::io::{self, Write};
 use std::marker::PhantomData;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Duration;
 
+use actix::{Actor, Context, Handler, Message, Recipient};
 use actix_http::{Request, Response};
 use actix_service::IntoServiceFactory;
 use actix_web::body::MessageBody;
 use actix_web::dev::{AppConfig, ServiceFactory, ServiceRequest, ServiceResponse};
+use actix_web::http::Uri;
 use actix_web::{App, HttpServer};
+use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use raft_actor::handle::Gateway;
 use raft_actor::{RaftHandle, StateMachine};
 use raft_actor_entities::{Entities, EntityTypes};
+use tokio::sync::{Notify, oneshot};
+use tokio::task::JoinHandle;
 
 use crate::advice::with_data_dir;
 use crate::application::Application;
@@ -24,11 +32,17 @@ use crate::http::port_data::PortData;
 use crate::node_context::RunningNode;
 use crate::node_options::NodeOptions;
 use crate::options::Command;
-use crate::output::{LineSender, Output, log_to_stderr};
+use crate::output::{LineSender, Output, log_for_application};
+use crate::relay::RelayAddress;
 use crate::serve::{HttpPort, Serving};
 use crate::server::Server;
 use crate::service::StartedNode;
 use crate::{commands, https, node};
+
+/// How long the application may take from `embed` to `run` without a warning.
+const RUNS_WITHIN: Duration = Duration::from_secs(5);
+/// Maximum number of connections that wait to be accepted. `HttpServer::backlog` does not apply to a port that is open already.
+const BACKLOG: i32 = 2048;
 
 impl<S: 'static> Server<S> {
     /// Starts one node for an application that has its own `main` and `HttpServer`. The routes for operators and the page lie
@@ -36,16 +50,18 @@ impl<S: 'static> Server<S> {
     /// [EMBEDDING](raft_actor::manual::guide::embedding) has a whole program.
     ///
     /// The node takes over SIGTERM, Ctrl-C and SIGHUP, and logs as [`run`](Self::run) does. So set a subscriber of your own before this
-    /// call. The process exits with code 0 after `--check`, or if it is asked to stop while the node loads its data.
+    /// call. The process exits with code 0 after `--check`, or if it is asked to stop before [`EmbeddedNode::run`].
     ///
     /// # Errors
     /// If the options are wrong, or the node cannot start.
     ///
     /// # Panics
     /// If `scope` is no plain path, or if the server has a [port for the application](Self::serve).
-    pub async fn embed(self, options: NodeOptions, scope: &str) -> Result<EmbeddedNode<S>, EmbeddedError> {
+    pub async fn embed(self, options: impl Into<NodeOptions>, scope: &str) -> Result<EmbeddedNode<S>, EmbeddedError> {
         let log_target = self.log_target;
-        let shared = Shared::start(self.into_application(()), options, plain_scope(scope), log_target).await?;
+        let options = options.into();
+        let started = Shared::start(self.into_application(()), options.clone(), plain_scope(scope), log_target).await;
+        let shared = started.map_err(|error| EmbeddedError { message: options.rename_in(&error.message), ..error })?;
         Ok(EmbeddedNode { shared, state: PhantomData })
     }
 }
@@ -72,9 +88,21 @@ impl<S> Clone for EmbeddedNode<S> {
 
 impl<S: StateMachine> EmbeddedNode<S> {
     /// Returns the node's present handle, for code outside of a request. Call this for each use, because `raftctl init` restarts
-    /// the node, and its old handle then fails.
+    /// the node, and its old handle then fails. An actor can keep a [`recipient`](Self::recipient) instead.
     pub fn raft(&self) -> RaftHandle<S> {
         self.running().raft().clone()
+    }
+
+    /// Returns a recipient for `Call<M>` or `Ask<Q>` that also works after `raftctl init` has restarted the node.
+    ///
+    /// All recipients of a node pass their messages to [`RaftHandle::addr`] in one order. Messages wait during the restart. Those
+    /// before it fail, because there is no cluster yet.
+    pub fn recipient<M: Message<Result: Send> + Send + 'static>(&self) -> Recipient<M>
+    where
+        Gateway<S>: Handler<M> + Actor<Context = Context<Gateway<S>>>,
+    {
+        let Shared { relay, data, .. } = &*self.shared;
+        relay.get_or_init(|| RelayAddress::start::<S>(Arc::clone(&data.slots.own))).typed::<S>().recipient()
     }
 }
 
@@ -107,16 +135,24 @@ impl<S> EmbeddedNode<S> {
             InitError = (),
         > + use<S>,
     > {
+        self.shared.has_app.store(true, Ordering::SeqCst);
         self.shared.data.app()
+    }
+
+    /// Asks [`run`](Self::run) to stop the node and the server, as SIGTERM does.
+    pub fn stop(&self) {
+        self.shared.stop.notify_one();
     }
 
     /// Runs `server` at the address of `--http`, with HTTPS if the options ask for it, and runs the [tasks](Server::task). For that
     /// address, the node replaces the server's `on_connect`. Addresses that you have bound yourself stay as they are.
     ///
-    /// At SIGTERM or Ctrl-C, the node hands over its leadership and stops. Open requests then have the rest of `--stop-timeout`.
+    /// At SIGTERM, Ctrl-C, [`stop`](Self::stop) or [`RaftHandle::shutdown`], the node hands over its leadership and stops.
+    /// Open requests then have the rest of `--stop-timeout`.
     ///
     /// # Errors
-    /// If the node stops by itself, or a task or the server fails. The other parts are then stopped in the same order.
+    /// If the server does not use [`app`](Self::app), the node stops by itself, or a task or the server fails.
+    /// The other parts are then stopped in the same order.
     ///
     /// # Panics
     /// If it is called a second time for this node.
@@ -131,7 +167,8 @@ impl<S> EmbeddedNode<S> {
         B: MessageBody + 'static,
     {
         let waiting = self.shared.waiting.lock().unwrap_or_else(PoisonError::into_inner).take();
-        let (serving, port) = waiting.expect("an embedded node runs one HttpServer, once");
+        let Waiting { port, until_run, serving } = waiting.expect("an embedded node runs one HttpServer, once");
+        drop(until_run);
         let limiter = ConnectionLimiter::default();
         let server = server.disable_signals().on_connect(move |connection, data| {
             if let Some(socket) = https::socket(connection, data) {
@@ -154,9 +191,38 @@ struct Shared {
     /// Its handle refuses all requests while the node is stopped on its page.
     first_start: StartedNode,
     /// `None` once the server runs.
-    waiting: Mutex<Option<(Serving, HttpPort)>>,
+    waiting: Mutex<Option<Waiting>>,
+    /// Whether the application has called `app`.
+    has_app: AtomicBool,
+    stop: Notify,
+    relay: OnceLock<RelayAddress>,
     out: Output,
     log: LastingLog,
+}
+
+/// A node between `embed` and `run`.
+struct Waiting {
+    port: HttpPort,
+    until_run: oneshot::Sender<()>,
+    /// The task that serves the signals until `until_run` is dropped.
+    serving: JoinHandle<Serving>,
+}
+
+impl Waiting {
+    fn start(serving: Serving, port: HttpPort, log: LineSender) -> Self {
+        let (until_run, mut runs) = oneshot::channel();
+        let runs = async move {
+            if tokio::time::timeout(RUNS_WITHIN, &mut runs).await.is_err() {
+                tracing::warn!(
+                    "this program has not called EmbeddedNode::run yet, so it serves no HTTP, not even for raftctl init. If it \
+                     waits for the cluster, move that work into Server::task"
+                );
+                let _ = runs.await;
+            }
+        };
+        let serving = serving.wait_for(runs).map(|serving| serving.unwrap_or_else(|| LastingLog(log).exit()));
+        Self { port, until_run, serving: tokio::spawn(serving) }
+    }
 }
 
 /// A log that stays open, because the application may outlive its node.
@@ -164,7 +230,7 @@ struct LastingLog(LineSender);
 
 impl LastingLog {
     fn start(log_target: &str) -> Self {
-        let lines = std::mem::ManuallyDrop::new(log_to_stderr(&commands::default_filter(false, log_target))).lines();
+        let lines = log_for_application(&commands::default_filter(false, log_target));
         if let Some(filter) = lines.filter() {
             filter.cover_log_crate();
         }
@@ -194,28 +260,66 @@ impl Shared {
         application.embedded_at = Some(scope);
         Box::pin(async move {
             let (config, log) = (options.read(&application)?, LastingLog::start(log_target));
+            if let Command::Node(node) = &config.command {
+                options.warn_of_renamed_protections(node);
+            }
             if config.is_check() {
                 commands::check(&config, &application)?;
                 let _ = writeln!(io::stdout(), "{}", config.overview());
                 log.exit();
             }
             let (more, out) = (config.more_options(&application).map_err(Failure::from)?, Output::stdout());
-            let Command::Node(options) = config.command else { unreachable!("`read` names this command") };
+            let Command::Node(mut options) = config.command else { unreachable!("`read` names this command") };
+            for peer in &mut options.http_peers {
+                if peer.url.parse::<Uri>().is_ok_and(|url| url.path() == "/") {
+                    peer.url = format!("{}{}", peer.url.trim_end_matches('/'), application.scope());
+                }
+            }
             let data_dir = options.data_dir.clone();
             let started = node::start(Arc::new(application), options, more, Some(log.0.clone()), &out).await;
             let Some(mut serving) = started.map_err(|failure| EmbeddedError::at(&data_dir, &failure))? else {
                 log.exit()
             };
             let port = serving.ports.pop().expect("each node has the port of --http");
+            socket2::SockRef::from(&port.listener).listen(BACKLOG).map_err(Failure::from)?;
             let data = port.data.clone();
             let first_start = data.slots.own.started().expect("no request could stop it yet");
-            Ok(Arc::new(Self { data, data_dir, first_start, waiting: Mutex::new(Some((serving, port))), out, log }))
+            let waiting = Mutex::new(Some(Waiting::start(serving, port, log.0.clone())));
+            let (has_app, stop, relay) = Default::default();
+            Ok(Arc::new(Self { data, data_dir, first_start, waiting, has_app, stop, relay, out, log }))
         })
     }
 
-    fn run(&self, serving: Serving, server: actix_server::Server) -> BoxFuture<'_, Result<(), EmbeddedError>> {
+    /// Waits until the application asks for the end. Fails at once if its server lacks the node's checks.
+    async fn end(&self) -> Result<(), Failure> {
+        if !self.has_app.load(Ordering::SeqCst) {
+            let advice = "this HttpServer checks no tokens and has no routes for raftctl; use EmbeddedNode::app() in place of App::new()";
+            return Err(io::Error::other(advice).into());
+        }
+        tokio::select! {
+            () = self.stop.notified() => Ok(()),
+            () = self.data.slots.own.shut_down_by_handle() => Ok(()),
+        }
+    }
+
+    fn run(
+        &self,
+        serving: JoinHandle<Serving>,
+        mut server: actix_server::Server,
+    ) -> BoxFuture<'_, Result<(), EmbeddedError>> {
         Box::pin(async move {
-            let outcome = serving.run_with(vec![server], None).await;
+            let serving = serving.await.map_err(|error| Failure::System(error.into()))?;
+            // The first poll returns when each worker has built its `App`.
+            let (servers, end) = match (&mut server).now_or_never() {
+                None => (vec![server], self.end().boxed()),
+                Some(ended) => (Vec::new(), std::future::ready(ended.map_err(Failure::from)).boxed()),
+            };
+            let flush = async {
+                if let Some(relay) = self.relay.get() {
+                    relay.flush().await;
+                }
+            };
+            let outcome = serving.run_with(servers, None, end, flush).await;
             // Another thread may hold a clone of the node until the process ends.
             self.out.lines().wait_until_written();
             self.log.0.wait_until_written();

@@ -55,6 +55,7 @@ mod one_group;
 mod open_ports;
 mod program;
 mod raft_transport_setup;
+mod relay;
 mod released_paths;
 mod serve;
 mod server;
@@ -85,7 +86,7 @@ pub use embedded::{EmbeddedError, EmbeddedNode};
 #[doc(inline)]
 pub use failure::BoxError;
 pub use node_context::{AccessDenied, NodeSetup, RunningNode};
-pub use node_options::NodeOptions;
+pub use node_options::{NodeOptions, PrefixedNodeOptions};
 #[doc(hidden)]
 pub use released_paths::{private_files, program_record};
 pub use server::Server;

@@ -9,7 +9,7 @@ use clap::{Arg, ArgMatches, Args, Command, CommandFactory, FromArgMatches, Id, P
 
 use crate::application::Application;
 use crate::config::{ConfigError, ValidatedConfig, variable_name};
-use crate::options::{HOST_THREADS, HTTP_IDLE_TIMEOUT, command_line};
+use crate::options::{HOST_THREADS, HTTP_IDLE_TIMEOUT, Node, command_line};
 use crate::program::Program;
 
 /// A hidden option, whose default lists the names that the application uses itself.
@@ -19,6 +19,7 @@ const TAKEN: &str = "raft-taken-names";
 /// `#[command(flatten)]`. Like those, they can also come from `--config` and from environment variables.
 ///
 /// Make this the last field. If one of your options has the same name, the node's option then gets a prefix, as in `--raft-config`.
+/// It cannot see the global options of a parent command. If one of those clashes, use [`PrefixedNodeOptions`].
 ///
 /// A program with another kind of configuration calls `NodeOptions::parse_from(["shop", "--config", path])`.
 #[derive(Debug, Clone, Default)]
@@ -47,10 +48,10 @@ fn prefixed(name: &str) -> String {
 
 impl NodeOptions {
     /// Adds the file and the variables, and checks the result, as the command `node` does.
-    pub(crate) fn read(self, application: &Application) -> Result<ValidatedConfig, ConfigError> {
+    pub(crate) fn read(&self, application: &Application) -> Result<ValidatedConfig, ConfigError> {
         let program = application.program.name;
         let mut args: Vec<OsString> = vec![program.into(), "node".into()];
-        for (name, values) in self.typed {
+        for (name, values) in self.typed.clone() {
             args.extend(values.is_empty().then(|| format!("--{name}").into()));
             args.extend(
                 values.into_iter().map(|value| OsString::from_iter([OsString::from(format!("--{name}=")), value])),
@@ -66,15 +67,46 @@ impl NodeOptions {
         let parser = parser.mut_subcommand("node", |node| node.override_usage(format!("{program} [OPTIONS]")));
         Ok(ValidatedConfig::read(&parser, args, variables.collect())?.0)
     }
-}
 
-impl Args for NodeOptions {
-    fn augment_args(mut command: Command) -> Command {
+    /// Returns a message with the names that the options have in this program. Those after `raftctl` belong to that command.
+    pub(crate) fn rename_in(&self, message: &str) -> String {
+        let (own, rest) = message.split_at(message.find("raftctl").unwrap_or(message.len()));
+        let is_gap = |letter: char| !letter.is_ascii_alphanumeric() && letter != '-';
+        let words = own.split_inclusive(is_gap).map(|word| match word.strip_prefix("--") {
+            Some(name) if self.is_taken(name.trim_end_matches(is_gap)) => format!("--{}", prefixed(name)),
+            Some(_) | None => word.to_owned(),
+        });
+        words.collect::<String>() + rest
+    }
+
+    fn is_taken(&self, name: &str) -> bool {
+        self.taken.iter().any(|taken| taken == name)
+    }
+
+    /// Warns of each protection that is off while the application would silently take its usual option.
+    pub(crate) fn warn_of_renamed_protections(&self, node: &Node) {
+        let has_https = node.https.https || node.https.https_cert.is_some();
+        for (name, is_on) in [
+            ("tokens", node.access.tokens.is_some()),
+            ("tls-cert", node.tls.tls_cert.is_some()),
+            ("https", has_https),
+            ("https-cert", has_https),
+        ] {
+            if !is_on && self.is_taken(name) {
+                tracing::warn!("--{name} does not protect the node of this program; set --{}", prefixed(name));
+            }
+        }
+    }
+
+    fn add_to(mut command: Command, prefixes_all: bool) -> Command {
         let mut taken = Vec::new();
         for (name, mut option) in offered() {
             // Without its feature `string`, clap takes only static names. A program builds its parser once.
             let id: &'static str = prefixed(&name).leak();
-            if command.get_arguments().any(|own| own.get_long() == Some(&name)) {
+            let clashes = |own: &Arg| {
+                own.get_long() == Some(&name) || own.get_all_aliases().is_some_and(|all| all.contains(&&*name))
+            };
+            if prefixes_all || command.get_arguments().any(clashes) {
                 option = option.long(id);
                 taken.push(&*name.leak());
             }
@@ -84,6 +116,12 @@ impl Args for NodeOptions {
             command = command.arg(option.id(id).help_heading("Raft node"));
         }
         command.arg(Arg::new(TAKEN).long(TAKEN).hide(true).num_args(0..).default_values(taken))
+    }
+}
+
+impl Args for NodeOptions {
+    fn augment_args(command: Command) -> Command {
+        Self::add_to(command, false)
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -121,3 +159,33 @@ impl CommandFactory for NodeOptions {
 }
 
 impl Parser for NodeOptions {}
+
+/// [`NodeOptions`] that all have the prefix, as in `--raft-id` and `SHOP_RAFT_ID`.
+#[derive(Debug, Clone, Default)]
+pub struct PrefixedNodeOptions(NodeOptions);
+
+impl From<PrefixedNodeOptions> for NodeOptions {
+    fn from(options: PrefixedNodeOptions) -> Self {
+        options.0
+    }
+}
+
+impl Args for PrefixedNodeOptions {
+    fn augment_args(command: Command) -> Command {
+        NodeOptions::add_to(command, true)
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Self::augment_args(command)
+    }
+}
+
+impl FromArgMatches for PrefixedNodeOptions {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        NodeOptions::from_arg_matches(matches).map(Self)
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        self.0.update_from_arg_matches(matches)
+    }
+}

@@ -207,6 +207,29 @@ impl NodeSlot {
         }
     }
 
+    /// Waits for a start or stop that is under way, and delays the next one until the result is dropped.
+    pub(super) async fn between_restarts(&self) -> impl Sized {
+        self.turn.lock().await
+    }
+
+    /// Waits until the application has shut down the node's only group through its handle.
+    pub(super) async fn shut_down_by_handle(&self) {
+        let mut starts = self.watch_node();
+        loop {
+            let node = starts.borrow_and_update().clone().filter(|node| node.host.is_none());
+            if let Some(stopped) = node.map(|node| node.admin.stopped())
+                && matches!(stopped.await, StopReason::ShutDown)
+            {
+                // When this slot stops its node, it also replaces it within the same turn.
+                let _turn = self.turn.lock().await;
+                if matches!(starts.has_changed(), Ok(false)) {
+                    return;
+                }
+            }
+            starts.changed().await.expect("this slot has the sender");
+        }
+    }
+
     /// Stops the node at the end of the process. It hands over its leadership.
     pub(super) async fn shut_down(&self) {
         if let Some(switch) = &self.switch {

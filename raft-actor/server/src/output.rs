@@ -12,7 +12,7 @@ use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::panic::PanicHookInfo;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tracing::Subscriber;
 use tracing_subscriber::filter::Targets;
@@ -34,6 +34,8 @@ pub use log_filter::{LogFilter, LogLevel, LogLevelError};
 const WAITING_BYTES_MAX: usize = 1 << 20;
 /// How long a program that ends waits for a reader that has not taken the last lines.
 const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long an error of an application that embeds its node waits for the reader.
+const ERROR_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long to wait before writing again, if the pipe is full and in non-blocking mode.
 const TRY_AGAIN_AFTER: Duration = Duration::from_millis(10);
 
@@ -70,6 +72,10 @@ struct LineQueue {
     /// How many dropped lines have been reported to the reader so far, in a line of their own.
     dropped_reported: u64,
     is_closed: bool,
+    /// Whether the application's errors wait until they are written, because `process::exit` may follow.
+    awaits_errors: bool,
+    /// Whether an error has waited in vain. No other one waits until the reader has caught up.
+    is_reader_behind: bool,
     /// The filter that selects which messages are logged, if this output is the program's log.
     filter: Option<LogFilter>,
 }
@@ -80,6 +86,22 @@ struct LineQueue {
 /// # Panics
 /// If the program already has a logger.
 pub fn log_to_stderr(default_filter: &str) -> Output {
+    let output = start_log(default_filter);
+    let lines = output.lines();
+    if lines.filter().is_some() {
+        std::panic::set_hook(Box::new(move |panic| lines.push_line(panic_message(panic))));
+    }
+    output
+}
+
+/// Starts the log of an application with its own `main`. It stays open, and leaves the panic hook to the application.
+pub(crate) fn log_for_application(default_filter: &str) -> LineSender {
+    let lines = std::mem::ManuallyDrop::new(start_log(default_filter)).lines();
+    lines.shared.lock_queue().awaits_errors = true;
+    lines
+}
+
+fn start_log(default_filter: &str) -> Output {
     let output = Output::start("stderr", io::stderr(), true);
     let default = || (default_filter, default_filter.parse().expect("the programs know what a filter is"));
     let asked = std::env::var("RUST_LOG").ok().filter(|asked| !asked.trim().is_empty());
@@ -92,7 +114,6 @@ pub fn log_to_stderr(default_filter: &str) -> Output {
     let (filter, subscriber) = subscriber(level, targets, output.lines(), io::stderr().is_terminal());
     if tracing::subscriber::set_global_default(subscriber).is_ok() {
         lines.shared.lock_queue().filter = Some(filter);
-        std::panic::set_hook(Box::new(move |panic| lines.push_line(panic_message(panic))));
     }
     output
 }
@@ -109,7 +130,7 @@ fn subscriber(
         .with_ansi(has_colours)
         .log_internal_errors(false)
         .event_format(line_format::LineFormat)
-        .with_writer(LogWriter { lines, may_advise: false });
+        .with_writer(LogWriter { lines, may_advise: false, may_be_last: false });
     (filter, apply_span::WithApplySpans(tracing_subscriber::registry().with(selects).with(layer)))
 }
 
@@ -161,16 +182,23 @@ impl Drop for Output {
 impl LineSender {
     /// Waits until the queue is empty, for at most two seconds.
     pub(crate) fn wait_until_written(&self) {
-        let shared = &self.shared;
-        let give_up_at = Instant::now() + LAST_LINES_TIMEOUT;
-        let mut queue = shared.lock_queue();
-        while queue.is_writing || !queue.waiting.is_empty() {
-            let left = give_up_at.saturating_duration_since(Instant::now());
-            if left.is_zero() {
-                return;
-            }
-            queue = shared.changed.wait_timeout(queue, left).unwrap_or_else(PoisonError::into_inner).0;
+        self.wait_until_empty(self.shared.lock_queue(), LAST_LINES_TIMEOUT);
+    }
+
+    fn wait_after_error(&self) {
+        let queue = self.shared.lock_queue();
+        if queue.awaits_errors && !queue.is_reader_behind {
+            self.wait_until_empty(queue, ERROR_TIMEOUT);
         }
+    }
+
+    fn wait_until_empty(&self, queue: MutexGuard<'_, LineQueue>, timeout: Duration) {
+        let waited = self
+            .shared
+            .changed
+            .wait_timeout_while(queue, timeout, |queue| queue.is_writing || !queue.waiting.is_empty());
+        let (mut queue, wait) = waited.unwrap_or_else(PoisonError::into_inner);
+        queue.is_reader_behind = wait.timed_out();
     }
 
     /// Adds a message to the queue, followed by a new line.
@@ -231,6 +259,8 @@ impl MakeWriter<'_> for LineSender {
 struct LogWriter {
     lines: LineSender,
     may_advise: bool,
+    /// Whether this is an error of the application.
+    may_be_last: bool,
 }
 
 impl Write for LogWriter {
@@ -240,6 +270,9 @@ impl Write for LogWriter {
         } else {
             text.to_vec()
         });
+        if self.may_be_last {
+            self.lines.wait_after_error();
+        }
         Ok(text.len())
     }
 
@@ -252,12 +285,18 @@ impl MakeWriter<'_> for LogWriter {
     type Writer = Self;
 
     fn make_writer(&self) -> Self {
-        Self { lines: self.lines.clone(), may_advise: false }
+        Self { lines: self.lines.clone(), may_advise: false, may_be_last: false }
     }
 
     fn make_writer_for(&self, event: &tracing::Metadata<'_>) -> Self {
         let is_of_library = ["raft_actor::", "raft_transport::"].iter().any(|name| event.target().starts_with(name));
-        Self { lines: self.lines.clone(), may_advise: is_of_library && *event.level() <= tracing::Level::WARN }
+        let is_of_node = ["raft_actor", "raft_transport"].iter().any(|name| event.target().starts_with(name));
+        let may_be_last = !is_of_node && *event.level() == tracing::Level::ERROR;
+        Self {
+            lines: self.lines.clone(),
+            may_be_last,
+            may_advise: is_of_library && *event.level() <= tracing::Level::WARN,
+        }
     }
 }
 
@@ -278,6 +317,7 @@ impl OutputState {
             let is_written = write_all(&mut out, &message).is_ok();
             let mut queue = self.lock_queue();
             queue.is_writing = false;
+            queue.is_reader_behind &= !queue.waiting.is_empty();
             queue.dropped_reported += told;
             if !is_written {
                 queue.dropped += count_lines(&message);

@@ -1,5 +1,6 @@
 //! Runs the HTTP servers of the nodes in this process, and shuts everything down at the end.
 
+use std::future::{pending, ready};
 use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
@@ -177,19 +178,38 @@ impl Serving {
             servers
                 .push(http_server(listener, https, data.stalled.clone(), idle.clone(), threads, move || data.app())?);
         }
-        self.run_with(servers, Some(idle)).await
+        self.run_with(servers, Some(idle), pending(), ready(())).await
     }
 
-    /// Runs these servers and the application's tasks until the process is asked to stop, or a node or a server stops by itself.
-    pub(super) async fn run_with(self, servers: Vec<Server>, idle: Option<IdleConnections>) -> Result<(), Failure> {
-        let Self { slots, certificates, guard, options, signals, background: _background, .. } = self;
+    /// Serves only the signals until `ready`. Returns `None` if one of them has stopped the nodes.
+    pub(super) async fn wait_for(mut self, ready: impl Future) -> Option<Self> {
+        tokio::select! {
+            _ = ready => return Some(self),
+            () = reload_until_stopped(&mut self.signals, self.guard.clone(), self.certificates.clone()) => {}
+        }
+        let stop = join_all(self.slots.iter().map(|slot| slot.shut_down()));
+        stop_within(self.options.stop_timeout, stop).await;
+        None
+    }
+
+    /// Runs these servers and the application's tasks until `end`, until the process is asked to stop, or until a node or a server
+    /// stops by itself. The nodes stop after `before_stop`.
+    pub(super) async fn run_with(
+        self,
+        servers: Vec<Server>,
+        idle: Option<IdleConnections>,
+        end: impl Future<Output = Result<(), Failure>>,
+        before_stop: impl Future<Output = ()>,
+    ) -> Result<(), Failure> {
+        let Self { slots, certificates, guard, options, mut signals, background: _background, .. } = self;
         let handles: Vec<_> = servers.iter().map(Server::handle).collect();
         let mut servers: JoinSet<_> = servers.into_iter().collect();
         let stopped = slots.iter().map(|slot| Box::pin(slot.stopped()));
         let is_ending = watch::Sender::new(false);
         let mut tasks = Box::pin(try_join_all(slots.iter().map(|slot| tasks::run(slot, is_ending.subscribe()))).fuse());
         let result = tokio::select! {
-            () = reload_until_stopped(signals, guard, certificates) => Ok(()),
+            outcome = end => outcome,
+            () = reload_until_stopped(&mut signals, guard, certificates) => Ok(()),
             (failure, _, _) = select_all(stopped) => Err(failure),
             outcome = &mut tasks => outcome.map(drop),
             Some(ended) = servers.join_next() => ended.unwrap_or_else(|panic| Err(panic.into())).map_err(Failure::from),
@@ -198,6 +218,7 @@ impl Serving {
         // Stop the nodes first. They answer all waiting requests, so that the servers do not have to wait for any.
         is_ending.send_replace(true);
         let stop = async {
+            before_stop.await;
             let nodes_stopped = join_all(slots.iter().map(|slot| slot.shut_down())).shared();
             tokio::select! {
                 _ = tasks => {}
@@ -210,18 +231,22 @@ impl Serving {
             join_all(handles.iter().map(|handle| handle.stop(true))).await;
             while servers.join_next().await.is_some() {}
         };
-        if tokio::time::timeout(options.stop_timeout, stop).await.is_err() {
-            tracing::warn!(
-                "the stop has taken all of --stop-timeout, so the program ends now. No acknowledged write is lost"
-            );
-        }
+        stop_within(options.stop_timeout, stop).await;
         result
+    }
+}
+
+async fn stop_within(timeout: Duration, stop: impl Future) {
+    if tokio::time::timeout(timeout, stop).await.is_err() {
+        tracing::warn!(
+            "the stop has taken all of --stop-timeout, so the program ends now. No acknowledged write is lost"
+        );
     }
 }
 
 /// Reads the tokens and certificates again at each SIGHUP, until the process is asked to stop.
 async fn reload_until_stopped(
-    mut signals: Signals,
+    signals: &mut Signals,
     guard: Option<Arc<ReloadableAccessList>>,
     certificates: Vec<Certificates>,
 ) {

@@ -44,6 +44,7 @@ pub struct Server<S, O = ()> {
     roles: Option<Arc<Roles>>,
     retry_headers: RetryHeaders,
     has_default_cors: bool,
+    passes_preflights: bool,
     tasks: Vec<Box<Task<S, O>>>,
 }
 
@@ -96,6 +97,7 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
             roles,
             retry_headers: RetryHeaders::Unknown { warning: Once::new() },
             has_default_cors: true,
+            passes_preflights: false,
             tasks,
         }
     }
@@ -166,6 +168,15 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     /// application allows that. By default, the node adds the CORS headers where no middleware has.
     pub fn without_default_cors(mut self) -> Self {
         self.has_default_cors = false;
+        self
+    }
+
+    /// Lets actix-cors on a scope decide its preflights, also with `--tokens` or in an embedded node. Otherwise the node answers those.
+    ///
+    /// The middleware of all scopes then gets preflights, which have no token and may lack the node's handle. It must not discard the
+    /// body of one that it passes on, or the handler runs. [SERVICES](raft_actor::manual::guide::services) has the rules.
+    pub fn pass_preflights(mut self) -> Self {
+        self.passes_preflights = true;
         self
     }
 
@@ -319,6 +330,7 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
             roles,
             retry_headers,
             has_default_cors: self.has_default_cors,
+            passes_preflights: self.passes_preflights,
             embedded_at: None,
         }
     }

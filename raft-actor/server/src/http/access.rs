@@ -148,6 +148,10 @@ fn refusal_response(request: &ServiceRequest, problem: &InvalidRequest) -> HttpR
     answer
 }
 
+pub(super) fn has_tokens(request: &ServiceRequest) -> bool {
+    request.app_data::<Option<Arc<ReloadableAccessList>>>().is_some_and(Option::is_some)
+}
+
 pub(super) fn is_preflight(request: &ServiceRequest) -> bool {
     request.method() == Method::OPTIONS && request.headers().contains_key(ACCESS_CONTROL_REQUEST_METHOD)
 }

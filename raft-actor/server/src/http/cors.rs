@@ -1,6 +1,6 @@
 //! CORS for the application's routes. The application's middleware decides. Without one, the allowed origins may use all routes.
 
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::task::Poll;
 
@@ -9,22 +9,24 @@ use actix_web::dev::{Payload, ServiceRequest, ServiceResponse};
 use actix_web::error::InternalError;
 use actix_web::http::StatusCode;
 use actix_web::http::header::{
-    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
-    ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_HEADERS,
+    ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS,
+    ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_HEADERS,
     ACCESS_CONTROL_REQUEST_METHOD, HeaderMap, HeaderValue, VARY,
 };
 use actix_web::middleware::Next;
 use actix_web::{Error, HttpResponse};
 use futures_util::stream;
 
-use super::paths::operator_path;
+use super::paths::{EmbeddedAt, operator_path};
 use super::{access, chaos};
 use crate::application::Application;
 
-/// Returns the origin of a request to the application, if the node allows it in place of a middleware.
+/// Returns `Access-Control-Allow-Origin` for a request to the application, if the node allows its origin in place of a middleware.
 pub(super) fn default_origin(request: &ServiceRequest) -> Option<HeaderValue> {
     let origin = access::allowed_origin(request)?;
     let has_default = request.app_data::<Arc<Application>>()?.has_default_cors;
+    // The middleware of an embedded `App` sees the answer later, and may allow cookies. Browsers never accept that beside `*`.
+    let origin = if request.app_data::<EmbeddedAt>().is_some() { HeaderValue::from_static("*") } else { origin };
     (has_default && operator_path(request.request()).is_none()).then_some(origin)
 }
 
@@ -37,23 +39,78 @@ pub(super) fn allow(origin: HeaderValue, headers: &mut HeaderMap) {
     }
 }
 
+/// Like [`allow`], for the error of a middleware.
+pub(super) fn allow_error(origin: Option<HeaderValue>, mut error: Error) -> Error {
+    if let Some(origin) = origin {
+        error.add_response_mapper(move |mut answer| {
+            allow(origin.clone(), answer.headers_mut());
+            answer
+        });
+    }
+    error
+}
+
 /// A middleware that refuses an origin still says that its answer depends on the origin.
 fn is_decided(headers: &HeaderMap) -> bool {
     let mut varying = headers.get_all(VARY).flat_map(|names| names.to_str().unwrap_or_default().split(','));
-    headers.contains_key(ACCESS_CONTROL_ALLOW_ORIGIN) || varying.any(|name| name.trim().eq_ignore_ascii_case("origin"))
+    headers.contains_key(ACCESS_CONTROL_ALLOW_ORIGIN)
+        || headers.contains_key(ACCESS_CONTROL_ALLOW_CREDENTIALS)
+        || varying.any(|name| name.trim().eq_ignore_ascii_case("origin"))
 }
 
 /// Answers a preflight for a route of the application.
 ///
-/// A preflight has no token, so with `--tokens` it may reach the middleware of a scope, but not the handler behind that. actix-web
-/// routes a request within `call`, and runs a handler only when the returned future is polled. actix-cors answers within `call`,
-/// which drops the request's body. So the future is polled only if the body is gone by then.
+/// With `--tokens` or in an embedded node, it must run no handler, so the node answers without routing it. There are two exceptions, in
+/// which a middleware may answer at once: the application has asked for that, or the route is a public one of a `Server`, whose
+/// middleware has always got the preflights of other origins.
 pub(super) async fn answer_preflight(
     mut request: ServiceRequest,
     next: Next<impl MessageBody + 'static>,
 ) -> Result<ServiceResponse, Error> {
+    let is_embedded = request.app_data::<EmbeddedAt>().is_some();
+    let is_guarded = is_embedded || access::has_tokens(&request);
+    let is_asked_for = request.app_data::<Arc<Application>>().is_some_and(|application| application.passes_preflights);
     let default = default_origin(&request).map(|origin| allow_preflight(origin, request.headers()));
     let denial = access::denial_response(&request).or_else(|| chaos::add_current_node(&mut request));
+    let is_routed = (is_guarded && is_asked_for) || (!is_embedded && denial.is_none());
+    // An answer without headers allows nothing, and leaves all of them to the middleware of an `App`.
+    let fallback = denial.filter(|denial| !(is_embedded && denial.status().is_success()));
+    let fallback = fallback.unwrap_or_else(|| HttpResponse::NoContent().finish());
+    if !is_routed {
+        return Ok(request.into_response(default.unwrap_or(fallback)));
+    }
+
+    let body = track_body(&mut request);
+    let answer = next.call(request);
+    let is_answered = body.strong_count() == 0;
+    // The future owns the request, and only an error can be returned without that.
+    let without_request = |answer| Err(InternalError::from_response("a preflight", answer).into());
+    if is_guarded && !is_answered {
+        return without_request(default.unwrap_or(fallback));
+    }
+    // actix-cors refuses with a plain 400.
+    let is_final = |status, headers: &HeaderMap| {
+        is_decided(headers) || status == StatusCode::FORBIDDEN || (is_answered && status == StatusCode::BAD_REQUEST)
+    };
+    match (answer.await, default) {
+        (Ok(answer), Some(default)) if !is_final(answer.status(), answer.headers()) => {
+            Ok(answer.into_response(default))
+        }
+        (Ok(answer), _) if is_guarded => Ok(answer.map_body(|_, _| ().boxed())),
+        (Ok(answer), _) => Ok(answer.map_into_boxed_body()),
+        (Err(error), Some(default)) => {
+            let answer = error.error_response();
+            without_request(if is_final(answer.status(), answer.headers()) { answer } else { default })
+        }
+        (Err(error), None) => Err(error),
+    }
+}
+
+/// Gives a request an empty body, and returns a reference that ends with it.
+///
+/// actix-web routes a request within `call`, and runs a handler only when the returned future is polled. actix-cors answers within
+/// `call`, which drops the body. There is no other sign of that, because the rest of the request lives on in the answer.
+fn track_body(request: &mut ServiceRequest) -> Weak<()> {
     let in_body = Rc::new(());
     let body = Rc::downgrade(&in_body);
     let empty = stream::poll_fn(move |_| {
@@ -61,22 +118,7 @@ pub(super) async fn answer_preflight(
         Poll::Ready(None)
     });
     request.set_payload(Payload::Stream { payload: Box::pin(empty) });
-
-    let answer = next.call(request);
-    let is_answered = body.strong_count() == 0;
-    match denial {
-        Some(_) if is_answered => Ok(answer.await?.map_body(|_, _| ().boxed())),
-        // The future owns the request, and only an error can be returned without that.
-        Some(denial) => Err(InternalError::from_response("a preflight", default.unwrap_or(denial)).into()),
-        None => {
-            let answer = answer.await?.map_into_boxed_body();
-            let is_final = is_answered || is_decided(answer.headers()) || answer.status() == StatusCode::FORBIDDEN;
-            Ok(match default {
-                Some(default) if !is_final => answer.into_response(default),
-                Some(_) | None => answer,
-            })
-        }
-    }
+    body
 }
 
 /// Allows the method and the headers that a preflight asks for, but no cookies.

@@ -15,7 +15,7 @@ use raft_actor::web::{is_foreign_page, precondition};
 use super::paths::{EmbeddedAt, operator_path};
 use super::request_errors::InvalidRequest;
 use super::revocable_body::RevocableBody;
-use super::{access, answers, chaos, cors, host_names};
+use super::{access, answers, chaos, cors, host_names, init};
 use crate::application::Application;
 use crate::connection_limit;
 use crate::http_server::ConnectionInUse;
@@ -55,7 +55,7 @@ pub(crate) async fn check_request(
             request.into_response(refusal).map_into_right_body()
         }
         None => {
-            let answer = next.call(request).await?;
+            let answer = next.call(request).await.map_err(|error| cors::allow_error(origin.clone(), error))?;
             if answers::is_long(answer.response().body()) {
                 let answer = answer.map_into_boxed_body();
                 let answer = match chaos::or_killed(access::revocation(answer.request()), answer.request()) {
@@ -65,6 +65,8 @@ pub(crate) async fn check_request(
                 // An application's own server does not close stalled connections, so these would keep the budget for ever.
                 let is_embedded = answer.request().app_data::<EmbeddedAt>().is_some();
                 if is_embedded { answer } else { answers::pace(answer) }.map_into_right_body()
+            } else if answer.status() == StatusCode::SERVICE_UNAVAILABLE {
+                init::advise_if_waiting(answer.map_into_boxed_body()).map_into_right_body()
             } else {
                 answer.map_into_left_body()
             }

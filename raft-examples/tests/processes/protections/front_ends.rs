@@ -3,7 +3,9 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use actix_cors::Cors;
-use actix_web::middleware::{Logger, Next, from_fn};
+use actix_web::dev::{Payload, Service, ServiceResponse};
+use actix_web::error::ErrorUnauthorized;
+use actix_web::middleware::{Condition, DefaultHeaders, Logger, Next, from_fn};
 use actix_web::{HttpRequest, HttpServer, web};
 use clap::Parser;
 use raft_actor_server::{NodeOptions, Server};
@@ -15,6 +17,12 @@ use super::{Site, TLS};
 use crate::tab::Tab;
 
 const TEST: &str = "protections::front_ends::browser_sends_what_the_middleware_or_the_node_allows";
+
+const SWITCHES: &str = "FRONT_END_SWITCHES";
+
+fn is_on(switch: &str) -> bool {
+    std::env::var(SWITCHES).is_ok_and(|all| all.split(' ').any(|on| on == switch))
+}
 
 fn cors() -> Cors {
     Cors::default().allow_any_origin().allow_any_header().allowed_methods(["PUT"])
@@ -37,26 +45,46 @@ async fn run(args: Vec<std::ffi::OsString>) {
             .service(scope("/cors").wrap(cors()).wrap(Logger::default()))
             .service(scope("/closed").wrap(Cors::default()))
             .service(scope("/async").wrap(from_fn(async |request, next: Next<_>| next.call(request).await)))
+            .service(scope("/login").wrap_fn(|_, _| async { Err::<ServiceResponse, _>(ErrorUnauthorized("log in")) }))
+            .service(scope("/no-body").wrap_fn(|mut request, next| {
+                request.set_payload(Payload::None);
+                next.call(request)
+            }))
+            .service(scope("/trusting").wrap_fn(|request, next| {
+                assert!(request.app_data::<raft_actor::RaftHandle<Sum>>().is_some());
+                next.call(request)
+            }))
             .service(web::resource("/link").name("link").get(link))
             .route("/front", web::get().to(async || web::Html::new("<script>window.raft = true</script>")))
     });
-    let server = server.roles(|_, path| (path != "/front").then_some(raft_actor_server::Role::Write));
+    let server =
+        server.roles(|_, path| (path != "/front" && !is_on("public")).then_some(raft_actor_server::Role::Write));
+    let server = if is_on("pass") { server.pass_preflights() } else { server };
+    let server = if is_on("headers") { server.without_default_cors() } else { server };
     if args[1] == "node" {
         let (config, ()) = server.read_config(args, Vec::new()).expect("valid");
         return server.run_config(config, (), None).await.expect("it runs until SIGTERM");
     }
     let node = server.embed(NodeOptions::parse_from(args), "/admin").await.expect("a start");
     let shared = node.clone();
-    node.run(HttpServer::new(move || shared.app().wrap(cors())).workers(1)).await.expect("it runs until SIGTERM");
+    let app = move || {
+        let cookies = Cors::default().allowed_origin("http://other.test").supports_credentials();
+        let headers = DefaultHeaders::new().add(("Access-Control-Allow-Headers", "own"));
+        let cors = Condition::new(is_on("cors"), if is_on("cookies") { cookies } else { cors() });
+        shared.app().wrap(cors).wrap(Condition::new(is_on("headers"), headers))
+    };
+    node.run(HttpServer::new(app).workers(1)).await.expect("it runs until SIGTERM");
 }
 
 /// Returns the service, its token, and the origin of its front end, which is the node under another name.
-fn service(site: &Site, more: &str) -> (Process, String, String) {
+fn service(site: &Site, switches: &str, more: &str) -> (Process, String, String) {
     site.succeed("$CTL token write web --tokens tokens > web");
     let origin = site.client().base().replace("127.0.0.1", "localhost");
     assert_ne!(origin, site.client().base());
-    let service = site.node(Program::test(TEST), &format!("--allow-origin {origin} {more}"));
-    (service, format!("Bearer {}", site.succeed("cat web").trim()), origin)
+    let mut service = site.node(Program::test(TEST), &format!("--allow-origin {origin} {more}"));
+    service.variables.extend([(SWITCHES.into(), switches.into())]);
+    service.args.drain(..usize::from(switches.contains("embedded")));
+    (service.serving(), format!("Bearer {}", site.succeed("cat web").trim()), origin)
 }
 
 #[test]
@@ -65,16 +93,15 @@ fn browser_sends_what_the_middleware_or_the_node_allows() {
         return run(args);
     }
     let requests = ["PUT /plain", "PUT /cors", "DELETE /cors", "PUT /async", "PUT /closed", "DELETE /plain"];
-    for (is_embedded, options, expected) in [
-        (false, "--tokens tokens", ["5", "10", "blocked", "15", "blocked", "20", "401"]),
-        (false, "", ["5", "10", "blocked", "15", "blocked", "20", "25"]),
+    for (switches, options, expected) in [
+        ("pass", "--tokens tokens", ["5", "10", "blocked", "15", "blocked", "20", "401"]),
+        ("", "", ["5", "10", "blocked", "15", "blocked", "20", "25"]),
+        ("embedded pass", "--tokens tokens", ["5", "10", "blocked", "15", "blocked", "20", "401"]),
         // Here the middleware of the whole `App` comes first.
-        (true, "--tokens tokens", ["5", "10", "blocked", "15", "20", "blocked", "401"]),
+        ("embedded cors", "--tokens tokens", ["5", "10", "blocked", "15", "20", "blocked", "401"]),
     ] {
         let site = Site::new();
-        let (mut service, token, origin) = service(&site, options);
-        service.args.drain(..usize::from(is_embedded));
-        let _service = service.serving();
+        let (_service, token, origin) = service(&site, switches, options);
         let Some(mut tab) = Tab::navigate(&format!("{origin}/front"), 800, 600) else { return };
         let requests = requests.iter().map(|request| (*request, &*token)).chain([("PUT /plain", "Bearer wrong")]);
         let answers = requests.map(|(request, token)| {
@@ -86,15 +113,14 @@ fn browser_sends_what_the_middleware_or_the_node_allows() {
                 site.client().base()
             ))
         });
-        assert_eq!(answers.collect::<Vec<_>>(), expected, "{is_embedded} {options}");
+        assert_eq!(answers.collect::<Vec<_>>(), expected, "{switches} {options}");
     }
 }
 
 #[test]
 fn preflight_without_token_runs_no_handler() {
     let site = Site::new();
-    let (service, token, origin) = service(&site, "--tokens tokens");
-    let (_service, client) = (service.serving(), site.client());
+    let ((_service, token, origin), client) = (service(&site, "pass", "--tokens tokens"), site.client());
     for path in ["/plain/count", "/plain/other", "/async/count", "/cors/count"] {
         // actix-cors passes a preflight on if it cannot read the method.
         let method = if path == "/cors/count" { "no method" } else { "PUT" };
@@ -106,6 +132,66 @@ fn preflight_without_token_runs_no_handler() {
     let headers = [("Authorization", &*token), ("Origin", "http://other.test")];
     assert!(client.send_with("PUT", "/plain/count", b"", &headers).expect("an answer").text.contains("--allow-origin"));
     assert_eq!(send(&client, "PUT", "/plain/count", "", &headers[..1]), "200 1");
+}
+
+/// Returns the status and one header of the answer to a page. `OPTIONS` is the preflight of a `PUT`.
+fn allowed(site: &Site, method: &str, path: &str, origin: &str, what: &str) -> String {
+    let agent = ureq::Agent::config_builder().http_status_as_error(false).proxy(None).build().new_agent();
+    let request = ureq::http::Request::builder().method(method).uri(format!("{}{path}", site.client().base()));
+    let request = request.header("Origin", origin).header("Access-Control-Request-Method", "PUT");
+    let answer = agent.run(request.body(()).expect("a request")).expect("an answer");
+    let header = answer.headers().get(format!("access-control-allow-{what}"));
+    format!("{} {}", answer.status().as_u16(), header.map_or("", |value| value.to_str().expect("text")))
+}
+
+#[test]
+fn preflight_runs_no_handler_of_public_routes_or_behind_other_middleware() {
+    let all = ["/plain", "/async", "/trusting", "/no-body"];
+    for (switches, options, scopes, foreign) in [
+        ("", "--tokens tokens", &all[..], "401 "),
+        ("embedded public", "--tokens tokens", &all, "204 "),
+        ("embedded", "", &all, "204 "),
+        ("public", "--tokens tokens", &all[..3], "204 "),
+    ] {
+        let site = Site::new();
+        let (_service, token, origin) = service(&site, switches, options);
+        for scope in scopes {
+            let ask = |origin| allowed(&site, "OPTIONS", &format!("{scope}/count"), origin, "methods");
+            assert_eq!([ask(&origin), ask("http://other.test")], ["204 PUT", foreign], "{switches} {scope}");
+        }
+        assert_eq!(send(&site.client(), "PUT", "/plain/count", "", &[("Authorization", &token)]), "200 1");
+        if switches == "public" {
+            assert_eq!(allowed(&site, "OPTIONS", "/cors/count", "http://other.test", "methods"), "200 PUT");
+        }
+    }
+}
+
+#[test]
+fn page_can_read_the_refusal_of_a_login() {
+    for (switches, options) in [("public pass", "--tokens tokens"), ("", "")] {
+        let site = Site::new();
+        let (_service, _, origin) = service(&site, switches, options);
+        assert_eq!(allowed(&site, "OPTIONS", "/login/count", &origin, "methods"), "204 PUT");
+        assert_eq!(allowed(&site, "GET", "/login/count", &origin, "origin"), format!("401 {origin}"));
+    }
+}
+
+#[test]
+fn only_the_origins_of_the_middleware_read_with_cookies() {
+    let site = Site::new();
+    let (_service, _, origin) = service(&site, "embedded cors cookies", "");
+    let ask = |origin| allowed(&site, "GET", "/plain/count", origin, "origin");
+    assert_eq!(
+        [&origin, "http://other.test", "http://third.test"].map(ask),
+        ["200 *", "200 http://other.test", "200 "]
+    );
+}
+
+#[test]
+fn middleware_of_the_app_adds_headers_to_a_preflight() {
+    let site = Site::new();
+    let (_service, _, origin) = service(&site, "embedded headers", "--tokens tokens");
+    assert_eq!(allowed(&site, "OPTIONS", "/plain/count", &origin, "headers"), "204 own");
 }
 
 #[test]

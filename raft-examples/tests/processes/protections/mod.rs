@@ -3,6 +3,7 @@
 mod advice;
 mod backups;
 mod embedded;
+mod embedded_mains;
 mod front_ends;
 mod options;
 mod reloads;
