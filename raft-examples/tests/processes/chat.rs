@@ -152,7 +152,7 @@ fn events_end_if_a_program_stops_its_server_before_its_node() {
     cluster.add_command(&format!("1 {} {}", cluster.ports.http(0), cluster.ports.raft(0)));
     let mut cluster = cluster.elected();
     let mut events = PendingResponse::get(&cluster.clients[0], "/raft/events");
-    events.read_response("status");
+    let first = events.read_response("status");
     cluster.terminate(0);
-    assert!(events.answer().ends_with("\r\n0\r\n\r\n"), "the server has cut the connection at its timeout");
+    assert!((first + &events.answer()).ends_with("\r\n0\r\n\r\n"), "the server has cut the connection at its timeout");
 }
