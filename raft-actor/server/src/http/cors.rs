@@ -60,19 +60,19 @@ fn is_decided(headers: &HeaderMap) -> bool {
 
 /// Answers a preflight for a route of the application.
 ///
-/// With `--tokens` or in an embedded node, it must run no handler, so the node answers without routing it. There are two exceptions, in
-/// which a middleware may answer at once: the application has asked for that, or the route is a public one of a `Server`, whose
-/// middleware has always got the preflights of other origins.
+/// With `--tokens` or in an embedded node, it must run no handler, so the node answers without routing it. If the application has asked
+/// for that, a middleware may answer at once instead. Otherwise a public route of a `Server` still gets the preflights of unknown origins,
+/// because released programs answer them there.
 pub(super) async fn answer_preflight(
     mut request: ServiceRequest,
     next: Next<impl MessageBody + 'static>,
 ) -> Result<ServiceResponse, Error> {
     let is_embedded = request.app_data::<EmbeddedAt>().is_some();
-    let is_guarded = is_embedded || access::has_tokens(&request);
     let is_asked_for = request.app_data::<Arc<Application>>().is_some_and(|application| application.passes_preflights);
+    let is_guarded = is_asked_for && (is_embedded || access::has_tokens(&request));
     let default = default_origin(&request).map(|origin| allow_preflight(origin, request.headers()));
     let denial = access::denial_response(&request).or_else(|| chaos::add_current_node(&mut request));
-    let is_routed = (is_guarded && is_asked_for) || (!is_embedded && denial.is_none());
+    let is_routed = is_guarded || (!is_embedded && denial.is_none());
     // An answer without headers allows nothing, and leaves all of them to the middleware of an `App`.
     let fallback = denial.filter(|denial| !(is_embedded && denial.status().is_success()));
     let fallback = fallback.unwrap_or_else(|| HttpResponse::NoContent().finish());

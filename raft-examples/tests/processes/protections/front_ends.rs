@@ -151,7 +151,7 @@ fn preflight_runs_no_handler_of_public_routes_or_behind_other_middleware() {
         ("", "--tokens tokens", &all[..], "401 "),
         ("embedded public", "--tokens tokens", &all, "204 "),
         ("embedded", "", &all, "204 "),
-        ("public", "--tokens tokens", &all[..3], "204 "),
+        ("public pass", "--tokens tokens", &all[..2], "204 "),
     ] {
         let site = Site::new();
         let (_service, token, origin) = service(&site, switches, options);
@@ -160,10 +160,18 @@ fn preflight_runs_no_handler_of_public_routes_or_behind_other_middleware() {
             assert_eq!([ask(&origin), ask("http://other.test")], ["204 PUT", foreign], "{switches} {scope}");
         }
         assert_eq!(send(&site.client(), "PUT", "/plain/count", "", &[("Authorization", &token)]), "200 1");
-        if switches == "public" {
+        if switches == "public pass" {
             assert_eq!(allowed(&site, "OPTIONS", "/cors/count", "http://other.test", "methods"), "200 PUT");
         }
     }
+}
+
+#[test]
+fn public_route_of_a_released_service_still_answers_the_preflights_of_other_origins() {
+    let site = Site::new();
+    let _service = service(&site, "public", "--tokens tokens");
+    let ask = |path| allowed(&site, "OPTIONS", path, "http://other.test", "methods");
+    assert_eq!(["/cors/count", "/async/count"].map(ask), ["200 PUT", "200 "]);
 }
 
 #[test]
