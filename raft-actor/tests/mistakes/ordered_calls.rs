@@ -174,3 +174,36 @@ fn _handler_of_calls<S: HandlesCommand<M>, M: Message>(
 ) -> actix::ResponseFuture<Result<M::Result, WriteError>> {
     result
 }
+
+/// Its clones take as long as those of a large state.
+#[replicated(handwritten(Clone))]
+#[derive(Default)]
+struct Large(u64);
+
+impl Clone for Large {
+    fn clone(&self) -> Self {
+        std::thread::sleep(std::time::Duration::from_millis(150));
+        Self(self.0)
+    }
+}
+
+#[handlers]
+impl Large {
+    fn count(&mut self, is_bad: bool) -> u64 {
+        self.0 += 1;
+        assert!(!is_bad);
+        self.0
+    }
+}
+
+/// The clones for all panics together take longer than the timeout of a call.
+#[actix_rt::test]
+async fn burst_of_panics_fails_no_other_call_of_the_address() {
+    let cluster = LocalCluster::<Large>::start(1).await.unwrap();
+    cluster.node(1).with_timeout(PATIENCE).count(false).await.unwrap();
+    let address = cluster.node(1).addr();
+    let outcomes = join_all((0..60).map(|at| address.send(Call(large::Count { is_bad: at % 4 != 0 })))).await;
+    let good =
+        outcomes.into_iter().map(Result::unwrap).filter(|outcome| !matches!(outcome, Err(WriteError::Panicked { .. })));
+    assert_eq!(Vec::from_iter(good.map(Result::unwrap)), Vec::from_iter(2..=16));
+}

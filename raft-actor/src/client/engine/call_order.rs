@@ -35,6 +35,10 @@ use crate::state_machine::sessions::ANSWERS_MAX;
 const BACKLOG: (usize, Duration) = (8, Duration::from_millis(20));
 /// The first call makes the leader raise the revision if it can. That takes a few round trips, so this many calls are never a backlog.
 const ANSWERS_BEFORE_BACKLOG: u64 = 16;
+/// Maximum size of the expected responses in flight. It lies below what a connection queues, and what the sessions remember.
+const RESPONSE_BYTES_MAX: u64 = 8 << 20;
+/// After a pause of this length, the next calls may be of another kind. So only this many go at first.
+const AFTER_PAUSE: (Duration, usize) = (Duration::from_secs(1), 64);
 
 /// The calls to one address that have not ended.
 pub(crate) struct CallOrder {
@@ -49,6 +53,8 @@ pub(crate) struct CallOrder {
     /// The place in `calls` at which this round goes on.
     next: usize,
     in_flight: usize,
+    /// Maximum number of calls in flight. Panics and large responses lower it, and each other response adds one.
+    window: usize,
     /// Whether an attempt of this round has failed.
     is_round_over: bool,
     /// Whether the session has answered since it was last found missing.
@@ -113,6 +119,7 @@ impl CallOrder {
             ended: 0,
             next: 0,
             in_flight: 0,
+            window: ANSWERS_MAX,
             is_round_over: false,
             is_open: false,
             has_failed: false,
@@ -138,6 +145,9 @@ impl CallOrder {
 
     /// Adds a call with the state machine's own bytes.
     pub(crate) fn push(&mut self, encoded: Bytes, now: Time) {
+        if self.calls.is_empty() && now.since(self.answered_at) > AFTER_PAUSE.0 {
+            self.window = self.window.min(AFTER_PAUSE.1);
+        }
         let attempts = Attempts::new(Repetition::SafeWrite, Route::Connection);
         self.calls.push_back(OrderedCall { encoded, waits_since: now, attempts, has_renamed: false, outcome: None });
     }
@@ -159,7 +169,7 @@ impl CallOrder {
             self.next += 1;
         }
         let sends_many = self.members_keep_order || self.has_backlog;
-        let window = if sends_many && self.is_open && !self.has_failed { ANSWERS_MAX } else { 1 };
+        let window = if sends_many && self.is_open && !self.has_failed { self.window } else { 1 };
         let call = &self.calls[self.next];
         // The calls behind a failed one would come too early until that is acknowledged.
         if self.is_round_over || self.next >= window || call.outcome.is_some() {
@@ -216,6 +226,12 @@ impl CallOrder {
         usize::try_from(attempt.sequence - self.ended - 1).expect("it is within the window")
     }
 
+    /// Records the size of a response.
+    pub(crate) fn on_response(&mut self, bytes: u64) {
+        let fitting = usize::try_from(RESPONSE_BYTES_MAX / bytes.max(1)).unwrap_or(ANSWERS_MAX);
+        self.window = (self.window + 1).min(fitting).clamp(1, ANSWERS_MAX);
+    }
+
     /// Records how an attempt has ended.
     pub(crate) fn on_outcome(&mut self, attempt: &CallAttempt, outcome: Result<(), WriteError>, now: Time) {
         let place = self.place_of(attempt);
@@ -223,7 +239,16 @@ impl CallOrder {
         self.is_round_over |= !is_answer(&outcome);
         let attempts = &mut self.calls[place].attempts;
         self.calls[place].outcome = match outcome {
-            Ok(()) | Err(WriteError::Panicked {}) => Some(outcome),
+            Ok(()) => Some(outcome),
+            Err(WriteError::Panicked {}) => {
+                self.window = self.window.div_ceil(2);
+                Some(outcome)
+            }
+            // The address itself may have sent too many.
+            Err(WriteError::Overloaded {}) if !attempt.is_oldest => {
+                attempts.take_back();
+                None
+            }
             Err(WriteError::SessionExpired {}) => {
                 attempts.take_back();
                 (attempt.is_oldest && !self.reopen(attempt, now)).then_some(outcome)

@@ -14,7 +14,7 @@ use crate::callers::permits::{AdmissionControl, Permit, RequestCountAndBytes};
 use crate::callers::slots::CallerFuture;
 use crate::callers::{Failure, WriteError};
 use crate::client::engine::{CallAttempt, CallOrder, CallStep};
-use crate::encoding::write_to_exact_buffer;
+use crate::encoding::{encoded_size, write_to_exact_buffer};
 use crate::handle::queue::RequestQueue;
 use crate::revision;
 use crate::state_machine::{StateMachine, WriteRequests};
@@ -133,6 +133,7 @@ impl<S: StateMachine> Calls<S> {
             {
                 let caller = &mut self.callers[self.order.place_of(attempt)];
                 let now = if outcome.is_ok() { now } else { self.queue.now() };
+                outcome.iter().for_each(|response| self.order.on_response(size_of_response(response)));
                 self.order.on_outcome(attempt, outcome.map(|response| caller.response = Some(response)), now);
                 self.in_flight.pop_front();
             }
@@ -154,6 +155,11 @@ impl<S: StateMachine> Calls<S> {
         }
         _ = reply.send(outcome);
     }
+}
+
+/// The user's code encodes the response, and must not stop the gateway.
+fn size_of_response(response: &impl serde::Serialize) -> u64 {
+    catch_unwind(AssertUnwindSafe(|| encoded_size(response))).unwrap_or(0)
 }
 
 /// The host's thread may end before the gateway has seen the last outcomes.

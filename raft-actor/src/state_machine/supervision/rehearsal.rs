@@ -198,13 +198,31 @@ impl Rehearser {
     }
 }
 
+fn ordered_session(entry: &[u8]) -> Option<String> {
+    let framed = mark::split(entry).map_or(entry, |(_, framed)| framed);
+    let (session, _) = crate::state_machine::command::parse(framed)?.once?;
+    session.is_ordered().then(|| session.client.to_owned())
+}
+
 impl Rehearsed {
     /// Refuses the remaining commands that panic on a fork which a panic has left half changed.
     ///
     /// Each exact verdict costs a clone of the state, and all other calls wait for it. A panic on this fork proves nothing, so these
     /// commands do not fail, and their callers may repeat them. The others are then rehearsed on a new fork.
+    ///
+    /// This fork skips the calls that follow the panic in an ordered session. So those are refused too, and their address sends them again.
     fn refuse_suspects(&mut self, first: LogPosition, fork: &mut dyn Fork) {
         let (entries, mut suspects) = (Entries::of_commands(first, self.commands.clone()), BTreeSet::new());
+        let panicked = fork.position().index.get();
+        let mut rest = (first.index.get()..).zip(self.commands.each()).skip_while(|(index, _)| *index < panicked);
+        if let Some(session) = rest.next().and_then(|(_, entry)| ordered_session(&entry)) {
+            suspects.extend(
+                rest.by_ref()
+                    .filter(|(_, entry)| ordered_session(entry).as_ref() == Some(&session))
+                    .map(|(index, _)| index),
+            );
+        }
+        drop(rest);
         while silently(|| fork.apply(&entries)).is_err() && suspects.insert(fork.position().index.get()) {}
         let refuse = |(index, entry): (u64, Bytes)| {
             let is_suspect = suspects.contains(&index) && mark::split(&entry).is_none();

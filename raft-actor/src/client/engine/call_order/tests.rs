@@ -136,6 +136,14 @@ fn calls_in_flight_fit_remembered_responses() {
 }
 
 #[test]
+fn large_response_lowers_the_calls_in_flight() {
+    let mut bench = Bench::new(5);
+    bench.order.on_response(1 << 20);
+    bench.push(0..40);
+    assert_eq!(bench.finish().into_iter().max(), Some(8));
+}
+
+#[test]
 fn old_revision_gets_many_calls_only_from_a_backlog() {
     let mut bench = Bench::new(4);
     bench.push(1..100);
