@@ -16,7 +16,7 @@ use super::services::{Sum, add, send};
 use super::{Site, TLS};
 use crate::tab::Tab;
 
-const TEST: &str = "protections::front_ends::browser_sends_what_the_middleware_or_the_node_allows";
+const TEST: &str = "protections::front_ends::browser_obeys_cors_rules";
 
 const SWITCHES: &str = "FRONT_END_SWITCHES";
 
@@ -88,7 +88,7 @@ fn service(site: &Site, switches: &str, more: &str) -> (Process, String, String)
 }
 
 #[test]
-fn browser_sends_what_the_middleware_or_the_node_allows() {
+fn browser_obeys_cors_rules() {
     if let Some(args) = service_args() {
         return run(args);
     }
