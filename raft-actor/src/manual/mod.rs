@@ -52,6 +52,7 @@ pub mod operate {
     page!(membership, "operate/MEMBERSHIP.md");
     page!(operating, "operate/OPERATING.md");
     page!(recovery, "operate/RECOVERY.md");
+    page!(releases, "operate/RELEASES.md");
     page!(scale, "operate/SCALE.md");
     page!(security, "operate/SECURITY.md");
     page!(shards, "operate/SHARDS.md");
