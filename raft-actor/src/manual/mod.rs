@@ -71,6 +71,7 @@ pub mod reference {
     page!(http, "reference/HTTP.md");
     page!(kv, "reference/KV.md");
     page!(licences, "reference/LICENCES.md");
+    page!(limits, "reference/LIMITS.md");
     page!(metrics, "reference/METRICS.md");
     page!(outboxes_and_feeds, "reference/OUTBOXES_AND_FEEDS.md");
     page!(raftctl, "reference/RAFTCTL.md");
