@@ -25,6 +25,7 @@ mod jobs;
 mod kv;
 mod log_command;
 mod majority_loss_recovery;
+mod manual;
 mod membership;
 mod mistakes;
 mod nemesis;

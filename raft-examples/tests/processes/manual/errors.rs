@@ -1,0 +1,80 @@
+//! The errors of the Rust API and of HTTP.
+
+use actix_web::http::StatusCode;
+
+use super::{Facts, assert_same, backquoted, leading_name, rows, sources};
+
+fn product_files() -> Vec<String> {
+    let packages = ["raft-actor", "raft-actor/entities", "raft-actor/server", "raft-transport", "raft-examples/kv"];
+    packages.iter().flat_map(|package| sources(format!("{package}/src"))).collect()
+}
+
+/// Returns the variants of a public enum as `Type::Variant`, in whichever file it is.
+fn variants(code: &str, name: &str) -> Facts {
+    let rest = code.split(&format!("\npub enum {name} {{")).nth(1).unwrap_or_default();
+    let lines = rest.lines().take_while(|line| *line != "}").filter_map(|line| line.strip_prefix("    "));
+    lines
+        .filter(|line| line.starts_with(char::is_uppercase))
+        .map(|line| format!("{name}::{}", leading_name(line)))
+        .collect()
+}
+
+/// A variant belongs to the last type in its cell, or else to the first one in the title of its table or of its section.
+#[test]
+fn errors_has_the_variants_of_its_enums() {
+    let (mut documented, mut enums) = (Facts::new(), Facts::new());
+    for row in rows("ERRORS.md") {
+        let of_section = row.section.split_once(": ").expect("a heading that names its types").1;
+        enums.extend(of_section.split(", ").map(str::to_owned));
+        let mut name = backquoted(&row.title).next().unwrap_or(leading_name(of_section));
+        for text in backquoted(&row.cells[0]) {
+            let variant;
+            (name, variant) = text.split_once("::").unwrap_or((name, text));
+            enums.insert(name.to_owned());
+            documented.insert(format!("{name}::{variant}"));
+        }
+    }
+    let code = product_files().concat();
+    assert_same("ERRORS.md", &documented, &enums.iter().flat_map(|name| variants(&code, name)).collect());
+}
+
+/// Returns the status with which a piece of code ends: `(409, `, `(StatusCode::CONFLICT, ` or `(HttpResponse::Conflict(), `.
+fn trailing_status(code: &str) -> Option<u16> {
+    let word =
+        code.trim_end().strip_suffix(',')?.trim_end_matches("()").rsplit(['(', ':', ' ']).next()?.replace('_', "");
+    let has_name = |status: &u16| {
+        let reason = StatusCode::from_u16(*status).ok().and_then(|status| status.canonical_reason());
+        reason.is_some_and(|reason| word.parse() == Ok(*status) || reason.replace(' ', "").eq_ignore_ascii_case(&word))
+    };
+    (400..=504).find(has_name)
+}
+
+/// No enum has all these names. A text counts as one by the code before it, and its status is compared if it stands there.
+#[test]
+fn http_has_the_names_and_statuses_of_errors() {
+    let mut documented = Vec::new();
+    for row in rows("HTTP.md").iter().filter(|row| row.title == "status") {
+        let status: u16 = row.cells[0].parse().expect("a status");
+        documented.extend(backquoted(&row.cells[1]).map(|name| (status, name.to_owned())));
+    }
+    let names = Facts::from_iter(documented.iter().map(|(_, name)| name.clone()));
+    let mut real = Facts::new();
+    for file in product_files() {
+        let makes_responses = file.contains("ResponseError for");
+        for (before, text) in file.split('"').zip(file.split('"').skip(1)) {
+            if text.is_empty() || !text.chars().all(|c| c.is_ascii_lowercase() || c == '_') {
+                continue;
+            }
+            let follows = |ends: [&str; 2]| ends.iter().any(|end| before.trim_end().ends_with(end));
+            let status = trailing_status(before).or(follows(["unhealthy_response(", "not_ready("]).then_some(503));
+            if let Some(status) = status.filter(|status| !documented.contains(&(*status, text.to_owned()))) {
+                real.insert(format!("{status} {text}"));
+            }
+            let is_field = before == ": " && file.contains(&format!("\"error\": \"{text}\""));
+            if is_field || (makes_responses && follows(["=>", "=> ("])) || names.contains(text) {
+                real.insert(text.to_owned());
+            }
+        }
+    }
+    assert_same("HTTP.md", &names, &real);
+}
