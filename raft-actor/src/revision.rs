@@ -51,7 +51,7 @@ pub const REPAIRS: u32 = 5;
 /// Since 0.1.4. An entry can say that a handler of its command has [failed](crate::HostBuilder::supervised).
 pub const SUPERVISION: u32 = 5;
 
-/// Since 0.1.4. A group has a [`HistoryId`](crate::collections::HistoryId), and jobs and outbox messages have origins and times.
+/// Since 0.1.4. A group has a [`HistoryId`](crate::collections::HistoryId), and all jobs have origins and times.
 pub const HISTORIES: u32 = 5;
 
 /// Since 0.1.4. An operator can pause jobs, and a renewed claim is no failed attempt.

@@ -68,7 +68,7 @@ pub(crate) fn is_well_formed(message: &AppendEntries) -> bool {
 /// Compares a well-formed AppendEntries with the receiver's `log`, whose entries are committed up to the index
 /// `commit`.
 pub(crate) fn match_log(log: &Log, commit: LogIndex, prev: LogPosition, entries: Entries) -> LogMatch {
-    // Below the log's base (the last purged entry), `prev` cannot be compared. Entries there are committed, so every
+    // Below the log's base (the last compacted entry), `prev` cannot be compared. Entries there are committed, so every
     // correct leader has the same ones.
     if prev.index >= log.base().index && !log.contains(prev) {
         return conflict_with_hint(log, commit, prev);

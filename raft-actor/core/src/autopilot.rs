@@ -123,7 +123,7 @@ impl Autopilot {
     }
 
     /// Notes which voters the committed configurations have removed. Call this in every role, so that this member knows
-    /// them when it leads, even if those entries are purged by then.
+    /// them when it leads, even if those entries are compacted by then.
     pub fn follow(&mut self, raft: &Raft) {
         if !self.rules.adds_servers || self.followed >= raft.commit() {
             return;

@@ -486,7 +486,7 @@ impl CommonState {
         self.update_quorum();
     }
 
-    /// Purges the log up to and including `through`, if it is not purged that far yet.
+    /// Compacts the log up to and including `through`, if it is not compacted that far yet.
     pub(crate) fn purge(&mut self, through: LogIndex, effects: &mut Effects) {
         let covered = self.compaction.snapshot_position().index;
         assert!(through <= covered, "cannot purge {through}: the snapshot ends at {covered}");

@@ -1,8 +1,8 @@
-//! Decides when a snapshot is taken, and how much of the log is purged afterwards (§7, dissertation 5.1).
+//! Decides when a snapshot is taken, and how much of the log is compacted afterwards (§7, dissertation 5.1).
 //!
-//! Every server takes its own snapshots, in any role. The log is not purged up to the snapshot: some entries before it
-//! stay, so that a follower that lags a little needs entries and not the whole state. So the last purged entry and the
-//! last entry in the snapshot differ, and purged <= snapshot <= applied.
+//! Every server takes its own snapshots, in any role. The log is not compacted up to the snapshot: some entries before it
+//! stay, so that a follower that lags a little needs entries and not the whole state. So the last compacted entry and the
+//! last entry in the snapshot differ, and compacted <= snapshot <= applied.
 
 use crate::{Log, LogIndex, LogPosition, Settings, SnapshotMeta};
 
@@ -112,7 +112,7 @@ impl Compaction {
     }
 }
 
-/// Returns the last index to purge from the log. If those entries are already purged, there is nothing to do. The
+/// Returns the last index to remove from the log. If those entries are already compacted, there is nothing to do. The
 /// newest snapshot covers the log through `covered`. Active followers still need the entries after `needed_after`.
 pub(crate) fn purge_through(
     log: &Log,

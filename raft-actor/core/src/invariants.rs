@@ -118,7 +118,7 @@ pub(crate) fn check(
 
 /// Checks what holds for a member at any moment.
 fn check_state(now: &InvariantState) -> Result<(), String> {
-    // purged <= snapshot <= applied <= ordered to apply <= committed <= last. Only entries that are durable on this
+    // compacted <= snapshot <= applied <= ordered to apply <= committed <= last. Only entries that are durable on this
     // member, in the log or in the snapshot, are applied.
     ensure!(now.base.index <= now.snapshot.index, now);
     ensure!(now.snapshot.index <= now.applied, now);
@@ -234,7 +234,7 @@ fn check_effects(now: &InvariantState, effects: &[Effect]) -> Result<(), String>
                 ensure!(*through <= now.commit.index && *through <= now.durable, effect, now);
             }
             Effect::Persist { log: Some(LogWrite::Purge { through }), .. } => {
-                // Only entries that a snapshot covers are purged.
+                // Only entries that a snapshot covers are compacted.
                 ensure!(*through <= now.snapshot.index && *through == now.base.index, effect, now);
             }
             Effect::Persist { log: Some(LogWrite::Reset { to }), .. } => {

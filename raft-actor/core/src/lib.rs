@@ -41,7 +41,7 @@
 //! | whether a leader is still in contact with its quorum | `check_quorum` |
 //! | which members do not lead | `leader_eligibility`, `role/leader/slow_storage` |
 //! | how a leader hands its leadership to another voter | `leadership_transfer`, `role/leader/leadership_transfer` |
-//! | when a snapshot is taken and the log purged behind it | `compaction` |
+//! | when a snapshot is taken and the log compacted behind it | `compaction` |
 //! | how a received snapshot is installed | `snapshot_install`, carried out in `raft/snapshots` |
 //! | the members of the cluster, and how they change | `configuration`, `membership`, `role/leader/membership` |
 //! | whether a group can do without some of its voters | `voter_presence`, `role/leader/presence_check` |

@@ -47,7 +47,7 @@ pub enum LocalChange {
     /// change of the space sets this to half of [`uncommitted_bytes_max`](crate::Settings::uncommitted_bytes_max).
     FullDiskAllowance(u64),
     /// Lowers [`log_tail_bytes_max`](crate::Settings::log_tail_bytes_max) to this number of bytes, because the disk is
-    /// short of space. `None` ends that. The log is purged when the next snapshot is
+    /// short of space. `None` ends that. The log is compacted when the next snapshot is
     /// [requested](crate::Input::TakeSnapshot), and again when that snapshot is durable.
     LogTailLimit(Option<u64>),
     /// Postpones snapshots that are due by [`snapshot_entries`](crate::Settings::snapshot_entries), until the entries

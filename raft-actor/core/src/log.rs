@@ -9,11 +9,11 @@ use crate::{
 
 /// The term and size of every entry above the log's base, and every configuration.
 ///
-/// The base is the last entry that was purged, which a snapshot covers, or [`LogPosition::ZERO`].
+/// The base is the last entry that was compacted, which a snapshot covers, or [`LogPosition::ZERO`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Log {
     base: LogPosition,
-    /// The term and index of the entry that holds the configuration in force at the last purged entry (the base). That
+    /// The term and index of the entry that holds the configuration in force at the last compacted entry (the base). That
     /// entry is the base or an earlier one.
     base_configured_at: LogPosition,
     /// The term and index of the first entry of each term in the log, in ascending order.
@@ -21,7 +21,7 @@ pub struct Log {
     /// For each entry from `base.index + 1` on, the total size in bytes of all entries up to and including it. With
     /// running sums, a binary search finds the end of a batch.
     sums_bytes: VecDeque<u64>,
-    /// The configuration in force at the last purged entry, and all later configurations, by index.
+    /// The configuration in force at the last compacted entry, and all later configurations, by index.
     configurations: BTreeMap<LogIndex, Configuration>,
     /// The term and index of the latest of them. Every step needs that, so it is not looked up each time.
     configured_at: LogPosition,
@@ -48,8 +48,8 @@ impl Log {
         log
     }
 
-    /// Copies from a snapshot the configuration that is in force at the last purged entry. A log that was read from the
-    /// disk may lack that configuration, because its entry can be purged.
+    /// Copies from a snapshot the configuration that is in force at the last compacted entry. A log that was read from the
+    /// disk may lack that configuration, because its entry can be compacted.
     pub fn adopt_snapshot_configuration(&mut self, snapshot: &SnapshotMeta) {
         if snapshot.configured_at.index <= self.base.index {
             self.configurations = self.configurations.split_off(&self.base.index.next());
@@ -59,7 +59,7 @@ impl Log {
         }
     }
 
-    /// Returns the position of the last purged entry.
+    /// Returns the position of the last compacted entry.
     pub fn base(&self) -> LogPosition {
         self.base
     }
@@ -183,7 +183,7 @@ impl Log {
         let purged_bytes = self.bytes_through(through);
         self.sums_bytes.drain(..self.entries_through(through));
         self.sums_bytes.iter_mut().for_each(|sum_bytes| *sum_bytes -= purged_bytes);
-        // If the next entry has the same term as the last purged one, the log's entries of that term now begin with it.
+        // If the next entry has the same term as the last compacted one, the log's entries of that term now begin with it.
         let goes_on = self.runs.partition_point(|run| run.index <= through.next());
         self.runs.drain(..goes_on.saturating_sub(1));
         if let Some(first) = self.runs.front_mut().filter(|first| first.index <= through) {
@@ -196,7 +196,7 @@ impl Log {
         self.find_last();
     }
 
-    /// Returns how far to purge the log so that the remaining entries up to `through` take at most `bytes_max` bytes:
+    /// Returns how far to compact the log so that the remaining entries up to `through` take at most `bytes_max` bytes:
     /// the lowest such index, but at least the base.
     pub(crate) fn purge_point_keeping(&self, bytes_max: u64, through: LogIndex) -> LogIndex {
         let end_bytes = self.bytes_through(through);
@@ -224,7 +224,7 @@ impl Log {
         }
     }
 
-    /// Returns the last entry at or below `limit` whose term is at most `term`, or the last purged entry if there is
+    /// Returns the last entry at or below `limit` whose term is at most `term`, or the last compacted entry if there is
     /// none.
     pub fn last_index_at_most(&self, term: Term, limit: LogIndex) -> LogPosition {
         let limit = limit.min(self.last().index);
@@ -251,7 +251,7 @@ impl Log {
         self.configured_at
     }
 
-    /// Returns the term and index of the entry that holds the configuration in force at the last purged entry. The log
+    /// Returns the term and index of the entry that holds the configuration in force at the last compacted entry. The log
     /// does not remember earlier configurations.
     pub(crate) fn base_configured_at(&self) -> LogPosition {
         self.base_configured_at

@@ -77,7 +77,7 @@ pub enum MembershipChangeState {
     Superseded,
     /// The change did not happen and never will: another entry is committed at its position.
     Lost,
-    /// The entry with which the change began is purged from the log, so the outcome is unknown.
+    /// The entry with which the change began is removed from the log, so the outcome is unknown.
     Forgotten,
 }
 
@@ -235,8 +235,8 @@ pub(crate) fn state(
     match log.term_at(first.index) {
         Some(term) if term == first.term => {}
         Some(_) => return MembershipChangeState::Lost,
-        // The entry was purged, but the log still knows the position of the configuration that was in force at the last
-        // purged entry.
+        // The entry was compacted, but the log still knows the position of the configuration that was in force at the last
+        // compacted entry.
         None if log.base_configured_at() == first => {}
         None => return MembershipChangeState::Forgotten,
     }

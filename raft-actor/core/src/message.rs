@@ -19,7 +19,7 @@ pub enum Message {
     AppendEntries(AppendEntries),
     /// The reply to [`AppendEntries`] and to [`InstallSnapshot`].
     AppendEntriesReply(AppendEntriesReply),
-    /// Tells the receiver that a snapshot of the leader has arrived. The leader sends one to a member that needs purged
+    /// Tells the receiver that a snapshot of the leader has arrived. The leader sends one to a member that needs compacted
     /// entries.
     InstallSnapshot(InstallSnapshot),
     /// Tells the receiver to campaign at once, because the leader hands over its leadership.

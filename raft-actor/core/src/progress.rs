@@ -10,7 +10,7 @@
 //! the peer does answer, the leader sends an empty message to ask whether the entries arrived. A refusal changes the
 //! state back to probe.
 //!
-//! If the peer needs entries that are purged, the state changes to *snapshot* (§7). The leader sends a snapshot, and
+//! If the peer needs entries that are compacted, the state changes to *snapshot* (§7). The leader sends a snapshot, and
 //! apart from that only heartbeats, until the peer acknowledges an index from which the log continues, in reply to any
 //! message. If sending the snapshot fails, the state changes back to probe.
 
@@ -242,7 +242,7 @@ impl Progress {
     pub(crate) fn next_batch(&mut self, log: &Log, settings: &Settings, now: Time) -> Option<AppendBatch> {
         let prev_index = self.next.prev();
         if prev_index < log.base().index && !self.unreachable && self.state != PeerState::Snapshot {
-            // The entries that the peer needs are purged, so it needs a snapshot (§7).
+            // The entries that the peer needs are compacted, so it needs a snapshot (§7).
             self.enter_state(PeerState::Snapshot, self.state_since);
         }
         if self.next > log.last().index || !self.has_capacity(settings, now) {
@@ -382,8 +382,8 @@ impl Progress {
             // far with the snapshot or, if this reply is late, with entries.
             self.enter_state(PeerState::Replicate, last_round);
         } else if self.snapshot.is_some_and(|sent| round >= sent.round && (has_moved || self.matched >= sent.covered)) {
-            // The peer still lacks purged entries, so it needs another snapshot. Either it has installed this one, and
-            // the log was purged beyond it meanwhile. Or it has installed an older one, and may have dropped this one.
+            // The peer still lacks compacted entries, so it needs another snapshot. Either it has installed this one, and
+            // the log was compacted beyond it meanwhile. Or it has installed an older one, and may have dropped this one.
             self.snapshot = None;
         }
     }

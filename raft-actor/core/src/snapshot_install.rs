@@ -25,7 +25,7 @@ pub(crate) fn compare_snapshot(log: &Log, commit: LogIndex, covered: LogPosition
     if committed.rules_out(covered) {
         SnapshotComparison::ConflictsWithCommitted
     } else if covered.index <= commit {
-        // Entries below the log's base (the last purged entry) cannot be compared. They are committed, so every correct
+        // Entries below the log's base (the last compacted entry) cannot be compared. They are committed, so every correct
         // leader has the same ones.
         if log.term_at(covered.index).is_some_and(is_other) {
             SnapshotComparison::ConflictsWithCommitted

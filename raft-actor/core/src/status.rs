@@ -42,7 +42,7 @@ pub struct Status {
     pub last: LogPosition,
     /// The highest index of the log that is durable on this member.
     pub durable: LogIndex,
-    /// The last entry that was purged from the log. It is at or below `snapshot`.
+    /// The last entry that compaction has removed. It is at or below `snapshot`.
     pub base: LogPosition,
     /// The last entry that the newest durable snapshot covers, or [`LogPosition::ZERO`] without a snapshot.
     pub snapshot: LogPosition,

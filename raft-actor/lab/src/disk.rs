@@ -13,7 +13,7 @@ use crate::kv_machine::Snapshot;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct DiskImage {
     pub(crate) hard_state: HardState,
-    /// The last entry that was purged.
+    /// The last entry that was compacted.
     pub(crate) base: LogPosition,
     /// All entries after `base`.
     pub(crate) entries: Vec<Entry>,
@@ -148,7 +148,7 @@ impl Disk {
 }
 
 fn log_metadata(image: &DiskImage, first: &Configuration) -> Log {
-    // After a purge, the log no longer holds the configuration. The snapshot does.
+    // After a compaction, the log no longer holds the configuration. The snapshot does.
     let first = if image.base == LogPosition::ZERO { first.clone() } else { Configuration::default() };
     let mut log = Log::new(image.base, first);
     image.entries.iter().for_each(|entry| log.push(entry));

@@ -44,7 +44,7 @@ impl GroupDiskReader {
 
     /// Reads what has become durable since the last call. Returns whether there was anything new.
     fn follow(&mut self) -> Result<bool, DiskFormatError> {
-        // Read the snapshot first, because the log is purged up to it.
+        // Read the snapshot first, because the log is compacted up to it.
         let has_another = self.snapshots.follow()?;
         Ok(self.log.follow()? || has_another)
     }

@@ -68,7 +68,7 @@ impl PeerMessage {
         }
     }
 
-    /// Returns `None` for a message that is malformed or unknown, and for a keep-alive, which is a message between hosts.
+    /// Returns `None` for a message that is malformed or unknown, and for a pulse, which is a message between hosts.
     ///
     /// The released forms are read from any peer, because it uses them until this host has connected to it.
     pub(crate) fn decode(body: Body) -> Option<Self> {

@@ -134,7 +134,7 @@ pub enum EventKind {
     },
     /// The node could not take the snapshot that it had started.
     SnapshotFailed {},
-    /// The node sends a snapshot to a peer, because the peer needs entries that were purged here.
+    /// The node sends a snapshot to a peer, because the peer needs entries that were compacted here.
     #[non_exhaustive]
     SnapshotSent {
         /// The sender of the snapshot, which is this node.
@@ -156,10 +156,10 @@ pub enum EventKind {
         /// The last entry that the snapshot covers.
         to: LogPosition,
     },
-    /// The log was purged through this index, because a snapshot covers it.
+    /// The log was compacted through this index, because a snapshot covers it.
     #[non_exhaustive]
     Purged {
-        /// The last entry that was purged.
+        /// The last entry that was compacted.
         through_index: LogIndex,
     },
     /// A peer has lost entries that it had acknowledged to this leader. The leader does not count it in any majority

@@ -440,7 +440,7 @@ impl RaftAdmin {
         }
     }
 
-    /// Takes a snapshot of this node's state machine now, whatever the settings say, and then purges the log that it
+    /// Takes a snapshot of this node's state machine now, whatever the settings say, and then compacts the log that it
     /// covers. The log keeps as many of these entries for slow followers as the settings say.
     ///
     /// Resolves to the last index that the snapshot covers, once the snapshot is durable. It covers at least everything

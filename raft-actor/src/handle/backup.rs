@@ -14,7 +14,7 @@ impl RaftAdmin {
     /// Makes a backup of this node's group while it serves; see [`backup`](crate::backup).
     ///
     /// It holds the state after one entry of the log. Everything that was acknowledged before the call is part of it,
-    /// whichever node acknowledged it. The node takes a snapshot for this, and then purges the log that it covers.
+    /// whichever node acknowledged it. The node takes a snapshot for this, and then compacts the log that it covers.
     /// If the snapshot does not fit on the disk, the node keeps it in memory, unless the state machine is on disk.
     ///
     /// Any node will do. Ask a follower if the leader is busy. The timeout applies to the confirmation of the leader, and

@@ -54,7 +54,7 @@ impl Metrics {
         }
         for (name, help, count) in [
             ("raft_log_syncs_total", "Syncs of the log that made writes durable.", log.syncs),
-            ("raft_log_writes_total", "Writes to the log that were synced: appends, votes and purges.", log.writes),
+            ("raft_log_writes_total", "Synced writes to the log: appends, votes and compactions.", log.writes),
             (
                 "raft_log_entries_total",
                 "Entries of the log that were synced. Entries per sync are the size of a group commit.",
@@ -86,7 +86,7 @@ impl Metrics {
     fn write_backlog(&mut self, groups: &[RaftAdmin]) {
         let led = Vec::from_iter(groups.iter().filter(|group| group.status().role == Role::Leader));
         let age = led.iter().map(|group| group.oldest_job_age()).max().unwrap_or_default();
-        let help = "For how long the oldest job or outbox message has been due, in the groups that this node leads.";
+        let help = "For how long the oldest job has been due, in the groups that this node leads.";
         self.gauge("raft_oldest_job_age_seconds", help, age.as_secs());
         let led = Vec::from_iter(led.iter().map(|group| group.node.backlog.read()));
         let help = "The idempotency keys in the groups that this node leads.";

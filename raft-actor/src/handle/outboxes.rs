@@ -39,7 +39,7 @@ pub enum OutboxError {
 }
 
 impl RaftAdmin {
-    /// Returns for how long the oldest job or outbox message of this member has been due. Never waits.
+    /// Returns for how long the oldest job of this member has been due. Never waits.
     pub fn oldest_job_age(&self) -> Duration {
         self.node.backlog.oldest_job_age()
     }

@@ -293,7 +293,7 @@ macro_rules! member_option_setters {
             self
         }
 
-        /// Takes a snapshot whenever this many entries were applied since the last one, and then purges the log before
+        /// Takes a snapshot whenever this many entries were applied since the last one, and then compacts the log before
         /// it. With 0, the default unless the program is [strict](Self::strict), their number does not matter.
         /// Takes precedence over the [`settings`](Self::settings).
         pub fn snapshot_every(mut self, entries: u64) -> Self {

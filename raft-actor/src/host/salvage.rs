@@ -160,7 +160,7 @@ impl StoredMember {
         let (earlier, snapshot) = host.run_blocking(true, open).await?;
         let (recovered, reader) = host.run_on_log(move |log| (log.recover(group), log.reader())).await?;
         let mut log = recovered.map_err(StartError::from)?.log;
-        // A log that was never purged needs no snapshot.
+        // A log that was never compacted needs no snapshot.
         let snapshot = if log.base() == LogPosition::ZERO {
             snapshot.unwrap_or(None)
         } else {

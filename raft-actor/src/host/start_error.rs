@@ -48,7 +48,7 @@ pub enum StartError {
         path: std::path::PathBuf,
         /// The node that owns the directory.
         node: NodeId,
-        /// The last entry that was purged from the log.
+        /// The last entry that was removed from the log.
         log_base: LogIndex,
         /// The last entry that the snapshot covers. Zero if there is no snapshot.
         snapshot: LogIndex,
@@ -96,7 +96,7 @@ pub enum StartError {
         /// A member of the existing cluster.
         member: NodeId,
     },
-    /// A state machine on disk has applied entries that the log does not contain, or lacks entries that were purged.
+    /// A state machine on disk has applied entries that the log does not contain, or lacks entries that were compacted.
     #[error(
         "the state machine has durably applied everything through {applied}, but the log begins after {log_base} and \
          ends at {log_last}; one of them was lost or replaced: restore it, or remove the node from the cluster, let it \
@@ -105,7 +105,7 @@ pub enum StartError {
     MachineMismatch {
         /// The last entry that the state machine has applied.
         applied: LogIndex,
-        /// The last entry that was purged from the log.
+        /// The last entry that was removed from the log.
         log_base: LogIndex,
         /// The last entry of the log.
         log_last: LogIndex,

@@ -19,7 +19,7 @@ use crate::latency::{Histogram, WorkTimer};
 pub struct LogCounts {
     /// Number of syncs that made writes durable. Syncs of deferred work are not counted.
     pub syncs: u64,
-    /// Number of writes by groups: the entries of one replication, a vote, or a purge.
+    /// Number of writes by groups: the entries of one replication, a vote, or a compaction.
     pub writes: u64,
     /// Number of entries written.
     pub entries: u64,

@@ -124,7 +124,7 @@ fn prefix_within_bytes(mut entries: Entries, bytes_max: u64) -> Entries {
 #[derive(Debug, Default)]
 struct GroupLog {
     hard_state: HardState,
-    /// The last entry that was purged or replaced by a snapshot. The log continues after it.
+    /// The last entry that was compacted or replaced by a snapshot. The log continues after it.
     base: LogPosition,
     /// The configuration in force at `base`. Empty if only the snapshot contains it.
     base_configuration: Box<Configuration>,

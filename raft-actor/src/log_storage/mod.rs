@@ -60,7 +60,7 @@ pub trait LogStorage: Send + 'static {
     /// Returns the durable state of a group. A group that was never written to has an empty log. Everything that this
     /// returns was made durable when the storage was opened.
     ///
-    /// The log begins after its base, which is the last purged entry with the configuration that was in force there.
+    /// The log begins after its base, which is the last compacted entry with the configuration that was in force there.
     /// After a `LogWrite::Reset`, the base is the position `to` of the reset. Its configuration is then empty, because
     /// the snapshot contains the configuration.
     ///
@@ -76,7 +76,7 @@ pub trait LogStorage: Send + 'static {
     ///
     /// # Panics
     /// If a write does not fit the log: it leaves a gap, replaces entries that come before the beginning of the log, or
-    /// purges entries beyond the end. Purging entries that are already gone is allowed and does nothing.
+    /// compacts entries beyond the end. Compacting entries that are already gone is allowed and does nothing.
     fn write(&mut self, writes: &[GroupWrite]) -> Result<(), LogError>;
 
     /// Makes all previous writes durable.
@@ -156,7 +156,7 @@ pub trait LogStorage: Send + 'static {
         Ok(())
     }
 
-    /// Does one piece of work that gives the space of purged entries back to the disk. Called after each measurement
+    /// Does one piece of work that gives the space of compacted entries back to the disk. Called after each measurement
     /// while space is short. Returns whether there was any such work.
     ///
     /// # Errors

@@ -70,7 +70,7 @@ pub(super) enum LogReclaimState {
 /// What a host has to do about its disk now.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct ReclaimPlan {
-    /// The groups that are to take a snapshot and purge their logs.
+    /// The groups that are to take a snapshot and compact their logs.
     pub(super) groups: Vec<GroupId>,
     /// Maximum size of the entries that each of them keeps for followers that lag.
     pub(super) tail_bytes_max: u64,
@@ -165,7 +165,7 @@ impl SpaceReclaimer {
 
     fn record_outcomes(&mut self, now: Time, disk: &MeasuredSpace, groups: &[GroupSpace]) {
         let find = |id: &GroupId| groups.binary_search_by_key(id, |group| group.group).ok().map(|at| &groups[at]);
-        // A log that has become smaller was purged, so a snapshot has succeeded since.
+        // A log that has become smaller was compacted, so a snapshot has succeeded since.
         self.failures.retain(|id, failure| find(id).is_some_and(|group| group.log_bytes >= failure.log_bytes));
         self.under_way.retain(|id, had_reserve| {
             let Some(&GroupSpace { attempt, log_bytes, .. }) = find(id) else { return false };

@@ -52,7 +52,7 @@ pub enum RecoveryError {
     StateLost {
         /// The group whose snapshot is lost.
         group: GroupId,
-        /// The last entry that was purged from the log.
+        /// The last entry that was removed from the log.
         log_base: LogIndex,
     },
     /// It is not certain that a fatal entry can be dropped without a loss.

@@ -64,7 +64,7 @@ impl Drop for SnapshotReceiverHandle {
 
 /// Receives one snapshot at a time.
 ///
-/// Disk work runs on another thread, one job at a time. Chunks that arrive meanwhile wait here. The transport's credit
+/// Disk work runs on another thread, one step at a time. Chunks that arrive meanwhile wait here. The transport's credit
 /// limits how many can wait, and a correct sender never sends more than its window.
 struct SnapshotReceiver {
     context: StreamContext,

@@ -324,7 +324,7 @@ pub trait StateMachine: Snapshot + Send + 'static {
         decode_command
     }
 
-    /// Returns whether each new snapshot is [read back](Snapshot::check_saved) before the log is purged, which is the
+    /// Returns whether each new snapshot is [read back](Snapshot::check_saved) before the log is compacted, which is the
     /// default. That finds serde attributes that lose data, but builds a second copy of the state in memory, and takes
     /// longer than writing the snapshot. Return `false` for a large state whose tests show that it is loaded as it was
     /// saved. Checksums protect the file either way.

@@ -40,7 +40,7 @@ impl<S: StateMachine> MachineRunner<S> {
                 && matches!(runner.halted, Some(Failure::CannotApply { .. }))
                 && in_memory.is_none()
         };
-        // Once the snapshot is written, the log is purged up to it. But after a restart, a state machine on disk
+        // Once the snapshot is written, the log is compacted up to it. But after a restart, a state machine on disk
         // continues from its own state and needs all later entries. So its state has to be durable first.
         if (self.halted.is_none() || awaits_repair(self))
             && let Some(Err(error)) = self.machine.on_disk().map(on_disk::sync)
@@ -96,7 +96,7 @@ impl<S: StateMachine> MachineRunner<S> {
         // The state machine may have replaced its files, and its records with them.
         self.stored = None;
         self.commit()?;
-        // Without this sync, a crash could bring back an older state, while the entries after it may already be purged
+        // Without this sync, a crash could bring back an older state, while the entries after it may already be compacted
         // from the log.
         self.machine.on_disk().map_or(Ok(()), on_disk::sync)
     }
@@ -125,7 +125,7 @@ pub(crate) fn freeze<S: Snapshot>(machine: &S) -> Result<S::Frozen, SnapshotErro
     catch_unwind(AssertUnwindSafe(|| machine.freeze())).map_err(|panic| panicked("freeze", &*panic))
 }
 
-/// Writes a frozen state and reads it back, because the log will be purged through it. Turns a panic in the user's code
+/// Writes a frozen state and reads it back, because the log will be compacted through it. Turns a panic in the user's code
 /// into an error.
 pub(crate) fn save<S: StateMachine>(
     snapshots: &SnapshotStore,

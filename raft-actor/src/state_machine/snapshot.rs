@@ -68,7 +68,7 @@ pub trait Snapshot: Sized {
     fn load(&mut self, input: &mut dyn Read) -> io::Result<()>;
 
     /// Reads back what [`save`](Snapshot::save) has just written, to verify that [`load`](Snapshot::load) would restore
-    /// the same state. After that, the log is purged through the snapshot. Runs on another thread than the state
+    /// the same state. After that, the log is compacted through the snapshot. Runs on another thread than the state
     /// machine's actor, and without a machine. A state machine can [turn this off](super::StateMachine::checks_snapshots).
     ///
     /// The automatic implementation loads a second copy of the state, and compares what this copy would write with what
@@ -76,7 +76,7 @@ pub trait Snapshot: Sized {
     /// you abort, and compare what you can. The default only reads the bytes.
     ///
     /// # Errors
-    /// If `saved` cannot be loaded or is another state. The snapshot is then discarded, and the log is not purged.
+    /// If `saved` cannot be loaded or is another state. The snapshot is then discarded, and the log is not compacted.
     fn check_saved(saved: &mut dyn Read) -> io::Result<()> {
         io::copy(saved, &mut io::sink()).map(drop)
     }

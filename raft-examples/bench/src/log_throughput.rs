@@ -167,7 +167,7 @@ impl EntryGenerator {
         GroupWrite { group: GROUP, hard_state: None, log: Some(LogWrite::Append(entries)) }
     }
 
-    /// Purges the log as after a snapshot.
+    /// Compacts the log as after a snapshot.
     fn purge_behind(&self, keep: u64) -> Option<GroupWrite> {
         let through = self.last.checked_sub(keep).filter(|through| *through > 0)?;
         let log = Some(LogWrite::Purge { through: LogIndex::new(through) });

@@ -98,7 +98,7 @@ pub struct RaftBench {
     /// random, starts an election [default: 1000; with --failover 100]
     #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u64).range(1..))]
     pub election_timeout_ms: Option<u64>,
-    /// Nodes take a snapshot after this number of entries and purge the log up to it; 0: never
+    /// Nodes take a snapshot after this number of entries and compact the log up to it; 0: never
     /// [default: 0; for processes the default of raft-kv]
     #[arg(long, value_name = "ENTRIES")]
     pub snapshot_every: Option<u64>,

@@ -21,7 +21,7 @@ impl Raft {
         matches!(&self.role, RoleState::Leader(leader) if leader.needs_full_followers(&self.common))
     }
 
-    /// Returns the total size of the applied entries that are still in the log. A snapshot lets them be purged.
+    /// Returns the total size of the applied entries that are still in the log. A snapshot lets them be compacted.
     pub fn applied_log_bytes(&self) -> u64 {
         self.log().bytes_between(self.log().base().index, self.applied())
     }

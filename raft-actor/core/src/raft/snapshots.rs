@@ -23,7 +23,7 @@ impl Raft {
     /// Orders a snapshot, if it would cover more than the newest one.
     pub(super) fn take_snapshot(&mut self, effects: &mut Effects) {
         if self.common.compaction.tail_bytes_max.is_some() {
-            // The tail needs no new snapshot to be purged, and the snapshot may need its space.
+            // The tail needs no new snapshot to be compacted, and the snapshot may need its space.
             self.compact(effects);
         }
         let common = &mut self.common;
@@ -107,7 +107,7 @@ impl Raft {
         Ok(())
     }
 
-    /// Purges the log behind the snapshot, except for the entries that are worth keeping.
+    /// Compacts the log behind the snapshot, except for the entries that are worth keeping.
     fn compact(&mut self, effects: &mut Effects) {
         let common = &mut self.common;
         let (needed_after, transferred) = match &self.role {

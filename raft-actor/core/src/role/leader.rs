@@ -333,7 +333,7 @@ impl Leader {
         }
     }
 
-    /// Orders the entries that fit into each peer's window, or a snapshot for a peer that needs purged entries.
+    /// Orders the entries that fit into each peer's window, or a snapshot for a peer that needs compacted entries.
     fn replicate(&mut self, common: &mut CommonState, effects: &mut Effects) {
         if self.removed.is_empty() && self.peers().all(|(_, progress)| progress.has_nothing_to_get(common.log())) {
             return;

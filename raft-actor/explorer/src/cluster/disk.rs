@@ -14,7 +14,7 @@ pub(crate) struct Disk {
     /// Whether the server joined the group with this disk, instead of founding it.
     pub(crate) has_joined: bool,
     pub(crate) hard_state: HardState,
-    /// The last entry that was purged.
+    /// The last entry that was compacted.
     pub(crate) base: LogPosition,
     pub(crate) entries: Vec<Entry>,
     pub(crate) snapshot: Option<SnapshotMeta>,

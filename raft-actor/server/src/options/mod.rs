@@ -105,7 +105,7 @@ fn of_jobs_and_keys() -> [Arg; 4] {
         Arg::new(PAUSE_JOBS)
             .long(PAUSE_JOBS)
             .action(clap::ArgAction::SetTrue)
-            .help("Run no jobs and deliver no outbox on this node"),
+            .help("Run no jobs on this node, neither of outboxes nor of entities"),
     ]
 }
 

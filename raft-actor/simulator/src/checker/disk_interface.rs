@@ -39,12 +39,12 @@ pub trait DurableData {
     fn snapshot(&self) -> LogPosition;
     /// Returns whether the file of the newest snapshot is intact.
     fn snapshot_is_sound(&self) -> bool;
-    /// Returns the last entry that was purged from the log, which is called the base.
+    /// Returns the last entry that was removed from the log, which is called the base.
     fn base(&self) -> LogPosition;
-    /// Returns term and index of the last log entry. If the log is empty, returns those of the base, the last purged
+    /// Returns term and index of the last log entry. If the log is empty, returns those of the base, the last compacted
     /// entry.
     fn last(&self) -> LogPosition;
-    /// Returns term and index of the log entry at this index. It may also be the base, the last purged entry.
+    /// Returns term and index of the log entry at this index. It may also be the base, the last compacted entry.
     fn position_at(&self, index: LogIndex) -> Option<LogPosition>;
     /// Returns the entry at this index.
     fn entry(&self, index: LogIndex) -> Option<StoredEntry<'_>>;

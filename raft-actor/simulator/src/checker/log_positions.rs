@@ -11,7 +11,7 @@ pub(super) struct LogPositions {
     last: LogPosition,
     /// The first entry of each sequence of entries with the same term.
     runs: Vec<LogPosition>,
-    /// The entries that contain a configuration, including purged ones.
+    /// The entries that contain a configuration, including compacted ones.
     configurations: Vec<LogPosition>,
 }
 

@@ -32,7 +32,7 @@ pub(super) struct MemberRecord {
     pub(super) loaded: Option<LogIndex>,
     /// The last command in the state that the state machine keeps on disk. `None` if it keeps none there.
     pub(super) held: Option<LogIndex>,
-    /// The last entry that the server's newest snapshot covered when its last run ended. The log may have been purged
+    /// The last entry that the server's newest snapshot covered when its last run ended. The log may have been compacted
     /// up to that entry.
     pub(super) covered: LogIndex,
     pub(super) tombstone: TombstoneProgress,

@@ -18,7 +18,7 @@
 //! | which members may lead, be quiescent and vote, considering their disks, quorums and promises | `leadership` |
 //! | what a server may send | `outgoing_messages` |
 //! | what a disk must keep, what a server starts with, and the complete check | `durable_state` |
-//! | snapshots: which are valid, what may be purged, what is loaded and sent | `snapshots` |
+//! | snapshots: which are valid, what may be compacted, what is loaded and sent | `snapshots` |
 //! | what a damaged disk may lose, and when its log counts as repaired | `log_repair` |
 //! | the membership | `membership` |
 //! | limits of memory | `flow_control` |

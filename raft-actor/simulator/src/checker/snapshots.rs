@@ -1,4 +1,4 @@
-//! Checks snapshots, and what may be purged because of them (§7, Figure 13).
+//! Checks snapshots, and what may be compacted because of them (§7, Figure 13).
 
 use raft_actor::consensus::{LogIndex, LogPosition, NodeId, SendSnapshotOrder, SnapshotMeta};
 use raft_actor::envelope::SnapshotChunk;
@@ -53,7 +53,7 @@ impl ClusterRecords {
         Ok(())
     }
 
-    /// Checks that only entries in a durable snapshot are purged.
+    /// Checks that only entries in a durable snapshot are compacted.
     pub(super) fn check_purge(&self, id: NodeId, through: LogIndex, disks: &dyn Disks) -> Verdict {
         let covered = snapshot_position(disks, id);
         let is_covered = through <= covered.index;
@@ -196,7 +196,7 @@ impl ClusterRecords {
         Ok(())
     }
 
-    /// Checks that a state machine that keeps its state on disk has applied all commands that may have been purged from
+    /// Checks that a state machine that keeps its state on disk has applied all commands that may have been removed from
     /// the log.
     pub(super) fn check_machine_at_start(&self, id: NodeId, held: Option<LogIndex>, covered: LogIndex) -> Verdict {
         let Some(held) = held else { return Ok(()) };

@@ -42,7 +42,7 @@ pub struct DurableState {
     hard_state: HardState,
     base: LogPosition,
     base_configuration: Arc<Configuration>,
-    /// The entries after the base (the last purged entry), without gaps.
+    /// The entries after the base (the last compacted entry), without gaps.
     slots: VecDeque<EntrySlot>,
     /// The configurations in the log, by the index of their entries.
     configurations: BTreeMap<LogIndex, Arc<Configuration>>,
@@ -73,23 +73,23 @@ impl DurableState {
         self.hard_state
     }
 
-    /// Returns the last entry that was purged or is covered by a snapshot.
+    /// Returns the last entry that was compacted or is covered by a snapshot.
     pub fn base(&self) -> LogPosition {
         self.base
     }
 
-    /// Returns term and index of the last log entry. If the log is empty, returns those of the base, the last purged
+    /// Returns term and index of the last log entry. If the log is empty, returns those of the base, the last compacted
     /// entry.
     pub fn last(&self) -> LogPosition {
         self.slots.back().map_or(self.base, EntrySlot::position)
     }
 
-    /// Returns term and index of the log entry at this index. It may also be the base, the last purged entry.
+    /// Returns term and index of the log entry at this index. It may also be the base, the last compacted entry.
     pub fn position_at(&self, index: LogIndex) -> Option<LogPosition> {
         if index == self.base.index { Some(self.base) } else { self.slot(index).map(EntrySlot::position) }
     }
 
-    /// Returns whether this entry is in the log or is the base, the last purged entry. Earlier entries are unknown.
+    /// Returns whether this entry is in the log or is the base, the last compacted entry. Earlier entries are unknown.
     pub fn contains(&self, position: LogPosition) -> bool {
         self.position_at(position.index) == Some(position)
     }
@@ -116,7 +116,7 @@ impl DurableState {
     }
 
     /// Returns the lowest index at which an entry was added or removed between the last two readings of the disk.
-    /// Purges do not count, because the purged entries have not changed.
+    /// Compactions do not count, because the compacted entries have not changed.
     pub fn changed_from(&self) -> Option<LogIndex> {
         self.changed_from
     }

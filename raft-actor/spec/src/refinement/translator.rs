@@ -237,7 +237,7 @@ fn voters_of(configuration: &Configuration) -> Voters {
     sets.map(|set| set.iter().map(|id| id.get()).collect()).collect()
 }
 
-/// Returns the core's log. Entries that are purged get the term of the last of them.
+/// Returns the core's log. Entries that are compacted get the term of the last of them.
 fn log_of(raft: &Raft) -> Log {
     let log = raft.log();
     let term_at = |at| log.term_at(LogIndex::new(at)).unwrap_or(log.base().term).get();

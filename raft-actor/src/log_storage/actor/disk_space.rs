@@ -37,7 +37,7 @@ pub(crate) enum DiskSpaceNotice {
     Changed(DiskSpace),
     /// Number of bytes of commands that the group may store from now on, although the disk is full.
     Allowance(u64),
-    /// The node is to take a snapshot, purge its log except for this tail, and then call
+    /// The node is to take a snapshot, compact its log except for this tail, and then call
     /// [`GroupSpaceUsage::report_reclaim_outcome`].
     FreeLog { tail_bytes_max: u64 },
 }

@@ -26,7 +26,7 @@ impl ExpectedLog {
     /// Applies a batch of writes.
     ///
     /// # Panics
-    /// If a write does not fit: it leaves a gap, or purges entries beyond the end.
+    /// If a write does not fit: it leaves a gap, or compacts entries beyond the end.
     pub fn write(&mut self, writes: &[GroupWrite]) {
         for write in writes {
             let group = self.groups.entry(write.group).or_default();

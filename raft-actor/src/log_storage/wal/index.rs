@@ -70,7 +70,7 @@ impl EntryRun {
         self.locations.push_back(location);
     }
 
-    /// Removes the first entry. Takes constant time, because purging and copying remove entries one by one.
+    /// Removes the first entry. Takes constant time, because compacting and copying remove entries one by one.
     fn pop_front(&mut self) {
         let Some(location) = self.locations.pop_front() else { return };
         self.first = self.first.next();
@@ -100,7 +100,7 @@ impl EntryRun {
 #[derive(Debug, Default)]
 pub(super) struct GroupIndex {
     pub(super) shape: LogMetadata,
-    /// The group's entries after the last purged one, in ascending order and without a gap.
+    /// The group's entries after the last compacted one, in ascending order and without a gap.
     runs: VecDeque<EntryRun>,
 }
 
@@ -144,7 +144,7 @@ impl GroupIndex {
         }
     }
 
-    /// Removes all entries above `through`, which must be the last purged entry or a later one.
+    /// Removes all entries above `through`, which must be the last compacted entry or a later one.
     pub(super) fn cut(&mut self, through: LogIndex) {
         self.truncate_after(through);
         self.shape.truncate_after(through).expect("the cut is not below the base");

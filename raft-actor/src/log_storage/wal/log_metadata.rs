@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(super) struct LogMetadata {
     pub(super) hard_state: HardState,
-    /// The last entry that was purged or replaced by a snapshot. The log continues after it.
+    /// The last entry that was compacted or replaced by a snapshot. The log continues after it.
     pub(super) base: LogPosition,
     /// Index of the last entry. Without entries, the index of `base`.
     pub(super) last: LogIndex,
@@ -25,7 +25,7 @@ pub(super) struct LogMetadata {
 }
 
 impl LogMetadata {
-    /// Returns the term of an entry, or of the last purged one. `None` for any other index.
+    /// Returns the term of an entry, or of the last compacted one. `None` for any other index.
     pub(super) fn term_at(&self, index: LogIndex) -> Option<Term> {
         if index == self.base.index {
             return Some(self.base.term);
@@ -91,7 +91,7 @@ impl LogMetadata {
         let begun = self.terms.partition_point(|first| first.index <= through);
         self.terms.drain(..begun);
         if through < self.last && self.terms.front().is_none_or(|first| first.index > through.next()) {
-            // The first remaining entry has the same term as the last purged one.
+            // The first remaining entry has the same term as the last compacted one.
             self.terms.push_front(LogPosition::new(term, through.next()));
         }
         let kept = self.configurations.split_off(&through.next());

@@ -1,6 +1,6 @@
 //! Gives space back to a disk that is short of it.
 //!
-//! A purge frees nothing by itself. Only whole segments are removed, oldest first, and never the active one. So a few
+//! A compaction frees nothing by itself. Only whole segments are removed, oldest first, and never the active one. So a few
 //! entries of an idle group can keep all later segments. The log then copies these entries to its end, and begins a new
 //! segment if the active one is the only one left.
 

@@ -34,19 +34,19 @@ const GAP_MAX: u64 = 1 << 20;
 pub(crate) struct SalvagedGroup {
     /// The latest hard state that could be read.
     pub(crate) hard_state: HardState,
-    /// The last purged entry. Its term is zero if it is not known, and may be outdated if `base_stretch` is set.
+    /// The last compacted entry. Its term is zero if it is not known, and may be outdated if `base_stretch` is set.
     pub(crate) base: LogPosition,
     /// The highest term that any record of the group contains.
     pub(crate) term_max: Term,
     base_configuration: Configuration,
-    /// The entries after the last purged one, readable or not.
+    /// The entries after the last compacted one, readable or not.
     slots: VecDeque<SalvagedEntry>,
     configurations: BTreeMap<LogIndex, Configuration>,
     /// The stretch that is being read: the number of holes so far.
     stretch: u32,
     /// The stretch in which the end of the log was seen last.
     end_stretch: u32,
-    /// The stretch of the last purged entry, if it may have been replaced before it was purged.
+    /// The stretch of the last compacted entry, if it may have been replaced before it was compacted.
     base_stretch: Option<u32>,
 }
 
@@ -138,7 +138,7 @@ impl SalvagedGroup {
         self.base.index.plus(self.slots.len() as u64)
     }
 
-    /// Returns the position of an entry, or of the last purged one. The term is zero if it is not known.
+    /// Returns the position of an entry, or of the last compacted one. The term is zero if it is not known.
     pub(crate) fn position_at(&self, index: LogIndex) -> Option<LogPosition> {
         if index == self.base.index {
             return Some(self.base);

@@ -22,7 +22,7 @@ pub(crate) struct LogWindow {
     commit_lag: fn(&[u8]) -> Option<u64>,
     /// All groups of the log that are not destroyed.
     pub(crate) groups: BTreeSet<GroupId>,
-    /// The last purged entry.
+    /// The last compacted entry.
     pub(crate) base: LogIndex,
     /// The last entry. Without entries, `base`.
     pub(crate) last: LogIndex,

@@ -52,7 +52,7 @@ impl SpaceRecovery {
         self.transfer_at = Time::ZERO;
     }
 
-    /// Takes a snapshot, unless one is being taken anyway, and purges the log except for a tail of this size.
+    /// Takes a snapshot, unless one is being taken anyway, and compacts the log except for a tail of this size.
     pub(super) fn begin_freeing(&mut self, cx: &mut PartContext<'_>, tail_bytes_max: u64) {
         self.is_freeing = true;
         cx.change(LocalChange::LogTailLimit(Some(tail_bytes_max)));

@@ -68,7 +68,7 @@ pub(crate) struct Snapshots {
     sessions: SharedSessions,
     turns: SnapshotTurns,
     space: SpaceRecovery,
-    /// The entry through which the log has to be purged, and when to try that next.
+    /// The entry through which the log has to be compacted, and when to try that next.
     purge: Option<(LogIndex, Time)>,
     has_new_build: bool,
     store: SnapshotStore,
@@ -362,7 +362,7 @@ impl Snapshots {
         });
     }
 
-    /// Asks the state machine for a snapshot in memory, which purges no log. There is one at a time, even if its caller
+    /// Asks the state machine for a snapshot in memory, which compacts no log. There is one at a time, even if its caller
     /// has given up.
     fn copy_into_memory(&mut self, cx: &PartContext<'_>, caller: SnapshotFileReplySender) {
         if std::mem::replace(&mut self.is_copying, true) {

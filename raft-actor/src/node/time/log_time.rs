@@ -67,7 +67,7 @@ impl LogTime {
         self.is_record_requested = false;
     }
 
-    /// Counts the time until now if this member is quiescent. Its leader sends no heartbeats, but the keep-alive
+    /// Counts the time until now if this member is quiescent. Its leader sends no heartbeats, but the pulse
     /// messages of the leader's host have shown that it is alive.
     pub(crate) fn count_time_if_quiescent(&mut self, raft: &Raft, now: Time) {
         if raft.is_quiescent() {

@@ -1,6 +1,6 @@
 //! The state of a clean stop.
 //!
-//! It is no snapshot, so it purges no log, and the next start replays the log as usual. Only if that gives another state, the member
+//! It is no snapshot, so it compacts no log, and the next start replays the log as usual. Only if that gives another state, the member
 //! loads this one, and makes it its newest snapshot. So a changed rule acts on later commands only.
 //!
 //! The member writes it after it has handed over and stopped, so the other members do not wait for it.

@@ -178,7 +178,7 @@ pub trait OnDisk {
     fn records(&self) -> io::Result<Vec<(Vec<u8>, Vec<u8>)>>;
 
     /// Makes all commits durable. Nothing to do if every [`commit`](OnDisk::commit) is durable already. Called before
-    /// the log is purged up to the machine's state.
+    /// the log is compacted up to the machine's state.
     ///
     /// # Errors
     /// As for [`commit`](OnDisk::commit).

@@ -158,7 +158,7 @@ impl SnapshotStore {
         disk.create_directory(directory).map_err(io_error("create the directory", directory))?;
         let names = disk.list(directory).map_err(io_error("list", directory))?;
         // The previous process may have crashed right after it renamed a file. Without this sync, a later crash of the
-        // machine could lose the new name, after the log was purged through that snapshot.
+        // machine could lose the new name, after the log was compacted through that snapshot.
         disk.sync_directory(directory).map_err(io_error("sync", directory))?;
         let (mut whole, mut received, mut useless) = (Vec::new(), Vec::new(), Vec::new());
         for name in names {

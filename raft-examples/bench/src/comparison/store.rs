@@ -48,7 +48,7 @@ pub(super) struct MemoryLog(Arc<Mutex<Log>>);
 struct Log {
     vote: Option<VoteOf<Types>>,
     purged: Option<LogIdOf<Types>>,
-    /// The log entries that were not purged, in order.
+    /// The log entries that were not compacted, in order.
     entries: VecDeque<EntryOf<Types>>,
 }
 

@@ -19,7 +19,7 @@ impl Leader {
         let (holds, is_contradicted) = match outcome {
             AppendOutcome::Matched { durable } => (durable, false),
             AppendOutcome::Conflict { refused, hint } => {
-                // If this leader has purged the entries around the hint, the result is its last purged entry. That may
+                // If this leader has compacted the entries around the hint, the result is its last compacted entry. That may
                 // lie above the hint, and the peer does not hold the entries in between, so use at most the hint.
                 let holds = common.log().last_index_at_most(hint.term, hint.index).index.min(hint.index);
                 (holds, progress.is_contradicted_by(refused, round))

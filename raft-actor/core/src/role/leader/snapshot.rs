@@ -7,7 +7,7 @@ use crate::progress::Progress;
 use crate::{Effect, Effects, LogIndex, NodeId, SendSnapshotOrder};
 
 impl Leader {
-    /// Orders the newest snapshot to be sent to a peer that needs purged entries ("the leader must occasionally send
+    /// Orders the newest snapshot to be sent to a peer that needs compacted entries ("the leader must occasionally send
     /// snapshots to followers that lag behind", §7). It does so once, until the peer acknowledges it or sending fails.
     pub(super) fn send_snapshot_if_wanted(
         &mut self,
@@ -19,14 +19,14 @@ impl Leader {
         if !progress.wants_snapshot() {
             return;
         }
-        // The snapshot covers all purged entries, because only entries that a snapshot covers are purged.
+        // The snapshot covers all compacted entries, because only entries that a snapshot covers are compacted.
         let Some(snapshot) = common.compaction.snapshot() else { return };
         let (position, round) = (snapshot.position, self.rounds.next_round(common.now));
         progress.record_snapshot_sent(position.index, round);
         effects.push(Effect::SendSnapshot(SendSnapshotOrder { peer, term: common.term(), round, position }));
     }
 
-    /// Returns the index after which active followers still need entries, so that these are not purged yet. A peer that
+    /// Returns the index after which active followers still need entries, so that these are not compacted yet. A peer that
     /// is being sent a snapshot needs the entries after it, or it would need another snapshot next.
     pub(crate) fn needed_after(&self, common: &CommonState) -> Option<LogIndex> {
         self.active_peers(common).map(Progress::needed_after).min()
