@@ -54,59 +54,42 @@
 #[cfg(test)]
 extern crate self as raft_actor_entities;
 
-mod admin;
-mod backup;
-mod changes;
-mod client;
-mod context;
+// From the bottom to the top: protocol, shard and directory, routing, host, api, sim.
+mod api;
 mod directory;
-mod effects;
-mod error;
-mod health;
 mod host;
-mod hosts;
-mod job_admin;
-mod jobs;
-mod local_cluster;
-mod messages;
-mod mirror;
-mod options;
-mod placing;
+mod protocol;
 mod routing;
-mod scan;
 mod shard;
-mod shard_part;
-mod shard_reader;
 #[cfg(feature = "sim")]
 pub mod sim;
-mod types;
-#[cfg(feature = "actix-web")]
-mod web;
 
-pub use admin::{EntityAdmin, ShardActivity, ShardPlacement};
-pub use backup::{BackupCheck, BackupSummary, SalvageReport};
-pub use changes::{ChangeEvent, Changes, ShardRef};
-pub use client::{Entities, EntityRef};
-pub use context::{CommandOf, EntityContext, EntityQueryContext};
-pub use effects::HandlerEffects;
-pub use error::{AdminError, EntityError};
-pub use health::readiness::NotReady;
-pub use health::view::{ClusterView, DirectorySummary, HostProblem, HostView, ShardProblem, ShardView};
-pub use host::EntityHost;
-pub use jobs::{Done, Job, JobId, JobMessage};
-pub use local_cluster::LocalEntityCluster;
-pub use mirror::progress::MirrorReport;
-pub use mirror::{MirrorPosition, MirrorUpdate};
-pub use options::EntityOptions;
-pub use scan::{Scan, ScanCursor, ScanPage};
-pub use shard::job_report::{FailingJob, JobReport};
-pub use shard::json::command_to_json;
-pub use shard::report::{MessageGroup, MessageReport, MessageState};
-pub use shard::salvage::MessagesInDoubt;
-pub use shard::set_aside::MessageFilter;
-pub use types::{Entity, EntityTypes, shard_of};
+pub use api::admin::{EntityAdmin, ShardActivity, ShardPlacement};
+pub use api::backup::file::{BackupCheck, BackupSummary, SalvageReport};
+pub use api::changes::{ChangeEvent, Changes, ShardRef};
+pub use api::client::{Entities, EntityRef};
+pub use api::context::{CommandOf, EntityContext, EntityQueryContext};
+pub use api::effects::HandlerEffects;
+pub use api::host::EntityHost;
+pub use api::jobs::{Done, Job, JobMessage};
+pub use api::local_cluster::LocalEntityCluster;
+pub use api::mirror::update::{MirrorPosition, MirrorUpdate};
+pub use api::scan::{Scan, ScanCursor, ScanPage};
 #[cfg(feature = "actix-web")]
-pub use web::call_with_json;
+pub use api::web::call_with_json;
+pub use host::health::view::{ClusterView, DirectorySummary, HostProblem, HostView, ShardProblem, ShardView};
+pub use protocol::error::NotReady;
+pub use protocol::error::{AdminError, EntityError};
+pub use protocol::ids::shard_of;
+pub use protocol::jobs::JobId;
+pub use protocol::jobs::{FailingJob, JobReport};
+pub use protocol::json::command_to_json;
+pub use protocol::messages::MessageFilter;
+pub use protocol::messages::{MessageGroup, MessageReport, MessageState};
+pub use protocol::options::EntityOptions;
+pub use routing::mirror_progress::MirrorReport;
+pub use shard::salvage::MessagesInDoubt;
+pub use shard::types::{Entity, EntityTypes};
 
 /// Lists the entity types of an application, and their jobs and events. The struct then stands for all of them, as in
 /// [`Entities<Shop>`](Entities). The trait `ShopMethods` gives that a method for each entity type, as in `shop.cart("ada")`.
@@ -152,10 +135,11 @@ pub mod support {
     pub use bytes::Bytes;
     pub use serde;
 
-    pub use crate::jobs::result_probe;
+    pub use crate::api::jobs::result_probe;
+    pub use crate::protocol::refusal::Refusal;
+    pub use crate::shard::any_table::{AnyEntity, AnyTable};
     pub use crate::shard::keys::Keys;
-    pub use crate::shard::protocol::Refusal;
-    pub use crate::shard::table::{AnyEntity, AnyTable, Table};
+    pub use crate::shard::table::Table;
     pub use crate::shard::turn::Turn;
-    pub use crate::types::{CanBeEntity, CanBeJob};
+    pub use crate::shard::types::{CanBeEntity, CanBeJob};
 }

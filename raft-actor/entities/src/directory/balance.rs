@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 use raft_actor::NodeId;
 
-use super::Hosts;
 use super::plan::Planner;
+use crate::protocol::ids::Hosts;
 
 /// The replacement of one member. The first fields order moves by their use.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]

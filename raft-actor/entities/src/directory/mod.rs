@@ -9,7 +9,7 @@
 //! **The cluster has one version of commands:** that of this group, which rises when all hosts know it. The shards follow it. A host with
 //! an older build cannot apply this log any further. So it never prepares a member, and no shard moves to it.
 
-pub(crate) mod balance;
+mod balance;
 pub(crate) mod foresight;
 pub(crate) mod plan;
 pub(crate) mod room;
@@ -18,19 +18,19 @@ mod tests;
 pub(crate) mod view;
 mod voters;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 
 use raft_actor::transport::DirectoryId;
 use raft_actor::{ApplyContext, Digest, GroupId, NodeId, Snapshot, StateMachine};
 use serde::{Deserialize, Serialize};
 
+use crate::protocol::ids::Hosts;
+
 /// The group of shard 0. The other shards follow it.
 const FIRST_GROUP: u64 = 2;
 /// If a host fails while it founds a shard, the next attempt takes a group whose id is higher by this number.
 const GROUPS_PER_ATTEMPT: u64 = 10_000;
-
-pub(crate) type Hosts = BTreeSet<NodeId>;
 
 /// Returns the shard of any group but the directory's.
 pub(crate) fn shard_of_group(group: GroupId) -> Option<u32> {

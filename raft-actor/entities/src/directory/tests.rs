@@ -2,7 +2,7 @@
 
 use super::plan::{Health, HostStatus, Planner};
 use super::*;
-use crate::EntityOptions;
+use crate::protocol::options::EntityOptions;
 
 struct Cluster {
     directory: Directory,

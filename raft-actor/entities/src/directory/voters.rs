@@ -8,8 +8,9 @@ use std::collections::BTreeSet;
 
 use raft_actor::NodeId;
 
+use super::Placement;
 use super::plan::{Health, Planner};
-use super::{Hosts, Placement};
+use crate::protocol::ids::Hosts;
 
 /// The number of voters that the directory prefers. The other hosts are learners.
 const VOTERS_MAX: usize = 5;

@@ -6,10 +6,11 @@ use std::time::Duration;
 use raft_actor::consensus::Time;
 use raft_actor::{LogIndex, NodeId, Status};
 
+use crate::directory::Directory;
 use crate::directory::plan::{Health, HostStatus};
-use crate::directory::{Directory, Hosts};
+use crate::protocol::host::HostRequest;
+use crate::protocol::ids::Hosts;
 use crate::routing::Router;
-use crate::routing::host_requests::HostRequest;
 
 /// How many election timeouts a host may be late before it counts as silent.
 const SILENT_AFTER: u32 = 5;

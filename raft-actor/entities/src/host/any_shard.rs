@@ -8,12 +8,14 @@ use futures_util::future::LocalBoxFuture;
 use futures_util::{FutureExt, TryFutureExt};
 use raft_actor::host::HostExtension;
 use raft_actor::{GroupError, GroupId, GroupOptions, LogIndex, RaftAdmin, RaftHandle, RaftHost, ReadError, WriteError};
+use tokio::sync::Notify;
 
-use crate::EntityTypes;
-use crate::shard::Signals;
-use crate::shard::protocol::{ShardAnswer, ShardCommand, ShardQuery};
+use crate::protocol::shard::{ShardAnswer, ShardCommand, ShardQuery};
+use crate::routing::Router;
+use crate::shard::member::Signals;
 use crate::shard::salvage::{SalvagedShard, last_cut};
 use crate::shard::typed::Shard;
+use crate::shard::types::EntityTypes;
 
 /// The handle of a shard with any entity types.
 pub(super) trait AnyShard {
@@ -54,7 +56,7 @@ type Starting<'a> = LocalBoxFuture<'a, Result<Rc<dyn AnyShard>, GroupError>>;
 /// [`start_shard`], for any entity types.
 pub(super) type StartShard = fn(&RaftHost, GroupId, GroupOptions, MemberStart) -> Starting<'_>;
 
-/// See [`SalvageShard`](crate::backup::replica::SalvageShard).
+/// See [`SalvageShard`](super::replica::SalvageShard).
 pub(super) fn salvage_shard<T: EntityTypes>(
     host: &RaftHost,
     group: GroupId,
@@ -83,4 +85,15 @@ pub(super) fn start_shard<T: EntityTypes>(
         };
         Ok(Rc::new(raft?) as Rc<dyn AnyShard>)
     })
+}
+
+/// This host's member of a shard, as its tasks see it.
+pub(super) struct ShardMember {
+    pub(super) shard: u32,
+    pub(super) raft: RaftAdmin,
+    pub(super) state: Rc<dyn AnyShard>,
+    pub(super) router: Arc<Router>,
+    /// Wakes the tasks that wait when the member is elected.
+    pub(super) elected: Arc<Notify>,
+    pub(super) signals: Arc<Signals>,
 }

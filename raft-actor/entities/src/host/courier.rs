@@ -16,17 +16,19 @@ use futures_util::{FutureExt, StreamExt};
 use raft_actor::Role;
 use raft_actor::consensus::Time;
 
-use super::members::ShardMember;
+use super::any_shard::ShardMember;
 use super::pacing::Pacing;
 use super::shipment::Shipment;
-use crate::shard::batch::MESSAGES_MAX;
-use crate::shard::protocol::{Receipt, ShardAnswer, ShardCommand, ShardQuery};
+use crate::protocol::batch::MESSAGES_MAX;
+use crate::protocol::shard::{Receipt, ShardAnswer, ShardCommand, ShardQuery};
 
 /// How long receipts are collected for one entry in the sender's log.
 const ACKNOWLEDGE_AFTER: Duration = Duration::from_millis(50);
 /// How often a thrifty courier looks for messages, and how often it acknowledges them.
 const THRIFTY_LOOK_AFTER: Duration = Duration::from_millis(100);
 const THRIFTY_ACKNOWLEDGE_AFTER: Duration = Duration::from_millis(500);
+/// Maximum time for which messages wait for a call to their shard.
+const CALL_WAIT_MAX: Duration = Duration::from_millis(200);
 /// A batch is small below this size, and below this share of a queue.
 const SMALL_BYTES: u64 = 2 << 10;
 const SMALL_SHARE: u64 = 64;
@@ -98,12 +100,12 @@ async fn deliver_all(member: &ShardMember, shards: u32) {
                 if batch.bytes() >= small_bytes {
                     hurries_until = now.after(THRIFTY_ACKNOWLEDGE_AFTER);
                 }
-                let waits = now >= hurries_until && router.is_busy();
+                let waits = now >= hurries_until && router.departures.is_busy(now);
                 let shipment =
                     Shipment { router, from: member.shard, cut, batch, piece_bytes: router.options.piece_bytes };
                 deliveries.push(async move {
                     if waits {
-                        router.wait_for_calls_to(shipment.batch.to).await;
+                        router.within(CALL_WAIT_MAX, router.departures.next_to(shipment.batch.to)).await;
                     }
                     let (began, end) = (router.now(), shipment.batch.first + shipment.batch.messages.len() as u64);
                     let (to, receipt) = shipment.deliver(is_new_version).await;
@@ -115,7 +117,7 @@ async fn deliver_all(member: &ShardMember, shards: u32) {
             pause.set(clock.sleep(pacing.pause(now)).fuse());
         }
         let has_work = !deliveries.is_empty() || !unacknowledged.is_empty();
-        let is_thrifty = has_work && now >= hurries_until && router.is_busy();
+        let is_thrifty = has_work && now >= hurries_until && router.departures.is_busy(now);
         let collects_receipts = is_thrifty && now.since(acknowledged_at) < THRIFTY_ACKNOWLEDGE_AFTER;
         if acknowledging.is_terminated() && !unacknowledged.is_empty() && !collects_receipts {
             acknowledged_at = now;

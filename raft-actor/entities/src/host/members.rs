@@ -6,24 +6,23 @@
 //! A member that cannot take part is reported as lost, like one on a lost disk. The shard removes it, and only then is it destroyed.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::rc::Rc;
 use std::sync::Arc;
 
 use actix::prelude::{Actor, Context, Handler};
-use futures_util::future::{join, join_all};
+use futures_util::future::{LocalBoxFuture, join, join_all};
 use futures_util::{StreamExt, stream};
 use raft_actor::consensus::Time;
 use raft_actor::host::HostExtension;
 use raft_actor::state_machine::SnapshotError;
 use raft_actor::{BecameLeader, GroupError, GroupId, GroupOptions, LogIndex, RaftAdmin, RaftHost, StartError};
 use tokio::sync::Notify;
+use tokio::task::{JoinHandle, spawn_local};
 
-use super::any_shard::{AnyShard, MemberStart, StartShard};
-use super::{OwnedTask, courier, mover};
+use super::any_shard::{MemberStart, ShardMember, StartShard};
+use super::{courier, mover};
 use crate::directory::{Directory, DirectoryCommand, HostRecord, Placement, Report, shard_of_group};
-use crate::health::report::Share;
+use crate::protocol::host::Share;
 use crate::routing::Router;
-use crate::shard::Signals;
 
 /// Maximum number of shards that load their snapshots at the same time.
 const OPENING_MAX: usize = 4;
@@ -39,17 +38,6 @@ pub(super) struct LocalMembers {
     started_at: BTreeMap<GroupId, Time>,
     /// The members that cannot start, because their files are damaged.
     damaged: BTreeSet<GroupId>,
-}
-
-/// This host's member of a shard, as its tasks see it.
-pub(super) struct ShardMember {
-    pub(super) shard: u32,
-    pub(super) raft: RaftAdmin,
-    pub(super) state: Rc<dyn AnyShard>,
-    pub(super) router: Arc<Router>,
-    /// Wakes the tasks that wait when the member is elected.
-    pub(super) elected: Arc<Notify>,
-    pub(super) signals: Arc<Signals>,
 }
 
 struct ElectionListener(Arc<Notify>);
@@ -326,4 +314,19 @@ fn own_record(router: &Router, directory: &Directory) -> HostRecord {
         zone = Some(former.clone());
     }
     HostRecord { disk, zone }
+}
+
+/// A task that ends when this is dropped.
+pub(super) struct OwnedTask(pub(super) JoinHandle<()>);
+
+impl OwnedTask {
+    pub(super) fn spawn(task: impl Future<Output = ()> + 'static) -> Self {
+        Self(spawn_local(Box::pin(task) as LocalBoxFuture<'static, ()>))
+    }
+}
+
+impl Drop for OwnedTask {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
 }

@@ -7,16 +7,19 @@
 //! | `courier` | beside each shard's leader | delivers the messages that the shard's entities have sent |
 //! | `planning` | beside the directory's leader | watches the hosts, and writes the next plan |
 //! | `requests` | on each host | gives reports to other hosts, relays their requests, and reads replicas for a salvage |
-//! | [`links`], [`own`], [`readiness`] | on each host | find ways around cut links, watch the members, and judge this host |
+//! | [`probes`], [`own`], [`readiness`] | on each host | find ways around cut links, watch the members, and judge this host |
 
 mod absences;
 mod any_shard;
 mod courier;
+pub(crate) mod health;
 mod members;
 mod mover;
 mod pacing;
 mod planning;
+mod replica;
 mod requests;
+pub(crate) mod restore;
 mod shipment;
 
 use std::sync::Arc;
@@ -24,109 +27,48 @@ use std::sync::Arc;
 use futures_util::future::{BoxFuture, LocalBoxFuture, join};
 use raft_actor::{HostBuilder, RaftHost, StartError};
 use tokio::sync::{mpsc, oneshot};
-use tokio::task::{JoinHandle, spawn_local};
 
-use crate::backup::replica::{ReplicaExporter, SalvageShard};
 use crate::directory::view::DirectoryView;
 use crate::directory::{Directory, DirectoryMachine};
-use crate::health::{own, readiness};
-use crate::messages::KnownNames;
+use crate::protocol::options::EntityOptions;
 use crate::routing::exchange::Exchange;
-use crate::routing::{QUEUED_MAX, Router, calls, links};
-use crate::shard::table::AnyTable;
+use crate::routing::{QUEUED_MAX, Router, probes};
+use crate::shard::any_table::AnyTable;
 use crate::shard::typed::Shard;
-use crate::{Entities, EntityAdmin, EntityOptions, EntityTypes};
+use crate::shard::types::EntityTypes;
 use any_shard::{StartShard, salvage_shard, start_shard};
-use members::LocalMembers;
-
-/// One host of a cluster of entities, for an application that embeds it. The crate `raft-actor-server` makes a whole program of it.
-///
-/// Clones are cheap. The host runs while this value or its [`Entities`] exist.
-#[derive(Debug, Clone)]
-pub struct EntityHost<T: EntityTypes> {
-    entities: Entities<T>,
-    admin: EntityAdmin,
-}
-
-/// A task that ends when this is dropped.
-struct OwnedTask(JoinHandle<()>);
-
-impl OwnedTask {
-    fn spawn(task: impl Future<Output = ()> + 'static) -> Self {
-        Self(spawn_local(Box::pin(task) as LocalBoxFuture<'static, ()>))
-    }
-}
-
-impl Drop for OwnedTask {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
-}
-
-impl<T: EntityTypes> EntityHost<T> {
-    /// Starts a host. It founds or joins its cluster as the builder says, and takes its zone from the label `zone`. Returns when the
-    /// shards on its disk run. Create no groups of your own on it.
-    ///
-    /// Each shard takes snapshots as the builder says. Without [`snapshot_every`](HostBuilder::snapshot_every), the logs fill the disk.
-    /// An entry holds up to 255 calls, so `.snapshot_every(10_000).snapshot_expansion(4)` suits most applications.
-    ///
-    /// # Errors
-    /// The errors of [`HostBuilder::start`], also for invalid options and for a shard that cannot be opened. If a shard's files
-    /// are damaged, the host starts, and rebuilds it.
-    pub async fn start(builder: HostBuilder, options: EntityOptions) -> Result<Self, StartError> {
-        let tables = Shard::<T>::erase(T::default());
-        let (calls, queue) = mpsc::channel(QUEUED_MAX);
-        let dispatch: Dispatch = Box::new(|router| Box::pin(calls::dispatch(router, queue)));
-        let admin = start(
-            builder,
-            EntityOptions { jobs: T::JOBS, ..options },
-            TypedParts {
-                tables,
-                start_shard: start_shard::<T>,
-                salvage_shard: salvage_shard::<T>,
-                check_message: Shard::<T>::check_message,
-                dispatch,
-            },
-        )
-        .await?;
-        Ok(Self { entities: Entities::on_host(Arc::clone(&admin.router), calls), admin })
-    }
-
-    /// Returns the entities of the whole cluster.
-    pub fn entities(&self) -> &Entities<T> {
-        &self.entities
-    }
-
-    /// Returns the operator's handle.
-    pub fn admin(&self) -> &EntityAdmin {
-        &self.admin
-    }
-
-    /// Stops the host in order. Its leaders hand over first, and its jobs get their [grace period](HostBuilder::stop_grace).
-    /// The host also stops if you drop the future.
-    pub fn shutdown(&self) -> impl Future<Output = ()> + Send + use<T> {
-        self.admin.host().shutdown()
-    }
-}
+use health::{own, readiness};
+use members::{LocalMembers, OwnedTask};
+use replica::{ReplicaExporter, SalvageShard};
 
 /// Serves the calls of this host.
-type Dispatch = Box<dyn FnOnce(&Router) -> LocalBoxFuture<'_, ()> + Send>;
+pub(crate) type Dispatch = Box<dyn FnOnce(&Router) -> LocalBoxFuture<'_, ()> + Send>;
 
 /// All that a host needs of its entity types.
-struct TypedParts {
+pub(crate) struct TypedParts {
     /// An empty table of each type.
     tables: Vec<Box<dyn AnyTable>>,
     start_shard: StartShard,
     salvage_shard: SalvageShard,
-    check_message: fn(&[u8]) -> Result<(), String>,
     dispatch: Dispatch,
 }
 
-fn start(
+impl TypedParts {
+    pub(crate) fn of<T: EntityTypes>(dispatch: Dispatch) -> Self {
+        let tables = Shard::<T>::erase(T::default());
+        Self { tables, start_shard: start_shard::<T>, salvage_shard: salvage_shard::<T>, dispatch }
+    }
+
+    pub(crate) fn type_names(&self) -> Arc<[&'static str]> {
+        self.tables.iter().map(|table| table.name()).collect()
+    }
+}
+
+pub(crate) fn start(
     builder: HostBuilder,
     options: EntityOptions,
     parts: TypedParts,
-) -> BoxFuture<'static, Result<EntityAdmin, StartError>> {
+) -> BoxFuture<'static, Result<(RaftHost, Arc<Router>), StartError>> {
     Box::pin(async move {
         let versions: Vec<_> = parts.tables.iter().map(|table| (table.version(), table.name())).collect();
         let declared: Vec<_> = parts.tables.iter().map(|table| table.declaration()).collect();
@@ -155,20 +97,13 @@ async fn start_tasks(
     directory: DirectoryView,
     options: EntityOptions,
     parts: TypedParts,
-) -> Result<EntityAdmin, StartError> {
+) -> Result<(RaftHost, Arc<Router>), StartError> {
     let (links, (requests, received)) = (Arc::default(), mpsc::channel(requests::RECEIVED_MAX));
     let exchange = Arc::new(Exchange::new(Arc::clone(&links), requests));
     let extension = host.extend(Arc::clone(&exchange) as _).await.map_err(|_| StartError::Crashed)?;
     let (attempts, to_send) = mpsc::channel(QUEUED_MAX);
     let router = Arc::new(Router::new(host.node(), Arc::clone(&extension), directory, options, links, attempts));
-    let started = EntityAdmin::new(
-        host.clone(),
-        Arc::clone(&router),
-        KnownNames {
-            types: parts.tables.iter().map(|table| table.name()).collect(),
-            check_message: parts.check_message,
-        },
-    );
+    let started = (host.clone(), Arc::clone(&router));
     let (opened, has_opened) = oneshot::channel();
     extension.spawn(async move || {
         let [sends, dispatches, follows, saves, serves, probes, watches] = [(); 7].map(|()| Arc::clone(&router));
@@ -184,7 +119,7 @@ async fn start_tasks(
                 save_directory(&saves).await;
             }),
             OwnedTask::spawn(async move { requests::serve(&serves, exporter, received).await }),
-            OwnedTask::spawn(async move { links::watch_all(&probes).await }),
+            OwnedTask::spawn(async move { probes::watch_all(&probes).await }),
             OwnedTask::spawn(async move {
                 join(own::watch(&watched, &watches), readiness::keep_judging(&watched, &watches)).await.0
             }),

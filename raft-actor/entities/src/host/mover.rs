@@ -13,10 +13,10 @@ use raft_actor::consensus::{PeerState, Time};
 use raft_actor::host::HostExtension;
 use raft_actor::{DesiredMembership, NodeId, Role, Status};
 
-use super::members::ShardMember;
-use crate::backup::restore::Steps;
+use super::any_shard::ShardMember;
+use super::restore::Steps;
 use crate::directory::{Directory, Placement, Report};
-use crate::shard::protocol::{Layout, RestoreStep, ShardAnswer, ShardCommand, ShardQuery, ShardSummary, Stage};
+use crate::protocol::shard::{Layout, RestoreStep, ShardAnswer, ShardCommand, ShardQuery, ShardSummary, Stage};
 
 // All these times are in election timeouts.
 /// How long a follower leaves a move to its leader, whose host may not hear the directory.

@@ -9,13 +9,14 @@ use raft_actor::host::HostExtension;
 use raft_actor::{DesiredMembership, NodeId, Role, Status, Term};
 
 use super::absences::Absences;
+use super::health::survey::Findings;
 use crate::directory::plan::{Health, HostStatus, Planner};
 use crate::directory::room::Room;
-use crate::directory::{Directory, DirectoryCommand, Hosts, Plan};
-use crate::error::named;
-use crate::health::survey::Findings;
+use crate::directory::{Directory, DirectoryCommand, Plan};
+use crate::protocol::error::named;
+use crate::protocol::host::HostRequest;
+use crate::protocol::ids::Hosts;
 use crate::routing::Router;
-use crate::routing::host_requests::HostRequest;
 use crate::routing::links::Way;
 
 // These times are in election timeouts.

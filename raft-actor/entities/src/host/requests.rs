@@ -12,12 +12,13 @@ use raft_actor::remote::ClientNotice;
 use raft_actor::transport::ClientRequest;
 use tokio::sync::mpsc;
 
-use crate::backup::replica::ReplicaExporter;
-use crate::health::own;
+use super::health::own;
+use super::replica::ReplicaExporter;
+use crate::protocol::encoding::{decode, encode};
+use crate::protocol::host::HostRequest;
 use crate::routing::calls::TIMEOUT_MAX;
 use crate::routing::exchange::{AttemptError, Outcome};
-use crate::routing::host_requests::HostRequest;
-use crate::routing::{LOST, Router, decode, encode, links};
+use crate::routing::{LOST, Router, probes};
 
 /// Maximum number of messages with requests that wait for the host's thread.
 pub(super) const RECEIVED_MAX: usize = 4_096;
@@ -60,7 +61,7 @@ pub(super) async fn serve(router: &Router, exporter: ReplicaExporter, mut receiv
 async fn answer(router: &Router, exporter: &ReplicaExporter, request: Bytes, timeout: Duration) -> Outcome {
     match decode(&request).map_err(|_| AttemptError::Member(ForwardError::BadRequest))? {
         HostRequest::Ping => Ok(Bytes::new()),
-        HostRequest::PingOther(host) if links::answers_directly(router, host).await => Ok(Bytes::new()),
+        HostRequest::PingOther(host) if probes::answers_directly(router, host).await => Ok(Bytes::new()),
         HostRequest::PingOther(_) => LOST,
         HostRequest::Relay { to, group, kind, request } => {
             let attempt = router.attempt_directly(to, group, kind, request, router.now().after(timeout));

@@ -11,13 +11,14 @@ use raft_actor::consensus::Time;
 use raft_actor::revision;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::EntityError;
-use crate::routing::{Router, UNEXPECTED};
-use crate::shard::batch::{BYTES_MAX, Piece, join};
-use crate::shard::protocol::{
+use crate::protocol::batch::{BYTES_MAX, Piece, join};
+use crate::protocol::encoding::UNEXPECTED;
+use crate::protocol::error::EntityError;
+use crate::protocol::messages::PendingMessages;
+use crate::protocol::shard::{
     Delivery, DeliveryContent, InboxStatus, Receipt, ShardAnswer, ShardCommand, ShardQuery, ShardResponse,
 };
-use crate::shard::queues::PendingMessages;
+use crate::routing::Router;
 
 /// How long one request to a receiver may take, in election timeouts. Messages wait a third of that before a warning.
 const PATIENCE: u32 = 30;

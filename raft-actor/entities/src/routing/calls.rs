@@ -13,16 +13,17 @@ use futures_util::future::LocalBoxFuture;
 use futures_util::stream::FuturesUnordered;
 use raft_actor::client::engine::ClientSession;
 use raft_actor::consensus::Time;
-use raft_actor::remote;
-use raft_actor::revision;
+use raft_actor::{remote, revision};
 use serde::de::DeserializeOwned;
 use tokio::sync::{mpsc, oneshot};
 
-use super::{NOT_YET_PAUSE, Router, encode};
-use crate::EntityError;
-use crate::shard::batch::{BYTES_MAX, MESSAGES_MAX, batch_length, join};
-use crate::shard::protocol::{Refusal, ShardCommand, ShardResponse};
-use crate::types::{Key, KeyHash};
+use super::{NOT_YET_PAUSE, Router};
+use crate::protocol::batch::{BYTES_MAX, MESSAGES_MAX, batch_length, join};
+use crate::protocol::encoding::encode;
+use crate::protocol::error::EntityError;
+use crate::protocol::ids::{Key, KeyHash};
+use crate::protocol::refusal::Refusal;
+use crate::protocol::shard::{ShardCommand, ShardResponse};
 
 /// Maximum timeout of a call.
 pub(crate) const TIMEOUT_MAX: Duration = Duration::from_secs(600);
@@ -256,7 +257,7 @@ impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
             let guarded = (0..calls.len()).filter(|at| calls[*at].needs_entity).collect();
             let batch = ShardCommand::of_calls(join(calls.iter().map(|call| &call.message)), keys, guarded);
             let timeout = calls.iter().map(|call| call.deadline).max().unwrap_or(now).since(now);
-            router.record_departure(shard, self.sent.len() + 1, now);
+            router.departures.record(shard, self.sent.len() + 1 >= router.options.busy_batches, now);
             self.responses.push(write_batch(router, session, (shard, number), batch, timeout));
             self.sent.insert(number, SentBatch { shard, calls });
         }

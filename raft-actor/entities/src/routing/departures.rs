@@ -11,15 +11,11 @@ use std::time::Duration;
 use raft_actor::consensus::Time;
 use tokio::sync::Notify;
 
-use super::Router;
-
-/// Maximum time for which messages wait for a call to their shard.
-const WAIT_MAX: Duration = Duration::from_millis(200);
 /// Calls come in waves, so a host counts as busy for this long after one.
 const BUSY_FOR: Duration = Duration::from_millis(100);
 
 #[derive(Default)]
-pub(super) struct Departures {
+pub(crate) struct Departures {
     busy_until_us: AtomicU64,
     /// The shards for whose next calls messages wait.
     awaited: Mutex<BTreeMap<u32, Arc<Notify>>>,
@@ -29,24 +25,21 @@ impl Departures {
     fn awaited(&self) -> MutexGuard<'_, BTreeMap<u32, Arc<Notify>>> {
         self.awaited.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
 
-impl Router {
-    /// `in_flight`: the number of this host's batches of calls, with the one that leaves.
-    pub(super) fn record_departure(&self, shard: u32, in_flight: usize, now: Time) {
-        if in_flight >= self.options.busy_batches {
-            self.departures.busy_until_us.store(now.after(BUSY_FOR).as_micros(), Ordering::Relaxed);
+    pub(super) fn record(&self, shard: u32, is_busy: bool, now: Time) {
+        if is_busy {
+            self.busy_until_us.store(now.after(BUSY_FOR).as_micros(), Ordering::Relaxed);
         }
-        self.departures.awaited().remove(&shard).inspect(|messages| messages.notify_waiters());
+        self.awaited().remove(&shard).inspect(|messages| messages.notify_waiters());
     }
 
-    pub(crate) fn is_busy(&self) -> bool {
-        self.now().as_micros() < self.departures.busy_until_us.load(Ordering::Relaxed)
+    pub(crate) fn is_busy(&self, now: Time) -> bool {
+        now.as_micros() < self.busy_until_us.load(Ordering::Relaxed)
     }
 
-    /// Waits a moment for the next calls of this host to a shard.
-    pub(crate) async fn wait_for_calls_to(&self, shard: u32) {
-        let calls = Arc::clone(self.departures.awaited().entry(shard).or_default());
-        self.within(WAIT_MAX, calls.notified()).await;
+    /// Waits for the next calls of this host to a shard.
+    pub(crate) async fn next_to(&self, shard: u32) {
+        let calls = Arc::clone(self.awaited().entry(shard).or_default());
+        calls.notified().await;
     }
 }

@@ -13,7 +13,7 @@ use raft_actor::{GroupId, NodeId};
 use tokio::sync::{mpsc, oneshot};
 
 use super::links::Links;
-use crate::shard::batch::batch_length;
+use crate::protocol::batch::batch_length;
 
 /// Maximum number of requests that are taken at once, before other work gets the host's thread.
 const TURN_REQUESTS_MAX: usize = 1_024;

@@ -1,53 +1,21 @@
-//! Requests to a host itself, and not to one of its members. The names of variants and fields are on the wire.
+//! Sends requests to a host itself, and not to one of its members.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use raft_actor::NodeId;
 use raft_actor::envelope::{ForwardError, ForwardKind};
 use raft_actor::host::HostExtension;
-use raft_actor::{GroupId, NodeId};
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
+use super::Router;
 use super::exchange::{AttemptError, Outcome};
 use super::links::Way;
-use super::{Router, decode, encode};
-use crate::backup::replica::ReplicaRequest;
-
-/// Each may arrive twice, or late.
-#[derive(Serialize, Deserialize)]
-pub(crate) enum HostRequest {
-    Ping,
-    /// Succeeds if that host answers the receiver.
-    PingOther(NodeId),
-    /// Passes a request on, and returns its outcome. The receiver uses only its own link, so no request goes in a circle.
-    Relay {
-        to: NodeId,
-        group: GroupId,
-        kind: ForwardKind,
-        request: Bytes,
-    },
-    /// Returns a [`HostReport`](crate::health::report::HostReport).
-    Report(ReportRequest),
-    /// For how long the directory's leader has missed these hosts, so that its successor need not count from zero.
-    Absences(BTreeMap<NodeId, Duration>),
-    Salvage(ReplicaRequest),
-    /// Returns the present log time of a group, or `None` if the host runs no member of it.
-    LogTime(GroupId),
-}
-
-#[derive(Clone, Copy, Serialize, Deserialize)]
-pub(crate) struct ReportRequest {
-    pub(crate) asker: NodeId,
-    /// The revision of the asker's copy of the directory.
-    pub(crate) revision: u64,
-    /// Whether the disk has to confirm a write first.
-    pub(crate) checks_disk: bool,
-}
+use crate::protocol::encoding::{decode, encode};
+use crate::protocol::host::HostRequest;
 
 /// Why a host has given no answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,11 +4,17 @@
 //! until its deadline. Every request may be repeated, so neither a failover, nor a move, nor a [cut link](links) fails one.
 //! The [engine](raft_actor::client::engine) decides what follows each attempt.
 
+mod ages;
 pub(crate) mod calls;
 mod departures;
 pub(crate) mod exchange;
 pub(crate) mod host_requests;
+mod leading;
 pub(crate) mod links;
+pub(crate) mod mirror_progress;
+pub(crate) mod observations;
+pub(crate) mod probes;
+pub(crate) mod reader;
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -24,41 +30,29 @@ use raft_actor::envelope::{ForwardError, ForwardKind};
 use raft_actor::host::HostExtension;
 use raft_actor::remote::{self, HOLD_MAX, ObservedAnswer};
 use raft_actor::{GroupId, NodeId};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::directory::view::DirectoryView;
 use crate::directory::{Directory, Placement};
-use crate::health::own::OwnHealth;
-use crate::mirror::progress::RunningMirrors;
-use crate::shard::protocol::{ShardAnswer, ShardCommand, ShardQuery, ShardResponse, ShardSummary};
-use crate::shard_part::Leading;
-use crate::{EntityError, EntityOptions};
+use crate::protocol::encoding::{UNEXPECTED, decode, encode};
+use crate::protocol::error::EntityError;
+use crate::protocol::host::HostRequest;
+use crate::protocol::options::EntityOptions;
+use crate::protocol::shard::{ShardAnswer, ShardCommand, ShardQuery, ShardResponse, ShardSummary};
 use departures::Departures;
 use exchange::{Attempt, AttemptError, Outcome};
-use host_requests::HostRequest;
+use leading::Leading;
 use links::{Links, Way};
+use mirror_progress::RunningMirrors;
+use observations::OwnHealth;
 
 /// Maximum number of requests that wait for the host's thread.
 pub(crate) const QUEUED_MAX: usize = 1 << 17;
 /// The first pause in the search for a leader.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
-/// How long a request pauses after a shard has answered [`NotYet`](crate::shard::protocol::Refusal::NotYet).
+/// How long a request pauses after a shard has answered [`NotYet`](crate::protocol::refusal::Refusal::NotYet).
 pub(crate) const NOT_YET_PAUSE: Duration = Duration::from_millis(20);
 pub(crate) const LOST: Outcome = Err(AttemptError::Member(ForwardError::Unknown));
-
-/// Encodes a value of this crate.
-pub(crate) fn encode<V: Serialize + DeserializeOwned + Send>(value: V) -> Bytes {
-    remote::encode_request(value).expect("it has only numbers, texts and bytes")
-}
-
-pub(crate) fn decode<V: DeserializeOwned + Send>(answer: &[u8]) -> Result<V, EntityError> {
-    remote::decode_answer(answer).map_err(|_| UNEXPECTED)
-}
-
-/// The error for an answer that does not fit its query.
-pub(crate) const UNEXPECTED: EntityError = EntityError::BadResponse { maybe_applied: false };
 
 pub(crate) struct Router {
     pub(crate) node: NodeId,
@@ -74,7 +68,7 @@ pub(crate) struct Router {
     /// How often the tasks at its leaders have failed.
     pub(crate) failed_tasks: AtomicU64,
     attempts: mpsc::Sender<Attempt>,
-    departures: Departures,
+    pub(crate) departures: Departures,
     /// The host to ask first, for each shard.
     leaders: Mutex<BTreeMap<u32, NodeId>>,
     /// When a member of each shard has last said that it cannot apply the log, and knows no leader.

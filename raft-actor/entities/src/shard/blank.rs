@@ -7,8 +7,8 @@
 
 use raft_actor::QueryContext;
 
-use super::table::{AnyTable, SharedEntity};
-use crate::types::Key;
+use super::any_table::{AnyTable, SharedEntity};
+use crate::protocol::ids::Key;
 
 /// The hash takes `0` and `false` in an untagged enum for equal, and the bytes do not.
 fn sorted_bytes(entity: SharedEntity) -> Option<Vec<u8>> {

@@ -20,35 +20,27 @@ use raft_actor::{ApplyContext, remote};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::batch::{BYTES_MAX, Piece};
+use super::any_table::{AnyTable, table_number};
 use super::keyed_calls::PAGE_BYTES;
 use super::lives::Lives;
-use super::protocol::Refusal;
+use super::old_rules::keys::SavedCall;
 use super::queues::Queue;
-use super::released_keys::SavedCall;
 use super::set_aside::SetAside;
-use super::table::{AnyTable, table_number};
-use super::timeline::Timeline;
-use super::{Contents, Outside, ShardState};
-use crate::types::{EntityId, Key};
+use super::state::{Contents, CutCopy, Outside, ShardState};
+use crate::protocol::batch::{BYTES_MAX, Piece};
+use crate::protocol::ids::{EntityId, Key};
+use crate::protocol::refusal::Refusal;
+use crate::protocol::shard::{ExportedPiece, PageStart};
+use crate::protocol::timeline::Timeline;
 
 /// How long a query waits for its page. Calls wait meanwhile.
 const PAGE_WAIT_MAX: Duration = Duration::from_millis(2);
 /// How long a shard keeps a copy after it has last heard from its backup.
 pub(crate) const COPY_LIFETIME: Duration = Duration::from_secs(600);
 
-#[derive(Clone, Serialize, Deserialize)]
-pub(super) struct CutCopy {
-    pub(super) contents: Arc<Contents>,
-    pub(super) version: u32,
-    /// The kinds of commands that were applied.
-    pub(super) commands: Bytes,
-    pub(super) expires: Duration,
-}
-
 /// A part of a shard in a backup.
 #[derive(Serialize, Deserialize)]
-pub(super) enum Page {
+pub(crate) enum Page {
     Head {
         version: u32,
         timeline: Timeline,
@@ -76,28 +68,6 @@ pub(super) enum Page {
         name: Key,
         entities: Vec<Bytes>,
     },
-}
-
-/// Where a page begins. Entity types follow each other in the order of their names.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum PageStart {
-    Head,
-    Unfinished,
-    Outside,
-    JobMessages(usize, u64),
-    KeyedCalls(usize),
-    Keys([u8; 16]),
-    Queues(u32),
-    Entities(Key, u32),
-}
-
-#[derive(Serialize, Deserialize)]
-pub(crate) struct ExportedPiece {
-    pub(crate) piece: Piece,
-    /// The hash of the whole page. Two members may encode it differently, so their pieces must not be mixed.
-    pub(crate) hash: u64,
-    pub(crate) entities: u64,
-    pub(crate) next: Option<PageStart>,
 }
 
 impl ShardState {

@@ -4,32 +4,24 @@
 //! its entity, whose later timers wait. Calls go on. The leader tries all that again every few seconds, so a corrected build needs no
 //! further step. Only the log decides what runs, so members may differ in what they remember here.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::ShardCore;
-use super::batch::Address;
-use super::protocol::Refusal;
-use super::set_aside::{MessageFilter, Order, Shelf};
-use super::table::place_of;
+use super::any_table::place_of;
+use super::member::{FailingWork, ShardCore};
+use super::set_aside::Shelf;
 use super::turn::{Messages, Turn};
-use crate::types::EntityId;
+use crate::protocol::batch::Address;
+use crate::protocol::ids::EntityId;
+use crate::protocol::messages::{MessageFilter, Order};
+use crate::protocol::refusal::Refusal;
 
 /// The time between two attempts, and how much longer it is for each timer or message that waits.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 const RETRY_AFTER_EACH: Duration = Duration::from_millis(2);
 /// The kind of the alarm of a `replicated_actor!`. No other alarm can drop its timer.
 const TIMERS: &str = "$timers";
-
-#[derive(Default)]
-pub(super) struct FailingWork {
-    /// The alarm of each entity whose timer has panicked, and whether the operator has dropped that timer.
-    timers: BTreeMap<EntityId, (Bytes, bool)>,
-    /// The log time of the first message that has panicked, or of the last step of a retry.
-    tried_at: Duration,
-}
 
 fn delay(waiting: u64) -> Duration {
     RETRY_AFTER + RETRY_AFTER_EACH * u32::try_from(waiting).unwrap_or(u32::MAX)

@@ -6,36 +6,17 @@
 
 use std::io;
 
-use bytes::Bytes;
 use raft_actor::ApplyContext;
-use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::ShardCore;
-use super::batch::{Address, Assembly, Piece, take_message};
-use super::protocol::{Delivery, DeliveryContent, InboxStatus, Receipt, Refusal, is_default};
+use super::member::ShardCore;
 use super::queues::Cause;
 use super::set_aside::Shelf;
+use super::state::Inbox;
 use super::turn::{Messages, Turn};
-
-/// What a shard has got from another one.
-#[derive(Clone, Default, Serialize, Deserialize)]
-pub(super) struct Inbox {
-    /// The number of messages that were applied or set aside.
-    pub(super) received: u64,
-    /// The beginning of the next message, and the hash of that encoding.
-    pieces: Assembly,
-    #[serde(default, skip_serializing_if = "is_default")]
-    hash: Option<u64>,
-    /// The next message, once all its pieces have arrived.
-    #[serde(default, skip_serializing_if = "is_default")]
-    assembled: Option<Bytes>,
-    /// The shard whose full queue has kept the handler of the next message from sending.
-    pub(super) blocked_by: Option<u32>,
-    /// If the next message could not be set aside because too many were: their size then.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(super) needs_shelf: Option<u64>,
-}
+use crate::protocol::batch::{Address, Assembly, Piece, take_message};
+use crate::protocol::refusal::Refusal;
+use crate::protocol::shard::{Delivery, DeliveryContent, InboxStatus, Receipt};
 
 impl Inbox {
     pub(super) fn after(received: u64) -> Self {

@@ -14,29 +14,22 @@ use bytes::Bytes;
 use imbl::OrdMap;
 use raft_actor::collections::{AskOutbox, Delivery, Outbox, OutboxStatus, OutboxStep};
 use raft_actor::messages::{Answer, Update};
-use raft_actor::revision;
 use raft_actor::state_machine::ChangedTopics;
-use raft_actor::{ApplyContext, QueryContext, StateMachine, remote, replicated_actor};
+use raft_actor::{ApplyContext, QueryContext, StateMachine, remote, replicated_actor, revision};
 use serde::{Deserialize, Serialize};
 
-use super::ShardCore;
-use super::batch::{MESSAGES_MAX, fill_page};
-use super::job_report::{FailingJob, JobReport};
-use super::protocol::{Part, Refusal, is_default};
 use super::queues::Cause;
-use super::turn::{Messages, Turn};
-use crate::JobId;
-use crate::routing::encode;
-use crate::types::{EntityId, Key};
+use crate::protocol::batch::fill_page;
+use crate::protocol::encoding::{encode, is_default};
+use crate::protocol::ids::{EntityId, Key};
+use crate::protocol::jobs::{FailingJob, JobId, JobReport};
+use crate::protocol::refusal::{FIRST_KIND, Refusal};
+use crate::protocol::shard::Part;
 
 /// Number of jobs of one kind from which a shard refuses calls that start another. It is the capacity of an outbox.
 const JOBS_MAX: u64 = 65_536;
-/// The same for the size of their messages, from [`revision::JOB_SIZES`] on.
-pub(crate) const BYTES_MAX: u64 = 256 << 20;
 /// Maximum number of failing jobs of one kind in a report.
 const REPORTED_MAX: usize = 10;
-/// A handler can wait for a full kind of jobs as it does for a full queue. The kinds have the numbers from here on, above all shards.
-pub(crate) const FIRST_KIND: u32 = 1 << 15;
 
 /// A job that a worker can claim.
 #[derive(Clone, Serialize, Deserialize)]
@@ -87,7 +80,7 @@ struct Kind {
     /// The size of the messages, as this member has encoded them.
     #[serde(skip)]
     bytes: u64,
-    /// How many times they have reached [`BYTES_MAX`], as the leader has written into the log.
+    /// How many times they have reached their limit in bytes, as the leader has written into the log.
     #[serde(default, skip_serializing_if = "is_default")]
     fill: u64,
 }
@@ -223,6 +216,29 @@ impl Jobs {
         }
     }
 
+    /// Applies the encoded command of a worker to an outbox, and returns the encoded response.
+    pub(super) fn step(&mut self, name: &str, command: &[u8], ctx: &mut ApplyContext<'_>) -> Result<Bytes, Refusal> {
+        let command = remote::decode_answer(command).map_err(|_| Refusal::Malformed)?;
+        let kind = self.kinds.iter_mut().find(|kind| kind.name == name).ok_or(Refusal::Malformed)?;
+        Ok(encode(kind.outbox.apply(ctx, command)))
+    }
+
+    /// Returns whether a job is due, and its entity was not deleted.
+    pub(super) fn takes_result(&self, id: (EntityId, u64)) -> bool {
+        matches!(self.pending.get(&id), Some(PendingJob { state: JobState::Due(_), is_orphan: false, .. }))
+    }
+
+    /// Ends a job if it is due.
+    pub(super) fn finish(&mut self, id: (EntityId, u64), ctx: &ApplyContext<'_>, changed: &mut ChangedTopics) {
+        let Some(&PendingJob { kind, state: JobState::Due(in_outbox), .. }) = self.pending.get(&id) else { return };
+        let kind = &mut self.kinds[kind];
+        kind.bytes -= kind.outbox.messages.remove(&id.1).map_or(0, |message| message.len() as u64);
+        kind.outbox.due.step(OutboxStep::drop_message(in_outbox), ctx);
+        changed.add(Part::Jobs.topic(&kind.name));
+        self.pending.remove(&id);
+        self.release_oldest(id.0, ctx, changed);
+    }
+
     pub(super) fn orphan(&mut self, entity: EntityId) {
         let alive = self.pending.range(jobs_of(entity)).rev().take_while(|(_, job)| !job.is_orphan);
         for id in Vec::from_iter(alive.map(|(id, _)| *id)) {
@@ -325,61 +341,11 @@ impl Jobs {
     }
 }
 
-impl ShardCore {
-    /// Returns a context for the outboxes, after those of all handlers of the entry.
-    pub(super) fn context_of_jobs(&self, entry: &ApplyContext<'_>) -> ApplyContext<'static> {
-        self.state.contents.timeline.apply_context(entry, MESSAGES_MAX as u64)
-    }
-
-    /// Applies the encoded command of a worker to an outbox, and returns the encoded response.
-    pub(super) fn step_jobs(&mut self, entry: &ApplyContext<'_>, name: &str, command: &[u8]) -> Result<Bytes, Refusal> {
-        let (mut ctx, command) =
-            (self.context_of_jobs(entry), remote::decode_answer(command).map_err(|_| Refusal::Malformed)?);
-        let kind = self
-            .state
-            .contents
-            .outside
-            .jobs
-            .kinds
-            .iter_mut()
-            .find(|kind| kind.name == name)
-            .ok_or(Refusal::Malformed)?;
-        self.changed.add(Part::Jobs.topic(name));
-        Ok(encode(kind.outbox.apply(&mut ctx, command)))
-    }
-
-    /// Ends a job, and gives its entity the result, which is the message in `result` if there is one.
-    pub(super) fn finish_job(
-        &mut self,
-        entry: &mut ApplyContext<'_>,
-        id: (EntityId, u64),
-        (result, encoded): (&mut dyn Messages, &[u8]),
-    ) -> Result<(), Refusal> {
-        let Some(&PendingJob { kind, state: JobState::Due(in_outbox), is_orphan, .. }) =
-            self.state.contents.outside.jobs.pending.get(&id)
-        else {
-            return Ok(());
-        };
-        if !is_orphan && result.count() > 0 {
-            Turn::new(self, entry, Cause::Result).handle_result(id.0, result, encoded)?;
-        }
-        let ctx = self.context_of_jobs(entry);
-        let jobs = &mut self.state.contents.outside.jobs;
-        let kind = &mut jobs.kinds[kind];
-        kind.bytes -= kind.outbox.messages.remove(&id.1).map_or(0, |message| message.len() as u64);
-        kind.outbox.due.step(OutboxStep::drop_message(in_outbox), &ctx);
-        self.changed.add(Part::Jobs.topic(&kind.name));
-        jobs.pending.remove(&id);
-        jobs.release_oldest(id.0, &ctx, &mut self.changed);
-        Ok(())
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::routing::decode;
-    use crate::shard::protocol::Upkeep;
+    use crate::protocol::encoding::decode;
+    use crate::protocol::shard::Upkeep;
 
     #[test]
     fn released_entry_with_a_fill_holds_across_a_snapshot() {
@@ -393,6 +359,9 @@ mod tests {
         let mut loaded: Jobs = decode(&saved).expect("it was written");
         loaded.measure();
         assert!(loaded.has_full(Cause::Call) && !loaded.has_full(Cause::Message));
-        assert_eq!((loaded.kinds[0].bytes, loaded.better_fills(4, BYTES_MAX).collect()), (4, vec![(0, 0)]));
+        assert_eq!(
+            (loaded.kinds[0].bytes, loaded.better_fills(4, crate::protocol::options::JOB_BYTES_MAX).collect()),
+            (4, vec![(0, 0)])
+        );
     }
 }

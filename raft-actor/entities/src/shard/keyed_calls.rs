@@ -1,4 +1,4 @@
-//! Applies calls with idempotency keys, which it keeps in the library's [`KeyTable`].
+//! Keeps the idempotency keys of calls in the library's [`KeyTable`].
 //!
 //! **A key is applied once.** The entry that runs the handler also stores the key, and a handler that was undone stores none. Keys are
 //! part of the state, so they move with their shard, are in its backups, and outlive their entity.
@@ -10,22 +10,18 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use imbl::Vector;
-use raft_actor::revision;
 use raft_actor::state_machine::{FirstUse, KeyTable};
 use serde::{Deserialize, Serialize, Serializer};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
-use super::batch::{BYTES_MAX, fill_page};
-use super::protocol::Refusal;
-use super::released_keys::{self, CallId, FirstCall, FirstMessage, SavedCall};
-use super::turn::{Messages, Turn};
-use crate::routing::encode;
-use crate::types::{EntityId, Key};
+use super::old_rules::keys::{self, CallId, FirstCall, FirstMessage, SavedCall};
+use crate::protocol::batch::{BYTES_MAX, fill_page};
+use crate::protocol::encoding::encode;
+use crate::protocol::ids::EntityId;
+use crate::protocol::refusal::Refusal;
 
 /// How long a key may be stored after its end, so that one entry forgets many.
 const SLACK: Duration = Duration::from_secs(10);
-/// Maximum size of a message that is kept whole.
-const MESSAGE_BYTES_MAX: usize = 16 << 10;
 pub(super) const PAGE_BYTES: usize = BYTES_MAX / 2;
 /// The first byte of a hash. A message that is not kept has that of its decoded value, and one that may be erased has that of its bytes.
 const OF_VALUE: u8 = 0;
@@ -35,7 +31,7 @@ const OF_BYTES: u8 = 1;
 #[serde(into = "Stored", from = "Stored")]
 pub(super) struct KeyedCalls {
     pub(super) table: KeyTable,
-    /// Before [`revision::KEY_SETTINGS`], the ends and the texts of all keys in their order, which [version 0.1.3](released_keys) needs.
+    /// Before [`revision::KEY_SETTINGS`], the ends and the texts of all keys in their order, which [version 0.1.3](keys) needs.
     pub(super) names: Vector<(Duration, CallId)>,
     /// The leader's last verdict.
     pub(super) is_full: bool,
@@ -44,7 +40,7 @@ pub(super) struct KeyedCalls {
 /// The keys are either in the first three fields, or in `pages`.
 #[derive(Serialize, Deserialize)]
 struct Stored {
-    calls: released_keys::Calls,
+    calls: keys::Calls,
     ends: Vector<(Duration, CallId)>,
     bytes: u64,
     is_full: bool,
@@ -76,8 +72,8 @@ impl TryFrom<Vec<Bytes>> for Pages {
 
 impl From<KeyedCalls> for Stored {
     fn from(keys: KeyedCalls) -> Self {
-        let calls: released_keys::Calls = keys.released_from(0).map(|(_, id, call)| (id, call)).collect();
-        let bytes = calls.iter().map(|(id, call)| released_keys::size(id, call)).sum();
+        let calls: keys::Calls = keys.released_from(0).map(|(_, id, call)| (id, call)).collect();
+        let bytes = calls.iter().map(|(id, call)| keys::size(id, call)).sum();
         Self {
             calls,
             bytes,
@@ -98,17 +94,21 @@ impl From<Stored> for KeyedCalls {
     }
 }
 
-fn hash_key(EntityId(low, high): EntityId, key: &str) -> [u8; 16] {
+pub(super) fn hash_key(EntityId(low, high): EntityId, key: &str) -> [u8; 16] {
     xxh3_128(&[&low.to_le_bytes(), &high.to_le_bytes(), key.as_bytes()].concat()).to_le_bytes()
 }
 
-fn millis(time: Duration) -> u64 {
+pub(super) fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// Returns the result for a message under a known key. If it is unknown whether the message is the first one, its client must not be told
 /// to use a new key.
-fn repeat<'a>(first: FirstUse<'a>, message: &[u8], hash: fn(&[u8]) -> Option<u64>) -> Result<&'a [u8], Refusal> {
+pub(super) fn repeat<'a>(
+    first: FirstUse<'a>,
+    message: &[u8],
+    hash: fn(&[u8]) -> Option<u64>,
+) -> Result<&'a [u8], Refusal> {
     let is_repeat = match (first.command, first.hash) {
         ([], [OF_VALUE, first @ ..]) => hash(message).is_some_and(|own| own.to_le_bytes() == first),
         ([], [_, first @ ..]) if xxh3_64(message).to_le_bytes() != first => return Err(Refusal::ResultErased),
@@ -202,37 +202,6 @@ impl KeyedCalls {
 
     /// Returns the keys from this position on in their released form, as many as fill a page of a backup.
     pub(super) fn page_from(&self, first: usize) -> Vec<SavedCall> {
-        fill_page(self.released_from(first), |(_, id, call)| released_keys::size(id, call) as usize)
-    }
-}
-
-impl Turn<'_, '_> {
-    /// Applies a call unless its key is known. Either way, `calls` gets one more result.
-    pub(super) fn handle_once(&mut self, calls: &mut dyn Messages, at: usize, key: &str, message: &[u8]) {
-        let ((name, receiver), hash, state) = (calls.receiver(at), self.shard.types.hash_message, &self.shard.state);
-        let (entity, known) = (EntityId::of(name, receiver), &state.contents.outside.keyed_calls);
-        let (time, limits) = (state.query_context().time(), state.key_limits);
-        let has_settings = state.progress.revision >= revision::KEY_SETTINGS;
-        let unquoted = KeyTable::unquote(key.as_bytes()).filter(|text| has_settings && *text != key);
-        let find =
-            |key| known.table.get(hash_key(entity, key)).filter(|first| !has_settings || first.ends_ms >= millis(time));
-        match find(key).or_else(|| find(unquoted?)) {
-            Some(first) => calls.add_result(repeat(first, message, hash)),
-            None if known.is_full => calls.add_result(Err(Refusal::TooManyKeys)),
-            None => {
-                let outcome = calls.handle(at, self);
-                let Ok(()) = self.name_if_failed(outcome, || message) else { return };
-                let is_small = message.len() <= MESSAGE_BYTES_MAX;
-                let message = if is_small {
-                    FirstMessage::Encoded(Bytes::copy_from_slice(message))
-                } else {
-                    FirstMessage::Hashed(hash(message))
-                };
-                let (id, result) = ((entity, Key::from(unquoted.unwrap_or(key))), calls.encode_last_result());
-                let known = &mut self.shard.state.contents.outside.keyed_calls;
-                known.add((time + limits.lifetime, id, FirstCall { message, result }));
-                while known.table.erase_oldest_large(limits.bytes_max).is_some() {}
-            }
-        }
+        fill_page(self.released_from(first), |(_, id, call)| keys::size(id, call) as usize)
     }
 }

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use raft_actor::LogIndex;
 use serde::{Deserialize, Serialize};
 
-use crate::types::Key;
+use crate::protocol::ids::Key;
 
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct MirrorMarks {
@@ -21,16 +21,6 @@ pub(super) struct MirrorMarks {
     pub(super) scanned_early: BTreeSet<Key>,
     /// The kinds that any mirror has scanned, if that is known since the founding. A position for another kind is another cluster's.
     pub(super) scanned: Option<BTreeSet<Key>>,
-}
-
-/// What a mirror asks before it follows or scans.
-#[derive(Clone, Copy, Serialize, Deserialize)]
-pub(crate) struct MirrorStatus {
-    pub(crate) is_unused: bool,
-    pub(crate) has_events: bool,
-    pub(crate) lacks_scan: bool,
-    pub(crate) version: u32,
-    pub(crate) revision: u32,
 }
 
 impl MirrorMarks {

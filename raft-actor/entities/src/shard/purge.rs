@@ -2,8 +2,9 @@
 
 use raft_actor::{LogIndex, QueryContext};
 
-use super::timeline::Progress;
-use super::{Contents, ShardCore};
+use super::member::ShardCore;
+use super::state::Contents;
+use crate::protocol::timeline::Progress;
 
 impl ShardCore {
     /// See [`StateMachine::erase_history`](raft_actor::StateMachine::erase_history).

@@ -5,18 +5,19 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use bytes::Bytes;
 use raft_actor::{LogIndex, QueryContext};
 
+use super::any_table::{Place, answer, place_of, table_number};
 use super::changes::ChangeFeed;
 use super::jobs::JobOutbox;
 use super::lives::bucket_topic;
-use super::mirrors::MirrorStatus;
-use super::protocol::{Life, Part, Refusal, Scanned, ShardAnswer, ShardQuery, ShardSummary, Stage};
+use super::member::ShardCore;
 use super::queues::Cause;
 use super::schedule::Slot;
-use super::table::{Place, answer, place_of, table_number};
-use super::timeline::{Progress, Timeline};
-use super::{Contents, ShardCore};
-use crate::EntityQueryContext;
-use crate::types::{EntityId, Key};
+use super::scope::ANSWERING;
+use super::state::Contents;
+use crate::protocol::ids::{EntityId, Key};
+use crate::protocol::refusal::Refusal;
+use crate::protocol::shard::{Life, MirrorStatus, Part, Scanned, ShardAnswer, ShardQuery, ShardSummary, Stage};
+use crate::protocol::timeline::{Progress, Timeline};
 
 /// A page of a scan ends at this number of entities, or when its keys and answers have this size.
 pub(crate) const SCANNED_MAX: u32 = 4_096;
@@ -165,7 +166,9 @@ impl ShardCore {
             }
             let ask = || match wanted {
                 Scanned::Answer(None) => Ok(Bytes::new()),
-                Scanned::Answer(Some(query)) => ctx.in_entity(key, |ctx| table.get(position).answer(query, ctx)),
+                Scanned::Answer(Some(query)) => {
+                    ANSWERING.sync_scope(key.clone(), || table.get(position).answer(query, &ctx))
+                }
                 Scanned::State => table.share(position).encode(Key::default()).map_err(|_| Refusal::QueryFailed),
             };
             let answer = catch_unwind(AssertUnwindSafe(ask)).unwrap_or(Err(Refusal::QueryFailed)).inspect_err(|refusal| {
@@ -201,7 +204,8 @@ impl ShardCore {
             (_, Some(found)) => table.get(found).answer(query, ctx),
             (_, None) => table.new_entity().answer(query, ctx),
         };
-        let answer = catch_unwind(AssertUnwindSafe(|| ctx.in_entity(key, ask))).unwrap_or(Err(Refusal::QueryFailed))?;
+        let answer = catch_unwind(AssertUnwindSafe(|| ANSWERING.sync_scope(key.into(), || ask(&ctx))))
+            .unwrap_or(Err(Refusal::QueryFailed))?;
         let timeline = self.restored_timeline();
         Ok(match life {
             Some((life, _)) => ShardAnswer::Feed(answer, timeline, life),

@@ -14,11 +14,10 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::batch::{BYTES_MAX, MESSAGES_MAX, batch_length};
-use super::protocol::is_default;
+use crate::protocol::batch::{BYTES_MAX, MESSAGES_MAX, batch_length};
+use crate::protocol::encoding::is_default;
+use crate::protocol::messages::{Gauge, MESSAGE_OVERHEAD_BYTES, PendingMessages};
 
-/// Approximate memory that a waiting message needs beyond its bytes.
-pub(super) const MESSAGE_OVERHEAD_BYTES: u64 = 64;
 /// The handlers of delivered messages may fill a queue to this many times its limit. So the work that was accepted goes on, while
 /// new calls are refused.
 const DELIVERY_ALLOWANCE: u64 = 2;
@@ -84,13 +83,6 @@ impl Limit {
         };
         (if self.has_old_rules { size.own } else { counted }) >= self.bytes.saturating_mul(self.cause.allowance())
     }
-}
-
-/// The average size that a leader has found for the waiting messages with numbers below `end`.
-#[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Gauge {
-    end: u64,
-    average: u64,
 }
 
 /// The bytes in a queue.
@@ -166,24 +158,6 @@ pub(crate) struct Queues {
     longest_known: u64,
     #[serde(skip)]
     longest_expected: u64,
-}
-
-/// The next messages for one shard.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct PendingMessages {
-    pub(crate) to: u32,
-    pub(crate) first: u64,
-    pub(crate) version: u32,
-    pub(crate) messages: Vec<Bytes>,
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) forks: Bytes,
-}
-
-impl PendingMessages {
-    /// Returns their size, as the limit of a queue counts it.
-    pub(crate) fn bytes(&self) -> u64 {
-        self.messages.iter().map(|message| message.len() as u64 + MESSAGE_OVERHEAD_BYTES).sum()
-    }
 }
 
 impl Queues {

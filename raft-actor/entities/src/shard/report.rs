@@ -4,73 +4,17 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 
-use super::ShardState;
-use super::batch::Address;
-use super::queues::{Cause, MESSAGE_OVERHEAD_BYTES};
-use super::set_aside::{MessageFilter, Shelf};
+use super::queues::Cause;
+use super::set_aside::Shelf;
+use super::state::ShardState;
+use crate::protocol::batch::Address;
+use crate::protocol::messages::{MESSAGE_OVERHEAD_BYTES, MessageGroup, MessageReport, MessageState};
 
 /// Of more messages than this, a shard reads only a sample, because its calls wait meanwhile.
 const READ_MAX: u64 = 100_000;
 const GROUPS_MAX: usize = 64;
 const KEYS_MAX: usize = 3;
-
-/// The messages that wait in one shard.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct MessageReport {
-    /// Up to 64 groups: first those that are set aside, and then the largest.
-    pub groups: Vec<MessageGroup>,
-    /// Whether the numbers come from a sample, because more than 100 000 messages wait.
-    pub is_estimated: bool,
-    /// Which messages the shard [sets aside](crate::EntityAdmin::set_aside) when they arrive.
-    pub holds: Vec<MessageFilter>,
-}
-
-/// Messages of one kind that wait in one place.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct MessageGroup {
-    /// What they wait for.
-    pub state: MessageState,
-    /// The shard of their receivers, if they are in a queue.
-    pub to_shard: Option<u32>,
-    /// The name of the receivers' type.
-    #[serde(rename = "type")]
-    pub entity_type: String,
-    /// The name of the command.
-    pub kind: String,
-    /// The number of messages.
-    pub count: u64,
-    /// Their size, as the limit of a queue counts it.
-    pub bytes: u64,
-    /// The three receivers with the most messages, and their numbers. Keys are cut after 200 characters.
-    pub keys: Vec<(String, u64)>,
-}
-
-/// What messages wait for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-#[non_exhaustive]
-pub enum MessageState {
-    /// They are on their way.
-    Queued,
-    /// They are in a queue that refuses calls.
-    QueueFull,
-    /// The operator has set them aside.
-    SetAside,
-    /// They are set aside because the receiver's build cannot decode them.
-    Unreadable,
-    /// They were set aside, and are being delivered.
-    Released,
-    /// Their handlers have panicked, so they are set aside, and tried again every few seconds.
-    Panicked,
-    /// They wait behind such a message to the same entity.
-    BehindPanicked,
-    /// These timers are due, but their handlers have panicked. They are tried again every few seconds.
-    TimerPanicked,
-}
 
 impl ShardState {
     pub(super) fn report<'a>(&'a self, failing_timers: impl ExactSizeIterator<Item = &'a Bytes>) -> MessageReport {

@@ -1,17 +1,18 @@
-//! Fills an unused shard with the pages of a backup. [`crate::backup::restore`] has the order of the steps.
+//! Fills an unused shard with the pages of a backup. [`crate::host::restore`] has the order of the steps.
 //!
 //! Until its last step, the shard answers no call, sends and receives no message, and fires no timer. So a restore that has failed
 //! can begin again.
 
 use raft_actor::{ApplyContext, remote, revision};
 
-use super::batch::Assembly;
+use super::any_table::{Place, table_number};
 use super::cut::Page;
-use super::inbox::Inbox;
-use super::protocol::{Refusal, RestoreStep, Stage};
+use super::member::ShardCore;
 use super::schedule::Schedule;
-use super::table::{Place, table_number};
-use super::{Contents, ShardCore};
+use super::state::{Contents, Inbox};
+use crate::protocol::batch::Assembly;
+use crate::protocol::refusal::Refusal;
+use crate::protocol::shard::{RestoreStep, Stage};
 
 /// Returns whether only builds with [`revision::JOB_CONTROL`] can restore this page. Ask before it is in a log, where members would differ.
 pub(crate) fn needs_job_control(page: &[u8]) -> bool {

@@ -22,12 +22,14 @@ use bytes::Bytes;
 use raft_actor::{LogPosition, remote};
 use serde::{Deserialize, Serialize};
 
-use super::cut::{ExportedPiece, Exporter, Page, PageStart};
-use super::protocol::{Refusal, ShardCommand};
+use super::cut::{Exporter, Page};
+use super::member::ShardCore;
 use super::queues::Cause;
-use super::set_aside::{MessageFilter, Order};
-use super::{ShardCore, ShardState};
-use crate::routing::encode;
+use super::state::ShardState;
+use crate::protocol::encoding::encode;
+use crate::protocol::messages::{MessageFilter, Order};
+use crate::protocol::refusal::Refusal;
+use crate::protocol::shard::{ExportedPiece, PageStart, ShardCommand};
 
 /// The number of the cut that ends a salvaged log. It is above all others.
 const LAST_CUT: u64 = u64::MAX;

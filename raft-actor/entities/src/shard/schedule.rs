@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::num::NonZeroU64;
 use std::time::Duration;
 
-use super::table::Place;
+use super::any_table::Place;
 
 /// The order of the fields is that of the schedule.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

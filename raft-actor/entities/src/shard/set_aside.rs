@@ -10,68 +10,17 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::batch::Address;
-use super::protocol::{Layout, Refusal, is_default};
-use super::queues::MESSAGE_OVERHEAD_BYTES;
-use crate::types::EntityId;
+use crate::protocol::batch::Address;
+use crate::protocol::encoding::is_default;
+use crate::protocol::ids::EntityId;
+use crate::protocol::messages::{MESSAGE_OVERHEAD_BYTES, MessageFilter, Order};
+use crate::protocol::refusal::Refusal;
+use crate::protocol::shard::Layout;
 
 /// A shard sets aside this many bytes, or as many as this number of full queues have, if that is more.
 const BYTES_MAX: u64 = 64 << 20;
 const QUEUES_MAX: u64 = 16;
 const HOLDS_MAX: usize = 256;
-
-/// Chooses messages between entities, by their receivers and commands. The default chooses all.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-#[must_use]
-#[non_exhaustive]
-pub struct MessageFilter {
-    /// The name of the receiver's type in `entities!`.
-    #[serde(rename = "type")]
-    pub entity_type: Option<String>,
-    /// The receiver's key.
-    pub key: Option<String>,
-    /// The name of the command in `replicated_actor!`.
-    pub kind: Option<String>,
-}
-
-impl MessageFilter {
-    /// Chooses only messages to entities of this type.
-    pub fn entity_type(self, name: impl Into<String>) -> Self {
-        Self { entity_type: Some(name.into()), ..self }
-    }
-
-    /// Chooses only messages to this key.
-    pub fn key(self, key: impl Into<String>) -> Self {
-        Self { key: Some(key.into()), ..self }
-    }
-
-    /// Chooses only this command.
-    pub fn kind(self, name: impl Into<String>) -> Self {
-        Self { kind: Some(name.into()), ..self }
-    }
-
-    fn parts(&self) -> [Option<&str>; 3] {
-        [&self.entity_type, &self.key, &self.kind].map(Option::as_deref)
-    }
-
-    fn covers(&self, parts: [Option<&str>; 3]) -> bool {
-        self.parts().into_iter().zip(parts).all(|(wanted, part)| wanted.is_none() || wanted == part)
-    }
-
-    pub(super) fn matches(&self, message: &[u8]) -> bool {
-        let Address { entity_type, key, kind } = Address::of(message);
-        self.covers([entity_type, key, kind].map(Some))
-    }
-}
-
-/// What the operator does with messages.
-#[derive(Clone, Copy, Serialize, Deserialize)]
-pub(crate) enum Order {
-    Hold,
-    Release,
-    Drop,
-}
 
 /// Why a message is set aside.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,20 +33,11 @@ pub(super) enum Shelf {
     Behind,
 }
 
-/// The leader's verdict on the first released messages.
-#[derive(Clone, Copy, Serialize, Deserialize)]
-pub(crate) struct Redelivery {
-    /// The verdict holds only while [`SetAside::changes`] has this value.
-    pub(super) changes: u64,
-    /// How many it can read. With 0, the first one waits for the operator again.
-    pub(super) readable: usize,
-}
-
 /// A message with the number of its arrival.
 type Kept = (Shelf, Bytes, u64);
 
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(super) struct SetAside {
+pub(crate) struct SetAside {
     /// Arriving messages that match one of these are held.
     pub(super) holds: Vec<MessageFilter>,
     pub(super) waiting: VecDeque<Kept>,

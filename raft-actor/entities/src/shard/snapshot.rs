@@ -3,27 +3,19 @@
 //! Each entity is encoded and read back alone. So a snapshot needs no second copy of its shard, and a value that plain MessagePack may
 //! lose costs only its own entity a closer look. Under the old rules, a shard writes the first format, which version 0.1.2 reads.
 
-use std::collections::BTreeMap;
 use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::sync::Arc;
-use std::time::Duration;
 
-use bytes::Bytes;
-use raft_actor::collections::Timers;
-use raft_actor::{ApplyContext, Snapshot, remote};
+use raft_actor::{Snapshot, remote};
 use serde::{Deserialize, Serialize};
 
-use super::batch::Assembly;
-use super::cut::CutCopy;
-use super::inbox::Inbox;
-use super::protocol::{Layout, Stage};
-use super::queues::Queues;
+use super::any_table::{AnyTable, SharedEntity, Tables, table_number};
+use super::member::ShardCore;
+use super::old_rules::snapshot::FirstFormat;
 use super::schedule::{Schedule, Slot};
-use super::table::{AnyTable, SharedEntity, Tables, place_of, table_number};
-use super::timeline::Timeline;
-use super::{Contents, Outside, ShardCore, ShardState};
-use crate::routing::encode;
-use crate::types::Key;
+use super::state::{Contents, ShardState};
+use crate::protocol::encoding::encode;
+use crate::protocol::ids::Key;
 
 /// No encoded value begins with these bytes.
 const SECOND_FORMAT: [u8; 2] = [0xc1, 0x42];
@@ -82,7 +74,9 @@ fn read_entities(
 }
 
 fn decode(table: &dyn AnyTable, encoded: &[u8]) -> io::Result<(Key, SharedEntity)> {
-    table.decode(encoded).map_err(|error| entity_error(table.name(), super::batch::Address::of(encoded).key, error))
+    table
+        .decode(encoded)
+        .map_err(|error| entity_error(table.name(), crate::protocol::batch::Address::of(encoded).key, error))
 }
 
 fn read_format(input: &mut dyn Read) -> io::Result<[u8; 2]> {
@@ -120,7 +114,7 @@ impl FrozenShard {
         save_first: fn(FirstFormat<Tables>, &mut dyn Write) -> io::Result<()>,
     ) -> io::Result<()> {
         if self.state.progress.has_old_rules() {
-            return save_first(self.into(), out);
+            return save_first(FirstFormat::of(self.state, self.slots), out);
         }
         let (state, mut out) = (self.state, BufWriter::new(out));
         let copied = state.copy.iter().flat_map(|copy| &copy.contents.tables).map(|table| (Part::Copied, table));
@@ -193,112 +187,4 @@ fn load_second(input: &mut impl Read, empty: &Tables) -> io::Result<ShardState> 
         Arc::make_mut(&mut copy.contents).tables = copied;
     }
     Ok(state)
-}
-
-/// A shard as one value.
-#[derive(Clone, Default, Serialize, Deserialize)]
-pub(super) struct FirstFormat<T> {
-    layout: Layout,
-    stage: Stage,
-    contents: FirstContents<T>,
-    /// By the name of the entity's type, and its key.
-    deadlines: Timers<(Key, Key)>,
-    cut: u64,
-    copy: Option<FirstCopy<T>>,
-    page: Assembly,
-}
-
-#[derive(Clone, Default, Serialize, Deserialize)]
-struct FirstContents<T> {
-    entities: T,
-    queues: Queues,
-    inboxes: BTreeMap<u32, Inbox>,
-    timeline: Timeline,
-    /// It is encoded apart, because each application compiles this struct.
-    #[serde(default, skip_serializing_if = "Bytes::is_empty")]
-    outside: Bytes,
-}
-
-#[derive(Clone, Serialize, Deserialize)]
-struct FirstCopy<T> {
-    contents: FirstContents<T>,
-    version: u32,
-    expires: Duration,
-}
-
-impl<T> FirstFormat<T> {
-    pub(super) fn map<U>(self, convert: fn(T) -> U) -> FirstFormat<U> {
-        let Self { layout, stage, contents, deadlines, cut, copy, page } = self;
-        let map = |FirstContents { entities, queues, inboxes, timeline, outside }| FirstContents {
-            outside,
-            entities: convert(entities),
-            queues,
-            inboxes,
-            timeline,
-        };
-        let copy = copy.map(|FirstCopy { contents, version, expires }| FirstCopy {
-            contents: map(contents),
-            version,
-            expires,
-        });
-        FirstFormat { layout, stage, contents: map(contents), deadlines, cut, copy, page }
-    }
-}
-
-impl From<FrozenShard> for FirstFormat<Tables> {
-    fn from(FrozenShard { state, slots }: FrozenShard) -> Self {
-        let (ShardState { layout, stage, contents, cut, copy, page, .. }, mut deadlines) = (state, Timers::default());
-        let beginning = ApplyContext::for_test(0, Duration::ZERO);
-        for slot in slots {
-            let table = &contents.tables[slot.place().table];
-            deadlines.set(
-                (table.name().into(), table.keys().at(slot.place().position).clone()),
-                slot.deadline(),
-                &beginning,
-            );
-        }
-        let first = |Contents { tables, queues, inboxes, timeline, outside, .. }| FirstContents {
-            outside: if outside.is_unused() { Bytes::new() } else { encode(outside) },
-            entities: tables,
-            queues,
-            inboxes,
-            timeline,
-        };
-        let copy = copy.map(|CutCopy { contents, version, expires, .. }| FirstCopy {
-            contents: first(Arc::unwrap_or_clone(contents)),
-            version,
-            expires,
-        });
-        Self { layout, stage, contents: first(contents), deadlines, cut, copy, page }
-    }
-}
-
-impl FirstFormat<Tables> {
-    fn into_parts(self) -> io::Result<(ShardState, Schedule)> {
-        let (Self { layout, stage, contents, mut deadlines, cut, copy, page }, mut schedule) =
-            (self, Schedule::default());
-        while let Some(deadline) = deadlines.next_deadline()
-            && let Some((name, key)) = deadlines.pop_due(&ApplyContext::for_test(0, deadline))
-        {
-            place_of(&contents.entities, &name, &key).into_iter().for_each(|place| schedule.set(place, deadline, None));
-        }
-        let whole = |FirstContents { entities, queues, inboxes, timeline, outside }| {
-            let outside = if outside.is_empty() {
-                Outside::default()
-            } else {
-                remote::decode_answer(&outside).map_err(io::Error::other)?
-            };
-            io::Result::Ok(Contents { tables: entities, queues, inboxes, timeline, outside, ..Contents::default() })
-        };
-        let copy = copy.map(|FirstCopy { contents, version, expires }| {
-            whole(contents).map(|contents| CutCopy {
-                contents: Arc::new(contents),
-                version,
-                expires,
-                commands: Default::default(),
-            })
-        });
-        let (contents, copy) = (whole(contents)?, copy.transpose()?);
-        Ok((ShardState { layout, stage, contents, cut, copy, page, ..ShardState::default() }, schedule))
-    }
 }

@@ -1,21 +1,28 @@
 //! One member of a shard, with a log that the test writes.
 
 use std::cell::Cell;
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Message;
+use bytes::Bytes;
 use raft_actor::messages::HandlesQuery;
-use raft_actor::{Snapshot, remote};
+use raft_actor::{Snapshot, remote, revision};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::batch::{Address, Piece, encode_message, join};
-use super::cut::PageStart;
-use super::protocol::{Delivery, DeliveryContent, Life, RestoreStep, ShardAnswer, ShardQuery};
 use super::typed::Shard;
-use super::*;
+use super::types::{EntityTypes, encode_message};
+use crate::api::context::CommandOf;
 use crate::prelude::*;
-use crate::routing::{decode, encode};
-use crate::{CommandOf, EntityTypes, shard_of};
+use crate::protocol::batch::{Address, Piece, join};
+use crate::protocol::encoding::{decode, encode};
+use crate::protocol::ids::shard_of;
+use crate::protocol::messages::{MessageFilter, Order};
+use crate::protocol::refusal::Refusal;
+use crate::protocol::shard::{
+    Delivery, DeliveryContent, Layout, Life, PageStart, RestoreStep, ShardAnswer, ShardCommand, ShardQuery,
+    ShardResponse,
+};
 
 thread_local! {
     static CLONES: Cell<u64> = const { Cell::new(0) };
@@ -326,14 +333,14 @@ fn position_belongs_to_one_life_even_when_that_is_forgotten() {
 
 #[test]
 fn released_messages_are_not_dropped_and_hold_up_only_their_receivers() {
-    let (mut member, order) = (Member::new(2), |order| ShardCommand::Order(order, crate::MessageFilter::default()));
+    let (mut member, order) = (Member::new(2), |order| ShardCommand::Order(order, MessageFilter::default()));
     let batch = |key, line| DeliveryContent::Batch(join([message(key, say(line))].iter()));
-    member.apply(order(set_aside::Order::Hold));
+    member.apply(order(Order::Hold));
     member.deliver(0, batch("a", "first"));
-    member.apply(order(set_aside::Order::Release));
+    member.apply(order(Order::Release));
     member.deliver(1, batch("a", "second"));
     member.deliver(2, batch("b", "other"));
-    assert!(matches!(member.apply(order(set_aside::Order::Drop)), ShardResponse::Count(0)));
+    assert!(matches!(member.apply(order(Order::Drop)), ShardResponse::Count(0)));
     member.reload();
     assert_eq!(["a", "b"].map(|key| member.follow(key, 0).0.len()), [0, 1]);
     member.keep_up();
@@ -365,16 +372,16 @@ fn restore_that_was_called_off_cannot_close_the_shard_later() {
 
 #[test]
 fn messages_that_are_set_aside_twice_keep_their_order() {
-    let (mut member, all) = (Member::new(2), crate::MessageFilter::default);
-    member.apply(ShardCommand::Order(set_aside::Order::Hold, all()));
+    let (mut member, all) = (Member::new(2), MessageFilter::default);
+    member.apply(ShardCommand::Order(Order::Hold, all()));
     let other_kind = encode_message::<Room>("a", CommandOf::<Room>::into_command(Due(0, say("2")))).unwrap();
     let messages = [message("a", say("1")), other_kind, message("a", say("3"))];
     member.deliver(0, DeliveryContent::Batch(join(messages.iter())));
-    member.apply(ShardCommand::Order(set_aside::Order::Release, all()));
+    member.apply(ShardCommand::Order(Order::Release, all()));
     for kind in ["act", "due"] {
-        member.apply(ShardCommand::Order(set_aside::Order::Hold, all().kind(kind)));
+        member.apply(ShardCommand::Order(Order::Hold, all().kind(kind)));
     }
-    member.apply(ShardCommand::Order(set_aside::Order::Release, all()));
+    member.apply(ShardCommand::Order(Order::Release, all()));
     member.keep_up();
     assert_eq!(member.follow("a", 0).0, ["1", "2", "3"]);
 }

@@ -10,14 +10,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft_actor::{ApplyContext, QueryContext};
 
-use super::ShardCore;
-use super::batch::{BYTES_MAX, join, nth_message};
-use super::protocol::{Refusal, Upkeep};
+use super::any_table::{AnyEntity, Place, place_of, table_number};
+use super::member::ShardCore;
 use super::queues::Cause;
 use super::schedule::{Schedule, Slot};
-use super::table::{AnyEntity, Place, place_of, table_number};
 use super::turn::{Messages, Turn};
-use crate::types::{EntityId, Key};
+use crate::protocol::batch::{BYTES_MAX, join, nth_message};
+use crate::protocol::ids::{EntityId, Key};
+use crate::protocol::refusal::Refusal;
+use crate::protocol::shard::Upkeep;
 
 /// How often an alarm may leave itself due before it is slowed down, and its delay from then on. A node does the same for a plain actor.
 const REPEATS_MAX: u32 = 100;

@@ -11,21 +11,21 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use raft_actor::revision;
-use raft_actor::{ApplyContext, QueryContext};
+use raft_actor::{ApplyContext, QueryContext, revision};
 
+use super::any_table::{AnyTable, Place, SharedEntity, table_number};
 use super::blank::is_blank;
 use super::jobs::DueJob;
 use super::lives::{Deletion, bucket_topic};
-use super::protocol::{Part, Refusal};
+use super::member::{ShardCore, Signals};
 use super::queues::Cause;
-use super::table::{AnyTable, Place, SAME_TYPE, SharedEntity, table_number};
-use super::{ShardCore, Signals};
-use crate::context::HandlerScope;
-use crate::types::{Entity, EntityId};
+use super::scope::HandlerScope;
+use crate::protocol::ids::EntityId;
+use crate::protocol::refusal::Refusal;
+use crate::protocol::shard::Part;
 
 /// The decoded messages of an entry, for any entity types.
-pub(super) trait Messages {
+pub(crate) trait Messages {
     fn count(&self) -> usize;
     /// Returns the name of the receiver's type, and its key.
     fn receiver(&self, at: usize) -> (&'static str, &str);
@@ -76,15 +76,6 @@ impl<'a, 'b> Turn<'a, 'b> {
         }
     }
 
-    /// Applies a command to an entity, which is created if needed. After a refusal, no entity has changed.
-    pub fn handle<E: Entity>(&mut self, key: &str, command: E::Command) -> Result<E::Response, Refusal> {
-        let (mut command, mut response) = (Some(command), None);
-        self.run(E::NAME, key, &mut |entity, ctx| {
-            response = command.take().map(|command| entity.downcast_mut::<E>().expect(SAME_TYPE).apply(ctx, command));
-        })?;
-        Ok(response.expect("the handler has run"))
-    }
-
     /// Applies a message that the leader can read. A member that cannot has to wait for the leader's build.
     pub(super) fn handle_encoded(&mut self, message: &[u8], messages: &mut dyn Messages) -> Result<(), Refusal> {
         messages
@@ -94,7 +85,7 @@ impl<'a, 'b> Turn<'a, 'b> {
         messages.handle(messages.count() - 1, self)
     }
 
-    fn run(&mut self, name: &'static str, key: &str, handler: &mut Handler<'_>) -> Result<(), Refusal> {
+    pub(super) fn run(&mut self, name: &'static str, key: &str, handler: &mut Handler<'_>) -> Result<(), Refusal> {
         let cause = self.cause;
         let work = || format!("{} of the entity {name} {:?}", cause.name(), format!("{key:.200}"));
         let (has_panicked, drops_timer) =

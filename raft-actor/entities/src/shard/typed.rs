@@ -14,15 +14,18 @@ use raft_actor::{ApplyContext, Digest, QueryContext, Snapshot, StateMachine, rem
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::batch::{INDEXES_PER_ENTRY, MESSAGES_MAX, take_message};
-use super::protocol::{Refusal, ShardAnswer, ShardCommand, ShardQuery, ShardResponse};
+use super::any_table::Tables;
+use super::member::{ShardCore, Signals, Types};
+use super::old_rules::snapshot::FirstFormat;
 use super::queues::Cause;
 use super::salvage::SalvagedShard;
-use super::snapshot::{self, FirstFormat, FrozenShard};
-use super::table::Tables;
+use super::snapshot::{self, FrozenShard};
 use super::turn::{Messages, Turn};
-use super::{ShardCore, Signals, Types};
-use crate::types::{EntityTypes, Key};
+use super::types::EntityTypes;
+use crate::protocol::batch::{INDEXES_PER_ENTRY, MESSAGES_MAX, take_message};
+use crate::protocol::ids::Key;
+use crate::protocol::refusal::Refusal;
+use crate::protocol::shard::{ShardAnswer, ShardCommand, ShardQuery, ShardResponse};
 
 pub(crate) struct Shard<T>(ShardCore, PhantomData<T>);
 
@@ -245,7 +248,7 @@ impl<T: EntityTypes> StateMachine for Shard<T> {
     fn digest(&self) -> Option<Digest> {
         let tables = &self.0.state.contents.tables;
         let digest = Digest::of((Self::typed(tables.clone()), self.0.state.numbers_to_compare()));
-        let digest = digest.showing_commands(super::json::shard_command);
+        let digest = digest.showing_commands(crate::protocol::json::shard_command);
         Some(if tables.iter().any(|table| table.has_digest()) { digest } else { digest.lenient() })
     }
 }

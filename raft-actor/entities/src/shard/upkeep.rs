@@ -6,26 +6,18 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft_actor::state_machine::KeyLimits;
 use raft_actor::{ApplyContext, QueryContext, revision};
-use serde::{Deserialize, Serialize};
 
-use super::ShardCore;
-use super::batch::{MESSAGES_MAX, batch_length};
-use super::protocol::{Refusal, ShardCommand, Upkeep};
+use super::any_table::Tables;
+use super::member::ShardCore;
 use super::queues::Cause;
-use super::set_aside::{Redelivery, Shelf};
-use super::table::Tables;
-use super::timeline::Progress;
+use super::set_aside::Shelf;
 use super::timers::COUNTED_MAX;
 use super::turn::{Messages, Turn};
-use crate::types::Key;
-
-/// How the entities with an outbox or a feed begin, from a version of commands on. So a build with other limits in its source creates
-/// the same entities, as the initial state in the log of a plain actor ensures.
-#[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct InitialEntities {
-    version: u32,
-    by_type: Vec<(Key, Bytes)>,
-}
+use crate::protocol::batch::{MESSAGES_MAX, batch_length};
+use crate::protocol::messages::Redelivery;
+use crate::protocol::refusal::Refusal;
+use crate::protocol::shard::{InitialEntities, ShardCommand, Upkeep};
+use crate::protocol::timeline::Progress;
 
 impl InitialEntities {
     pub(super) fn install(&self, tables: &mut Tables) -> Result<(), String> {

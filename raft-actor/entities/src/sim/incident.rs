@@ -10,7 +10,9 @@ use raft_simulator::Violation;
 
 use super::placement_checks::require;
 use super::run::{Backup, Run};
-use crate::{AdminError, BackupCheck, ShardProblem};
+use crate::api::backup::file::BackupCheck;
+use crate::host::health::view::ShardProblem;
+use crate::protocol::error::AdminError;
 
 /// What the death of the hosts has done to the shards, by the logs of their members.
 #[derive(Debug, Default)]

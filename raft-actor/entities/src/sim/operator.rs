@@ -9,11 +9,12 @@ use raft_actor::NodeId;
 use raft_actor::remote::GROUP;
 use raft_simulator::programs::World;
 use raft_simulator::{FaultKind, Faults, Violation};
-use tokio::sync::oneshot::{self, error::TryRecvError};
+use tokio::sync::oneshot;
+use tokio::sync::oneshot::error::TryRecvError;
 
-use super::RunPlan;
 use super::hosts::{Hosts, RunningHost};
 use super::placement_checks::require;
+use super::plan::RunPlan;
 
 /// No host is removed or dies while there are only this many.
 const HOSTS_MIN: usize = 3;

@@ -7,9 +7,9 @@ use raft_actor::{GroupId, NodeId, Role};
 use raft_simulator::programs::World;
 use raft_simulator::{FaultKind, Violation};
 
-use super::RunPlan;
 use super::hosts::Hosts;
-use crate::ShardPlacement;
+use super::plan::RunPlan;
+use crate::api::admin::ShardPlacement;
 
 pub(super) fn require(holds: bool, invariant: &'static str, what: impl FnOnce() -> String) -> Result<(), Violation> {
     if holds { Ok(()) } else { Err(Violation { invariant, node: None, what: what() }) }

@@ -8,7 +8,8 @@ use bytes::Bytes;
 
 use super::hosts::{Hosts, RunningHost};
 use super::placement_checks::require;
-use crate::shard::protocol::{Refusal, ShardAnswer, ShardCommand, ShardQuery};
+use crate::protocol::refusal::Refusal;
+use crate::protocol::shard::{ShardAnswer, ShardCommand, ShardQuery};
 
 const TIMEOUT: Duration = Duration::from_secs(1);
 

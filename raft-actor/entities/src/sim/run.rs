@@ -9,15 +9,19 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use raft_actor::NodeId;
 use raft_simulator::programs::World;
 use raft_simulator::{FaultKind, InterceptAction, Violation};
-use tokio::sync::oneshot::{self, error::TryRecvError};
+use tokio::sync::oneshot;
+use tokio::sync::oneshot::error::TryRecvError;
 
-use super::RunPlan;
-use super::hosts::{Build, FinalStep, Hosts, RunningHost};
+use super::build::Build;
+use super::hosts::{FinalStep, Hosts, RunningHost};
 use super::operator::Operator;
+use super::outages::ViewChecks;
 use super::placement_checks::{PlacementChecks, require};
+use super::plan::RunPlan;
 use super::restore_clients::{RestoreClients, Seen};
-use super::view_checks::ViewChecks;
-use crate::{AdminError, EntityAdmin, SalvageReport};
+use crate::api::admin::EntityAdmin;
+use crate::api::backup::file::SalvageReport;
+use crate::protocol::error::AdminError;
 
 /// How often the operator and the checks of the placement look at the cluster.
 const TICK: Duration = Duration::from_millis(100);

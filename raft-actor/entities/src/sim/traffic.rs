@@ -9,11 +9,12 @@ use raft_actor::consensus::{Effect, Input, Raft};
 use raft_actor::envelope::codec;
 use raft_actor::observer::Observer;
 use raft_actor::{GroupId, Settings};
-use raft_simulator::InterceptAction;
+use raft_simulator::{Failure, InterceptAction};
 
+use super::cluster::SimEntityCluster;
 use super::hosts::Hosts;
-use super::{EntityWorkload, Failure, SimEntityCluster};
-use crate::EntityTypes;
+use super::workload::EntityWorkload;
+use crate::shard::types::EntityTypes;
 
 /// How long the shards have for their founding, and for moving their leaders.
 const FOUNDING: Duration = Duration::from_secs(15);

@@ -10,8 +10,11 @@ use futures_util::future::{LocalBoxFuture, join};
 use raft_actor::{GroupId, Role};
 
 use super::hosts::Hosts;
-use crate::shard::protocol::{Layout, ShardCommand};
-use crate::{Entities, EntityAdmin, EntityTypes, SalvageReport};
+use crate::api::admin::EntityAdmin;
+use crate::api::backup::file::SalvageReport;
+use crate::api::client::Entities;
+use crate::protocol::shard::{Layout, ShardCommand};
+use crate::shard::types::EntityTypes;
 
 /// The result of a workload's step. An error or a panic fails the run. A [`Violation`](super::Violation) keeps the name of its check.
 pub type CheckResult = Result<(), Box<dyn Error>>;
@@ -76,7 +79,7 @@ impl<T: EntityTypes> SimCaller<T> {
         self.hosts.restored_from.get()
     }
 
-    /// In a cluster that was restored from a [salvage](super::SimEntityCluster::salvage_onto), returns its report. Of the shards that are
+    /// In a cluster that was restored from a [salvage](super::cluster::SimEntityCluster::salvage_onto), returns its report. Of the shards that are
     /// possibly old, it lists only those that have really lost committed entries.
     pub fn salvage(&self) -> Option<SalvageReport> {
         self.hosts.salvage.borrow().clone()

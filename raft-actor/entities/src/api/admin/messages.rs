@@ -1,0 +1,96 @@
+//! Lets the operator see the messages between entities, and set them aside.
+
+use std::collections::BTreeMap;
+
+use futures_util::future::join_all;
+use raft_actor::revision;
+
+use super::{EntityAdmin, KnownNames};
+use crate::protocol::encoding::{UNEXPECTED, decode, encode};
+use crate::protocol::error::AdminError;
+use crate::protocol::ids::shard_of;
+use crate::protocol::messages::{MessageFilter, MessageReport, Order};
+use crate::protocol::shard::{ShardAnswer, ShardCommand, ShardQuery, ShardResponse};
+
+impl KnownNames {
+    /// Returns why no message can match a filter.
+    fn check(&self, filter: &MessageFilter) -> Result<(), String> {
+        let mut why = format!("there is no such entity type; the types are {}", self.types.join(", "));
+        for name in self.types.iter().filter(|name| filter.entity_type.as_deref().is_none_or(|wanted| wanted == **name))
+        {
+            let Some(kind) = &filter.kind else { return Ok(()) };
+            let beginning = encode((String::new(), BTreeMap::from([((*name).to_owned(), kind.clone())])));
+            if !(self.check_message)(&beginning).is_err_and(|error| error.contains("unknown variant")) {
+                return Ok(());
+            }
+            why = format!("no such entity has the command {kind:?}; raftctl messages shows the kinds that wait");
+        }
+        Err(why)
+    }
+}
+
+impl EntityAdmin {
+    /// Returns which messages wait in the queues of a shard, and which it has set aside.
+    ///
+    /// # Errors
+    /// If the shard has no leader within the timeout.
+    pub async fn messages(&self, shard: u32) -> Result<MessageReport, AdminError> {
+        self.check_revision(shard).await?;
+        let answer = self.router.read(shard, ShardQuery::Messages, self.timeout).await?;
+        if let ShardAnswer::Messages(report) = answer { Ok(report) } else { Err(UNEXPECTED.into()) }
+    }
+
+    /// Lets the receiving shards set these messages aside, so that their queues drain. That holds for the waiting messages and for all later
+    /// ones, until you [deliver](Self::deliver_set_aside) them. Other messages overtake them, and calls are not affected.
+    ///
+    /// # Errors
+    /// If a shard has no leader within the timeout, or the filter has an unknown name. In the first case, the other shards have obeyed.
+    pub async fn set_aside(&self, filter: MessageFilter) -> Result<(), AdminError> {
+        self.types.check(&filter).map_err(|what| AdminError::UnknownName { what })?;
+        self.order(Order::Hold, filter).await.map(drop)
+    }
+
+    /// Releases these of the messages that are set aside, and returns their number. They are applied in their order. It also ends each
+    /// [`set_aside`](Self::set_aside) whose filter is this one or narrower.
+    ///
+    /// # Errors
+    /// If a shard has no leader within the timeout. The other shards have obeyed then.
+    pub async fn deliver_set_aside(&self, filter: MessageFilter) -> Result<u64, AdminError> {
+        self.order(Order::Release, filter).await
+    }
+
+    /// Deletes these of the messages that are set aside, for good, and returns their number. Later ones are still set aside, and released
+    /// ones are still applied.
+    ///
+    /// # Errors
+    /// If a shard has no leader within the timeout. The other shards have obeyed then.
+    pub async fn drop_set_aside(&self, filter: MessageFilter) -> Result<u64, AdminError> {
+        self.order(Order::Drop, filter).await
+    }
+
+    async fn check_revision(&self, shard: u32) -> Result<(), AdminError> {
+        let (_, summary) = self.router.summary(shard, self.timeout).await?;
+        if summary.revision < revision::STABLE_SIZES { Err(AdminError::OldRevision {}) } else { Ok(()) }
+    }
+
+    async fn order(&self, order: Order, filter: MessageFilter) -> Result<u64, AdminError> {
+        let shards = self.router.shard_count(self.timeout).await?;
+        let only = filter.key.as_deref().map(|key| shard_of(key, shards));
+        let command = &encode(ShardCommand::Order(order, filter));
+        let counts = only.map_or(0..shards, |shard| shard..shard + 1).map(|shard| async move {
+            self.check_revision(shard).await?;
+            // A second copy of an order must not undo a later one, or drop later messages.
+            let response =
+                self.router.write_in(&mut self.router.new_session(), shard, command.clone(), self.timeout).await?;
+            match decode::<ShardResponse>(&response)? {
+                ShardResponse::Count(count) => Ok(count),
+                ShardResponse::Refused(refusal) => Err(AdminError::from(refusal)),
+                ShardResponse::Done
+                | ShardResponse::Calls(_)
+                | ShardResponse::Receipt(_)
+                | ShardResponse::Stepped(_) => Err(UNEXPECTED.into()),
+            }
+        });
+        join_all(counts).await.into_iter().sum()
+    }
+}

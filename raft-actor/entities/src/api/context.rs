@@ -1,0 +1,148 @@
+//! What a handler can do because its actor is an entity.
+
+use std::any::{TypeId, type_name};
+use std::sync::PoisonError;
+
+use actix::Message;
+use bytes::Bytes;
+use raft_actor::messages::HandlesCommand;
+use raft_actor::{ApplyContext, QueryContext, StateMachine, remote};
+
+use super::changes::ChangeEvent;
+use super::jobs::JobMessage;
+use crate::protocol::encoding::check_size;
+use crate::protocol::ids::{Key, KeyHash};
+use crate::protocol::jobs::JobId;
+use crate::shard::scope::{ANSWERING, HandlerScope};
+use crate::shard::types::{Entity, encode_message};
+
+/// A message that the state machine `S` handles as a command.
+pub trait CommandOf<S: StateMachine> {
+    #[doc(hidden)]
+    fn into_command(self) -> S::Command;
+}
+
+impl<M: Message, S: HandlesCommand<M>> CommandOf<S> for M {
+    fn into_command(self) -> S::Command {
+        S::wrap_command(self)
+    }
+}
+
+mod sealed {
+    pub trait Sealed {}
+    impl Sealed for raft_actor::ApplyContext<'_> {}
+    impl Sealed for raft_actor::QueryContext {}
+}
+
+/// The methods that an [`ApplyContext`] has in the handlers of an entity. They panic in any other state machine.
+pub trait EntityContext: sealed::Sealed {
+    /// Returns the key of this entity.
+    fn key(&self) -> &str;
+
+    /// Sends a message to the entity of type `E` with this key. It is applied exactly once, after all earlier messages from this
+    /// entity to that one. Its result is dropped, so the receiver answers with a message of its own.
+    ///
+    /// This cannot fail. If [too many messages wait](crate::EntityOptions::queue_bytes_max) for the receiver's shard, everything that
+    /// the handler has done is undone, and its caller gets [`QueueFull`](crate::EntityError::QueueFull). A handler without a caller runs
+    /// again later.
+    ///
+    /// # Panics
+    /// If serde cannot write the message and read it back, or if `E` belongs to another list of entity types.
+    fn send<E: Entity>(&self, key: impl AsRef<str>, message: impl CommandOf<E>);
+
+    /// Starts a job, which a [worker](crate::Entities::work) runs at least once, after all earlier jobs of this entity. If the entity handles
+    /// [`Done<M>`](crate::Done), it gets the result exactly once, unless it is deleted before.
+    ///
+    /// If the shard has 65 536 jobs of this type, or 256 MiB of them, the handler is undone as for a full queue, and its caller gets
+    /// [`TooManyJobs`](crate::EntityError::TooManyJobs).
+    ///
+    /// # Panics
+    /// If serde cannot write the message and read it back, or if `M` belongs to another list of entity types.
+    fn start<M: JobMessage>(&mut self, message: M) -> JobId;
+
+    /// Adds an event to the [changes](crate::ShardRef::changes) of this entity's shard. It stays there when the entity is deleted.
+    ///
+    /// # Panics
+    /// If serde cannot write the event and read it back, or if `C` belongs to another list of entity types.
+    fn publish<C: ChangeEvent>(&mut self, event: C);
+
+    /// Deletes this entity with its timers when the handler returns. What it has sent still arrives, and workers still get the messages
+    /// of its outboxes. Followers get its last events, and then `Compacted`. The next message to its key begins a new entity.
+    fn delete(&mut self);
+
+    /// Returns the context for a unit test of an entity with this key. It [shows](crate::HandlerEffects) what handlers have done.
+    #[must_use]
+    fn for_entity(self, key: &str) -> Self;
+}
+
+fn stored(encoded: Result<Bytes, remote::Malformed>, name: &str) -> Bytes {
+    let encoded = encoded.unwrap_or_else(|error| panic!("{name} cannot be stored: {error}"));
+    // Members may encode it in other sizes, so none can refuse it.
+    if let Err(error) = check_size(encoded.len()) {
+        tracing::error!(name, %error, "a job or an event is too large, and may never reach its worker or its consumer");
+    }
+    encoded
+}
+
+impl EntityContext for ApplyContext<'_> {
+    fn key(&self) -> &str {
+        &HandlerScope::borrowed_from(self).key
+    }
+
+    fn send<E: Entity>(&self, key: impl AsRef<str>, message: impl CommandOf<E>) {
+        let (scope, key, receiver) = (HandlerScope::borrowed_from(self), key.as_ref(), type_name::<E>());
+        scope.check_types(TypeId::of::<E::Types>(), receiver);
+        match encode_message::<E>(key, message.into_command()) {
+            Ok(encoded) => scope.sent.lock().unwrap_or_else(PoisonError::into_inner).push((KeyHash::of(key), encoded)),
+            Err(error) => panic!("a message to {receiver} cannot be sent: {error}"),
+        }
+    }
+
+    fn start<M: JobMessage>(&mut self, message: M) -> JobId {
+        let (index, origin, scope) = (self.index().get(), self.origin(), HandlerScope::of(self));
+        scope.check_types(TypeId::of::<M::Types>(), M::NAME);
+        // A restore forgets numbers, but continues above the indexes that were used.
+        scope.last_job = index.max(scope.last_job + 1);
+        scope.started.push((M::NAME, scope.last_job, stored(remote::encode_request(message), M::NAME)));
+        JobId(KeyHash::of(&scope.key).shard(scope.shards.max(1)), scope.last_job, origin)
+    }
+
+    fn publish<C: ChangeEvent>(&mut self, event: C) {
+        let scope = HandlerScope::of(self);
+        scope.check_types(TypeId::of::<C::Types>(), C::NAME);
+        scope.published.push((C::NAME, stored(remote::encode_request(event), C::NAME)));
+    }
+
+    fn delete(&mut self) {
+        HandlerScope::of(self).deletes = true;
+    }
+
+    fn for_entity(mut self, key: &str) -> Self {
+        *self.extension_mut() = Some(Box::new(HandlerScope { key: key.into(), ..HandlerScope::default() }));
+        self
+    }
+}
+
+/// The methods that a [`QueryContext`] has while an entity answers a query.
+pub trait EntityQueryContext: sealed::Sealed {
+    /// Returns the key of this entity.
+    ///
+    /// # Panics
+    /// Unless an entity is answering a query on this thread.
+    fn key(&self) -> String;
+
+    /// Runs a query as the entity with this key, as in the unit test `ctx.in_entity("ada", |ctx| cart.answer(Contents, ctx))`.
+    fn in_entity<R>(&self, key: &str, query: impl FnOnce(&Self) -> R) -> R;
+}
+
+impl EntityQueryContext for QueryContext {
+    fn key(&self) -> String {
+        ANSWERING
+            .try_with(Key::to_string)
+            .expect("only a query of an entity has a key. Elsewhere, use ctx.in_entity(key, ..)")
+    }
+
+    fn in_entity<R>(&self, key: &str, query: impl FnOnce(&Self) -> R) -> R {
+        ANSWERING.sync_scope(key.into(), || query(self))
+    }
+}

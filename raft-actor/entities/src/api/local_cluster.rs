@@ -1,0 +1,125 @@
+//! A whole cluster of entities in one process.
+
+use std::collections::BTreeMap;
+
+use futures_util::future::{join_all, try_join_all};
+use raft_actor::transport::LocalNetwork;
+use raft_actor::{NodeId, RaftHost, Settings};
+use tempfile::TempDir;
+
+use super::admin::EntityAdmin;
+use super::client::Entities;
+use super::host::EntityHost;
+use crate::protocol::error::AdminError;
+use crate::protocol::options::EntityOptions;
+use crate::shard::types::EntityTypes;
+
+/// Hosts of entities in one process, for tests, as [`LocalCluster`](raft_actor::LocalCluster) is for one state machine. They have the ids
+/// 1, 2, 3 and so on, short election timeouts, and their data in a temporary directory. The [crate's page](crate) has an example.
+#[derive(Debug)]
+pub struct LocalEntityCluster<T: EntityTypes> {
+    hosts: BTreeMap<NodeId, EntityHost<T>>,
+    founders: u64,
+    options: EntityOptions,
+    network: LocalNetwork,
+    data: TempDir,
+}
+
+impl<T: EntityTypes> LocalEntityCluster<T> {
+    /// Starts this many hosts, and waits until all shards are founded.
+    ///
+    /// # Errors
+    /// If the options are invalid, or a host cannot start.
+    pub async fn start(hosts: u64, options: EntityOptions) -> Result<Self, AdminError> {
+        let data = tempfile::tempdir()?;
+        let mut cluster =
+            Self { hosts: BTreeMap::new(), founders: hosts, options, network: LocalNetwork::default(), data };
+        for id in 1..=hosts {
+            cluster.restart(id).await?;
+        }
+        try_join_all(cluster.hosts.values().map(|host| host.admin().wait_until_balanced())).await?;
+        Ok(cluster)
+    }
+
+    /// Returns the entities, as this host reaches them.
+    ///
+    /// # Panics
+    /// If the host does not run.
+    pub fn node(&self, id: impl Into<NodeId>) -> &Entities<T> {
+        self.host(id.into()).entities()
+    }
+
+    /// Returns the operator's handle of this host.
+    ///
+    /// # Panics
+    /// If the host does not run.
+    pub fn admin(&self, id: impl Into<NodeId>) -> &EntityAdmin {
+        self.host(id.into()).admin()
+    }
+
+    fn host(&self, id: NodeId) -> &EntityHost<T> {
+        self.hosts.get(&id).unwrap_or_else(|| panic!("host {id} does not run in this cluster"))
+    }
+
+    fn any_member(&self) -> &EntityAdmin {
+        let mut admins = self.hosts.values().map(EntityHost::admin);
+        admins
+            .find(|admin| admin.directory().status().addresses.contains_key(&admin.router.node))
+            .expect("no member of this cluster runs")
+    }
+
+    /// Returns the network, whose links a test can cut.
+    pub fn network(&self) -> &LocalNetwork {
+        &self.network
+    }
+
+    /// Starts a further host, adds it, and waits until it has its share of the shards.
+    ///
+    /// # Errors
+    /// If the host cannot start, or too many others are down.
+    pub async fn add_host(&mut self, id: impl Into<NodeId>) -> Result<(), AdminError> {
+        let (id, admin) = (id.into(), self.any_member().clone());
+        self.restart(id).await?;
+        admin.add_host(id, &format!("local:{id}")).await?;
+        admin.wait_until_balanced().await
+    }
+
+    /// Stops a host. It keeps its data.
+    pub async fn stop(&mut self, id: impl Into<NodeId>) {
+        if let Some(host) = self.hosts.remove(&id.into()) {
+            host.shutdown().await;
+        }
+    }
+
+    /// Starts a host with the data that it has. Stops it first if it runs.
+    ///
+    /// # Errors
+    /// If the host cannot start.
+    pub async fn restart(&mut self, id: impl Into<NodeId>) -> Result<(), AdminError> {
+        let id = id.into();
+        self.stop(id).await;
+        let builder = RaftHost::builder()
+            .node(id)
+            .data_dir(self.data.path().join(id.to_string()))
+            .log_segment_bytes(1 << 20)
+            .transport(self.network.transport(id))
+            .settings(Settings { election_timeout_ms_min: 300, heartbeat_ms: 50, ..Settings::default() })
+            .peers((1..=self.founders).map(|peer| (peer, format!("local:{peer}"))));
+        let builder = if id.get() > self.founders { builder.join() } else { builder };
+        self.hosts.insert(id, EntityHost::start(builder, self.options.clone()).await?);
+        Ok(())
+    }
+
+    /// Waits until all messages between entities have arrived, including those that they cause.
+    ///
+    /// # Errors
+    /// If a shard has no leader, or messages still travel after a minute.
+    pub async fn wait_until_delivered(&self) -> Result<(), AdminError> {
+        self.any_member().wait_until_delivered().await
+    }
+
+    /// Stops all hosts, and deletes their data.
+    pub async fn shutdown(self) {
+        join_all(self.hosts.values().map(EntityHost::shutdown)).await;
+    }
+}

@@ -1,0 +1,112 @@
+//! Keeps a copy of entities in another system. This file converts the types, and [`task`] has the rules.
+
+mod task;
+pub(crate) mod update;
+
+use futures_util::TryFutureExt;
+use futures_util::future::BoxFuture;
+
+use super::admin::EntityAdmin;
+use super::changes::ChangeEvent;
+use super::client::Entities;
+use super::scan::decode_state;
+use crate::protocol::encoding::decode;
+use crate::protocol::error::EntityError;
+use crate::routing::mirror_progress::MirrorReport;
+use crate::shard::types::{Entity, EntityTypes};
+use task::{Mirror, Rows};
+use update::{MirrorPosition, MirrorUpdate, Outcome};
+
+impl<T: EntityTypes> Entities<T> {
+    /// Keeps a copy of the entities `E` in a database or an index, from the events `C` that they publish. Run it on every host. It works
+    /// [at the leaders](Self::at_leaders), and tries again after an error.
+    ///
+    /// `position` returns the stored position of a shard, or 0. `store` gets each update. At the position 0, and whenever events were missed,
+    /// the update has all entities of the shard, which `to_event` converts. Events that they already reflect may follow, so an event should
+    /// have new values and no differences.
+    ///
+    /// [`mirror_in_parts`](Self::mirror_in_parts) also bounds the updates, and always recognises the position of another cluster.
+    ///
+    /// # Errors
+    /// When this host has stopped, and at once in a remote client.
+    pub fn mirror<E, C, P, S>(
+        &self,
+        to_event: fn(E) -> C,
+        position: impl Fn(u32) -> P + Send + Sync + 'static,
+        store: impl Fn(MirrorUpdate<C>) -> S + Send + Sync + 'static,
+    ) -> BoxFuture<'static, Result<(), EntityError>>
+    where
+        E: Entity<Types = T>,
+        C: ChangeEvent<Types = T>,
+        P: Future<Output = Outcome<u64>> + Send + 'static,
+        S: Future<Output = Outcome> + Send + 'static,
+    {
+        let position = move |shard| position(shard).map_ok(|position| MirrorPosition::new(0, position));
+        erase(None, to_event, position, store).run(self.reader())
+    }
+
+    /// Like [`mirror`](Self::mirror), but an update has at most `part_size` events, from 1 to 4 096, unless one handler has published more.
+    ///
+    /// Store a history beside each position. A scan comes in several updates, of which the first has `replaces_all`, and only the last
+    /// has a position above 0. An entity can be in two of them.
+    ///
+    /// # Errors
+    /// When this host has stopped, and at once in a remote client.
+    pub fn mirror_in_parts<E, C, P, S>(
+        &self,
+        part_size: u32,
+        to_event: fn(E) -> C,
+        position: impl Fn(u32) -> P + Send + Sync + 'static,
+        store: impl Fn(MirrorUpdate<C>) -> S + Send + Sync + 'static,
+    ) -> BoxFuture<'static, Result<(), EntityError>>
+    where
+        E: Entity<Types = T>,
+        C: ChangeEvent<Types = T>,
+        P: Future<Output = Outcome<MirrorPosition>> + Send + 'static,
+        S: Future<Output = Outcome> + Send + 'static,
+    {
+        erase(Some(part_size), to_event, position, store).run(self.reader())
+    }
+}
+
+fn erase<E: Entity, C: ChangeEvent, P, S>(
+    part_size: Option<u32>,
+    to_event: fn(E) -> C,
+    position: impl Fn(u32) -> P + Send + Sync + 'static,
+    store: impl Fn(MirrorUpdate<C>) -> S + Send + Sync + 'static,
+) -> Mirror
+where
+    P: Future<Output = Outcome<MirrorPosition>> + Send + 'static,
+    S: Future<Output = Outcome> + Send + 'static,
+{
+    Mirror {
+        entity_type: E::NAME,
+        event: C::NAME,
+        part_size,
+        position: Box::new(move |shard| Box::pin(position(shard))),
+        store: Box::new(move |update, rows| {
+            let MirrorUpdate { shard, old_position, new_position, old_history, new_history, replaces_all, .. } = update;
+            let mut events = Vec::with_capacity(update.events.len());
+            for (key, value) in update.events {
+                events
+                    .push((key, if rows == Rows::Events { decode(&value)? } else { to_event(decode_state(&value)?) }));
+            }
+            Ok(Box::pin(store(MirrorUpdate {
+                shard,
+                old_position,
+                new_position,
+                old_history,
+                new_history,
+                replaces_all,
+                events,
+            })))
+        }),
+    }
+}
+
+impl EntityAdmin {
+    /// Returns the mirrors of the shards that this host leads, for metrics. Never waits.
+    pub fn mirrors(&self) -> Vec<MirrorReport> {
+        self.router.mirrors.report(self.router.now())
+    }
+}

@@ -1,0 +1,31 @@
+//! Encodes requests, and decodes their answers.
+
+use bytes::Bytes;
+use raft_actor::remote;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::error::EntityError;
+
+/// Maximum size of a call or a query. With its headers, it stays below the 8 MiB of a command.
+const REQUEST_BYTES_MAX: usize = 8_000_000;
+/// The error for an answer that does not fit its query.
+pub(crate) const UNEXPECTED: EntityError = EntityError::BadResponse { maybe_applied: false };
+
+/// Encodes a value of this crate.
+pub(crate) fn encode<V: Serialize + DeserializeOwned + Send>(value: V) -> Bytes {
+    remote::encode_request(value).expect("it has only numbers, texts and bytes")
+}
+
+pub(crate) fn decode<V: DeserializeOwned + Send>(answer: &[u8]) -> Result<V, EntityError> {
+    remote::decode_answer(answer).map_err(|_| UNEXPECTED)
+}
+
+pub(crate) fn check_size(bytes: usize) -> Result<(), EntityError> {
+    if bytes > REQUEST_BYTES_MAX { Err(EntityError::TooLarge { bytes, bytes_max: REQUEST_BYTES_MAX }) } else { Ok(()) }
+}
+
+/// A field with its default is not written, so that the bytes stay those of version 0.1.2.
+pub(crate) fn is_default<V: Default + PartialEq>(value: &V) -> bool {
+    *value == V::default()
+}

@@ -1,0 +1,113 @@
+//! The door between the types of entities and the rest of the shard, which is compiled once.
+
+use std::any::Any;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use raft_actor::collections::CollectionsWithin;
+use raft_actor::state_machine::Declaration;
+use raft_actor::{LogIndex, QueryContext, StateMachine, remote};
+
+use super::keys::Keys;
+use crate::protocol::ids::Key;
+use crate::protocol::refusal::Refusal;
+
+/// An entity that later commands do not change.
+pub(super) type SharedEntity = Arc<dyn AnyEntity>;
+
+/// An entity of any type.
+pub trait AnyEntity: Any + Send + Sync {
+    /// Answers an encoded query.
+    fn answer(&self, query: &[u8], ctx: &QueryContext) -> Result<Bytes, Refusal>;
+    /// Returns the deadline of the alarm.
+    fn deadline(&self, ctx: &QueryContext) -> Option<Duration>;
+    /// Also returns when the oldest outbox message was pushed. Each handler needs both, so they share one dynamic call.
+    fn deadline_and_oldest_push(&self, ctx: &QueryContext) -> (Option<Duration>, Option<Duration>);
+    /// Returns the deadline of the alarm at this time, and its command as a message to this key.
+    fn alarm_message(&self, key: &str, ctx: &QueryContext, time: Duration) -> Option<(Duration, Bytes)>;
+    /// Returns how often that command is due.
+    fn count_due(&self, time: Duration) -> usize;
+    /// Moves the outboxes with pending messages to another entity of this type, and returns whether there was one.
+    fn leave_outboxes_to(&mut self, heir: &mut dyn Any) -> bool;
+    /// Erases the history through this index.
+    fn erase_through(&mut self, ctx: &QueryContext, through: LogIndex);
+    /// Returns a hash that changes with the state.
+    fn state_hash(&self) -> Option<u64>;
+    /// Returns what others may still read.
+    fn collections(&self) -> CollectionsWithin;
+    /// Encodes the entity with its key, for a snapshot or a backup.
+    fn encode(self: Arc<Self>, key: Key) -> Result<Bytes, remote::Malformed>;
+}
+
+/// Answers an encoded query.
+pub(super) fn answer<S: StateMachine>(state: &S, query: &[u8], ctx: &QueryContext) -> Result<Bytes, Refusal> {
+    let query = remote::decode_answer(query).map_err(|_| Refusal::Malformed)?;
+    remote::encode_answer(&mut state.query_at(ctx, query)).map_err(|_| Refusal::QueryFailed)
+}
+
+/// The entities of any one type.
+pub trait AnyTable: Any + Send + Sync {
+    /// Returns the name of the type.
+    fn name(&self) -> &'static str;
+    /// Returns the latest version of commands that the type knows.
+    fn version(&self) -> u32;
+    /// Returns what the attributes of the type say.
+    fn declaration(&self) -> Declaration;
+    /// Returns whether the type has a digest of all its fields, which makes the program strict. A shard always compares all fields.
+    fn has_digest(&self) -> bool;
+    /// Returns the keys with their positions.
+    fn keys(&self) -> &Keys;
+    /// Returns a clone.
+    fn boxed_clone(&self) -> Box<dyn AnyTable>;
+    /// Becomes a clone of a table of the same type.
+    fn copy_from(&mut self, other: &dyn Any);
+    /// Returns the entity at a position.
+    fn get(&self, position: u32) -> &dyn AnyEntity;
+    /// Returns the entity at a position. If it is shared, it is cloned first.
+    fn get_mut(&mut self, position: u32) -> &mut dyn AnyEntity;
+    /// Returns the present state of an entity.
+    fn share(&self, position: u32) -> SharedEntity;
+    /// Replaces an entity.
+    fn put(&mut self, position: u32, entity: SharedEntity);
+    /// Adds an entity whose key is new, and returns its position.
+    fn push(&mut self, key: Key, entity: SharedEntity) -> u32;
+    /// Removes an entity. The last one takes its position.
+    fn swap_remove(&mut self, position: u32);
+    /// Returns a new entity, which is not shared yet.
+    fn new_entity(&self) -> SharedEntity;
+    /// Returns this build's default entity, if it has limits that the log has to preserve.
+    fn encode_default(&self) -> Option<Bytes>;
+    /// Sets the state of new entities, or returns to this build's default.
+    fn set_initial(&mut self, entity: Option<SharedEntity>);
+    /// Reverses [`AnyEntity::encode`].
+    fn decode(&self, encoded: &[u8]) -> Result<(Key, SharedEntity), String>;
+    /// Returns the function that compares an encoded entity with its decoded copy, unless the type has turned that off.
+    fn checker(&self) -> Option<fn(&mut dyn io::Read) -> io::Result<()>>;
+}
+
+impl Clone for Box<dyn AnyTable> {
+    fn clone(&self) -> Self {
+        self.boxed_clone()
+    }
+}
+
+/// The tables of all types.
+pub(super) type Tables = Vec<Box<dyn AnyTable>>;
+
+/// Where an entity is. It changes when another one is removed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Place {
+    pub(super) table: usize,
+    pub(super) position: u32,
+}
+
+pub(super) fn table_number(tables: &Tables, name: &str) -> Option<usize> {
+    tables.iter().position(|table| table.name() == name)
+}
+
+pub(super) fn place_of(tables: &Tables, name: &str, key: &str) -> Option<Place> {
+    let table = table_number(tables, name)?;
+    Some(Place { table, position: tables[table].keys().position(key)? })
+}

@@ -1,0 +1,73 @@
+//! Applies a batch of calls, each with an [idempotency key](super::keyed_calls) only once.
+
+use bytes::Bytes;
+use raft_actor::state_machine::KeyTable;
+use raft_actor::{ApplyContext, revision};
+
+use super::keyed_calls::{hash_key, millis, repeat};
+use super::member::ShardCore;
+use super::old_rules::keys::{FirstCall, FirstMessage};
+use super::queues::Cause;
+use super::turn::{Messages, Turn};
+use crate::protocol::batch::take_message;
+use crate::protocol::ids::{EntityId, Key};
+use crate::protocol::refusal::Refusal;
+
+/// Maximum size of a message that is kept whole.
+const MESSAGE_BYTES_MAX: usize = 16 << 10;
+
+impl ShardCore {
+    pub(super) fn apply_calls(
+        &mut self,
+        ctx: &mut ApplyContext<'_>,
+        mut batch: &[u8],
+        keys: &[Option<Key>],
+        guarded: &[usize],
+        messages: &mut dyn Messages,
+    ) -> Result<(), Refusal> {
+        self.mark_used()?;
+        self.calls += messages.count() as u64;
+        let mut turn = Turn::new(self, ctx, Cause::Call);
+        for (at, message) in std::iter::from_fn(|| take_message(&mut batch)).enumerate() {
+            turn.needs_entity = guarded.contains(&at);
+            if let Some(Some(key)) = keys.get(at) {
+                turn.handle_once(messages, at, key, message);
+            } else {
+                let outcome = messages.handle(at, &mut turn);
+                _ = turn.name_if_failed(outcome, || message);
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Turn<'_, '_> {
+    /// Applies a call unless its key is known. Either way, `calls` gets one more result.
+    fn handle_once(&mut self, calls: &mut dyn Messages, at: usize, key: &str, message: &[u8]) {
+        let ((name, receiver), hash, state) = (calls.receiver(at), self.shard.types.hash_message, &self.shard.state);
+        let (entity, known) = (EntityId::of(name, receiver), &state.contents.outside.keyed_calls);
+        let (time, limits) = (state.query_context().time(), state.key_limits);
+        let has_settings = state.progress.revision >= revision::KEY_SETTINGS;
+        let unquoted = KeyTable::unquote(key.as_bytes()).filter(|text| has_settings && *text != key);
+        let find =
+            |key| known.table.get(hash_key(entity, key)).filter(|first| !has_settings || first.ends_ms >= millis(time));
+        match find(key).or_else(|| find(unquoted?)) {
+            Some(first) => calls.add_result(repeat(first, message, hash)),
+            None if known.is_full => calls.add_result(Err(Refusal::TooManyKeys)),
+            None => {
+                let outcome = calls.handle(at, self);
+                let Ok(()) = self.name_if_failed(outcome, || message) else { return };
+                let is_small = message.len() <= MESSAGE_BYTES_MAX;
+                let message = if is_small {
+                    FirstMessage::Encoded(Bytes::copy_from_slice(message))
+                } else {
+                    FirstMessage::Hashed(hash(message))
+                };
+                let (id, result) = ((entity, Key::from(unquoted.unwrap_or(key))), calls.encode_last_result());
+                let known = &mut self.shard.state.contents.outside.keyed_calls;
+                known.add((time + limits.lifetime, id, FirstCall { message, result }));
+                while known.table.erase_oldest_large(limits.bytes_max).is_some() {}
+            }
+        }
+    }
+}

@@ -1,0 +1,4 @@
+//! The rules of earlier revisions.
+
+pub(crate) mod keys;
+pub(crate) mod snapshot;

@@ -1,0 +1,127 @@
+//! The first format of snapshots, which version 0.1.2 reads.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use raft_actor::collections::Timers;
+use raft_actor::{ApplyContext, remote};
+use serde::{Deserialize, Serialize};
+
+use crate::protocol::batch::Assembly;
+use crate::protocol::encoding::encode;
+use crate::protocol::ids::Key;
+use crate::protocol::shard::{Layout, Stage};
+use crate::protocol::timeline::Timeline;
+use crate::shard::any_table::{Tables, place_of};
+use crate::shard::queues::Queues;
+use crate::shard::schedule::{Schedule, Slot};
+use crate::shard::state::{Contents, CutCopy, Inbox, Outside, ShardState};
+
+/// A shard as one value.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(in crate::shard) struct FirstFormat<T> {
+    layout: Layout,
+    stage: Stage,
+    contents: FirstContents<T>,
+    /// By the name of the entity's type, and its key.
+    deadlines: Timers<(Key, Key)>,
+    cut: u64,
+    copy: Option<FirstCopy<T>>,
+    page: Assembly,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct FirstContents<T> {
+    entities: T,
+    queues: Queues,
+    inboxes: BTreeMap<u32, Inbox>,
+    timeline: Timeline,
+    /// It is encoded apart, because each application compiles this struct.
+    #[serde(default, skip_serializing_if = "Bytes::is_empty")]
+    outside: Bytes,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct FirstCopy<T> {
+    contents: FirstContents<T>,
+    version: u32,
+    expires: Duration,
+}
+
+impl<T> FirstFormat<T> {
+    pub(in crate::shard) fn map<U>(self, convert: fn(T) -> U) -> FirstFormat<U> {
+        let Self { layout, stage, contents, deadlines, cut, copy, page } = self;
+        let map = |FirstContents { entities, queues, inboxes, timeline, outside }| FirstContents {
+            outside,
+            entities: convert(entities),
+            queues,
+            inboxes,
+            timeline,
+        };
+        let copy = copy.map(|FirstCopy { contents, version, expires }| FirstCopy {
+            contents: map(contents),
+            version,
+            expires,
+        });
+        FirstFormat { layout, stage, contents: map(contents), deadlines, cut, copy, page }
+    }
+}
+
+impl FirstFormat<Tables> {
+    pub(in crate::shard) fn of(state: ShardState, slots: Vec<Slot>) -> Self {
+        let (ShardState { layout, stage, contents, cut, copy, page, .. }, mut deadlines) = (state, Timers::default());
+        let beginning = ApplyContext::for_test(0, Duration::ZERO);
+        for slot in slots {
+            let table = &contents.tables[slot.place().table];
+            deadlines.set(
+                (table.name().into(), table.keys().at(slot.place().position).clone()),
+                slot.deadline(),
+                &beginning,
+            );
+        }
+        let first = |Contents { tables, queues, inboxes, timeline, outside, .. }| FirstContents {
+            outside: if outside.is_unused() { Bytes::new() } else { encode(outside) },
+            entities: tables,
+            queues,
+            inboxes,
+            timeline,
+        };
+        let copy = copy.map(|CutCopy { contents, version, expires, .. }| FirstCopy {
+            contents: first(Arc::unwrap_or_clone(contents)),
+            version,
+            expires,
+        });
+        Self { layout, stage, contents: first(contents), deadlines, cut, copy, page }
+    }
+
+    pub(in crate::shard) fn into_parts(self) -> io::Result<(ShardState, Schedule)> {
+        let (Self { layout, stage, contents, mut deadlines, cut, copy, page }, mut schedule) =
+            (self, Schedule::default());
+        while let Some(deadline) = deadlines.next_deadline()
+            && let Some((name, key)) = deadlines.pop_due(&ApplyContext::for_test(0, deadline))
+        {
+            place_of(&contents.entities, &name, &key).into_iter().for_each(|place| schedule.set(place, deadline, None));
+        }
+        let whole = |FirstContents { entities, queues, inboxes, timeline, outside }| {
+            let outside = if outside.is_empty() {
+                Outside::default()
+            } else {
+                remote::decode_answer(&outside).map_err(io::Error::other)?
+            };
+            io::Result::Ok(Contents { tables: entities, queues, inboxes, timeline, outside, ..Contents::default() })
+        };
+        let copy = copy.map(|FirstCopy { contents, version, expires }| {
+            whole(contents).map(|contents| CutCopy {
+                contents: Arc::new(contents),
+                version,
+                expires,
+                commands: Default::default(),
+            })
+        });
+        let (contents, copy) = (whole(contents)?, copy.transpose()?);
+        Ok((ShardState { layout, stage, contents, cut, copy, page, ..ShardState::default() }, schedule))
+    }
+}
