@@ -136,7 +136,7 @@ pub mod support {
     pub use serde;
 
     pub use crate::api::jobs::result_probe;
-    pub use crate::protocol::refusal::Refusal;
+    pub use crate::protocol::refusal::{Obstacle, Refusal};
     pub use crate::shard::any_table::{AnyEntity, AnyTable};
     pub use crate::shard::keys::Keys;
     pub use crate::shard::table::Table;

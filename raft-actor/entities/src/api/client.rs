@@ -20,11 +20,11 @@ use crate::protocol::batch::join;
 use crate::protocol::encoding::{check_size, decode};
 use crate::protocol::error::EntityError;
 use crate::protocol::ids::{Key, KeyHash};
-use crate::protocol::refusal::Refusal;
+use crate::protocol::refusal::Reply;
 use crate::protocol::shard::{ShardCommand, ShardResponse};
+use crate::routing::Router;
 use crate::routing::calls::{Call, TIMEOUT_MAX};
 use crate::routing::reader::{Access, Pending, ShardReader, find_groups};
-use crate::routing::{NOT_YET_PAUSE, Router};
 use crate::shard::typed::Shard;
 use crate::shard::types::{Entity, EntityTypes, encode_message};
 
@@ -110,12 +110,9 @@ impl<T: EntityTypes> Entities<T> {
                 let mut left = reader.timeout;
                 loop {
                     match sent.take().unwrap_or_else(|| send(&client)).await? {
-                        ShardResponse::Refused(Refusal::NotYet) => {
-                            left = left.checked_sub(2 * NOT_YET_PAUSE).ok_or(Refusal::NotYet)?
-                        }
-                        response => return Ok(response),
+                        Reply(Ok(response)) => return Ok(response),
+                        Reply(Err(refusal)) => reader.pause_after(refusal, &mut left).await?,
                     }
-                    client.sleep(NOT_YET_PAUSE).await;
                 }
             })
         };

@@ -24,7 +24,7 @@ use crate::protocol::error::EntityError;
 use crate::protocol::ids::EntityId;
 use crate::protocol::jobs::JobId;
 use crate::protocol::refusal::Refusal;
-use crate::protocol::shard::{Part, ShardCommand, ShardResponse};
+use crate::protocol::shard::{Part, ShardCommand};
 use crate::routing::Router;
 use crate::routing::reader::ShardReader;
 use crate::shard::jobs::{DueJob, JobOutbox};
@@ -201,8 +201,8 @@ async fn write_result(
     let mut failures = 0_u32;
     loop {
         let error = match router.write(shard, ShardCommand::FinishJob(entity, number, batch.clone()), timeout).await {
-            Ok(ShardResponse::Refused(refusal)) => refusal.into(),
-            Ok(_) => return Ok(()),
+            Ok(Ok(_)) => return Ok(()),
+            Ok(Err(refusal)) => refusal.into(),
             Err(error) => error,
         };
         if !error.is_temporary() {

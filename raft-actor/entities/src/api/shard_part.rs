@@ -73,13 +73,8 @@ impl<S: StateMachine> RaftClient<S> for ShardPart<S> {
         let Self { reader, shard, name, .. } = self.clone();
         Box::pin(async move {
             let (router, step) = (reader.router()?, encode(command));
-            match router.write(shard, ShardCommand::StepJobs(name.into(), step), reader.timeout).await? {
-                ShardResponse::Stepped(response) => decode(&response),
-                ShardResponse::Refused(refusal) => Err(refusal.into()),
-                ShardResponse::Done | ShardResponse::Calls(_) | ShardResponse::Receipt(_) | ShardResponse::Count(_) => {
-                    Err(UNEXPECTED)
-                }
-            }
+            let response = router.write(shard, ShardCommand::StepJobs(name.into(), step), reader.timeout).await??;
+            if let ShardResponse::Stepped(response) = response { decode(&response) } else { Err(UNEXPECTED) }
         })
     }
 

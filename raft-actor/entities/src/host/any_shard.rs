@@ -10,6 +10,7 @@ use raft_actor::host::HostExtension;
 use raft_actor::{GroupError, GroupId, GroupOptions, LogIndex, RaftAdmin, RaftHandle, RaftHost, ReadError, WriteError};
 use tokio::sync::Notify;
 
+use crate::protocol::refusal::Reply;
 use crate::protocol::shard::{ShardAnswer, ShardCommand, ShardQuery};
 use crate::routing::Router;
 use crate::shard::member::Signals;
@@ -22,7 +23,7 @@ pub(super) trait AnyShard {
     fn admin(&self) -> RaftAdmin;
     fn write(&self, command: ShardCommand, timeout: Duration) -> LocalBoxFuture<'static, Result<(), WriteError>>;
     fn acknowledge(&self, command: ShardCommand) -> LocalBoxFuture<'static, Result<(), WriteError>>;
-    fn read_local(&self, query: ShardQuery) -> LocalBoxFuture<'static, Result<ShardAnswer, ReadError>>;
+    fn read_local(&self, query: ShardQuery) -> LocalBoxFuture<'static, Result<Reply<ShardAnswer>, ReadError>>;
 }
 
 impl<T: EntityTypes> AnyShard for RaftHandle<Shard<T>> {
@@ -38,7 +39,7 @@ impl<T: EntityTypes> AnyShard for RaftHandle<Shard<T>> {
         self.write(command.into()).map_ok(drop).boxed_local()
     }
 
-    fn read_local(&self, query: ShardQuery) -> LocalBoxFuture<'static, Result<ShardAnswer, ReadError>> {
+    fn read_local(&self, query: ShardQuery) -> LocalBoxFuture<'static, Result<Reply<ShardAnswer>, ReadError>> {
         self.read_local(query).boxed_local()
     }
 }

@@ -20,6 +20,7 @@ use super::any_shard::ShardMember;
 use super::pacing::Pacing;
 use super::shipment::Shipment;
 use crate::protocol::batch::MESSAGES_MAX;
+use crate::protocol::refusal::Reply;
 use crate::protocol::shard::{Receipt, ShardAnswer, ShardCommand, ShardQuery};
 
 /// How long receipts are collected for one entry in the sender's log.
@@ -63,12 +64,17 @@ pub(super) async fn run(member: &ShardMember) {
 }
 
 async fn warn_of_old_jobs(member: &ShardMember) {
-    if let Ok(ShardAnswer::OldestOutbox(Some((name, key)))) = member.state.read_local(ShardQuery::OldestOutbox).await {
+    if let Ok(Reply(Ok(ShardAnswer::OldestOutbox(Some((name, key)))))) =
+        member.state.read_local(ShardQuery::OldestOutbox).await
+    {
         tracing::warn!(entity_type = %name, key = ?format!("{key:.200}"),
             "a message in the outbox of an entity has waited for {} minutes; check its workers", member.raft.oldest_job_age().as_secs() / 60);
         return;
     }
-    let Ok(ShardAnswer::Jobs(reports)) = member.state.read_local(ShardQuery::Jobs(member.shard)).await else { return };
+    let Ok(Reply(Ok(ShardAnswer::Jobs(reports)))) = member.state.read_local(ShardQuery::Jobs(member.shard)).await
+    else {
+        return;
+    };
     if let Some(report) = reports.iter().filter(|report| report.count > 0).max_by_key(|report| report.age_seconds) {
         tracing::warn!(job = report.job, id = %report.oldest, report.count, report.ready, report.is_paused,
             "a job has waited for {} minutes; check its workers with raftctl jobs", member.raft.oldest_job_age().as_secs() / 60);
@@ -90,7 +96,7 @@ async fn deliver_all(member: &ShardMember, shards: u32) {
             return;
         };
         let now = router.now();
-        if let ShardAnswer::Pending { cut, batches } = answer {
+        if let Reply(Ok(ShardAnswer::Pending { cut, batches })) = answer {
             for batch in batches.into_iter().filter(|batch| batch.to < shards) {
                 if !only_full && batch.messages.len() < MESSAGES_MAX {
                     pacing.record_partial_batch(now, batch.messages.len() + deliveries.len());

@@ -16,6 +16,7 @@ use raft_actor::{DesiredMembership, NodeId, Role, Status};
 use super::any_shard::ShardMember;
 use super::restore::Steps;
 use crate::directory::{Directory, Placement, Report};
+use crate::protocol::refusal::Reply;
 use crate::protocol::shard::{Layout, RestoreStep, ShardAnswer, ShardCommand, ShardQuery, ShardSummary, Stage};
 
 // All these times are in election timeouts.
@@ -134,8 +135,9 @@ async fn found(member: &ShardMember, timeout: Duration) -> Result<(), Box<dyn Er
         .await?;
     let layout = Layout { shards: directory.shard_count(), queue_bytes_max: router.options.queue_bytes_max };
     state.write(ShardCommand::Found(layout), timeout).await?;
-    while let ShardAnswer::Summary(ShardSummary { lacks_initial_entities: true, stage: Stage::Unused, .. }) =
-        state.read_local(ShardQuery::Summary).await?
+    while let Reply(Ok(ShardAnswer::Summary(ShardSummary {
+        lacks_initial_entities: true, stage: Stage::Unused, ..
+    }))) = state.read_local(ShardQuery::Summary).await?
     {
         router.sleep(router.election_timeout() / 50).await;
     }

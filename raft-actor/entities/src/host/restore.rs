@@ -31,14 +31,8 @@ pub(crate) struct Steps<'a> {
 
 impl Steps<'_> {
     pub(crate) async fn command(self, shard: u32, command: ShardCommand) -> Result<(), AdminError> {
-        match self.router.write(shard, command, self.timeout).await? {
-            ShardResponse::Done => Ok(()),
-            ShardResponse::Refused(refusal) => Err(refusal.into()),
-            ShardResponse::Calls(_)
-            | ShardResponse::Receipt(_)
-            | ShardResponse::Count(_)
-            | ShardResponse::Stepped(_) => Err(UNEXPECTED.into()),
-        }
+        let response = self.router.write(shard, command, self.timeout).await??;
+        if let ShardResponse::Done = response { Ok(()) } else { Err(UNEXPECTED.into()) }
     }
 
     /// Takes a step in the first of these shards, and then in all others.

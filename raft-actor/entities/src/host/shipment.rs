@@ -138,7 +138,7 @@ impl Shipment<'_> {
     }
 
     async fn read(&self, shard: u32, query: ShardQuery) -> Result<ShardAnswer, EntityError> {
-        self.router.read(shard, query, self.patience()).await
+        Ok(self.router.read(shard, query, self.patience()).await??)
     }
 
     async fn inbox(&self) -> Result<InboxStatus, Delay> {
@@ -205,12 +205,8 @@ impl Shipment<'_> {
             passes_to,
             forks: self.batch.forks.clone(),
         };
-        match self.router.write(self.batch.to, ShardCommand::Deliver(delivery), self.patience()).await? {
-            ShardResponse::Receipt(receipt) => Ok((receipt.received > self.batch.first).then_some(receipt)),
-            ShardResponse::Refused(refusal) => Err(refusal.into()),
-            ShardResponse::Done | ShardResponse::Calls(_) | ShardResponse::Count(_) | ShardResponse::Stepped(_) => {
-                Err(UNEXPECTED)
-            }
-        }
+        let response = self.router.write(self.batch.to, ShardCommand::Deliver(delivery), self.patience()).await??;
+        let ShardResponse::Receipt(receipt) = response else { return Err(UNEXPECTED) };
+        Ok((receipt.received > self.batch.first).then_some(receipt))
     }
 }

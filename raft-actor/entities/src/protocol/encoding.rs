@@ -6,6 +6,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::error::EntityError;
+use super::refusal::{Refusal, Reply};
 
 /// Maximum size of a call or a query. With its headers, it stays below the 8 MiB of a command.
 const REQUEST_BYTES_MAX: usize = 8_000_000;
@@ -28,4 +29,11 @@ pub(crate) fn check_size(bytes: usize) -> Result<(), EntityError> {
 /// A field with its default is not written, so that the bytes stay those of version 0.1.2.
 pub(crate) fn is_default<V: Default + PartialEq>(value: &V) -> bool {
     *value == V::default()
+}
+
+/// The outcome of a request to a shard. After the outer error, the shard has not replied.
+pub(crate) type Replied<V> = Result<Result<V, Refusal>, EntityError>;
+
+pub(crate) fn decode_reply<V: DeserializeOwned + Send>(reply: &[u8]) -> Replied<V> {
+    decode(reply).map(|Reply(outcome)| outcome)
 }

@@ -4,7 +4,7 @@ use raft_actor::client::RequestError;
 use raft_actor::{MembershipError, NodeId, ReadError, WriteError};
 use raft_transport::client::RemoteError;
 
-use super::refusal::{FIRST_KIND, Refusal};
+use super::refusal::{Obstacle, Refusal};
 
 /// Why a call or a query to an entity has no result. [`maybe_applied`](Self::maybe_applied) says whether a call may have happened.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -225,30 +225,10 @@ impl RequestError for EntityError {
 
     fn is_temporary(&self) -> bool {
         match self {
-            Self::TimedOut { .. }
-            | Self::CannotApply { .. }
-            | Self::NoShards {}
-            | Self::QueueFull { .. }
-            | Self::Overloaded {}
-            | Self::DiskFull { .. }
-            | Self::TooManyJobs {}
-            | Self::TooManyKeys {}
-            | Self::KeysNeedUpgrade {}
-            | Self::NeedsUpgrade {}
-            | Self::Restoring {} => true,
             Self::Remote(error) => error.is_temporary(),
-            Self::BadRequest {}
-            | Self::KeyReused {}
-            | Self::ResultErased {}
-            | Self::BadKey {}
-            | Self::NotAHost {}
-            | Self::TooLarge { .. }
-            | Self::QueryFailed {}
-            | Self::Panicked {}
-            | Self::BadResponse { .. }
-            | Self::NotFound {}
-            | Self::BadCursor {}
-            | Self::HostStopped { .. } => false,
+            // Only another host can serve the request.
+            Self::HostStopped { .. } => false,
+            other => other.http_status_and_name().0 == 503,
         }
     }
 
@@ -261,12 +241,12 @@ impl RequestError for EntityError {
 impl From<Refusal> for EntityError {
     fn from(refusal: Refusal) -> Self {
         match refusal {
-            Refusal::QueueFull(FIRST_KIND..) => Self::TooManyJobs {},
+            Refusal::Full(Obstacle::Jobs(_)) => Self::TooManyJobs {},
             Refusal::KeyReused => Self::KeyReused {},
             Refusal::NotFound => Self::NotFound {},
             Refusal::ResultErased => Self::ResultErased {},
             Refusal::TooManyKeys => Self::TooManyKeys {},
-            Refusal::QueueFull(shard) => Self::QueueFull { shard },
+            Refusal::Full(Obstacle::Queue(shard)) => Self::QueueFull { shard },
             Refusal::Restoring | Refusal::NotYet => Self::Restoring {},
             Refusal::BadResult => Self::BadResponse { maybe_applied: true },
             Refusal::QueryFailed => Self::QueryFailed {},
@@ -466,7 +446,7 @@ impl From<Refusal> for AdminError {
             Refusal::Superseded => Self::Superseded {},
             Refusal::OtherBuild => Self::OtherBuild {},
             Refusal::TooManyHolds => Self::TooManyHolds {},
-            Refusal::QueueFull(_)
+            Refusal::Full(_)
             | Refusal::NotYet
             | Refusal::BadResult
             | Refusal::KeyReused

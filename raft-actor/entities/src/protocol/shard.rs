@@ -204,7 +204,6 @@ pub(crate) enum ShardResponse<R = ()> {
     Count(u64),
     /// The encoded response of an outbox with jobs.
     Stepped(Bytes),
-    Refused(Refusal),
 }
 
 /// What a shard has for each kind of jobs, and for each kind of changes. Both answer like replicated actors.
@@ -321,7 +320,6 @@ pub(crate) enum ShardAnswer {
         queues: Vec<(u32, u64, u64)>,
     },
     Export(ExportedPiece),
-    Refused(Refusal),
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

@@ -22,7 +22,7 @@ use crate::protocol::batch::{BYTES_MAX, MESSAGES_MAX, batch_length, join};
 use crate::protocol::encoding::encode;
 use crate::protocol::error::EntityError;
 use crate::protocol::ids::{Key, KeyHash};
-use crate::protocol::refusal::Refusal;
+use crate::protocol::refusal::{Refusal, Reply};
 use crate::protocol::shard::{ShardCommand, ShardResponse};
 
 /// Maximum timeout of a call.
@@ -152,9 +152,9 @@ fn write_batch(
 }
 
 /// Decodes each result of a batch alone, so that one that this build cannot read fails only its own call.
-fn decode_singly<R: DeserializeOwned + Send>(response: &[u8]) -> Option<ShardResponse<R>> {
+fn decode_singly<R: DeserializeOwned + Send>(response: &[u8]) -> Option<Reply<ShardResponse<R>>> {
     let decode = |result: &Vec<u8>| remote::decode_answer(result).unwrap_or(Err(Refusal::BadResult));
-    Some(ShardResponse::Calls(split_results(response)?.iter().map(decode).collect()))
+    Some(Reply(Ok(ShardResponse::Calls(split_results(response)?.iter().map(decode).collect()))))
 }
 
 fn split_results(response: &[u8]) -> Option<Vec<Vec<u8>>> {
@@ -270,12 +270,12 @@ impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
         let response = response.inspect(|response| of_shard.waiting.record_results(calls.len(), response.len()));
         match response.map(|response| remote::decode_answer(&response).or_else(|_| decode_singly(&response).ok_or(())))
         {
-            Ok(Ok(ShardResponse::Calls(results))) if results.len() == calls.len() => {
+            Ok(Ok(Reply(Ok(ShardResponse::Calls(results))))) if results.len() == calls.len() => {
                 self.router.count_failed_calls(results.iter().filter(|result| result.is_err()).count());
                 calls.iter_mut().zip(results).for_each(|(call, result)| call.answer(result.map_err(Into::into)));
                 of_shard.idle_sessions.push(session);
             }
-            Ok(Ok(ShardResponse::Refused(Refusal::NotYet))) => {
+            Ok(Ok(Reply(Err(Refusal::NotYet)))) => {
                 // A call that left again just before its deadline could not be told that nothing was applied.
                 let soon = self.router.now().after(2 * SWEEP_INTERVAL);
                 calls.iter_mut().for_each(|call| _ = call.expire(self.router, soon, &EntityError::Restoring {}));
@@ -310,6 +310,6 @@ mod tests {
 
     #[test]
     fn constant_is_the_encoded_refusal() {
-        assert_eq!(encode(ShardResponse::<()>::Refused(Refusal::NotYet)), NOT_YET);
+        assert_eq!(encode(Reply::<ShardResponse>(Err(Refusal::NotYet))), NOT_YET);
     }
 }

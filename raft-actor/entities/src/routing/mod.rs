@@ -34,7 +34,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::directory::view::DirectoryView;
 use crate::directory::{Directory, Placement};
-use crate::protocol::encoding::{UNEXPECTED, decode, encode};
+use crate::protocol::encoding::{Replied, UNEXPECTED, decode, decode_reply, encode};
 use crate::protocol::error::EntityError;
 use crate::protocol::host::HostRequest;
 use crate::protocol::options::EntityOptions;
@@ -168,14 +168,9 @@ impl Router {
     }
 
     /// Writes a command that may be applied more than once.
-    pub(crate) async fn write(
-        &self,
-        shard: u32,
-        command: ShardCommand,
-        timeout: Duration,
-    ) -> Result<ShardResponse, EntityError> {
+    pub(crate) async fn write(&self, shard: u32, command: ShardCommand, timeout: Duration) -> Replied<ShardResponse> {
         let framed = remote::frame(None, &encode(command)).expect("only a session can be malformed");
-        decode(&self.request(shard, ForwardKind::Write, framed, timeout).await?.1)
+        decode_reply(&self.request(shard, ForwardKind::Write, framed, timeout).await?.1)
     }
 
     /// Writes an encoded command that is applied once, and returns the encoded response.
@@ -198,25 +193,8 @@ impl Router {
         Ok(response)
     }
 
-    pub(crate) async fn read(
-        &self,
-        shard: u32,
-        query: ShardQuery,
-        timeout: Duration,
-    ) -> Result<ShardAnswer, EntityError> {
-        match self.read_or_refusal(shard, query, timeout).await? {
-            ShardAnswer::Refused(refusal) => Err(refusal.into()),
-            answer => Ok(answer),
-        }
-    }
-
-    pub(crate) async fn read_or_refusal(
-        &self,
-        shard: u32,
-        query: ShardQuery,
-        timeout: Duration,
-    ) -> Result<ShardAnswer, EntityError> {
-        decode(&self.request(shard, ForwardKind::Read, encode(query), timeout).await?.1)
+    pub(crate) async fn read(&self, shard: u32, query: ShardQuery, timeout: Duration) -> Replied<ShardAnswer> {
+        decode_reply(&self.request(shard, ForwardKind::Read, encode(query), timeout).await?.1)
     }
 
     /// Begins a session with one shard. Shards do not inherit the lifetime of sessions from their hosts.

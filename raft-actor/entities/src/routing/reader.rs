@@ -13,11 +13,11 @@ use raft_transport::RemoteClient;
 
 use super::{NOT_YET_PAUSE, Router};
 use crate::directory::{Directory, DirectoryMachine};
-use crate::protocol::encoding::{UNEXPECTED, check_size, decode, encode};
+use crate::protocol::encoding::{UNEXPECTED, check_size, decode, decode_reply, encode};
 use crate::protocol::error::EntityError;
 use crate::protocol::ids::{Key, KeyHash};
 use crate::protocol::refusal::Refusal;
-use crate::protocol::shard::{Life, ShardAnswer, ShardQuery};
+use crate::protocol::shard::{Life, ShardAnswer, ShardQuery, ShardSummary};
 
 const VERSION_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -95,12 +95,8 @@ impl ShardReader {
         Box::pin(async move {
             let mut shard = 0;
             loop {
-                match async {
-                    Ok::<_, EntityError>((self.shard_count().await?, self.read(shard, ShardQuery::Summary).await?))
-                }
-                .await
-                {
-                    Ok((shards, ShardAnswer::Summary(summary))) if summary.version >= version => {
+                match async { Ok::<_, EntityError>((self.shard_count().await?, self.summary(shard).await?)) }.await {
+                    Ok((shards, summary)) if summary.version >= version => {
                         shard += 1;
                         if shard == shards {
                             return Ok(());
@@ -123,10 +119,7 @@ impl ShardReader {
 
     /// Returns the revision of a key's shard, which all hosts know.
     pub(crate) async fn revision(&self, key: KeyHash) -> Result<u32, EntityError> {
-        match self.read(key.shard(self.shard_count().await?), ShardQuery::Summary).await? {
-            ShardAnswer::Summary(summary) => Ok(summary.revision),
-            _ => Err(UNEXPECTED),
-        }
+        Ok(self.summary(key.shard(self.shard_count().await?)).await?.revision)
     }
 
     fn access(&self) -> &Access {
@@ -150,19 +143,26 @@ impl ShardReader {
         let (query, mut left) = (encode(query), self.timeout);
         loop {
             let observed = self.observe(shard, query.clone(), seen).await?;
-            match decode(observed.answer())? {
-                ShardAnswer::Refused(Refusal::NotYet) if left > NOT_YET_PAUSE => {
-                    left = left.saturating_sub(2 * NOT_YET_PAUSE)
-                }
-                ShardAnswer::Refused(refusal) => return Err(refusal.into()),
-                answer => return Ok((observed, answer)),
+            match decode_reply(observed.answer())? {
+                Ok(answer) => return Ok((observed, answer)),
+                Err(refusal) => self.pause_after(refusal, &mut left).await?,
             }
-            self.sleep(NOT_YET_PAUSE).await;
         }
     }
 
-    async fn read(&self, shard: u32, query: ShardQuery) -> Result<ShardAnswer, EntityError> {
-        decode(self.observe(shard, encode(query), None).await?.answer())
+    /// Waits before a refused request is sent again, and lowers the time that is `left`. Fails if it must not be sent again.
+    pub(crate) async fn pause_after(&self, refusal: Refusal, left: &mut Duration) -> Result<(), Refusal> {
+        if refusal != Refusal::NotYet || *left <= NOT_YET_PAUSE {
+            return Err(refusal);
+        }
+        *left = left.saturating_sub(2 * NOT_YET_PAUSE);
+        self.sleep(NOT_YET_PAUSE).await;
+        Ok(())
+    }
+
+    async fn summary(&self, shard: u32) -> Result<ShardSummary, EntityError> {
+        let answer = decode(self.observe(shard, encode(ShardQuery::Summary), None).await?.answer())?;
+        if let ShardAnswer::Summary(summary) = answer { Ok(summary) } else { Err(UNEXPECTED) }
     }
 
     async fn observe(

@@ -21,7 +21,7 @@ impl ShardCore {
         ctx: &mut ApplyContext<'_>,
         command: ShardCommand,
         messages: &mut dyn Messages,
-    ) -> ShardResponse {
+    ) -> Result<ShardResponse, Refusal> {
         let now = Progress::of_entry(ctx);
         let before = std::mem::replace(&mut self.state.progress, now);
         if !now.has_old_rules() && (before.version, before.revision) != (now.version, now.revision) {
@@ -40,7 +40,7 @@ impl ShardCore {
             self.state.mirrors.on_new_version(self.state.contents.timeline.index_after(now.index.prev()));
             self.changed.add_all();
         }
-        let response = self.try_apply(ctx, command, messages).unwrap_or_else(ShardResponse::Refused);
+        let response = self.try_apply(ctx, command, messages);
         let state = &mut self.state;
         state.contents.lives.forget_due(now.time, &state.contents.tables, &mut self.changed);
         if !state.has_full(Cause::Timer) {

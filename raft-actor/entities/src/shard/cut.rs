@@ -40,7 +40,7 @@ pub(crate) const COPY_LIFETIME: Duration = Duration::from_secs(600);
 
 /// A part of a shard in a backup.
 #[derive(Serialize, Deserialize)]
-pub(crate) enum Page {
+pub(super) enum Page {
     Head {
         version: u32,
         timeline: Timeline,

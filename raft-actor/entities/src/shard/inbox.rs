@@ -39,7 +39,7 @@ impl Inbox {
     fn record(&mut self, outcome: Result<(), Refusal>, turn: &Turn<'_, '_>) {
         match outcome {
             Ok(()) => *self = Self::after(self.received + 1),
-            Err(Refusal::QueueFull(full)) => (self.blocked_by, self.needs_shelf) = (Some(full), None),
+            Err(Refusal::Full(full)) => (self.blocked_by, self.needs_shelf) = (Some(full), None),
             Err(refusal) => {
                 (self.blocked_by, self.needs_shelf) =
                     (None, (refusal == Refusal::NotYet).then_some(turn.shard.state.contents.set_aside.bytes))

@@ -23,7 +23,7 @@ use crate::protocol::batch::fill_page;
 use crate::protocol::encoding::{encode, is_default};
 use crate::protocol::ids::{EntityId, Key};
 use crate::protocol::jobs::{FailingJob, JobId, JobReport};
-use crate::protocol::refusal::{FIRST_KIND, Refusal};
+use crate::protocol::refusal::{Obstacle, Refusal};
 use crate::protocol::shard::Part;
 
 /// Number of jobs of one kind from which a shard refuses calls that start another. It is the capacity of an outbox.
@@ -132,7 +132,7 @@ impl Jobs {
     }
 
     pub(super) fn is_full(&self, kind: u32, cause: Cause) -> bool {
-        self.kinds.get((kind - FIRST_KIND) as usize).is_some_and(|kind| kind.is_full(cause))
+        self.kinds.get(kind as usize).is_some_and(|kind| kind.is_full(cause))
     }
 
     /// Returns a full kind among these. A result that only replaces its own job always passes, because nothing else could make room.
@@ -142,7 +142,7 @@ impl Jobs {
         mut started: impl ExactSizeIterator<Item = &'a str>,
         cause: Cause,
         revision: u32,
-    ) -> Option<u32> {
+    ) -> Option<Obstacle> {
         if cause == Cause::Result && started.len() == 1 {
             return None;
         }
@@ -151,7 +151,7 @@ impl Jobs {
         let full = started.find_map(|name| {
             self.kinds.iter().position(|kind| (kind.name == name && kind.is_full(cause)) || stops_all(kind))
         });
-        Some(FIRST_KIND + full? as u32)
+        Some(Obstacle::Jobs(full? as u32))
     }
 
     pub(super) fn outbox(&self, name: &str) -> Option<&JobOutbox> {

@@ -15,7 +15,7 @@ use super::schedule::Slot;
 use super::scope::ANSWERING;
 use super::state::Contents;
 use crate::protocol::ids::{EntityId, Key};
-use crate::protocol::refusal::Refusal;
+use crate::protocol::refusal::{Obstacle, Refusal};
 use crate::protocol::shard::{Life, MirrorStatus, Part, Scanned, ShardAnswer, ShardQuery, ShardSummary, Stage};
 use crate::protocol::timeline::{Progress, Timeline};
 
@@ -101,8 +101,10 @@ impl ShardCore {
                 ShardAnswer::Pending { cut: state.cut, batches: queues.pending(&skipped, only_full) }
             }
             ShardQuery::BlockedBy { from } => {
-                let was_full = inboxes.get(&from).and_then(|inbox| inbox.blocked_by);
-                ShardAnswer::BlockedBy(was_full.filter(|to| queues.is_full(*to, state.limit(Cause::Message))))
+                ShardAnswer::BlockedBy(match inboxes.get(&from).and_then(|inbox| inbox.blocked_by) {
+                    Some(full @ Obstacle::Queue(to)) => state.is_full(full, Cause::Message).then_some(to),
+                    Some(Obstacle::Jobs(_)) | None => None,
+                })
             }
             ShardQuery::Queue { to } => {
                 ShardAnswer::Queue { bytes: queues.size(to).expected, sent: queues.sent_to(to) }

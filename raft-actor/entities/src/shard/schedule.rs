@@ -8,11 +8,12 @@ use std::num::NonZeroU64;
 use std::time::Duration;
 
 use super::any_table::Place;
+use crate::protocol::refusal::Obstacle;
 
 /// The order of the fields is that of the schedule.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Slot {
-    /// 0, or 1 more than the shard for whose queue the timer waits.
+    /// 0, or 1 more than the number of the obstacle for which the timer waits. That keeps a slot at 24 bytes.
     lane: u16,
     deadline_ms: u64,
     turn: NonZeroU64,
@@ -29,8 +30,8 @@ impl Slot {
         Place { table: self.table.into(), position: self.position }
     }
 
-    pub(super) fn waits_for(self) -> Option<u32> {
-        u32::from(self.lane).checked_sub(1)
+    pub(super) fn waits_for(self) -> Option<Obstacle> {
+        u32::from(self.lane).checked_sub(1).map(Obstacle::from)
     }
 }
 
@@ -47,11 +48,11 @@ impl Schedule {
         *self.by_place.get(place.table)?.get(place.position as usize)?
     }
 
-    pub(super) fn set(&mut self, place: Place, deadline: Duration, waits_for: Option<u32>) {
+    pub(super) fn set(&mut self, place: Place, deadline: Duration, waits_for: Option<Obstacle>) {
         self.cancel(place);
         self.turns += 1;
         self.insert(Slot {
-            lane: waits_for.map_or(0, |shard| shard as u16 + 1),
+            lane: waits_for.map_or(0, |full| u32::from(full) as u16 + 1),
             deadline_ms: u64::try_from(deadline.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX),
             turn: NonZeroU64::MIN.saturating_add(self.turns),
             table: place.table as u16,

@@ -14,7 +14,7 @@ use crate::protocol::batch::Address;
 use crate::protocol::encoding::is_default;
 use crate::protocol::ids::EntityId;
 use crate::protocol::messages::{MESSAGE_OVERHEAD_BYTES, MessageFilter, Order};
-use crate::protocol::refusal::Refusal;
+use crate::protocol::refusal::{Obstacle, Refusal};
 use crate::protocol::shard::Layout;
 
 /// A shard sets aside this many bytes, or as many as this number of full queues have, if that is more.
@@ -37,7 +37,7 @@ pub(super) enum Shelf {
 type Kept = (Shelf, Bytes, u64);
 
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct SetAside {
+pub(super) struct SetAside {
     /// Arriving messages that match one of these are held.
     pub(super) holds: Vec<MessageFilter>,
     pub(super) waiting: VecDeque<Kept>,
@@ -46,8 +46,8 @@ pub(crate) struct SetAside {
     backlogs: BTreeMap<EntityId, u64>,
     /// Rises whenever the beginning of `released` may have changed.
     pub(super) changes: u64,
-    /// The shard whose full queue has kept the handler of the first released message from sending.
-    pub(super) blocked_by: Option<u32>,
+    /// The full queue or kind of jobs that has undone the handler of the first released message.
+    pub(super) blocked_by: Option<Obstacle>,
     pub(super) bytes: u64,
     arrivals: u64,
     /// The receivers of the waiting messages that have panicked.

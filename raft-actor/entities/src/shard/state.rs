@@ -22,7 +22,7 @@ use super::set_aside::SetAside;
 use crate::protocol::batch::Assembly;
 use crate::protocol::encoding::{encode, is_default};
 use crate::protocol::ids::{EntityId, Key};
-use crate::protocol::refusal::FIRST_KIND;
+use crate::protocol::refusal::Obstacle;
 use crate::protocol::shard::{InitialEntities, Layout, Stage};
 use crate::protocol::timeline::{Progress, Timeline};
 
@@ -89,8 +89,8 @@ pub(super) struct Inbox {
     /// The next message, once all its pieces have arrived.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) assembled: Option<Bytes>,
-    /// The shard whose full queue has kept the handler of the next message from sending.
-    pub(super) blocked_by: Option<u32>,
+    /// The full queue or kind of jobs that has undone the handler of the next message.
+    pub(super) blocked_by: Option<Obstacle>,
     /// If the next message could not be set aside because too many were: their size then.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) needs_shelf: Option<u64>,
@@ -98,7 +98,7 @@ pub(super) struct Inbox {
 
 /// What a shard keeps for the world outside. Earlier builds do not know it, so it is stored only once it is used.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Outside {
+pub(super) struct Outside {
     pub(super) jobs: Jobs,
     pub(super) changes: BTreeMap<Key, ChangeFeed>,
     pub(super) keyed_calls: KeyedCalls,
@@ -116,12 +116,10 @@ impl Outside {
 }
 
 impl ShardState {
-    /// Returns whether the queue to a shard is full, or a kind of jobs.
-    pub(super) fn is_full(&self, to: u32, cause: Cause) -> bool {
-        if to < FIRST_KIND {
-            self.contents.queues.is_full(to, self.limit(cause))
-        } else {
-            self.contents.outside.jobs.is_full(to, cause)
+    pub(super) fn is_full(&self, obstacle: Obstacle, cause: Cause) -> bool {
+        match obstacle {
+            Obstacle::Queue(to) => self.contents.queues.is_full(to, self.limit(cause)),
+            Obstacle::Jobs(kind) => self.contents.outside.jobs.is_full(kind, cause),
         }
     }
 

@@ -18,7 +18,7 @@ use crate::protocol::batch::{Address, Piece, join};
 use crate::protocol::encoding::{decode, encode};
 use crate::protocol::ids::shard_of;
 use crate::protocol::messages::{MessageFilter, Order};
-use crate::protocol::refusal::Refusal;
+use crate::protocol::refusal::{Refusal, Reply};
 use crate::protocol::shard::{
     Delivery, DeliveryContent, Layout, Life, PageStart, RestoreStep, ShardAnswer, ShardCommand, ShardQuery,
     ShardResponse,
@@ -120,7 +120,7 @@ fn message(key: &str, act: Act) -> Bytes {
     encode_message::<Room>(key, CommandOf::<Room>::into_command(act)).unwrap()
 }
 
-type Response = ShardResponse<<Chat as EntityTypes>::Response>;
+type Response = Reply<ShardResponse<<Chat as EntityTypes>::Response>>;
 
 struct Member {
     shard: Shard<Chat>,
@@ -161,7 +161,7 @@ impl Member {
     /// Returns whether the call was applied.
     fn call(&mut self, key: &str, act: Act) -> bool {
         let response = self.apply(ShardCommand::Calls(join([message(key, act)].iter())));
-        matches!(response, ShardResponse::Calls(results) if results[0].is_ok())
+        matches!(response, Reply(Ok(ShardResponse::Calls(results))) if results[0].is_ok())
     }
 
     fn deliver(&mut self, first: u64, content: DeliveryContent) {
@@ -181,7 +181,7 @@ impl Member {
         let answer = self
             .shard
             .query_at(&self.context(), ShardQuery::Entity { name: "room".into(), key: key.into(), query, position });
-        let ShardAnswer::Feed(answer, _, life) = answer else { panic!("it is refused") };
+        let Reply(Ok(ShardAnswer::Feed(answer, _, life))) = answer else { panic!("it is refused") };
         (<Room as HandlesQuery<Lines>>::unwrap_answer(decode(&answer).unwrap()).unwrap(), life)
     }
 
@@ -244,7 +244,7 @@ fn member_skips_the_numbers_of_messages_that_only_its_leader_has_sent() {
     member.apply(ShardCommand::Acknowledge { cut: 0, received: vec![(1, 2)], were_sent: true });
     member.call("k", Act::Send(1));
     let pending = member.shard.query(ShardQuery::Pending { skipped: Vec::new(), only_full: false });
-    let ShardAnswer::Pending { batches, .. } = pending else { panic!("it is refused") };
+    let Reply(Ok(ShardAnswer::Pending { batches, .. })) = pending else { panic!("it is refused") };
     assert_eq!((batches[0].first, batches[0].messages.len(), member.failure), (2, 1, None));
 }
 
@@ -272,7 +272,7 @@ fn snapshot_and_backup_clone_only_the_changed_entity_and_encode_each_once() {
     member.call("3", say(""));
     for offset in [0, 1 << 19, 1 << 20] {
         let query = ShardQuery::Export { cut: 1, page: PageStart::Entities("room".into(), 0), offset };
-        assert!(matches!(member.shard.query(query), ShardAnswer::Export(_)));
+        assert!(matches!(member.shard.query(query), Reply(Ok(ShardAnswer::Export(_)))));
     }
     assert_eq!((CLONES.get(), ENCODINGS.get()), (1, 1));
 }
@@ -294,7 +294,7 @@ fn blocked_timers_write_nothing_until_their_queue_has_room() {
     assert_eq!(std::iter::from_fn(|| member.keep_up()).count(), 2);
     assert!(member.shard.alarm(&member.context()).is_none());
     let sent = |member: &Member| match member.shard.query(ShardQuery::Summary) {
-        ShardAnswer::Summary(summary) => summary.sent_messages,
+        Reply(Ok(ShardAnswer::Summary(summary))) => summary.sent_messages,
         _ => panic!("it is refused"),
     };
     while sent(&member) < 300 {
@@ -340,7 +340,7 @@ fn released_messages_are_not_dropped_and_hold_up_only_their_receivers() {
     member.apply(order(Order::Release));
     member.deliver(1, batch("a", "second"));
     member.deliver(2, batch("b", "other"));
-    assert!(matches!(member.apply(order(Order::Drop)), ShardResponse::Count(0)));
+    assert!(matches!(member.apply(order(Order::Drop)), Reply(Ok(ShardResponse::Count(0)))));
     member.reload();
     assert_eq!(["a", "b"].map(|key| member.follow(key, 0).0.len()), [0, 1]);
     member.keep_up();
@@ -465,7 +465,7 @@ fn scan_misses_no_entity_while_others_come_and_go() {
         }
         while below > 0 {
             let query = ShardQuery::Scan { name: "room".into(), query: None, below, entities_max: 3 };
-            let ShardAnswer::Scanned(page, rest) = member.shard.query_at(&member.context(), query) else {
+            let Reply(Ok(ShardAnswer::Scanned(page, rest))) = member.shard.query_at(&member.context(), query) else {
                 panic!("it is refused")
             };
             assert!(page.len() <= 3 && rest < below);
@@ -487,7 +487,7 @@ fn key_is_remembered_for_a_day_and_a_full_table_refuses_only_new_ones() {
     let call = |member: &mut Member, key: &str| {
         let keys = vec![Some(key.into())];
         let response = member.apply(ShardCommand::KeyedCalls(join([message("k", say(key))].iter()), keys));
-        let ShardResponse::Calls(results) = response else { panic!("it is refused") };
+        let Reply(Ok(ShardResponse::Calls(results))) = response else { panic!("it is refused") };
         results[0].as_ref().err().copied()
     };
     assert_eq!(call(&mut member, "first"), None);
@@ -522,7 +522,9 @@ fn repeat_by_a_build_with_a_further_field_is_the_same_message() {
         (message("k", Act::Pay { amount: 2 }), Some(Refusal::KeyReused)),
     ] {
         let response = member.apply(ShardCommand::KeyedCalls(join([message].iter()), keys.clone()));
-        assert!(matches!(response, ShardResponse::Calls(results) if results[0].as_ref().err() == refusal.as_ref()));
+        assert!(
+            matches!(response, Reply(Ok(ShardResponse::Calls(results))) if results[0].as_ref().err() == refusal.as_ref())
+        );
         member.reload();
     }
     assert_eq!(member.follow("k", 0).0, ["1"]);

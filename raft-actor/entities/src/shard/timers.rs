@@ -188,7 +188,7 @@ impl Turn<'_, '_> {
             self.shard.failing.forget_timer(id);
             let repeats = self.shard.repeats.remove(&id).unwrap_or(0);
             let Some((place, deadline, count)) = self.shard.due_alarm(name, &key, &ctx) else { continue };
-            if let Err(Refusal::QueueFull(to)) = outcome {
+            if let Err(Refusal::Full(to)) = outcome {
                 self.shard.schedule.set(place, ctx.time(), Some(to));
                 continue;
             } else if outcome == Err(Refusal::Panicked) {

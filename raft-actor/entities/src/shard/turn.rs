@@ -21,11 +21,11 @@ use super::member::{ShardCore, Signals};
 use super::queues::Cause;
 use super::scope::HandlerScope;
 use crate::protocol::ids::EntityId;
-use crate::protocol::refusal::Refusal;
+use crate::protocol::refusal::{Obstacle, Refusal};
 use crate::protocol::shard::Part;
 
 /// The decoded messages of an entry, for any entity types.
-pub(crate) trait Messages {
+pub(super) trait Messages {
     fn count(&self) -> usize;
     /// Returns the name of the receiver's type, and its key.
     fn receiver(&self, at: usize) -> (&'static str, &str);
@@ -135,11 +135,15 @@ impl<'a, 'b> Turn<'a, 'b> {
                 self.cause,
                 state.progress.revision,
             );
-            match queues.obstacle(scope.sent().iter().map(|(to, _)| to.shard(shards)), forks, limit).or(of_jobs) {
+            match queues
+                .obstacle(scope.sent().iter().map(|(to, _)| to.shard(shards)), forks, limit)
+                .map(Obstacle::Queue)
+                .or(of_jobs)
+            {
                 Some(full) if can_undo => {
                     undo(&mut **table, position, before);
                     state.senders.record_refusal(id());
-                    return Err(Refusal::QueueFull(full));
+                    return Err(Refusal::Full(full));
                 }
                 Some(_) => state.senders.record_overfill(name, id()),
                 None if limit.has_old_rules => {}

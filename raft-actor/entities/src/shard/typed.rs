@@ -24,7 +24,7 @@ use super::turn::{Messages, Turn};
 use super::types::EntityTypes;
 use crate::protocol::batch::{INDEXES_PER_ENTRY, MESSAGES_MAX, take_message};
 use crate::protocol::ids::Key;
-use crate::protocol::refusal::Refusal;
+use crate::protocol::refusal::{Refusal, Reply};
 use crate::protocol::shard::{ShardAnswer, ShardCommand, ShardQuery, ShardResponse};
 
 pub(crate) struct Shard<T>(ShardCore, PhantomData<T>);
@@ -144,29 +144,29 @@ impl<T: EntityTypes> Shard<T> {
 
 impl<T: EntityTypes> StateMachine for Shard<T> {
     type Command = TypedCommand<T>;
-    type Response = ShardResponse<T::Response>;
+    type Response = Reply<ShardResponse<T::Response>>;
     type Query = ShardQuery;
-    type Answer = ShardAnswer;
+    type Answer = Reply<ShardAnswer>;
 
     fn apply(&mut self, ctx: &mut ApplyContext<'_>, TypedCommand(command, mut typed): Self::Command) -> Self::Response {
         let has_calls =
             matches!(command, ShardCommand::Calls(_) | ShardCommand::KeyedCalls(..) | ShardCommand::GuardedCalls(..));
-        match self.0.apply(ctx, command, &mut typed) {
-            ShardResponse::Done if has_calls => ShardResponse::Calls(typed.results),
-            ShardResponse::Refused(refusal) if has_calls && refusal != Refusal::NotYet => {
+        Reply(Ok(match self.0.apply(ctx, command, &mut typed) {
+            Ok(ShardResponse::Done) if has_calls => ShardResponse::Calls(typed.results),
+            Err(refusal) if has_calls && refusal != Refusal::NotYet => {
                 typed.results.resize_with(typed.messages.len(), || Err(refusal));
                 ShardResponse::Calls(typed.results)
             }
-            ShardResponse::Done | ShardResponse::Calls(_) => ShardResponse::Done,
-            ShardResponse::Receipt(receipt) => ShardResponse::Receipt(receipt),
-            ShardResponse::Count(count) => ShardResponse::Count(count),
-            ShardResponse::Stepped(response) => ShardResponse::Stepped(response),
-            ShardResponse::Refused(refusal) => ShardResponse::Refused(refusal),
-        }
+            Ok(ShardResponse::Done | ShardResponse::Calls(_)) => ShardResponse::Done,
+            Ok(ShardResponse::Receipt(receipt)) => ShardResponse::Receipt(receipt),
+            Ok(ShardResponse::Count(count)) => ShardResponse::Count(count),
+            Ok(ShardResponse::Stepped(response)) => ShardResponse::Stepped(response),
+            Err(refusal) => return Reply(Err(refusal)),
+        }))
     }
 
     fn repair_response(response: &mut Self::Response, bytes_max: usize) {
-        let ShardResponse::Calls(results) = response else { return };
+        let Reply(Ok(ShardResponse::Calls(results))) = response else { return };
         let encode = |result| {
             let encoded = remote::encode_answer(result).ok()?;
             remote::decode_answer::<Result<T::Response, Refusal>>(&encoded).is_ok().then_some(encoded.len())
@@ -176,12 +176,12 @@ impl<T: EntityTypes> StateMachine for Shard<T> {
         }
     }
 
-    fn query(&self, query: ShardQuery) -> ShardAnswer {
+    fn query(&self, query: ShardQuery) -> Self::Answer {
         self.query_at(&QueryContext::default(), query)
     }
 
-    fn query_at(&self, ctx: &QueryContext, query: ShardQuery) -> ShardAnswer {
-        self.0.query(ctx, query).unwrap_or_else(ShardAnswer::Refused)
+    fn query_at(&self, ctx: &QueryContext, query: ShardQuery) -> Self::Answer {
+        Reply(self.0.query(ctx, query))
     }
 
     fn topic(&self, query: &ShardQuery) -> Option<u64> {

@@ -166,7 +166,7 @@ impl ShardCore {
             match turn.name_if_failed(outcome, || &message) {
                 Ok(()) => turn.shard.state.contents.set_aside.pop_released(None),
                 Err(Refusal::Panicked) => turn.shard.stall_released(turn.entry.time()),
-                Err(Refusal::QueueFull(to)) => return turn.shard.state.contents.set_aside.blocked_by = Some(to),
+                Err(Refusal::Full(to)) => return turn.shard.state.contents.set_aside.blocked_by = Some(to),
                 Err(_) => return,
             }
         }

@@ -39,9 +39,9 @@ impl RestoreClients {
                 // The restore shows what has become of it.
                 let _ = router.write(shard, ShardCommand::Calls(Bytes::new()), TIMEOUT).await;
             }
-            let now = match router.read_or_refusal(shard, ShardQuery::BlockedBy { from: 0 }, TIMEOUT).await {
-                Ok(ShardAnswer::Refused(Refusal::Restoring)) => Seen::Closed,
-                Ok(ShardAnswer::BlockedBy(_)) if before >= Seen::Closed => Seen::Restored,
+            let now = match router.read(shard, ShardQuery::BlockedBy { from: 0 }, TIMEOUT).await {
+                Ok(Err(Refusal::Restoring)) => Seen::Closed,
+                Ok(Ok(ShardAnswer::BlockedBy(_))) if before >= Seen::Closed => Seen::Restored,
                 Ok(_) => continue,
                 Err(_) => return,
             };

@@ -110,6 +110,7 @@ fn stay_healthy(admin: &EntityAdmin, from: u32, to: u32) -> LocalBoxFuture<'_, O
             join(router.write(shard, ShardCommand::Found(Layout::default()), pause), router.sleep(pause))
                 .await
                 .0
+                .map(drop)
                 .ok()?;
         }
         Some(())

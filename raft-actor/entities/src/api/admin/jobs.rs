@@ -9,7 +9,7 @@ use crate::protocol::encoding::{UNEXPECTED, encode};
 use crate::protocol::error::{AdminError, EntityError};
 use crate::protocol::host::HostRequest;
 use crate::protocol::jobs::{JobId, JobReport};
-use crate::protocol::shard::{ShardAnswer, ShardCommand, ShardQuery, ShardResponse};
+use crate::protocol::shard::{ShardAnswer, ShardCommand, ShardQuery};
 
 impl EntityAdmin {
     /// Returns the jobs of a shard that have no result yet, by their types.
@@ -17,7 +17,7 @@ impl EntityAdmin {
     /// # Errors
     /// If the shard has no leader within the timeout, or one with an older build.
     pub async fn jobs(&self, shard: u32) -> Result<Vec<JobReport>, AdminError> {
-        let answer = self.router.read(shard, ShardQuery::Jobs(shard), self.timeout).await?;
+        let answer = self.router.read(shard, ShardQuery::Jobs(shard), self.timeout).await??;
         let ShardAnswer::Jobs(reports) = answer else { return Err(UNEXPECTED.into()) };
         if reports.is_empty() {
             return Ok(reports);
@@ -32,7 +32,7 @@ impl EntityAdmin {
         let group = router.directory.latest().shard(shard)?.group;
         let time: Option<_> = router.ask_host(leader, HostRequest::LogTime(group), timeout).await.ok()?;
         let answer = router.read(shard, ShardQuery::JobsAt(shard, time?), timeout).await.ok()?;
-        if let ShardAnswer::Jobs(reports) = answer { Some(reports) } else { None }
+        if let Ok(ShardAnswer::Jobs(reports)) = answer { Some(reports) } else { None }
     }
 
     /// Keeps the workers of all hosts from claiming the jobs with this name, or lets them again. Running attempts go on. A pause is in
@@ -76,11 +76,11 @@ impl EntityAdmin {
         let shards = self.router.shard_count(self.timeout).await?;
         let JobId(shard, number, origin) = JobId::parse(id).filter(|id| id.0 < shards).ok_or_else(unknown)?;
         let query = if origin == 0 { ShardQuery::JobOwner(number) } else { ShardQuery::OwnerByOrigin(number, origin) };
-        let ShardAnswer::JobOwner(owner) = self.router.read(shard, query, self.timeout).await? else {
+        let ShardAnswer::JobOwner(owner) = self.router.read(shard, query, self.timeout).await?? else {
             return Err(UNEXPECTED.into());
         };
         let finish = ShardCommand::FinishJob(owner.ok_or_else(unknown)?, number, Bytes::new());
-        let response = self.router.write(shard, finish, self.timeout).await?;
-        if let ShardResponse::Refused(refusal) = response { Err(refusal.into()) } else { Ok(()) }
+        self.router.write(shard, finish, self.timeout).await??;
+        Ok(())
     }
 }

@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use raft_actor::revision;
 
 use super::{EntityAdmin, KnownNames};
-use crate::protocol::encoding::{UNEXPECTED, decode, encode};
+use crate::protocol::encoding::{UNEXPECTED, decode_reply, encode};
 use crate::protocol::error::AdminError;
 use crate::protocol::ids::shard_of;
 use crate::protocol::messages::{MessageFilter, MessageReport, Order};
@@ -36,7 +36,7 @@ impl EntityAdmin {
     /// If the shard has no leader within the timeout.
     pub async fn messages(&self, shard: u32) -> Result<MessageReport, AdminError> {
         self.check_revision(shard).await?;
-        let answer = self.router.read(shard, ShardQuery::Messages, self.timeout).await?;
+        let answer = self.router.read(shard, ShardQuery::Messages, self.timeout).await??;
         if let ShardAnswer::Messages(report) = answer { Ok(report) } else { Err(UNEXPECTED.into()) }
     }
 
@@ -82,14 +82,8 @@ impl EntityAdmin {
             // A second copy of an order must not undo a later one, or drop later messages.
             let response =
                 self.router.write_in(&mut self.router.new_session(), shard, command.clone(), self.timeout).await?;
-            match decode::<ShardResponse>(&response)? {
-                ShardResponse::Count(count) => Ok(count),
-                ShardResponse::Refused(refusal) => Err(AdminError::from(refusal)),
-                ShardResponse::Done
-                | ShardResponse::Calls(_)
-                | ShardResponse::Receipt(_)
-                | ShardResponse::Stepped(_) => Err(UNEXPECTED.into()),
-            }
+            let ShardResponse::<()>::Count(count) = decode_reply(&response)?? else { return Err(UNEXPECTED.into()) };
+            Ok::<_, AdminError>(count)
         });
         join_all(counts).await.into_iter().sum()
     }

@@ -145,14 +145,11 @@ impl Export {
     ) -> Result<Option<(Option<Replica>, ExportedPiece)>, AdminError> {
         let EntityAdmin { router, timeout, .. } = &self.admin;
         let Source::Replica { host, group, end, has_failed } = source else {
-            return match router
-                .read_or_refusal(shard, ShardQuery::Export { cut: self.cut, page, offset }, *timeout)
-                .await?
-            {
-                ShardAnswer::Export(exported) => Ok(Some((None, exported))),
-                ShardAnswer::Refused(Refusal::NotYet) => Ok(None),
-                ShardAnswer::Refused(refusal) => Err(refusal.into()),
-                _ => Err(UNEXPECTED.into()),
+            return match router.read(shard, ShardQuery::Export { cut: self.cut, page, offset }, *timeout).await? {
+                Ok(ShardAnswer::Export(exported)) => Ok(Some((None, exported))),
+                Err(Refusal::NotYet) => Ok(None),
+                Err(refusal) => Err(refusal.into()),
+                Ok(_) => Err(UNEXPECTED.into()),
             };
         };
         let request = ReplicaRequest {

@@ -23,6 +23,7 @@ use crate::api::changes::{EncodedChanges, encoded_changes, present_position, run
 use crate::api::scan::{PAGE_SIZE, ScanCursor, read_page};
 use crate::api::shard_part::ShardPart;
 use crate::protocol::encoding::UNEXPECTED;
+use crate::protocol::error::EntityError;
 use crate::protocol::ids::Key;
 use crate::protocol::shard::{MirrorStatus, Part, Scanned, ShardAnswer, ShardCommand, ShardQuery};
 use crate::routing::Router;
@@ -174,9 +175,7 @@ impl Task {
         let takes_marks = position > LogIndex::ZERO && status.revision >= revision::GUARDED_ENTITIES;
         // This comes first, so that no early copy is stored without its mark.
         if takes_marks && status.version < own_version {
-            self.router
-                .write(shard, ShardCommand::Scanned((*event).into(), Some(status.version)), self.reader.timeout)
-                .await?;
+            self.record_scan(Some(status.version)).await?;
         }
         let half = MirrorPosition::new(xxhash_rust::xxh3::xxh3_64(self.router.new_session_name().as_bytes()) >> 11, 0);
         let (mut cursor, mut rows, mut entities) = (ScanCursor::of_shard(shard), Rows::FirstEntities, BTreeMap::new());
@@ -199,10 +198,15 @@ impl Task {
         )
         .await?;
         if takes_marks && status.lacks_scan {
-            self.router.write(shard, ShardCommand::Scanned((*event).into(), None), self.reader.timeout).await?;
+            self.record_scan(None).await?;
         }
         self.progress.unfinished_scans.store(0, Ordering::Relaxed);
         Ok(())
+    }
+
+    async fn record_scan(&self, early_at: Option<u32>) -> Result<(), EntityError> {
+        let command = ShardCommand::Scanned(self.mirror.event.into(), early_at);
+        Ok(self.router.write(self.shard, command, self.reader.timeout).await?.map(drop)?)
     }
 
     /// Returns when the copy needs a scan.

@@ -11,7 +11,7 @@ use raft_actor::host::HostExtension;
 use raft_actor::{GroupId, LogIndex, RaftAdmin, RaftHost, Role, Status};
 
 use crate::directory::shard_of_group;
-use crate::protocol::encoding::{decode, encode};
+use crate::protocol::encoding::{decode_reply, encode};
 use crate::protocol::host::{HostReport, LeaderReport, MemberReport, ReportRequest};
 use crate::protocol::ids::Hosts;
 use crate::protocol::shard::{ShardAnswer, ShardQuery};
@@ -104,9 +104,9 @@ async fn look_at(member: &RaftAdmin, router: &Router) {
     let mut own = router.health.lock();
     let Some(history) = own.members.get_mut(&group) else { return };
     let mut count = history.calls.back().map_or(0, |(count, _)| *count);
-    if let Some(Ok(answer)) = answer.map(|answer| decode(&answer)) {
+    if let Some(Ok(answer)) = answer.map(|answer| decode_reply(&answer)) {
         history.read_through = status.last_applied;
-        if let ShardAnswer::Backlog { calls, queues } = answer {
+        if let Ok(ShardAnswer::Backlog { calls, queues }) = answer {
             history.ages.update(&queues, router.now());
             count = calls;
         }
