@@ -21,6 +21,8 @@ use crate::protocol::encoding::UNEXPECTED;
 use crate::protocol::error::{AdminError, EntityError};
 use crate::protocol::shard::{RestoreStep, ShardCommand, ShardResponse, Stage};
 use crate::routing::Router;
+use crate::shard::old_rules::OldRule;
+use crate::shard::old_rules::formats::needs_job_control;
 
 /// Sends the commands of a backup or a restore.
 #[derive(Clone, Copy)]
@@ -80,8 +82,8 @@ pub(crate) struct Import {
     backup: u64,
     /// The number of pages so far, for each shard that an earlier attempt has not completed.
     pages: BTreeMap<u32, u64>,
-    /// Under the old rules, shards make no promises.
-    has_old_rules: bool,
+
+    has_one_phase: bool,
     lacks_job_control: bool,
 }
 
@@ -107,7 +109,7 @@ impl Import {
         }
         let mut import = Self { backup, ..Self::default() };
         for (shard, (_, summary)) in (0..).zip(summaries) {
-            import.has_old_rules |= summary.revision < revision::STABLE_SIZES;
+            import.has_one_phase |= OldRule::RestoreInOnePhase.holds_at(summary.revision);
             import.lacks_job_control |= summary.revision < revision::JOB_CONTROL;
             match summary.stage {
                 Stage::Loaded { .. } if first == done => steps.decide_without_operator(shard).await?,
@@ -119,7 +121,7 @@ impl Import {
             }
         }
         import.restore = number.await?;
-        if !import.has_old_rules
+        if !import.has_one_phase
             && let Err(error) = import.take(steps, RestoreStep::Reserve).await
         {
             // A shard that misses this asks shard 0 later.
@@ -135,7 +137,7 @@ impl Import {
 
     pub(crate) async fn add_page(&mut self, steps: Steps<'_>, shard: u32, page: Bytes) -> Result<(), AdminError> {
         let Some(number) = self.pages.get_mut(&shard) else { return Ok(()) };
-        if self.lacks_job_control && crate::shard::restore::needs_job_control(&page) {
+        if self.lacks_job_control && needs_job_control(&page) {
             return Err(AdminError::OtherBuild {});
         }
         for piece in Piece::all_of(&page, BYTES_MAX) {
@@ -148,7 +150,7 @@ impl Import {
     }
 
     pub(crate) async fn end(&self, steps: Steps<'_>, unix_time: Duration) -> Result<(), AdminError> {
-        if !self.has_old_rules {
+        if !self.has_one_phase {
             self.take(steps, RestoreStep::Seal { backup: self.backup, unix_time }).await?;
         }
         self.take(steps, RestoreStep::Finish { backup: self.backup, unix_time }).await

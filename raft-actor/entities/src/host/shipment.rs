@@ -8,7 +8,6 @@
 use std::time::Duration;
 
 use raft_actor::consensus::Time;
-use raft_actor::revision;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::protocol::batch::{BYTES_MAX, Piece, join};
@@ -19,6 +18,7 @@ use crate::protocol::shard::{
     Delivery, DeliveryContent, InboxStatus, Receipt, ShardAnswer, ShardCommand, ShardQuery, ShardResponse,
 };
 use crate::routing::Router;
+use crate::shard::old_rules::OldRule;
 
 /// How long one request to a receiver may take, in election timeouts. Messages wait a third of that before a warning.
 const PATIENCE: u32 = 30;
@@ -97,7 +97,7 @@ impl Shipment<'_> {
             return Err(Delay::OldVersion);
         }
         let cycle = self.find_cycle().await?;
-        if receiver.revision < revision::STABLE_SIZES {
+        if OldRule::UnhashedPieces.holds_at(receiver.revision) {
             return self.send_by_old_rules((!cycle.is_empty(), None)).await?.ok_or(Delay::Blocked);
         }
         if cycle.is_empty() {

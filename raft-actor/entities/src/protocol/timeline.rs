@@ -32,11 +32,6 @@ impl Progress {
     pub(crate) fn of_query(ctx: &QueryContext) -> Self {
         Self { index: ctx.index(), time: ctx.time(), version: ctx.version(), revision: ctx.revision() }
     }
-
-    /// Returns whether the rules of version 0.1.2 still hold.
-    pub(crate) fn has_old_rules(self) -> bool {
-        self.revision < revision::STABLE_SIZES
-    }
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

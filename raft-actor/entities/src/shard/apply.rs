@@ -1,8 +1,9 @@
 //! Applies the commands of a shard.
 
-use raft_actor::{ApplyContext, revision};
+use raft_actor::ApplyContext;
 
 use super::member::ShardCore;
+use super::old_rules::OldRule;
 use super::queues::Cause;
 use super::senders::Senders;
 use super::turn::{Messages, Turn};
@@ -10,9 +11,6 @@ use crate::protocol::batch::{MESSAGES_MAX, nth_message};
 use crate::protocol::refusal::Refusal;
 use crate::protocol::shard::{Part, ShardCommand, ShardResponse, Stage};
 use crate::protocol::timeline::Progress;
-
-/// Under the old rules, each outbox counted its ids for itself, and may be ahead of the index. The shard's count begins this far ahead.
-const OLD_JOBS_AHEAD_MAX: u64 = 1 << 28;
 
 impl ShardCore {
     /// Applies a command. `messages` are those within it, and keep the results of calls.
@@ -24,17 +22,11 @@ impl ShardCore {
     ) -> Result<ShardResponse, Refusal> {
         let now = Progress::of_entry(ctx);
         let before = std::mem::replace(&mut self.state.progress, now);
-        if !now.has_old_rules() && (before.version, before.revision) != (now.version, now.revision) {
-            if before.has_old_rules() && self.state.stage != Stage::Unused {
-                self.state.contents.last_job =
-                    self.state.query_context().index().get().saturating_add(OLD_JOBS_AHEAD_MAX);
+        if (before.version, before.revision) != (now.version, now.revision) {
+            self.leave_old_rules(before.revision);
+            if !self.state.follows(OldRule::NoUpkeep) {
+                self.rebuild_schedule();
             }
-            self.rebuild_schedule();
-        }
-        if before.revision < raft_actor::revision::GUARDED_ENTITIES
-            && (before.version, before.revision) != (now.version, now.revision)
-        {
-            self.state.mirrors.scanned_early.extend(self.state.contents.outside.changes.keys().cloned());
         }
         if before.version != now.version && self.state.stage != Stage::Unused {
             self.state.mirrors.on_new_version(self.state.contents.timeline.index_after(now.index.prev()));
@@ -46,7 +38,7 @@ impl ShardCore {
         if !state.has_full(Cause::Timer) {
             state.senders = Senders::default();
         }
-        if now.revision >= revision::KEY_SETTINGS && !state.contents.outside.keyed_calls.names.is_empty() {
+        if !state.follows(OldRule::NamedKeys) && !state.contents.outside.keyed_calls.names.is_empty() {
             state.contents.outside.keyed_calls.names.clear();
         }
         if state.copy.is_none() {
@@ -100,14 +92,14 @@ impl ShardCore {
             }
             ShardCommand::Found(layout) if self.state.layout.shards == 0 => {
                 self.state.layout = layout;
-                self.state.mirrors.scanned = (ctx.revision() >= revision::GUARDED_ENTITIES).then(Default::default);
+                self.state.mirrors.scanned = (!self.state.follows(OldRule::UnrecordedScans)).then(Default::default);
                 self.changed.add_all();
             }
             ShardCommand::Found(_) => {}
             ShardCommand::Acknowledge { cut, received, were_sent } => {
                 self.state.make_cut(cut, ctx);
                 // Under the old rules, even a safe change of a message can undo a call that was answered.
-                self.acknowledge(ctx, &received, were_sent && !self.state.progress.has_old_rules())?;
+                self.acknowledge(ctx, &received, were_sent && !self.state.follows(OldRule::OwnSizes))?;
             }
             ShardCommand::Alarm | ShardCommand::Upkeep(_) => {
                 self.check_serving()?;
@@ -115,7 +107,7 @@ impl ShardCore {
                 let (of_jobs, outside) = (self.context_of_jobs(ctx), &mut self.state.contents.outside);
                 outside.jobs.release_due(&of_jobs, &mut self.changed);
                 outside.keyed_calls.forget_due(of_jobs.time());
-                if self.state.progress.has_old_rules() {
+                if self.state.follows(OldRule::NoUpkeep) {
                     self.fire_by_old_rules(ctx, messages);
                 } else if let ShardCommand::Upkeep(entry) = command {
                     self.keep_up(ctx, *entry, messages);

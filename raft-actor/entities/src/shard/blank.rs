@@ -5,9 +5,9 @@
 //! **Members agree.** Each compares the same value before and after the handler, so a field that only its build has does not matter. Nor
 //! does the order in a hash table that the handler has rebuilt.
 
-use raft_actor::QueryContext;
-
-use super::any_table::{AnyTable, SharedEntity};
+use super::any_table::{Place, SharedEntity};
+use super::old_rules::OldRule;
+use super::state::ShardState;
 use crate::protocol::ids::Key;
 
 /// The hash takes `0` and `false` in an untagged enum for equal, and the bytes do not.
@@ -17,8 +17,21 @@ fn sorted_bytes(entity: SharedEntity) -> Option<Vec<u8>> {
     Some(bytes)
 }
 
-pub(super) fn is_blank(table: &dyn AnyTable, position: u32, hash_before: u64, ctx: &QueryContext) -> bool {
-    table.get(position).deadline(ctx).is_none()
-        && table.get(position).state_hash() == Some(hash_before)
-        && sorted_bytes(table.share(position)).is_some_and(|now| Some(now) == sorted_bytes(table.new_entity()))
+/// The place and the hash of a new entity before its first handler.
+pub(super) struct Blank(Place, u64);
+
+impl Blank {
+    /// Returns `None` if the shard has to keep the entity in any case.
+    pub(super) fn at(place: Place, state: &ShardState) -> Option<Self> {
+        let table = (!state.follows(OldRule::BlankEntities)).then_some(&state.contents.tables[place.table])?;
+        Some(Self(place, table.get(place.position).state_hash()?))
+    }
+
+    pub(super) fn has_stayed(&self, state: &ShardState) -> bool {
+        let &Self(Place { table, position }, hash_before) = self;
+        let table = &state.contents.tables[table];
+        table.get(position).deadline(&state.query_context()).is_none()
+            && table.get(position).state_hash() == Some(hash_before)
+            && sorted_bytes(table.share(position)).is_some_and(|now| Some(now) == sorted_bytes(table.new_entity()))
+    }
 }

@@ -1,11 +1,12 @@
 //! Applies a batch of calls, each with an [idempotency key](super::keyed_calls) only once.
 
 use bytes::Bytes;
+use raft_actor::ApplyContext;
 use raft_actor::state_machine::KeyTable;
-use raft_actor::{ApplyContext, revision};
 
 use super::keyed_calls::{hash_key, millis, repeat};
 use super::member::ShardCore;
+use super::old_rules::OldRule;
 use super::old_rules::keys::{FirstCall, FirstMessage};
 use super::queues::Cause;
 use super::turn::{Messages, Turn};
@@ -47,7 +48,7 @@ impl Turn<'_, '_> {
         let ((name, receiver), hash, state) = (calls.receiver(at), self.shard.types.hash_message, &self.shard.state);
         let (entity, known) = (EntityId::of(name, receiver), &state.contents.outside.keyed_calls);
         let (time, limits) = (state.query_context().time(), state.key_limits);
-        let has_settings = state.progress.revision >= revision::KEY_SETTINGS;
+        let has_settings = !state.follows(OldRule::NamedKeys);
         let unquoted = KeyTable::unquote(key.as_bytes()).filter(|text| has_settings && *text != key);
         let find =
             |key| known.table.get(hash_key(entity, key)).filter(|first| !has_settings || first.ends_ms >= millis(time));

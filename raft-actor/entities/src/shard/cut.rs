@@ -23,6 +23,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::any_table::{AnyTable, table_number};
 use super::keyed_calls::PAGE_BYTES;
 use super::lives::Lives;
+use super::old_rules::OldRule;
 use super::old_rules::keys::SavedCall;
 use super::queues::Queue;
 use super::set_aside::SetAside;
@@ -137,7 +138,7 @@ impl Exporter {
             let encode = move || drop(done.send(own_copy.encode_page(own_start)));
             // A host of version 0.1.2 would not ask again.
             let has_thread = self.may_start_threads
-                && !state.progress.has_old_rules()
+                && !state.follows(OldRule::FirstFormats)
                 && std::thread::Builder::new().name("raft-backup".to_owned()).spawn(encode).is_ok();
             (wanted, if has_thread { PageWork::Running(result) } else { PageWork::Done(copy.encode_page(start)) })
         });

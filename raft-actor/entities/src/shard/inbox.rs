@@ -10,6 +10,7 @@ use raft_actor::ApplyContext;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::member::ShardCore;
+use super::old_rules::OldRule;
 use super::queues::Cause;
 use super::set_aside::Shelf;
 use super::state::Inbox;
@@ -36,7 +37,7 @@ impl Inbox {
     }
 
     /// Records what has become of the next message.
-    fn record(&mut self, outcome: Result<(), Refusal>, turn: &Turn<'_, '_>) {
+    pub(super) fn record(&mut self, outcome: Result<(), Refusal>, turn: &Turn<'_, '_>) {
         match outcome {
             Ok(()) => *self = Self::after(self.received + 1),
             Err(Refusal::Full(full)) => (self.blocked_by, self.needs_shelf) = (Some(full), None),
@@ -93,7 +94,7 @@ impl ShardCore {
     ) -> Result<Receipt, Refusal> {
         self.mark_used()?;
         self.state.make_cut(delivery.cut, ctx);
-        let (from, first, has_old_rules) = (delivery.from, delivery.first, self.state.progress.has_old_rules());
+        let (from, first) = (delivery.from, delivery.first);
         let mut inbox = std::mem::take(self.state.contents.inboxes.entry(from).or_default());
         // A courier skips only messages for which an earlier entry of this log has given a receipt.
         if first > inbox.received {
@@ -115,17 +116,9 @@ impl ShardCore {
                 }
             }
             _ if first != inbox.received => {}
-            (DeliveryContent::Piece(piece), _) if has_old_rules => match inbox.pieces.add(piece) {
-                // These pieces may be of two encodings. The courier sends them again.
-                Some(whole)
-                    if (turn.shard.types.check_message)(&whole)
-                        .is_err_and(|error| !error.contains("unknown variant")) =>
-                {
-                    inbox.pieces = Assembly::default();
-                }
-                Some(whole) => inbox.record(turn.handle_encoded(&whole, messages), &turn),
-                None => {}
-            },
+            (DeliveryContent::Piece(piece), _) if turn.shard.state.follows(OldRule::UnhashedPieces) => {
+                inbox.add_unhashed(piece, &mut turn, messages)
+            }
             (DeliveryContent::HashedPiece(hash, piece), _) => inbox.add_piece(hash, piece),
             (DeliveryContent::Readable, Some(whole)) => {
                 inbox.record(turn.deliver(&whole, |turn| turn.handle_encoded(&whole, messages)), &turn);

@@ -15,9 +15,10 @@ use imbl::OrdMap;
 use raft_actor::collections::{AskOutbox, Delivery, Outbox, OutboxStatus, OutboxStep};
 use raft_actor::messages::{Answer, Update};
 use raft_actor::state_machine::ChangedTopics;
-use raft_actor::{ApplyContext, QueryContext, StateMachine, remote, replicated_actor, revision};
+use raft_actor::{ApplyContext, QueryContext, StateMachine, remote, replicated_actor};
 use serde::{Deserialize, Serialize};
 
+use super::old_rules::OldRule;
 use super::queues::Cause;
 use crate::protocol::batch::fill_page;
 use crate::protocol::encoding::{encode, is_default};
@@ -146,8 +147,8 @@ impl Jobs {
         if cause == Cause::Result && started.len() == 1 {
             return None;
         }
-        let stops_all =
-            |kind: &Kind| revision >= revision::JOB_SIZES && cause != Cause::Result && kind.is_full(Cause::Result);
+        let has_ceiling = !OldRule::UnmeasuredJobs.holds_at(revision) && cause != Cause::Result;
+        let stops_all = |kind: &Kind| has_ceiling && kind.is_full(Cause::Result);
         let full = started.find_map(|name| {
             self.kinds.iter().position(|kind| (kind.name == name && kind.is_full(cause)) || stops_all(kind))
         });
@@ -178,7 +179,7 @@ impl Jobs {
         }
     }
 
-    /// Returns whether a build before [`revision::JOB_CONTROL`] would misread these jobs.
+    /// Returns whether a build before [`raft_actor::revision::JOB_CONTROL`] would misread these jobs.
     pub(super) fn has_origins_or_pauses(&self) -> bool {
         self.pending.values().any(|job| job.origin != 0)
             || self.kinds.iter().any(|kind| {
@@ -294,7 +295,7 @@ impl Jobs {
     /// Returns the fills that this member would correct as the leader.
     pub(super) fn better_fills(&self, revision: u32, bytes_max: u64) -> impl Iterator<Item = (usize, u64)> {
         let fills = self.kinds.iter().map(move |kind| kind.bytes / bytes_max).enumerate();
-        fills.filter(move |(at, fill)| revision >= revision::JOB_SIZES && self.kinds[*at].fill != *fill)
+        fills.filter(move |(at, fill)| !OldRule::UnmeasuredJobs.holds_at(revision) && self.kinds[*at].fill != *fill)
     }
 
     pub(super) fn set_fills(&mut self, fills: &[(usize, u64)]) {

@@ -31,7 +31,7 @@ const OF_BYTES: u8 = 1;
 #[serde(into = "Stored", from = "Stored")]
 pub(super) struct KeyedCalls {
     pub(super) table: KeyTable,
-    /// Before [`revision::KEY_SETTINGS`], the ends and the texts of all keys in their order, which [version 0.1.3](keys) needs.
+    /// Before revision 5, the ends and the texts of all keys in their order, which [version 0.1.3](keys) needs.
     pub(super) names: Vector<(Duration, CallId)>,
     /// The leader's last verdict.
     pub(super) is_full: bool,

@@ -10,6 +10,7 @@ use super::changes::ChangeFeed;
 use super::jobs::JobOutbox;
 use super::lives::bucket_topic;
 use super::member::ShardCore;
+use super::old_rules::OldRule;
 use super::queues::Cause;
 use super::schedule::Slot;
 use super::scope::ANSWERING;
@@ -93,7 +94,7 @@ impl ShardCore {
                 set_aside_messages: set_aside.count(),
                 jobs: outside.jobs.counts().0,
                 failing_jobs: outside.jobs.counts().1,
-                lacks_initial_entities: !progress.has_old_rules() && state.initial.is_none(),
+                lacks_initial_entities: !OldRule::NoUpkeep.holds_at(ctx.revision()) && state.initial.is_none(),
                 is_redelivering: !set_aside.released.is_empty(),
                 cut: Some(state.cut),
             }),

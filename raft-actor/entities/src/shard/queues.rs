@@ -70,18 +70,19 @@ impl Cause {
 pub(super) struct Limit {
     pub(super) bytes: u64,
     pub(super) cause: Cause,
-    pub(super) has_old_rules: bool,
+    /// See [`OwnSizes`](super::old_rules::OldRule::OwnSizes).
+    pub(super) counts_own_bytes: bool,
 }
 
 impl Limit {
     /// A caller would see a wrong guess as an error. Timers and messages only wait until the leader has corrected it.
     fn is_reached(self, size: Size) -> bool {
         let counted = match self.cause {
-            Cause::Cycle(_) if self.has_old_rules => return false,
+            Cause::Cycle(_) if self.counts_own_bytes => return false,
             Cause::Call => size.known,
             Cause::Timer | Cause::Message | Cause::Cycle(_) | Cause::Result => size.expected,
         };
-        (if self.has_old_rules { size.own } else { counted }) >= self.bytes.saturating_mul(self.cause.allowance())
+        (if self.counts_own_bytes { size.own } else { counted }) >= self.bytes.saturating_mul(self.cause.allowance())
     }
 }
 

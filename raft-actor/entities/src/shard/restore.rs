@@ -3,24 +3,17 @@
 //! Until its last step, the shard answers no call, sends and receives no message, and fires no timer. So a restore that has failed
 //! can begin again.
 
-use raft_actor::{ApplyContext, remote, revision};
+use raft_actor::{ApplyContext, remote};
 
 use super::any_table::{Place, table_number};
 use super::cut::Page;
 use super::member::ShardCore;
+use super::old_rules::OldRule;
 use super::schedule::Schedule;
 use super::state::{Contents, Inbox};
 use crate::protocol::batch::Assembly;
 use crate::protocol::refusal::Refusal;
 use crate::protocol::shard::{RestoreStep, Stage};
-
-/// Returns whether only builds with [`revision::JOB_CONTROL`] can restore this page. Ask before it is in a log, where members would differ.
-pub(crate) fn needs_job_control(page: &[u8]) -> bool {
-    match remote::decode_answer(page) {
-        Ok(Page::Outside(outside)) => outside.jobs.has_origins_or_pauses(),
-        other => matches!(other, Ok(Page::Keys(_))),
-    }
-}
 
 impl ShardCore {
     pub(super) fn restore(
@@ -99,7 +92,7 @@ impl ShardCore {
     }
 
     fn import(&mut self, ctx: &mut ApplyContext<'_>, page: Page) -> Result<(), Refusal> {
-        let (after, has_old_rules) = (self.state.query_context(), self.state.progress.has_old_rules());
+        let after = self.state.query_context();
         let contents = &mut self.state.contents;
         match page {
             Page::Head { version, .. } if version > ctx.version() => return Err(Refusal::OtherBuild),
@@ -108,17 +101,19 @@ impl ShardCore {
                 contents.timeline = timeline;
                 contents.inboxes =
                     received.into_iter().map(|(from, received)| (from, Inbox::after(received))).collect();
-                if !has_old_rules {
+                if !OldRule::NoLives.holds_at(ctx.revision()) {
                     (contents.lives, contents.last_job) = (*lives, last_job);
                 }
             }
-            Page::Unfinished { .. } if has_old_rules => return Err(Refusal::OtherBuild),
+            Page::Unfinished { .. } if OldRule::FirstFormats.holds_at(ctx.revision()) => {
+                return Err(Refusal::OtherBuild);
+            }
             Page::Unfinished { set_aside, draining } => (contents.set_aside, contents.draining) = (set_aside, draining),
             Page::Outside(outside) => {
                 let before = std::mem::replace(&mut contents.outside, *outside);
                 contents.outside.jobs.keep_pauses(&before.jobs, ctx);
             }
-            Page::Keys(_) if ctx.revision() < revision::KEY_SETTINGS => {
+            Page::Keys(_) if OldRule::NamedKeys.holds_at(ctx.revision()) => {
                 return Err(other_build(&"its keys need a cluster without a limit on the version of commands"));
             }
             Page::Keys(page) => contents.outside.keyed_calls.table.import(&page).ok_or(Refusal::Malformed)?,

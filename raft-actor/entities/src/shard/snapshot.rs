@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use super::any_table::{AnyTable, SharedEntity, Tables, table_number};
 use super::member::ShardCore;
-use super::old_rules::snapshot::FirstFormat;
+use super::old_rules::OldRule;
+use super::old_rules::formats::FirstFormat;
 use super::schedule::{Schedule, Slot};
 use super::state::{Contents, ShardState};
 use crate::protocol::encoding::encode;
@@ -113,7 +114,7 @@ impl FrozenShard {
         out: &mut dyn Write,
         save_first: fn(FirstFormat<Tables>, &mut dyn Write) -> io::Result<()>,
     ) -> io::Result<()> {
-        if self.state.progress.has_old_rules() {
+        if self.state.follows(OldRule::FirstFormats) {
             return save_first(FirstFormat::of(self.state, self.slots), out);
         }
         let (state, mut out) = (self.state, BufWriter::new(out));
@@ -143,7 +144,7 @@ impl FrozenShard {
 
 impl ShardCore {
     pub(super) fn freeze(&self) -> FrozenShard {
-        let slots = self.schedule.all().take_while(|_| self.state.progress.has_old_rules()).collect();
+        let slots = self.schedule.all().take_while(|_| self.state.follows(OldRule::FirstFormats)).collect();
         FrozenShard { state: self.state.clone(), slots }
     }
 

@@ -16,6 +16,7 @@ use super::jobs::Jobs;
 use super::keyed_calls::KeyedCalls;
 use super::lives::Lives;
 use super::mirrors::MirrorMarks;
+use super::old_rules::OldRule;
 use super::queues::{Cause, Limit, Queues};
 use super::senders::Senders;
 use super::set_aside::SetAside;
@@ -116,6 +117,10 @@ impl Outside {
 }
 
 impl ShardState {
+    pub(super) fn follows(&self, rule: OldRule) -> bool {
+        rule.holds_at(self.progress.revision)
+    }
+
     pub(super) fn is_full(&self, obstacle: Obstacle, cause: Cause) -> bool {
         match obstacle {
             Obstacle::Queue(to) => self.contents.queues.is_full(to, self.limit(cause)),
@@ -128,7 +133,7 @@ impl ShardState {
     }
 
     pub(super) fn limit(&self, cause: Cause) -> Limit {
-        Limit { bytes: self.layout.queue_bytes_max, cause, has_old_rules: self.progress.has_old_rules() }
+        Limit { bytes: self.layout.queue_bytes_max, cause, counts_own_bytes: self.follows(OldRule::OwnSizes) }
     }
 
     pub(super) fn query_context(&self) -> QueryContext {

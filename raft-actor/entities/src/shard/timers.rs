@@ -8,10 +8,11 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_actor::{ApplyContext, QueryContext};
+use raft_actor::QueryContext;
 
 use super::any_table::{AnyEntity, Place, place_of, table_number};
 use super::member::ShardCore;
+use super::old_rules::OldRule;
 use super::queues::Cause;
 use super::schedule::{Schedule, Slot};
 use super::turn::{Messages, Turn};
@@ -30,8 +31,6 @@ pub(super) const COUNTED_MAX: usize = 1_024;
 /// Maximum size of the command of an alarm, and how long an alarm waits that cannot be written.
 const ALARM_BYTES_MAX: usize = 6 << 20;
 const UNWRITABLE_DELAY: Duration = Duration::from_secs(10);
-/// Under the old rules: how long a timer waits after its handler has met a full queue.
-const OLD_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 impl ShardCore {
     /// Asks an entity about its alarm. A panic cannot have changed the entity, and counts as no alarm.
@@ -43,7 +42,7 @@ impl ShardCore {
         })
     }
 
-    fn alarm_message(&self, place: Place, ctx: &QueryContext, time: Duration) -> Option<(Duration, Bytes)> {
+    pub(super) fn alarm_message(&self, place: Place, ctx: &QueryContext, time: Duration) -> Option<(Duration, Bytes)> {
         let key = self.state.contents.tables[place.table].keys().at(place.position);
         self.ask(place, |entity| entity.alarm_message(key, ctx, time))
     }
@@ -53,7 +52,7 @@ impl ShardCore {
         let planned = self.schedule.get(place).filter(|slot| slot.waits_for().is_none()).map(Slot::deadline);
         let keeps_turn = |deadline: Duration| {
             planned.is_some_and(|planned| {
-                planned == deadline || (planned.max(deadline) <= ctx.time() && !self.state.progress.has_old_rules())
+                planned == deadline || (planned.max(deadline) <= ctx.time() && !self.state.follows(OldRule::NoUpkeep))
             })
         };
         let (deadline, pushed_at) =
@@ -154,19 +153,6 @@ impl ShardCore {
         let place = place_of(&self.state.contents.tables, name, key)?;
         let next = self.ask(place, |entity| entity.deadline(ctx).map(|at| (at, entity.count_due(at))))?;
         raft_actor::remote::encode_request(format!("{next:?}")).ok()
-    }
-
-    pub(super) fn fire_by_old_rules(&mut self, entry: &mut ApplyContext<'_>, messages: &mut dyn Messages) {
-        let ctx = self.state.query_context();
-        let Some(place) = self.schedule.all().next().filter(|slot| slot.deadline() <= ctx.time()).map(Slot::place)
-        else {
-            return;
-        };
-        self.schedule.cancel(place);
-        let Some((_, message)) = self.alarm_message(place, &ctx, ctx.time()) else { return };
-        if Turn::new(self, entry, Cause::Timer).handle_encoded(&message, messages).is_err() {
-            self.schedule.set(place, ctx.time().saturating_add(OLD_RETRY_DELAY), None);
-        }
     }
 }
 

@@ -11,13 +11,14 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use raft_actor::{ApplyContext, QueryContext, revision};
+use raft_actor::{ApplyContext, QueryContext};
 
 use super::any_table::{AnyTable, Place, SharedEntity, table_number};
-use super::blank::is_blank;
+use super::blank::Blank;
 use super::jobs::DueJob;
 use super::lives::{Deletion, bucket_topic};
-use super::member::{ShardCore, Signals};
+use super::member::ShardCore;
+use super::old_rules::OldRule;
 use super::queues::Cause;
 use super::scope::HandlerScope;
 use crate::protocol::ids::EntityId;
@@ -60,6 +61,16 @@ pub struct Turn<'a, 'b> {
 
 type Handler<'a> = dyn FnMut(&mut dyn Any, &mut ApplyContext<'_>) + 'a;
 
+/// The entity whose handler runs.
+struct Receiver<'a> {
+    name: &'static str,
+    key: &'a str,
+    id: EntityId,
+    place: Place,
+    /// Whether it was created for this handler.
+    is_new: bool,
+}
+
 impl<'a, 'b> Turn<'a, 'b> {
     pub(super) fn new(shard: &'a mut ShardCore, entry: &'a mut ApplyContext<'b>, cause: Cause) -> Self {
         Self {
@@ -85,103 +96,140 @@ impl<'a, 'b> Turn<'a, 'b> {
         messages.handle(messages.count() - 1, self)
     }
 
+    /// Runs a handler, and carries out all that it has asked for, or nothing.
     pub(super) fn run(&mut self, name: &'static str, key: &str, handler: &mut Handler<'_>) -> Result<(), Refusal> {
-        let cause = self.cause;
-        let work = || format!("{} of the entity {name} {:?}", cause.name(), format!("{key:.200}"));
-        let (has_panicked, drops_timer) =
-            (!self.entry.begin_handler(self.handled as u16, &work), std::mem::take(&mut self.drops_timer));
-        if has_panicked && !drops_timer {
-            self.handled += 1;
-            return Err(Refusal::Panicked);
-        }
-        let mut ctx = self.begin(key);
-        if has_panicked {
-            ctx.drop_next_timer();
-        }
-        let state = &mut self.shard.state;
-        let (limit, shards, id) = (state.limit(self.cause), state.layout.shards, || EntityId::of(name, key));
-        let number = table_number(&state.contents.tables, name).expect("each type has a table");
-        let has_full = state.has_full(self.cause);
-        let (table, queues) = (&mut state.contents.tables[number], &state.contents.queues);
-        let found = table.keys().position(key);
-        if found.is_none() && self.cause == Cause::Timer {
-            // The entity was deleted after the leader had chosen its timer.
-            return Err(Refusal::Superseded);
-        }
-        if self.needs_entity && (found.is_none() || state.contents.draining.contains(&id())) {
-            return Err(Refusal::NotFound);
-        }
-        let can_undo = has_full && (found.is_none() || limit.has_old_rules || state.senders.needs_clone(name, id()));
-        let undoes_panic = self.entry.undoes_panics() && !drops_timer;
-        let before = found.filter(|_| can_undo || undoes_panic).map(|position| table.share(position));
-        let position = found.unwrap_or_else(|| table.push(key.into(), table.new_entity()));
-        let may_stay_blank = found.is_none() && state.progress.revision >= revision::NO_BLANK_ENTITIES;
-        let blank_hash = may_stay_blank.then(|| table.get(position).state_hash()).flatten();
-        match catch_unwind(AssertUnwindSafe(|| handler(table.get_mut(position), &mut ctx))) {
-            Ok(()) => {}
-            Err(panic) if undoes_panic => {
-                undo(&mut **table, position, before);
-                self.entry.report_undone_panic(&*panic);
-                return Err(Refusal::Panicked);
-            }
-            Err(panic) => resume_with_name(&*panic, (name, key), self.cause, &self.shard.signals),
-        }
-        ctx.take_failure().into_iter().for_each(|error| self.entry.fail(error));
+        let drops_timer = std::mem::take(&mut self.drops_timer);
+        let mut ctx = self.begin(name, key, drops_timer)?;
+        let entity = self.find_or_create(name, key)?;
+        let (undoes_panic, may_refuse) = (self.entry.undoes_panics() && !drops_timer, self.may_refuse(&entity));
+        let (place, needs_copy) = (entity.place, !entity.is_new && (undoes_panic || may_refuse));
+        let before = needs_copy.then(|| self.table(place).share(place.position));
+        let blank = entity.is_new.then(|| Blank::at(place, &self.shard.state)).flatten();
+        let outcome = self.call(&entity, handler, &mut ctx, undoes_panic);
         let scope = HandlerScope::of(&mut ctx);
-        let forks = if limit.has_old_rules { 0 } else { self.forks.saturating_add(u8::from(scope.sent().len() > 1)) };
-        if has_full {
-            let of_jobs = state.contents.outside.jobs.obstacle(
-                scope.started.iter().map(|(kind, ..)| *kind),
-                self.cause,
-                state.progress.revision,
-            );
-            match queues
-                .obstacle(scope.sent().iter().map(|(to, _)| to.shard(shards)), forks, limit)
-                .map(Obstacle::Queue)
-                .or(of_jobs)
-            {
-                Some(full) if can_undo => {
-                    undo(&mut **table, position, before);
-                    state.senders.record_refusal(id());
-                    return Err(Refusal::Full(full));
-                }
-                Some(_) => state.senders.record_overfill(name, id()),
-                None if limit.has_old_rules => {}
-                None => state.senders.record_other_handler(id()),
-            }
-        }
-        let place = Place { table: number, position };
-        if blank_hash.is_some_and(|hash| !scope.has_effects() && is_blank(&**table, position, hash, &self.after)) {
-            table.swap_remove(position);
+        let outcome = outcome.and_then(|()| self.check_room(&entity, scope, may_refuse));
+        if outcome.is_err() || blank.is_some_and(|blank| !scope.has_effects() && blank.has_stayed(&self.shard.state)) {
+            self.undo(place, before);
         } else {
-            self.finish(ctx, (name, key), place, found.is_none(), forks);
+            self.finish(ctx, &entity);
         }
-        Ok(())
+        outcome
     }
 
-    fn begin(&mut self, key: &str) -> ApplyContext<'static> {
-        let state = &self.shard.state;
-        let mut ctx = state.contents.timeline.apply_context(self.entry, self.handled);
+    /// Returns the context of the next handler, unless that has panicked in the leader's rehearsal.
+    fn begin(&mut self, name: &str, key: &str, drops_timer: bool) -> Result<ApplyContext<'static>, Refusal> {
+        let (state, cause, number) = (&self.shard.state, self.cause, self.handled);
         self.handled += 1;
-        if !state.progress.has_old_rules() {
+        let work = || format!("{} of the entity {name} {:?}", cause.name(), format!("{key:.200}"));
+        let mut ctx = state.contents.timeline.apply_context(self.entry, number);
+        match self.entry.begin_handler(number as u16, &work) {
+            true => {}
+            false if drops_timer => ctx.drop_next_timer(),
+            false => return Err(Refusal::Panicked),
+        }
+        if !state.follows(OldRule::NoLives) {
             *ctx.last_outbox_id_mut() = state.contents.last_job.max(1);
         }
         *ctx.extension_mut() = Some(self.scope.take().unwrap_or_else(|| Box::new(HandlerScope::default())));
         let scope = HandlerScope::of(&mut ctx);
         (scope.types, scope.key, scope.deletes) = (Some(self.shard.types.id), key.into(), false);
         (scope.shards, scope.last_job) = (state.layout.shards, state.contents.outside.jobs.last_number);
-        ctx
+        Ok(ctx)
+    }
+
+    fn table(&mut self, place: Place) -> &mut dyn AnyTable {
+        &mut *self.shard.state.contents.tables[place.table]
+    }
+
+    fn find_or_create<'k>(&mut self, name: &'static str, key: &'k str) -> Result<Receiver<'k>, Refusal> {
+        let (contents, id) = (&mut self.shard.state.contents, EntityId::of(name, key));
+        let number = table_number(&contents.tables, name).expect("each type has a table");
+        let table = &mut contents.tables[number];
+        let (position, is_new) = match table.keys().position(key) {
+            Some(_) if self.needs_entity && contents.draining.contains(&id) => return Err(Refusal::NotFound),
+            Some(position) => (position, false),
+            // An entity can be deleted after the leader has chosen its timer.
+            None if self.needs_entity || self.cause == Cause::Timer => return Err(Refusal::NotFound),
+            None => (table.push(key.into(), table.new_entity()), true),
+        };
+        Ok(Receiver { name, key, id, place: Place { table: number, position }, is_new })
+    }
+
+    /// Returns whether the handler is undone if it meets a full queue, and does not [overfill](super::senders) it.
+    fn may_refuse(&self, &Receiver { name, id, is_new, .. }: &Receiver<'_>) -> bool {
+        let state = &self.shard.state;
+        state.has_full(self.cause)
+            && (is_new || state.follows(OldRule::OwnSizes) || state.senders.needs_clone(name, id))
+    }
+
+    /// Calls a handler. A panic that is not undone stops the member, and gets the entity into its message.
+    fn call(
+        &mut self,
+        &Receiver { name, key, place, .. }: &Receiver<'_>,
+        handler: &mut Handler<'_>,
+        ctx: &mut ApplyContext<'_>,
+        undoes_panic: bool,
+    ) -> Result<(), Refusal> {
+        let table = self.table(place);
+        let Err(panic) = catch_unwind(AssertUnwindSafe(|| handler(table.get_mut(place.position), ctx))) else {
+            ctx.take_failure().into_iter().for_each(|error| self.entry.fail(error));
+            return Ok(());
+        };
+        if undoes_panic {
+            self.entry.report_undone_panic(&*panic);
+            return Err(Refusal::Panicked);
+        }
+        *self.shard.signals.panicked() = Some((name, key.into(), self.cause));
+        let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
+        let (text, key) = (text.unwrap_or("a panic"), format!("{key:.200}"));
+        resume_unwind(Box::new(format!("{text} (in the entity {name} {key:?})")))
+    }
+
+    /// Returns the number of forks that have led to the messages of a handler.
+    fn forks_after(&self, scope: &mut HandlerScope) -> u8 {
+        let forks = self.forks.saturating_add(u8::from(scope.sent().len() > 1));
+        if self.shard.state.follows(OldRule::OwnSizes) { 0 } else { forks }
+    }
+
+    /// Checks that the shard takes the messages and the jobs of a handler.
+    fn check_room(&mut self, entity: &Receiver<'_>, scope: &mut HandlerScope, may_refuse: bool) -> Result<(), Refusal> {
+        if !self.shard.state.has_full(self.cause) {
+            return Ok(());
+        }
+        let (forks, state) = (self.forks_after(scope), &mut self.shard.state);
+        let kinds = scope.started.iter().map(|(kind, ..)| *kind);
+        let of_jobs = state.contents.outside.jobs.obstacle(kinds, self.cause, state.progress.revision);
+        let receivers = scope.sent().iter().map(|(to, _)| to.shard(state.layout.shards));
+        let full_queue = state.contents.queues.obstacle(receivers, forks, state.limit(self.cause));
+        match full_queue.map(Obstacle::Queue).or(of_jobs) {
+            Some(full) if may_refuse => {
+                state.senders.record_refusal(entity.id);
+                return Err(Refusal::Full(full));
+            }
+            Some(_) => state.senders.record_overfill(entity.name, entity.id),
+            None if state.follows(OldRule::OwnSizes) => {}
+            None => state.senders.record_other_handler(entity.id),
+        }
+        Ok(())
+    }
+
+    /// `before`: the entity before its handler, or `None` if it was created for that.
+    fn undo(&mut self, place: Place, before: Option<SharedEntity>) {
+        match before {
+            Some(before) => self.table(place).put(place.position, before),
+            None => self.table(place).swap_remove(place.position),
+        }
     }
 
     /// Carries out what a handler has asked for.
-    fn finish(&mut self, mut ctx: ApplyContext<'_>, (name, key): (&str, &str), place: Place, is_new: bool, forks: u8) {
-        let state = &mut self.shard.state;
-        let (contents, scope) = (&mut state.contents, HandlerScope::of(&mut ctx));
+    fn finish(&mut self, mut ctx: ApplyContext<'_>, entity: &Receiver<'_>) {
+        let (&Receiver { name, key, id, place, is_new }, scope) = (entity, HandlerScope::of(&mut ctx));
+        let (forks, state) = (self.forks_after(scope), &mut self.shard.state);
+        let (contents, deletes) = (&mut state.contents, scope.deletes);
         for (to, message) in scope.sent().drain(..) {
             contents.queues.push(to.shard(state.layout.shards), self.entry.version(), forks, message);
             self.has_sent = true;
         }
-        let (id, deletes) = (EntityId::of(name, key), scope.deletes);
         let (started, published) = (std::mem::take(&mut scope.started), std::mem::take(&mut scope.published));
         for (kind, number, message) in started {
             let job = DueJob { entity_type: name.into(), key: key.into(), number, message, origin: ctx.origin() };
@@ -209,16 +257,16 @@ impl<'a, 'b> Turn<'a, 'b> {
             self.shard.changed.add(bucket_topic(name, id));
         }
         let has_no_life = (is_new || was_draining) && (self.cause == Cause::Timer || ctx.has_stepped_outbox());
-        match (state.progress.has_old_rules(), deletes) {
+        match (state.follows(OldRule::NoLives), deletes) {
             (true, true) => self.remove(place),
-            (false, _) if deletes || has_no_life => self.delete((name, key), place, (!has_no_life).then_some(&ctx)),
+            (false, _) if deletes || has_no_life => self.delete(entity, (!has_no_life).then_some(&ctx)),
             (true | false, _) => self.shard.follow_alarm(place, &self.after),
         }
     }
 
     /// `last`: the handler that has ended the entity's life, if it had one.
-    fn delete(&mut self, (name, key): (&str, &str), place: Place, last: Option<&ApplyContext<'_>>) {
-        let (contents, id) = (&mut self.shard.state.contents, EntityId::of(name, key));
+    fn delete(&mut self, &Receiver { name, key, id, place, .. }: &Receiver<'_>, last: Option<&ApplyContext<'_>>) {
+        let contents = &mut self.shard.state.contents;
         let table = &mut contents.tables[place.table];
         let mut heir = table.new_entity();
         let has_jobs = table.get_mut(place.position).leave_outboxes_to(Arc::get_mut(&mut heir).expect("it is new"));
@@ -260,19 +308,4 @@ impl Drop for Turn<'_, '_> {
             self.shard.signals.has_sent.notify_one();
         }
     }
-}
-
-/// `before`: the entity before its handler, or `None` if it was created for that.
-fn undo(table: &mut dyn AnyTable, position: u32, before: Option<SharedEntity>) {
-    match before {
-        Some(before) => table.put(position, before),
-        None => table.swap_remove(position),
-    }
-}
-
-/// Lets the panic of a handler stop the member, and adds the entity to its message.
-fn resume_with_name(panic: &(dyn Any + Send), (name, key): (&'static str, &str), cause: Cause, signals: &Signals) -> ! {
-    *signals.panicked() = Some((name, key.into(), cause));
-    let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
-    resume_unwind(Box::new(format!("{} (in the entity {name} {:?})", text.unwrap_or("a panic"), format!("{key:.200}"))))
 }

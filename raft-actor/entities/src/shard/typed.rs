@@ -16,7 +16,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::any_table::Tables;
 use super::member::{ShardCore, Signals, Types};
-use super::old_rules::snapshot::FirstFormat;
+use super::old_rules::formats::FirstFormat;
 use super::queues::Cause;
 use super::salvage::SalvagedShard;
 use super::snapshot::{self, FrozenShard};

@@ -5,19 +5,18 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor::state_machine::KeyLimits;
-use raft_actor::{ApplyContext, QueryContext, revision};
+use raft_actor::{ApplyContext, QueryContext};
 
 use super::any_table::Tables;
 use super::member::ShardCore;
+use super::old_rules::OldRule;
 use super::queues::Cause;
 use super::set_aside::Shelf;
-use super::timers::COUNTED_MAX;
 use super::turn::{Messages, Turn};
 use crate::protocol::batch::{MESSAGES_MAX, batch_length};
 use crate::protocol::messages::Redelivery;
 use crate::protocol::refusal::Refusal;
 use crate::protocol::shard::{InitialEntities, ShardCommand, Upkeep};
-use crate::protocol::timeline::Progress;
 
 impl InitialEntities {
     pub(super) fn install(&self, tables: &mut Tables) -> Result<(), String> {
@@ -44,7 +43,7 @@ impl ShardCore {
 
     fn better_key_limits(&self, ctx: &QueryContext) -> Option<KeyLimits> {
         Some(self.own_key_limits)
-            .filter(|own| *own != self.state.key_limits && ctx.revision() >= revision::KEY_SETTINGS)
+            .filter(|own| *own != self.state.key_limits && !OldRule::NamedKeys.holds_at(ctx.revision()))
     }
 
     fn can_redeliver(&self) -> bool {
@@ -56,7 +55,7 @@ impl ShardCore {
     pub(super) fn next_deadline(&self, ctx: &QueryContext) -> Option<Duration> {
         self.check_serving().ok()?;
         let contents = &self.state.contents;
-        let is_due_now = !Progress::of_query(ctx).has_old_rules()
+        let is_due_now = !OldRule::NoUpkeep.holds_at(ctx.revision())
             && (self.lacks_initial_entities(ctx.version())
                 || self.can_redeliver()
                 || self.better_key_limits(ctx).is_some()
@@ -66,25 +65,15 @@ impl ShardCore {
         let copy = self.state.copy.as_ref().map(|copy| copy.expires);
         let [jobs, keys] = [contents.outside.jobs.next_deadline(), contents.outside.keyed_calls.next_deadline()]
             .map(|deadline| Some(contents.timeline.log_time(deadline?)));
-        [
-            is_due_now.then_some(Duration::ZERO),
-            self.next_timer(),
-            self.next_retry(),
-            copy,
-            contents.lives.next_deadline(),
-            jobs,
-            keys,
-        ]
-        .into_iter()
-        .flatten()
-        .min()
+        let others = [self.next_timer(), self.next_retry(), copy, contents.lives.next_deadline(), jobs, keys];
+        if is_due_now { Some(Duration::ZERO) } else { others.into_iter().flatten().min() }
     }
 
     /// Returns the entry for this log time, and the log time before which it must not be applied.
     pub(super) fn alarm_at(&self, ctx: &QueryContext, time: Duration) -> Option<(Duration, ShardCommand)> {
         let deadline = self.next_deadline(ctx)?;
         // An `Alarm` also begins the new rules, before which the entry would be written many times.
-        if self.state.progress.has_old_rules() || deadline > time {
+        if self.state.follows(OldRule::NoUpkeep) || deadline > time {
             return Some((deadline, ShardCommand::Alarm));
         }
         let contents = &self.state.contents;
@@ -107,19 +96,6 @@ impl ShardCore {
         entry.retries = self.next_retry().is_some_and(|at| at <= time);
         let room = MESSAGES_MAX - redelivery.map_or(0, |redelivery| redelivery.readable);
         Some((self.choose_timers(time, room, &mut entry), ShardCommand::Upkeep(Box::new(entry))))
-    }
-
-    /// Under the old rules, each timer needs an entry of its own.
-    pub(super) fn alarms_due(&self, log_time: Duration) -> usize {
-        let (contents, is_old) = (&self.state.contents, self.state.progress.has_old_rules());
-        let time = contents.timeline.time(log_time);
-        let due = self
-            .schedule
-            .all()
-            .take_while(|slot| is_old && slot.deadline() <= time)
-            .take(COUNTED_MAX)
-            .map(|slot| slot.place());
-        due.map(|place| contents.tables[place.table].get(place.position).count_due(time).clamp(1, COUNTED_MAX)).sum()
     }
 
     pub(super) fn keep_up(&mut self, ctx: &mut ApplyContext<'_>, entry: Upkeep, messages: &mut dyn Messages) {

@@ -14,9 +14,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::TryStreamExt;
 use futures_util::future::{BoxFuture, Either, select};
+use raft_actor::LogIndex;
 use raft_actor::client::FollowError;
 use raft_actor::collections::HistoryId;
-use raft_actor::{LogIndex, revision};
 
 use super::update::{MirrorPosition, MirrorUpdate, Outcome};
 use crate::api::changes::{EncodedChanges, encoded_changes, present_position, run_at_leaders};
@@ -29,6 +29,7 @@ use crate::protocol::shard::{MirrorStatus, Part, Scanned, ShardAnswer, ShardComm
 use crate::routing::Router;
 use crate::routing::mirror_progress::Progress;
 use crate::routing::reader::{Pending, ShardReader};
+use crate::shard::old_rules::OldRule;
 
 /// After this many election timeouts without an event, a mirror looks whether its store was emptied or set back.
 const CHECK_AFTER: u32 = 10;
@@ -172,7 +173,7 @@ impl Task {
         let failures = self.progress.unfinished_scans.fetch_add(1, Ordering::Relaxed);
         self.router.sleep(Duration::from_secs((2_u64.saturating_pow(failures) - 1).min(SCAN_PAUSE_SECONDS_MAX))).await;
         let (history, position) = present_position(self.reader.clone(), shard).await?;
-        let takes_marks = position > LogIndex::ZERO && status.revision >= revision::GUARDED_ENTITIES;
+        let takes_marks = position > LogIndex::ZERO && !OldRule::UnrecordedScans.holds_at(status.revision);
         // This comes first, so that no early copy is stored without its mark.
         if takes_marks && status.version < own_version {
             self.record_scan(Some(status.version)).await?;

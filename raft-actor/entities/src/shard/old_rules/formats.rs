@@ -1,4 +1,4 @@
-//! The first format of snapshots, which version 0.1.2 reads.
+//! The first format of snapshots, which version 0.1.2 reads, and the pages of backups that earlier builds take.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -16,6 +16,7 @@ use crate::protocol::ids::Key;
 use crate::protocol::shard::{Layout, Stage};
 use crate::protocol::timeline::Timeline;
 use crate::shard::any_table::{Tables, place_of};
+use crate::shard::cut::Page;
 use crate::shard::queues::Queues;
 use crate::shard::schedule::{Schedule, Slot};
 use crate::shard::state::{Contents, CutCopy, Inbox, Outside, ShardState};
@@ -123,5 +124,13 @@ impl FirstFormat<Tables> {
         });
         let (contents, copy) = (whole(contents)?, copy.transpose()?);
         Ok((ShardState { layout, stage, contents, cut, copy, page, ..ShardState::default() }, schedule))
+    }
+}
+
+/// Returns whether only builds with [`raft_actor::revision::JOB_CONTROL`] can restore this page. Ask before it is in a log, where members would differ.
+pub(crate) fn needs_job_control(page: &[u8]) -> bool {
+    match remote::decode_answer(page) {
+        Ok(Page::Outside(outside)) => outside.jobs.has_origins_or_pauses(),
+        other => matches!(other, Ok(Page::Keys(_))),
     }
 }
