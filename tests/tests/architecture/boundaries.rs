@@ -1,4 +1,4 @@
-//! What one package may use of another, and one module of the server of another.
+//! What one package may use of another, and one module of another.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,6 +21,7 @@ const PACKAGES: [(&str, &str); 13] = [
     ("raft_examples", "raft-examples/src"),
     ("examples", "raft-examples/examples"),
 ];
+const ENTITIES: &str = "raft-actor/entities/src";
 const SERVER: &str = "raft-actor/server/src";
 
 /// Returns the product code of each file.
@@ -119,15 +120,20 @@ fn packages_use_only_documented_items_of_other_packages() {
 
 #[test]
 fn modules_of_the_server_form_no_cycle() {
+    assert_no_cycle(SERVER);
+}
+
+fn assert_no_cycle(folder: &str) {
     let module_of = |file: &str| {
-        let path = file[SERVER.len()..].trim_end_matches(".rs").trim_end_matches("/mod").trim_end_matches("/lib");
+        let path = file[folder.len()..].trim_end_matches(".rs").trim_end_matches("/mod").trim_end_matches("/lib");
         format!("crate{}", path.replace('/', "::"))
     };
     let parent = |path: &str| path.rsplit_once("::").map(|(parent, _)| parent.to_owned());
-    let code: BTreeMap<_, _> = code_in(SERVER).into_iter().map(|(file, text)| (module_of(&file), text)).collect();
+    let code: BTreeMap<_, _> = code_in(folder).into_iter().map(|(file, text)| (module_of(&file), text)).collect();
     let mut uses = BTreeMap::new();
     for (module, text) in &code {
-        let used = paths(text).into_iter().filter_map(|path| {
+        // A macro's `$crate::` is resolved where the macro is used.
+        let used = paths(&text.replace("$crate::", "::")).into_iter().filter_map(|path| {
             let absolute = match path.split_once("::")? {
                 ("crate", _) => path,
                 ("super", rest) => format!("{}::{rest}", parent(module)?),
@@ -146,7 +152,36 @@ fn modules_of_the_server_form_no_cycle() {
     let left = uses
         .iter()
         .map(|(module, used)| format!("{module} uses {:?}", used.iter().find(|used| uses.contains_key(used))));
-    assert_none(left.collect(), "the modules of the server can be read from the bottom to the top");
+    assert_none(left.collect(), "the modules of a package can be read from the bottom to the top");
+}
+
+/// Shard and directory share a layer, and do not use each other. No layer uses the re-exports of `lib.rs`.
+#[test]
+fn entities_use_only_lower_layers() {
+    assert_no_cycle(ENTITIES);
+    let layers = ["protocol", "shard directory", "routing", "host", "api", "sim", "lib"];
+    let rank = |folder: &str| layers.iter().position(|layer| names(layer).any(|name| name == folder));
+    let mut found = Vec::new();
+    for (file, text) in code_in(ENTITIES) {
+        let own = names(&file[ENTITIES.len()..]).next().expect("a file has a name");
+        let own_rank = rank(own).unwrap_or_else(|| panic!("{file} is in no layer"));
+        let is_allowed = |path: &String| match names(path).collect::<Vec<_>>()[..] {
+            ["crate", used, ..] => own == "lib" || used == own || rank(used).is_some_and(|used| used < own_rank),
+            ["super", "super", ..] => false,
+            ["super", ..] => file != format!("{ENTITIES}/{own}/mod.rs"),
+            _ => true,
+        };
+        let used = paths(&text.replace("$crate::", "::"));
+        found.extend(used.iter().filter(|path| !is_allowed(path)).map(|path| format!("{file}: {path}")));
+    }
+    assert_none(found, "move the shared item down to the lower layer, and name it by its path from `crate`");
+}
+
+#[test]
+fn only_old_rules_of_a_shard_name_revisions() {
+    let mut found = crate::find_forbidden_words(&format!("{ENTITIES}/shard"), &["revision::"]);
+    found.retain(|place| !place.contains("/old_rules/"));
+    assert_none(found, "add a variant to `OldRule`, and ask for that");
 }
 
 #[test]

@@ -132,7 +132,7 @@ const THREAD_LOCAL_FILES: [&str; 9] = [
     "raft-actor/src/state_machine/supervision/silence.rs",
     "raft-actor/src/encoding/skipped.rs",
     "raft-actor/server/src/output/apply_span.rs",
-    "raft-actor/entities/src/context.rs",
+    "raft-actor/entities/src/shard/scope.rs",
     "raft-actor/src/encoding.rs",
     "raft-actor/src/encoding/large_stack.rs",
     "raft-actor/src/busy_poll.rs",
