@@ -10,7 +10,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 pub use crate::callers::observation::{LastSeenAnswer, ObservedAnswer, encode_observation, encode_ping};
-use crate::callers::{Failure, KeyRefusal, WriteError};
+use crate::callers::{Failure, Refusal, WriteError};
 use crate::encoding;
 pub use crate::state_machine::command::Sequence;
 use crate::state_machine::command::{self, SessionHeader};
@@ -37,11 +37,6 @@ pub fn nest<T: Serialize + DeserializeOwned + Send>(mut value: T) -> Result<Byte
 /// Returns the encoded value in what [`nest`] has returned.
 pub fn nested(data: &[u8]) -> Option<&[u8]> {
     encoding::split_nested(data).map(|(_, encoded)| encoded)
-}
-
-/// Returns whether an encoded response says that the handler of its command has [panicked](crate::WriteError::Panicked).
-pub fn is_panic(response: &[u8]) -> bool {
-    response == crate::callers::PANICKED
 }
 
 /// The error for a command, query or answer that cannot be encoded or decoded, and for a [`Sequence`] with impossible
@@ -168,9 +163,12 @@ pub fn frame_keyed<T: Serialize + DeserializeOwned + Send>(
     Ok([&header[..], &encoded].concat().into())
 }
 
-/// Returns the error that an encoded response stands for, if the key of its command has kept that from being applied.
-pub fn key_error(response: &[u8]) -> Option<WriteError> {
-    KeyRefusal::from_answer(response).map(|refusal| Failure::Key(refusal).into())
+/// Returns the encoded response within a node's answer to a command.
+///
+/// # Errors
+/// If the state machine has refused the command because of its key, or because its handler has [panicked](WriteError::Panicked).
+pub fn response_of(answer: &[u8]) -> Result<&[u8], WriteError> {
+    Refusal::check(answer).map_err(|refusal| Failure::Refused(refusal).into())
 }
 
 /// Encodes a request that keeps an idle session from being forgotten. It is sent in place of a command. The answer is

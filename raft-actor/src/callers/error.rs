@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use raft_actor_core::{LogIndex, NodeId, Term};
 
-use super::{Failure, KeyRefusal, StopReason};
+use super::{Failure, Refusal, StopReason};
 
 /// The reason why a write has no response. Check [`maybe_applied`](WriteError::maybe_applied) before you write the
 /// command again.
@@ -424,10 +424,10 @@ impl From<Failure> for WriteError {
             Failure::TooLarge { bytes, bytes_max } => Self::TooLarge { bytes, bytes_max },
             Failure::CannotApply { index, reason, maybe_applied } => Self::CannotApply { index, reason, maybe_applied },
             Failure::SessionExpired => Self::SessionExpired {},
-            Failure::Panicked => Self::Panicked {},
-            Failure::Key(KeyRefusal::Reused) => Self::KeyReused {},
-            Failure::Key(KeyRefusal::TooMany) => Self::TooManyKeys {},
-            Failure::Key(KeyRefusal::ResultErased) => Self::ResultErased {},
+            Failure::Refused(Refusal::Panicked) => Self::Panicked {},
+            Failure::Refused(Refusal::KeyReused) => Self::KeyReused {},
+            Failure::Refused(Refusal::TooManyKeys) => Self::TooManyKeys {},
+            Failure::Refused(Refusal::ResultErased) => Self::ResultErased {},
             // `query` only answers reads, so a write cannot get `QueryPanicked`. If it did, its outcome would be
             // unknown.
             Failure::QueryPanicked | Failure::Unknown => Self::Unknown {},
@@ -447,8 +447,7 @@ impl From<Failure> for ReadError {
             // command.
             Failure::TimedOut { .. }
             | Failure::SessionExpired
-            | Failure::Key(_)
-            | Failure::Panicked
+            | Failure::Refused(_)
             | Failure::Unknown
             | Failure::UnknownToLeader => Self::TimedOut {},
             Failure::ShuttingDown => Self::ShuttingDown {},

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft_actor_core::{LogIndex, NodeId, Term};
 
-use super::{KeyRefusal, PANICKED, StopReason};
+use super::{Refusal, StopReason};
 use crate::envelope::ForwardError;
 
 /// The reason why a request was not answered. For the caller it becomes a [`WriteError`](super::WriteError) or a
@@ -69,10 +69,8 @@ pub(crate) enum Failure {
     /// The cluster no longer remembers the session or the answer. So the command was not applied now, but it may have
     /// been applied before.
     SessionExpired,
-    /// The command was not applied now, because of its idempotency key.
-    Key(KeyRefusal),
-    /// The handler of the command has panicked in its rehearsal. It was not applied.
-    Panicked,
+    /// The command was not applied now, although it is in the log.
+    Refused(Refusal),
     /// The outcome is unknown, because the leader changed while the request was in progress. The command may be
     /// applied.
     Unknown,
@@ -103,28 +101,20 @@ impl Failure {
             Self::BadRequest | Self::NotEncodable { .. } | Self::UnknownToLeader => ForwardError::BadRequest,
             Self::SessionExpired => ForwardError::SessionExpired,
             Self::CannotApply { maybe_applied: false, .. } => ForwardError::NotLeader { leader: None },
-            Self::CannotApply { .. } | Self::QueryPanicked | Self::Key(_) | Self::Panicked | Self::Unknown => {
-                ForwardError::Unknown
-            }
+            Self::CannotApply { .. } | Self::QueryPanicked | Self::Refused(_) | Self::Unknown => ForwardError::Unknown,
         }
     }
 
     /// Returns the outcome for a caller at another node, whose command has reached the state machine.
     pub(super) fn to_remote_outcome(&self) -> Result<Bytes, ForwardError> {
         match self {
-            Self::Key(refusal) => Ok(refusal.to_answer()),
-            Self::Panicked => Ok(Bytes::from_static(PANICKED)),
+            Self::Refused(refusal) => Ok(refusal.encode()),
             other => Err(other.to_wire()),
         }
     }
 
     /// Returns the failure for an answer of the leader that this build cannot decode.
-    pub(super) fn of_undecodable_answer(answer: &[u8], error: &rmp_serde::decode::Error) -> Self {
-        if let Some(refusal) = KeyRefusal::from_answer(answer) {
-            return Self::Key(refusal);
-        } else if answer == PANICKED {
-            return Self::Panicked;
-        }
+    pub(super) fn of_undecodable_answer(error: &rmp_serde::decode::Error) -> Self {
         tracing::warn!(%error, "an answer from the leader cannot be decoded; do all members run the same build?");
         Self::Unknown
     }

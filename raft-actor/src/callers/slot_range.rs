@@ -8,6 +8,7 @@ use raft_actor_core::Time;
 use smallvec::SmallVec;
 
 use super::Failure;
+use super::refusal::Refusal;
 use super::request::RequestKind;
 use super::slots::SlotPage;
 use crate::encoding::decode;
@@ -51,9 +52,10 @@ impl<R: RequestKind> TypeErasedSlotPage for SlotPage<R> {
     }
 
     fn settle_encoded(&self, index: usize, answer: &[u8]) {
-        let outcome = match decode::<R::Output>(answer) {
-            Ok(output) => Ok(output),
-            Err(error) => Err(Failure::of_undecodable_answer(answer, &error).into()),
+        let outcome = match Refusal::check(answer).map(decode::<R::Output>) {
+            Ok(Ok(output)) => Ok(output),
+            Ok(Err(error)) => Err(Failure::of_undecodable_answer(&error).into()),
+            Err(refusal) => Err(Failure::Refused(refusal).into()),
         };
         self.settle(index, || outcome);
     }

@@ -6,7 +6,7 @@ use raft_actor_core::LogIndex;
 use super::actor::BatchCallers;
 use super::command::LeaderStamp;
 use super::{StateMachine, WriteRequests};
-use crate::callers::{Failure, PANICKED};
+use crate::callers::{Failure, Refusal};
 use crate::encoding::{decode, encode_answer, encode_to_bytes};
 
 /// The size up to which a response fits into a message of the default size.
@@ -26,8 +26,9 @@ pub(super) enum CommandOutcome<S: StateMachine> {
 impl<S: StateMachine> CommandOutcome<S> {
     /// Returns a remembered response, or `otherwise` if this build cannot decode it.
     pub(super) fn repeated(remembered: &[u8], otherwise: Failure) -> Self {
-        let otherwise = if remembered == PANICKED { Failure::Panicked } else { otherwise };
-        decode(remembered).map_or(Self::Failed(otherwise), |response| Self::Response(response, None))
+        let response = Refusal::check(remembered).map_err(Failure::Refused);
+        let response = response.and_then(|response| decode(response).map_err(|_| otherwise));
+        response.map_or_else(Self::Failed, |response| Self::Response(response, None))
     }
 }
 

@@ -99,20 +99,20 @@ impl<S: StateMachine> fmt::Debug for KeyedClient<S> {
     }
 }
 
-fn convert(error: WriteError) -> RemoteError {
+pub(super) fn convert(error: WriteError) -> RemoteError {
     match error {
         WriteError::BadKey { .. } => RemoteError::BadKey {},
         WriteError::KeyReused { .. } => RemoteError::KeyReused {},
         WriteError::TooManyKeys { .. } => RemoteError::TooManyKeys {},
         WriteError::ResultErased { .. } => RemoteError::ResultErased {},
+        WriteError::Panicked { .. } => RemoteError::Panicked {},
         _ => RemoteError::BadRequest {},
     }
 }
 
 /// Returns the outcome of a keyed command. A failure leaves its key unused, so an earlier attempt may still be applied.
 pub(super) fn outcome_of(response: Bytes, has_earlier_doubts: bool) -> Outcome {
-    match remote::key_error(&response).map(convert).or(remote::is_panic(&response).then_some(RemoteError::Panicked {}))
-    {
+    match remote::response_of(&response).err().map(convert) {
         Some(RemoteError::TooManyKeys {} | RemoteError::Panicked {}) if has_earlier_doubts => {
             Err(RemoteError::Unknown { maybe_applied: true })
         }

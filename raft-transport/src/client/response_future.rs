@@ -67,10 +67,8 @@ impl<T: DeserializeOwned> Future for RemoteAnswer<T> {
             AnswerFutureState::Refused(error) => Err(error.take().expect("a future is not polled after it was ready")),
         };
         let decode = |answer: bytes::Bytes| {
-            if raft_actor::remote::is_panic(&answer) {
-                return Err(RemoteError::Panicked {});
-            }
-            (this.decode)(&answer).map_err(|_| RemoteError::BadAnswer { maybe_applied })
+            let response = remote::response_of(&answer).map_err(super::keyed::convert)?;
+            (this.decode)(response).map_err(|_| RemoteError::BadAnswer { maybe_applied })
         };
         Poll::Ready(outcome.and_then(decode))
     }

@@ -406,8 +406,7 @@ impl From<Failure> for MembershipError {
             | Failure::UnknownToLeader
             | Failure::TooLarge { .. }
             | Failure::QueryPanicked
-            | Failure::Key(_)
-            | Failure::Panicked
+            | Failure::Refused(_)
             | Failure::SessionExpired => Self::Unknown {},
         }
     }

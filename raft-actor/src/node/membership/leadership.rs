@@ -167,8 +167,7 @@ impl From<Failure> for TransferError {
             | Failure::UnknownToLeader
             | Failure::TooLarge { .. }
             | Failure::QueryPanicked
-            | Failure::Key(_)
-            | Failure::Panicked
+            | Failure::Refused(_)
             | Failure::SessionExpired => Self::TimedOut {},
         }
     }

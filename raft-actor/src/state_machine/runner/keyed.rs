@@ -3,7 +3,7 @@
 use raft_actor_core::LogPosition;
 
 use super::{HaltReason, MachineRunner};
-use crate::callers::{Failure, KeyRefusal};
+use crate::callers::{Failure, Refusal};
 use crate::revision;
 use crate::state_machine::StateMachine;
 use crate::state_machine::command::keyed::KeyedCommand;
@@ -41,8 +41,8 @@ impl<S: StateMachine> MachineRunner<S> {
     pub(super) fn look_up_key(&self, keyed: &KeyedCommand<'_>) -> Option<CommandOutcome<S>> {
         let first = self.sessions.lock().look_up_key(keyed);
         match first {
-            Ok(first) => Some(CommandOutcome::repeated(&first?, Failure::Key(KeyRefusal::ResultErased))),
-            Err(refusal) => Some(CommandOutcome::Failed(Failure::Key(refusal))),
+            Ok(first) => Some(CommandOutcome::repeated(&first?, Failure::Refused(Refusal::ResultErased))),
+            Err(refusal) => Some(CommandOutcome::Failed(Failure::Refused(refusal))),
         }
     }
 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use raft_actor_core::{Commands, Entries, LogPosition};
 
 use super::{HaltReason, MachineRunner};
-use crate::callers::{Failure, PANICKED};
+use crate::callers::{Failure, Refusal};
 use crate::state_machine::replies::{BatchReplies, CommandOutcome};
 use crate::state_machine::sessions::DuplicateCheck;
 use crate::state_machine::supervision::{Fork, Handlers, mark};
@@ -47,17 +47,17 @@ impl<S: StateMachine> MachineRunner<S> {
     /// unused, so that the caller can repeat the request when a corrected build runs.
     fn skip_command(&mut self, framed: &[u8]) -> CommandOutcome<S> {
         let Some((once, stamp)) = command::parse(framed).and_then(|parsed| parsed.once) else {
-            return CommandOutcome::Failed(Failure::Panicked);
+            return CommandOutcome::Failed(Failure::Refused(Refusal::Panicked));
         };
         self.time_ms = self.time_ms.max(stamp.time_ms);
         if let Some(keyed) = command::keyed::parse(framed) {
             self.sessions.keep_alive(&once, stamp);
-            return self.look_up_key(&keyed).unwrap_or(CommandOutcome::Failed(Failure::Panicked));
+            return self.look_up_key(&keyed).unwrap_or(CommandOutcome::Failed(Failure::Refused(Refusal::Panicked)));
         }
         match self.sessions.look_up(&once, stamp) {
             DuplicateCheck::New => {
-                self.sessions.lock().remember(once.client, once.sequence, Bytes::from_static(PANICKED));
-                CommandOutcome::Failed(Failure::Panicked)
+                self.sessions.lock().remember(once.client, once.sequence, Refusal::Panicked.encode());
+                CommandOutcome::Failed(Failure::Refused(Refusal::Panicked))
             }
             DuplicateCheck::Answered(answer) => CommandOutcome::repeated(&answer, Failure::Unknown),
             DuplicateCheck::Forgotten => CommandOutcome::Failed(Failure::SessionExpired),

@@ -12,7 +12,7 @@ use serde::ser::SerializeSeq;
 use serde::{Deserialize, Deserializer, Serializer};
 
 use super::{SessionKey, Sessions, record_changed_key};
-use crate::callers::KeyRefusal;
+use crate::callers::Refusal;
 use crate::clock::millis;
 use crate::revision;
 use crate::state_machine::command::keyed::{KeyHash, KeyedCommand};
@@ -65,14 +65,14 @@ impl Sessions {
     }
 
     /// Returns the first response under a command's key. With `None`, apply the command and [remember](Self::remember_key) it.
-    pub(crate) fn look_up_key(&self, keyed: &KeyedCommand<'_>) -> Result<Option<Bytes>, KeyRefusal> {
+    pub(crate) fn look_up_key(&self, keyed: &KeyedCommand<'_>) -> Result<Option<Bytes>, Refusal> {
         let find = |key| self.keys.get(key).filter(|first| first.ends_ms >= self.time_ms);
         match find(keyed.key).or_else(|| find(self.unquoted(keyed)?)) {
-            Some(first) if first.hash != keyed.command_hash.to_le_bytes() => Err(KeyRefusal::Reused),
-            Some(first) if first.response.is_empty() => Err(KeyRefusal::ResultErased),
+            Some(first) if first.hash != keyed.command_hash.to_le_bytes() => Err(Refusal::KeyReused),
+            Some(first) if first.response.is_empty() => Err(Refusal::ResultErased),
             Some(first) => Ok(Some(Bytes::copy_from_slice(first.response))),
             None if keyed.may_be_new => Ok(None),
-            None => Err(KeyRefusal::TooMany),
+            None => Err(Refusal::TooManyKeys),
         }
     }
 

@@ -33,7 +33,7 @@ fn keys_last_a_day_and_are_forgotten_in_steps() {
     sessions.take_changes();
     advance(&mut sessions, LIFETIME_MS);
     assert_eq!(sessions.look_up_key(&keyed(0)), Ok(Some(PAID.clone())));
-    assert_eq!(sessions.look_up_key(&KeyedCommand { command_hash: 8, ..keyed(0) }), Err(KeyRefusal::Reused));
+    assert_eq!(sessions.look_up_key(&KeyedCommand { command_hash: 8, ..keyed(0) }), Err(Refusal::KeyReused));
     advance(&mut sessions, LIFETIME_MS + 1);
     assert_eq!(sessions.take_changes().iter().filter(|(_, value)| value.is_none()).count(), KeyTable::FORGOTTEN_MAX);
 
@@ -54,7 +54,7 @@ fn only_the_leaders_decision_refuses_a_new_key() {
     );
     assert_eq!(full.look_up_key(&keyed(256)), Ok(None));
     let refused = |key| with_keys(1, &PAID).look_up_key(&KeyedCommand { may_be_new: false, ..keyed(key) });
-    assert_eq!([0, 1].map(refused), [Ok(Some(PAID.clone())), Err(KeyRefusal::TooMany)]);
+    assert_eq!([0, 1].map(refused), [Ok(Some(PAID.clone())), Err(Refusal::TooManyKeys)]);
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn oldest_large_responses_go_before_a_key_is_refused() {
     assert!(sessions.keys.bytes() <= BYTES_MAX && sessions.has_capacity_for_key(0, BYTES_MAX));
     assert_eq!(
         [0, 99].map(|key| sessions.look_up_key(&keyed(key))),
-        [Err(KeyRefusal::ResultErased), Ok(Some(large.clone()))]
+        [Err(Refusal::ResultErased), Ok(Some(large.clone()))]
     );
     let mut records = std::collections::BTreeMap::from_iter(sessions.take_changes());
     sessions.remember_key(&keyed(100), &large, BYTES_MAX);
@@ -96,7 +96,7 @@ fn erasing_keeps_the_keys_and_reaches_the_records() {
     let records = sessions.take_changes().into_iter().map(|(key, value)| (key, value.unwrap()));
     let stored = Sessions::from_records(0, records.collect()).unwrap();
     assert_eq!(stored.keys, sessions.keys);
-    assert_eq!(stored.look_up_key(&keyed(1)), Err(KeyRefusal::ResultErased));
+    assert_eq!(stored.look_up_key(&keyed(1)), Err(Refusal::ResultErased));
 }
 
 #[test]
