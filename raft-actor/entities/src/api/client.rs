@@ -17,11 +17,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::scan::Scan;
 use crate::protocol::batch::join;
-use crate::protocol::encoding::{check_size, decode};
-use crate::protocol::error::EntityError;
-use crate::protocol::ids::{Key, KeyHash};
-use crate::protocol::refusal::Reply;
-use crate::protocol::shard::{ShardCommand, ShardResponse};
+use crate::protocol::{EntityError, Key, KeyHash, Reply, ShardCommand, ShardResponse, check_size, decode};
 use crate::routing::Router;
 use crate::routing::calls::{Call, TIMEOUT_MAX};
 use crate::routing::reader::{Access, Pending, ShardReader, find_groups};

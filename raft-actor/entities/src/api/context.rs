@@ -10,9 +10,7 @@ use raft_actor::{ApplyContext, QueryContext, StateMachine, remote};
 
 use super::changes::ChangeEvent;
 use super::jobs::JobMessage;
-use crate::protocol::encoding::check_size;
-use crate::protocol::ids::{Key, KeyHash};
-use crate::protocol::jobs::JobId;
+use crate::protocol::{JobId, Key, KeyHash, check_size};
 use crate::shard::scope::{ANSWERING, HandlerScope};
 use crate::shard::types::{Entity, encode_message};
 

@@ -8,7 +8,7 @@ use tokio::sync::mpsc;
 use super::admin::{EntityAdmin, KnownNames};
 use super::client::Entities;
 use crate::host::{Dispatch, TypedParts, start};
-use crate::protocol::options::EntityOptions;
+use crate::protocol::EntityOptions;
 use crate::routing::{QUEUED_MAX, calls};
 use crate::shard::typed::Shard;
 use crate::shard::types::EntityTypes;

@@ -9,7 +9,7 @@ use futures_util::future::BoxFuture;
 use raft_actor::client::HostedJob;
 use tokio::sync::Notify;
 
-use crate::protocol::jobs::JobId;
+use crate::protocol::JobId;
 
 /// The results that a shard has not taken yet. A full queue can hold one up beyond its claim. The next attempt then writes the same
 /// result, because another run would repeat the work, or give up on a job that has succeeded.

@@ -10,8 +10,7 @@ use tempfile::TempDir;
 use super::admin::EntityAdmin;
 use super::client::Entities;
 use super::host::EntityHost;
-use crate::protocol::error::AdminError;
-use crate::protocol::options::EntityOptions;
+use crate::protocol::{AdminError, EntityOptions};
 use crate::shard::types::EntityTypes;
 
 /// Hosts of entities in one process, for tests, as [`LocalCluster`](raft_actor::LocalCluster) is for one state machine. They have the ids

@@ -16,10 +16,7 @@ use raft_actor::remote;
 use serde::{Deserialize, Serialize};
 
 use super::admin::EntityAdmin;
-use crate::protocol::encoding::{UNEXPECTED, check_size, decode};
-use crate::protocol::error::{AdminError, EntityError};
-use crate::protocol::ids::Key;
-use crate::protocol::shard::{Scanned, ShardAnswer, ShardQuery};
+use crate::protocol::{AdminError, EntityError, Key, Scanned, ShardAnswer, ShardQuery, UNEXPECTED, check_size, decode};
 use crate::routing::reader::{Access, Pending, ShardReader};
 use crate::shard::queries::{SCANNED_BYTES_MAX, SCANNED_MAX};
 use crate::shard::types::Entity;

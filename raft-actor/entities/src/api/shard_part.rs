@@ -14,9 +14,7 @@ use raft_actor::remote::{LastSeenAnswer, ObservedAnswer};
 use raft_actor::{RaftClient, StateMachine};
 
 use super::job_results::{ClaimedJob, Results};
-use crate::protocol::encoding::{UNEXPECTED, decode, encode};
-use crate::protocol::error::EntityError;
-use crate::protocol::shard::{Part, ShardCommand, ShardQuery, ShardResponse};
+use crate::protocol::{EntityError, Part, ShardCommand, ShardQuery, ShardResponse, UNEXPECTED, decode, encode};
 use crate::routing::Router;
 use crate::routing::reader::{Pending, ShardReader};
 use crate::shard::jobs::DueJob;

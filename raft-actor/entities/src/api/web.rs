@@ -15,7 +15,7 @@ use serde::de::DeserializeOwned;
 use serde::de::value::{self, UnitDeserializer};
 
 use super::client::{Entities, EntityRef};
-use crate::protocol::error::EntityError;
+use crate::protocol::EntityError;
 use crate::shard::types::{Entity, EntityTypes};
 
 /// Extracts the entities from the application's data: `App::new().app_data(host.entities().clone())`.

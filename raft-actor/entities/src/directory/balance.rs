@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 use raft_actor::NodeId;
 
 use super::plan::Planner;
-use crate::protocol::ids::Hosts;
+use crate::protocol::Hosts;
 
 /// The replacement of one member. The first fields order moves by their use.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]

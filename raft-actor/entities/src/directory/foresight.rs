@@ -7,7 +7,7 @@ use raft_actor::NodeId;
 use super::plan::{HostStatus, Planner};
 use super::room::Room;
 use super::{Directory, DirectoryCommand, Placement, Plan, Report};
-use crate::protocol::options::EntityOptions;
+use crate::protocol::EntityOptions;
 
 /// A lost member is removed by one plan, and added again by the next. The third one begins to balance.
 const PLANS_AHEAD: usize = 3;

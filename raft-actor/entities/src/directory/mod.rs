@@ -25,7 +25,7 @@ use raft_actor::transport::DirectoryId;
 use raft_actor::{ApplyContext, Digest, GroupId, NodeId, Snapshot, StateMachine};
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::ids::Hosts;
+use crate::protocol::Hosts;
 
 /// The group of shard 0. The other shards follow it.
 const FIRST_GROUP: u64 = 2;

@@ -9,8 +9,7 @@ use raft_actor::{GroupId, NodeId};
 
 use super::room::Room;
 use super::{Directory, FIRST_GROUP, GROUPS_PER_ATTEMPT, Placement, Plan};
-use crate::protocol::ids::Hosts;
-use crate::protocol::options::EntityOptions;
+use crate::protocol::{EntityOptions, Hosts};
 
 /// For how long a host has not answered the directory's leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

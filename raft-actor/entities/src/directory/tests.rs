@@ -2,7 +2,7 @@
 
 use super::plan::{Health, HostStatus, Planner};
 use super::*;
-use crate::protocol::options::EntityOptions;
+use crate::protocol::EntityOptions;
 
 struct Cluster {
     directory: Directory,

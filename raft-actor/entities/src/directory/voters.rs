@@ -10,7 +10,7 @@ use raft_actor::NodeId;
 
 use super::Placement;
 use super::plan::{Health, Planner};
-use crate::protocol::ids::Hosts;
+use crate::protocol::Hosts;
 
 /// The number of voters that the directory prefers. The other hosts are learners.
 const VOTERS_MAX: usize = 5;

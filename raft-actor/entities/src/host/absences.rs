@@ -8,8 +8,7 @@ use raft_actor::{LogIndex, NodeId, Status};
 
 use crate::directory::Directory;
 use crate::directory::plan::{Health, HostStatus};
-use crate::protocol::host::HostRequest;
-use crate::protocol::ids::Hosts;
+use crate::protocol::{HostRequest, Hosts};
 use crate::routing::Router;
 
 /// How many election timeouts a host may be late before it counts as silent.

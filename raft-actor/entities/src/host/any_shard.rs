@@ -10,8 +10,7 @@ use raft_actor::host::HostExtension;
 use raft_actor::{GroupError, GroupId, GroupOptions, LogIndex, RaftAdmin, RaftHandle, RaftHost, ReadError, WriteError};
 use tokio::sync::Notify;
 
-use crate::protocol::refusal::Reply;
-use crate::protocol::shard::{ShardAnswer, ShardCommand, ShardQuery};
+use crate::protocol::{Reply, ShardAnswer, ShardCommand, ShardQuery};
 use crate::routing::Router;
 use crate::shard::member::Signals;
 use crate::shard::salvage::{SalvagedShard, last_cut};

@@ -20,8 +20,7 @@ use super::any_shard::ShardMember;
 use super::pacing::Pacing;
 use super::shipment::Shipment;
 use crate::protocol::batch::MESSAGES_MAX;
-use crate::protocol::refusal::Reply;
-use crate::protocol::shard::{Receipt, ShardAnswer, ShardCommand, ShardQuery};
+use crate::protocol::{Receipt, Reply, ShardAnswer, ShardCommand, ShardQuery};
 
 /// How long receipts are collected for one entry in the sender's log.
 const ACKNOWLEDGE_AFTER: Duration = Duration::from_millis(50);

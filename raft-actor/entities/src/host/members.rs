@@ -21,7 +21,7 @@ use tokio::task::{JoinHandle, spawn_local};
 use super::any_shard::{MemberStart, ShardMember, StartShard};
 use super::{courier, mover};
 use crate::directory::{Directory, DirectoryCommand, HostRecord, Placement, Report, shard_of_group};
-use crate::protocol::host::Share;
+use crate::protocol::Share;
 use crate::routing::Router;
 
 /// Maximum number of shards that load their snapshots at the same time.

@@ -30,7 +30,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::directory::view::DirectoryView;
 use crate::directory::{Directory, DirectoryMachine};
-use crate::protocol::options::EntityOptions;
+use crate::protocol::EntityOptions;
 use crate::routing::exchange::Exchange;
 use crate::routing::{QUEUED_MAX, Router, probes};
 use crate::shard::any_table::AnyTable;

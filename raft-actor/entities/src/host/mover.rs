@@ -16,8 +16,7 @@ use raft_actor::{DesiredMembership, NodeId, Role, Status};
 use super::any_shard::ShardMember;
 use super::restore::Steps;
 use crate::directory::{Directory, Placement, Report};
-use crate::protocol::refusal::Reply;
-use crate::protocol::shard::{Layout, RestoreStep, ShardAnswer, ShardCommand, ShardQuery, ShardSummary, Stage};
+use crate::protocol::{Layout, Reply, RestoreStep, ShardAnswer, ShardCommand, ShardQuery, ShardSummary, Stage};
 
 // All these times are in election timeouts.
 /// How long a follower leaves a move to its leader, whose host may not hear the directory.

@@ -13,9 +13,7 @@ use super::health::survey::Findings;
 use crate::directory::plan::{Health, HostStatus, Planner};
 use crate::directory::room::Room;
 use crate::directory::{Directory, DirectoryCommand, Plan};
-use crate::protocol::error::named;
-use crate::protocol::host::HostRequest;
-use crate::protocol::ids::Hosts;
+use crate::protocol::{HostRequest, Hosts, named};
 use crate::routing::Router;
 use crate::routing::links::Way;
 

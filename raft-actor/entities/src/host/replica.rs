@@ -7,8 +7,7 @@ use futures_util::future::LocalBoxFuture;
 use raft_actor::consensus::Time;
 use raft_actor::{GroupError, GroupId, LogIndex, RaftHost};
 
-use crate::protocol::host::{Replica, ReplicaAnswer, ReplicaRequest};
-use crate::protocol::refusal::Refusal;
+use crate::protocol::{Refusal, Replica, ReplicaAnswer, ReplicaRequest};
 use crate::routing::Router;
 use crate::shard::salvage::SalvagedShard;
 

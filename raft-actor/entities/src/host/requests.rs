@@ -14,8 +14,7 @@ use tokio::sync::mpsc;
 
 use super::health::own;
 use super::replica::ReplicaExporter;
-use crate::protocol::encoding::{decode, encode};
-use crate::protocol::host::HostRequest;
+use crate::protocol::{HostRequest, decode, encode};
 use crate::routing::calls::TIMEOUT_MAX;
 use crate::routing::exchange::{AttemptError, Outcome};
 use crate::routing::{LOST, Router, probes};

@@ -17,9 +17,7 @@ use futures_util::future::{join_all, try_join_all};
 use raft_actor::revision;
 
 use crate::protocol::batch::{BYTES_MAX, Piece};
-use crate::protocol::encoding::UNEXPECTED;
-use crate::protocol::error::{AdminError, EntityError};
-use crate::protocol::shard::{RestoreStep, ShardCommand, ShardResponse, Stage};
+use crate::protocol::{AdminError, EntityError, RestoreStep, ShardCommand, ShardResponse, Stage, UNEXPECTED};
 use crate::routing::Router;
 use crate::shard::old_rules::OldRule;
 use crate::shard::old_rules::formats::needs_job_control;

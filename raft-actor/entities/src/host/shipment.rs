@@ -11,11 +11,9 @@ use raft_actor::consensus::Time;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::protocol::batch::{BYTES_MAX, Piece, join};
-use crate::protocol::encoding::UNEXPECTED;
-use crate::protocol::error::EntityError;
-use crate::protocol::messages::PendingMessages;
-use crate::protocol::shard::{
-    Delivery, DeliveryContent, InboxStatus, Receipt, ShardAnswer, ShardCommand, ShardQuery, ShardResponse,
+use crate::protocol::{
+    Delivery, DeliveryContent, EntityError, InboxStatus, PendingMessages, Receipt, ShardAnswer, ShardCommand,
+    ShardQuery, ShardResponse, UNEXPECTED,
 };
 use crate::routing::Router;
 use crate::shard::old_rules::OldRule;

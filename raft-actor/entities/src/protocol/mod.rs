@@ -12,3 +12,7 @@ pub(crate) mod options;
 pub(crate) mod refusal;
 pub(crate) mod shard;
 pub(crate) mod timeline;
+
+pub(crate) use self::{
+    encoding::*, error::*, host::*, ids::*, jobs::*, messages::*, options::*, refusal::*, shard::*, timeline::*,
+};

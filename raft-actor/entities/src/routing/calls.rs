@@ -19,11 +19,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::{NOT_YET_PAUSE, Router};
 use crate::protocol::batch::{BYTES_MAX, MESSAGES_MAX, batch_length, join};
-use crate::protocol::encoding::encode;
-use crate::protocol::error::EntityError;
-use crate::protocol::ids::{Key, KeyHash};
-use crate::protocol::refusal::{Refusal, Reply};
-use crate::protocol::shard::{ShardCommand, ShardResponse};
+use crate::protocol::{EntityError, Key, KeyHash, Refusal, Reply, ShardCommand, ShardResponse, encode};
 
 /// Maximum timeout of a call.
 pub(crate) const TIMEOUT_MAX: Duration = Duration::from_secs(600);

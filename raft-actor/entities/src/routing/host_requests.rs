@@ -14,8 +14,7 @@ use tokio::sync::oneshot;
 use super::Router;
 use super::exchange::{AttemptError, Outcome};
 use super::links::Way;
-use crate::protocol::encoding::{decode, encode};
-use crate::protocol::host::HostRequest;
+use crate::protocol::{HostRequest, decode, encode};
 
 /// Why a host has given no answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -34,11 +34,10 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::directory::view::DirectoryView;
 use crate::directory::{Directory, Placement};
-use crate::protocol::encoding::{Replied, UNEXPECTED, decode, decode_reply, encode};
-use crate::protocol::error::EntityError;
-use crate::protocol::host::HostRequest;
-use crate::protocol::options::EntityOptions;
-use crate::protocol::shard::{ShardAnswer, ShardCommand, ShardQuery, ShardResponse, ShardSummary};
+use crate::protocol::{
+    EntityError, EntityOptions, HostRequest, Replied, ShardAnswer, ShardCommand, ShardQuery, ShardResponse,
+    ShardSummary, UNEXPECTED, decode, decode_reply, encode,
+};
 use departures::Departures;
 use exchange::{Attempt, AttemptError, Outcome};
 use leading::Leading;

@@ -9,8 +9,7 @@ use raft_actor::consensus::Time;
 use raft_actor::{GroupId, LogIndex, NodeId, RaftAdmin, StopReason};
 
 use super::ages::MessageAges;
-use crate::protocol::error::NotReady;
-use crate::protocol::host::Share;
+use crate::protocol::{NotReady, Share};
 
 /// For how many election timeouts a host remembers who has asked it.
 const ASKERS_KEPT_FOR: u32 = 30;

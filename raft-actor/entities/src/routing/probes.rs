@@ -7,7 +7,7 @@ use raft_actor::NodeId;
 use super::Router;
 use super::host_requests::is_of_older_build;
 use super::links::Way;
-use crate::protocol::host::HostRequest;
+use crate::protocol::HostRequest;
 
 /// How many other hosts are tried at once.
 const RELAYS_PER_ROUND: usize = 3;

@@ -13,11 +13,10 @@ use raft_transport::RemoteClient;
 
 use super::{NOT_YET_PAUSE, Router};
 use crate::directory::{Directory, DirectoryMachine};
-use crate::protocol::encoding::{UNEXPECTED, check_size, decode, decode_reply, encode};
-use crate::protocol::error::EntityError;
-use crate::protocol::ids::{Key, KeyHash};
-use crate::protocol::refusal::Refusal;
-use crate::protocol::shard::{Life, ShardAnswer, ShardQuery, ShardSummary};
+use crate::protocol::{
+    EntityError, Key, KeyHash, Life, Refusal, ShardAnswer, ShardQuery, ShardSummary, UNEXPECTED, check_size, decode,
+    decode_reply, encode,
+};
 
 const VERSION_POLL_INTERVAL: Duration = Duration::from_millis(500);
 

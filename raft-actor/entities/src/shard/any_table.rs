@@ -11,8 +11,7 @@ use raft_actor::state_machine::Declaration;
 use raft_actor::{LogIndex, QueryContext, StateMachine, remote};
 
 use super::keys::Keys;
-use crate::protocol::ids::Key;
-use crate::protocol::refusal::Refusal;
+use crate::protocol::{Key, Refusal};
 
 /// An entity that later commands do not change.
 pub(super) type SharedEntity = Arc<dyn AnyEntity>;

@@ -8,9 +8,7 @@ use super::queues::Cause;
 use super::senders::Senders;
 use super::turn::{Messages, Turn};
 use crate::protocol::batch::{MESSAGES_MAX, nth_message};
-use crate::protocol::refusal::Refusal;
-use crate::protocol::shard::{Part, ShardCommand, ShardResponse, Stage};
-use crate::protocol::timeline::Progress;
+use crate::protocol::{Part, Progress, Refusal, ShardCommand, ShardResponse, Stage};
 
 impl ShardCore {
     /// Applies a command. `messages` are those within it, and keep the results of calls.

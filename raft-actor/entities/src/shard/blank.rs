@@ -8,7 +8,7 @@
 use super::any_table::{Place, SharedEntity};
 use super::old_rules::OldRule;
 use super::state::ShardState;
-use crate::protocol::ids::Key;
+use crate::protocol::Key;
 
 /// The hash takes `0` and `false` in an untagged enum for equal, and the bytes do not.
 fn sorted_bytes(entity: SharedEntity) -> Option<Vec<u8>> {

@@ -11,8 +11,7 @@ use super::old_rules::keys::{FirstCall, FirstMessage};
 use super::queues::Cause;
 use super::turn::{Messages, Turn};
 use crate::protocol::batch::take_message;
-use crate::protocol::ids::{EntityId, Key};
-use crate::protocol::refusal::Refusal;
+use crate::protocol::{EntityId, Key, Refusal};
 
 /// Maximum size of a message that is kept whole.
 const MESSAGE_BYTES_MAX: usize = 16 << 10;

@@ -7,7 +7,7 @@ use raft_actor::messages::Answer;
 use raft_actor::{ApplyContext, LogIndex, QueryContext, replicated_actor};
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::ids::Key;
+use crate::protocol::Key;
 
 /// The size of the events of one kind that a shard keeps, and what each counts beyond its key and its bytes.
 const KEPT_BYTES_MAX: u64 = 32 << 20;

@@ -29,10 +29,7 @@ use super::queues::Queue;
 use super::set_aside::SetAside;
 use super::state::{Contents, CutCopy, Outside, ShardState};
 use crate::protocol::batch::{BYTES_MAX, Piece};
-use crate::protocol::ids::{EntityId, Key};
-use crate::protocol::refusal::Refusal;
-use crate::protocol::shard::{ExportedPiece, PageStart};
-use crate::protocol::timeline::Timeline;
+use crate::protocol::{EntityId, ExportedPiece, Key, PageStart, Refusal, Timeline};
 
 /// How long a query waits for its page. Calls wait meanwhile.
 const PAGE_WAIT_MAX: Duration = Duration::from_millis(2);

@@ -13,9 +13,7 @@ use super::member::{FailingWork, ShardCore};
 use super::set_aside::Shelf;
 use super::turn::{Messages, Turn};
 use crate::protocol::batch::Address;
-use crate::protocol::ids::EntityId;
-use crate::protocol::messages::{MessageFilter, Order};
-use crate::protocol::refusal::Refusal;
+use crate::protocol::{EntityId, MessageFilter, Order, Refusal};
 
 /// The time between two attempts, and how much longer it is for each timer or message that waits.
 const RETRY_AFTER: Duration = Duration::from_secs(5);

@@ -16,8 +16,7 @@ use super::set_aside::Shelf;
 use super::state::Inbox;
 use super::turn::{Messages, Turn};
 use crate::protocol::batch::{Address, Assembly, Piece, take_message};
-use crate::protocol::refusal::Refusal;
-use crate::protocol::shard::{Delivery, DeliveryContent, InboxStatus, Receipt};
+use crate::protocol::{Delivery, DeliveryContent, InboxStatus, Receipt, Refusal};
 
 impl Inbox {
     pub(super) fn after(received: u64) -> Self {

@@ -21,11 +21,7 @@ use serde::{Deserialize, Serialize};
 use super::old_rules::OldRule;
 use super::queues::Cause;
 use crate::protocol::batch::fill_page;
-use crate::protocol::encoding::{encode, is_default};
-use crate::protocol::ids::{EntityId, Key};
-use crate::protocol::jobs::{FailingJob, JobId, JobReport};
-use crate::protocol::refusal::{Obstacle, Refusal};
-use crate::protocol::shard::Part;
+use crate::protocol::{EntityId, FailingJob, JobId, JobReport, Key, Obstacle, Part, Refusal, encode, is_default};
 
 /// Number of jobs of one kind from which a shard refuses calls that start another. It is the capacity of an outbox.
 const JOBS_MAX: u64 = 65_536;

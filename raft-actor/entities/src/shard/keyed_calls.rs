@@ -16,9 +16,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 use super::old_rules::keys::{self, CallId, FirstCall, FirstMessage, SavedCall};
 use crate::protocol::batch::{BYTES_MAX, fill_page};
-use crate::protocol::encoding::encode;
-use crate::protocol::ids::EntityId;
-use crate::protocol::refusal::Refusal;
+use crate::protocol::{EntityId, Refusal, encode};
 
 /// How long a key may be stored after its end, so that one entry forgets many.
 const SLACK: Duration = Duration::from_secs(10);

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use hashbrown::HashTable;
 
-use crate::protocol::ids::Key;
+use crate::protocol::Key;
 
 const CHUNK_LENGTH: usize = 128;
 

@@ -14,8 +14,7 @@ use raft_actor::state_machine::ChangedTopics;
 use serde::{Deserialize, Serialize};
 
 use super::any_table::{SharedEntity, Tables, place_of, table_number};
-use crate::protocol::ids::{EntityId, Key};
-use crate::protocol::shard::Life;
+use crate::protocol::{EntityId, Key, Life};
 
 /// For how long deleted entities stay, and how many at most.
 const KEPT_FOR: Duration = Duration::from_secs(60);

@@ -16,10 +16,7 @@ use super::cut::Exporter;
 use super::queues::Cause;
 use super::schedule::{Schedule, Slot};
 use super::state::{Contents, ShardState};
-use crate::protocol::ids::{EntityId, Key};
-use crate::protocol::options::JOB_BYTES_MAX;
-use crate::protocol::refusal::Refusal;
-use crate::protocol::shard::Stage;
+use crate::protocol::{EntityId, JOB_BYTES_MAX, Key, Refusal, Stage};
 
 /// What a member tells the tasks beside it.
 #[derive(Default)]

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use raft_actor::LogIndex;
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::ids::Key;
+use crate::protocol::Key;
 
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct MirrorMarks {

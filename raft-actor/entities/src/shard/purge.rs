@@ -4,7 +4,7 @@ use raft_actor::{LogIndex, QueryContext};
 
 use super::member::ShardCore;
 use super::state::Contents;
-use crate::protocol::timeline::Progress;
+use crate::protocol::Progress;
 
 impl ShardCore {
     /// See [`StateMachine::erase_history`](raft_actor::StateMachine::erase_history).

@@ -15,10 +15,10 @@ use super::queues::Cause;
 use super::schedule::Slot;
 use super::scope::ANSWERING;
 use super::state::Contents;
-use crate::protocol::ids::{EntityId, Key};
-use crate::protocol::refusal::{Obstacle, Refusal};
-use crate::protocol::shard::{Life, MirrorStatus, Part, Scanned, ShardAnswer, ShardQuery, ShardSummary, Stage};
-use crate::protocol::timeline::{Progress, Timeline};
+use crate::protocol::{
+    EntityId, Key, Life, MirrorStatus, Obstacle, Part, Progress, Refusal, Scanned, ShardAnswer, ShardQuery,
+    ShardSummary, Stage, Timeline,
+};
 
 /// A page of a scan ends at this number of entities, or when its keys and answers have this size.
 pub(crate) const SCANNED_MAX: u32 = 4_096;

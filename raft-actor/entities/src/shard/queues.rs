@@ -15,8 +15,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::protocol::batch::{BYTES_MAX, MESSAGES_MAX, batch_length};
-use crate::protocol::encoding::is_default;
-use crate::protocol::messages::{Gauge, MESSAGE_OVERHEAD_BYTES, PendingMessages};
+use crate::protocol::{Gauge, MESSAGE_OVERHEAD_BYTES, PendingMessages, is_default};
 
 /// The handlers of delivered messages may fill a queue to this many times its limit. So the work that was accepted goes on, while
 /// new calls are refused.

@@ -9,7 +9,7 @@ use super::queues::Cause;
 use super::set_aside::Shelf;
 use super::state::ShardState;
 use crate::protocol::batch::Address;
-use crate::protocol::messages::{MESSAGE_OVERHEAD_BYTES, MessageGroup, MessageReport, MessageState};
+use crate::protocol::{MESSAGE_OVERHEAD_BYTES, MessageGroup, MessageReport, MessageState};
 
 /// Of more messages than this, a shard reads only a sample, because its calls wait meanwhile.
 const READ_MAX: u64 = 100_000;

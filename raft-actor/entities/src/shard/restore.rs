@@ -12,8 +12,7 @@ use super::old_rules::OldRule;
 use super::schedule::Schedule;
 use super::state::{Contents, Inbox};
 use crate::protocol::batch::Assembly;
-use crate::protocol::refusal::Refusal;
-use crate::protocol::shard::{RestoreStep, Stage};
+use crate::protocol::{Refusal, RestoreStep, Stage};
 
 impl ShardCore {
     pub(super) fn restore(

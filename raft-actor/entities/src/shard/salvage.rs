@@ -26,10 +26,7 @@ use super::cut::{Exporter, Page};
 use super::member::ShardCore;
 use super::queues::Cause;
 use super::state::ShardState;
-use crate::protocol::encoding::encode;
-use crate::protocol::messages::{MessageFilter, Order};
-use crate::protocol::refusal::Refusal;
-use crate::protocol::shard::{ExportedPiece, PageStart, ShardCommand};
+use crate::protocol::{ExportedPiece, MessageFilter, Order, PageStart, Refusal, ShardCommand, encode};
 
 /// The number of the cut that ends a salvaged log. It is above all others.
 const LAST_CUT: u64 = u64::MAX;

@@ -8,7 +8,7 @@ use std::num::NonZeroU64;
 use std::time::Duration;
 
 use super::any_table::Place;
-use crate::protocol::refusal::Obstacle;
+use crate::protocol::Obstacle;
 
 /// The order of the fields is that of the schedule.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

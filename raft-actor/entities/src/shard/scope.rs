@@ -6,7 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use bytes::Bytes;
 use raft_actor::ApplyContext;
 
-use crate::protocol::ids::{Key, KeyHash};
+use crate::protocol::{Key, KeyHash};
 
 const OUTSIDE: &str = "only an entity can call this method of its context. In a unit test, pass ApplyContext::for_test(..).for_entity(key)";
 

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::ids::{EntityId, Key};
+use crate::protocol::{EntityId, Key};
 
 /// How often a type may overfill before entities that never have are cloned too.
 const FREE_OVERFILLS: u32 = 4;

@@ -11,11 +11,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::protocol::batch::Address;
-use crate::protocol::encoding::is_default;
-use crate::protocol::ids::EntityId;
-use crate::protocol::messages::{MESSAGE_OVERHEAD_BYTES, MessageFilter, Order};
-use crate::protocol::refusal::{Obstacle, Refusal};
-use crate::protocol::shard::Layout;
+use crate::protocol::{EntityId, Layout, MESSAGE_OVERHEAD_BYTES, MessageFilter, Obstacle, Order, Refusal, is_default};
 
 /// A shard sets aside this many bytes, or as many as this number of full queues have, if that is more.
 const BYTES_MAX: u64 = 64 << 20;

@@ -15,8 +15,7 @@ use super::old_rules::OldRule;
 use super::old_rules::formats::FirstFormat;
 use super::schedule::{Schedule, Slot};
 use super::state::{Contents, ShardState};
-use crate::protocol::encoding::encode;
-use crate::protocol::ids::Key;
+use crate::protocol::{Key, encode};
 
 /// No encoded value begins with these bytes.
 const SECOND_FORMAT: [u8; 2] = [0xc1, 0x42];

@@ -21,11 +21,9 @@ use super::queues::{Cause, Limit, Queues};
 use super::senders::Senders;
 use super::set_aside::SetAside;
 use crate::protocol::batch::Assembly;
-use crate::protocol::encoding::{encode, is_default};
-use crate::protocol::ids::{EntityId, Key};
-use crate::protocol::refusal::Obstacle;
-use crate::protocol::shard::{InitialEntities, Layout, Stage};
-use crate::protocol::timeline::{Progress, Timeline};
+use crate::protocol::{
+    EntityId, InitialEntities, Key, Layout, Obstacle, Progress, Stage, Timeline, encode, is_default,
+};
 
 /// What a snapshot holds of a shard.
 #[derive(Clone, Default, Serialize, Deserialize)]

@@ -16,8 +16,7 @@ use super::any_table::{AnyEntity, AnyTable, SharedEntity, answer};
 use super::keys::{Chunks, Keys};
 use super::turn::Turn;
 use super::types::{Entity, encode_message};
-use crate::protocol::ids::Key;
-use crate::protocol::refusal::Refusal;
+use crate::protocol::{Key, Refusal};
 
 impl<E: Entity> AnyEntity for E {
     fn answer(&self, query: &[u8], ctx: &QueryContext) -> Result<Bytes, Refusal> {

@@ -15,13 +15,9 @@ use super::types::{EntityTypes, encode_message};
 use crate::api::context::CommandOf;
 use crate::prelude::*;
 use crate::protocol::batch::{Address, Piece, join};
-use crate::protocol::encoding::{decode, encode};
-use crate::protocol::ids::shard_of;
-use crate::protocol::messages::{MessageFilter, Order};
-use crate::protocol::refusal::{Refusal, Reply};
-use crate::protocol::shard::{
-    Delivery, DeliveryContent, Layout, Life, PageStart, RestoreStep, ShardAnswer, ShardCommand, ShardQuery,
-    ShardResponse,
+use crate::protocol::{
+    Delivery, DeliveryContent, Layout, Life, MessageFilter, Order, PageStart, Refusal, Reply, RestoreStep, ShardAnswer,
+    ShardCommand, ShardQuery, ShardResponse, decode, encode, shard_of,
 };
 
 thread_local! {

@@ -17,9 +17,7 @@ use super::queues::Cause;
 use super::schedule::{Schedule, Slot};
 use super::turn::{Messages, Turn};
 use crate::protocol::batch::{BYTES_MAX, join, nth_message};
-use crate::protocol::ids::{EntityId, Key};
-use crate::protocol::refusal::Refusal;
-use crate::protocol::shard::Upkeep;
+use crate::protocol::{EntityId, Key, Refusal, Upkeep};
 
 /// How often an alarm may leave itself due before it is slowed down, and its delay from then on. A node does the same for a plain actor.
 const REPEATS_MAX: u32 = 100;

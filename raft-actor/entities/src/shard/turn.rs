@@ -21,9 +21,7 @@ use super::member::ShardCore;
 use super::old_rules::OldRule;
 use super::queues::Cause;
 use super::scope::HandlerScope;
-use crate::protocol::ids::EntityId;
-use crate::protocol::refusal::{Obstacle, Refusal};
-use crate::protocol::shard::Part;
+use crate::protocol::{EntityId, Obstacle, Part, Refusal};
 
 /// The decoded messages of an entry, for any entity types.
 pub(super) trait Messages {

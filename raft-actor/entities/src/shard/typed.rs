@@ -23,9 +23,7 @@ use super::snapshot::{self, FrozenShard};
 use super::turn::{Messages, Turn};
 use super::types::EntityTypes;
 use crate::protocol::batch::{INDEXES_PER_ENTRY, MESSAGES_MAX, take_message};
-use crate::protocol::ids::Key;
-use crate::protocol::refusal::{Refusal, Reply};
-use crate::protocol::shard::{ShardAnswer, ShardCommand, ShardQuery, ShardResponse};
+use crate::protocol::{Key, Refusal, Reply, ShardAnswer, ShardCommand, ShardQuery, ShardResponse};
 
 pub(crate) struct Shard<T>(ShardCore, PhantomData<T>);
 

@@ -8,8 +8,7 @@ use serde::de::DeserializeOwned;
 
 use super::any_table::AnyTable;
 use super::turn::Turn;
-use crate::protocol::ids::Key;
-use crate::protocol::refusal::Refusal;
+use crate::protocol::{Key, Refusal};
 
 /// A replicated actor of which there is one for each key. Only [`#[sharded]`](crate::sharded) and [`entities!`](crate::entities) implement this trait.
 #[diagnostic::on_unimplemented(

@@ -14,9 +14,7 @@ use super::queues::Cause;
 use super::set_aside::Shelf;
 use super::turn::{Messages, Turn};
 use crate::protocol::batch::{MESSAGES_MAX, batch_length};
-use crate::protocol::messages::Redelivery;
-use crate::protocol::refusal::Refusal;
-use crate::protocol::shard::{InitialEntities, ShardCommand, Upkeep};
+use crate::protocol::{InitialEntities, Redelivery, Refusal, ShardCommand, Upkeep};
 
 impl InitialEntities {
     pub(super) fn install(&self, tables: &mut Tables) -> Result<(), String> {

@@ -9,7 +9,7 @@ use super::build::Build;
 use super::plan::RunPlan;
 use super::run::{OldBuild, Run};
 use super::workload::EntityWorkload;
-use crate::protocol::options::EntityOptions;
+use crate::protocol::EntityOptions;
 use crate::shard::types::EntityTypes;
 
 /// How long faults disturb a restore.

@@ -12,7 +12,7 @@ use super::placement_checks::require;
 use super::run::{Backup, Run};
 use crate::api::backup::file::BackupCheck;
 use crate::host::health::view::ShardProblem;
-use crate::protocol::error::AdminError;
+use crate::protocol::AdminError;
 
 /// What the death of the hosts has done to the shards, by the logs of their members.
 #[derive(Debug, Default)]

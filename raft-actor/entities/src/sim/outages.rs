@@ -12,7 +12,7 @@ use tokio::sync::oneshot::error::TryRecvError;
 use super::hosts::Hosts;
 use super::placement_checks::require;
 use crate::host::health::view::ClusterView;
-use crate::protocol::error::AdminError;
+use crate::protocol::AdminError;
 
 /// How long a shard has to lack a leader before each view has to show it.
 const NO_LEADER_SHOWN_AFTER: Duration = Duration::from_secs(1);

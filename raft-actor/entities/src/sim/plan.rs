@@ -5,7 +5,7 @@ use std::time::Duration;
 use raft_simulator::programs::NoMachine;
 use raft_simulator::{Faults, SimCluster};
 
-use crate::protocol::options::EntityOptions;
+use crate::protocol::EntityOptions;
 
 #[derive(Debug, Clone)]
 pub(super) struct RunPlan {

@@ -8,8 +8,7 @@ use bytes::Bytes;
 
 use super::hosts::{Hosts, RunningHost};
 use super::placement_checks::require;
-use crate::protocol::refusal::Refusal;
-use crate::protocol::shard::{ShardAnswer, ShardCommand, ShardQuery};
+use crate::protocol::{Refusal, ShardAnswer, ShardCommand, ShardQuery};
 
 const TIMEOUT: Duration = Duration::from_secs(1);
 

@@ -21,7 +21,7 @@ use super::plan::RunPlan;
 use super::restore_clients::{RestoreClients, Seen};
 use crate::api::admin::EntityAdmin;
 use crate::api::backup::file::SalvageReport;
-use crate::protocol::error::AdminError;
+use crate::protocol::AdminError;
 
 /// How often the operator and the checks of the placement look at the cluster.
 const TICK: Duration = Duration::from_millis(100);

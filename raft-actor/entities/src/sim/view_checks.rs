@@ -10,7 +10,7 @@ use raft_simulator::Violation;
 use super::placement_checks::require;
 use super::run::Run;
 use crate::host::health::view::{ClusterView, HostProblem, ShardProblem};
-use crate::protocol::shard::{Layout, ShardCommand};
+use crate::protocol::{Layout, ShardCommand};
 
 /// After how many election timeouts a stalled group holds an election. Its leader steps down within one, and sends a pre-vote within
 /// two more. That only wakes its quiescent followers, whose timers then run for up to two.

@@ -13,7 +13,7 @@ use super::hosts::Hosts;
 use crate::api::admin::EntityAdmin;
 use crate::api::backup::file::SalvageReport;
 use crate::api::client::Entities;
-use crate::protocol::shard::{Layout, ShardCommand};
+use crate::protocol::{Layout, ShardCommand};
 use crate::shard::types::EntityTypes;
 
 /// The result of a workload's step. An error or a panic fails the run. A [`Violation`](super::Violation) keeps the name of its check.

@@ -7,7 +7,7 @@ use crate::host::health::own::check_disk;
 use crate::host::health::readiness::{evaluate, not_ready};
 use crate::host::health::survey::{Findings, PATIENCE};
 use crate::host::health::view::ClusterView;
-use crate::protocol::error::{AdminError, EntityError, NotReady};
+use crate::protocol::{AdminError, EntityError, NotReady};
 
 impl EntityAdmin {
     /// Asks all hosts, and compares their reports with the directory's plan. It needs no leader, and wakes no shard. A host that is

@@ -8,8 +8,7 @@ use crate::directory::room::Room;
 use crate::directory::{Directory, DirectoryCommand};
 use crate::host::health::survey::Findings;
 use crate::host::health::view::{ClusterView, HostProblem, ShardView};
-use crate::protocol::error::{AdminError, named};
-use crate::protocol::ids::Hosts;
+use crate::protocol::{AdminError, Hosts, named};
 
 /// For how many election timeouts a view has to stay the same before it counts without the directory's confirmation. That is longer
 /// than an election, or than the pause between two plans.

@@ -5,11 +5,9 @@ use futures_util::future::join_all;
 use raft_actor::revision;
 
 use super::EntityAdmin;
-use crate::protocol::encoding::{UNEXPECTED, encode};
-use crate::protocol::error::{AdminError, EntityError};
-use crate::protocol::host::HostRequest;
-use crate::protocol::jobs::{JobId, JobReport};
-use crate::protocol::shard::{ShardAnswer, ShardCommand, ShardQuery};
+use crate::protocol::{
+    AdminError, EntityError, HostRequest, JobId, JobReport, ShardAnswer, ShardCommand, ShardQuery, UNEXPECTED, encode,
+};
 
 impl EntityAdmin {
     /// Returns the jobs of a shard that have no result yet, by their types.

@@ -6,11 +6,10 @@ use futures_util::future::join_all;
 use raft_actor::revision;
 
 use super::{EntityAdmin, KnownNames};
-use crate::protocol::encoding::{UNEXPECTED, decode_reply, encode};
-use crate::protocol::error::AdminError;
-use crate::protocol::ids::shard_of;
-use crate::protocol::messages::{MessageFilter, MessageReport, Order};
-use crate::protocol::shard::{ShardAnswer, ShardCommand, ShardQuery, ShardResponse};
+use crate::protocol::{
+    AdminError, MessageFilter, MessageReport, Order, ShardAnswer, ShardCommand, ShardQuery, ShardResponse, UNEXPECTED,
+    decode_reply, encode, shard_of,
+};
 
 impl KnownNames {
     /// Returns why no message can match a filter.

@@ -15,9 +15,7 @@ use futures_util::future::{BoxFuture, join_all, try_join_all};
 use raft_actor::{DesiredMembership, GroupId, MembershipError, NodeId, RaftAdmin, RaftHost, Role, WriteError};
 
 use crate::directory::{Directory, DirectoryCommand, Placement, shard_of_group};
-use crate::protocol::error::{AdminError, EntityError};
-use crate::protocol::ids::Hosts;
-use crate::protocol::shard::ShardSummary;
+use crate::protocol::{AdminError, EntityError, Hosts, ShardSummary};
 use crate::routing::Router;
 
 /// Operates the whole cluster, through any of its hosts. It needs a tokio runtime with timers.

@@ -7,7 +7,7 @@ use crate::directory::DirectoryCommand;
 use crate::directory::foresight::{Wish, plan_wish};
 use crate::host::health::survey::Findings;
 use crate::host::health::view::ClusterView;
-use crate::protocol::error::AdminError;
+use crate::protocol::AdminError;
 
 impl EntityAdmin {
     /// Moves a shard's member to another host, and waits until it has arrived. Another shard moves back if the hosts would otherwise be

@@ -13,11 +13,10 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::file::{Record, RecordWriter, SalvageReport};
 use crate::api::admin::EntityAdmin;
 use crate::protocol::batch::Assembly;
-use crate::protocol::encoding::UNEXPECTED;
-use crate::protocol::error::{AdminError, EntityError};
-use crate::protocol::host::{HostRequest, Replica, ReplicaAnswer, ReplicaRequest};
-use crate::protocol::refusal::Refusal;
-use crate::protocol::shard::{ExportedPiece, PageStart, ShardAnswer, ShardCommand, ShardQuery};
+use crate::protocol::{
+    AdminError, EntityError, ExportedPiece, HostRequest, PageStart, Refusal, Replica, ReplicaAnswer, ReplicaRequest,
+    ShardAnswer, ShardCommand, ShardQuery, UNEXPECTED,
+};
 use crate::routing::NOT_YET_PAUSE;
 use crate::routing::host_requests::NoAnswer;
 use crate::shard::cut::COPY_LIFETIME;

@@ -5,8 +5,7 @@ use raft_actor::{NodeId, remote};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::protocol::encoding::encode;
-use crate::protocol::error::AdminError;
+use crate::protocol::{AdminError, encode};
 use crate::shard::salvage::MessagesInDoubt;
 
 const MAGIC: &[u8; 8] = b"raft-en\n";

@@ -16,8 +16,7 @@ use futures_util::{Stream, TryStreamExt};
 use super::admin::EntityAdmin;
 use crate::directory::DirectoryCommand;
 use crate::host::restore::{Import, Steps};
-use crate::protocol::error::AdminError;
-use crate::protocol::shard::ShardSummary;
+use crate::protocol::{AdminError, ShardSummary};
 use export::{Export, Source};
 use file::{BackupCheck, BackupSummary, Record};
 

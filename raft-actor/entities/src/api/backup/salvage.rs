@@ -15,9 +15,7 @@ use super::export::{Export, Source};
 use super::file::SalvageReport;
 use crate::api::admin::EntityAdmin;
 use crate::host::health::survey::Findings;
-use crate::protocol::error::{AdminError, EntityError};
-use crate::protocol::host::Replica;
-use crate::protocol::shard::{PageStart, ShardCommand};
+use crate::protocol::{AdminError, EntityError, PageStart, Replica, ShardCommand};
 use crate::routing::host_requests::NoAnswer;
 use crate::shard::salvage::MessageNumbers;
 

@@ -22,10 +22,9 @@ use super::update::{MirrorPosition, MirrorUpdate, Outcome};
 use crate::api::changes::{EncodedChanges, encoded_changes, present_position, run_at_leaders};
 use crate::api::scan::{PAGE_SIZE, ScanCursor, read_page};
 use crate::api::shard_part::ShardPart;
-use crate::protocol::encoding::UNEXPECTED;
-use crate::protocol::error::EntityError;
-use crate::protocol::ids::Key;
-use crate::protocol::shard::{MirrorStatus, Part, Scanned, ShardAnswer, ShardCommand, ShardQuery};
+use crate::protocol::{
+    EntityError, Key, MirrorStatus, Part, Scanned, ShardAnswer, ShardCommand, ShardQuery, UNEXPECTED,
+};
 use crate::routing::Router;
 use crate::routing::mirror_progress::Progress;
 use crate::routing::reader::{Pending, ShardReader};

@@ -15,10 +15,7 @@ use crate::directory::foresight::look_ahead;
 use crate::directory::plan::{Health, HostStatus};
 use crate::directory::room::Room;
 use crate::directory::{Directory, Placement};
-use crate::protocol::error::named;
-use crate::protocol::host::{HostReport, LeaderReport, MemberReport, Share};
-use crate::protocol::ids::Hosts;
-use crate::protocol::options::EntityOptions;
+use crate::protocol::{EntityOptions, HostReport, Hosts, LeaderReport, MemberReport, Share, named};
 use crate::routing::Router;
 
 // These times are in election timeouts.

@@ -11,10 +11,9 @@ use raft_actor::host::HostExtension;
 use raft_actor::{GroupId, LogIndex, RaftAdmin, RaftHost, Role, Status};
 
 use crate::directory::shard_of_group;
-use crate::protocol::encoding::{decode_reply, encode};
-use crate::protocol::host::{HostReport, LeaderReport, MemberReport, ReportRequest};
-use crate::protocol::ids::Hosts;
-use crate::protocol::shard::{ShardAnswer, ShardQuery};
+use crate::protocol::{
+    HostReport, Hosts, LeaderReport, MemberReport, ReportRequest, ShardAnswer, ShardQuery, decode_reply, encode,
+};
 use crate::routing::Router;
 use crate::routing::observations::{MemberHistory, Observations};
 

@@ -15,8 +15,7 @@ use raft_actor::{NodeId, RaftHost, Status};
 use super::own::members_of;
 use super::survey::{Findings, PATIENCE};
 use super::view::{ClusterView, HostProblem};
-use crate::protocol::error::NotReady;
-use crate::protocol::host::{HostReport, Share};
+use crate::protocol::{HostReport, NotReady, Share};
 use crate::routing::Router;
 
 pub(crate) fn not_ready(error: &'static str, detail: &str) -> Result<(), NotReady> {

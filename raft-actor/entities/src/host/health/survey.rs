@@ -10,9 +10,7 @@ use raft_actor::{GroupId, NodeId};
 
 use crate::directory::room::Room;
 use crate::directory::{Directory, Placement};
-use crate::protocol::encoding::{decode, encode};
-use crate::protocol::host::{HostReport, HostRequest, LeaderReport, MemberReport, ReportRequest};
-use crate::protocol::ids::Hosts;
+use crate::protocol::{HostReport, HostRequest, Hosts, LeaderReport, MemberReport, ReportRequest, decode, encode};
 use crate::routing::Router;
 use crate::routing::host_requests::NoAnswer;
 use crate::routing::links::Way;

@@ -11,11 +11,7 @@ use super::survey::Findings;
 use super::view::{ClusterView, HostProblem, ShardProblem};
 use crate::api::admin::hosts::{check_removal, check_stop};
 use crate::directory::{Directory, HostRecord, Placement};
-use crate::protocol::error::AdminError;
-use crate::protocol::host::{HostReport, LeaderReport, MemberReport, Share};
-use crate::protocol::ids::Hosts;
-use crate::protocol::options::EntityOptions;
-use crate::protocol::shard::ShardSummary;
+use crate::protocol::{AdminError, EntityOptions, HostReport, Hosts, LeaderReport, MemberReport, ShardSummary, Share};
 use crate::routing::host_requests::NoAnswer;
 
 const SECOND: Duration = Duration::from_secs(1);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use raft_actor::{GroupId, NodeId};
 use serde::{Serialize, Serializer};
 
-use crate::protocol::ids::Hosts;
+use crate::protocol::Hosts;
 
 /// The hosts and the shards of a cluster, and how they differ from the plan; see [`EntityAdmin::view`](crate::EntityAdmin::view).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

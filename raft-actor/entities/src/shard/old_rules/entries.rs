@@ -5,8 +5,8 @@ use std::time::Duration;
 use raft_actor::ApplyContext;
 
 use super::OldRule;
+use crate::protocol::Stage;
 use crate::protocol::batch::{Assembly, Piece};
-use crate::protocol::shard::Stage;
 use crate::shard::member::ShardCore;
 use crate::shard::queues::Cause;
 use crate::shard::schedule::Slot;

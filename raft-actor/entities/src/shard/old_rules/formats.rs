@@ -11,10 +11,7 @@ use raft_actor::{ApplyContext, remote};
 use serde::{Deserialize, Serialize};
 
 use crate::protocol::batch::Assembly;
-use crate::protocol::encoding::encode;
-use crate::protocol::ids::Key;
-use crate::protocol::shard::{Layout, Stage};
-use crate::protocol::timeline::Timeline;
+use crate::protocol::{Key, Layout, Stage, Timeline, encode};
 use crate::shard::any_table::{Tables, place_of};
 use crate::shard::cut::Page;
 use crate::shard::queues::Queues;

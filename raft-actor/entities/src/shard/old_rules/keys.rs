@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::ids::{EntityId, Key};
+use crate::protocol::{EntityId, Key};
 
 /// An entity and one of its idempotency keys.
 pub(crate) type CallId = (EntityId, Key);
