@@ -219,8 +219,7 @@ pub mod result_probe {
     use raft_actor::messages::{HandlesCommand, Update};
 
     use super::{Bytes, Done, JobMessage, Refusal};
-    use crate::shard::types::Entity;
-    use crate::shard::types::encode_message;
+    use crate::shard::types::{Entity, encode_message};
 
     #[derive(Debug)]
     pub struct Probe<E, M>(pub PhantomData<(E, M)>);

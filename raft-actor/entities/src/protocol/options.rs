@@ -55,7 +55,7 @@ impl EntityOptions {
             job_bytes_max: JOB_BYTES_MAX,
             version: 0,
             jobs: &[],
-            piece_bytes: crate::protocol::batch::BYTES_MAX,
+            piece_bytes: super::batch::BYTES_MAX,
         }
     }
 

@@ -341,8 +341,7 @@ impl Jobs {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::encoding::decode;
-    use crate::protocol::shard::Upkeep;
+    use crate::protocol::{JOB_BYTES_MAX, Upkeep, decode};
 
     #[test]
     fn released_entry_with_a_fill_holds_across_a_snapshot() {
@@ -356,9 +355,6 @@ mod tests {
         let mut loaded: Jobs = decode(&saved).expect("it was written");
         loaded.measure();
         assert!(loaded.has_full(Cause::Call) && !loaded.has_full(Cause::Message));
-        assert_eq!(
-            (loaded.kinds[0].bytes, loaded.better_fills(4, crate::protocol::options::JOB_BYTES_MAX).collect()),
-            (4, vec![(0, 0)])
-        );
+        assert_eq!((loaded.kinds[0].bytes, loaded.better_fills(4, JOB_BYTES_MAX).collect()), (4, vec![(0, 0)]));
     }
 }

@@ -100,7 +100,7 @@ mod tests {
     fn keys_agree_with_a_vector_and_leave_their_clones_alone() {
         let (mut keys, mut model, mut clones) = (Arc::<Keys>::default(), Vec::new(), Vec::new());
         for step in 0..5_000_u32 {
-            let key = Key::from(crate::protocol::ids::shard_of(&step.to_string(), 520).to_string());
+            let key = Key::from(crate::shard_of(&step.to_string(), 520).to_string());
             assert_eq!(keys.position(&key).map(|at| at as usize), model.iter().position(|other| *other == key));
             match keys.position(&key) {
                 Some(position) => _ = (keys.swap_remove(position), model.swap_remove(position as usize)),

@@ -27,9 +27,9 @@ pub(crate) mod salvage;
 mod schedule;
 pub(crate) mod scope;
 mod senders;
-pub(crate) mod set_aside;
+mod set_aside;
 mod snapshot;
-pub(crate) mod state;
+mod state;
 pub(crate) mod table;
 #[cfg(test)]
 mod tests;

@@ -15,6 +15,7 @@ use super::old_rules::OldRule;
 use super::old_rules::formats::FirstFormat;
 use super::schedule::{Schedule, Slot};
 use super::state::{Contents, ShardState};
+use crate::protocol::batch::Address;
 use crate::protocol::{Key, encode};
 
 /// No encoded value begins with these bytes.
@@ -74,9 +75,7 @@ fn read_entities(
 }
 
 fn decode(table: &dyn AnyTable, encoded: &[u8]) -> io::Result<(Key, SharedEntity)> {
-    table
-        .decode(encoded)
-        .map_err(|error| entity_error(table.name(), crate::protocol::batch::Address::of(encoded).key, error))
+    table.decode(encoded).map_err(|error| entity_error(table.name(), Address::of(encoded).key, error))
 }
 
 fn read_format(input: &mut dyn Read) -> io::Result<[u8; 2]> {

@@ -1,13 +1,16 @@
 //! One member of a shard, with a log that the test writes.
 
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Message;
 use bytes::Bytes;
 use raft_actor::messages::HandlesQuery;
-use raft_actor::{Snapshot, remote, revision};
+use raft_actor::state_machine::ChangedTopics;
+use raft_actor::{Snapshot, remote};
+use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::typed::Shard;
@@ -16,8 +19,8 @@ use crate::api::context::CommandOf;
 use crate::prelude::*;
 use crate::protocol::batch::{Address, Piece, join};
 use crate::protocol::{
-    Delivery, DeliveryContent, Layout, Life, MessageFilter, Order, PageStart, Refusal, Reply, RestoreStep, ShardAnswer,
-    ShardCommand, ShardQuery, ShardResponse, decode, encode, shard_of,
+    Delivery, DeliveryContent, EntityId, Key, Layout, Life, MessageFilter, Order, PageStart, Refusal, Reply,
+    RestoreStep, ShardAnswer, ShardCommand, ShardQuery, ShardResponse, Upkeep, decode, encode, shard_of,
 };
 
 thread_local! {
@@ -487,7 +490,7 @@ fn key_is_remembered_for_a_day_and_a_full_table_refuses_only_new_ones() {
         results[0].as_ref().err().copied()
     };
     assert_eq!(call(&mut member, "first"), None);
-    member.apply(ShardCommand::Upkeep(Box::new(protocol::Upkeep { are_keys_full: Some(true), ..Default::default() })));
+    member.apply(ShardCommand::Upkeep(Box::new(Upkeep { are_keys_full: Some(true), ..Default::default() })));
     assert_eq!([call(&mut member, "first"), call(&mut member, "second")], [None, Some(Refusal::TooManyKeys)]);
     for (seconds, lines) in [(86_400, 1), (86_411, 2)] {
         member.time = Duration::from_secs(seconds);

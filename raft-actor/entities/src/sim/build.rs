@@ -16,6 +16,7 @@ use super::hosts::{FinalStep, Hosts, RunningHost};
 use super::plan::RunPlan;
 use super::workload::{CheckResult, EntityWorkload, SimCaller};
 use crate::api::host::EntityHost;
+use crate::protocol::EntityOptions;
 use crate::shard::types::EntityTypes;
 
 /// How long a client pauses before each request, in microseconds.
@@ -67,11 +68,7 @@ impl Hosts {
             }
             let (hosts, workload, options) = (Rc::clone(&hosts), Arc::clone(&workload), options.clone());
             Box::pin(async move {
-                let host = EntityHost::<T>::start(
-                    builder,
-                    crate::protocol::options::EntityOptions { is_simulated: true, ..options },
-                )
-                .await?;
+                let host = EntityHost::<T>::start(builder, EntityOptions { is_simulated: true, ..options }).await?;
                 let caller =
                     Rc::new(SimCaller { entities: host.entities().clone(), admin: host.admin().clone(), hosts });
                 for _ in 0..clients {

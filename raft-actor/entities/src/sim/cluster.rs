@@ -86,7 +86,7 @@ impl<T: EntityTypes> SimEntityCluster<T> {
 
     /// Like [`restore_onto`](Self::restore_onto), but after the run, half of the hosts or more die amid further requests. What is
     /// [salvaged](crate::EntityAdmin::salvage) from the others is restored, and the workload's check has to allow for its
-    /// [report](SimCaller::salvage).
+    /// [report](super::SimCaller::salvage).
     pub fn salvage_onto(mut self, hosts: u64) -> Self {
         (self.plan.restore_onto, self.plan.salvages) = (Some(hosts.max(1)), true);
         self

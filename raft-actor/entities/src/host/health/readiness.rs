@@ -112,7 +112,7 @@ pub(super) fn judge_host(
     {
         not_ready("member_failed", detail)
     } else if serving == 0 && report.members.values().any(|member| member.has_wrong_state) {
-        not_ready("member_failed", crate::host::health::judge::WRONG_STATE)
+        not_ready("member_failed", super::judge::WRONG_STATE)
     } else if own.lacks_share && (report.share == Share::New || (report.share == Share::Restarted && !all_lack_share)) {
         not_ready(
             "rebuilding",

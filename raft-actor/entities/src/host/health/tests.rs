@@ -72,7 +72,7 @@ fn cluster(zones: &str, shards: &[&[u64]]) -> Findings {
 
 impl Findings {
     fn view(&self) -> ClusterView {
-        crate::host::health::judge::judge(self, &EntityOptions::new(1), SECOND)
+        super::judge::judge(self, &EntityOptions::new(1), SECOND)
     }
 
     fn problems(&self) -> Vec<Option<ShardProblem>> {
@@ -93,9 +93,7 @@ impl Findings {
 
     fn unready(&self, host: u64) -> Option<&'static str> {
         let findings = Self { asked: host.into(), ..self.clone() };
-        crate::host::health::readiness::judge_host(&findings, &findings.view(), |_| false)
-            .err()
-            .map(|fault| fault.error)
+        super::readiness::judge_host(&findings, &findings.view(), |_| false).err().map(|fault| fault.error)
     }
 
     fn can_stop(&self, host: u64) -> bool {
@@ -186,7 +184,7 @@ fn host_that_reaches_no_other_is_unready_unless_their_processes_have_ended() {
     let mut findings = cluster("...", &[&[2, 1, 3]]);
     (2..=3).for_each(|host| findings.silence(host));
     assert_eq!(findings.unready(1), Some("cut_off"));
-    assert_eq!(crate::host::health::readiness::judge_host(&findings, &findings.view(), |_| true), Ok(()));
+    assert_eq!(super::readiness::judge_host(&findings, &findings.view(), |_| true), Ok(()));
 }
 
 #[test]
@@ -195,7 +193,7 @@ fn zone_that_is_cut_off_is_unready() {
     [1, 2, 4, 5].into_iter().for_each(|host| findings.silence(host));
     assert_eq!([3, 6].map(|host| findings.unready(host)), [Some("cut_off"); 2]);
     findings.asked = 3.into();
-    let verdict = crate::host::health::readiness::judge_host(&findings, &findings.view(), |host| host != 2.into());
+    let verdict = super::readiness::judge_host(&findings, &findings.view(), |host| host != 2.into());
     assert_eq!(verdict, Ok(()), "it reaches most of the hosts that may still run");
 }
 
