@@ -27,6 +27,8 @@ pub(crate) struct HostBudget {
     next_check_us: AtomicU64,
     /// The time through which the budget for apply notes is spent, in microseconds.
     notes_spent_us: AtomicU64,
+    /// The same for the digests around rehearsals.
+    watch_spent_us: AtomicU64,
 }
 
 impl HostBudget {
@@ -37,6 +39,19 @@ impl HostBudget {
     /// A host may write one apply note in this time, which takes about a thousandth of it, and may save up for this many notes.
     const NOTE_SPACING_US: u64 = 1_000;
     const NOTES_SAVED_MAX: u64 = 250;
+    /// The digests around rehearsals get one part in this many of a host's time, and it may save up for this long.
+    const WATCH_SHARE: u32 = 100;
+    const WATCH_SAVED_MAX: Duration = Duration::from_secs(30);
+
+    /// Returns whether a leader may check now that a rehearsal leaves its real state alone.
+    pub(super) fn may_watch(&self, now: Time) -> bool {
+        self.watch_spent_us.load(Ordering::Relaxed) <= now.after(Self::WATCH_SAVED_MAX).as_micros()
+    }
+
+    pub(super) fn pay_for_watch(&self, now: Time, took: Duration) {
+        let pay = |spent_us| Some(now.max(Time::from_micros(spent_us)).after(took * Self::WATCH_SHARE).as_micros());
+        _ = self.watch_spent_us.fetch_update(Ordering::Relaxed, Ordering::Relaxed, pay);
+    }
 
     /// Returns whether the caller may write this many [apply notes](super::apply_note) now.
     pub(super) fn spend_on_notes(&self, now: Time, notes: u64) -> bool {
@@ -62,7 +77,8 @@ impl HostBudget {
 impl Default for HostBudget {
     fn default() -> Self {
         let [snapshots, checks, stops] = [2, 1, 8].map(|permits| Arc::new(Semaphore::new(permits)));
-        Self { snapshots, checks, stops, next_check_us: AtomicU64::new(0), notes_spent_us: AtomicU64::new(0) }
+        let [next_check_us, notes_spent_us, watch_spent_us] = Default::default();
+        Self { snapshots, checks, stops, next_check_us, notes_spent_us, watch_spent_us }
     }
 }
 
@@ -104,6 +120,14 @@ fn lower_priority() {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn groups_share_the_time_for_watched_rehearsals() {
+        let budget = HostBudget::default();
+        let watched = (0..100_000).map(Time::from_millis).filter(|now| budget.may_watch(*now));
+        let milliseconds = watched.inspect(|now| budget.pay_for_watch(*now, Duration::from_millis(1))).count();
+        assert_eq!(milliseconds, 300 + 1_000);
+    }
 
     #[test]
     fn background_work_returns_result_or_panic() {

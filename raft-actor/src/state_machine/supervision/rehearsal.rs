@@ -16,7 +16,7 @@ use crate::callers::StopReason;
 use crate::clock::{Clock, SimulatedWork};
 use crate::member_recipient::MemberRecipient;
 use crate::state_machine::actor::TypeErasedMachine;
-use crate::state_machine::{MachineError, StateMachineActor};
+use crate::state_machine::{HostBudget, MachineError, StateMachineActor};
 
 /// A fork shares its memory with the state until one of them changes it. So it is replaced after this many rehearsals, if it is also a
 /// second old, and this many times as old as its creation took.
@@ -189,11 +189,12 @@ impl Rehearser {
         result
     }
 
-    /// Returns the digest of the real state, if this rehearsal is watched.
-    fn watch(&mut self, real: &dyn TypeErasedMachine, first: LogIndex, clock: &Clock) -> Option<u64> {
-        let began = (first < WATCHED_BEFORE && self.watch_time < WATCH_TIME_MAX).then(|| clock.now())?;
-        let hash = real.digest().compute(&|| true).ok();
-        self.watch_time += clock.now().since(began);
+    /// Returns the digest of the real state, and pays for it.
+    fn watch(&mut self, real: &dyn TypeErasedMachine, budget: &HostBudget, clock: &Clock) -> Option<u64> {
+        let (began, hash) = (clock.now(), real.digest().compute(&|| true).ok());
+        let took = clock.now().since(began);
+        self.watch_time += took;
+        budget.pay_for_watch(began, took);
         hash.map(|hash| hash.whole)
     }
 }
@@ -284,10 +285,12 @@ impl Handler<Rehearse> for StateMachineActor {
         self.simulate_delay(SimulatedWork::Apply { entries: request.commands.len() }, ctx);
         let (mut slot, clock) = (self.owned.borrow_mut(), &self.clock);
         let Some(real) = slot.as_deref_mut() else { return };
-        let before = self.rehearser.watch(real, request.first.index, clock);
+        let is_new = request.first.index < WATCHED_BEFORE && self.rehearser.watch_time < WATCH_TIME_MAX;
+        let is_watched = is_new && self.budget.may_watch(clock.now());
+        let before = is_watched.then(|| self.rehearser.watch(real, &self.budget, clock)).flatten();
         let rehearsed = self.rehearser.run(real, &request, clock);
         if before.is_some()
-            && self.rehearser.watch(real, request.first.index, clock).is_some_and(|after| Some(after) != before)
+            && self.rehearser.watch(real, &self.budget, clock).is_some_and(|after| Some(after) != before)
         {
             let source = io::Error::other(
                 "a clone of the state shares data with it, as behind an Arc<Mutex<_>>, so each command would change that twice. Let the \
