@@ -235,8 +235,9 @@ impl Sessions {
         // Most commands arrive within a millisecond of the previous one, so the end of their client's lifetime often
         // stays the same.
         if known.ends_ms != ends_ms {
-            self.ends.remove(&(known.ends_ms, client.to_owned()));
-            self.ends.insert((ends_ms, client.to_owned()));
+            let listed = (known.ends_ms, client.to_owned());
+            self.ends.remove(&listed);
+            self.ends.insert((ends_ms, listed.1));
             Arc::make_mut(known).ends_ms = ends_ms;
             record_changed_key(&mut self.changed, || SessionKey::Client(client.to_owned()));
         }

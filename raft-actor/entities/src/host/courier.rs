@@ -26,7 +26,9 @@ use crate::protocol::{Receipt, Reply, ShardAnswer, ShardCommand, ShardQuery};
 const ACKNOWLEDGE_AFTER: Duration = Duration::from_millis(50);
 /// How often a thrifty courier looks for messages, and how often it acknowledges them.
 const THRIFTY_LOOK_AFTER: Duration = Duration::from_millis(100);
-const THRIFTY_ACKNOWLEDGE_AFTER: Duration = Duration::from_millis(500);
+const THRIFTY_ACKNOWLEDGE_AFTER: Duration = Duration::from_secs(2);
+/// How long a courier is not thrifty after a batch that was not small.
+const HURRIES_FOR: Duration = Duration::from_millis(500);
 /// Maximum time for which messages wait for a call to their shard.
 const CALL_WAIT_MAX: Duration = Duration::from_millis(200);
 /// A batch is small below this size, and below this share of a queue.
@@ -103,7 +105,7 @@ async fn deliver_all(member: &ShardMember, shards: u32) {
                 skipped[batch.to as usize] = IN_FLIGHT;
                 let is_new_version = batch.version > std::mem::replace(&mut versions[batch.to as usize], batch.version);
                 if batch.bytes() >= small_bytes {
-                    hurries_until = now.after(THRIFTY_ACKNOWLEDGE_AFTER);
+                    hurries_until = now.after(HURRIES_FOR);
                 }
                 let waits = now >= hurries_until && router.departures.is_busy(now);
                 let shipment =

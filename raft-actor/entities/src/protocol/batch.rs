@@ -50,9 +50,14 @@ pub(crate) fn take_message<'a>(batch: &mut &'a [u8]) -> Option<&'a [u8]> {
     Some(message)
 }
 
+/// Reverses [`join`].
+pub(crate) fn split(mut batch: &[u8]) -> impl Iterator<Item = &[u8]> {
+    std::iter::from_fn(move || take_message(&mut batch))
+}
+
 /// Returns the message at this position of a batch, or nothing.
-pub(crate) fn nth_message(mut batch: &[u8], at: usize) -> &[u8] {
-    std::iter::from_fn(|| take_message(&mut batch)).nth(at).unwrap_or_default()
+pub(crate) fn nth_message(batch: &[u8], at: usize) -> &[u8] {
+    split(batch).nth(at).unwrap_or_default()
 }
 
 /// The receiver of a message and the name of its command. Any build reads the same from the same bytes.

@@ -13,9 +13,9 @@ const REQUEST_BYTES_MAX: usize = 8_000_000;
 /// The error for an answer that does not fit its query.
 pub(crate) const UNEXPECTED: EntityError = EntityError::BadResponse { maybe_applied: false };
 
-/// Encodes a value of this crate.
-pub(crate) fn encode<V: Serialize + DeserializeOwned + Send>(value: V) -> Bytes {
-    remote::encode_request(value).expect("it has only numbers, texts and bytes")
+/// Encodes a value of this crate. Unlike a user's command, it need not be read back.
+pub(crate) fn encode<V: Serialize + DeserializeOwned + Send>(mut value: V) -> Bytes {
+    remote::encode_answer(&mut value).expect("it has only numbers, texts and bytes")
 }
 
 pub(crate) fn decode<V: DeserializeOwned + Send>(answer: &[u8]) -> Result<V, EntityError> {

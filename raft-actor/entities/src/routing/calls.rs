@@ -3,19 +3,23 @@
 //! A batch is one command of a session, so it needs one log entry and one remembered response. A session has one batch in flight, and
 //! is given up after a failure. Sessions are part of the shard's state, so they move with it.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, VecDeque};
+use std::future::poll_fn;
 use std::pin::pin;
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::StreamExt;
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
 use raft_actor::client::engine::ClientSession;
 use raft_actor::consensus::Time;
 use raft_actor::{remote, revision};
 use serde::de::DeserializeOwned;
 use tokio::sync::{mpsc, oneshot};
+use tokio::task::unconstrained;
 
 use super::{NOT_YET_PAUSE, Router};
 use crate::protocol::batch::{BYTES_MAX, MESSAGES_MAX, batch_length, join};
@@ -127,8 +131,9 @@ impl<R> WaitingCalls<R> {
     }
 }
 
-/// Resolves to the number of a batch, its session, and its encoded results.
-type Response<'a> = LocalBoxFuture<'a, (u64, ClientSession, Result<Bytes, EntityError>)>;
+/// The number of a batch, its session, and its encoded results.
+type Outcome = (u64, ClientSession, Result<Bytes, EntityError>);
+type Response<'a> = LocalBoxFuture<'a, Outcome>;
 
 fn write_batch(
     router: &Router,
@@ -182,6 +187,8 @@ struct Dispatcher<'a, R> {
     sent: BTreeMap<u64, SentBatch<R>>,
     responses: FuturesUnordered<Response<'a>>,
     batch_count: u64,
+    /// The shards to which another batch may be due.
+    woken: Vec<u32>,
 }
 
 /// Serves calls until all handles of the entities are dropped.
@@ -189,8 +196,8 @@ pub(crate) async fn dispatch<R: DeserializeOwned + Send>(router: &Router, mut qu
     let Some(mut calls) = hold_until_founded(router, &mut queue).await else { return };
     let new = |_| ShardCalls { waiting: WaitingCalls::new(), idle_sessions: Vec::new(), in_flight: 0 };
     let shards = (0..router.directory.latest().shard_count()).map(new).collect();
-    let mut dispatcher =
-        Dispatcher { router, shards, sent: BTreeMap::new(), responses: FuturesUnordered::new(), batch_count: 0 };
+    let (sent, responses, woken) = Default::default();
+    let mut dispatcher = Dispatcher { router, shards, sent, responses, woken, batch_count: 0 };
     let mut sweep = pin!(router.sleep(SWEEP_INTERVAL));
     loop {
         dispatcher.accept(&mut calls);
@@ -200,10 +207,33 @@ pub(crate) async fn dispatch<R: DeserializeOwned + Send>(router: &Router, mut qu
                 dispatcher.expire();
                 sweep.set(router.sleep(SWEEP_INTERVAL));
             }
-            Some((number, session, response)) = dispatcher.responses.next() => dispatcher.finish(number, session, response),
+            Some(first) = dispatcher.responses.next() => {
+                dispatcher.finish(first);
+                while let Some(Some(next)) = unconstrained(dispatcher.responses.next()).now_or_never() {
+                    dispatcher.finish(next);
+                }
+                // Many callers call again at once. If the next batches take those calls along, a busy host needs a third fewer.
+                if !dispatcher.woken.is_empty() {
+                    let_woken_tasks_run().await;
+                    queue.recv_many(&mut calls, TURN_CALLS_MAX).now_or_never();
+                }
+            }
             taken = queue.recv_many(&mut calls, TURN_CALLS_MAX) => if taken == 0 { return },
         }
     }
+}
+
+/// Unlike tokio's `yield_now`, this makes no system call.
+async fn let_woken_tasks_run() {
+    let mut has_yielded = false;
+    poll_fn(|task| {
+        if std::mem::replace(&mut has_yielded, true) {
+            return Poll::Ready(());
+        }
+        task.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
 }
 
 /// Returns the calls that still wait when the number of shards is known. `None` if all handles were dropped.
@@ -221,14 +251,15 @@ async fn hold_until_founded<R>(router: &Router, queue: &mut mpsc::Receiver<Call<
 
 impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
     fn accept(&mut self, calls: &mut Vec<Call<R>>) {
-        let mut woken = Vec::new();
+        let (mut woken, router) = (std::mem::take(&mut self.woken), self.router);
+        let in_use = LazyCell::new(|| router.directory.raft.status().revision);
         for mut call in calls.drain(..) {
             // A member of an earlier build would stop at the entry.
-            if call.once.is_some() && self.router.directory.raft.status().revision < revision::ENTITY_KEYS {
+            if call.once.is_some() && *in_use < revision::ENTITY_KEYS {
                 call.fail(self.router, EntityError::KeysNeedUpgrade {});
                 continue;
             }
-            if call.needs_entity && self.router.directory.raft.status().revision < revision::GUARDED_ENTITIES {
+            if call.needs_entity && *in_use < revision::GUARDED_ENTITIES {
                 call.fail(self.router, EntityError::NeedsUpgrade {});
                 continue;
             }
@@ -259,7 +290,7 @@ impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
         }
     }
 
-    fn finish(&mut self, number: u64, session: ClientSession, response: Result<Bytes, EntityError>) {
+    fn finish(&mut self, (number, session, response): Outcome) {
         let SentBatch { shard, mut calls } = self.sent.remove(&number).expect("each batch ends once");
         let of_shard = &mut self.shards[shard as usize];
         of_shard.in_flight -= 1;
@@ -286,7 +317,7 @@ impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
             }
             Err(error) => calls.iter_mut().for_each(|call| call.fail(self.router, error.clone())),
         }
-        self.send(shard);
+        self.woken.extend((!of_shard.waiting.calls.is_empty()).then_some(shard));
     }
 
     fn expire(&mut self) {

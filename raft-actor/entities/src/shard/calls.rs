@@ -10,7 +10,7 @@ use super::old_rules::OldRule;
 use super::old_rules::keys::{FirstCall, FirstMessage};
 use super::queues::Cause;
 use super::turn::{Messages, Turn};
-use crate::protocol::batch::take_message;
+use crate::protocol::batch::split;
 use crate::protocol::{EntityId, Key, Refusal};
 
 /// Maximum size of a message that is kept whole.
@@ -20,7 +20,7 @@ impl ShardCore {
     pub(super) fn apply_calls(
         &mut self,
         ctx: &mut ApplyContext<'_>,
-        mut batch: &[u8],
+        batch: &[u8],
         keys: &[Option<Key>],
         guarded: &[usize],
         messages: &mut dyn Messages,
@@ -28,7 +28,7 @@ impl ShardCore {
         self.mark_used()?;
         self.calls += messages.count() as u64;
         let mut turn = Turn::new(self, ctx, Cause::Call);
-        for (at, message) in std::iter::from_fn(|| take_message(&mut batch)).enumerate() {
+        for (at, message) in split(batch).enumerate() {
             turn.needs_entity = guarded.contains(&at);
             if let Some(Some(key)) = keys.get(at) {
                 turn.handle_once(messages, at, key, message);

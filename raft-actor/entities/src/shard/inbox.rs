@@ -15,7 +15,7 @@ use super::queues::Cause;
 use super::set_aside::Shelf;
 use super::state::Inbox;
 use super::turn::{Messages, Turn};
-use crate::protocol::batch::{Address, Assembly, Piece, take_message};
+use crate::protocol::batch::{Address, Assembly, Piece, split};
 use crate::protocol::{Delivery, DeliveryContent, InboxStatus, Receipt, Refusal};
 
 impl Inbox {
@@ -106,8 +106,7 @@ impl ShardCore {
         turn.forks = forks_of(0);
         match (delivery.content, inbox.assembled.clone()) {
             (DeliveryContent::Batch(batch), _) => {
-                let mut rest = &batch[..];
-                for (at, message) in std::iter::from_fn(|| take_message(&mut rest)).enumerate() {
+                for (at, message) in split(&batch).enumerate() {
                     if first + at as u64 == inbox.received {
                         turn.forks = forks_of(at);
                         inbox.record(turn.deliver(message, |turn| messages.handle(at, turn)), &turn);

@@ -13,40 +13,41 @@ use crate::protocol::Key;
 
 const CHUNK_LENGTH: usize = 128;
 
-/// A list whose clones share each chunk until that changes.
-#[derive(Clone)]
-pub(super) struct Chunks<V>(Vec<Arc<Vec<V>>>);
-
-impl<V> Default for Chunks<V> {
-    fn default() -> Self {
-        Self(Vec::new())
-    }
+/// A list whose clones share each chunk until that changes. A full chunk is one allocation, so a lookup follows one pointer.
+#[derive(Clone, Default)]
+pub(super) struct Chunks<V> {
+    full: Vec<Arc<[V]>>,
+    rest: Arc<Vec<V>>,
 }
 
 impl<V: Clone> Chunks<V> {
     pub(super) fn at(&self, position: u32) -> &V {
-        &self.0[position as usize / CHUNK_LENGTH][position as usize % CHUNK_LENGTH]
+        let chunk = self.full.get(position as usize / CHUNK_LENGTH);
+        &chunk.map_or(&**self.rest, |chunk| &**chunk)[position as usize % CHUNK_LENGTH]
     }
 
     pub(super) fn at_mut(&mut self, position: u32) -> &mut V {
-        &mut Arc::make_mut(&mut self.0[position as usize / CHUNK_LENGTH])[position as usize % CHUNK_LENGTH]
+        let chunk = self.full.get_mut(position as usize / CHUNK_LENGTH);
+        let chunk = chunk.map_or_else(|| &mut **Arc::make_mut(&mut self.rest), Arc::make_mut);
+        &mut chunk[position as usize % CHUNK_LENGTH]
     }
 
     pub(super) fn push(&mut self, value: V) {
-        match self.0.last_mut().filter(|last| last.len() < CHUNK_LENGTH).map(Arc::make_mut) {
-            Some(last) => {
-                last.reserve_exact((last.len() + 1).next_power_of_two() - last.len());
-                last.push(value);
-            }
-            None => self.0.push(Arc::new(vec![value])),
+        let rest = Arc::make_mut(&mut self.rest);
+        if rest.len() == CHUNK_LENGTH {
+            self.full.push(std::mem::take(rest).into());
         }
+        rest.reserve_exact((rest.len() + 1).next_power_of_two() - rest.len());
+        rest.push(value);
     }
 
     /// Removes a value. The last one, which is at `last`, takes its position.
     pub(super) fn swap_remove(&mut self, position: u32, last: u32) {
-        let moved = self.0.last_mut().and_then(|chunk| Arc::make_mut(chunk).pop()).expect("no chunk is empty");
-        self.0.pop_if(|chunk| chunk.is_empty());
-        if position < last {
+        let rest = Arc::make_mut(&mut self.rest);
+        if rest.is_empty() {
+            *rest = self.full.pop().expect("the list has a value").to_vec();
+        }
+        if let Some(moved) = rest.pop().filter(|_| position < last) {
             *self.at_mut(position) = moved;
         }
     }

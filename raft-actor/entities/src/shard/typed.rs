@@ -22,7 +22,7 @@ use super::salvage::SalvagedShard;
 use super::snapshot::{self, FrozenShard};
 use super::turn::{Messages, Turn};
 use super::types::EntityTypes;
-use crate::protocol::batch::{INDEXES_PER_ENTRY, MESSAGES_MAX, take_message};
+use crate::protocol::batch::{INDEXES_PER_ENTRY, MESSAGES_MAX, split, take_message};
 use crate::protocol::{Key, Refusal, Reply, ShardAnswer, ShardCommand, ShardQuery, ShardResponse};
 
 pub(crate) struct Shard<T>(ShardCore, PhantomData<T>);
@@ -52,7 +52,7 @@ impl<T: EntityTypes> Serialize for TypedCommand<T> {
 impl<'de, T: EntityTypes> Deserialize<'de> for TypedCommand<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let Self(command, mut typed) = ShardCommand::deserialize(deserializer)?.into();
-        typed.messages.reserve((command.batch().len() / 24).min(MESSAGES_MAX));
+        typed.messages.reserve_exact(split(command.batch()).take(MESSAGES_MAX).count());
         decode_batch(command.batch(), &mut typed).map_err(Error::custom)?;
         Ok(Self(command, typed))
     }
