@@ -183,7 +183,7 @@ fn examples_are_short_and_have_run_instructions() {
 #[test]
 fn readme_names_the_two_first_commands() {
     let text = read("README.md");
-    for command in ["cargo run --release -p raft-kv", "cargo test --workspace"] {
+    for command in ["cargo run -p raft-kv", "cargo run --release -p raft-kv", "cargo test --workspace"] {
         assert!(text.contains(command), "README.md lacks: {command}");
     }
     let default_run = read("raft-examples/Cargo.toml");
