@@ -22,7 +22,7 @@ const ONLY_RECORDS_KEY: NodeId = NodeId::new(FOUNDING_KEYS.end().get() + 1);
 /// What lets a named founding recognize those of its logs that lack the name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub(crate) struct FoundingNotes {
-    /// The hash of the voters in the group's first entry.
+    /// The hash of the voters in the group's first entry, without those that the first leader's list has left out.
     pub(crate) first_voters: Option<u64>,
     /// Whether a leader with an earlier build has ever dropped the name.
     pub(crate) was_dropped: bool,

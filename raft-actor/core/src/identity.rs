@@ -60,6 +60,7 @@ pub struct IntroductionRules {
     /// it for a member that rejoins, or whose log was damaged.
     pub founds: Option<Configuration>,
     /// The founders of the group that a member without entries should enter. Default: the voters of `founds`, or else any.
+    /// If they are a majority of the voters in the first entry, the first election does not wait for the other voters.
     pub expected_founders: BTreeSet<NodeId>,
     /// Set if the group may exist on other nodes than its founders. It is then founded only once the driver of one founder has
     /// reported [`LocalChange::GroupIsNew`](crate::LocalChange::GroupIsNew).
@@ -122,7 +123,7 @@ pub(crate) struct Identities {
     uses_introductions: bool,
     compares_foundings: bool,
     founds: Option<Box<Configuration>>,
-    expected_founders: Box<[NodeId]>,
+    expected_founders: BTreeSet<NodeId>,
     /// Whether this member's driver has yet to find out that no other node has the group.
     pub(crate) searches_group: bool,
     origin: LogOrigin,
@@ -142,7 +143,7 @@ impl Identities {
             uses_introductions: false,
             compares_foundings: false,
             founds: None,
-            expected_founders: Box::default(),
+            expected_founders: BTreeSet::new(),
             searches_group: false,
             origin: LogOrigin::Blank,
             vote: None,
@@ -154,8 +155,7 @@ impl Identities {
         self.uses_introductions = self.disk.is_some();
         self.compares_foundings = self.uses_introductions && !rules.trusts_founding;
         self.founds = rules.founds.filter(|first| first.voters.contains(&self.id)).map(Box::new);
-        self.expected_founders =
-            self.founds.as_ref().map_or(&rules.expected_founders, |first| &first.voters).iter().copied().collect();
+        self.expected_founders = self.founds.as_ref().map_or(rules.expected_founders, |first| first.voters.clone());
         self.searches_group = rules.searches_group;
     }
 

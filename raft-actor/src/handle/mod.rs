@@ -92,6 +92,7 @@ pub(crate) use responder::Responder;
 pub(crate) use session::SessionState;
 pub(crate) use shared_status::{StatusReader, StatusWriter, shared_status};
 pub(crate) use snapshot::{RequestSnapshot, RequestSnapshotFile, RequestSnapshotStream};
+pub(crate) use status::advice_on_founders;
 pub(crate) use transfer::{
     TransferLeadership, decode_request as decode_transfer, encode as encode_transfer, from_wire as transfer_from_wire,
 };

@@ -126,6 +126,16 @@ pub struct Status {
     pub(crate) awaited_founders: Vec<NodeId>,
 }
 
+/// Says what to do about the founders that a member waits for, if there are any.
+pub(crate) fn advice_on_founders(awaited: &[NodeId]) -> Option<String> {
+    let nodes = awaited.iter().map(ToString::to_string).reduce(|list, next| format!("{list}, {next}"))?;
+    Some(format!(
+        "this group has not begun here: all its founders have to create it, with the same list, and this node waits for node \
+         {nodes}. If the group exists already, add this node to it. If it is new and a minority of its founders is gone, start it \
+         again on the others, with only these as its founders"
+    ))
+}
+
 /// A member whose messages do not count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[non_exhaustive]

@@ -35,7 +35,7 @@ impl GroupOptions {
     /// The group is founded only when all these hosts have created it and none of them has had it before. In any other case,
     /// and on a host that the list does not name, this works like [`join`](Self::join). So the group is never founded twice
     /// while one of these hosts keeps its disk. One of them must already belong to the cluster: it has founded the cluster, or is a
-    /// member of another group.
+    /// member of another group. If a founder fails before the group has begun, open the group again with a list that leaves it out.
     pub fn founders<I, N, A>(mut self, founders: I) -> Self
     where
         I: IntoIterator<Item = (N, A)>,

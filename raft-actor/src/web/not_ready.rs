@@ -7,6 +7,7 @@ use actix_web::{HttpResponse, ResponseError};
 use serde_json::{Map, Value};
 
 use crate::RaftAdmin;
+use crate::handle::advice_on_founders;
 
 /// Converts errors of a node to HTTP responses, for `map_err` in a handler. If a new cluster has not begun yet, the
 /// `detail` of the response says so and names the missing members. If the node waits to be added to a cluster, it says
@@ -77,16 +78,13 @@ pub(super) fn wrong_cluster(node: &RaftAdmin) -> Option<String> {
 pub(super) fn not_ready_reason(node: &RaftAdmin) -> Option<String> {
     let missing: Vec<String> = node.waiting_for().iter().map(ToString::to_string).collect();
     if !missing.is_empty() && node.waiting_for() == node.status().awaited_founders {
-        return Some(format!(
-            "this group has not begun here: all its founders have to create it, with the same list, and this node waits for node \
-             {}. If the group exists already, add this node to it",
-            missing.join(", ")
-        ));
+        return advice_on_founders(&node.waiting_for());
     }
     if !missing.is_empty() {
         return Some(format!(
             "this cluster has not begun yet: at the first start all its first members have to run at the same time, \
-             and this node has not met node {}. Start what is missing; if it runs, its log says why the two do not meet",
+             and this node has not met node {}. Start what is missing; if it runs, its log says why the two do not meet. \
+             If it is gone for good, see \"Bootstrap from a static list\" in OPERATING.md",
             missing.join(", ")
         ));
     }

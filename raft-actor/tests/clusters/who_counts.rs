@@ -63,6 +63,11 @@ impl Hosts {
         created.expect("is created").with_timeout(LONG_TIMEOUT)
     }
 
+    async fn open(&self, id: u64, group: u64, options: GroupOptions) -> Member {
+        let opened = self.all[id as usize - 1].open_or_create_group(group, Counter::default(), options).await;
+        opened.expect("is opened").with_timeout(LONG_TIMEOUT)
+    }
+
     async fn create_on(&self, ids: impl IntoIterator<Item = u64>, group: u64, options: GroupOptions) -> Vec<Member> {
         let mut members = Vec::new();
         for id in ids {
@@ -481,4 +486,37 @@ fn founder_that_has_stopped_is_no_longer_ready() {
         sleep(Duration::from_secs(2)).await;
         assert_eq!(early[0].status().last_log_index.get(), 0, "a shorter list can still found the group");
     });
+}
+
+#[test]
+fn group_begins_when_a_dead_founder_is_left_out() {
+    for keeps_disk in [true, false] {
+        in_virtual_time(async {
+            let mut hosts = Hosts::start(3).await;
+            let early = hosts.create_on([1, 3], 7, founders(1..=3)).await;
+            sleep(Duration::from_secs(2)).await;
+            // Its host keeps running, so host 1 still takes it for ready.
+            early[1].shutdown().await;
+            let late = hosts.create(2, 7, founders(1..=3)).await;
+            assert!(late.read(()).await.is_err());
+            assert_eq!((late.status().last_log_index.get(), late.admin().waiting_for()), (1, vec![NodeId::new(3)]));
+
+            early[0].shutdown().await;
+            late.shutdown().await;
+            let group = [hosts.open(1, 7, founders([1, 2])).await, hosts.open(2, 7, founders([1, 2])).await];
+            assert_eq!(group[0].write(5).await.expect("two run"), 5);
+
+            if !keeps_disk {
+                hosts.replace_disk(3).await;
+            }
+            let back = hosts.open(3, 7, founders(1..=3)).await;
+            if !keeps_disk {
+                wait_until(|| uncounted(&back) == [(3, UncountedReason::OtherDisk)]).await;
+                group[0].change_membership(voters(&[1, 2])).await.expect("two run");
+                group[0].change_membership(voters(&[1, 2, 3])).await.expect("all run");
+            }
+            hosts.all[0].shutdown().await;
+            assert_eq!(back.read(()).await.expect("hosts 2 and 3 are a majority"), 5);
+        });
+    }
 }

@@ -10,6 +10,17 @@
 //! A disk stores one first entry for a group id, ever. So while one of these nodes keeps its disk, only the founding on that
 //! disk passes step 3. A new disk that tries again stays blank, and waits to be added. No voter is ever without a record.
 //!
+//! # A founder is left out
+//!
+//! No timeout may end step 3, because the silent node may be the one that has kept its disk, and hold another founding. But the
+//! operator may shorten the list of founders. Step 3 then waits only for the nodes on the list, and the entry stays as it is.
+//!
+//! - Each listed node has still stored the entry, or has another disk. So there is one founding while a node that is on all
+//!   lists keeps its disk, as if the group had been created with the short list. A list with a node that the entry lacks
+//!   could not promise that, so it changes nothing.
+//! - Nothing assumes that the absent node is dead, or knows this rule. It stays a voter, so all majorities intersect. With its
+//!   disk, it returns as a follower that lags. With a new disk, it has no vote, and its own list makes it wait for the others.
+//!
 //! # A majority agrees
 //!
 //! Each founder's host writes a first entry without disks. The first leader writes a configuration in place of its no-op,
@@ -19,6 +30,8 @@
 //! No node may do this again on a new disk. For the group that is founded with its cluster, the host ensures that. For others,
 //! nothing can: with a member that has missed the first election, the new disk is a majority like any other. So a disk that is
 //! known to replace another at least waits for the answers of all voters.
+
+use std::collections::BTreeSet;
 
 use rand::Rng;
 
@@ -94,7 +107,7 @@ impl Identities {
             return Some(first.clone()).filter(|first| first.is_settled() && first.voters.contains(&self.id));
         }
         let mut first = self.proposed_founding(term).filter(|first| first.voters.first() == Some(&self.id))?.clone();
-        if !self.voters_without(&first, |peer| is_ready_to_found(peer, &first)).is_empty() {
+        if !self.voters_without(&first.voters, |peer| is_ready_to_found(peer, &first)).is_empty() {
             return None;
         }
         let mut introductions = first.voters.iter().filter_map(|id| self.peer(*id)?.introduction.as_ref());
@@ -116,23 +129,29 @@ impl Identities {
         has_only_first_entry(log) && matches!(self.origin, LogOrigin::Named(..))
     }
 
+    /// Returns the voters of the first entry that step 3 waits for. A list without a majority of them could elect no leader.
+    fn required_founders<'a>(&'a self, first: &'a Configuration) -> &'a BTreeSet<NodeId> {
+        let listed = &self.expected_founders;
+        if listed.is_subset(&first.voters) && 2 * listed.len() > first.voters.len() { listed } else { &first.voters }
+    }
+
     /// Returns the nodes whose answers this member needs before it may campaign for the first time.
     pub(crate) fn awaited_founders(&self, log: &Log, term: Term) -> Vec<NodeId> {
         let latest = log.configuration();
         if let Some(first) = self.proposed_founding(term).filter(|first| !self.is_founded(first)) {
-            let unready = self.voters_without(first, |peer| is_ready_to_found(peer, first));
+            let unready = self.voters_without(&first.voters, |peer| is_ready_to_found(peer, first));
             if unready.is_empty() {
-                self.voters_without(first, |peer| first.voters.first() != Some(&peer.id))
+                self.voters_without(&first.voters, |peer| first.voters.first() != Some(&peer.id))
             } else {
                 unready
             }
         } else if self.awaits_first_election(log, term) {
-            self.voters_without(latest, |peer| {
+            self.voters_without(self.required_founders(latest), |peer| {
                 let has_other_disk = peer.disk.as_ref() != latest.directories.get(&peer.id);
                 peer.introduction.as_ref().is_some_and(|theirs| theirs.origin == self.origin || has_other_disk)
             })
         } else if !self.has_joined && self.may_found_again(latest) {
-            self.voters_without(latest, |peer| self.knows_no_other_founder(peer))
+            self.voters_without(&latest.voters, |peer| self.knows_no_other_founder(peer))
         } else {
             Vec::new()
         }
@@ -145,7 +164,7 @@ impl Identities {
         self.replaces_disk
             && self.origin == LogOrigin::Initial
             && !self.peers.iter().any(counts_this_disk)
-            && !self.voters_without(first, |peer| self.knows_no_other_founder(peer)).is_empty()
+            && !self.voters_without(&first.voters, |peer| self.knows_no_other_founder(peer)).is_empty()
     }
 
     fn knows_no_other_founder(&self, peer: &KnownPeer) -> bool {
@@ -160,13 +179,8 @@ impl Identities {
     }
 
     /// Returns the other voters that have not given this answer.
-    fn voters_without(&self, configuration: &Configuration, answer: impl Fn(&KnownPeer) -> bool) -> Vec<NodeId> {
-        configuration
-            .voters
-            .iter()
-            .copied()
-            .filter(|id| *id != self.id && !self.peer(*id).is_some_and(&answer))
-            .collect()
+    fn voters_without(&self, voters: &BTreeSet<NodeId>, answer: impl Fn(&KnownPeer) -> bool) -> Vec<NodeId> {
+        voters.iter().copied().filter(|id| *id != self.id && !self.peer(*id).is_some_and(&answer)).collect()
     }
 
     /// Returns the configuration that a leader writes in place of its no-op, if it is the group's first.
@@ -179,6 +193,9 @@ impl Identities {
         if self.origin == LogOrigin::Initial {
             let disks: Vec<DirectoryId> = electors.iter().filter_map(|id| next.directories.get(id).copied()).collect();
             name_first_configuration(&mut next, disks);
+        } else if self.has_only_named_first_entry(log) {
+            // A new disk has to recognize the group by a shortened list, too. It could otherwise found the group again.
+            next.add_founding_notes(notes_of(self.required_founders(log.configuration())));
         }
         Some(next.marked_as_record())
     }
@@ -186,8 +203,11 @@ impl Identities {
 
 fn name_first_configuration(first: &mut Configuration, name: Vec<DirectoryId>) {
     first.name_founding(name);
-    let first_voters = Some(hash_of(first.voters.iter().map(|id| id.get())));
-    first.add_founding_notes(FoundingNotes { first_voters, was_dropped: false });
+    first.add_founding_notes(notes_of(&first.voters));
+}
+
+fn notes_of(founders: &BTreeSet<NodeId>) -> FoundingNotes {
+    FoundingNotes { first_voters: Some(hash_of(founders.iter().map(|id| id.get()))), was_dropped: false }
 }
 
 /// Returns a hash that is the same in all builds.
@@ -196,7 +216,7 @@ pub(super) fn hash_of(numbers: impl Iterator<Item = u64>) -> u64 {
 }
 
 /// Returns whether `hash` is that of some of these nodes. To bound the work, only the first ten may be missing.
-fn is_hash_of_subset(hash: u64, nodes: &[NodeId]) -> bool {
+fn is_hash_of_subset(hash: u64, nodes: &BTreeSet<NodeId>) -> bool {
     let optional = nodes.len().min(10);
     (0..1_u32 << optional).any(|missing| {
         let subset = nodes.iter().enumerate().filter(|(at, _)| *at >= optional || missing & (1 << at) == 0);

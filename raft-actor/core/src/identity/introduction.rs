@@ -32,7 +32,7 @@ pub struct Introduction {
     pub(super) campaigned_in: Option<Term>,
     /// The term of the sender's last vote, and the disk that has got it. The sender forgets this when it restarts.
     pub(crate) vote: Option<(Term, DirectoryId)>,
-    /// The group's first entry, while the sender waits for all founders to store it.
+    /// The group's first entry, while the sender has no other. A founder needs it to elect the first leader.
     pub(super) first_entry: Option<Configuration>,
     pub(super) searches_group: bool,
 }
@@ -63,7 +63,7 @@ impl LogOrigin {
         let (mut name, mut notes) = (BTreeSet::new(), FoundingNotes::default());
         for configuration in in_log.chain(installing) {
             let FoundingNotes { first_voters, was_dropped } = configuration.founding_notes();
-            notes.first_voters = notes.first_voters.or(first_voters);
+            notes.first_voters = first_voters.or(notes.first_voters);
             notes.was_dropped |= was_dropped || (!name.is_empty() && configuration.founding().next().is_none());
             name.extend(configuration.founding());
         }
@@ -166,7 +166,7 @@ impl Identities {
             campaigned_in: has_campaigned.then_some(term),
             vote: self.vote,
             searches_group: self.searches_group && self.proposed_founding(term).is_some(),
-            first_entry: self.awaits_first_election(log, term).then(|| configuration.clone()),
+            first_entry: self.has_only_named_first_entry(log).then(|| configuration.clone()),
         }
     }
 

@@ -8,6 +8,7 @@ mod autopilot;
 mod commit;
 mod durability;
 mod elections;
+mod founding;
 mod full_disks;
 mod idle_repair;
 mod leader_exit;

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use raft_actor_core::{
-    AppendEntries, Configuration, DirectoryId, Effect, Effects, Entries, Input, InstallSnapshot, LocalChange,
-    LogPosition, LostEntriesReport, Message, NodeId, Raft, Role, SendEntriesOrder, SendSnapshotOrder, Settings,
-    StartState, Status, Term, Time,
+    AppendEntries, Configuration, DirectoryId, Effect, Effects, Entries, Input, InstallSnapshot, IntroductionRules,
+    LocalChange, LogPosition, LostEntriesReport, Message, NodeId, Raft, Role, SendEntriesOrder, SendSnapshotOrder,
+    Settings, StartState, Status, Term, Time,
 };
 
 use super::disk::{Disk, DiskImage};
@@ -24,6 +24,8 @@ pub struct Member {
     pub suffrage: bool,
     /// The id of the member's disk, if the test tracks disks.
     pub directory: Option<DirectoryId>,
+    /// The rules for its next start, if the test carries introductions.
+    pub introductions: Option<IntroductionRules>,
     /// The disk id of each server from which the member has received messages since its start.
     pub met: BTreeMap<NodeId, DirectoryId>,
     /// The seed of the member's random numbers. Each start derives a new one.
@@ -63,6 +65,7 @@ impl Member {
             first_configuration,
             suffrage: true,
             directory: None,
+            introductions: None,
             met: BTreeMap::new(),
             seed,
             disk: Disk::with(image),
@@ -86,7 +89,7 @@ impl Member {
         let reset = self.snapshots.pending_reset_position(&self.disk.log(&self.first_configuration));
         reset.into_iter().for_each(|to| self.disk.reset(to));
         self.machine.start(self.snapshots.newest.as_ref());
-        self.core = Some(Raft::new(StartState {
+        let core = Raft::new(StartState {
             id: self.id,
             settings: self.settings.clone(),
             hard_state: self.disk.durable().hard_state,
@@ -97,7 +100,11 @@ impl Member {
             directory: self.directory,
             seed: self.seed,
             now: self.local_time(now),
-        }));
+        });
+        self.core = Some(match self.introductions.clone() {
+            Some(rules) => core.with_introductions(rules),
+            None => core,
+        });
         self.seed = self.seed.wrapping_mul(0x5851_f42d_4c95_7f2d).wrapping_add(self.id.get());
         reset
     }
@@ -188,7 +195,7 @@ impl Member {
         self.run_step(now, |core, now, effects| core.step_local(now, change, effects))
     }
 
-    fn run_step(&mut self, now: Time, step: impl FnOnce(&mut Raft, Time, &mut Effects)) -> Vec<Effect> {
+    pub fn run_step(&mut self, now: Time, step: impl FnOnce(&mut Raft, Time, &mut Effects)) -> Vec<Effect> {
         let now = self.local_time(now);
         let core = self.core.as_mut().unwrap_or_else(|| panic!("n{} is not running", self.id));
         let mut effects = Effects::new();

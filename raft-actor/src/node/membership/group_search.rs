@@ -13,26 +13,23 @@ use crate::node::context::PartContext;
 
 /// A host that does not answer within so many election timeouts counts as down. It must not block all new groups.
 const ANSWER_TIMEOUTS: u32 = 3;
-/// After so many election timeouts, the log says why the search has not ended.
-const WARNING_TIMEOUTS: u32 = 10;
 
 #[derive(Default)]
 pub(super) struct GroupSearch {
     /// The hosts that have said that they have no group with this id.
     pub(super) hosts_without: BTreeSet<NodeId>,
     answers_due_at: Option<Time>,
-    warn_at: Option<Time>,
+    /// Why the search has not ended, and what to do.
+    pub(super) obstacle: Option<String>,
 }
 
 impl GroupSearch {
     /// Returns the hosts to ask for their introductions. Tells the core, and returns `None`, once the group is known to be new.
     pub(super) fn run(&mut self, cx: &mut PartContext<'_>, host: &dyn JoiningHost) -> Option<Vec<NodeId>> {
         let Some(mut hosts) = host.hosts_to_search() else {
-            self.warn_once(
-                cx,
-                "this host is not yet a part of the cluster. If the group exists, add this host to it. If it is \
-                new, one of its founders must have called found(), or must have been added to another group",
-            );
+            let reason = "this host is not yet a part of the cluster. If the group exists, add this host to it. If it is \
+                new, one of its founders must have called found(), or must have been added to another group";
+            self.obstacle = Some(reason.to_owned());
             return Some(Vec::new());
         };
         let patience = cx.raft.settings().election_timeout_min() * ANSWER_TIMEOUTS;
@@ -44,20 +41,8 @@ impl GroupSearch {
             cx.change(LocalChange::GroupIsNew);
             return None;
         };
-        if !is_patient {
-            self.warn_once(
-                cx,
-                format_args!("node {first} has it. Add this host to it, or destroy it there if it is outdated"),
-            );
-        }
+        self.obstacle = (!is_patient)
+            .then(|| format!("node {first} has it. Add this host to it, or destroy it there if it is outdated"));
         Some(hosts)
-    }
-
-    fn warn_once(&mut self, cx: &PartContext<'_>, reason: impl std::fmt::Display) {
-        let delay = cx.raft.settings().election_timeout_min() * WARNING_TIMEOUTS;
-        if cx.now >= *self.warn_at.get_or_insert(cx.now.after(delay)) {
-            self.warn_at = Some(Time::NEVER);
-            tracing::warn!(node = %cx.node(), group = %cx.group(), "this host does not found the group, because {reason}");
-        }
     }
 }

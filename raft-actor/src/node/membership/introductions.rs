@@ -13,7 +13,7 @@ use raft_actor_core::{DirectoryId, GroupId, Introduction, LocalChange, LogIndex,
 
 use super::group_search::GroupSearch;
 use crate::envelope::{Carried, PeerMessage};
-use crate::handle::{UncountedMember, UncountedReason};
+use crate::handle::{UncountedMember, UncountedReason, advice_on_founders};
 use crate::node::context::PartContext;
 use crate::node::parts::Part;
 use crate::node::status::StatusPublisher;
@@ -21,6 +21,9 @@ use crate::node::{MemberSetup, VotingPermission};
 
 /// How often a member says that it waits to be added.
 const ANNOUNCE_EVERY: Duration = Duration::from_secs(1);
+
+/// After so many election timeouts, the log says why the group has not begun.
+const WARNING_TIMEOUTS: u32 = 10;
 
 /// Maximum number of messages that wait for an introduction. Older ones are lost, as on a network.
 const HELD_MAX: usize = 32;
@@ -59,6 +62,7 @@ pub(crate) struct Introductions {
     asked: LiteMap<NodeId, Time>,
     held: VecDeque<HeldMessage>,
     announce_at: Time,
+    warn_at: Time,
 }
 
 impl Introductions {
@@ -66,6 +70,7 @@ impl Introductions {
     pub(in crate::node) fn start(&mut self, cx: &mut PartContext<'_>) {
         self.tell_core(cx);
         self.search.take_if(|search| search.run(cx, &*self.host).is_none());
+        self.warn_at = cx.now.after(cx.raft.settings().election_timeout_min() * WARNING_TIMEOUTS);
         // A founding is usually over before the first announcement.
         self.announce_at = if self.may_found { cx.now.after(ANNOUNCE_EVERY) } else { cx.now };
     }
@@ -181,6 +186,15 @@ impl Introductions {
         self.search = Some(search);
     }
 
+    fn warn_of_delayed_founding(&mut self, cx: &PartContext<'_>, awaited: &[NodeId]) {
+        let obstacle = self.search.as_ref().and_then(|search| search.obstacle.as_ref());
+        let of_search = obstacle.map(|reason| format!("this host does not found the group, because {reason}"));
+        for warning in of_search.into_iter().chain(advice_on_founders(awaited)) {
+            self.warn_at = Time::NEVER;
+            tracing::warn!(node = %cx.node(), group = %cx.group(), "{warning}");
+        }
+    }
+
     fn announce_if_waiting(&mut self, cx: &PartContext<'_>) {
         let hosts = self.host.hosts_to_ask(cx.group());
         // Only the leader can tell a member without entries that another disk has its vote.
@@ -202,6 +216,9 @@ impl Introductions {
             self.ask_and_pause(cx, *founder, cx.raft.settings().election_timeout_min() / 2);
         }
         self.search_group(cx);
+        if cx.now >= self.warn_at {
+            self.warn_of_delayed_founding(cx, &awaited);
+        }
         for sender in self.held.iter().map(|held| held.sender.0).collect::<Vec<_>>() {
             self.ask(cx, sender);
         }
@@ -233,6 +250,7 @@ impl Part for Introductions {
             asked: LiteMap::new(),
             held: VecDeque::new(),
             announce_at: Time::NEVER,
+            warn_at: Time::NEVER,
         }
     }
 
