@@ -42,6 +42,7 @@ fn groups_keep_their_writes_and_heal_amid_changes_of_disks() {
     let Some(summary) = assert_seeds_pass(0..100, &["--disks"]) else { return };
     for situation in [
         "groups_created_again",
+        "founder_left_out",
         "message_of_another_founding",
         "lanes_from_different_disks",
         "destroyed_group_rejoined",

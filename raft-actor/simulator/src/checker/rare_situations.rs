@@ -148,6 +148,8 @@ situations! {
     host_added_to_full_disks,
     /// A server with a new disk created its groups again, instead of joining them.
     groups_created_again,
+    /// The operator has left a founder out of the list, because the others waited for it.
+    founder_left_out,
     /// The server that had begun a cluster alone was started with an empty disk and its founding options.
     first_node_founded_again,
     /// Such a server stopped after a member had reached it.

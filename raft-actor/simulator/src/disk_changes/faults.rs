@@ -148,6 +148,9 @@ impl World {
         let tenant = Tenant {
             group,
             founders: self.addresses(nodes[..founders].to_vec()),
+            listed: nodes[..founders].iter().copied().collect(),
+            waited_ticks: 0,
+            to_restart: BTreeSet::new(),
             wanted: nodes[..size].iter().copied().collect(),
             is_created_at_each_start: founders > 1 && self.percent(self.habits.each_start_percent),
             // A blank member of the former tenant may enter this group, and keeps its options.
@@ -188,8 +191,16 @@ impl World {
     }
 
     fn can_spare(&self, tenant: TenantId, server: ServerId) -> bool {
-        // If all founders lose their disks, no program can tell its next start from the first one.
-        let stays = |founder: &ServerId| *founder != server && !self.is_replaced(*founder);
+        // A founder that was left out has no log, and so cannot vote. `has_majority` sees that only after the first commit.
+        let Tenant { founders, listed, .. } = &self.tenants[tenant];
+        let is_beginning =
+            listed.len() < founders.len() && self.checks.lock().histories[tenant].configuration.is_none();
+        if is_beginning && listed.contains(&self.servers[server].node) {
+            return false;
+        }
+        // If all listed founders lose their disks, no program can tell its next start from the first one.
+        let is_listed = |founder: ServerId| listed.contains(&self.servers[founder].node);
+        let stays = |founder: &ServerId| *founder != server && is_listed(*founder) && !self.is_replaced(*founder);
         let is_remembered = self.checks.lock().histories[tenant].founders.values().any(stays);
         (is_remembered || !self.tenants[tenant].is_created_at_each_start)
             && (self.habits.loses_majorities || self.has_majority(tenant, Some(server)))

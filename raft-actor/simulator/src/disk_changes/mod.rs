@@ -107,8 +107,11 @@ impl World {
         self.end_faults();
         (0..SETTLING_US / TICK_US).try_for_each(|_| self.tick())?;
         let mut waiting = self.live_tenants();
-        let is_beyond_help =
-            |tenant: &mut TenantId| !self.has_majority(*tenant, None) || self.cannot_be_founded(*tenant);
+        let is_beyond_help = |tenant: &mut TenantId| {
+            let can_begin =
+                self.agreed_founders(*tenant).is_some_and(|agreed| agreed.is_superset(&self.tenants[*tenant].listed));
+            !can_begin && (!self.has_majority(*tenant, None) || self.cannot_be_founded(*tenant))
+        };
         self.tally.standstills = waiting.extract_if(.., is_beyond_help).count() as u64;
         let deadline_us = self.time.now() + HEALING_US_MAX;
         while let Some(&tenant) = waiting.last() {
@@ -124,7 +127,10 @@ impl World {
     }
 
     fn tick(&mut self) -> Result<(), Violation> {
-        self.live_tenants().into_iter().for_each(|tenant| self.change_members(tenant));
+        for tenant in self.live_tenants() {
+            self.leave_out_founders(tenant);
+            self.change_members(tenant);
+        }
         for server in 0..self.servers.len() {
             self.supervise(server);
             self.manage_groups(server);

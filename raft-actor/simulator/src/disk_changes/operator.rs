@@ -12,11 +12,20 @@ use super::checks::Member;
 use super::clients::Journal;
 use super::{ServerId, TenantId, World};
 
+/// After so many ticks, the operator stops waiting for a founder. That is short, so the founder is often alive.
+const PATIENCE_TICKS: u32 = 5;
+
 /// One use of a group id.
 #[derive(Debug)]
 pub(super) struct Tenant {
     pub(super) group: GroupId,
     pub(super) founders: BTreeMap<NodeId, String>,
+    /// The founders that the operator has not left out. They name only each other until the group has begun.
+    pub(super) listed: BTreeSet<NodeId>,
+    /// For how many ticks a majority of the founders has waited for the others.
+    pub(super) waited_ticks: u32,
+    /// The servers that have to start their member again, because the list has changed.
+    pub(super) to_restart: BTreeSet<ServerId>,
     /// The voters that the group should have.
     pub(super) wanted: BTreeSet<NodeId>,
     /// Whether the founders make the same call at each start, also with a new disk. Otherwise new disks join.
@@ -38,6 +47,7 @@ pub(super) enum Action {
     Found,
     Join,
     Rejoin,
+    Stop,
     Destroy,
 }
 
@@ -49,6 +59,7 @@ impl Action {
             Self::Found => "founds group",
             Self::Join => "joins group",
             Self::Rejoin => "rejoins group",
+            Self::Stop => "stops group",
             Self::Destroy => "destroys group",
         }
     }
@@ -62,6 +73,7 @@ impl Action {
     ) -> Result<Option<RaftHandle<Journal>>, GroupError> {
         let machine = Journal::default();
         let options = match self {
+            Self::Stop => return Ok(None),
             Self::Destroy => return host.destroy_group(group).await.map(|()| None),
             Self::Open => return host.open_group(group, machine, options).await.map(Some),
             Self::OpenOrCreate => {
@@ -112,6 +124,7 @@ impl World {
             member.zip(history.configuration.as_ref()).is_some_and(|(own, last)| own.is_of_other_attempt(last));
         let action = match runs {
             Some(_) if is_reached && (!is_needed || (is_stray && self.is_calm)) => Action::Destroy,
+            Some(true) if is_reached && tenant.to_restart.contains(&server) => Action::Stop,
             Some(true) => return None,
             None if !is_reached || !is_needed => return None,
             None if was_destroyed => Action::Rejoin,
@@ -135,11 +148,18 @@ impl World {
             let member = Member { created_for: id, is_damaged: action == Action::Rejoin, ..Member::default() };
             checks.lock().members.insert((server, group), member);
         }
-        let (options, founders) = (GroupOptions::default().add_nodes(tenant.adds_nodes), tenant.founders.clone());
+        let (options, mut founders) = (GroupOptions::default().add_nodes(tenant.adds_nodes), tenant.founders.clone());
+        if tenant.listed.contains(&self.servers[server].node) && checks.lock().histories[id].configuration.is_none() {
+            founders.retain(|node, _| tenant.listed.contains(node));
+        }
         process.tasks.spawn(async move {
-            let _running = program.handles.borrow_mut().remove(&group);
+            let running = program.handles.borrow_mut().remove(&group);
+            if let Some(member) = running.as_ref().filter(|_| action == Action::Stop) {
+                member.shutdown().await;
+            }
             match action.execute(&host, group, options, founders).await {
                 Ok(Some(handle)) => drop(program.handles.borrow_mut().insert(group, handle)),
+                Ok(None) if action == Action::Stop => {}
                 Ok(None) => drop(checks.lock().members.remove(&(server, group))),
                 // The supervisor judges the reason.
                 Err(GroupError::HostStopped) => {}
@@ -149,11 +169,45 @@ impl World {
             }
             program.busy.borrow_mut().remove(&group);
         });
+        self.tenants[id].to_restart.remove(&server);
         let is_founder = self.checks.lock().histories[id].founders.values().any(|founder| *founder == server);
         self.situations.groups_created_again += u64::from(action == Action::OpenOrCreate && is_new && !is_founder);
         self.situations.destroyed_group_rejoined += u64::from(action == Action::Rejoin);
         for tenant in self.tenants.iter_mut().filter(|tenant| tenant.group == group && action == Action::Destroy) {
             tenant.destroyed_on.insert(server);
+        }
+    }
+
+    /// Returns a majority of the founders that have the same first entry on their present disks, if the group has not begun.
+    pub(super) fn agreed_founders(&self, id: TenantId) -> Option<BTreeSet<NodeId>> {
+        let (checks, tenant) = (self.checks.lock(), &self.tenants[id]);
+        if !tenant.is_created_at_each_start || checks.histories[id].configuration.is_some() {
+            return None;
+        }
+        let mut by_name = BTreeMap::<_, BTreeSet<_>>::new();
+        for (node, server) in tenant.founders.keys().map(|node| (*node, self.current(*node))) {
+            if let Some(member) = checks.members.get(&(server, tenant.group))
+                && member.tenant == Some(id)
+                && !member.is_damaged
+                && checks.owner(id, &member.configuration, node) == Some(server)
+            {
+                by_name.entry(member.configuration.founding().next()).or_default().insert(node);
+            }
+        }
+        by_name.into_values().find(|agreed| 2 * agreed.len() > tenant.founders.len())
+    }
+
+    /// Shortens the list of founders, once, if a majority of them waits for the others. One of those must have kept its disk.
+    pub(super) fn leave_out_founders(&mut self, id: TenantId) {
+        let Some(agreed) = self.agreed_founders(id) else { return };
+        let servers: BTreeSet<_> = agreed.iter().map(|node| self.current(*node)).collect();
+        let has_first_disk = self.checks.lock().histories[id].founders.values().any(|first| servers.contains(first));
+        let tenant = &mut self.tenants[id];
+        tenant.waited_ticks += 1;
+        let can_shorten = tenant.listed.len() == tenant.founders.len() && agreed != tenant.listed;
+        if can_shorten && has_first_disk && tenant.waited_ticks > PATIENCE_TICKS {
+            (tenant.listed, tenant.to_restart) = (agreed, servers);
+            self.situations.founder_left_out += 1;
         }
     }
 
