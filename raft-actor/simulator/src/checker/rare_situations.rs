@@ -150,6 +150,8 @@ situations! {
     groups_created_again,
     /// The operator has left a founder out of the list, because the others waited for it.
     founder_left_out,
+    /// A group could never begin, so the operator has founded it with another id.
+    founded_with_other_id,
     /// The server that had begun a cluster alone was started with an empty disk and its founding options.
     first_node_founded_again,
     /// Such a server stopped after a member had reached it.

@@ -142,6 +142,26 @@ impl World {
                 self.situations.group_id_reused += 1;
             }
         }
+        self.add_tenant(group, &nodes[..size], founders, destroyed_on);
+    }
+
+    /// A group that can never begin has no data, so the operator destroys it, and gives its nodes a group with another id.
+    /// Returns `None` if it has begun, or if none of these nodes is surely a part of the cluster.
+    pub(super) fn found_with_other_id(&mut self, id: TenantId) -> Option<TenantId> {
+        let nodes = Vec::from_iter(self.tenants[id].wanted.clone());
+        let has_first_server = nodes.iter().any(|node| (self.current(*node) as u64) < self.habits.hosts);
+        if !has_first_server || self.checks.lock().histories[id].configuration.is_some() {
+            return None;
+        }
+        let new = self.tenants.len();
+        self.add_tenant(GroupId::new(new as u64 + 2), &nodes, nodes.len(), BTreeSet::new());
+        (self.tenants[id].is_deleted, self.tenants[new].is_created_at_each_start) = (true, true);
+        self.situations.founded_with_other_id += 1;
+        Some(new)
+    }
+
+    /// The first of these nodes are its `founders`.
+    fn add_tenant(&mut self, group: GroupId, nodes: &[NodeId], founders: usize, destroyed_on: BTreeSet<ServerId>) {
         let mut history = History::default();
         history.founders.extend(nodes[..founders].iter().map(|node| (*node, self.current(*node))));
         self.checks.lock().histories.push(history);
@@ -151,7 +171,7 @@ impl World {
             listed: nodes[..founders].iter().copied().collect(),
             waited_ticks: 0,
             to_restart: BTreeSet::new(),
-            wanted: nodes[..size].iter().copied().collect(),
+            wanted: nodes.iter().copied().collect(),
             is_created_at_each_start: founders > 1 && self.percent(self.habits.each_start_percent),
             // A blank member of the former tenant may enter this group, and keeps its options.
             adds_nodes: {

@@ -112,7 +112,12 @@ impl World {
                 self.agreed_founders(*tenant).is_some_and(|agreed| agreed.is_superset(&self.tenants[*tenant].listed));
             !can_begin && (!self.has_majority(*tenant, None) || self.cannot_be_founded(*tenant))
         };
-        self.tally.standstills = waiting.extract_if(.., is_beyond_help).count() as u64;
+        for blocked in Vec::from_iter(waiting.extract_if(.., is_beyond_help)) {
+            match self.found_with_other_id(blocked) {
+                Some(new) => waiting.push(new),
+                None => self.tally.standstills += 1,
+            }
+        }
         let deadline_us = self.time.now() + HEALING_US_MAX;
         while let Some(&tenant) = waiting.last() {
             if self.has_healed(tenant) {
