@@ -19,8 +19,8 @@ use super::responder::Responder;
 use super::shared_status::StatusReader;
 use super::transfer::{Leadership, TransferLeadership};
 use super::{
-    DirectRequest, JoiningNode, MembershipError, ReadError, RequestSnapshot, RequestSnapshotFile,
-    RequestSnapshotStream, Status, StatusWatch, StopReason, TakeSnapshotError, TransferError,
+    DirectRequest, JoiningNode, MembershipError, ReadError, Status, StatusWatch, StopReason, TakeSnapshotError,
+    TransferError,
 };
 use crate::callers::DEFAULT_TIMEOUT;
 use crate::events::{EventPublisher, Events};
@@ -70,13 +70,7 @@ pub(crate) struct NodeChannels {
     /// The host's conflicts with hosts of other clusters.
     pub(crate) conflicts: Arc<dyn ConflictSource>,
     /// The member, for requests that do not go through the queue.
-    pub(crate) change_membership: MemberRecipient<ChangeMembership>,
-    pub(crate) take_snapshot: MemberRecipient<RequestSnapshot>,
-    pub(crate) read_snapshot: MemberRecipient<RequestSnapshotFile>,
-    pub(crate) stream_snapshot: MemberRecipient<RequestSnapshotStream>,
-    pub(crate) transfer_leadership: MemberRecipient<TransferLeadership>,
     pub(crate) requests: MemberRecipient<DirectRequest>,
-    pub(crate) listen_from_status: MemberRecipient<SubscribeWithStatus>,
     /// The actors that have subscribed to events. The node publishes the events to them.
     pub(crate) subscriptions: Subscriptions,
     /// The node's event streams. The node publishes the events to them.
@@ -96,6 +90,33 @@ pub(crate) struct NodeChannels {
     /// Keeps the host running and can shut it down. The host's own actors must not hold this, or the host would never
     /// stop.
     pub(crate) host: Arc<dyn HostShutdownHandle>,
+}
+
+impl NodeChannels {
+    /// Sends a request to the member at once, and [waits](Self::wait_for_answer) for its answer.
+    pub(super) fn ask<O, F: FnOnce(oneshot::Sender<O>) -> DirectRequest>(
+        &self,
+        request: F,
+    ) -> impl Future<Output = Result<O, StopReason>> + use<O, F> {
+        let (answer, answered) = oneshot::channel();
+        self.requests.do_send(request(answer));
+        self.wait_for_answer(answered)
+    }
+
+    /// Waits for the node's answer. If the node drops the request, waits until the host is down, and returns the reason why
+    /// the node stopped.
+    pub(super) fn wait_for_answer<O>(
+        &self,
+        answer: oneshot::Receiver<O>,
+    ) -> impl Future<Output = Result<O, StopReason>> + use<O> {
+        let mut stopped = self.stopped.clone();
+        async move {
+            match answer.await {
+                Ok(outcome) => Ok(outcome),
+                Err(_) => Err(wait_for_stop(&mut stopped).await),
+            }
+        }
+    }
 }
 
 /// The handle of a node for operators: status, membership, leadership, snapshots and shutdown. It does not depend on
@@ -121,17 +142,10 @@ pub struct RaftAdmin {
     pub(super) timeout: Duration,
 }
 
-/// Asks a node for its status and for all events after it.
-#[derive(actix::Message)]
-#[rtype(result = "()")]
-pub(crate) struct SubscribeWithStatus {
-    pub(crate) answer: oneshot::Sender<(Arc<Status>, Events)>,
-}
-
 /// Opens any number of event streams of a node, without keeping the node running.
 #[derive(Clone)]
 pub(crate) struct EventStreamFactory {
-    node: MemberRecipient<SubscribeWithStatus>,
+    node: MemberRecipient<DirectRequest>,
     status: StatusReader,
     events: EventPublisher,
     channels: std::sync::Weak<NodeChannels>,
@@ -147,7 +161,7 @@ impl EventStreamFactory {
     /// See [`RaftAdmin::status_and_events`].
     pub(crate) fn listen(&self) -> impl Future<Output = (Arc<Status>, Events)> + Send + use<> {
         let (answer, answered) = oneshot::channel();
-        self.node.do_send(SubscribeWithStatus { answer });
+        self.node.do_send(DirectRequest::StatusAndEvents(answer));
         let Self { status, events, .. } = self.clone();
         async move {
             let of_a_stopped_node = |_| (status.read(), events.listen());
@@ -183,9 +197,8 @@ impl RaftAdmin {
     /// # Errors
     /// If the node has stopped.
     pub fn log_time(&self) -> impl Future<Output = Result<Duration, ReadError>> + Send + use<> {
-        let ((answer, answered), mut stopped) = (oneshot::channel(), self.node.stopped.clone());
-        self.node.requests.do_send(DirectRequest::LogTime(answer));
-        async move { wait_for_answer(answered, &mut stopped).await.map_err(|reason| ReadError::NodeStopped { reason }) }
+        let answer = self.node.ask(DirectRequest::LogTime);
+        async move { answer.await.map_err(|reason| ReadError::NodeStopped { reason }) }
     }
 
     /// Returns the first members that this node still waits for. A new cluster begins only after all first members have
@@ -282,8 +295,8 @@ impl RaftAdmin {
 
     /// Returns a value that opens event streams of this node, but does not keep the node running.
     pub(crate) fn event_stream_factory(&self) -> EventStreamFactory {
-        let NodeChannels { listen_from_status, status, events, .. } = &*self.node;
-        let (node, channels) = (listen_from_status.clone(), Arc::downgrade(&self.node));
+        let NodeChannels { requests, status, events, .. } = &*self.node;
+        let (node, channels) = (requests.clone(), Arc::downgrade(&self.node));
         EventStreamFactory { node, status: status.clone(), events: events.clone(), channels }
     }
 
@@ -369,21 +382,15 @@ impl RaftAdmin {
         let (responder, answer) = Responder::local();
         let check = |rule| check_addresses(&wanted, &self.status().addresses, rule);
         let checked = self.node.address_rule.map_or(Ok(()), check);
-        let is_asked = checked.is_ok() && self.node.change_membership.is_running();
+        let is_asked = checked.is_ok() && self.node.requests.is_running();
         if is_asked {
-            self.node.change_membership.do_send(ChangeMembership {
-                wanted,
-                instead_of,
-                purpose,
-                timeout: self.timeout,
-                responder,
-            });
+            let change = ChangeMembership { wanted, instead_of, purpose, timeout: self.timeout, responder };
+            self.node.requests.do_send(DirectRequest::ChangeMembership(Box::new(change)));
         }
-        let mut stopped = self.node.stopped.clone();
+        let answer = self.node.wait_for_answer(answer);
         async move {
             checked?;
-            let lost = |reason| Err(MembershipError::NodeStopped { reason, maybe_applied: is_asked });
-            wait_for_answer(answer, &mut stopped).await.unwrap_or_else(lost)
+            answer.await.map_err(|reason| MembershipError::NodeStopped { reason, maybe_applied: is_asked })?
         }
     }
 
@@ -406,16 +413,14 @@ impl RaftAdmin {
     /// # }
     /// ```
     pub fn read_barrier(&self) -> impl Future<Output = Result<(), ReadError>> + Send + use<> {
-        let (answer, answered) = oneshot::channel();
-        self.node.requests.do_send(DirectRequest::Barrier { timeout: self.timeout, answer });
-        let (listen, mut stopped) = (self.node.listen_from_status.clone(), self.node.stopped.clone());
+        let (listen, timeout) = (self.node.requests.clone(), self.timeout);
+        let passed = self.node.ask(move |answer| DirectRequest::Barrier { timeout, answer });
         async move {
-            let lost = |reason| Err(ReadError::NodeStopped { reason });
-            wait_for_answer(answered, &mut stopped).await.unwrap_or_else(lost)?;
+            passed.await.map_err(|reason| ReadError::NodeStopped { reason })??;
             // The state machine may have answered before its node has learned what it has applied. After this barrier, the
             // status has to be as new as the applied state, so wait for the node.
             let (answer, published) = oneshot::channel();
-            listen.do_send(SubscribeWithStatus { answer });
+            listen.do_send(DirectRequest::StatusAndEvents(answer));
             // If the node has stopped, it has published its last status.
             let _ = published.await;
             Ok(())
@@ -463,13 +468,9 @@ impl RaftAdmin {
     /// # }
     /// ```
     pub fn snapshot(&self) -> impl Future<Output = Result<LogIndex, TakeSnapshotError>> + Send + use<> {
-        let (answer, answered) = oneshot::channel();
-        self.node.take_snapshot.do_send(RequestSnapshot { timeout: self.timeout, answer });
-        let mut stopped = self.node.stopped.clone();
-        async move {
-            let lost = |reason| Err(TakeSnapshotError::NodeStopped { reason });
-            wait_for_answer(answered, &mut stopped).await.unwrap_or_else(lost)
-        }
+        let timeout = self.timeout;
+        let taken = self.node.ask(move |answer| DirectRequest::Snapshot(timeout, answer));
+        async move { taken.await.map_err(|reason| TakeSnapshotError::NodeStopped { reason })? }
     }
 
     /// Makes another node the leader (dissertation 3.10). With `None`, the leader chooses the voter that is closest to
@@ -501,12 +502,10 @@ impl RaftAdmin {
         to: impl Into<Option<NodeId>>,
     ) -> Pin<Box<dyn Future<Output = Result<Leadership, TransferError>> + Send>> {
         let (responder, answer) = Responder::local();
-        self.node.transfer_leadership.do_send(TransferLeadership { to: to.into(), timeout: self.timeout, responder });
-        let mut stopped = self.node.stopped.clone();
-        Box::pin(async move {
-            let lost = |reason| Err(TransferError::NodeStopped { reason });
-            wait_for_answer(answer, &mut stopped).await.unwrap_or_else(lost)
-        })
+        let transfer = TransferLeadership { to: to.into(), timeout: self.timeout, responder };
+        self.node.requests.do_send(DirectRequest::TransferLeadership(transfer));
+        let answer = self.node.wait_for_answer(answer);
+        Box::pin(async move { answer.await.map_err(|reason| TransferError::NodeStopped { reason })? })
     }
 
     /// Stops the node cleanly. A leader first transfers its leadership, and workers get their
@@ -521,18 +520,6 @@ impl RaftAdmin {
     pub fn stopped(&self) -> impl Future<Output = StopReason> + Send + use<> {
         let mut stopped = self.node.stopped.clone();
         async move { wait_for_stop(&mut stopped).await }
-    }
-}
-
-/// Waits for the node's answer. If the node drops the request, waits until the host is down, and returns the reason why
-/// the node stopped.
-pub(super) async fn wait_for_answer<O>(
-    answer: oneshot::Receiver<O>,
-    stopped: &mut watch::Receiver<Option<StopReason>>,
-) -> Result<O, StopReason> {
-    match answer.await {
-        Ok(outcome) => Ok(outcome),
-        Err(_) => Err(wait_for_stop(stopped).await),
     }
 }
 

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::sync::OwnedSemaphorePermit;
 
-use super::admin::{RaftAdmin, wait_for_answer};
-use super::{ReadError, RequestSnapshotFile, RequestSnapshotStream, TakeSnapshotError};
+use super::admin::RaftAdmin;
+use super::{DirectRequest, ReadError, TakeSnapshotError};
 use crate::backup::{Backup, BackupStream, TakeBackupError};
 use crate::state_machine::SnapshotError;
 use crate::state_machine::snapshots::SnapshotFile;
@@ -25,7 +25,7 @@ impl RaftAdmin {
     /// [`TakeBackupError::InProgress`] at once while another [`Backup`] of this node exists, and the errors of
     /// [`read_barrier`](Self::read_barrier) and [`snapshot`](Self::snapshot).
     pub fn backup(&self) -> impl Future<Output = Result<Backup, TakeBackupError>> + Send + use<> {
-        self.take_backup(false)
+        self.clone().take_backup(false)
     }
 
     /// Like [`backup`](Self::backup), but needs no leader. The backup holds what this node has applied, and is
@@ -35,22 +35,19 @@ impl RaftAdmin {
     /// # Errors
     /// [`TakeBackupError::InProgress`], [`TakeBackupError::NothingApplied`], and the errors of [`snapshot`](Self::snapshot).
     pub fn backup_local(&self) -> impl Future<Output = Result<Backup, TakeBackupError>> + Send + use<> {
-        self.take_backup(true)
+        self.clone().take_backup(true)
     }
 
-    fn take_backup(&self, may_be_old: bool) -> impl Future<Output = Result<Backup, TakeBackupError>> + Send + use<> {
-        let admin = self.clone();
-        async move {
-            let turn = admin.prepare_backup(may_be_old).await?;
-            let snapshot = match admin.new_snapshot_file().await {
-                // If that fails as well, the lack of space is the error that the caller can do something about.
-                Err(TakeSnapshotError::Failed(full)) if full.is_out_of_space() => {
-                    admin.snapshot_file(true).await?.map_err(|_| TakeSnapshotError::Failed(full))?
-                }
-                taken => taken?,
-            };
-            Ok(Backup::new(&admin.status().cluster, admin.node.program_name.as_deref(), snapshot, may_be_old, turn))
-        }
+    async fn take_backup(self, may_be_old: bool) -> Result<Backup, TakeBackupError> {
+        let turn = self.prepare_backup(may_be_old).await?;
+        let snapshot = match self.new_snapshot_file().await {
+            // If that fails as well, the lack of space is the error that the caller can do something about.
+            Err(TakeSnapshotError::Failed(full)) if full.is_out_of_space() => {
+                self.snapshot_file(true).await?.map_err(|_| TakeSnapshotError::Failed(full))?
+            }
+            taken => taken?,
+        };
+        Ok(Backup::new(&self.status().cluster, self.node.program_name.as_deref(), snapshot, may_be_old, turn))
     }
 
     /// Like [`backup`](Self::backup), but the state is frozen and then encoded while you read it. So the backup needs no
@@ -74,9 +71,7 @@ impl RaftAdmin {
 
     async fn take_backup_stream(self, may_be_old: bool) -> Result<BackupStream, TakeBackupError> {
         let guard = Box::new(self.prepare_backup(may_be_old).await?);
-        let (answer, answered) = oneshot::channel();
-        self.node.stream_snapshot.do_send(RequestSnapshotStream { guard, answer });
-        let answer = wait_for_answer(answered, &mut self.node.stopped.clone()).await;
+        let answer = self.node.ask(|answer| DirectRequest::SnapshotStream(guard, answer)).await;
         let snapshot = answer.map_err(|reason| TakeSnapshotError::NodeStopped { reason })?;
         let snapshot = snapshot.map_err(|error| TakeSnapshotError::Failed(Arc::new(error)))?;
         Ok(BackupStream::new(&self.status().cluster, self.node.program_name.as_deref(), snapshot, may_be_old))
@@ -112,9 +107,7 @@ impl RaftAdmin {
         &self,
         in_memory: bool,
     ) -> Result<Result<SnapshotFile, Arc<SnapshotError>>, TakeSnapshotError> {
-        let (answer, answered) = oneshot::channel();
-        self.node.read_snapshot.do_send(RequestSnapshotFile { in_memory, answer });
-        let mut stopped = self.node.stopped.clone();
-        wait_for_answer(answered, &mut stopped).await.map_err(|reason| TakeSnapshotError::NodeStopped { reason })
+        let request = if in_memory { DirectRequest::SnapshotInMemory } else { DirectRequest::SnapshotFile };
+        self.node.ask(request).await.map_err(|reason| TakeSnapshotError::NodeStopped { reason })
     }
 }

@@ -12,7 +12,6 @@ use raft_actor_core::{Commands, Term};
 use tokio::sync::oneshot;
 
 use super::admin::NodeChannels;
-use super::admin::wait_for_answer;
 use super::queue::TypeErasedQueue;
 use super::{DirectRequest, RaftAdmin, RaftHandle, ReadError, WriteBatch, WriteError};
 use crate::callers::observation::{LastSeenAnswer, ObservedAnswer, ObservedReads};
@@ -177,10 +176,10 @@ impl DirectSender {
         };
         let (answer, answered) = oneshot::channel();
         self.send(wrap(WaitingCallers::single::<R>(input, answer, self.queue.deadline(self.timeout), (permit, bytes))));
-        let mut stopped = self.node.stopped.clone();
+        let answer = self.node.wait_for_answer(answered);
         Box::pin(async move {
             let lost = |reason| Err(Failure::NodeStopped { reason, maybe_applied: true }.into());
-            wait_for_answer(answered, &mut stopped).await.unwrap_or_else(lost)
+            answer.await.unwrap_or_else(lost)
         })
     }
 

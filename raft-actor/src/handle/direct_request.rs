@@ -1,16 +1,20 @@
 //! Requests that reach the node through its mailbox, because the client queue has no lane for them.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix::dev::OneshotSender;
 use actix::prelude::*;
-use raft_actor_core::Term;
+use raft_actor_core::{LogIndex, Term};
 
-use super::{StateCheck, StateCheckError, WriteBatch};
+use super::{StateCheck, StateCheckError, Status, TakeSnapshotError, WriteBatch};
 use crate::callers::{ReadError, WaitingCallers};
+use crate::events::Events;
+use crate::state_machine::StreamedSnapshot;
+use crate::state_machine::snapshots::{SnapshotError, SnapshotFile};
 use crate::state_machine::waiters::Waiter;
 
-/// The limits of the queue and of waiting reads also limit the number of these messages.
+/// The limits of the queue and of waiting reads also limit the number of reads and writes among these messages.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) enum DirectRequest {
@@ -22,6 +26,19 @@ pub(crate) enum DirectRequest {
     /// A linearizable read.
     Read(WaitingCallers),
     Wait(Waiter),
+    ChangeMembership(Box<super::ChangeMembership>),
+    TransferLeadership(super::TransferLeadership),
+    /// Take a snapshot of everything that has been applied, within this time. Answer with the last index that it covers.
+    Snapshot(Duration, OneshotSender<Result<LogIndex, TakeSnapshotError>>),
+    /// Read the newest snapshot to the end, and answer with the file. If the snapshot cannot be read, take another one in
+    /// its place, and answer with the error.
+    SnapshotFile(OneshotSender<Result<SnapshotFile, Arc<SnapshotError>>>),
+    /// Write a new snapshot into memory, because the disk has no space for one.
+    SnapshotInMemory(OneshotSender<Result<SnapshotFile, Arc<SnapshotError>>>),
+    /// Answer with the present state as a stream. The guard is dropped when the state is no longer needed for it.
+    SnapshotStream(Box<dyn Send>, OneshotSender<Result<StreamedSnapshot, SnapshotError>>),
+    /// Answer with the status and all events after it.
+    StatusAndEvents(OneshotSender<(Arc<Status>, Events)>),
     Purge(super::MemberPurgeRequest),
     Repair(super::RepairCall),
     /// Drop the timer that fails, within this time.

@@ -1,9 +1,7 @@
 //! Drops a timer whose handler panics.
 
 use raft_actor_core::NodeId;
-use tokio::sync::oneshot;
 
-use super::admin::wait_for_answer;
 use super::{DirectRequest, RaftAdmin};
 
 /// Why no timer was dropped, or why that is unknown.
@@ -39,9 +37,8 @@ impl RaftAdmin {
     pub fn drop_failing_timer(&self) -> impl Future<Output = Result<String, DropTimerError>> + Send + use<> {
         let admin = self.clone();
         Box::pin(async move {
-            let (answer, answered) = oneshot::channel();
-            admin.node.requests.do_send(DirectRequest::DropTimer(admin.timeout, answer));
-            wait_for_answer(answered, &mut admin.node.stopped.clone()).await.unwrap_or(Err(DropTimerError::Unknown {}))
+            let outcome = admin.node.ask(|answer| DirectRequest::DropTimer(admin.timeout, answer)).await;
+            outcome.unwrap_or(Err(DropTimerError::Unknown {}))
         })
     }
 }

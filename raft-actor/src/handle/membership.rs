@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use actix::prelude::*;
 use bytes::Bytes;
 use litemap::LiteMap;
 use raft_actor_core::{
@@ -50,8 +49,6 @@ pub(crate) fn check_addresses(
 }
 
 /// Asks the node to change the membership, and to send the outcome to the caller.
-#[derive(Message)]
-#[rtype(result = "()")]
 pub(crate) struct ChangeMembership {
     pub(crate) wanted: DesiredMembership,
     /// The membership that the caller expects to replace. If set, the request fails unless the voters and learners

@@ -33,7 +33,6 @@ mod responder;
 mod session;
 mod shared_status;
 mod slowness;
-mod snapshot;
 mod state_check;
 mod status;
 mod status_report;
@@ -74,7 +73,7 @@ pub use transfer::Leadership;
 
 #[cfg(feature = "actix-web")]
 pub(crate) use admin::EventStreamFactory;
-pub(crate) use admin::{HostShutdownHandle, NodeChannels, SubscribeWithStatus};
+pub(crate) use admin::{HostShutdownHandle, NodeChannels};
 pub(crate) use client_queue::{BATCH_WRITES_MAX, ClientBatch, ClientQueue, CollectedRequests, WriteBatch};
 pub(crate) use conflict::ConflictSource;
 pub(crate) use descriptions::HostDescription;
@@ -91,7 +90,6 @@ pub(crate) use repair::RepairCall;
 pub(crate) use responder::Responder;
 pub(crate) use session::SessionState;
 pub(crate) use shared_status::{StatusReader, StatusWriter, shared_status};
-pub(crate) use snapshot::{RequestSnapshot, RequestSnapshotFile, RequestSnapshotStream};
 pub(crate) use status::advice_on_founders;
 pub(crate) use transfer::{
     TransferLeadership, decode_request as decode_transfer, encode as encode_transfer, from_wire as transfer_from_wire,

@@ -8,7 +8,6 @@ use raft_actor_core::{LogIndex, NodeId};
 use serde::Serialize;
 use tokio::sync::oneshot;
 
-use super::admin::wait_for_answer;
 use super::{DirectRequest, NotCompared, RaftAdmin, StateCheck, StateCheckError, StopReason};
 use crate::envelope::repair::{MemberForRepair, RepairStep, StepOutcome};
 
@@ -179,10 +178,8 @@ impl Repair {
         let (node, timeout) =
             (&self.admin.node, if is_quick { self.time_left.min(ANSWER_TIME_MAX) } else { self.time_left });
         let calls = Vec::from_iter(members.into_iter().map(|to| {
-            let (answer, answered) = oneshot::channel();
-            node.requests.do_send(DirectRequest::Repair(RepairCall { to, step, timeout, answer }));
-            let mut stopped = node.stopped.clone();
-            async move { (to, wait_for_answer(answered, &mut stopped).await) }
+            let answer = node.ask(move |answer| DirectRequest::Repair(RepairCall { to, step, timeout, answer }));
+            async move { (to, answer.await) }
         }));
         let (mut outcomes, mut longest) = (Vec::new(), Duration::ZERO);
         for (member, answer) in join_all(calls).await {

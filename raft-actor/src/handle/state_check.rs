@@ -4,9 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use raft_actor_core::{Configuration, LogIndex, NodeId};
 use serde::Serialize;
-use tokio::sync::oneshot;
 
-use super::admin::wait_for_answer;
 use super::{DirectRequest, RaftAdmin, ReadError};
 use crate::envelope::MemberDigest;
 use crate::state_machine::guard::Verdict;
@@ -209,9 +207,7 @@ impl RaftAdmin {
             if admin.status().divergence().is_none() {
                 admin.read_barrier().await?;
             }
-            let (answer, answered) = oneshot::channel();
-            admin.node.requests.do_send(DirectRequest::CheckState { timeout: admin.timeout, answer });
-            let outcome = wait_for_answer(answered, &mut admin.node.stopped.clone()).await;
+            let outcome = admin.node.ask(|answer| DirectRequest::CheckState { timeout: admin.timeout, answer }).await;
             outcome.map_err(|reason| ReadError::NodeStopped { reason })?
         }
     }

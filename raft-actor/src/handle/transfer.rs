@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use actix::prelude::*;
 use bytes::Bytes;
 use raft_actor_core::{NodeId, Term};
 use serde::{Deserialize, Serialize};
@@ -22,8 +21,6 @@ pub struct Leadership {
 }
 
 /// Asks a node to transfer the leadership, and to send the outcome to the caller.
-#[derive(Message)]
-#[rtype(result = "()")]
 pub(crate) struct TransferLeadership {
     /// The new leader. With `None`, the leader chooses one.
     pub(crate) to: Option<NodeId>,

@@ -171,7 +171,7 @@ mod tests {
     use tokio::sync::oneshot;
 
     use super::*;
-    use crate::handle::SubscribeWithStatus;
+    use crate::handle::DirectRequest;
     use crate::node::HostSilent;
     use crate::tests::CountingWaker;
 
@@ -204,7 +204,7 @@ mod tests {
         let member = inbox.new_address();
         let ask = || {
             let (answer, answered) = oneshot::channel();
-            member.do_send(SubscribeWithStatus { answer });
+            member.do_send(DirectRequest::StatusAndEvents(answer));
             answered
         };
         let earlier = ask();

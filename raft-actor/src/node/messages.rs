@@ -14,10 +14,7 @@ use super::snapshots::{SnapshotCopied, SnapshotDamaged};
 use super::time::alarm::AlarmAnswered;
 use crate::envelope::repair::RepairMessage;
 use crate::envelope::{ForwardReply, PeerMessage};
-use crate::handle::{
-    ChangeMembership, DirectRequest, RequestSnapshot, RequestSnapshotFile, RequestSnapshotStream, StopReason,
-    SubscribeWithStatus, TransferLeadership,
-};
+use crate::handle::{DirectRequest, StopReason};
 use crate::log_storage::{DiskSpaceNotice, StorageFailed};
 use crate::replication::{DataForPeerUnreadable, PeerUnreachable, SnapshotReceived};
 use crate::state_machine::guard::GuardNotice;
@@ -56,10 +53,10 @@ member_messages! {
         // From the log, the state machine and the replication streams.
         StorageFailed, DiskSpaceNotice, Applied, StateMachineStopped, SnapshotDone, GuardNotice, DataForPeerUnreadable,
         // From the handles.
-        DirectRequest, TransferLeadership, RequestSnapshot, RequestSnapshotFile, RequestSnapshotStream, SubscribeWithStatus,
+        DirectRequest,
         // From work that the member has started on other threads.
         SendReply, EntriesRead, AlarmAnswered, SnapshotCopied, SnapshotDamaged;
-    boxed: ChangeMembership, SnapshotReceived, RepairMessage, RepairNotice, Rehearsed;
+    boxed: SnapshotReceived, RepairMessage, RepairNotice, Rehearsed;
 }
 
 /// Another member of the group has sent a message.

@@ -8,11 +8,8 @@ use raft_actor_core::{LogPosition, NodeId, Role, Term, Time};
 
 use super::context::PartContext;
 use super::parts::RoleChange;
-use crate::events::{EventKind, EventPublisher};
-use crate::handle::{
-    BecameCandidate, BecameFollower, Slowness, Status, StatusWriter, SubscribeWithStatus, Subscriptions,
-    UncountedMember,
-};
+use crate::events::{EventKind, EventPublisher, Events};
+use crate::handle::{BecameCandidate, BecameFollower, Slowness, Status, StatusWriter, Subscriptions, UncountedMember};
 use crate::state_machine::Versions;
 
 /// Minimum time between two notifications of the watchers, unless the change is urgent.
@@ -234,16 +231,10 @@ impl StatusPublisher {
 
     /// Returns the status and all events after it. The member does this between two steps of the core. So the status contains
     /// the effect of an event, or the event is sent after the status, but never both.
-    pub(super) fn subscribe(
-        &mut self,
-        cx: &PartContext<'_>,
-        events: &EventPublisher,
-        SubscribeWithStatus { answer }: SubscribeWithStatus,
-    ) {
+    pub(super) fn subscribe(&mut self, cx: &PartContext<'_>, events: &EventPublisher) -> (Arc<Status>, Events) {
         let events = events.listen();
         self.publish(cx);
-        // The receiver may have been dropped. Ignore the error.
-        drop(answer.send((self.writer.read(), events)));
+        (self.writer.read(), events)
     }
 
     pub(super) fn writer(&self) -> &StatusWriter {

@@ -94,16 +94,6 @@ impl Member {
                 self.replace_damaged_snapshot(SnapshotDamaged { id, error: Arc::new(error), caller: None }, turn);
             }
             MemberMessage::DirectRequest(request) => self.on_direct_request(request, turn),
-            MemberMessage::ChangeMembership(request) => self.accept_change(*request, turn),
-            MemberMessage::TransferLeadership(request) => self.accept_transfer(request, turn),
-            MemberMessage::RequestSnapshot(request) => {
-                self.parts.snapshots().add_caller(cx, &self.machine.progress, request)
-            }
-            MemberMessage::RequestSnapshotFile(request) => self.parts.snapshots().provide_file(cx, request),
-            MemberMessage::RequestSnapshotStream(request) => self.parts.snapshots().provide_stream(request),
-            MemberMessage::SubscribeWithStatus(request) => {
-                self.status.subscribe(cx, &self.links.handles.events, request)
-            }
             MemberMessage::SendReply(SendReply { to, reply }) => drop(cx.send(to, PeerMessage::ForwardReply(reply))),
             MemberMessage::EntriesRead(read) => {
                 self.machine.on_read_from_disk(cx, &mut self.log_time, &mut self.pending, read)
@@ -341,6 +331,17 @@ impl Member {
                 }
             }
             DirectRequest::Read(waiting) => cx.order(read(waiting)),
+            DirectRequest::ChangeMembership(request) => self.accept_change(*request, turn),
+            DirectRequest::TransferLeadership(request) => self.accept_transfer(request, turn),
+            DirectRequest::Snapshot(timeout, answer) => {
+                self.parts.snapshots().add_caller(cx, &self.machine.progress, timeout, answer)
+            }
+            DirectRequest::SnapshotFile(answer) => self.parts.snapshots().provide_file(cx, answer),
+            DirectRequest::SnapshotInMemory(answer) => self.parts.snapshots().copy_into_memory(cx, answer),
+            DirectRequest::SnapshotStream(guard, answer) => self.parts.snapshots().provide_stream(guard, answer),
+            DirectRequest::StatusAndEvents(answer) => {
+                drop(answer.send(self.status.subscribe(cx, &self.links.handles.events)))
+            }
             DirectRequest::Purge(request) => self.on_purge_request(request, turn),
             DirectRequest::Repair(call) => self.parts.repairs().add_call(cx, call),
             DirectRequest::DropTimer(timeout, answer) => {

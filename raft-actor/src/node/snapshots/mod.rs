@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use actix::Recipient;
 use litemap::LiteMap;
@@ -13,11 +14,11 @@ use super::apply::ApplyProgress;
 use super::context::{Order, PartContext};
 use super::parts::{Part, RoleChange};
 use super::status::StatusPublisher;
-use crate::handle::{RequestSnapshot, RequestSnapshotFile, RequestSnapshotStream, StopReason, TakeSnapshotError};
+use crate::handle::{StopReason, TakeSnapshotError};
 use crate::log_storage::{DiskSpaceNotice, GroupSpaceUsage};
 use crate::replication::run_blocking;
 use crate::state_machine::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotFile, SnapshotId, SnapshotStore};
-use crate::state_machine::{Applied, RestoreSnapshot, SharedSessions, TakeSnapshot};
+use crate::state_machine::{Applied, RestoreSnapshot, SharedSessions, StreamedSnapshot, TakeSnapshot};
 use crate::tasks::start_blocking;
 
 pub(super) mod disk_space;
@@ -199,7 +200,8 @@ impl Snapshots {
         &mut self,
         cx: &PartContext<'_>,
         apply: &ApplyProgress,
-        RequestSnapshot { timeout, answer }: RequestSnapshot,
+        timeout: Duration,
+        answer: oneshot::Sender<Result<LogIndex, TakeSnapshotError>>,
     ) {
         // The state machine may have applied entries and answered their callers before the core learns of it. The
         // snapshot must contain what these callers know. So it has to cover all entries that the state machine has been
@@ -338,14 +340,7 @@ impl Snapshots {
 /// Snapshots for backups.
 impl Snapshots {
     /// Gives a caller the newest snapshot once its checksum is verified, or a new one in memory.
-    pub(super) fn provide_file(
-        &mut self,
-        cx: &PartContext<'_>,
-        RequestSnapshotFile { in_memory, answer }: RequestSnapshotFile,
-    ) {
-        if in_memory {
-            return self.copy_into_memory(cx, answer);
-        }
+    pub(super) fn provide_file(&mut self, cx: &PartContext<'_>, answer: SnapshotFileReplySender) {
         let Some(file) = self.store.newest() else {
             return drop(answer.send(Err(Arc::new(SnapshotError::Over { reason: "this node has no snapshot" }))));
         };
@@ -364,7 +359,7 @@ impl Snapshots {
 
     /// Asks the state machine for a snapshot in memory, which compacts no log. There is one at a time, even if its caller
     /// has given up.
-    fn copy_into_memory(&mut self, cx: &PartContext<'_>, caller: SnapshotFileReplySender) {
+    pub(super) fn copy_into_memory(&mut self, cx: &PartContext<'_>, caller: SnapshotFileReplySender) {
         if std::mem::replace(&mut self.is_copying, true) {
             let busy = SnapshotError::Over { reason: "an earlier copy is still being written" };
             return drop(caller.send(Err(Arc::new(busy))));
@@ -381,7 +376,11 @@ impl Snapshots {
         });
     }
 
-    pub(super) fn provide_stream(&self, RequestSnapshotStream { guard, answer }: RequestSnapshotStream) {
+    pub(super) fn provide_stream(
+        &self,
+        guard: Box<dyn Send>,
+        answer: oneshot::Sender<Result<StreamedSnapshot, SnapshotError>>,
+    ) {
         self.turns.machine.do_send(TakeSnapshot::Stream(guard, answer));
     }
 
