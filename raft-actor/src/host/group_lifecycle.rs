@@ -425,25 +425,14 @@ fn start_machine(
     new: Box<dyn FnOnce() -> StateMachineActor + Send>,
     arbiter: Option<&ArbiterHandle>,
 ) -> MachineAddresses {
-    let (inline, addr) = match arbiter {
-        Some(arbiter) => (None, StateMachineActor::start_in_arbiter(arbiter, |_| new())),
+    match arbiter {
+        Some(arbiter) => {
+            MachineAddresses { inline: None, actor: StateMachineActor::start_in_arbiter(arbiter, |_| new()) }
+        }
         None => {
             let actor = new();
-            (actor.inline_handle(), actor.start())
+            MachineAddresses { inline: actor.inline_handle(), actor: actor.start() }
         }
-    };
-    MachineAddresses {
-        inline,
-        apply: addr.clone().recipient(),
-        query: addr.clone().recipient(),
-        waiters: addr.clone().recipient(),
-        alarm: addr.clone().recipient(),
-        take_snapshot: addr.clone().recipient(),
-        record_limit: addr.clone().recipient(),
-        guard: addr.clone().recipient(),
-        rehearse: addr.clone().recipient(),
-        erase: addr.clone().recipient(),
-        restore: addr.recipient(),
     }
 }
 

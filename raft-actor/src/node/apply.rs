@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use actix::Recipient;
+use actix::Addr;
 use raft_actor_core::{Entries, LogIndex};
 
 use super::MemberSetup;
@@ -15,9 +15,7 @@ use super::time::log_time::LogTime;
 use crate::callers::WaitingCallers;
 use crate::handle::StopReason;
 use crate::log_storage::{LogCache, LogError, LogReader};
-use crate::state_machine::guard::GuardOrder;
-use crate::state_machine::purge::EraseDeleted;
-use crate::state_machine::{Apply, InlineMachine, Query, RecordApplyLimit};
+use crate::state_machine::{Apply, InlineMachine, Query, RecordApplyLimit, StateMachineActor};
 use crate::tasks::start_blocking;
 
 /// Maximum size of the entries in one message to the state machine.
@@ -191,11 +189,7 @@ pub(super) struct MachineFeed {
     /// Whether `reader` reads the log without accessing a disk.
     reader_is_fast: bool,
     pub(super) inline: Option<Rc<dyn InlineMachine>>,
-    apply: Recipient<Apply>,
-    query: Recipient<Query>,
-    record_limit: Recipient<RecordApplyLimit>,
-    pub(super) erase: Recipient<EraseDeleted>,
-    pub(super) guard: Recipient<GuardOrder>,
+    pub(super) actor: Addr<StateMachineActor>,
     /// What the state machine has last [reported](crate::state_machine::Applied::is_unchecked).
     pub(super) is_unchecked: bool,
     /// The applied entry from which on the length of the log is looked at again.
@@ -210,17 +204,13 @@ impl MachineFeed {
                 unproven: (setup.raft.applied(), setup.unproven_before),
                 ..ApplyProgress::new(setup.raft.applied())
             },
-            guard: machine.guard.clone(),
             is_unchecked: setup.is_unchecked,
             measures_log_at: LogIndex::ZERO,
             cache: Rc::clone(&streams.cache),
             reader: Arc::clone(&streams.reader),
             reader_is_fast: streams.reader_is_fast,
             inline: machine.inline.clone(),
-            apply: machine.apply.clone(),
-            query: machine.query.clone(),
-            record_limit: machine.record_limit.clone(),
-            erase: machine.erase.clone(),
+            actor: machine.actor.clone(),
         }
     }
 
@@ -259,7 +249,7 @@ impl MachineFeed {
     pub(super) fn record_limit(&self, cx: &PartContext<'_>) {
         let log_end = cx.raft.log().last();
         if cx.raft.applied() < log_end.index {
-            self.record_limit.do_send(RecordApplyLimit(log_end));
+            self.actor.do_send(RecordApplyLimit(log_end));
         }
     }
 
@@ -334,7 +324,7 @@ impl MachineFeed {
                     cx.order(Order::Applied(applied));
                 }
             }
-            Some(_) | None => self.apply.do_send(apply),
+            Some(_) | None => self.actor.do_send(apply),
         }
         if self.progress.is_halted() {
             // The state machine has stopped applying. Its actor fails the callers of these entries, but does not report
@@ -362,7 +352,7 @@ impl MachineFeed {
     /// Gives reads to the state machine, which answers their callers.
     pub(super) fn query(&self, pending: &mut PendingRequests, reads: Vec<WaitingCallers>) {
         let answers = reads.into_iter().map(|waiting| pending.query(waiting)).collect();
-        self.query.do_send(Query { answers });
+        self.actor.do_send(Query { answers });
     }
 }
 

@@ -375,8 +375,8 @@ impl Part for Repairs {
             sendings: LiteMap::new(),
             streams: setup.links.streams.clone(),
             is_held_back: setup.revision_max < revision::REPAIRS,
-            guard: setup.machine.guard.clone(),
-            restore: setup.machine.restore.clone(),
+            guard: setup.machine.actor.clone().recipient(),
+            restore: setup.machine.actor.clone().recipient(),
         }
     }
 

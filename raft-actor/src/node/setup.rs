@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use actix::Recipient;
+use actix::{Addr, Recipient};
 use raft_actor_core::{AutopilotRules, LogIndex, NodeId, Raft, Term, Time};
 
 use super::{GroupStopped, MemberAddress, MembersChanged};
@@ -17,27 +17,16 @@ use crate::latency::Histogram;
 use crate::log_storage::LogCounters;
 use crate::observer::Observer;
 use crate::replication::StreamContext;
-use crate::state_machine::guard::{GuardOrder, RecentDigests};
-use crate::state_machine::waiters::{WaiterLimit, WaitingReadsNotice};
-use crate::state_machine::{
-    Apply, GetDueAlarm, InlineMachine, Query, RecordApplyLimit, RestoreSnapshot, SharedSessions, TakeSnapshot,
-};
+use crate::state_machine::guard::RecentDigests;
+use crate::state_machine::waiters::WaiterLimit;
+use crate::state_machine::{InlineMachine, SharedSessions, StateMachineActor};
 
 /// The state machine's actor, without the types that the application defines.
 #[derive(Clone)]
 pub(crate) struct MachineAddresses {
     /// Applies entries by a direct call instead of a message, for a fast state machine on the same thread.
     pub(crate) inline: Option<Rc<dyn InlineMachine>>,
-    pub(crate) apply: Recipient<Apply>,
-    pub(crate) query: Recipient<Query>,
-    pub(crate) waiters: Recipient<WaitingReadsNotice>,
-    pub(crate) alarm: Recipient<GetDueAlarm>,
-    pub(crate) take_snapshot: Recipient<TakeSnapshot>,
-    pub(crate) restore: Recipient<RestoreSnapshot>,
-    pub(crate) record_limit: Recipient<RecordApplyLimit>,
-    pub(crate) guard: Recipient<GuardOrder>,
-    pub(crate) rehearse: Recipient<crate::state_machine::supervision::Rehearse>,
-    pub(crate) erase: Recipient<crate::state_machine::purge::EraseDeleted>,
+    pub(crate) actor: Addr<StateMachineActor>,
 }
 
 /// The member's side of the request queue and the events that it shares with its handles.

@@ -304,7 +304,7 @@ impl Part for StateChecks {
             diverged: BTreeSet::new(),
             equal_at: BTreeMap::new(),
             prompt: PromptChecks::new(setup),
-            guard: setup.machine.guard.clone(),
+            guard: setup.machine.actor.clone().recipient(),
         }
     }
 

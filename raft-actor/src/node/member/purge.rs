@@ -26,7 +26,7 @@ impl Member {
                 }
             }
             MemberPurgeRequest::Compact(through) => self.parts.snapshots().purge_with_tail(cx, through),
-            MemberPurgeRequest::EraseMachine(answer) => self.machine.erase.do_send(EraseDeleted(answer)),
+            MemberPurgeRequest::EraseMachine(answer) => self.machine.actor.do_send(EraseDeleted(answer)),
         }
     }
 }

@@ -135,7 +135,7 @@ impl Member {
             self.status.publish(cx);
             self.machine.record_limit(cx);
             if matches!(reason, StopReason::ShutDown) {
-                self.machine.guard.do_send(GuardOrder::SaveAtStop);
+                self.machine.actor.do_send(GuardOrder::SaveAtStop);
             }
             self.stopped = Some(reason);
         }

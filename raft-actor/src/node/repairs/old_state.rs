@@ -37,7 +37,7 @@ impl OldState {
             data_dir: setup.data_dir.clone(),
             cluster: Arc::clone(&setup.cluster),
             is_inline: setup.links.streams.reader_is_fast,
-            machine: setup.machine.take_snapshot.clone(),
+            machine: setup.machine.actor.clone().recipient(),
         }
     }
 

@@ -230,7 +230,7 @@ impl Rehearsals {
 impl Part for Rehearsals {
     fn from_setup(setup: &MemberSetup) -> Self {
         Self {
-            machine: setup.machine.rehearse.clone(),
+            machine: setup.machine.actor.clone().recipient(),
             cache: Rc::clone(&setup.links.streams.cache),
             waiting: VecDeque::new(),
             alarm: None,

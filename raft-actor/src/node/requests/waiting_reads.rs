@@ -44,7 +44,7 @@ pub(crate) struct WaitingReads {
 impl Part for WaitingReads {
     fn from_setup(setup: &MemberSetup) -> Self {
         Self {
-            machine: setup.machine.waiters.clone(),
+            machine: setup.machine.actor.clone().recipient(),
             limit: setup.waiter_limit.clone(),
             has_passed_any: false,
             arrived: 0,

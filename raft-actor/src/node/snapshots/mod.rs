@@ -121,13 +121,13 @@ impl Part for Snapshots {
             requested_through: LogIndex::ZERO,
             received: LiteMap::new(),
             sessions: setup.sessions.clone(),
-            turns: SnapshotTurns::new(setup.machine.take_snapshot.clone(), setup.staggers_snapshots_from_bytes),
+            turns: SnapshotTurns::new(setup.machine.actor.clone().recipient(), setup.staggers_snapshots_from_bytes),
             space: SpaceRecovery::default(),
             purge: None,
             has_new_build: setup.has_new_build,
             store: setup.links.streams.snapshots.clone(),
             reader_is_fast: setup.links.streams.reader_is_fast,
-            restore: setup.machine.restore.clone(),
+            restore: setup.machine.actor.clone().recipient(),
         }
     }
 

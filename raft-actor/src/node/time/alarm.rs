@@ -105,7 +105,7 @@ pub(crate) struct AlarmAnswered {
 impl Part for MachineAlarm {
     fn from_setup(setup: &MemberSetup) -> Self {
         let (phase, not_before, rings_at) = (Phase::Waiting, Time::ZERO, Time::NEVER);
-        let machine = setup.machine.alarm.clone();
+        let machine = setup.machine.actor.clone().recipient();
         Self { machine, deadline: None, phase, not_before, rings_at, last: None, has_reported_full_disk: false }
     }
 
