@@ -1,5 +1,6 @@
 //! Events for the application's actors: changes of leadership, and the end of the node.
 
+use std::any::Any;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use actix::WeakRecipient;
@@ -60,92 +61,51 @@ pub(crate) struct Subscriptions {
     shared: Arc<Mutex<Subscribers>>,
 }
 
-/// The lists of subscribers. They hold weak references, so that a subscription does not keep an actor alive.
 #[derive(Default)]
-pub struct Subscribers {
-    now: LatestEvent,
-    leader: Vec<WeakRecipient<BecameLeader>>,
-    follower: Vec<WeakRecipient<BecameFollower>>,
-    candidate: Vec<WeakRecipient<BecameCandidate>>,
-    stopped: Vec<WeakRecipient<NodeStopped>>,
-}
-
-/// The latest event. A late subscriber to events of its type gets it at once.
-#[derive(Debug, Clone, Default)]
-enum LatestEvent {
-    #[default]
-    Starting,
-    Leader(BecameLeader),
-    Follower(BecameFollower),
-    Candidate(BecameCandidate),
-    Stopped(NodeStopped),
+struct Subscribers {
+    /// The latest event. A late subscriber to events of its type gets it at once.
+    latest: Option<Box<dyn Any + Send>>,
+    /// A [`WeakRecipient`] for each subscription, so that it does not keep an actor alive.
+    recipients: Vec<Box<dyn Any + Send>>,
 }
 
 impl Subscriptions {
     /// Sends every `E` to `subscriber` from now on. If the latest event is an `E`, sends that one at once.
     pub(crate) fn subscribe<E: RaftEvent>(&self, subscriber: Recipient<E>) {
         let mut subscribers = self.shared.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(event) = E::current(&subscribers) {
-            subscriber.do_send(event);
+        if let Some(event) = subscribers.latest.as_ref().and_then(|latest| latest.downcast_ref::<E>()) {
+            subscriber.do_send(event.clone());
         }
-        E::list(&mut subscribers).push(subscriber.downgrade());
+        subscribers.recipients.push(Box::new(subscriber.downgrade()));
     }
 
     /// Returns the number of subscribers of `E`.
     #[cfg(test)]
     pub(crate) fn count<E: RaftEvent>(&self) -> usize {
-        E::list(&mut self.shared.lock().unwrap_or_else(PoisonError::into_inner)).len()
+        let subscribers = self.shared.lock().unwrap_or_else(PoisonError::into_inner);
+        subscribers.recipients.iter().filter(|any| any.is::<WeakRecipient<E>>()).count()
     }
 
     /// Sends the event to all its subscribers, in the order of the calls, and removes subscribers that have stopped.
     pub(crate) fn publish<E: RaftEvent>(&self, event: &E) {
         let mut subscribers = self.shared.lock().unwrap_or_else(PoisonError::into_inner);
-        event.note(&mut subscribers);
-        E::list(&mut subscribers).retain(|subscriber| match subscriber.upgrade() {
+        subscribers.latest = Some(Box::new(event.clone()));
+        subscribers.recipients.retain(|any| {
+            let Some(subscriber) = any.downcast_ref::<WeakRecipient<E>>() else { return true };
+            let Some(subscriber) = subscriber.upgrade().filter(Recipient::connected) else { return false };
             // Send under the lock, so that no subscriber gets two events in the wrong order. `do_send` only puts the
             // event into a queue.
-            Some(subscriber) if subscriber.connected() => {
-                subscriber.do_send(event.clone());
-                true
-            }
-            Some(_) | None => false,
+            subscriber.do_send(event.clone());
+            true
         });
     }
 }
 
 mod sealed {
-    use super::{
-        BecameCandidate, BecameFollower, BecameLeader, LatestEvent, NodeStopped, RaftEvent, Subscribers, WeakRecipient,
-    };
+    pub trait Event: 'static {}
 
-    pub trait Event: Sized {
-        fn list(subscribers: &mut Subscribers) -> &mut Vec<WeakRecipient<Self>>
-        where
-            Self: RaftEvent;
-        fn current(subscribers: &Subscribers) -> Option<Self>;
-        fn note(&self, subscribers: &mut Subscribers);
-    }
-
-    macro_rules! event {
-        ($event:ident, $list:ident, $now:ident) => {
-            impl Event for $event {
-                fn list(subscribers: &mut Subscribers) -> &mut Vec<WeakRecipient<Self>> {
-                    &mut subscribers.$list
-                }
-
-                fn current(subscribers: &Subscribers) -> Option<Self> {
-                    if let LatestEvent::$now(event) = &subscribers.now { Some(event.clone()) } else { None }
-                }
-
-                fn note(&self, subscribers: &mut Subscribers) {
-                    subscribers.now = LatestEvent::$now(self.clone());
-                }
-            }
-        };
-    }
-
-    event!(BecameLeader, leader, Leader);
-    event!(BecameFollower, follower, Follower);
-    event!(BecameCandidate, candidate, Candidate);
-    event!(NodeStopped, stopped, Stopped);
+    impl Event for super::BecameLeader {}
+    impl Event for super::BecameFollower {}
+    impl Event for super::BecameCandidate {}
+    impl Event for super::NodeStopped {}
 }
