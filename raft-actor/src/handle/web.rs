@@ -76,13 +76,8 @@ impl ResponseError for WriteError {
 
     fn error_response(&self) -> HttpResponse<BoxBody> {
         let (_, error) = self.http_status_and_name();
-        let body = ErrorBody {
-            error,
-            maybe_applied: self.maybe_applied(),
-            leader_id: self.leader(),
-            detail: self.to_string(),
-        };
-        body.answer(self.status_code())
+        let (maybe_applied, leader_id) = (self.maybe_applied(), self.leader());
+        ErrorBody { error, maybe_applied, leader_id, detail: self.to_string() }.answer(self.status_code())
     }
 }
 
@@ -90,38 +85,27 @@ impl ResponseError for WriteError {
 /// never possible, and 409 if another change takes precedence or too few voters are present.
 impl ResponseError for MembershipError {
     fn status_code(&self) -> StatusCode {
-        match self {
-            Self::Invalid(_) | Self::BadAddress { .. } => StatusCode::BAD_REQUEST,
-            Self::InProgress {} | Self::Superseded {} | Self::Outdated {} | Self::MajorityAtRisk { .. } => {
-                StatusCode::CONFLICT
-            }
-            Self::NotCaughtUp { .. }
-            | Self::NoLeader { .. }
-            | Self::TimedOut { .. }
-            | Self::Unknown {}
-            | Self::NodeStopped { .. } => StatusCode::SERVICE_UNAVAILABLE,
-        }
+        self.error_response().status()
     }
 
     fn error_response(&self) -> HttpResponse<BoxBody> {
-        let error = match self {
-            Self::Invalid(_) | Self::BadAddress { .. } => "bad_membership",
-            Self::InProgress {} => "change_in_progress",
-            Self::Superseded {} => "superseded",
-            Self::Outdated {} => "outdated",
-            Self::MajorityAtRisk { .. } => "majority_at_risk",
-            Self::NoLeader { .. } => "no_leader",
-            Self::NotCaughtUp { .. } | Self::TimedOut { .. } | Self::Unknown {} => "timeout",
-            Self::NodeStopped { reason: StopReason::ShutDown, .. } => "shutting_down",
-            Self::NodeStopped { .. } => "node_stopped",
+        let (status, error) = match self {
+            Self::Invalid(_) | Self::BadAddress { .. } => (StatusCode::BAD_REQUEST, "bad_membership"),
+            Self::InProgress {} => (StatusCode::CONFLICT, "change_in_progress"),
+            Self::Superseded {} => (StatusCode::CONFLICT, "superseded"),
+            Self::Outdated {} => (StatusCode::CONFLICT, "outdated"),
+            Self::MajorityAtRisk { .. } => (StatusCode::CONFLICT, "majority_at_risk"),
+            Self::NoLeader { .. } => (StatusCode::SERVICE_UNAVAILABLE, "no_leader"),
+            Self::NotCaughtUp { .. } | Self::TimedOut { .. } | Self::Unknown {} => {
+                (StatusCode::SERVICE_UNAVAILABLE, "timeout")
+            }
+            Self::NodeStopped { reason: StopReason::ShutDown, .. } => {
+                (StatusCode::SERVICE_UNAVAILABLE, "shutting_down")
+            }
+            Self::NodeStopped { .. } => (StatusCode::SERVICE_UNAVAILABLE, "node_stopped"),
         };
-        let body = ErrorBody {
-            error,
-            maybe_applied: self.maybe_applied(),
-            leader_id: self.leader(),
-            detail: self.to_string(),
-        };
-        body.answer(self.status_code())
+        let (maybe_applied, leader_id) = (self.maybe_applied(), self.leader());
+        ErrorBody { error, maybe_applied, leader_id, detail: self.to_string() }.answer(status)
     }
 }
 
@@ -129,22 +113,18 @@ impl ResponseError for MembershipError {
 /// the same as for a [`WriteError`].
 impl ResponseError for CanStopError {
     fn status_code(&self) -> StatusCode {
-        match self {
-            Self::MajorityAtRisk { .. } => StatusCode::CONFLICT,
-            Self::NotMember { .. } => StatusCode::NOT_FOUND,
-            Self::NoLeader { .. } | Self::NoAnswer {} | Self::NodeStopped { .. } => StatusCode::SERVICE_UNAVAILABLE,
-        }
+        self.error_response().status()
     }
 
     fn error_response(&self) -> HttpResponse<BoxBody> {
-        let (error, leader_id) = match self {
-            Self::MajorityAtRisk { .. } => ("majority_at_risk", None),
-            Self::NotMember { .. } => ("not_member", None),
-            Self::NoLeader { leader, .. } => ("no_leader", *leader),
-            Self::NoAnswer {} => ("timeout", None),
-            Self::NodeStopped { .. } => ("node_stopped", None),
+        let (status, error, leader_id) = match self {
+            Self::MajorityAtRisk { .. } => (StatusCode::CONFLICT, "majority_at_risk", None),
+            Self::NotMember { .. } => (StatusCode::NOT_FOUND, "not_member", None),
+            Self::NoLeader { leader, .. } => (StatusCode::SERVICE_UNAVAILABLE, "no_leader", *leader),
+            Self::NoAnswer {} => (StatusCode::SERVICE_UNAVAILABLE, "timeout", None),
+            Self::NodeStopped { .. } => (StatusCode::SERVICE_UNAVAILABLE, "node_stopped", None),
         };
-        ErrorBody { error, maybe_applied: false, leader_id, detail: self.to_string() }.answer(self.status_code())
+        ErrorBody { error, maybe_applied: false, leader_id, detail: self.to_string() }.answer(status)
     }
 }
 
@@ -169,28 +149,22 @@ impl ResponseError for StateCheckError {
 /// moment.
 impl ResponseError for TransferError {
     fn status_code(&self) -> StatusCode {
-        match self {
-            Self::NotVoter { .. } => StatusCode::BAD_REQUEST,
-            Self::InProgress { .. } | Self::NobodyElse {} | Self::CannotApply { .. } | Self::Superseded { .. } => {
-                StatusCode::CONFLICT
-            }
-            Self::NoLeader { .. } | Self::NodeStopped { .. } | Self::TimedOut {} => StatusCode::SERVICE_UNAVAILABLE,
-        }
+        self.error_response().status()
     }
 
     fn error_response(&self) -> HttpResponse<BoxBody> {
-        let (error, leader_id) = match self {
-            Self::NotVoter { .. } => ("not_voter", None),
-            Self::InProgress { .. } => ("transfer_in_progress", None),
-            Self::NobodyElse {} => ("nobody_else", None),
-            Self::CannotApply { .. } => ("cannot_apply", None),
-            Self::Superseded { leader, .. } => ("superseded", Some(*leader)),
-            Self::NoLeader { leader, .. } => ("no_leader", *leader),
-            Self::NodeStopped { .. } => ("node_stopped", None),
-            Self::TimedOut {} => ("timeout", None),
+        let (status, error, leader_id) = match self {
+            Self::NotVoter { .. } => (StatusCode::BAD_REQUEST, "not_voter", None),
+            Self::InProgress { .. } => (StatusCode::CONFLICT, "transfer_in_progress", None),
+            Self::NobodyElse {} => (StatusCode::CONFLICT, "nobody_else", None),
+            Self::CannotApply { .. } => (StatusCode::CONFLICT, "cannot_apply", None),
+            Self::Superseded { leader, .. } => (StatusCode::CONFLICT, "superseded", Some(*leader)),
+            Self::NoLeader { leader, .. } => (StatusCode::SERVICE_UNAVAILABLE, "no_leader", *leader),
+            Self::NodeStopped { .. } => (StatusCode::SERVICE_UNAVAILABLE, "node_stopped", None),
+            Self::TimedOut {} => (StatusCode::SERVICE_UNAVAILABLE, "timeout", None),
         };
         let maybe_applied = matches!(self, Self::NodeStopped { .. } | Self::TimedOut {});
-        ErrorBody { error, maybe_applied, leader_id, detail: self.to_string() }.answer(self.status_code())
+        ErrorBody { error, maybe_applied, leader_id, detail: self.to_string() }.answer(status)
     }
 }
 
@@ -198,21 +172,17 @@ impl ResponseError for TransferError {
 /// written.
 impl ResponseError for TakeSnapshotError {
     fn status_code(&self) -> StatusCode {
-        match self {
-            Self::Failed(_) => StatusCode::INTERNAL_SERVER_ERROR,
-            Self::TimedOut {} | Self::NodeStopped { .. } => StatusCode::SERVICE_UNAVAILABLE,
-        }
+        self.error_response().status()
     }
 
     fn error_response(&self) -> HttpResponse<BoxBody> {
-        let error = match self {
-            Self::Failed(_) => "snapshot_failed",
-            Self::TimedOut {} => "timeout",
-            Self::NodeStopped { .. } => "node_stopped",
+        let (status, error) = match self {
+            Self::Failed(_) => (StatusCode::INTERNAL_SERVER_ERROR, "snapshot_failed"),
+            Self::TimedOut {} => (StatusCode::SERVICE_UNAVAILABLE, "timeout"),
+            Self::NodeStopped { .. } => (StatusCode::SERVICE_UNAVAILABLE, "node_stopped"),
         };
         // `maybe_applied` is always false, because a snapshot changes nothing that other callers could see.
-        let body = ErrorBody { error, maybe_applied: false, leader_id: None, detail: self.to_string() };
-        body.answer(self.status_code())
+        ErrorBody { error, maybe_applied: false, leader_id: None, detail: self.to_string() }.answer(status)
     }
 }
 
@@ -220,35 +190,20 @@ impl ResponseError for TakeSnapshotError {
 /// if the query is not valid, and 500 if the state machine panicked on it.
 impl ResponseError for ReadError {
     fn status_code(&self) -> StatusCode {
-        match self {
-            Self::BadRequest {} => StatusCode::BAD_REQUEST,
-            Self::QueryPanicked {} => StatusCode::INTERNAL_SERVER_ERROR,
-            Self::NoLeader { .. }
-            | Self::Overloaded {}
-            | Self::TimedOut {}
-            | Self::ShuttingDown {}
-            | Self::NodeStopped { .. }
-            | Self::TooManyWaiters { .. }
-            | Self::CannotApply { .. } => StatusCode::SERVICE_UNAVAILABLE,
-        }
+        self.error_response().status()
     }
 
     fn error_response(&self) -> HttpResponse<BoxBody> {
-        let error = match self {
-            Self::NoLeader { .. } => "no_leader",
-            Self::Overloaded {} | Self::TooManyWaiters { .. } => "overloaded",
-            Self::TimedOut {} => "timeout",
-            Self::ShuttingDown {} => "shutting_down",
-            Self::NodeStopped { .. } | Self::CannotApply { .. } => "node_stopped",
-            Self::BadRequest {} => "bad_request",
-            Self::QueryPanicked {} => "query_panicked",
+        let (status, error) = match self {
+            Self::NoLeader { .. } => (StatusCode::SERVICE_UNAVAILABLE, "no_leader"),
+            Self::Overloaded {} | Self::TooManyWaiters { .. } => (StatusCode::SERVICE_UNAVAILABLE, "overloaded"),
+            Self::TimedOut {} => (StatusCode::SERVICE_UNAVAILABLE, "timeout"),
+            Self::ShuttingDown {} => (StatusCode::SERVICE_UNAVAILABLE, "shutting_down"),
+            Self::NodeStopped { .. } | Self::CannotApply { .. } => (StatusCode::SERVICE_UNAVAILABLE, "node_stopped"),
+            Self::BadRequest {} => (StatusCode::BAD_REQUEST, "bad_request"),
+            Self::QueryPanicked {} => (StatusCode::INTERNAL_SERVER_ERROR, "query_panicked"),
         };
-        let body = ErrorBody {
-            error,
-            maybe_applied: self.maybe_applied(),
-            leader_id: self.leader(),
-            detail: self.to_string(),
-        };
-        body.answer(self.status_code())
+        let (maybe_applied, leader_id) = (self.maybe_applied(), self.leader());
+        ErrorBody { error, maybe_applied, leader_id, detail: self.to_string() }.answer(status)
     }
 }
