@@ -65,7 +65,7 @@ pub(super) struct MachineTraits {
 }
 
 /// The [`RequestQueue`] of any state machine.
-type AnyQueue = Arc<dyn Any + Send + Sync>;
+pub(super) type AnyQueue = Arc<dyn Any + Send + Sync>;
 
 /// A state machine that is about to become an actor.
 pub(super) struct MachineToStart {

@@ -15,7 +15,7 @@ use std::time::Duration;
 use raft_actor_core::{NodeId, Time};
 
 use crate::clock::Clock;
-use crate::handle::{Conflict, ConflictReason};
+use crate::handle::{Conflict, ConflictReason, ConflictSource};
 use crate::recovery::identity::is_founding;
 use crate::transport::{ClusterIncarnationId, Hello, MembershipClaims, Refusal};
 
@@ -148,19 +148,21 @@ impl ClusterConflicts {
     pub(super) fn record_admitted_by(&self, node: NodeId) {
         self.state().refusing.remove(&node);
     }
+}
 
+impl ConflictSource for ClusterConflicts {
     /// Returns the present conflicts, first those in which this host is refused.
-    pub(crate) fn list(&self) -> Vec<Conflict> {
+    fn list(&self) -> Vec<Conflict> {
         self.state().list(self.clock.now())
     }
 
     /// Returns the hosts that have connected to this one as members of a cluster.
-    pub(crate) fn members_met(&self) -> Vec<NodeId> {
+    fn members_met(&self) -> Vec<NodeId> {
         self.state().members.iter().copied().collect()
     }
 
     /// See [`is_in_wrong_cluster`].
-    pub(crate) fn is_in_wrong_cluster(&self, members: &[NodeId], has_leader: bool) -> bool {
+    fn is_in_wrong_cluster(&self, members: &[NodeId], has_leader: bool) -> bool {
         is_in_wrong_cluster(&self.state(), members, has_leader, self.clock.now())
     }
 }

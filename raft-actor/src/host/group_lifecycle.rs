@@ -8,12 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::prelude::*;
-use raft_actor_core::{GroupId, HardState, IntroductionRules, LogPosition, NodeId, Raft, StartState};
+use raft_actor_core::{GroupId, HardState, IntroductionRules, LogPosition, Raft, StartState};
 use tokio::sync::{Semaphore, oneshot, watch};
 
 use super::actor::{HostActor, HostLifetimeGuard, RunningGroup, SharedHostResources};
-use super::any_machine::{AnyMachine, MachineToStart, MachineTraits, StartedGroup};
-use super::cluster_conflicts::ClusterConflicts;
+use super::any_machine::{AnyQueue, MachineTraits, StartedGroup};
 use super::group_threads::MemberPlace;
 use super::member_options::MemberConfig;
 use super::open_storage::StorageLocation;
@@ -24,9 +23,10 @@ use super::threads::run_on_new_thread;
 use crate::client::Workers;
 use crate::events::EventPublisher;
 use crate::executable::Build;
+use crate::handle::queue::TypeErasedQueue;
 use crate::handle::{
-    Conflict, ConflictSource, HostShutdownHandle, NodeChannels, PurgeCaller, SessionState, Status, StatusReader,
-    StopReason, Subscriptions, shared_status,
+    HostShutdownHandle, NodeChannels, PurgeCaller, SessionState, Status, StatusReader, StopReason, Subscriptions,
+    shared_status,
 };
 use crate::latency::GroupLatencies;
 use crate::log_storage::{LogCache, LogReplyRecipients};
@@ -42,9 +42,9 @@ use crate::state_machine::{
 use crate::transport::Outbound;
 
 /// A group that is about to run.
-pub(super) struct GroupToStart<S> {
+pub(super) struct GroupToStart {
     pub(super) group: GroupId,
-    pub(super) opened: OpenedGroup<S>,
+    pub(super) opened: OpenedGroup,
     pub(super) loaded: LoadedMachineProgress,
     pub(super) apply_limit: Option<Box<ApplyLimit>>,
     pub(super) notes: Option<Box<NoteWriter>>,
@@ -67,34 +67,20 @@ struct StartedNode {
     latencies: GroupLatencies,
     waiter_limit: WaiterLimit,
     backlog: Arc<SharedBacklog>,
+    /// The client queue, for the typed handle and for that of operators.
+    queues: (AnyQueue, Arc<dyn TypeErasedQueue>),
     /// This channel closes when the state machine has been dropped, because the state machine's actor owns the sender.
     machine: watch::Receiver<()>,
 }
 
 impl HostActor {
     /// Starts a group, and returns its handle.
-    pub(super) fn add_group(&mut self, host: &Addr<Self>, new: GroupToStart<AnyMachine>) -> StartedGroup {
-        let GroupToStart { group, opened, loaded, apply_limit, notes, config, traits, record, seed, lifetime, hold } =
-            new;
-        let OpenedGroup { machine, owner, recovered, snapshots } = opened;
-        let is_new = loaded.covered.position == LogPosition::ZERO;
-        let (machine, queue) = machine.prepare(config.queue_limits, self.resources.clock.clone(), is_new);
-        let opened = OpenedGroup { machine, owner, recovered, snapshots };
-        let session = SessionState::shared(seed, config.session_lifetime);
-        let new =
-            GroupToStart { group, opened, loaded, apply_limit, notes, config, traits, record, seed, lifetime, hold };
-        StartedGroup { queue, node: self.run_group(host, new), session }
-    }
-
-    /// Starts a group, and returns the part of its handle that does not depend on the state machine.
-    fn run_group(&mut self, host: &Addr<Self>, new: GroupToStart<MachineToStart>) -> Arc<NodeChannels> {
-        let group = new.group;
+    pub(super) fn add_group(&mut self, host: &Addr<Self>, new: GroupToStart) -> StartedGroup {
+        let (group, session) = (new.group, SessionState::shared(new.seed, new.config.session_lifetime));
         let (snapshots, lifetime, hold) = (new.opened.snapshots.clone(), new.lifetime, Arc::clone(&new.hold));
-        self.liveness.add_group(&new.config.settings, self.resources.clock.now());
         let workers = Arc::new(Workers::new(new.config.stop_grace, new.config.pauses_jobs));
-        let queue = Arc::clone(&new.opened.machine.queue.queue);
         let started = self.start_node(host, new);
-        let node = started.node;
+        let (node, (typed_queue, queue)) = (started.node, started.queues);
         self.inbound.groups.insert(group, node.clone());
         // This host may have become allowed to vote while the node was being created, so tell it that as well.
         self.inbound.update_group(group, &node);
@@ -104,18 +90,9 @@ impl HostActor {
             GroupLifetime::WithHost => (Arc::clone(&hold) as _, hold.stopped.clone(), None),
             GroupLifetime::OfItsOwn => {
                 let (stopped, has_stopped) = watch::channel(None);
-                let node = node.clone();
-                (
-                    Arc::new(GroupLifetimeGuard {
-                        node,
-                        stopped: has_stopped.clone(),
-                        group,
-                        workers: Arc::clone(&workers),
-                        host: hold,
-                    }),
-                    has_stopped,
-                    Some(stopped),
-                )
+                let (node, workers) = (node.clone(), Arc::clone(&workers));
+                let guard = GroupLifetimeGuard { node, stopped: has_stopped.clone(), group, workers, host: hold };
+                (Arc::new(guard), has_stopped, Some(stopped))
             }
         };
         // Use a weak reference. A strong one would keep the groups running for as long as there is a handle.
@@ -154,15 +131,19 @@ impl HostActor {
         self.send_pulse_if_due();
         let face = Arc::new(face);
         self.resources.groups.record_handle(group, &face);
-        face
+        StartedGroup { queue: typed_queue, node: face, session }
     }
 
     /// Starts a group's member on one of the host's nodes, and the actor of its state machine.
-    fn start_node(&mut self, host: &Addr<Self>, new: GroupToStart<MachineToStart>) -> StartedNode {
+    fn start_node(&mut self, host: &Addr<Self>, new: GroupToStart) -> StartedNode {
         let GroupToStart {
             group, opened, loaded, apply_limit, mut notes, config, traits, record, seed, lifetime, ..
         } = new;
         let OpenedGroup { machine, owner, recovered, snapshots } = opened;
+        let is_new = loaded.covered.position == LogPosition::ZERO;
+        let (machine, queue) = machine.prepare(config.queue_limits, self.resources.clock.clone(), is_new);
+        let queues = (queue, Arc::clone(&machine.queue.queue));
+        self.liveness.add_group(&config.settings, self.resources.clock.now());
         let (resources, gate) = (Arc::clone(&self.resources), &self.inbound.gate);
         let clock = resources.clock.clone();
         let rules = self.prepare_introductions(group, &recovered, &config, lifetime);
@@ -324,7 +305,7 @@ impl HostActor {
         };
         address.do_send(StartMember(Box::new(start)));
         let (node, machine) = (address, machine_exists);
-        StartedNode { node, thread, status, subscriptions, events, latencies, waiter_limit, backlog, machine }
+        StartedNode { node, thread, status, subscriptions, events, latencies, waiter_limit, backlog, queues, machine }
     }
 
     /// Connects to the other founders if a member may found its group. Any other member with a blank log joins.
@@ -433,20 +414,6 @@ fn start_machine(
             let actor = new();
             MachineAddresses { inline: actor.inline_handle(), actor: actor.start() }
         }
-    }
-}
-
-impl ConflictSource for ClusterConflicts {
-    fn list(&self) -> Vec<Conflict> {
-        Self::list(self)
-    }
-
-    fn is_in_wrong_cluster(&self, members: &[NodeId], has_leader: bool) -> bool {
-        Self::is_in_wrong_cluster(self, members, has_leader)
-    }
-
-    fn members_met(&self) -> Vec<NodeId> {
-        Self::members_met(self)
     }
 }
 

@@ -15,7 +15,6 @@ use std::io;
 use raft_actor_core::{DamageId, GroupId, HardState, LogIndex, LogPosition, Payload, SnapshotMeta};
 
 use super::StartError;
-use super::any_machine::AnyMachine;
 use super::open_storage::StorageLocation;
 use super::reconcile_group::{OpenedGroup, stored_state};
 use crate::clock::Clock;
@@ -26,7 +25,7 @@ use crate::state_machine::{LoadedMachineProgress, MachineError, SnapshotError, c
 /// Maximum size of the entries that are read and applied at a time.
 const BATCH_BYTES_MAX: u64 = 4 << 20;
 
-impl OpenedGroup<AnyMachine> {
+impl OpenedGroup {
     /// Returns whether an operator's recovery has discarded entries of the log since the last start.
     pub(super) fn has_discarded_entries(&self) -> bool {
         self.recovered.hard_state.damage == Some(DamageId::GIVEN_UP)

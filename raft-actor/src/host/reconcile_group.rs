@@ -81,14 +81,14 @@ fn reset_log_to_snapshot(
 }
 
 /// A group whose log was recovered, with the state machine that will continue it.
-pub(super) struct OpenedGroup<S> {
-    pub(super) machine: S,
+pub(super) struct OpenedGroup {
+    pub(super) machine: AnyMachine,
     pub(super) owner: StateOwner,
     pub(super) recovered: RecoveredGroup,
     pub(super) snapshots: SnapshotStore,
 }
 
-impl OpenedGroup<AnyMachine> {
+impl OpenedGroup {
     /// Saves a snapshot of a state machine on disk, if that has applied entries that a damaged log has lost. The log
     /// can then continue from this snapshot, as if the leader had sent it.
     ///
