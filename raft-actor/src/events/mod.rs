@@ -270,6 +270,6 @@ impl Serialize for Event {
     }
 }
 
-fn role_name<S: Serializer>(role: &Role, serializer: S) -> Result<S::Ok, S::Error> {
+pub(crate) fn role_name<S: Serializer>(role: &Role, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_str(notation::role(*role))
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft_actor_core::{DiskSpace, LogIndex, NodeId, Role};
+use raft_actor_core::{DiskSpace, LogIndex, NodeId, Role, notation};
 
 use super::{GroupProblem, RaftAdmin, SlowPart, Status};
 use crate::latency::Latency;
@@ -137,13 +137,8 @@ impl Metrics {
     }
 
     fn write_status(&mut self, status: &Status) {
-        let roles = [
-            (Role::Leader, "leader"),
-            (Role::Follower, "follower"),
-            (Role::Candidate, "candidate"),
-            (Role::Learner, "learner"),
-        ];
-        let roles = roles.map(|(role, name)| (format!(",role=\"{name}\""), u8::from(role == status.role).to_string()));
+        let roles = [Role::Leader, Role::Follower, Role::Candidate, Role::Learner]
+            .map(|role| (format!(",role=\"{}\"", notation::role(role)), u8::from(role == status.role).to_string()));
         self.gauges("raft_role", "1 for the role that the node has.", roles);
         self.gauge("raft_term", "The current term.", status.term.get());
         self.gauge(

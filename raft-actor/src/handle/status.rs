@@ -28,10 +28,9 @@ pub struct Status {
     /// The id of this node.
     pub node_id: NodeId,
     /// The name of the cluster.
-    #[serde(serialize_with = "text")]
     pub cluster: Arc<str>,
     /// The present role of this node.
-    #[serde(serialize_with = "role")]
+    #[serde(serialize_with = "crate::events::role_name")]
     pub role: Role,
     /// The current term of this node.
     pub term: Term,
@@ -311,19 +310,6 @@ fn changing_to(configuration: &Configuration) -> Option<MembershipStatus> {
         None => return None,
     };
     Some(MembershipStatus { voters: voters.iter().copied().collect(), learners: learners.iter().copied().collect() })
-}
-
-fn text<S: Serializer>(text: &Arc<str>, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.serialize_str(text)
-}
-
-fn role<S: Serializer>(role: &Role, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.serialize_str(match role {
-        Role::Follower => "follower",
-        Role::Candidate => "candidate",
-        Role::Leader => "leader",
-        Role::Learner => "learner",
-    })
 }
 
 fn serialize_disk_space<S: Serializer>(room: &DiskSpace, serializer: S) -> Result<S::Ok, S::Error> {

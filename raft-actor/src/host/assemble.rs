@@ -65,7 +65,7 @@ pub(super) fn assemble(
     let log_is_inline = opened.storage.is_volatile() || placement.is_current_thread();
     threads.log = (!log_is_inline).then(spawn_arbiter);
     let (storage, log, writers) = start_log(opened.storage, threads.log.as_ref(), clock.clone(), &group_threads);
-    group_threads.start_nodes(writers, &clock, placement.busy_poll_limit());
+    group_threads.start_nodes(writers, &clock, placement.busy_poll);
 
     if builder.member.pauses_jobs {
         tracing::warn!(%node, "this node runs no jobs, because of its option pause_jobs");

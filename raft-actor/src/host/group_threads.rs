@@ -46,9 +46,9 @@ impl GroupThreads {
     /// Starts the threads that `placement` asks for, and adds them to `owned`.
     pub(super) fn start(placement: &Placement, node: NodeId, owned: &mut OwnedThreads) -> Result<Self, StartError> {
         let mut threads = Vec::new();
-        for number in 0..placement.group_thread_count() {
+        for number in 0..placement.group_threads {
             let name = if number == 0 { format!("raft-{node}") } else { format!("raft-{node}.{number}") };
-            let machines = (!placement.is_apply_inline()).then(|| owned.spawn(&format!("{name}-state"))).transpose()?;
+            let machines = (!placement.apply_inline).then(|| owned.spawn(&format!("{name}-state"))).transpose()?;
             let (arbiter, given) = if number == 0 || placement.is_current_thread() {
                 (None, None)
             } else if let Some(given) = placement.given_group_thread(number) {

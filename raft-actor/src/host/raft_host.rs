@@ -67,10 +67,8 @@ pub struct RaftHost {
 }
 
 pub(super) struct HostState {
-    node: NodeId,
     pub(super) home: StorageLocation,
     pub(super) groups: Arc<GroupTable>,
-    host: Recipient<RunOnHost>,
     log: Recipient<RunOnLog>,
     /// Whether the host runs entirely on the caller's thread, and may start no other.
     pub(super) is_on_one_thread: bool,
@@ -109,10 +107,8 @@ impl RaftHost {
     ) -> Self {
         let hold = HostLifetimeGuard { host: address.clone(), stopped: host.stopped.subscribe() };
         let shared = HostState {
-            node: host.resources.node,
             home,
             groups: Arc::clone(&host.resources.groups),
-            host: address.clone().recipient(),
             log: host.storage.clone().recipient(),
             is_on_one_thread: host.resources.is_on_one_thread,
             defaults,
@@ -124,7 +120,7 @@ impl RaftHost {
 
     /// Returns the id of this server.
     pub fn node(&self) -> NodeId {
-        self.shared.node
+        self.shared.home.node
     }
 
     /// Returns the groups of this host, and whether each of them runs. None runs after a restart of the host, so
@@ -295,7 +291,7 @@ impl RaftHost {
         if is_running {
             self.stop(group).await?;
         }
-        let (home, host) = (self.shared.home.clone(), self.shared.host.clone());
+        let (home, host) = (self.shared.home.clone(), self.shared.hold.host.clone());
         let (done, is_forgotten) = oneshot::channel();
         let destroy = move |log: &mut dyn LogStorage, claim: &mut GroupClaim| {
             tombstone::destroy(log, group)?;
@@ -331,9 +327,9 @@ impl RaftHost {
             return Ok(None);
         }
         let founders = options.founders.as_ref().unwrap_or(&self.shared.defaults.founders);
-        if !founders.contains_key(&self.shared.node) {
+        if !founders.contains_key(&self.shared.home.node) {
             let peers = founders.keys().map(|peer| peer.get()).collect();
-            return Err(StartError::NotAPeer { node: self.shared.node, peers });
+            return Err(StartError::NotAPeer { node: self.shared.home.node, peers });
         }
         Ok(Some(founders.clone()))
     }
@@ -344,7 +340,7 @@ impl RaftHost {
         let mut config = options.member.for_one_of_many(&defaults.member);
         let founders = options.founders.as_ref().unwrap_or(&defaults.founders);
         config.founders.extend(founders.keys().filter(|_| options.is_unanimous));
-        if options.is_unanimous && !options.join && founders.contains_key(&self.shared.node) {
+        if options.is_unanimous && !options.join && founders.contains_key(&self.shared.home.node) {
             config.founds = Some(Configuration::of_voters(founders.clone()).with_lease_reads(config.lease_reads));
         }
         config.check(defaults.message_bytes_max)?;
@@ -403,7 +399,7 @@ impl RaftHost {
         work: impl FnOnce(&mut HostActor, &mut Context<HostActor>) -> T + Send + 'static,
     ) -> Result<T, GroupError> {
         let (done, result) = oneshot::channel();
-        self.shared.host.do_send(RunOnHost(Box::new(move |host, ctx| {
+        self.shared.hold.host.do_send(RunOnHost(Box::new(move |host, ctx| {
             let _ = done.send(work(host, ctx));
         })));
         result.await.map_err(|_| GroupError::HostStopped)
@@ -424,6 +420,6 @@ impl RaftHost {
 
 impl fmt::Debug for RaftHost {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("RaftHost").field("node", &self.shared.node).finish_non_exhaustive()
+        f.debug_struct("RaftHost").field("node", &self.shared.home.node).finish_non_exhaustive()
     }
 }

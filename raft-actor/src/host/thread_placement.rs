@@ -28,9 +28,9 @@ pub struct Placement {
     node: NodePlacement,
     /// Threads for groups that the caller has given, besides the node's.
     more_threads: Vec<NodeThread>,
-    group_threads: usize,
-    apply_inline: bool,
-    busy_poll: Duration,
+    pub(super) group_threads: usize,
+    pub(super) apply_inline: bool,
+    pub(super) busy_poll: Duration,
 }
 
 #[derive(Debug, Clone)]
@@ -99,16 +99,6 @@ impl Placement {
         self
     }
 
-    /// Returns how long the node's thread looks for work before it sleeps.
-    pub(super) fn busy_poll_limit(&self) -> Duration {
-        self.busy_poll
-    }
-
-    /// Returns whether the state machine runs on its node's thread.
-    pub(super) fn is_apply_inline(&self) -> bool {
-        self.apply_inline
-    }
-
     /// Returns whether no thread may be started.
     pub(super) fn is_current_thread(&self) -> bool {
         matches!(self.node, NodePlacement::Current)
@@ -121,10 +111,6 @@ impl Placement {
             NodePlacement::On(thread) => Ok(Some(thread.clone())),
             NodePlacement::Current => Ok(None),
         }
-    }
-
-    pub(super) fn group_thread_count(&self) -> usize {
-        self.group_threads
     }
 
     /// Returns the thread with this number, from 1 on, if the caller has given one.

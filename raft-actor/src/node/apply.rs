@@ -35,7 +35,7 @@ pub(super) struct ApplyProgress {
     /// The last index and the size of each batch that the state machine has not applied yet.
     pub(super) inflight: VecDeque<(LogIndex, u64)>,
     inflight_bytes: u64,
-    /// Whether entries are being read from disk.
+    /// Whether entries are being read from disk. The state machine gets nothing until the read has ended.
     reading: bool,
     /// Whether a snapshot is being installed.
     held: bool,
@@ -75,7 +75,7 @@ impl ApplyProgress {
 
     /// Returns whether the entries that end with `last` are the only ones that the state machine still has to apply.
     fn is_final_batch(&self, last: LogIndex) -> bool {
-        self.inflight.is_empty() && !self.is_halted() && last == self.target
+        self.inflight.is_empty() && !self.halted && last == self.target
     }
 
     /// Returns the index of the last entry that the state machine has been given.
@@ -85,7 +85,7 @@ impl ApplyProgress {
 
     /// Returns the last entry that the state machine has to apply, unless it has stopped or loads a snapshot.
     pub(super) fn target(&self) -> Option<LogIndex> {
-        (!self.is_halted() && !self.held).then_some(self.target)
+        (!self.halted && !self.held).then_some(self.target)
     }
 
     /// Returns the last entry that is committed, and durable on this member.
@@ -113,16 +113,6 @@ impl ApplyProgress {
     /// Returns whether the state machine can be given entries now.
     pub(super) fn has_next(&self) -> bool {
         self.next().is_some()
-    }
-
-    /// The next batch is being read from disk. The state machine gets nothing until the read has ended.
-    fn record_read_started(&mut self) {
-        self.reading = true;
-    }
-
-    /// Records that reading entries from disk has ended, with or without success.
-    fn record_read_done(&mut self) {
-        self.reading = false;
     }
 
     /// Returns whether the entries that were read are still the next ones. A snapshot may have replaced them meanwhile.
@@ -153,15 +143,11 @@ impl ApplyProgress {
         self.inflight_bytes = 0;
     }
 
-    fn is_halted(&self) -> bool {
-        self.halted
-    }
-
     /// The state machine has been given these entries.
     fn record_sent(&mut self, entries: &Entries) {
         if let Some(last) = entries.last_position() {
             self.sent = last.index;
-            if self.is_halted() {
+            if self.halted {
                 return;
             }
             let bytes = entries.size_bytes();
@@ -254,7 +240,7 @@ impl MachineFeed {
     }
 
     fn read_from_disk(&mut self, cx: &PartContext<'_>, batch: NextBatch) {
-        self.progress.record_read_started();
+        self.progress.reading = true;
         let (reader, group, member) = (Arc::clone(&self.reader), cx.group(), cx.address().clone());
         let read = start_blocking(move || reader.read(group, batch.from, batch.through, APPLY_BATCH_BYTES_MAX));
         actix_rt::spawn(async move {
@@ -269,7 +255,7 @@ impl MachineFeed {
         pending: &mut PendingRequests,
         done: EntriesRead,
     ) {
-        self.progress.record_read_done();
+        self.progress.reading = false;
         // Drop the entries if a snapshot has replaced them meanwhile.
         if !self.progress.is_next_to_apply(done.batch)
             || self.on_entries_read(cx, log_time, pending, done.batch, done.read)
@@ -326,7 +312,7 @@ impl MachineFeed {
             }
             Some(_) | None => self.actor.do_send(apply),
         }
-        if self.progress.is_halted() {
+        if self.progress.halted {
             // The state machine has stopped applying. Its actor fails the callers of these entries, but does not report
             // that to the node. So the node can forget the callers now.
             pending.applied(self.progress.sent());
@@ -417,9 +403,9 @@ mod tests {
         let mut feed = ApplyProgress::new(LogIndex::new(4));
         feed.allow_through(LogIndex::new(6));
         let read = feed.next().expect("5 and 6");
-        feed.record_read_started();
+        feed.reading = true;
         feed.pause_for_snapshot();
-        feed.record_read_done();
+        feed.reading = false;
         assert!(!feed.is_next_to_apply(read), "what was read meanwhile is below the snapshot");
         assert_eq!(feed.next(), None);
         feed.record_snapshot_installed(LogIndex::new(9));
@@ -433,9 +419,9 @@ mod tests {
     fn cached_entries_do_not_overtake_disk_read() {
         let mut feed = ApplyProgress::new(LogIndex::new(4));
         feed.allow_through(LogIndex::new(6));
-        feed.record_read_started();
+        feed.reading = true;
         assert_eq!(feed.next(), None);
-        feed.record_read_done();
+        feed.reading = false;
         assert_eq!(feed.next(), Some(NextBatch { from: LogIndex::new(5), through: LogIndex::new(6) }));
     }
 }

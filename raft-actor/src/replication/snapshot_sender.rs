@@ -2,7 +2,7 @@
 
 use actix::prelude::*;
 use bytes::Bytes;
-use raft_actor_core::{NodeId, SendSnapshotOrder, Time};
+use raft_actor_core::{SendSnapshotOrder, Time};
 
 use super::blocking_io::run_blocking;
 use super::send_window::SendWindow;
@@ -169,13 +169,9 @@ impl SnapshotSender {
     /// Ends the transfer, and tells the node that the snapshot could not be sent. The core determines again what the
     /// peer needs, once the peer can be reached.
     fn give_up(&mut self, ctx: &mut Context<Self>) {
-        tracing::debug!(peer = %self.peer(), snapshot = %self.file.id().position, "gave up sending a snapshot");
-        self.context.cannot_send_to(self.peer());
+        tracing::debug!(peer = %self.order.peer, snapshot = %self.file.id().position, "gave up sending a snapshot");
+        self.context.cannot_send_to(self.order.peer);
         ctx.stop();
-    }
-
-    fn peer(&self) -> NodeId {
-        self.order.peer
     }
 }
 
@@ -194,7 +190,7 @@ impl Handler<ReplyArrived> for SnapshotSender {
     fn handle(&mut self, ReplyArrived(reply): ReplyArrived, ctx: &mut Context<Self>) {
         let SnapshotReply { id, round, received, outcome } = reply;
         if (id, round) != (self.file.id(), self.order.round) || received > id.size_bytes {
-            return tracing::debug!(peer = %self.peer(), ?reply, "answers another sending");
+            return tracing::debug!(peer = %self.order.peer, ?reply, "answers another sending");
         }
         self.heard_at = self.context.clock.now();
         self.is_complete = outcome == SnapshotOutcome::Whole;
