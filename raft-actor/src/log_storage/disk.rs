@@ -280,3 +280,11 @@ pub(super) fn read_small_file(disk: &dyn Disk, path: &Path, length_max: usize) -
 pub(super) fn temporary_name(name: &str) -> PathBuf {
     PathBuf::from(format!("{name}.tmp"))
 }
+
+/// Returns the names in a directory. A missing directory counts as empty.
+pub(crate) fn list_or_empty(disk: &dyn Disk, directory: &Path) -> io::Result<Vec<String>> {
+    match disk.list(directory) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+        names => names,
+    }
+}

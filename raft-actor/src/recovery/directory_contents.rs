@@ -14,8 +14,8 @@ use super::inspection::{
 use super::kept_range::GroupRecoveryOutcome;
 use super::plan::awaits_repair;
 use crate::log_storage::directory::{LOCK_FILE, SNAPSHOTS_DIRECTORY, WAL_DIRECTORY, read_identity};
-use crate::log_storage::disk::{Disk, Lock, ReadOnlyDisk};
-use crate::log_storage::{DataDirectory, Identity, LogError, SalvagedGroup, SalvagedLog};
+use crate::log_storage::disk::{Disk, Lock, ReadOnlyDisk, list_or_empty};
+use crate::log_storage::{DataDirectory, Identity, LogError, SalvagedGroup, SalvagedLog, io_error};
 use crate::state_machine::guard::EarlierStates;
 use crate::state_machine::snapshots::{FoundSnapshot, list_snapshots};
 use crate::state_machine::{ApplyNote, ApplyRecord, SnapshotError};
@@ -235,9 +235,6 @@ fn snapshot_damage(path: &Path, error: &SnapshotError) -> InspectedDamage {
 /// Returns the groups that have a directory for snapshots.
 fn groups_with_snapshots(disk: &dyn Disk, path: &Path) -> Result<Vec<GroupId>, LogError> {
     let directory = path.join(SNAPSHOTS_DIRECTORY);
-    match disk.list(&directory) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
-        Err(source) => Err(LogError::Io { action: "list", path: directory, source }),
-        Ok(names) => Ok(names.iter().filter_map(|name| name.parse().ok().map(GroupId::new)).collect()),
-    }
+    let names = list_or_empty(disk, &directory).map_err(io_error("list", &directory))?;
+    Ok(names.iter().filter_map(|name| name.parse().ok().map(GroupId::new)).collect())
 }

@@ -7,7 +7,7 @@ use raft_actor_core::GroupId;
 
 use super::evidence::GROUP;
 use crate::log_storage::directory::{IDENTITY_FILE, SNAPSHOTS_DIRECTORY, WAL_DIRECTORY};
-use crate::log_storage::disk::{Disk, copy};
+use crate::log_storage::disk::{Disk, copy, list_or_empty};
 use crate::log_storage::{DataDirectory, LogError, io_error};
 use crate::state_machine::snapshots::{APPLY_RECORD_FILE, FoundSnapshot};
 
@@ -25,11 +25,8 @@ fn find(disk: &dyn Disk, path: &Path) -> Result<(Option<PathBuf>, PathBuf), LogE
     for number in 1_u64.. {
         let copy = path.join(format!("{PREFIX}{number}"));
         // The identity file is copied last, so a copy without one is not complete.
-        let is_complete = match disk.list(&copy) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => false,
-            Err(source) => return Err(io_error("list", &copy)(source)),
-            Ok(names) => names.iter().any(|name| name == IDENTITY_FILE),
-        };
+        let names = list_or_empty(disk, &copy).map_err(io_error("list", &copy))?;
+        let is_complete = names.iter().any(|name| name == IDENTITY_FILE);
         if !is_complete {
             return Ok((newest, copy));
         }

@@ -3,12 +3,11 @@
 //! A marker file exists from before the first write until the identity file is stored. So no node starts in a directory
 //! that was filled only in part, and a later restore may remove everything that an interrupted one has left.
 
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::{DataDirectory, IDENTITY_FILE, LOCK_FILE, SNAPSHOTS_DIRECTORY, WAL_DIRECTORY};
-use crate::log_storage::disk::Disk;
+use crate::log_storage::disk::{Disk, list_or_empty};
 use crate::log_storage::error::io_error;
 use crate::log_storage::{Identity, LogError};
 
@@ -134,8 +133,5 @@ fn files(disk: &dyn Disk, path: &Path) -> Result<Vec<PathBuf>, LogError> {
 
 /// Returns the names in a directory; none if it does not exist.
 fn list(disk: &dyn Disk, directory: &Path) -> Result<Vec<String>, LogError> {
-    match disk.list(directory) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
-        names => names.map_err(io_error("list", directory)),
-    }
+    list_or_empty(disk, directory).map_err(io_error("list", directory))
 }

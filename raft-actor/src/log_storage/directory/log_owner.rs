@@ -4,13 +4,13 @@
 //! may lack entries. So an empty file in `wal/` has the ids of the node and of the directory in its name. Nothing in such
 //! a file can be damaged, and earlier builds ignore it.
 
-use std::io::{self, ErrorKind};
+use std::io::{self};
 use std::path::{Path, PathBuf};
 
 use raft_actor_core::NodeId;
 
 use super::DataDirectory;
-use crate::log_storage::disk::Disk;
+use crate::log_storage::disk::{Disk, list_or_empty};
 use crate::log_storage::error::io_error;
 use crate::log_storage::{Identity, LogError, SalvagedGroup, SalvagedLog};
 
@@ -73,10 +73,7 @@ impl DataDirectory {
 }
 
 fn log_owners(disk: &dyn Disk, wal: &Path) -> io::Result<Vec<(String, NodeId)>> {
-    let names = match disk.list(wal) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
-        names => names?,
-    };
+    let names = list_or_empty(disk, wal)?;
     Ok(names.into_iter().filter_map(|name| node_in_file_name(&name).map(|node| (name, node))).collect())
 }
 

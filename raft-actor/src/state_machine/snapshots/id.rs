@@ -18,6 +18,13 @@ pub(super) enum SnapshotFileName {
 }
 
 impl SnapshotId {
+    /// Returns the ids of the complete snapshots among these file names, the oldest first.
+    pub(super) fn of_whole_files(names: &[String]) -> Vec<Self> {
+        let mut ids = Vec::from_iter(names.iter().filter_map(|name| Self::parse(name.strip_suffix(".snapshot")?)));
+        Self::sort(&mut ids);
+        ids
+    }
+
     /// Sorts snapshots by how much of the log they cover, the oldest first.
     pub(super) fn sort(ids: &mut [Self]) {
         ids.sort_unstable_by_key(|id| (id.position.index, *id));

@@ -207,14 +207,7 @@ impl SnapshotStore {
     }
 
     fn newest_id(disk: &dyn Disk, directory: &Path) -> io::Result<Option<SnapshotId>> {
-        let mut whole = Vec::new();
-        for name in disk.list(directory)? {
-            if let SnapshotFileName::Whole(id) = SnapshotFileName::parse(&name) {
-                whole.push(id);
-            }
-        }
-        SnapshotId::sort(&mut whole);
-        Ok(whole.pop())
+        Ok(SnapshotId::of_whole_files(&disk.list(directory)?).pop())
     }
 
     /// Creates a store in memory, for a host that keeps no data on disk.
