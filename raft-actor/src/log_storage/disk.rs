@@ -219,6 +219,12 @@ pub trait DiskFile: fmt::Debug + Send + Sync {
 /// A held lock. Dropping it releases the lock.
 pub trait Lock: fmt::Debug + Send + Sync {}
 
+/// Stands in for a lock where there is no file to lock.
+#[derive(Debug)]
+pub(crate) struct NoLock;
+
+impl Lock for NoLock {}
+
 /// Replaces the file `name` in `directory` atomically: after a crash, it has either the old or the new content. If the
 /// temporary file exists, its space is used.
 pub(super) fn replace(disk: &dyn Disk, directory: &Path, name: &str, content: &[u8]) -> io::Result<()> {

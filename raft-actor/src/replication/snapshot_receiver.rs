@@ -193,10 +193,8 @@ impl SnapshotReceiver {
         let Some(current) = &mut self.current else { return };
         match found {
             Ok(LocalSnapshotProgress::Partial(partial)) => {
-                (current.written, current.accepted) = (partial.received(), partial.received());
-                current.stage = ReceiveStage::Ready(partial);
-                self.report_progress(SnapshotOutcome::Continue);
-                self.write_or_verify(ctx);
+                current.accepted = partial.received();
+                self.on_chunks_written(Ok(partial), ctx);
             }
             Ok(LocalSnapshotProgress::Complete) => {
                 current.stage = ReceiveStage::Delivered;
@@ -301,14 +299,12 @@ impl Handler<ChunkArrived> for SnapshotReceiver {
             ReceiveStage::Ready(_) | ReceiveStage::Writing if end <= current.accepted => {
                 self.report_progress(SnapshotOutcome::Continue)
             }
-            ReceiveStage::Ready(_) => {
+            ReceiveStage::Ready(_) | ReceiveStage::Writing => {
                 current.accepted = end;
                 current.waiting.push_back((chunk.offset, chunk.bytes, credit));
-                self.write_or_verify(ctx);
-            }
-            ReceiveStage::Writing => {
-                current.accepted = end;
-                current.waiting.push_back((chunk.offset, chunk.bytes, credit));
+                if matches!(current.stage, ReceiveStage::Ready(_)) {
+                    self.write_or_verify(ctx);
+                }
             }
         }
     }

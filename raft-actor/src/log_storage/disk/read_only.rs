@@ -50,13 +50,8 @@ impl Disk for ReadOnlyDisk {
     fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn Lock>>> {
         match File::open(path) {
             Ok(file) => lock_shared(file),
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Some(Box::new(NoopLock))),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Some(Box::new(super::NoLock))),
             Err(error) => Err(error),
         }
     }
 }
-
-#[derive(Debug)]
-struct NoopLock;
-
-impl Lock for NoopLock {}

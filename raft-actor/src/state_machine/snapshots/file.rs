@@ -58,7 +58,7 @@ impl SnapshotFile {
     /// Opens a file, and reads all of it to verify it.
     pub(crate) fn open(disk: &dyn Disk, path: &Path, group: GroupId, id: SnapshotId) -> Result<Self, SnapshotError> {
         let file = disk.open(path).map_err(io_error("open", path))?;
-        let meta = verify(file.as_ref(), path, group, id)?;
+        let (_, meta) = IncrementalVerifier::default().finish(file.as_ref(), path, group, Some(id))?;
         Ok(Self::new(id, meta, path.to_owned(), group, file))
     }
 
@@ -200,37 +200,7 @@ impl Read for BodyReader {
     }
 }
 
-/// Reads a file to its end, and checks that it is the expected snapshot.
-pub(super) fn verify(
-    file: &dyn DiskFile,
-    path: &Path,
-    group: GroupId,
-    id: SnapshotId,
-) -> Result<SnapshotMeta, SnapshotError> {
-    let parser = SnapshotParser::begin(file).map_err(|flaw| from_format_error(flaw, path))?;
-    verify_rest(parser, file, path, group, Some(id)).map(|(_, meta)| meta)
-}
-
-/// Like [`verify`], for a file whose first parts were verified by this parser. Without an expected `id`, any snapshot of
-/// the group will do.
-pub(super) fn verify_rest(
-    mut parser: SnapshotParser,
-    file: &dyn DiskFile,
-    path: &Path,
-    group: GroupId,
-    id: Option<SnapshotId>,
-) -> Result<(SnapshotId, SnapshotMeta), SnapshotError> {
-    let found = parser.verify(file).map_err(|flaw| from_format_error(flaw, path))?;
-    if parser.header().group != group {
-        return Err(damaged(path, 0, "it is the snapshot of another group"));
-    }
-    if id.is_some_and(|id| id != found) {
-        return Err(damaged(path, 0, "it is another snapshot than its name says"));
-    }
-    Ok((found, parser.header().meta.clone()))
-}
-
-fn damaged(path: &Path, offset: u64, what: &'static str) -> SnapshotError {
+pub(super) fn damaged(path: &Path, offset: u64, what: &'static str) -> SnapshotError {
     SnapshotError::Damaged { path: path.to_owned(), offset, what, advice: ADVICE }
 }
 

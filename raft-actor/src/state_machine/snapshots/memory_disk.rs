@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use litemap::LiteMap;
 
-use crate::log_storage::disk::{Disk, DiskFile, Lock};
+use crate::log_storage::disk::{Disk, DiskFile, Lock, NoLock};
 
 /// A disk in memory that never fails. It has one flat set of file names, every directory exists, and everything is
 /// durable at once.
@@ -66,11 +66,6 @@ impl Disk for MemoryDisk {
         Ok(Some(Box::new(NoLock)))
     }
 }
-
-#[derive(Debug)]
-struct NoLock;
-
-impl Lock for NoLock {}
 
 impl DiskFile for MemoryFile {
     fn length(&self) -> io::Result<u64> {

@@ -5,7 +5,7 @@ use std::path::Path;
 use raft_actor_core::{GroupId, SnapshotMeta};
 
 use super::SnapshotError;
-use super::file::{from_format_error, verify_rest};
+use super::file::{damaged, from_format_error};
 use super::format::{PART_BYTES_MAX, SnapshotParser};
 use super::id::SnapshotId;
 use crate::log_storage::disk::DiskFile;
@@ -73,10 +73,17 @@ impl IncrementalVerifier {
         group: GroupId,
         id: Option<SnapshotId>,
     ) -> Result<(SnapshotId, SnapshotMeta), SnapshotError> {
-        let parser = self
+        let mut parser = self
             .parser
             .map_or_else(|| SnapshotParser::begin(file), |parser| Ok(*parser))
             .map_err(|flaw| from_format_error(flaw, path))?;
-        verify_rest(parser, file, path, group, id)
+        let found = parser.verify(file).map_err(|flaw| from_format_error(flaw, path))?;
+        if parser.header().group != group {
+            return Err(damaged(path, 0, "it is the snapshot of another group"));
+        }
+        if id.is_some_and(|id| id != found) {
+            return Err(damaged(path, 0, "it is another snapshot than its name says"));
+        }
+        Ok((found, parser.header().meta.clone()))
     }
 }
