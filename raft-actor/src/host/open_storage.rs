@@ -318,17 +318,13 @@ struct OpenedLog {
 }
 
 fn open_log(builder: &mut HostBuilder, node: NodeId, founders: &BTreeSet<NodeId>) -> Result<OpenedLog, StartError> {
-    match builder.log.take().expect("validated before") {
-        LogLocation::Directory(path) => open_directory(path, builder, node, founders),
-        LogLocation::Memory => {
-            let (identity, origin) = new_identity(builder, node, founders);
-            Ok(OpenedLog { directory: None, identity, origin, storage: Box::new(MemoryLog::new()) })
-        }
-        LogLocation::Custom(storage) => {
-            let (identity, origin) = new_identity(builder, node, founders);
-            Ok(OpenedLog { directory: None, identity, origin, storage })
-        }
-    }
+    let storage = match builder.log.take().expect("validated before") {
+        LogLocation::Directory(path) => return open_directory(path, builder, node, founders),
+        LogLocation::Memory => Box::new(MemoryLog::new()),
+        LogLocation::Custom(storage) => storage,
+    };
+    let (identity, origin) = new_identity(builder, node, founders);
+    Ok(OpenedLog { directory: None, identity, origin, storage })
 }
 
 fn open_directory(

@@ -196,7 +196,10 @@ impl RaftHost {
         SyncFuture::new(match start {
             GroupStart::OpenOrCreate => Box::pin(self.open_or_create(group, machine, options)),
             GroupStart::Create => Box::pin(self.create(group, machine, options)),
-            GroupStart::Open => Box::pin(self.open(group, machine, options)),
+            GroupStart::Open => Box::pin(async move {
+                let claim = self.claim(group, GroupTable::claim_to_open).await?;
+                self.start_group(group, machine, self.resolve_config(&options)?, claim, GroupLifetime::OfItsOwn).await
+            }),
         })
     }
 
@@ -245,17 +248,6 @@ impl RaftHost {
         } else {
             self.create_or_destroy_in_log(claim, create).await?
         };
-        self.start_group(group, machine, config, claim, GroupLifetime::OfItsOwn).await
-    }
-
-    async fn open(
-        &self,
-        group: GroupId,
-        machine: AnyMachine,
-        options: GroupOptions,
-    ) -> Result<StartedGroup, GroupError> {
-        let claim = self.claim(group, GroupTable::claim_to_open).await?;
-        let config = self.resolve_config(&options)?;
         self.start_group(group, machine, config, claim, GroupLifetime::OfItsOwn).await
     }
 

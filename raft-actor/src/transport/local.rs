@@ -118,21 +118,14 @@ impl LocalNetwork {
     /// Forgets which hosts have admitted `node` and which ones it has admitted, because a host that restarts has to
     /// receive all confirmations and refusals again.
     fn forget(&self, node: NodeId) {
-        let mut links = self.links();
-        let is_of = |(a, b): &(NodeAndDirectory, NodeAndDirectory)| a.0 == node || b.0 == node;
-        links.admitted.retain(|seats| !is_of(seats));
-        links.refused.retain(|seats, _| !is_of(seats));
-        self.mark_links_changed();
+        self.forget_links(|from, to| from == node || to == node);
     }
 
-    /// Forgets whether `node` and `peer` have admitted each other. They introduce themselves again with the next
-    /// message.
-    fn forget_admissions(&self, node: NodeId, peer: NodeId) {
+    /// Forgets the admissions and refusals of the chosen links, so that their hosts introduce themselves again.
+    fn forget_links(&self, is_chosen: impl Fn(NodeId, NodeId) -> bool) {
         let mut links = self.links();
-        let is_between =
-            |(a, b): &(NodeAndDirectory, NodeAndDirectory)| (a.0, b.0) == (node, peer) || (a.0, b.0) == (peer, node);
-        links.admitted.retain(|seats| !is_between(seats));
-        links.refused.retain(|seats, _| !is_between(seats));
+        links.admitted.retain(|(from, to)| !is_chosen(from.0, to.0));
+        links.refused.retain(|(from, to), _| !is_chosen(from.0, to.0));
         self.mark_links_changed();
     }
 
@@ -269,7 +262,8 @@ impl Outbound for LocalOutbound {
     }
 
     fn forget(&self, peer: NodeId) {
-        self.network.forget_admissions(self.station.hello.node, peer);
+        let node = self.station.hello.node;
+        self.network.forget_links(|from, to| (from, to) == (node, peer) || (from, to) == (peer, node));
     }
 }
 

@@ -279,26 +279,20 @@ pub fn decode(bytes: &[u8]) -> Result<Envelope, DecodeError> {
         return Err(header_too_large());
     }
     match kind {
-        MessageKind::PreVote => read(&frame, |m: PreVote| Ok(Body::Raft(Message::PreVote(m)))),
-        MessageKind::PreVoteReply => read(&frame, |m: PreVoteReply| Ok(Body::Raft(Message::PreVoteReply(m)))),
-        MessageKind::RequestVote => read(&frame, |m: RequestVote| Ok(Body::Raft(Message::RequestVote(m)))),
-        MessageKind::RequestVoteReply => {
-            read(&frame, |m: RequestVoteReply| Ok(Body::Raft(Message::RequestVoteReply(m))))
-        }
+        MessageKind::PreVote => read(&frame, |m| Ok(Body::Raft(Message::PreVote(m)))),
+        MessageKind::PreVoteReply => read(&frame, |m| Ok(Body::Raft(Message::PreVoteReply(m)))),
+        MessageKind::RequestVote => read(&frame, |m| Ok(Body::Raft(Message::RequestVote(m)))),
+        MessageKind::RequestVoteReply => read(&frame, |m| Ok(Body::Raft(Message::RequestVoteReply(m)))),
         MessageKind::AppendEntries => read(&frame, |m| read_append_entries(m, frame.payload)),
-        MessageKind::AppendEntriesReply => {
-            read(&frame, |m: AppendEntriesReply| Ok(Body::Raft(Message::AppendEntriesReply(m))))
-        }
-        MessageKind::TimeoutNow => read(&frame, |m: TimeoutNow| Ok(Body::Raft(Message::TimeoutNow(m)))),
+        MessageKind::AppendEntriesReply => read(&frame, |m| Ok(Body::Raft(Message::AppendEntriesReply(m)))),
+        MessageKind::TimeoutNow => read(&frame, |m| Ok(Body::Raft(Message::TimeoutNow(m)))),
         MessageKind::Forward => read(&frame, |m| read_forward(m, frame.payload)),
         MessageKind::ForwardReply => read(&frame, |m| read_forward_reply(m, frame.payload)),
         MessageKind::SnapshotChunk => {
             read(&frame, |m| Ok(Body::SnapshotChunk(snapshot::join_chunk(m, frame.payload)?)))
         }
-        MessageKind::SnapshotReply => {
-            read(&frame, |m: SnapshotReply| Ok(Body::SnapshotReply(snapshot::check_reply(m)?)))
-        }
-        MessageKind::Pulse => read(&frame, |m: Pulse| Ok(Body::Pulse(m))),
+        MessageKind::SnapshotReply => read(&frame, |m| Ok(Body::SnapshotReply(snapshot::check_reply(m)?))),
+        MessageKind::Pulse => read(&frame, |m| Ok(Body::Pulse(m))),
     }
 }
 
