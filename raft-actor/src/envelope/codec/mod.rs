@@ -13,14 +13,11 @@
 //! that stays in the log for an hour therefore keeps its own batch in memory (as it always does, see
 //! [`Entries`](raft_actor_core::Entries)), but never a read buffer. One copy of 16 KiB costs less than 64 small ones.
 
-use raft_actor_core::{
-    AppendEntries, AppendEntriesReply, GroupId, LogIndex, LogPosition, Message, NodeId, PreVote, PreVoteReply,
-    RepairTarget, RequestVote, RequestVoteReply, Round, Term, TimeoutNow,
-};
+use raft_actor_core::{AppendEntries, GroupId, LogIndex, LogPosition, Message, NodeId, RepairTarget, Round, Term};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::{Body, Envelope, Forward, ForwardKind, ForwardReply, Pulse, SnapshotReply};
+use super::{Body, Envelope, Forward, ForwardKind, ForwardReply};
 
 mod entries;
 mod forward;

@@ -3,11 +3,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::*;
-use raft_actor_core::{AppendOutcome, Configuration, DirectoryId, Entries, Entry, Payload};
+use raft_actor_core::{
+    AppendEntriesReply, AppendOutcome, Configuration, DirectoryId, Entries, Entry, Payload, PreVote, PreVoteReply,
+    RequestVote, RequestVoteReply, TimeoutNow,
+};
 
 use super::frame::LENGTH_BYTES;
 use super::*;
-use crate::envelope::ForwardError;
+use crate::envelope::{ForwardError, Pulse, SnapshotReply};
 
 mod limits;
 mod snapshot;

@@ -339,7 +339,7 @@ impl Snapshots {
 
 /// Snapshots for backups.
 impl Snapshots {
-    /// Gives a caller the newest snapshot once its checksum is verified, or a new one in memory.
+    /// Gives a caller the newest snapshot once its checksum is verified.
     pub(super) fn provide_file(&mut self, cx: &PartContext<'_>, answer: SnapshotFileReplySender) {
         let Some(file) = self.store.newest() else {
             return drop(answer.send(Err(Arc::new(SnapshotError::Over { reason: "this node has no snapshot" }))));
