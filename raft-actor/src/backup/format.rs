@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::error::{BackupError, io_error};
 use crate::encoding::{decode_record, encode_to_vec};
 use crate::log_storage::disk::DiskFile;
+use crate::log_storage::seal_header;
 use crate::state_machine::snapshots::{SNAPSHOT_FORMAT, SnapshotId};
 
 const MAGIC: &[u8; 8] = b"raft-bk\n";
@@ -56,13 +57,7 @@ struct WrittenBy {
 pub(super) fn encode(header: &BackupHeader) -> Vec<u8> {
     let version = if header.snapshot.is_some() { VERSION_WITH_ID } else { VERSION };
     let header = encode_to_vec(header).expect("a header has only fields that MessagePack can hold");
-    let mut start = Vec::with_capacity(PREAMBLE_BYTES + header.len() + 4);
-    start.extend_from_slice(MAGIC);
-    start.extend_from_slice(&version.to_le_bytes());
-    start.extend_from_slice(&u32::try_from(header.len()).expect("a header is small").to_le_bytes());
-    start.extend_from_slice(&header);
-    start.extend_from_slice(&crc32fast::hash(&start).to_le_bytes());
-    start
+    seal_header(MAGIC, version, &header).expect("a header is small")
 }
 
 /// Reads everything before the snapshot. Returns the header, and the offset at which the snapshot begins.

@@ -61,11 +61,7 @@ impl Read for Backup {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let length = self.beginning.len() as u64;
         let count = match usize::try_from(self.offset).ok().and_then(|offset| self.beginning.get(offset..)) {
-            Some(rest) if !rest.is_empty() => {
-                let count = rest.len().min(buffer.len());
-                buffer[..count].copy_from_slice(&rest[..count]);
-                count
-            }
+            Some(mut rest) if !rest.is_empty() => rest.read(buffer)?,
             Some(_) | None => self.snapshot.read_raw(buffer, self.offset - length)?,
         };
         self.offset += count as u64;

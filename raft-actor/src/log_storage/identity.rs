@@ -121,13 +121,7 @@ pub(super) const ADVICE: &str = "Remove this node from the cluster, let it join 
 pub(super) fn encode(identity: &Identity, origin: &DiskOrigin) -> Vec<u8> {
     let body = encode_to_vec(&IdentityFile { identity, origin })
         .expect("an identity has only fields that MessagePack can hold");
-    let mut file = Vec::with_capacity(HEADER_BYTES + body.len() + 4);
-    file.extend_from_slice(MAGIC);
-    file.extend_from_slice(&FORMAT_VERSION.to_le_bytes());
-    file.extend_from_slice(&u32::try_from(body.len()).expect("an identity is small").to_le_bytes());
-    file.extend_from_slice(&body);
-    file.extend_from_slice(&crc32fast::hash(&file).to_le_bytes());
-    file
+    super::seal_header(MAGIC, FORMAT_VERSION, &body).expect("an identity is small")
 }
 
 pub(super) fn decode(path: &Path, file: &[u8]) -> Result<(Identity, DiskOrigin), LogError> {

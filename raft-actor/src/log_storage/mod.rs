@@ -46,7 +46,7 @@ pub use error::LogError;
 pub(crate) use error::{io_error, is_out_of_space_error};
 pub use identity::Identity;
 pub use memory::MemoryLog;
-pub(crate) use sealed_file::SealedFile;
+pub(crate) use sealed_file::{SealedFile, seal_header};
 pub(crate) use wal::{
     KeptGroup, LogWindow, SalvagedGroup, SalvagedLog, WindowReader, is_configured_in_snapshot, rewrite,
 };

@@ -1,5 +1,6 @@
 //! Small files with one value: eight magic bytes, MessagePack with named fields, and a CRC of everything before it.
 
+use std::num::TryFromIntError;
 use std::path::Path;
 
 use serde::Serialize;
@@ -30,4 +31,11 @@ pub(crate) trait SealedFile: Serialize + DeserializeOwned {
         let checked = file.split_last_chunk().filter(|(rest, crc)| crc32fast::hash(rest).to_le_bytes() == **crc);
         Ok(checked.and_then(|(rest, _)| decode_record(rest.strip_prefix(Self::MAGIC)?).ok()))
     }
+}
+
+/// Returns the beginning of an identity file, a snapshot or a backup: magic, version, length, `header` and a checksum.
+pub(crate) fn seal_header(magic: &[u8; 8], version: u32, header: &[u8]) -> Result<Vec<u8>, TryFromIntError> {
+    let mut sealed = [&magic[..], &version.to_le_bytes(), &u32::try_from(header.len())?.to_le_bytes(), header].concat();
+    sealed.extend_from_slice(&crc32fast::hash(&sealed).to_le_bytes());
+    Ok(sealed)
 }

@@ -178,9 +178,7 @@ impl Read for BodyReader {
         loop {
             match &mut self.state {
                 BodyState::Block(parser, next) if *next < parser.content().len() => {
-                    let content = &parser.content()[*next..];
-                    let count = content.len().min(buffer.len());
-                    buffer[..count].copy_from_slice(&content[..count]);
+                    let count = (&parser.content()[*next..]).read(buffer)?;
                     *next += count;
                     return Ok(count);
                 }

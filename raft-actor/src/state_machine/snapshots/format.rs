@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::id::SnapshotId;
 use crate::encoding::{decode_record, encode_to_vec};
 use crate::log_storage::disk::{DiskFile, GradualSync};
+use crate::log_storage::seal_header;
 use crate::state_machine::Versions;
 
 const MAGIC: &[u8; 8] = b"raft-sn\n";
@@ -97,12 +98,7 @@ impl<'a> SnapshotWriter<'a> {
     pub(super) fn begin(file: &'a dyn DiskFile, group: GroupId, meta: &SnapshotMeta, version: u32) -> io::Result<Self> {
         let header = SnapshotHeader { group, meta: meta.clone() };
         let header = encode_to_vec(&header).map_err(io::Error::other)?;
-        let mut start = Vec::with_capacity(PREAMBLE_BYTES + header.len() + 4);
-        start.extend_from_slice(MAGIC);
-        start.extend_from_slice(&version.to_le_bytes());
-        start.extend_from_slice(&u32::try_from(header.len()).map_err(io::Error::other)?.to_le_bytes());
-        start.extend_from_slice(&header);
-        start.extend_from_slice(&crc32fast::hash(&start).to_le_bytes());
+        let start = seal_header(MAGIC, version, &header).map_err(io::Error::other)?;
         let block = vec![0; BLOCK_HEADER_BYTES];
         let (meta, sync, whole) = (meta.clone(), GradualSync::default(), Hasher::new());
         let mut writer = Self { file, meta, offset: 0, sync, whole, block, failed: None };
