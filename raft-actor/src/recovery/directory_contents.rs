@@ -13,7 +13,7 @@ use super::inspection::{
 };
 use super::kept_range::GroupRecoveryOutcome;
 use super::plan::awaits_repair;
-use crate::log_storage::directory::{LOCK_FILE, SNAPSHOTS_DIRECTORY, WAL_DIRECTORY, read_identity};
+use crate::log_storage::directory::{IDENTITY_FILE, LOCK_FILE, SNAPSHOTS_DIRECTORY, WAL_DIRECTORY, read_identity};
 use crate::log_storage::disk::{Disk, Lock, ReadOnlyDisk, list_or_empty};
 use crate::log_storage::{DataDirectory, Identity, LogError, SalvagedGroup, SalvagedLog, io_error};
 use crate::state_machine::guard::EarlierStates;
@@ -32,9 +32,7 @@ use crate::state_machine::{ApplyNote, ApplyRecord, SnapshotError};
 /// the operating system.
 pub fn inspect(path: impl AsRef<Path>) -> Result<Inspection, RecoveryError> {
     let (path, disk) = (path.as_ref(), ReadOnlyDisk);
-    if !DirectoryContents::has_node_data(&disk, path)? {
-        return Err(RecoveryError::NoData { path: path.to_owned() });
-    }
+    DirectoryContents::check_has_node_data(&disk, path)?;
     match lock(&disk, path)? {
         Some(_lock) => Ok(DirectoryContents::read(&disk, path)?.inspection()),
         None => {
@@ -51,9 +49,7 @@ pub fn inspect(path: impl AsRef<Path>) -> Result<Inspection, RecoveryError> {
 /// As for [`inspect`].
 pub fn inspect_on(disk: &Arc<dyn Disk>, path: impl AsRef<Path>) -> Result<Inspection, RecoveryError> {
     let path = path.as_ref();
-    if !DirectoryContents::has_node_data(disk.as_ref(), path)? {
-        return Err(RecoveryError::NoData { path: path.to_owned() });
-    }
+    DirectoryContents::check_has_node_data(disk.as_ref(), path)?;
     Ok(DirectoryContents::read(disk.as_ref(), path)?.inspection())
 }
 
@@ -78,14 +74,14 @@ pub(super) struct DirectoryContents {
 }
 
 impl DirectoryContents {
-    /// Returns whether `path` contains the data of a node.
-    pub(super) fn has_node_data(disk: &dyn Disk, path: &Path) -> Result<bool, LogError> {
+    /// Fails unless the directory has an identity or a log.
+    pub(super) fn check_has_node_data(disk: &dyn Disk, path: &Path) -> Result<(), RecoveryError> {
         let names = match disk.list(path) {
-            Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => return Ok(false),
-            Err(source) => return Err(LogError::Io { action: "list", path: path.to_owned(), source }),
-            Ok(names) => names,
+            Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => Vec::new(),
+            names => names.map_err(io_error("list", path))?,
         };
-        Ok(names.iter().any(|name| name == crate::log_storage::directory::IDENTITY_FILE || name == WAL_DIRECTORY))
+        let has_data = names.iter().any(|name| name == IDENTITY_FILE || name == WAL_DIRECTORY);
+        if has_data { Ok(()) } else { Err(RecoveryError::NoData { path: path.to_owned() }) }
     }
 
     pub(super) fn read(disk: &dyn Disk, path: &Path) -> Result<Self, RecoveryError> {

@@ -63,9 +63,7 @@ fn plan_with(path: &Path, cut: Option<Cut<'_>>) -> Result<RecoveryReport, Recove
 /// Locks the data directory of a node without changing it.
 pub(super) fn open_to_read(path: &Path) -> Result<(Box<dyn Lock>, Identity, DiskOrigin), RecoveryError> {
     let no_data = || RecoveryError::NoData { path: path.to_owned() };
-    if !DirectoryContents::has_node_data(&ReadOnlyDisk, path)? {
-        return Err(no_data());
-    }
+    DirectoryContents::check_has_node_data(&ReadOnlyDisk, path)?;
     let lock = super::directory_contents::lock(&ReadOnlyDisk, path)?;
     let lock = lock.ok_or_else(|| LogError::Locked { path: path.to_owned() })?;
     let (identity, origin) = read_identity_file(&ReadOnlyDisk, path)?.ok_or_else(no_data)?;
@@ -133,9 +131,7 @@ pub fn recover_on(disk: &Arc<dyn Disk>, path: impl AsRef<Path>, seed: u64) -> Re
 /// Opens and locks the data directory of a node. Creates none.
 pub(super) fn open(disk: &Arc<dyn Disk>, path: &Path) -> Result<(DataDirectory, Identity), RecoveryError> {
     let no_data = || RecoveryError::NoData { path: path.to_owned() };
-    if !DirectoryContents::has_node_data(disk.as_ref(), path)? {
-        return Err(no_data());
-    }
+    DirectoryContents::check_has_node_data(disk.as_ref(), path)?;
     let directory = DataDirectory::open_on(Arc::clone(disk), path)?;
     let identity = directory.identity().cloned().ok_or_else(no_data)?;
     Ok((directory, identity))

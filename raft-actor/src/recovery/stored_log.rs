@@ -105,9 +105,7 @@ pub(super) struct LogSource {
 
 impl LogSource {
     fn scan(&self, from: LogIndex) -> Result<WindowReader, RecoveryError> {
-        if !DirectoryContents::has_node_data(self.disk.as_ref(), &self.path)? {
-            return Err(RecoveryError::NoData { path: self.path.clone() });
-        }
+        DirectoryContents::check_has_node_data(self.disk.as_ref(), &self.path)?;
         let scan = || {
             let window = LogWindow::new(self.group, from, self.window_entries_max, command::commit_lag);
             WindowReader::scan(self.disk.as_ref(), &self.path.join(WAL_DIRECTORY), window)
