@@ -72,8 +72,6 @@ pub(crate) type ReplySink = Arc<dyn Fn(ForwardReply) + Send + Sync>;
 /// of slots, each of them gets exactly one outcome: the first.
 pub(crate) struct RemoteCallers {
     forward_id: u64,
-    /// The position of the first caller's request within the `Forward` message.
-    first: u32,
     bytes_through: Vec<u64>,
     /// The encoded request of each caller. It is empty for writes. `None` means that the caller has its outcome.
     open: Mutex<Vec<Option<Bytes>>>,
@@ -83,7 +81,6 @@ pub(crate) struct RemoteCallers {
 impl RemoteCallers {
     pub(crate) fn new(
         forward_id: u64,
-        first: u32,
         requests: Vec<Bytes>,
         bytes_each: impl Iterator<Item = u64>,
         outlet: ReplySink,
@@ -94,7 +91,7 @@ impl RemoteCallers {
                 Some(*sum)
             })
             .collect();
-        Self { forward_id, first, bytes_through, open: Mutex::new(requests.into_iter().map(Some).collect()), outlet }
+        Self { forward_id, bytes_through, open: Mutex::new(requests.into_iter().map(Some).collect()), outlet }
     }
 
     pub(crate) fn bytes(&self, start: usize, end: usize) -> u64 {
@@ -126,7 +123,7 @@ impl RemoteCallers {
                 }
                 run.get_or_insert_with(|| ForwardReply {
                     id: self.forward_id,
-                    first: self.first.saturating_add(u32::try_from(index).unwrap_or(u32::MAX)),
+                    first: u32::try_from(index).unwrap_or(u32::MAX),
                     outcomes: Vec::new(),
                 })
                 .outcomes

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use actix::dev::OneshotSender;
 use bytes::Bytes;
-use raft_actor_core::{NodeId, Time};
+use raft_actor_core::Time;
 
 use super::Failure;
 use super::answers::AnswerSink;
@@ -34,17 +34,6 @@ enum HeldQueueCapacity {
     Shared(Arc<SharedQueuePermit>),
 }
 
-/// What is left to do after another node has replied to forwarded requests: which requests to retry, and at which
-/// leader.
-#[derive(Default)]
-pub(crate) struct ForwardReplyOutcome {
-    /// The callers whose requests the other node certainly did not append. Consecutive callers are kept together, with
-    /// the position of the first one. Send these requests again.
-    pub(crate) retry: Vec<(usize, WaitingCallers)>,
-    /// The leader, if the other node named one.
-    pub(crate) leader: Option<NodeId>,
-}
-
 impl WaitingCallers {
     pub(crate) fn new(segments: SlotRanges, permit: Permit) -> Self {
         Self { segments, permit: HeldQueueCapacity::Own(permit) }
@@ -67,23 +56,22 @@ impl WaitingCallers {
     /// Returns callers at another node, for the node that serves a Forward. `requests` contains the queries of reads.
     /// For writes, it contains an empty value for each command, because the commands are handled separately. The
     /// outcomes go to `outlet`.
-    pub(crate) fn remote(forward_id: u64, first: u32, deadline: Time, requests: Vec<Bytes>, outlet: ReplySink) -> Self {
+    pub(crate) fn remote(forward_id: u64, deadline: Time, requests: Vec<Bytes>, outlet: ReplySink) -> Self {
         let sizes = requests.iter().map(|request| request.len() as u64).collect();
-        Self::remote_with_sizes(forward_id, first, deadline, requests, sizes, outlet)
+        Self::remote_with_sizes(forward_id, deadline, requests, sizes, outlet)
     }
 
     /// Like [`remote`](WaitingCallers::remote), for requests that are stored elsewhere. `sizes`: the size of each request in
     /// bytes.
     pub(crate) fn remote_with_sizes(
         forward_id: u64,
-        first: u32,
         deadline: Time,
         requests: Vec<Bytes>,
         sizes: Vec<u64>,
         outlet: ReplySink,
     ) -> Self {
         let end = requests.len();
-        let page = Arc::new(RemoteCallers::new(forward_id, first, requests, sizes.into_iter(), outlet));
+        let page = Arc::new(RemoteCallers::new(forward_id, requests, sizes.into_iter(), outlet));
         let callers = CallersOfSlots::Remote(page);
         let segment = SlotRange { callers, start: 0, end, earliest: deadline, latest: deadline };
         Self { segments: SlotRanges::from_buf([segment]), permit: HeldQueueCapacity::None }
@@ -234,23 +222,22 @@ impl WaitingCallers {
     /// Answers callers whose requests this node forwarded, beginning at position `first`. Callers with a final answer
     /// are taken out; see [`is_empty`](WaitingCallers::is_empty). Outcomes that are repeated, late or impossible find no
     /// caller and do nothing.
+    ///
+    /// Returns the callers whose requests the other node certainly did not append. Consecutive callers are kept together,
+    /// with the position of the first one. Send these requests again.
     pub(crate) fn answer_encoded(
         &mut self,
         first: usize,
         outcomes: Vec<Result<Bytes, ForwardError>>,
-    ) -> ForwardReplyOutcome {
-        let mut forwarded = ForwardReplyOutcome::default();
+    ) -> Vec<(usize, Self)> {
         let end = first.saturating_add(outcomes.len()).min(self.len());
         if first >= end {
-            return forwarded;
+            return Vec::new();
         }
         let part = self.remove_at(first..end);
         let mut again: Vec<Range<usize>> = Vec::new();
         let places = part.segments.iter().flat_map(|segment| (segment.start..segment.end).map(move |at| (segment, at)));
         for (place, ((segment, at), outcome)) in places.zip(outcomes).enumerate() {
-            if let Err(ForwardError::NotLeader { leader: Some(leader) }) = outcome {
-                forwarded.leader = Some(leader);
-            }
             match outcome {
                 Ok(answer) => segment.settle_encoded(at, answer),
                 Err(error) => match Failure::from_wire(error) {
@@ -262,8 +249,7 @@ impl WaitingCallers {
                 },
             }
         }
-        forwarded.retry = part.keep_positions(again).map(|(place, waiting)| (first + place, waiting)).collect();
-        forwarded
+        part.keep_positions(again).map(|(place, waiting)| (first + place, waiting)).collect()
     }
 
     /// Returns the callers at these positions, with consecutive ones together in one `WaitingCallers`. All others have been

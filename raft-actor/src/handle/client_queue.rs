@@ -135,7 +135,7 @@ impl ClientQueue {
         let mut batch = ClientBatch::default();
         match forward.kind {
             kind @ (ForwardKind::Read | ForwardKind::LeaseRead | ForwardKind::ReadLocal) => {
-                let waiting = WaitingCallers::remote(forward.id, 0, deadline, forward.requests, outlet);
+                let waiting = WaitingCallers::remote(forward.id, deadline, forward.requests, outlet);
                 let place = match kind {
                     ForwardKind::LeaseRead => &mut batch.lease_reads,
                     ForwardKind::ReadLocal => &mut batch.local_reads,
@@ -153,7 +153,7 @@ impl ClientQueue {
             }
             ForwardKind::Write => {
                 let nothing = vec![Bytes::new(); forward.requests.len()];
-                let waiting = WaitingCallers::remote_with_sizes(forward.id, 0, deadline, nothing, sizes, outlet);
+                let waiting = WaitingCallers::remote_with_sizes(forward.id, deadline, nothing, sizes, outlet);
                 match permit {
                     Ok(permit) => {
                         batch.writes = self.refuse_undecodable(forward.requests, waiting.with_capacity_held(permit))
@@ -163,7 +163,7 @@ impl ClientQueue {
             }
             // Requests of these kinds do not go through the client queue, so refuse them here.
             ForwardKind::ReadIndex | ForwardKind::LeaseReadIndex | ForwardKind::Membership | ForwardKind::Transfer => {
-                WaitingCallers::remote(forward.id, 0, deadline, forward.requests, outlet).fail(Failure::BadRequest);
+                WaitingCallers::remote(forward.id, deadline, forward.requests, outlet).fail(Failure::BadRequest);
             }
         }
         batch
@@ -178,7 +178,7 @@ impl ClientQueue {
         outlet: ReplySink,
     ) -> Option<WaitingCallers> {
         let deadline = now.after(Duration::from_millis(u64::from(forward.timeout_ms)));
-        let waiting = WaitingCallers::remote(forward.id, 0, deadline, vec![Bytes::new()], outlet);
+        let waiting = WaitingCallers::remote(forward.id, deadline, vec![Bytes::new()], outlet);
         match self.queue.admit(RequestCountAndBytes { requests: 1, bytes: 0 }) {
             Ok(permit) => Some(waiting.with_capacity_held(permit)),
             Err(failure) => {

@@ -26,8 +26,8 @@ fn forwarding_node_decodes_each_response_for_its_caller() {
     let (queue, node) = words();
     let callers = queue.words(100);
     let mut waiting = node.writes().waiting;
-    let forwarded = waiting.answer_encoded(60, (60..100_u64).map(|n| Ok(encoded(n))).collect());
-    assert!(forwarded.retry.is_empty());
+    let retry = waiting.answer_encoded(60, (60..100_u64).map(|n| Ok(encoded(n))).collect());
+    assert!(retry.is_empty());
     assert!(!waiting.is_empty());
     waiting.answer_encoded(0, (0..60_u64).map(|n| Ok(encoded(n))).collect());
     assert!(waiting.is_empty(), "all are answered");
@@ -47,11 +47,10 @@ fn unappended_command_is_returned_for_retry() {
         Err(ForwardError::Overloaded),
         Err(NOT_LEADER),
     ];
-    let forwarded = waiting.answer_encoded(1, outcomes);
-    assert_eq!(forwarded.leader, Some(3.into()));
-    let runs: Vec<_> = forwarded.retry.iter().map(|(first, waiting)| (*first, waiting.len())).collect();
+    let retry = waiting.answer_encoded(1, outcomes);
+    let runs: Vec<_> = retry.iter().map(|(first, waiting)| (*first, waiting.len())).collect();
     assert_eq!(runs, [(1, 2), (6, 1)]);
-    for (first, waiting) in forwarded.retry {
+    for (first, waiting) in retry {
         answer(waiting, first as u64);
     }
     assert!(matches!(expect_write_error(callers.remove(5)), WriteError::Overloaded {}));
@@ -73,10 +72,10 @@ fn repeated_and_impossible_replies_do_nothing() {
     waiting.answer_encoded(1, vec![Ok(encoded(5_u64))]);
     waiting.answer_encoded(usize::MAX, vec![Ok(encoded(5_u64)); 3]);
     waiting.answer_encoded(0, Vec::new());
-    let forwarded = waiting.answer_encoded(0, vec![Ok(encoded(1_u64)), Ok(encoded(2_u64)), Err(NOT_LEADER)]);
-    assert!(forwarded.retry.is_empty());
+    let retry = waiting.answer_encoded(0, vec![Ok(encoded(1_u64)), Ok(encoded(2_u64)), Err(NOT_LEADER)]);
+    assert!(retry.is_empty());
     let again = waiting.answer_encoded(0, vec![Err(NOT_LEADER)]);
-    assert!(again.retry.is_empty(), "nobody is left to retry for");
+    assert!(again.is_empty(), "nobody is left to retry for");
     assert_eq!(expect_ready(caller).expect("answered"), 1);
 }
 
@@ -93,10 +92,10 @@ fn forwarded_responses_free_queue_capacity() {
     let (queue, node) = limited_queue(2, 1 << 20);
     let _callers = queue.words(2);
     let mut waiting = node.writes().waiting;
-    let forwarded = waiting.answer_encoded(0, vec![Ok(encoded(1_u64)), Err(NOT_LEADER)]);
+    let retry = waiting.answer_encoded(0, vec![Ok(encoded(1_u64)), Err(NOT_LEADER)]);
     let _third = queue.write_word("one place is free");
     assert!(matches!(expect_write_error(queue.write_word("only one")), WriteError::Overloaded {}));
-    drop(forwarded);
+    drop(retry);
     let _fourth = poll_once(&mut queue.write_word("two places were free")).is_none();
     assert!(waiting.is_empty());
 }
@@ -104,7 +103,7 @@ fn forwarded_responses_free_queue_capacity() {
 #[test]
 fn leader_answers_forwarded_requests_by_position() {
     let (outlet, replies) = reply_sink();
-    let mut waiting = WaitingCallers::remote(9, 0, far_deadline(), vec![Bytes::new(); 6], outlet);
+    let mut waiting = WaitingCallers::remote(9, far_deadline(), vec![Bytes::new(); 6], outlet);
     let mut first = waiting.split_to(2);
     let mut answers = first.answers();
     answers.answer::<WordWrites>(10);
@@ -132,7 +131,7 @@ fn leader_answers_forwarded_requests_by_position() {
 #[test]
 fn large_responses_are_split_across_messages() {
     let (outlet, replies) = reply_sink();
-    let mut waiting = WaitingCallers::remote(9, 0, far_deadline(), vec![Bytes::new(); 10], outlet);
+    let mut waiting = WaitingCallers::remote(9, far_deadline(), vec![Bytes::new(); 10], outlet);
     let mut answers = waiting.answers();
     let large = "x".repeat(700 << 10);
     (0..10).for_each(|_| answers.answer::<WordReads>(Some(large.clone())));
@@ -144,7 +143,7 @@ fn large_responses_are_split_across_messages() {
 #[test]
 fn responses_after_deadline_are_not_sent_twice() {
     let (outlet, replies) = reply_sink();
-    let mut waiting = WaitingCallers::remote(9, 0, Time::from_millis(1), vec![Bytes::new(); 2], outlet);
+    let mut waiting = WaitingCallers::remote(9, Time::from_millis(1), vec![Bytes::new(); 2], outlet);
     let mut answers = waiting.answers();
     waiting.expire(far_deadline(), timed_out());
     answers.answer::<WordWrites>(10);

@@ -417,7 +417,7 @@ impl Forwarding {
             let end = first.saturating_add(outcomes.len()).min(batch.waiting.len());
             return batch.waiting.remove_at(first.min(end)..end).fail(failure);
         }
-        let retry = batch.waiting.answer_encoded(first, outcomes).retry;
+        let retry = batch.waiting.answer_encoded(first, outcomes);
         if retry.is_empty() {
             self.retry_after = RETRY_AFTER;
         }
