@@ -36,6 +36,24 @@
 //! }
 //! ```
 //!
+//! # Where to start
+//! The first five rows are the path of the guide. The [manual] also says how to [operate](manual::operate) a cluster.
+//!
+//! | to | use | read |
+//! |---|---|---|
+//! | write and test a state machine | [`StateMachine`], [`LocalCluster`] | [A counter](manual::guide::start) |
+//! | write an actor, with timers and workers | [`attributes`], [`collections`] | [Actors](manual::guide::actors) |
+//! | make it a program that you can deploy | the crate `raft-actor-server` | [Services](manual::guide::services) |
+//! | run it with TLS and metrics | the tool `raftctl` | [A cluster](manual::guide::cluster) |
+//! | shard it, with an actor for each key | the crate `raft-actor-entities` | [Entities](manual::guide::entities) |
+//! | keep the state in a database | [`OnDisk`], or the crate `raft-actor-sqlite` | [Databases](manual::guide::databases) |
+//! | run a node inside your application | [`RaftHost::builder`], [`RaftHandle`] | [Embedding](manual::guide::embedding) |
+//! | use a cluster without running a node | the crate `raft-transport` | [Clients](manual::guide::clients) |
+//! | test with crashes and partitions | the crate `raft-simulator` | [Simulation](manual::guide::simulation) |
+//! | watch, back up and recover nodes | [`RaftAdmin`], [`events`], [`backup`], [`recovery`] | [Operating](manual::operate::operating) |
+//!
+//! Nodes log through [tracing](https://docs.rs/tracing). Without a subscriber, nothing is printed.
+//!
 // The first definition of a link counts, so these replace the links of the included page.
 //! [`StateMachine`]: StateMachine
 //! [replicated actor]: manual::guide::actors
@@ -64,24 +82,6 @@
 //! [`deliver_to`]: RaftClient::deliver_to
 //!
 #![cfg_attr(all(doc, unix, not(doctest)), doc = include_str!("../docs/guide/CALLS.md"))]
-//!
-//! # Where to start
-//! The first five rows are the path of the guide. The [manual] also says how to [operate](manual::operate) a cluster.
-//!
-//! | to | use | read |
-//! |---|---|---|
-//! | write and test a state machine | [`StateMachine`], [`LocalCluster`] | [A counter](manual::guide::start) |
-//! | write an actor, with timers and workers | [`attributes`], [`collections`] | [Actors](manual::guide::actors) |
-//! | make it a program that you can deploy | the crate `raft-actor-server` | [Services](manual::guide::services) |
-//! | run it with TLS and metrics | the tool `raftctl` | [A cluster](manual::guide::cluster) |
-//! | shard it, with an actor for each key | the crate `raft-actor-entities` | [Entities](manual::guide::entities) |
-//! | keep the state in a database | [`OnDisk`], or the crate `raft-actor-sqlite` | [Databases](manual::guide::databases) |
-//! | run a node inside your application | [`RaftHost::builder`], [`RaftHandle`] | [Embedding](manual::guide::embedding) |
-//! | use a cluster without running a node | the crate `raft-transport` | [Clients](manual::guide::clients) |
-//! | test with crashes and partitions | the crate `raft-simulator` | [Simulation](manual::guide::simulation) |
-//! | watch, back up and recover nodes | [`RaftAdmin`], [`events`], [`backup`], [`recovery`] | [Operating](manual::operate::operating) |
-//!
-//! Nodes log through [tracing](https://docs.rs/tracing). Without a subscriber, nothing is printed.
 //!
 //! # Cargo features
 //! No feature is on by default.
@@ -133,10 +133,11 @@
 //! and one `Flush` makes the log take all of them.
 //!
 //! # Extending the library
-//! These modules are for authors of transports, logs and simulators. Applications need none of them.
+//! These modules are for authors of wrappers, transports, logs and simulators. Applications need none of them.
 //!
 //! | to | see |
 //! |---|---|
+//! | wrap a state machine or a client, or build a server | [`extension`] |
 //! | carry messages between hosts | [`transport`], and [`envelope`] for the messages and their encoding |
 //! | serve or write a remote client | [`remote`] |
 //! | store logs in another way | [`log_storage`] |
@@ -163,6 +164,7 @@ mod encoding;
 pub mod envelope;
 pub mod events;
 mod executable;
+pub mod extension;
 pub mod group;
 pub mod handle;
 mod history;
@@ -180,6 +182,7 @@ pub mod observer;
 pub mod prelude;
 pub mod recovery;
 mod registry;
+mod remedy;
 pub mod remote;
 mod replication;
 pub mod revision;

@@ -154,7 +154,7 @@ pub trait HandlesQuery<Q: Message>: StateMachine {
 #[macro_export]
 macro_rules! replicated_actor {
     ($state:ty {
-        $(@checked($checked:ty))?
+        $(@checked($checked:ty, $declaration:expr))?
         $(commands { $($command:ident: $command_type:ty),* $(,)? })?
         $(queries { $($query:ident: $query_type:ty),* $(,)? })?
         $(timers { $($(#[since($since:expr)])? $timers:ident $(: $key:ty)?),* $(,)? })?
@@ -164,7 +164,7 @@ macro_rules! replicated_actor {
         $(methods { $($method:tt)* })?
     }) => {
         $crate::replicated_actor! {
-            @implement $state [$($checked)?];
+            @implement $state [$($checked)?] [$($declaration)?];
             [$($($command: $command_type,)*)? $($($outbox: $crate::collections::OutboxStep<$item>,)*)?]
             [$($($query: $query_type,)*)? $($($outbox: $crate::collections::AskOutbox<$item>,)*)?]
             [$($($timers: [$($since)?],)*)?]
@@ -175,7 +175,7 @@ macro_rules! replicated_actor {
         }
     };
     (
-        @implement $state:ty [$($checked:ty)?];
+        @implement $state:ty [$($checked:ty)?] [$($declaration:expr)?];
         [$($command:ident: $command_type:ty,)*]
         [$($query:ident: $query_type:ty,)*]
         [$($timers:ident: [$($since:expr)?],)*]
@@ -263,6 +263,21 @@ macro_rules! replicated_actor {
                 type Query = __Query;
                 type Answer = __Answer;
 
+                // The other hooks remain methods, which the wrappers of released programs call.
+                const HOOKS: $crate::extension::Hooks<Self> = {
+                    let mut hooks = $crate::extension::Hooks::<Self>::DEFAULT;
+                    $(hooks.declaration = $declaration;)?
+                    hooks.report_backlog = |state, ctx, backlog| {
+                        $(state.$outbox.report(::core::stringify!($outbox), ctx, backlog);)*
+                    };
+                    hooks.erase_history = |state, ctx, through| {
+                        $(if __support::has_begun(ctx.version(), &[$($feed_since)?]) {
+                            state.$feed.forget_through(through);
+                        })*
+                    };
+                    hooks
+                };
+
                 fn apply(&mut self, ctx: &mut $crate::ApplyContext<'_>, command: __Command) -> Self::Response {
                     $(if let __Command::$outbox(_) = &command {
                         __support::record_worker_step(ctx);
@@ -320,18 +335,8 @@ macro_rules! replicated_actor {
                     false $(| __support::pass_on(self.$outbox.status().pending, &mut self.$outbox, &mut heir.$outbox))*
                 }
 
-                fn report_backlog(&self, ctx: &$crate::QueryContext, backlog: &mut $crate::state_machine::Backlog) {
-                    $(self.$outbox.report(::core::stringify!($outbox), ctx, backlog);)*
-                }
-
                 fn erase_history(&mut self, through: $crate::LogIndex) {
                     $(self.$feed.forget_through(through);)*
-                }
-
-                fn erase_history_at(&mut self, ctx: &$crate::QueryContext, through: $crate::LogIndex) {
-                    $(if __support::has_begun(ctx.version(), &[$($feed_since)?]) {
-                        self.$feed.forget_through(through);
-                    })*
                 }
 
                 fn needs_revision() -> bool {
@@ -424,8 +429,8 @@ pub mod support {
     pub use actix::Message;
     pub use serde;
 
-    use crate::revision;
-    use crate::state_machine::{ApplyContext, QueryContext};
+    pub use crate::state_machine::old_rules::unnamed_fields;
+    use crate::state_machine::{ApplyContext, QueryContext, old_rules};
 
     #[derive(Message)]
     #[rtype(result = "()")]
@@ -433,12 +438,12 @@ pub mod support {
 
     /// `next`: the deadline of the next timer, and how many timers still have it.
     pub fn identify_timer(ctx: &mut ApplyContext<'_>, next: &dyn Fn() -> Option<(Duration, usize)>) {
-        ctx.identify_next_handler(&|| crate::encoding::encode_to_bytes(&format!("{:?}", next()?)).ok());
+        ctx.nesting.identify_next_handler(&|| crate::encoding::encode_to_bytes(&format!("{:?}", next()?)).ok());
     }
 
     /// Returns whether to run the handler of this timer, which the operator may have dropped.
     pub fn begin_timer<M>(ctx: &mut ApplyContext<'_>, field: &'static str, _: &M) -> bool {
-        ctx.begin_timer(field, std::any::type_name::<M>())
+        ctx.nesting.begin_timer(field, std::any::type_name::<M>())
     }
 
     /// `since` has the number of a field's `#[since]`, or nothing.
@@ -448,7 +453,7 @@ pub mod support {
     }
 
     pub fn record_worker_step(ctx: &mut ApplyContext<'_>) {
-        ctx.outboxes.has_stepped = true;
+        ctx.nesting.has_stepped_outbox = true;
     }
 
     pub fn pass_on<Outbox>(pending: u64, outbox: &mut Outbox, heir: &mut Outbox) -> bool {
@@ -474,12 +479,6 @@ pub mod support {
     ) -> Option<Vec<F>> {
         let mut fields: Vec<_> = listed.filter(|(_, field)| has_timers(*field)).collect();
         fields.sort_unstable_by_key(|(name, _)| *name);
-        (ctx.revision() >= revision::TIMERS_AND_OUTBOXES).then(|| fields.into_iter().map(|(_, field)| field).collect())
-    }
-
-    /// Returns the fields of an alarm that names none. In revision 0, these are the listed ones. Later, such an entry can
-    /// only have crossed the start of the revision, and the leader writes another one for its timers.
-    pub fn unnamed_fields<F>(listed: impl Iterator<Item = (&'static str, F)>, ctx: &ApplyContext<'_>) -> Vec<F> {
-        listed.map(|(_, field)| field).filter(|_| !ctx.uses_revision(revision::TIMERS_AND_OUTBOXES)).collect()
+        old_rules::alarms_name_fields(ctx).then(|| fields.into_iter().map(|(_, field)| field).collect())
     }
 }

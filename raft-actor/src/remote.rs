@@ -25,20 +25,6 @@ pub const GROUP: GroupId = crate::host::GROUP;
 /// cluster remembers this many answers of each client.
 pub const SESSION_WINDOW: u64 = sessions::ANSWERS_MAX as u64;
 
-/// Encodes a value that a command carries as binary data. An idempotency key and the command `log` then see the value, not its bytes.
-///
-/// # Errors
-/// If the value cannot be encoded, or cannot be decoded again.
-pub fn nest<T: Serialize + DeserializeOwned + Send>(mut value: T) -> Result<Bytes, Malformed> {
-    let hash = encoding::hash_command(&mut value).map_err(|_| Malformed)?;
-    Ok([encoding::NESTED, &hash.to_le_bytes(), &encode_request(value)?].concat().into())
-}
-
-/// Returns the encoded value in what [`nest`] has returned.
-pub fn nested(data: &[u8]) -> Option<&[u8]> {
-    encoding::split_nested(data).map(|(_, encoded)| encoded)
-}
-
 /// The error for a command, query or answer that cannot be encoded or decoded, and for a [`Sequence`] with impossible
 /// numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

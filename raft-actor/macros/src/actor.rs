@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use proc_macro2::TokenStream;
 use quote::{format_ident, quote, quote_spanned};
+use syn::Type;
 use syn::ext::IdentExt;
 use syn::parse::ParseStream;
-use syn::{ImplItemFn, Type};
 
 use crate::checks::Checks;
 use crate::handler::{Handler, Methods, is_job_result};
@@ -30,11 +30,12 @@ pub(crate) fn expand(input: ParseStream<'_>) -> syn::Result<TokenStream> {
         checks.require(&timers.item, quote!(__support::IsTimerOf<#name>));
     }
     let lists = lists(&state, &handlers, &types, &checks);
-    let methods = state_machine_methods(&state, &of_state_machine, &checks);
+    let (declaration, version) = (declaration(&state, &checks), state.version.iter());
+    let methods = quote!(#(fn version(&self) -> u32 { #version })* #(#of_state_machine)*);
     let (module, (client_trait, client_impl)) =
         (declare_module(name, &state.item.vis, &state.module, &messages), client_methods(&state, &messages, &types));
     let checked = checks.checked(name);
-    let machine = quote_spanned!(at(name)=> raft_actor::replicated_actor!(#name { @checked(#checked) #lists methods { #methods } }););
+    let machine = quote_spanned!(at(name)=> raft_actor::replicated_actor!(#name { @checked(#checked, #declaration) #lists methods { #methods } }););
     let scope = in_own_scope(quote! {
         #checks #impls #client_impl #machine
     });
@@ -87,23 +88,15 @@ fn lists(state: &State, handlers: &[Handler], types: &[Type], checks: &Checks) -
     }
 }
 
-fn state_machine_methods(state: &State, own: &[ImplItemFn], checks: &Checks) -> TokenStream {
-    let (version, is_supervised) = (state.version.iter(), state.is_supervised);
+fn declaration(state: &State, checks: &Checks) -> TokenStream {
+    let is_supervised = state.is_supervised;
     let searches = state.searched.iter().map(|field| {
         let (name, ty) = (field.ident.as_ref().map_or_else(|| text_of(&field.ty), text_of), checks.checked(&field.ty));
         let search = if state.is_deserialized(field) { quote!(collection_within) } else { quote!(collection_named_by) };
         let conditions = conditions(field);
         quote!(#conditions (#name, raft_actor::attributes::support::#search::<#ty>()))
     });
-    quote! {
-        #(fn version(&self) -> u32 { #version })*
-
-        fn declaration() -> raft_actor::state_machine::Declaration {
-            raft_actor::attributes::support::declare(::core::any::type_name::<Self>(), #is_supervised, &[#(#searches),*])
-        }
-
-        #(#own)*
-    }
+    quote!(|| raft_actor::attributes::support::declare(::core::any::type_name::<Self>(), #is_supervised, &[#(#searches),*]))
 }
 
 /// Returns the trait with a method for each handler, and its impl for all clients.

@@ -1,43 +1,23 @@
 //! Adds to the library's errors and warnings what the operator of a service has to type.
 
 use std::error::Error;
-use std::fmt::Display;
 use std::io;
-use std::path::Path;
 
-/// The words with which the library advises a setting, and the options for it. An embedded node has no options.
-const OPTIONS: [(&str, &str); 9] = [
-    ("with an empty directory", "--join"),
-    ("check the data directory", "--data-dir"),
-    ("the id of the node", "--id"),
-    ("a number of its own", "--id"),
-    ("one of the nodes was started with", "--id"),
-    ("the option accept_replay", "--accept-replay"),
-    ("the name of the cluster", "--cluster"),
-    ("side with a certificate", "--tls-ca, --tls-cert, --tls-key"),
-    ("node with a certificate", "--tls-ca, --tls-cert, --tls-key"),
-];
+use raft_actor::extension::Remedy;
 
-/// Returns a message of the library, with the option behind each setting that it advises.
-pub(crate) fn with_options(message: &dyn Display) -> String {
-    OPTIONS
-        .iter()
-        .fold(message.to_string(), |text, (words, option)| text.replace(words, &format!("{words} ({option})")))
-}
-
-/// Returns the last message of a node, with its data directory in the command that drops a fatal entry.
-pub(crate) fn with_data_dir(message: &dyn Display, data_dir: &Path) -> String {
-    const COMMAND: &str = "raftctl recover --fatal-entry";
-    // The operator's shell may be in another directory than the node.
-    let path = std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.to_owned());
-    let quoted = path.to_string_lossy().replace('\'', r"'\''");
-    message.to_string().replace(COMMAND, &format!("{COMMAND} --data-dir '{quoted}'"))
-}
-
-/// Returns the last message of `dev`. A recovery leaves a cluster of one node, which `dev` cannot continue.
-pub(crate) fn for_dev(message: &dyn Display) -> String {
-    let advice = "correct the program and start it again, or begin anew with another --data-dir";
-    message.to_string().replace("the entry can be dropped: raftctl recover --fatal-entry", advice)
+/// Returns the sentence that follows a message with this remedy, or nothing.
+pub(crate) fn options_for(remedy: Option<Remedy>) -> &'static str {
+    match remedy {
+        Some(Remedy::Join) => ". To let a node join, start it with --join",
+        Some(Remedy::CheckDirectory) => ". The options are --data-dir, --id and --cluster",
+        Some(Remedy::CorrectId) => ". Set the number of a node with --id",
+        Some(Remedy::CorrectClusterName) => ". Set the name with --cluster",
+        Some(Remedy::UseCertificate) => ". Set a certificate with --tls-ca, --tls-cert and --tls-key",
+        Some(Remedy::AcceptReplay) => ". The option that accepts other results is --accept-replay",
+        Some(Remedy::FailHandler) => ". The option is --fail-handler",
+        Some(Remedy::LiftVersionLimit) => ". Check that no node runs with --commands-version",
+        _ => "",
+    }
 }
 
 /// Returns advice if the cause of an error is that this user may not use a file.
@@ -54,13 +34,26 @@ mod tests {
     use raft_actor::transport::{DirectoryId, Refusal};
 
     use super::*;
+    use crate::failure::Failure;
+
+    #[test]
+    fn failures_name_their_options() {
+        let source = raft_actor::StartError::LogMissing { path: "wal".into(), node: 1.into() };
+        assert!(Failure::Start { id: 1, source }.to_string().ends_with("--join"));
+        let reason = raft_actor::StopReason::SecondFounding { member: 2.into() };
+        assert!(Failure::Stopped { id: 1, reason }.to_string().ends_with("--join"));
+    }
 
     #[test]
     fn last_message_ends_with_the_whole_command() {
         let reason =
             raft_actor::StopReason::ApplyPanicked { index: raft_actor::LogIndex::new(57), message: "no".into() };
-        assert!(for_dev(&reason).ends_with("with another --data-dir"));
-        let message = with_data_dir(&crate::failure::Failure::Stopped { id: 1, reason }, Path::new("/data/it's"));
+        let failure = Failure::Stopped { id: 1, reason };
+        let of_dev = failure.last_message(None);
+        assert!(
+            of_dev.ends_with("with another --data-dir") && of_dev.contains("57: no") && !of_dev.contains("raftctl")
+        );
+        let message = failure.last_message(Some("/data/it's".as_ref()));
         assert!(message.ends_with(r"raftctl recover --fatal-entry --data-dir '/data/it'\''s'"), "{message}");
     }
 
@@ -75,7 +68,7 @@ mod tests {
             (Refusal::Cluster { ours: "shop".into() }, "--cluster"),
             (Refusal::Unencrypted, "--tls-ca"),
         ] {
-            assert!(with_options(&refusal).contains(option), "{refusal}");
+            assert!(options_for(refusal.remedy()).contains(option), "{refusal}");
         }
     }
 }

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 
-use crate::advice::{for_dev, with_data_dir};
 use crate::application::Application;
 use crate::config::ValidatedConfig;
 use crate::failure::Failure;
@@ -59,7 +58,7 @@ pub(crate) fn run_program(
         match run(config, application, Some(log.lines())).await {
             Ok(()) => ExitCode::SUCCESS,
             Err(failure) => {
-                let message = data_dir.map_or_else(|| for_dev(&failure), |data_dir| with_data_dir(&failure, &data_dir));
+                let message = failure.last_message(data_dir.as_deref());
                 log.lines().push_line(format_args!("{name}: {message}"));
                 ExitCode::from(failure.exit_code())
             }

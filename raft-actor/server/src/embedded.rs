@@ -23,7 +23,6 @@ use raft_actor_entities::{Entities, EntityTypes};
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinHandle;
 
-use crate::advice::with_data_dir;
 use crate::application::Application;
 use crate::config::ConfigError;
 use crate::connection_limit::ConnectionLimiter;
@@ -61,7 +60,8 @@ impl<S: 'static> Server<S> {
         let log_target = self.log_target;
         let options = options.into();
         let started = Shared::start(self.into_application(()), options.clone(), plain_scope(scope), log_target).await;
-        let shared = started.map_err(|error| EmbeddedError { message: options.rename_in(&error.message), ..error })?;
+        let shared =
+            started.map_err(|error| EmbeddedError { message: error.message + &options.note_of_prefixes(), ..error })?;
         Ok(EmbeddedNode { shared, state: PhantomData })
     }
 }
@@ -95,8 +95,8 @@ impl<S: StateMachine> EmbeddedNode<S> {
 
     /// Returns a recipient for `Call<M>` or `Ask<Q>` that also works after `raftctl init` has restarted the node.
     ///
-    /// All recipients of a node pass their messages to [`RaftHandle::addr`] in one order. Messages wait during the restart. Those
-    /// before it fail, because there is no cluster yet.
+    /// All recipients of a node pass their messages to [`RaftHandle::addr`] in one order. Those before the restart fail, because there is no
+    /// cluster yet. During it, up to 65 536 wait. Further ones are dropped, logged, and counted in `raft_recipient_messages_dropped_total`.
     pub fn recipient<M: Message<Result: Send> + Send + 'static>(&self) -> Recipient<M>
     where
         Gateway<S>: Handler<M> + Actor<Context = Context<Gateway<S>>>,
@@ -338,7 +338,7 @@ pub struct EmbeddedError {
 
 impl EmbeddedError {
     fn at(data_dir: &std::path::Path, failure: &Failure) -> Self {
-        Self { message: with_data_dir(failure, data_dir), exit_code: failure.exit_code() }
+        Self { message: failure.last_message(Some(data_dir)), exit_code: failure.exit_code() }
     }
 
     /// Returns the exit code that a [`Server`] would have: 2 if the options are wrong, otherwise 1.

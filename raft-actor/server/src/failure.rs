@@ -2,13 +2,14 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
+use raft_actor::extension::Remedy;
 use raft_actor::log_storage::LogError;
 use raft_actor::{StartError, StopReason};
 
 use super::access::AccessError;
-use super::advice::{owner_advice, with_options};
+use super::advice::{options_for, owner_advice};
 use super::options::OptionsError;
 
 /// Any error of the application.
@@ -98,7 +99,7 @@ pub enum Failure {
         source: io::Error,
     },
     /// The node could not start.
-    #[error("node {id} cannot start: {}{}", with_options(source), owner_advice(source).unwrap_or_default())]
+    #[error("node {id} cannot start: {source}{}{}", options_for(source.remedy()), owner_advice(source).unwrap_or_default())]
     Start {
         /// The id of the node that could not start.
         id: u64,
@@ -124,7 +125,7 @@ pub enum Failure {
         reason: String,
     },
     /// The node stopped without being asked to.
-    #[error("node {id} stopped: {}{}", with_options(reason), stop_advice(reason))]
+    #[error("node {id} stopped: {reason}{}", stop_advice(reason))]
     Stopped {
         /// The id of the node that stopped.
         id: u64,
@@ -149,6 +150,27 @@ impl Failure {
         );
         if is_wrong_option { 2 } else { 1 }
     }
+
+    /// Returns the last message of the node with this data directory, or of `dev`. They get past a fatal entry in different ways.
+    pub(crate) fn last_message(&self, data_dir: Option<&Path>) -> String {
+        let (id, reason) = match self {
+            Self::Stopped { id, reason } if reason.remedy() == Some(Remedy::DropFatalEntry) => (id, reason),
+            _ => return self.to_string(),
+        };
+        if let Some(data_dir) = data_dir {
+            // The operator's shell may be in another directory than the node.
+            let path = std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.to_owned());
+            return format!("{self} --data-dir '{}'", path.to_string_lossy().replace('\'', r"'\''"));
+        }
+        // A recovery leaves a cluster of one node, which `dev` cannot continue.
+        let cause = match reason {
+            StopReason::ApplyPanicked { index, message } => format!("panicked while applying entry {index}: {message}"),
+            StopReason::Machine(error) => format!("failed: {error}"),
+            _ => return self.to_string(),
+        };
+        let advice = "Correct the program and start it again, or begin anew with another --data-dir";
+        format!("node {id} stopped: the state machine {cause}. The entry stays in the log. {advice}")
+    }
 }
 
 /// Returns advice for an address that cannot be opened.
@@ -165,12 +187,12 @@ fn port_advice(error: &io::Error, option: &str) -> String {
     }
 }
 
-/// Returns advice for a node that has stopped, if the reason itself contains none.
+/// Returns advice for a node that has stopped.
 fn stop_advice(reason: &StopReason) -> &'static str {
     match reason {
         StopReason::Log(error) if matches!(**error, LogError::Io { .. }) => {
             ". Check that the disk works and has free space, then start the node again"
         }
-        _ => "",
+        _ => options_for(reason.remedy()),
     }
 }

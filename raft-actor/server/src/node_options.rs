@@ -68,15 +68,14 @@ impl NodeOptions {
         Ok(ValidatedConfig::read(&parser, args, variables.collect())?.0)
     }
 
-    /// Returns a message with the names that the options have in this program. Those after `raftctl` belong to that command.
-    pub(crate) fn rename_in(&self, message: &str) -> String {
-        let (own, rest) = message.split_at(message.find("raftctl").unwrap_or(message.len()));
-        let is_gap = |letter: char| !letter.is_ascii_alphanumeric() && letter != '-';
-        let words = own.split_inclusive(is_gap).map(|word| match word.strip_prefix("--") {
-            Some(name) if self.is_taken(name.trim_end_matches(is_gap)) => format!("--{}", prefixed(name)),
-            Some(_) | None => word.to_owned(),
-        });
-        words.collect::<String>() + rest
+    /// Returns a line for the end of an error, if some options have other names in this program than in the error.
+    pub(crate) fn note_of_prefixes(&self) -> String {
+        let renamed: Vec<_> = self.taken.iter().map(|name| format!("--{name} is --{}", prefixed(name))).collect();
+        match renamed.len() {
+            0 => String::new(),
+            all if all == offered().len() => "\nIn this program, all options of the node begin with --raft-".to_owned(),
+            _ => format!("\nIn this program, the node's {}", renamed.join(", ")),
+        }
     }
 
     fn is_taken(&self, name: &str) -> bool {

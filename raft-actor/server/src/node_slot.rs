@@ -1,7 +1,7 @@
 //! Starts and stops a single node, while the other nodes of the same process continue.
 
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError};
 
 use futures_util::future::try_join_all;
@@ -66,6 +66,8 @@ pub(super) struct NodeSlot {
     turn: Mutex<Option<Failure>>,
     /// The past of the node, also across its restarts within this process.
     pub(super) history: Arc<History>,
+    /// The messages to the recipients of an embedded node that have reached no gateway.
+    pub(super) dropped_messages: AtomicU64,
 }
 
 impl NodeSlot {
@@ -88,6 +90,7 @@ impl NodeSlot {
             port_without_host: AtomicU16::new(0),
             turn: Mutex::default(),
             history: Arc::default(),
+            dropped_messages: AtomicU64::new(0),
         }
     }
 

@@ -19,8 +19,6 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::SubscriberExt;
 
-use crate::advice::with_options;
-
 mod apply_span;
 mod line_format;
 #[cfg(test)]
@@ -130,7 +128,7 @@ fn subscriber(
         .with_ansi(has_colours)
         .log_internal_errors(false)
         .event_format(line_format::LineFormat)
-        .with_writer(LogWriter { lines, may_advise: false, may_be_last: false });
+        .with_writer(LogWriter { lines, may_be_last: false });
     (filter, apply_span::WithApplySpans(tracing_subscriber::registry().with(selects).with(layer)))
 }
 
@@ -255,21 +253,16 @@ impl MakeWriter<'_> for LineSender {
     }
 }
 
-/// The writer of the log. It names the options that belong to the advice in the library's warnings and errors.
+/// The writer of the log.
 struct LogWriter {
     lines: LineSender,
-    may_advise: bool,
     /// Whether this is an error of the application.
     may_be_last: bool,
 }
 
 impl Write for LogWriter {
     fn write(&mut self, text: &[u8]) -> io::Result<usize> {
-        self.lines.push(if self.may_advise {
-            with_options(&String::from_utf8_lossy(text)).into()
-        } else {
-            text.to_vec()
-        });
+        self.lines.push(text.to_vec());
         if self.may_be_last {
             self.lines.wait_after_error();
         }
@@ -285,18 +278,13 @@ impl MakeWriter<'_> for LogWriter {
     type Writer = Self;
 
     fn make_writer(&self) -> Self {
-        Self { lines: self.lines.clone(), may_advise: false, may_be_last: false }
+        Self { lines: self.lines.clone(), may_be_last: false }
     }
 
     fn make_writer_for(&self, event: &tracing::Metadata<'_>) -> Self {
-        let is_of_library = ["raft_actor::", "raft_transport::"].iter().any(|name| event.target().starts_with(name));
         let is_of_node = ["raft_actor", "raft_transport"].iter().any(|name| event.target().starts_with(name));
         let may_be_last = !is_of_node && *event.level() == tracing::Level::ERROR;
-        Self {
-            lines: self.lines.clone(),
-            may_be_last,
-            may_advise: is_of_library && *event.level() <= tracing::Level::WARN,
-        }
+        Self { lines: self.lines.clone(), may_be_last }
     }
 }
 

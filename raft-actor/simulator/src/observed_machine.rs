@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft_actor::consensus::{LogIndex, LogPosition};
+use raft_actor::extension::Hooks;
 use raft_actor::log_storage::disk::Disk;
 use raft_actor::log_storage::sim_disk::SimDisk;
 use raft_actor::state_machine::{InitialState, decode_command};
@@ -189,6 +190,21 @@ impl<S: StateMachine> StateMachine for ObservedMachine<S> {
     type Query = ObservedQuery<S::Query>;
     type Answer = IndexedValue<S::Answer>;
 
+    const HOOKS: Hooks<Self> = {
+        let mut hooks = Hooks::<Self>::DEFAULT;
+        hooks.alarm_at = |this, ctx, time| {
+            let (deadline, command) = (S::HOOKS.alarm_at)(&this.machine, ctx, time)?;
+            Some((deadline, CommandWithRequestId { request: UNREQUESTED, command, deadline: Some(deadline) }))
+        };
+        hooks.is_taken_on_low_disk = |tagged| (S::HOOKS.is_taken_on_low_disk)(&tagged.command);
+        hooks.needs_revision = S::HOOKS.needs_revision;
+        hooks.repair_response = |response, bytes_max| (S::HOOKS.repair_response)(&mut response.value, bytes_max);
+        hooks.command_decoder = |this| this.decoder.unwrap_or(decode_command);
+        hooks.erase_history = |this, ctx, through| (S::HOOKS.erase_history)(&mut this.machine, ctx, through);
+        hooks.report_backlog = |this, ctx, backlog| (S::HOOKS.report_backlog)(&this.machine, ctx, backlog);
+        hooks
+    };
+
     fn apply(
         &mut self,
         ctx: &mut ApplyContext<'_>,
@@ -231,21 +247,12 @@ impl<S: StateMachine> StateMachine for ObservedMachine<S> {
         if let ObservedQuery::Waiting(query) = query { self.machine.topic(query) } else { None }
     }
 
-    fn erase_history_at(&mut self, ctx: &QueryContext, through: raft_actor::LogIndex) {
-        self.machine.erase_history_at(ctx, through);
-    }
-
     fn changed_topics(&mut self) -> Option<&mut raft_actor::state_machine::ChangedTopics> {
         self.machine.changed_topics()
     }
 
     fn alarm(&self, ctx: &QueryContext) -> Option<(Duration, Self::Command)> {
         let (deadline, command) = self.machine.alarm(ctx)?;
-        Some((deadline, CommandWithRequestId { request: UNREQUESTED, command, deadline: Some(deadline) }))
-    }
-
-    fn alarm_at(&self, ctx: &QueryContext, time: Duration) -> Option<(Duration, Self::Command)> {
-        let (deadline, command) = self.machine.alarm_at(ctx, time)?;
         Some((deadline, CommandWithRequestId { request: UNREQUESTED, command, deadline: Some(deadline) }))
     }
 
@@ -257,28 +264,8 @@ impl<S: StateMachine> StateMachine for ObservedMachine<S> {
         S::frees_space(&tagged.command)
     }
 
-    fn is_taken_on_low_disk(tagged: &Self::Command) -> bool {
-        S::is_taken_on_low_disk(&tagged.command)
-    }
-
-    fn report_backlog(&self, ctx: &QueryContext, backlog: &mut raft_actor::state_machine::Backlog) {
-        self.machine.report_backlog(ctx, backlog);
-    }
-
     fn first_revision() -> Option<u32> {
         S::first_revision()
-    }
-
-    fn repair_response(response: &mut Self::Response, bytes_max: usize) {
-        S::repair_response(&mut response.value, bytes_max);
-    }
-
-    fn needs_revision() -> bool {
-        S::needs_revision()
-    }
-
-    fn command_decoder(&self) -> CommandDecoder<S::Command> {
-        self.decoder.unwrap_or(decode_command)
     }
 
     fn version(&self) -> u32 {

@@ -152,7 +152,3 @@ pub(crate) fn version_of(db: &Connection) -> Result<u32> {
 pub(crate) fn unknown(name: &str, build: &str) -> String {
     format!("{build} has no function {name:.100}; list it with Sqlite::with_function")
 }
-
-pub(crate) fn too_early(name: &str, since: u32) -> String {
-    format!("the function {name} needs migration {since}")
-}

@@ -31,6 +31,7 @@ mod guard;
 mod large_values;
 mod machine;
 mod math;
+mod old_rules;
 mod preambles;
 mod purge;
 mod readers;

@@ -20,6 +20,7 @@ use crate::errors::{Failure, error};
 use crate::exchange::UNKNOWN_SCRIPT;
 use crate::functions::Moment;
 use crate::guard::{Mode, flags_in, turns_keys_off};
+use crate::old_rules::{self, RuleSet};
 use crate::preambles::{check_keys, create, millis, unix_ms};
 use crate::purge::PurgeState;
 use crate::readers::Readers;
@@ -251,13 +252,14 @@ impl Sqlite {
         self.own.engine.check_fits(leader)?;
         let mut calls = statements.iter().filter_map(Statement::as_call);
         let refusal = calls.clone().find_map(|(name, arguments)| match leader.functions.get(name) {
-            _ if ctx.revision() < revision::SQL_FUNCTIONS => Some(
-                "a function needs all members to run version 0.1.4 or later, without --commands-version".to_owned(),
+            _ if !old_rules::has_functions(ctx.revision()) => Some(
+                "a function needs all members to run version 0.1.4 or later, with no limit on the version of commands"
+                    .to_owned(),
             ),
             Some(_) if arguments.is_empty() => {
                 Some(format!("the arguments of {name} cannot be encoded; check their serde attributes"))
             }
-            Some(&since) => (since as usize > self.applied_migrations).then(|| calls::too_early(name, since)),
+            Some(&since) => (since as usize > self.applied_migrations).then(|| self.readers.too_early(name, since)),
             None => Some(calls::unknown(name, "the leader's build")),
         });
         if refusal.is_some() {
@@ -276,18 +278,18 @@ impl Sqlite {
             self.commit_transaction().map_err(Failure::Local)?;
         }
         self.writer.revision = ctx.revision();
-        let (has_old_rules, of_tests) = (ctx.revision() < revision::PREAMBLES, Settings::default());
+        let (rules, of_tests) = (RuleSet::of(ctx.revision()), Settings::default());
         let settings = self.settings.as_ref().unwrap_or(&of_tests);
         let plan = Plan {
             moment: settings.moment(ctx.index().get(), millis(ctx.time())),
             steps_max: settings.leader.as_ref().unwrap_or(&self.own.engine).steps_max,
-            are_keys_off: !has_old_rules && matches!(&statements[..], [first, _, ..] if turns_keys_off(&first.sql)),
+            are_keys_off: rules.mode() == Mode::Command
+                && matches!(&statements[..], [first, _, ..] if turns_keys_off(&first.sql)),
         };
-        // By the old rules, the flags of the schema last until the process ends.
-        if self.settings.is_some() || !has_old_rules || !self.writer.has_old_rules() {
-            self.writer.use_setup(has_old_rules, &settings.flags);
+        if self.settings.is_some() || !rules.keeps_connection() || rules != self.writer.rules() {
+            self.writer.use_setup(rules, &settings.flags);
         }
-        let is_old_database = has_old_rules && settings.is_provisional;
+        let is_old_database = !rules.has_settings() && settings.is_provisional;
         let scarce_bytes = settings.scarce_bytes.filter(|_| Self::frees_space(&statements));
         let work = |transaction: &mut Transaction<'_>| {
             if let Some(free_bytes) = scarce_bytes {
@@ -296,7 +298,7 @@ impl Sqlite {
             if is_old_database {
                 Settings::drop_tables(transaction.db())?;
             }
-            run_statements(transaction, plan, has_old_rules, &statements)
+            run_statements(transaction, plan, rules, &statements)
         };
         let results = match self.extend_batch(plan, &work)? {
             Some(results) => results,
@@ -331,8 +333,9 @@ impl Sqlite {
             return Ok(Some(results));
         }
         for (plan, statements, records) in std::mem::take(&mut self.deferred) {
-            let again =
-                self.writer.transact(plan, &|transaction| run_statements(transaction, plan, false, &statements));
+            let again = self
+                .writer
+                .transact(plan, &|transaction| run_statements(transaction, plan, RuleSet::default(), &statements));
             again.map_err(|failure| match failure {
                 Failure::Refused(refusal) => Failure::Local(error(
                     ffi::SQLITE_INTERNAL,
@@ -432,12 +435,11 @@ fn create_if_empty(file: &Path, schema: &str, damage: &DamageWatch) -> io::Resul
 fn run_statements(
     transaction: &mut Transaction<'_>,
     plan: Plan,
-    has_old_rules: bool,
+    rules: RuleSet,
     statements: &[Statement],
 ) -> Result<Vec<Rows>> {
-    let mode = if has_old_rules { Mode::OldCommand } else { Mode::Command };
-    let results = transaction.run_statements(mode, statements)?;
-    if plan.are_keys_off || (has_old_rules && has_old_key_check(transaction)?) {
+    let results = transaction.run_statements(rules.mode(), statements)?;
+    if plan.are_keys_off || rules.checks_all_keys(transaction.db())? {
         check_keys(transaction)?;
     }
     Ok(results)
@@ -447,11 +449,6 @@ pub(crate) fn begin_unless_open(db: &Connection) -> Result<&Connection> {
     if db.is_autocommit() { db.prepare_cached("BEGIN")?.execute([]).map(|_| db) } else { Ok(db) }
 }
 
-/// Returns whether version 0.1.2 checks all keys at the end of a command. That refuses more than `COMMIT` does.
-fn has_old_key_check(transaction: &Transaction<'_>) -> Result<bool> {
-    transaction.db().prepare_cached("SELECT 1 FROM sqlite_schema WHERE sql LIKE '%INITIALLY%DEFERRED%'")?.exists([])
-}
-
 impl StateMachine for Sqlite {
     type Command = Vec<Statement>;
     type Response = Result<Vec<Rows>, SqlError>;
@@ -459,10 +456,11 @@ impl StateMachine for Sqlite {
     type Answer = Result<Rows, SqlError>;
 
     fn apply(&mut self, ctx: &mut ApplyContext<'_>, statements: Vec<Statement>) -> Self::Response {
-        let judged =
-            self.judge_build(ctx, &statements).inspect_err(|reason| ctx.halt_at_unknown_command(reason.clone()));
+        let judged = self
+            .judge_build(ctx, &statements)
+            .inspect_err(|reason| ctx.nesting.halt_at_unknown_command(reason.clone()));
         if let Ok(Some(reason)) | Err(reason) = judged {
-            return Err(self.readers.explain(SqlError::new(ffi::SQLITE_ERROR, reason)));
+            return Err(SqlError::new(ffi::SQLITE_ERROR, reason));
         }
         self.run_command(ctx, statements).map_err(|failure| match failure {
             Failure::Refused(refusal) => self.readers.explain(refusal),

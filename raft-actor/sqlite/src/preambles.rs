@@ -17,6 +17,7 @@ use crate::errors::{Failure, error};
 use crate::functions::Moment;
 use crate::guard::Mode;
 use crate::machine::{COPIES, FILE};
+use crate::old_rules::RuleSet;
 use crate::rules::Transaction;
 use crate::settings::{CREATE_RECORDS, Note, STEPS_MAX, Settings};
 use crate::writer::{Plan, Setup, Writer};
@@ -108,7 +109,7 @@ impl Sqlite {
                 next.flags = self.keep_usable(flags)?;
             }
             if wanted > self.applied_migrations {
-                self.writer.use_setup(false, &next.flags);
+                self.writer.use_setup(RuleSet::default(), &next.flags);
                 let plan = Plan {
                     moment,
                     steps_max: engine.steps_max.saturating_mul(SCRIPT_STEPS_FACTOR),

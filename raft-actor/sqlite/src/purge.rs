@@ -44,8 +44,8 @@ impl Sqlite {
         self.purge = PurgeState::default();
         let plan =
             Plan { moment: Moment { unix_ms: 0, seed: [0; 32], index: 0 }, steps_max: u64::MAX, are_keys_off: false };
-        let (mut usable, has_old_rules) = (String::new(), self.writer.has_old_rules());
-        self.writer.use_setup(has_old_rules, self.settings.as_ref().map_or(&[], |settings| &settings.flags));
+        let (mut usable, rules) = (String::new(), self.writer.rules());
+        self.writer.use_setup(rules, self.settings.as_ref().map_or(&[], |settings| &settings.flags));
         // Try each statement alone, because one that is refused ends its transaction.
         for sql in self.cleaning_statements()? {
             match self.writer.transact(plan, &|transaction| transaction.db().execute_batch(&sql)) {
@@ -112,8 +112,11 @@ impl Sqlite {
                 return Ok(());
             }
             self.writer.empty_wal(QUERY_WAIT).map_err(|error| self.damage.stop_if_damaged(error))?;
-            // By the old rules, commands can see that the connection was opened again.
-            if self.space.is_worth_compacting() && !self.writer.has_old_rules() { self.compact() } else { Ok(()) }
+            if self.space.is_worth_compacting() && !self.writer.rules().keeps_connection() {
+                self.compact()
+            } else {
+                Ok(())
+            }
         };
         if let Err(error) = shrink() {
             tracing::warn!(%error, "the database cannot give its unused space back to the disk");

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use raft_actor::revision;
 use raft_actor::state_machine::ReadCaller;
 use rusqlite::{ErrorCode, OpenFlags, Result, ffi};
 
@@ -56,15 +55,22 @@ impl Readers {
         self.lock().pending_migration = reason;
     }
 
-    /// Adds the reason to an error about a missing table or column, if a migration is pending.
+    /// Adds the reason to SQLite's error about a missing table or column, if a migration is pending.
     pub(crate) fn explain(&self, mut error: SqlError) -> SqlError {
-        let is_missing = ["no such table", "no such column", "has no column", "needs migration"]
-            .iter()
-            .any(|words| error.message.contains(words));
-        if is_missing && let Some(reason) = &self.lock().pending_migration {
-            error.message = format!("{}; {reason}", error.message);
+        if ["no such table", "no such column", "has no column"].iter().any(|words| error.message.contains(words)) {
+            // The error of a function that is too early has the reason already.
+            let reason = self.pending_reason();
+            error.message += if error.message.ends_with(&reason) { "" } else { &reason };
         }
         error
+    }
+
+    pub(crate) fn too_early(&self, function: &str, since: u32) -> String {
+        format!("the function {function} needs migration {since}{}", self.pending_reason())
+    }
+
+    fn pending_reason(&self) -> String {
+        self.lock().pending_migration.as_ref().map(|reason| format!("; {reason}")).unwrap_or_default()
     }
 
     /// Runs a query until its caller has gone. Without a caller it runs on the thread that applies commands, so its steps are limited.
@@ -93,7 +99,7 @@ impl Readers {
         let mut hooks = connection.hooks.lock();
         (hooks.caller, hooks.steps_left) = (caller.cloned(), Some(if caller.is_some() { u64::MAX } else { STEPS_MAX }));
         drop(hooks);
-        let checks_numbers = self.lock().revision >= revision::SQL_FUNCTIONS;
+        let checks_numbers = crate::old_rules::has_functions(self.lock().revision);
         let answer = match statement.as_call() {
             Some(call) => self.call(&connection, call),
             None => run_statement(&connection, statement, checks_numbers),
@@ -115,7 +121,7 @@ impl Readers {
         connection.db.execute_batch("BEGIN")?;
         let since = functions.0.get(name).map_or(0, |function| function.since());
         if since > calls::version_of(&connection.db)? {
-            return Err(error(ffi::SQLITE_ERROR, calls::too_early(name, since)));
+            return Err(error(ffi::SQLITE_ERROR, self.too_early(name, since)));
         }
         functions.call(connection, call, &mut |statement| run_statement(connection, statement, true).map(Ok))
     }

@@ -3,8 +3,9 @@
 use std::fmt;
 use std::marker::PhantomData;
 
+use raft_actor::extension::nest;
 use raft_actor::messages::{HandlesCommand, HandlesQuery};
-use raft_actor::remote::{decode_answer, encode_answer, nest};
+use raft_actor::remote::{decode_answer, encode_answer};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

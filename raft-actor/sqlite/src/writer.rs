@@ -18,15 +18,15 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use raft_actor::revision;
-use rusqlite::{Connection, ErrorCode, OpenFlags, Result, ffi};
+use rusqlite::{Connection, ErrorCode, Result, ffi};
 
 use crate::calls::Functions;
-use crate::connection::{GuardedConnection, open_plain};
+use crate::connection::GuardedConnection;
 use crate::errors::{ErrorDetails, Failure, SqlError, error, shows_damage};
 use crate::functions::{self, Inputs, Moment};
 use crate::guard::is_part_of;
 use crate::large_values::LargeValues;
+use crate::old_rules::{self, RuleSet};
 use crate::rules::{self, Transaction};
 use crate::{catalog, damage};
 
@@ -46,8 +46,7 @@ const LOCK_WAIT: Duration = Duration::from_secs(5);
 /// What a connection is opened with.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Setup {
-    /// Whether the group keeps the rules of version 0.1.2, by which commands use the clock and the state of the connection.
-    pub(crate) has_old_rules: bool,
+    pub(crate) rules: RuleSet,
     /// The PRAGMAs of the schema.
     pub(crate) flags: Vec<String>,
 }
@@ -88,9 +87,7 @@ struct OpenConnection {
 
 impl OpenConnection {
     fn new(file: &Path, setup: &Setup, avoids_disk: bool) -> Result<Self> {
-        let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_CREATE;
-        let db = if setup.has_old_rules { Connection::open(file)? } else { open_plain(file, flags)? };
-        let mut connection = GuardedConnection::new(db, !setup.has_old_rules)?;
+        let mut connection = setup.rules.open(file)?;
         let (db, hooks) = (&mut connection.db, connection.hooks.clone());
         // Commits need no fsync, because the Raft log can repeat them until `sync` is called.
         db.execute_batch(&format!(
@@ -104,7 +101,7 @@ impl OpenConnection {
         setup.flags.iter().try_for_each(|flag| db.execute_batch(flag))?;
         let mut virtual_tables = catalog::virtual_table_names(db)?;
         let has_virtual_tables = !virtual_tables.is_empty();
-        if !setup.has_old_rules {
+        if setup.rules.guards_commands() {
             functions::install(db, &hooks)?;
             db.update_hook(Some(move |action, database: &str, table: &str, rowid| {
                 rules::note_row(&mut hooks.lock(), action, (database, table), rowid);
@@ -158,14 +155,14 @@ impl Writer {
         &mut self.open.connection.db
     }
 
-    pub(crate) fn has_old_rules(&self) -> bool {
-        self.setup.has_old_rules
+    pub(crate) fn rules(&self) -> RuleSet {
+        self.setup.rules
     }
 
     /// Makes the next transaction use this setup.
-    pub(crate) fn use_setup(&mut self, has_old_rules: bool, flags: &[String]) {
-        if self.setup.has_old_rules != has_old_rules || self.setup.flags != flags {
-            (self.setup, self.open.is_stale) = (Setup { has_old_rules, flags: flags.to_vec() }, true);
+    pub(crate) fn use_setup(&mut self, rules: RuleSet, flags: &[String]) {
+        if self.setup.rules != rules || self.setup.flags != flags {
+            (self.setup, self.open.is_stale) = (Setup { rules, flags: flags.to_vec() }, true);
         }
     }
 
@@ -198,7 +195,7 @@ impl Writer {
     }
 
     fn has_functions(&self) -> bool {
-        self.revision >= revision::SQL_FUNCTIONS
+        old_rules::has_functions(self.revision)
     }
 
     /// Returns whether a run with this error may have left the connection unlike a new one, beyond what a reset mends.
@@ -243,13 +240,13 @@ impl Writer {
         details: &mut ErrorDetails,
     ) -> Result<T, Failure> {
         let (mut run, last_rowid) =
-            (Run::default(), if self.setup.has_old_rules { self.db().last_insert_rowid() } else { 0 });
+            (Run::default(), if self.setup.rules.keeps_connection() { self.db().last_insert_rowid() } else { 0 });
         loop {
             if self.open.is_stale || run.avoids_disk || run.counts_exactly {
                 self.reopen(run.avoids_disk).map_err(Failure::Local)?;
             }
             let steps = match run {
-                _ if run.has_passed_commit || self.setup.has_old_rules => u64::MAX,
+                _ if run.has_passed_commit || !self.rules().guards_commands() => u64::MAX,
                 Run { counts_exactly: true, .. } => plan.steps_max,
                 Run { .. } => plan.steps_max / 10,
             };
@@ -261,7 +258,7 @@ impl Writer {
             *details = std::mem::take(&mut hooks.details);
             drop(hooks);
             let may_differ = self.may_differ(result.as_ref().err());
-            self.open.is_stale |= plan.are_keys_off || (may_differ && !self.setup.has_old_rules);
+            self.open.is_stale |= plan.are_keys_off || (may_differ && !self.setup.rules.keeps_connection());
             let result = match result {
                 Ok((value, may_fail)) if !has_run_away && (run.has_passed_commit || !may_fail) => return Ok(value),
                 Ok(_) if !has_run_away => self.try_commit(),
@@ -295,7 +292,7 @@ impl Writer {
 
     /// Returns whether a further transaction could run within the open one as it would after a commit.
     pub(crate) fn can_extend(&self) -> bool {
-        let is_plain = !self.open.is_stale && !self.open.may_defer_keys && !self.setup.has_old_rules;
+        let is_plain = !self.open.is_stale && !self.open.may_defer_keys && !self.setup.rules.keeps_connection();
         let (is_open, guard) = (!self.db().is_autocommit(), &self.open.connection.hooks.lock().guard);
         is_plain && is_open && !guard.has_used_savepoint && guard.written_virtual_tables.is_empty()
     }
@@ -339,9 +336,10 @@ impl Writer {
         if db.is_autocommit() {
             db.prepare_cached("BEGIN IMMEDIATE")?.execute([])?;
         }
-        // Only an insert sets `last_insert_rowid()`. By the old rules, `changes()` began with the 1 of the framework's record.
+        // Only an insert sets `last_insert_rowid()`. The deletion sets `changes()`.
         db.prepare_cached("REPLACE INTO temp.raft_sqlite_scratch (rowid) VALUES (?)")?.execute([last_rowid])?;
-        db.prepare_cached("DELETE FROM temp.raft_sqlite_scratch WHERE ?")?.execute([self.setup.has_old_rules])?;
+        db.prepare_cached("DELETE FROM temp.raft_sqlite_scratch WHERE ?")?
+            .execute([self.setup.rules.keeps_connection()])?;
         let mut transaction = Transaction::new(connection, full_tables, functions);
         let value = work(&mut transaction)?;
         if transaction.has_changed_schema {
@@ -352,7 +350,7 @@ impl Writer {
             // A savepoint makes full-text indexes write what they would otherwise keep until the commit.
             db.execute_batch("SAVEPOINT raft_sqlite_flush; RELEASE raft_sqlite_flush")?;
         }
-        if !self.setup.has_old_rules {
+        if self.setup.rules.guards_commands() {
             transaction.check_at_end(&self.setup.flags)?;
         }
         let may_touch_keys = functions.is_none()

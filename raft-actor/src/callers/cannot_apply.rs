@@ -6,6 +6,7 @@ use raft_actor_core::LogIndex;
 use serde::{Deserialize, Serialize};
 
 use super::Failure;
+use crate::remedy::Remedy;
 
 /// The entry at which a member has stopped serving, and why. The member still votes and stores the log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -37,6 +38,11 @@ pub enum CannotApplyCause {
 }
 
 impl UndecodableEntry {
+    /// Returns what the text advises, if a program may have an option for that.
+    pub fn remedy(&self) -> Option<Remedy> {
+        (self.cause == CannotApplyCause::ReplayDiffers).then_some(Remedy::AcceptReplay)
+    }
+
     pub(crate) fn new(cause: CannotApplyCause, index: LogIndex, reason: impl Into<Arc<str>>) -> Self {
         Self { index, reason: reason.into(), cause }
     }

@@ -7,6 +7,7 @@ use raft_actor_core::{LogIndex, NodeId};
 use crate::log_storage::LogError;
 use crate::machine_errors::on_disk::MachineError;
 use crate::machine_errors::snapshot::SnapshotError;
+use crate::remedy::Remedy;
 
 /// The way out if the state machine fails at an entry.
 const FATAL_ENTRY_ADVICE: &str = "If every member stops there, the entry can be dropped: raftctl recover --fatal-entry";
@@ -42,7 +43,7 @@ pub enum StopReason {
     Snapshot(Arc<SnapshotError>),
     /// The state machine keeps its state on a disk of its own, and that disk failed. Commands that it had not committed
     /// there are applied again at the next start.
-    #[error("its state machine failed: {0}{advice}", advice = machine_advice(.0))]
+    #[error("its state machine failed: {0}{advice}", advice = if is_at_entry(.0) { format!(". {FATAL_ENTRY_ADVICE}") } else { String::new() })]
     Machine(Arc<MachineError>),
     /// The node found that its own state is inconsistent, and stopped before it could do harm.
     #[error("it found its own state broken: {violation}. Keep a copy of its directory and report this as a bug")]
@@ -65,10 +66,23 @@ pub enum StopReason {
     },
 }
 
-/// Returns advice for a failure of the state machine that an entry may have caused.
-fn machine_advice(error: &MachineError) -> String {
-    let is_at_entry = matches!(error, MachineError::Apply { .. } | MachineError::Failed { action: "commit", .. });
-    if is_at_entry { format!(". {FATAL_ENTRY_ADVICE}") } else { String::new() }
+impl StopReason {
+    /// Returns what the text advises, if a program may have an option for that.
+    pub fn remedy(&self) -> Option<Remedy> {
+        match self {
+            Self::ApplyPanicked { .. } => Some(Remedy::DropFatalEntry),
+            Self::Machine(error) => is_at_entry(error).then_some(Remedy::DropFatalEntry),
+            Self::Log(error) => error.remedy(),
+            Self::Snapshot(error) => matches!(**error, SnapshotError::Damaged { .. }).then_some(Remedy::Join),
+            Self::SecondFounding { .. } => Some(Remedy::Join),
+            Self::ShutDown | Self::Dropped | Self::Broken { .. } | Self::Lost { .. } => None,
+        }
+    }
+}
+
+/// Returns whether an entry may have caused this failure of the state machine.
+fn is_at_entry(error: &MachineError) -> bool {
+    matches!(error, MachineError::Apply { .. } | MachineError::Failed { action: "commit", .. })
 }
 
 /// Returns the explanation for a node that has founded a second cluster. `member` belongs to the existing one.

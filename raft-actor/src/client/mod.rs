@@ -18,14 +18,14 @@ use crate::collections::{AskOutbox, Delivery, FeedEvent, FeedPage, HistoryId, Ou
 use crate::messages::{HandlesCommand, HandlesQuery};
 use crate::state_machine::{Stamped, StateMachine};
 
-mod delivery;
+pub(crate) mod delivery;
 pub mod engine;
 mod follow;
 mod waiting_read;
 
-pub(crate) use delivery::FinishCalls;
+pub use delivery::DeliveryOptions;
 use delivery::Worker;
-pub use delivery::{DeliveryHost, DeliveryOptions, HostedJob, Workers};
+pub(crate) use delivery::{DeliveryHost, FinishCalls, Workers};
 pub use follow::{FeedBatch, FollowError};
 
 /// Uses a replicated state machine: through a [`RaftHandle`](crate::RaftHandle) of any member, or through the

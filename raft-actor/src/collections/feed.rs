@@ -9,9 +9,8 @@ use serde::{Deserialize, Serialize};
 use super::small::SmallQueue;
 use crate::clock::millis;
 use crate::encoding::{SizeInBuild, content_size, encoded_size};
-use crate::revision;
-use crate::state_machine::ApplyContext;
 use crate::state_machine::supervision::is_rehearsing;
+use crate::state_machine::{ApplyContext, Needs, old_rules};
 
 mod reserve;
 
@@ -213,7 +212,7 @@ impl<E: Clone + Serialize> Feed<E> {
     /// Its size must be the same in every build, so it is not quite the encoded one. A struct counts as 32 bytes, plus the items of its
     /// lists and maps, and its texts of more than 32 bytes. So a new field with an ordinary default changes nothing.
     pub fn push(&mut self, event: E, ctx: &ApplyContext<'_>) {
-        let of_struct = content_size(&event).filter(|_| ctx.uses_revision(revision::STABLE_SIZES));
+        let of_struct = content_size(&event).filter(|_| old_rules::has_stable_sizes(ctx));
         let bytes = of_struct.unwrap_or_else(|| encoded_size(&event));
         self.push_sized(event, bytes, ctx);
     }
@@ -221,7 +220,7 @@ impl<E: Clone + Serialize> Feed<E> {
     /// Like [`push`](Self::push), with a size that you compute. Like all that `apply` does, it must be the same in every build.
     pub fn push_sized(&mut self, event: E, bytes: u64, ctx: &ApplyContext<'_>) {
         // Positions need a history, so the group should rise to that revision.
-        ctx.uses_history();
+        ctx.meets(Needs::HISTORY);
         self.forget_due(ctx);
         if let Some(aging) = self.aging.as_mut().filter(|_| self.events.is_empty()) {
             aging.young_since_ms = millis(ctx.time());

@@ -2,10 +2,7 @@
 //!
 //! A message is always in one of two places: it is *ready*, or it has a timer. A claim moves it from the first to the
 //! second, and only a worker's success removes it. So whatever fails, it becomes ready again.
-//!
-//! Members of two builds apply the same log, so there are two sets of rules. Under revision 0, a message is ready as soon
-//! as its claim ends, and the lowest id is claimed first. From revision 1 on, [`Retries`] gives each failed attempt its
-//! delay, and shares the workers between first attempts and repetitions. It stays empty and is not stored until then.
+//! [`Retries`] gives each failed attempt its delay, and shares the workers between first attempts and repetitions.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,9 +12,8 @@ use serde::{Deserialize, Serialize};
 use super::Timers;
 use super::small::{SmallMap, SmallSet};
 use crate::clock::millis;
-use crate::history::{INDEXES_PER_TERM, TERMS_APART, first_index_of};
-use crate::revision;
-use crate::state_machine::{ApplyContext, Backlog, OutboxReport, QueryContext};
+use crate::history::{INDEXES_PER_TERM, TERMS_APART};
+use crate::state_machine::{ApplyContext, Backlog, OutboxReport, QueryContext, old_rules};
 
 mod messages;
 mod retries;
@@ -80,12 +76,7 @@ fn is_default<V: Default + PartialEq>(value: &V) -> bool {
 /// Returns the lowest id for a message of this command, and its stamp.
 fn begin_message(ctx: &ApplyContext<'_>) -> (u64, Stamp) {
     // Asking also lets the leader raise the revision, so that the first claim already follows the new rules.
-    let origin = if ctx.uses_history() { ctx.origin() } else { 0 };
-    let lowest_id = if ctx.uses_revision(revision::TIMERS_AND_OUTBOXES) {
-        ctx.index().max(first_index_of(ctx.term()))
-    } else {
-        ctx.index()
-    };
+    let (origin, lowest_id) = (old_rules::origin_of_message(ctx), old_rules::lowest_message_id(ctx));
     if origin == 0 {
         return (lowest_id.get(), Stamp::default());
     }
@@ -140,7 +131,7 @@ impl<M: Clone> Outbox<M> {
             return Err(OutboxFull { capacity: self.capacity });
         }
         // A restore forgets ids, but continues above the indexes that were used, or at least above the terms.
-        self.last_id = ctx.outboxes.next_id(self.last_id.saturating_add(1).max(lowest_id));
+        self.last_id = ctx.nesting.next_outbox_id(self.last_id.saturating_add(1).max(lowest_id));
         self.pushed += 1;
         self.messages.insert(self.last_id, PendingMessage(Arc::new(message), 0, stamp));
         self.ready.insert(self.last_id);
@@ -174,7 +165,7 @@ impl<M: Clone> Outbox<M> {
         Some((message, Duration::from_millis(*pushed_ms)))
     }
 
-    /// Adds this outbox to the [backlog](crate::StateMachine::report_backlog). `name` is the variant of the command with its steps.
+    /// Adds this outbox to the [backlog](crate::extension::Hooks::report_backlog). `name` is the variant of the command with its steps.
     pub fn report(&self, name: &'static str, ctx: &QueryContext, backlog: &mut Backlog) {
         if let Some((_, pushed_at)) = self.oldest() {
             backlog.add_job(ctx.time().saturating_sub(pushed_at));
@@ -210,15 +201,15 @@ impl<M: Clone> Outbox<M> {
 
     /// Applies the command of a worker. Returns the message that it has claimed or dropped.
     pub fn step(&mut self, step: OutboxStep<M>, ctx: &ApplyContext<'_>) -> Option<Delivery<M>> {
-        self.step_by_rules(step, ctx.uses_revision(revision::TIMERS_AND_OUTBOXES), ctx)
+        self.step_by_rules(step, old_rules::has_retries(ctx), ctx)
     }
 
     /// `has_retries`: whether the rules of revision 1 hold.
     fn step_by_rules(&mut self, step: OutboxStep<M>, has_retries: bool, ctx: &ApplyContext<'_>) -> Option<Delivery<M>> {
-        self.is_paused = step.pauses.filter(|_| ctx.uses_revision(revision::JOB_CONTROL)).unwrap_or(self.is_paused);
+        self.is_paused = step.pauses.filter(|_| old_rules::has_job_control(ctx)).unwrap_or(self.is_paused);
         match step.finished {
             Some(FinishedAttempt { id, attempt, retry_ms: Some(claim_ms) })
-                if step.renews && ctx.uses_revision(revision::JOB_CONTROL) =>
+                if step.renews && old_rules::has_job_control(ctx) =>
             {
                 let has_claim = self.retries.is_claimed(id) && self.messages.get(&id)?.1 == attempt;
                 if has_claim {
@@ -227,7 +218,7 @@ impl<M: Clone> Outbox<M> {
             }
             Some(FinishedAttempt { id, attempt: NO_ATTEMPT, retry_ms: None }) if has_retries => {
                 let PendingMessage(_, _, Stamp(origin, _)) = self.messages.get(&id)?;
-                if step.origin.is_some_and(|named| named != *origin) && ctx.uses_revision(revision::JOB_CONTROL) {
+                if step.origin.is_some_and(|named| named != *origin) && old_rules::has_job_control(ctx) {
                     return None;
                 }
                 let dropped = self.remove(id, ctx)?;

@@ -9,8 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::small::{SmallMap, SmallSet};
 use crate::clock::{deadline_millis, millis};
-use crate::revision;
-use crate::state_machine::ApplyContext;
+use crate::state_machine::{ApplyContext, old_rules};
 
 /// The number of due timers up to which [`Timers::count_due`] counts.
 const COUNTED_MAX: usize = 1024;
@@ -66,11 +65,7 @@ impl<K: Ord + Clone> Timers<K> {
                  or return their next_deadline from the alarm"
             );
         }
-        self.insert(
-            key,
-            deadline_millis(ctx.time().saturating_add(delay)),
-            ctx.uses_revision(revision::TIMERS_AND_OUTBOXES),
-        );
+        self.insert(key, deadline_millis(ctx.time().saturating_add(delay)), old_rules::timers_take_turns(ctx));
     }
 
     fn insert(&mut self, key: K, deadline_ms: u64, takes_turn: bool) {

@@ -6,6 +6,7 @@ use raft_actor_core::NodeId;
 use serde::Serialize;
 
 use super::RaftAdmin;
+use crate::remedy::Remedy;
 
 /// Another node that this one refuses, or that refuses this one, because the two do not belong to the same cluster.
 ///
@@ -19,6 +20,13 @@ pub struct Conflict {
     pub reason: ConflictReason,
     /// Whether this node connects to the other one, and is refused. Otherwise only the other one tries to connect.
     pub refuses_this_node: bool,
+}
+
+impl Conflict {
+    /// Returns what the text advises, if a program may have an option for that.
+    pub fn remedy(&self) -> Option<Remedy> {
+        Some(if self.reason == ConflictReason::OtherName { Remedy::CorrectClusterName } else { Remedy::Join })
+    }
 }
 
 /// What keeps two nodes apart. In JSON `other_name`, `other_history` or `other_disk`.

@@ -3,7 +3,7 @@
 use std::any::type_name;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{self, Poll};
 use std::time::Duration;
 
@@ -71,8 +71,8 @@ const MAILBOX_CAPACITY: usize = 1 << 20;
 pub struct Gateway<S: StateMachine> {
     queue: Arc<RequestQueue<S>>,
     timeout: Duration,
-    /// Only the gateway's own task locks them.
-    calls: Arc<Mutex<Calls<S>>>,
+    /// The mutex is never locked. It keeps the gateway `Sync`, and the box keeps it `Unpin`, whatever type the responses have.
+    calls: Mutex<Box<Calls<S>>>,
     failed: Arc<FailedMessages>,
 }
 
@@ -99,7 +99,7 @@ impl<S: HandlesCommand<M>, M: Message> Handler<Call<M>> for Gateway<S> {
 
     fn handle(&mut self, Call(message): Call<M>, ctx: &mut Self::Context) -> Self::Result {
         let command = catch_unwind(AssertUnwindSafe(|| S::wrap_command(message))).ok();
-        let (mut calls, (reply, outcome)) = (lock(&self.calls), oneshot::channel());
+        let (calls, (reply, outcome)) = (self.calls(), oneshot::channel());
         calls.push(type_name::<M>(), command, reply);
         if !std::mem::replace(&mut calls.is_driven, true) {
             ctx.spawn(DriveCalls);
@@ -125,13 +125,9 @@ impl<S: StateMachine> ActorFuture<Gateway<S>> for DriveCalls {
         _: &mut Context<Gateway<S>>,
         cx: &mut task::Context<'_>,
     ) -> Poll<()> {
-        let mut calls = lock(&gateway.calls);
+        let calls = gateway.calls();
         calls.poll(cx).map(|()| calls.is_driven = false)
     }
-}
-
-fn lock<T>(calls: &Mutex<T>) -> MutexGuard<'_, T> {
-    calls.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl<S: HandlesQuery<Q>, Q: Message> Handler<Ask<Q>> for Gateway<S> {
@@ -147,7 +143,7 @@ impl<S: StateMachine> Handler<FinishCalls> for Gateway<S> {
     type Result = ();
 
     fn handle(&mut self, FinishCalls(signal): FinishCalls, _: &mut Self::Context) {
-        lock(&self.calls).drop_after_calls(signal);
+        self.calls().drop_after_calls(signal);
     }
 }
 
@@ -202,12 +198,16 @@ impl<S: StateMachine> Gateway<S> {
         failed: Arc<FailedMessages>,
     ) -> Self {
         let calls = Calls::new(Arc::clone(&queue), session.call_order(DEFAULT_TIMEOUT), revision, Arc::clone(&failed));
-        Self { queue, timeout: DEFAULT_TIMEOUT, calls: Arc::new(Mutex::new(calls)), failed }
+        Self { queue, timeout: DEFAULT_TIMEOUT, calls: Mutex::new(Box::new(calls)), failed }
+    }
+
+    fn calls(&mut self) -> &mut Calls<S> {
+        self.calls.get_mut().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Later calls do not wait for the answer. All actors of a program share the address, so each query would stall all their calls.
-    fn read_after_calls(&self, query: S::Query) -> ResponseFuture<Result<S::Answer, ReadError>> {
-        let (mut calls, (signal, ended)) = (lock(&self.calls), oneshot::channel());
+    fn read_after_calls(&mut self, query: S::Query) -> ResponseFuture<Result<S::Answer, ReadError>> {
+        let (calls, (signal, ended)) = (self.calls(), oneshot::channel());
         let capacity = calls.admit(0).inspect(|_| calls.drop_after_calls(signal));
         let (queue, timeout) = (Arc::clone(&self.queue), self.timeout);
         Box::pin(async move {

@@ -44,7 +44,7 @@ impl RaftAdmin {
         self.node.backlog.oldest_job_age()
     }
 
-    /// Returns the outboxes that the state machine [reports](crate::StateMachine::report_backlog).
+    /// Returns the outboxes that the state machine [reports](crate::extension::Hooks::report_backlog).
     ///
     /// # Errors
     /// The errors of a linearizable read.

@@ -493,8 +493,9 @@ impl<S: StateMachine> TypeErasedQueue for RequestQueue<S> {
 
     fn frees_space(&self, bytes: &[u8]) -> bool {
         let command = command::parse_past_key(bytes).and_then(|framed| framed.command);
-        command
-            .is_some_and(|command| decode::<S::Command>(command).is_ok_and(|command| S::is_taken_on_low_disk(&command)))
+        command.is_some_and(|command| {
+            decode::<S::Command>(command).is_ok_and(|command| (const { S::HOOKS.is_taken_on_low_disk })(&command))
+        })
     }
 
     fn validate_commands(&self, requests: &[Bytes]) -> Vec<bool> {

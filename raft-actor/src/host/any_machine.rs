@@ -14,8 +14,8 @@ use crate::log_storage::machine_space::MachineSpace;
 use crate::revision;
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::{
-    Declaration, Digest, InitialState, LoadedMachineProgress, MachineActorSetup, OnDisk, Replay, Sessions,
-    SnapshotError, StateMachine, StateMachineActor, check_stored, freeze, load, save,
+    Backlog, Declaration, Digest, InitialState, LoadedMachineProgress, MachineActorSetup, Needs, OnDisk, QueryContext,
+    Replay, Sessions, SnapshotError, StateMachine, StateMachineActor, check_stored, freeze, load, save,
 };
 
 /// A state machine of any type, whose group does not run yet.
@@ -120,7 +120,7 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
             has_digest: own.is_some() || (is_in_memory && S::loader_of_new_state().is_some()),
             is_strict: own.is_some_and(|digest| digest.makes_strict()),
             is_in_memory,
-            declaration: S::declaration(),
+            declaration: (const { S::HOOKS.declaration })(),
             can_fork: is_in_memory && self.0.fork().is_some(),
         }
     }
@@ -168,13 +168,18 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
         let (mut machine, (queue, node_queue)) = (self.0, RequestQueue::<S>::new(limits, clock));
         let (version, views) = (machine.version(), Arc::clone(queue.views()));
         let mut initial = if is_new { InitialState::of(&machine) } else { InitialState::default() };
-        initial.needed_revision = initial.needed_revision.max(S::needs_revision().into());
+        initial.needs.add(Needs::rules_of((const { S::HOOKS.needs_revision })().into()));
         if let Some(revision) = S::first_revision() {
-            initial.needed_revision = revision;
+            initial.needs = Needs::rules_of(revision);
         } else {
-            let mut backlog = crate::state_machine::Backlog::default();
-            machine.report_backlog(&crate::state_machine::QueryContext::default(), &mut backlog);
-            initial.wants_history = !backlog.outboxes.is_empty();
+            let mut backlog = Backlog::default();
+            (const { S::HOOKS.report_backlog })(&machine, &QueryContext::default(), &mut backlog);
+            if !backlog.outboxes.is_empty() {
+                initial.needs.add(Needs::HISTORY);
+            }
+        }
+        if initial.saved.is_some() {
+            initial.needs.add(Needs::FIRST_HISTORY);
         }
         if machine.on_disk().is_some() || machine.durable_through().is_some() {
             initial.plain = None;
@@ -182,10 +187,10 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
         let initial_digest = initial.plain.as_ref().and_then(|_| machine.digest());
         let preamble_note = machine.on_disk().and_then(|disk| disk.preamble_note()).map(Bytes::from);
         if preamble_note.is_some() {
-            initial = InitialState { needed_revision: revision::PREAMBLES, ..InitialState::default() };
+            initial = InitialState { needs: Needs::rules_of(revision::PREAMBLES), ..InitialState::default() };
         }
         let start = crate::state_machine::MachineStart::run(&mut machine);
-        initial.needed_revision = initial.needed_revision.max(start.revision);
+        initial.needs.add(Needs::rules_of(start.revision));
         if let Some(check) = start.command_check {
             queue.command_check.get_or_init(|| check);
         }

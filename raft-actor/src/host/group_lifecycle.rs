@@ -36,7 +36,7 @@ use crate::state_machine::guard::{GuardSetup, RecentDigests, RecordFile, StateGu
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::waiters::WaiterLimit;
 use crate::state_machine::{
-    ApplyLimit, LoadedMachineProgress, MachineActorSetup, MachineReportRecipients, NoteWriter, SharedBacklog,
+    ApplyLimit, LoadedMachineProgress, MachineActorSetup, MachineReportRecipients, Needs, NoteWriter, SharedBacklog,
     SharedSessions, StateMachineActor,
 };
 use crate::transport::Outbound;
@@ -242,9 +242,8 @@ impl HostActor {
                 apply_times,
                 exists,
             };
-            let begins_with_history = machine.initial.saved.is_some();
-            let wants_history = machine.initial.wants_history;
-            let needed_revision = machine.initial.needed_revision.max(config.needed_revision(is_supervised));
+            let mut needs = machine.initial.needs;
+            needs.add(Needs::rules_of(config.needed_revision(is_supervised)));
             let initial_digest = machine.initial_digest.and_then(|digest| digest.compute(&|| true).ok());
             let initial_state_entry = machine.initial.into_entry(build, initial_digest.map(|hash| hash.whole));
             let preamble_note = machine.preamble_note;
@@ -276,9 +275,7 @@ impl HostActor {
                 joining: Rc::new(move || inbound.joining(group)),
                 commands_version_max: versions.1.min(config.commands_version_max),
                 revision_max,
-                needed_revision,
-                begins_with_history,
-                wants_history,
+                needs,
                 follows_versions: config.follows_versions,
                 version_holders: config.version_holders.clone().filter(|_| config.is_directory()),
                 budget: Arc::clone(&resources.budget),

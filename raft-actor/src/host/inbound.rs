@@ -22,6 +22,7 @@ use crate::envelope::{Body, Carried, CarrierReaders, Envelope, ForwardError, Pee
 use crate::handle::{JoiningNode, StopReason};
 use crate::node::{JoiningHost, MemberAddress, PeerExited, PeerMessageReceived, PeerMoved, RemoteClientRequest};
 use crate::registry::Registry;
+use crate::remedy::Remedy;
 use crate::replication::PeerUnreachable;
 use crate::transport::{ClientRequest, FlowControlCredit, Hello, Inbound, MembershipClaims, Refusal};
 
@@ -324,7 +325,8 @@ impl HostInbound {
             }
         }
         if let Err(refusal) = &verdict {
-            log_limited!(warn, self, self.refusing.of(refusal), node = %self.gate.hello().node, from = %hello.node, "this node refuses another one: {refusal}");
+            log_limited!(warn, self, self.refusing.of(refusal), node = %self.gate.hello().node, from = %hello.node, remedy = refusal.remedy().map(Remedy::logged),
+                "this node refuses another one: {refusal}");
         }
         self.execute_gate_actions(orders);
         verdict
@@ -376,7 +378,8 @@ impl Inbound for HostInbound {
             self.execute_gate_actions(self.gate.on_refused_as_wiped(by));
         }
         self.conflicts.record_refused_by(by, &refusal);
-        log_limited!(error, self, self.refused.of(&refusal), node = %self.gate.hello().node, %by, "another node refuses this one: {refusal}");
+        log_limited!(error, self, self.refused.of(&refusal), node = %self.gate.hello().node, %by, remedy = refusal.remedy().map(Remedy::logged),
+            "another node refuses this one: {refusal}");
     }
 
     fn deliver(&self, envelope: Envelope, credit: FlowControlCredit) {

@@ -5,6 +5,7 @@ use std::io;
 use raft_actor_core::{LogIndex, LogPosition, NodeId};
 
 use crate::log_storage::LogError;
+use crate::remedy::Remedy;
 use crate::state_machine::{MachineError, SnapshotError};
 
 /// Why a host, or a group on it, cannot start. The message says what to do.
@@ -149,4 +150,22 @@ pub enum StartError {
     /// A thread of the host ended while the host was starting.
     #[error("a thread of the node ended while it started; the log of the process says why")]
     Crashed,
+}
+
+impl StartError {
+    /// Returns what the text advises, if a program may have an option for that.
+    pub fn remedy(&self) -> Option<Remedy> {
+        match self {
+            Self::Log(error) => error.remedy(),
+            Self::Snapshot(SnapshotError::Damaged { .. })
+            | Self::NotAPeer { .. }
+            | Self::SnapshotMissing { .. }
+            | Self::LogMissing { .. }
+            | Self::SecondFounding { .. }
+            | Self::MachineMismatch { .. }
+            | Self::MachineDiverges { .. }
+            | Self::EvidenceGiven { .. } => Some(Remedy::Join),
+            _ => None,
+        }
+    }
 }

@@ -12,6 +12,7 @@ use super::{GroupWrite, LogCounts, LogError, LogStorage};
 use crate::busy_poll::CpuYielder;
 use crate::clock::{Clock, SimulatedWork};
 use crate::member_recipient::{MemberKey, MemberRecipient};
+use crate::remedy::Remedy;
 
 mod disk_space;
 mod writer;
@@ -253,7 +254,7 @@ impl LogStorageActor {
     }
 
     fn fail(&mut self, error: LogError, ctx: &mut Context<Self>) {
-        tracing::error!(%error, "the log stops");
+        tracing::error!(%error, remedy = error.remedy().map(Remedy::logged), "the log stops");
         self.notify_nodes(Some(Arc::new(error)));
         ctx.stop();
     }

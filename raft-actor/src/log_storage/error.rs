@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 
 use raft_actor_core::NodeId;
 
+use crate::remedy::Remedy;
+
 /// Why a log cannot be opened, written or read. The message says what to do.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -110,20 +112,20 @@ pub enum LogError {
 }
 
 impl LogError {
+    /// Returns what the text advises, if a program may have an option for that.
+    pub fn remedy(&self) -> Option<Remedy> {
+        match self {
+            Self::Foreign { .. } => Some(Remedy::CheckDirectory),
+            Self::Damaged { advice: super::identity::ADVICE | super::wal::MANUAL, .. }
+            | Self::ForeignLog { .. }
+            | Self::Deleted { .. } => Some(Remedy::Join),
+            _ => None,
+        }
+    }
+
     /// Returns whether a write failed only because there was no space for it; see [`is_out_of_space_error`].
     pub(super) fn is_out_of_space(&self) -> bool {
-        match self {
-            Self::Io { source, .. } => is_out_of_space_error(source),
-            Self::Damaged { .. }
-            | Self::Locked { .. }
-            | Self::Foreign { .. }
-            | Self::ForeignLog { .. }
-            | Self::Deleted { .. }
-            | Self::NotEmpty { .. }
-            | Self::HalfRestored { .. }
-            | Self::Version { .. }
-            | Self::Stopped => false,
-        }
+        matches!(self, Self::Io { source, .. } if is_out_of_space_error(source))
     }
 }
 

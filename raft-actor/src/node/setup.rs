@@ -89,12 +89,8 @@ pub(crate) struct MemberSetup {
     pub(crate) commands_version_max: u32,
     /// The newest revision of the library's rules that this member agrees to.
     pub(crate) revision_max: u32,
-    /// The revision that the state machine needs.
-    pub(crate) needed_revision: u32,
-    /// Whether the state has applied nothing, and has an outbox or a feed.
-    pub(crate) begins_with_history: bool,
-    /// Whether the state has outboxes. Their next message already needs a history, and the pending ones need an age.
-    pub(crate) wants_history: bool,
+    /// What the state machine and the options need.
+    pub(crate) needs: crate::state_machine::Needs,
     /// Whether another group decides the version and the revision.
     pub(crate) follows_versions: bool,
     /// The member offers no new version while this has an owner.

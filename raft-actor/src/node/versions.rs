@@ -43,7 +43,7 @@ use super::status::StatusPublisher;
 use super::time::log_time::LogTime;
 use crate::envelope::{Carried, PeerAnswer, PeerQuestion};
 use crate::revision;
-use crate::state_machine::{Applied, Versions};
+use crate::state_machine::{Applied, Needs, Versions};
 
 mod hold;
 
@@ -59,10 +59,8 @@ pub(super) struct CommandVersions {
     member: (NodeId, GroupId),
     /// The version that this node's state machine understands.
     own: Versions,
-    /// The revision that the state machine needs, as far as this node knows.
-    needed_revision: u32,
-    wants_history: bool,
-    has_ordered_calls: bool,
+    /// What the state machine needs, as far as this node knows.
+    needs: Needs,
     /// Whether the first command of a plain group may already need the revision with histories and supervision.
     needs_history_at_once: bool,
     founding: Founding,
@@ -118,9 +116,7 @@ impl CommandVersions {
             member,
             own,
             in_use,
-            needed_revision: 0,
-            wants_history: false,
-            has_ordered_calls: false,
+            needs: Needs::default(),
             needs_history_at_once: false,
             founding: Founding::Over,
             followed: None,
@@ -158,20 +154,17 @@ impl CommandVersions {
         self.wanted().exceeds(self.in_use.highest(self.appended))
     }
 
-    fn asked_revision(&self) -> u32 {
-        let for_calls = if self.has_ordered_calls { revision::ORDERED_CALLS } else { 0 };
-        self.needed_revision.max(if self.wants_history { revision::HISTORIES } else { 0 }).max(for_calls)
-    }
-
     /// A new group must not lose the order of its calls only because a founder is late.
     fn founds_with_ordered_calls(&self) -> bool {
         let is_old = |peer: &PeerVersion| matches!(peer, PeerVersion::Understands(its) if its.revision < revision::ORDERED_CALLS);
-        self.has_ordered_calls && self.founding == Founding::Begun && !self.others.values().any(is_old)
+        self.needs.contains(Needs::ORDERED_CALLS)
+            && self.founding == Founding::Begun
+            && !self.others.values().any(is_old)
     }
 
     /// Returns what the group would use if this node were its only member.
     fn wanted(&self) -> Versions {
-        let revision = if self.founding == Founding::Over { self.asked_revision() } else { revision::NEWEST };
+        let revision = if self.founding == Founding::Over { self.needs.revision() } else { revision::NEWEST };
         self.followed.unwrap_or(Versions { revision, ..self.own }).lowest(self.own)
     }
 
@@ -224,7 +217,7 @@ impl CommandVersions {
 
     /// Logs once for each leadership that a member keeps the group at an earlier revision than it needs.
     fn report_held_revision(&mut self) {
-        let needed = self.asked_revision();
+        let needed = self.needs.revision();
         if self.followed.is_some() || self.has_reported_hold || self.in_use.revision >= needed {
             return;
         }
@@ -298,10 +291,10 @@ impl CommandVersions {
             first_wait_max,
             has_preambles: setup.preamble_note.is_some(),
             is_unused: time_ms == 0,
-            needed_revision: setup.needed_revision,
-            wants_history: setup.wants_history,
+            needs: setup.needs,
             needs_history_at_once: is_plain
-                && (setup.begins_with_history || setup.needed_revision >= revision::HISTORIES),
+                && (setup.needs.contains(Needs::FIRST_HISTORY)
+                    || setup.needs.contains(Needs::rules_of(revision::HISTORIES))),
             founding: if has_history { Founding::Over } else { Founding::Possible },
             followed: setup.follows_versions.then(Versions::default),
             hold: setup
@@ -367,15 +360,8 @@ impl CommandVersions {
             self.applied(applied.version);
             status.set_versions(self.in_use);
         }
-        if applied.wants_history && !self.wants_history {
-            (self.wants_history, self.must_check) = (true, true);
-        }
-        if applied.has_ordered_calls && !self.has_ordered_calls {
-            (self.has_ordered_calls, self.must_check) = (true, true);
-        }
-        if applied.wanted_revision > self.needed_revision {
-            (self.needed_revision, self.must_check) = (applied.wanted_revision, true);
-        }
+        self.must_check |= !self.needs.contains(applied.needs);
+        self.needs.add(applied.needs);
     }
 
     /// Returns whether these entries end a part of the log that a build with other types may apply in another way.
@@ -383,8 +369,9 @@ impl CommandVersions {
     /// A state that has not asked for stable sizes has no such part. A late founder or a history raises its revision all the same, and a
     /// snapshot would then wipe the fields that serde skips at the next start.
     pub(super) fn ends_rules_by_bytes(&self, applied: &Applied) -> bool {
+        let stable_sizes = Needs::rules_of(revision::STABLE_SIZES);
         applied.had_commands_at_raise
-            && (self.followed.is_some() || self.needed_revision.max(applied.wanted_revision) >= revision::STABLE_SIZES)
+            && (self.followed.is_some() || self.needs.contains(stable_sizes) || applied.needs.contains(stable_sizes))
             && self.in_use.revision < revision::STABLE_SIZES
             && applied.version.revision >= revision::STABLE_SIZES
     }
@@ -401,7 +388,7 @@ impl CommandVersions {
             PeerVersion::Asked { .. } => None,
         });
         // A silent member may have an older build, so ask no more of it than necessary. Each build with preambles knows keys.
-        let necessary = self.wanted().revision.min(self.asked_revision().max(revision::IDEMPOTENCY_KEYS));
+        let necessary = self.wanted().revision.min(self.needs.revision().max(revision::IDEMPOTENCY_KEYS));
         let (revision, present) = (answers.fold(necessary, u32::min), self.in_use.highest(self.appended));
         if revision > present.revision && cx.is_leader() && proposals::may_propose_own(cx) {
             self.propose(cx, Versions { revision, ..present });
@@ -458,7 +445,9 @@ impl CommandVersions {
             // A new group must not begin by the old rules only because a member is slow, if it has a database, is supervised, or gives out
             // ids. If that member has an older build, it applies nothing until it is upgraded.
             if insists && self.is_unused && !is_decided && !has_unapplied_noop {
-                self.wants_history |= needs_history;
+                if needs_history {
+                    self.needs.add(Needs::HISTORY);
+                }
                 self.raise_revision_without_silent(cx);
             }
             self.first_waits_until = Time::NEVER;

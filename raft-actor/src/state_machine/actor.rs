@@ -58,12 +58,8 @@ pub(crate) struct Applied {
     pub(crate) time_ms: u64,
     /// The version of commands and the revision that the group uses after that entry.
     pub(crate) version: Versions,
-    /// The latest revision that a collection or the sessions have asked for.
-    pub(crate) wanted_revision: u32,
-    /// Whether an outbox or a feed has asked for a history.
-    pub(crate) wants_history: bool,
-    /// Whether a call to an address has been applied.
-    pub(crate) has_ordered_calls: bool,
+    /// What the collections and the sessions have asked for.
+    pub(crate) needs: super::Needs,
     /// Whether a command came before an entry with a version.
     pub(crate) had_commands_at_raise: bool,
     /// Whether a [preamble](super::PreambleOutcome::ends_replay) among these entries asks for a snapshot.

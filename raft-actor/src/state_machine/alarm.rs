@@ -47,7 +47,7 @@ pub(super) fn deadline_ms<S: StateMachine>(machine: &S, ctx: &QueryContext) -> O
 /// Returns the state machine's alarm, with the number of commands that are due at this log time.
 pub(super) fn due_alarm<S: StateMachine>(machine: &S, ctx: &QueryContext, time: Duration) -> Option<DueAlarm> {
     catch_alarm_panic(|| {
-        let (deadline, command) = machine.alarm_at(ctx, time)?;
+        let (deadline, command) = (const { S::HOOKS.alarm_at })(machine, ctx, time)?;
         let framed = write_to_exact_buffer(|out| {
             command::write_plain_header(out);
             encode_request(command, out)

@@ -22,6 +22,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::HostBudget;
 use super::snapshots::{APPLY_NOTE_FILE, SnapshotStore};
 use crate::log_storage::disk::{Disk, DiskFile};
+use crate::remedy::Remedy;
 
 const MAGIC: &[u8; 8] = b"raft-an\n";
 /// The magic bytes, five numbers and a CRC. One write replaces them all.
@@ -154,9 +155,9 @@ impl NoteWriter {
         if let Some(noted) = file.as_deref().and_then(HandlerNotes::take_unfinished) {
             let name = noted.lines().next().unwrap_or_default();
             let id_of_all = (name != noted).then(|| handler_id(name));
-            tracing::warn!(%node, %group, id_of_all,
+            tracing::warn!(%node, %group, id_of_all, remedy = Remedy::FailHandler.logged(),
                 "the last run of this node has ended while it rehearsed {name}. That is normal after a kill. If this handler aborts or \
-                hangs again, correct the build, or let it fail: start all members with the option fail_handler (--fail-handler) {}; see \
+                hangs again, correct the build, or let it fail: start all members with the option fail_handler {}; see \
                 docs/operate/RECOVERY.md#a-handler-that-aborts-or-hangs-in-a-supervised-program", handler_id(&noted));
         }
         let suspects = (note.reached, log_end);

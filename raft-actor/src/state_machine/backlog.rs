@@ -10,7 +10,7 @@ use super::{KeyLimits, KeyTable, QueryContext, SharedSessions, StateMachine};
 use crate::clock::{Clock, millis};
 use crate::revision;
 
-/// Collects what a state machine [reports](super::StateMachine::report_backlog).
+/// Collects what a state machine [reports](super::Hooks::report_backlog).
 #[derive(Debug, Clone, Default)]
 pub struct Backlog {
     pub(crate) outboxes: Vec<OutboxReport>,
@@ -48,9 +48,9 @@ pub struct OutboxReport {
 
 impl Backlog {
     /// Returns the age of the oldest job that a state reports, for a state machine that contains others.
-    pub fn oldest_job_of(state: &impl StateMachine, ctx: &QueryContext) -> Option<Duration> {
+    pub fn oldest_job_of<S: StateMachine>(state: &S, ctx: &QueryContext) -> Option<Duration> {
         let mut backlog = Self { wants_only_age: true, ..Self::default() };
-        state.report_backlog(ctx, &mut backlog);
+        (const { S::HOOKS.report_backlog })(state, ctx, &mut backlog);
         backlog.oldest_job
     }
 

@@ -30,10 +30,8 @@ pub struct InitialState {
     /// The saved state, if it contains neither.
     pub(crate) plain: Option<Vec<u8>>,
     pub(crate) hash: Option<StateHash>,
-    /// The revision that its timers and outboxes need.
-    pub(crate) needed_revision: u32,
-    /// Whether it reports an outbox. This is also known of a state that comes from a snapshot.
-    pub(crate) wants_history: bool,
+    /// What its collections need.
+    pub(crate) needs: super::Needs,
 }
 
 impl InitialState {
@@ -68,8 +66,7 @@ impl InitialState {
             saved: plain.take_if(|_| found.has_limits),
             plain,
             hash: is_saved.then(|| Digest::of(state.clone()).compute(&|| true).ok()).flatten(),
-            needed_revision: found.needs_revision.into(),
-            wants_history: false,
+            needs: super::Needs::rules_of(found.needs_revision.into()),
         }
     }
 }

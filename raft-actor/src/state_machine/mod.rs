@@ -6,9 +6,8 @@
 //!
 //! The state machine runs in an actor of its own. However long `apply` takes, it does not delay heartbeats.
 
-use std::any::Any;
 use std::io;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use raft_actor_core::{LogIndex, LogPosition, Term};
@@ -22,15 +21,18 @@ mod alarm;
 mod apply_limit;
 mod apply_note;
 mod background;
-mod backlog;
+pub(crate) mod backlog;
 mod blocking_runtime;
 pub(crate) mod command;
 mod context;
 mod digest;
 pub(crate) mod guard;
+pub(crate) mod hooks;
 mod initial_state;
-mod key_table;
-mod nesting;
+pub(crate) mod key_table;
+mod needs;
+pub(crate) mod nesting;
+pub(crate) mod old_rules;
 pub(crate) mod on_disk;
 pub(crate) mod purge;
 mod queries;
@@ -46,7 +48,7 @@ pub(crate) mod snapshots;
 mod streaming;
 pub(crate) mod supervision;
 mod topics;
-mod variants;
+pub(crate) mod variants;
 mod versions;
 mod view;
 pub(crate) mod views;
@@ -65,13 +67,17 @@ pub(crate) use apply_limit::ApplyStop;
 pub(crate) use apply_limit::{ApplyLimit, ApplyRecord, RecordApplyLimit, covers};
 pub(crate) use apply_note::{ApplyNote, NoteWriter};
 pub(crate) use background::HostBudget;
-pub(crate) use backlog::SharedBacklog;
-pub use backlog::{Backlog, OutboxReport};
+pub use backlog::OutboxReport;
+pub(crate) use backlog::{Backlog, SharedBacklog};
 pub use blocking_runtime::BlockingRuntime;
 pub use context::{QueryContext, Stamped};
 pub use digest::Digest;
+pub(crate) use hooks::{Declaration, Hooks};
 pub use initial_state::InitialState;
-pub use key_table::{FirstUse, KeyLimits, KeyTable};
+pub use key_table::KeyLimits;
+pub(crate) use key_table::{FirstUse, KeyTable};
+pub(crate) use needs::Needs;
+use nesting::Nesting;
 pub use on_disk::{
     DamageReporter, MachineError, MachineStart, OnDisk, Preamble, PreambleOutcome, Records, SpaceNeeds, StateOwner,
     check_on_disk,
@@ -141,6 +147,9 @@ pub trait StateMachine: Snapshot + Send + 'static {
     type Query: Serialize + DeserializeOwned + Send + 'static;
     /// The result of [`query`](StateMachine::query).
     type Answer: Serialize + DeserializeOwned + Send + 'static;
+
+    /// For [extensions](crate::extension) of the library, such as a state machine that contains others.
+    const HOOKS: Hooks<Self> = Hooks::DEFAULT;
 
     /// Applies a committed command. Called once per command, in log order.
     fn apply(&mut self, ctx: &mut ApplyContext<'_>, command: Self::Command) -> Self::Response;
@@ -231,13 +240,6 @@ pub trait StateMachine: Snapshot + Send + 'static {
         None
     }
 
-    /// Returns the [alarm](Self::alarm) that the leader writes at this log time. Only the leader calls it, once the deadline has come.
-    /// So it suits a command that lists all that is due. By default it calls `alarm`.
-    fn alarm_at(&self, ctx: &QueryContext, time: Duration) -> Option<(Duration, Self::Command)> {
-        let _ = time;
-        self.alarm(ctx)
-    }
-
     /// Returns how many times the leader writes the [alarm](Self::alarm)'s command at this log time: by default once,
     /// and at most 1 024 times. For a command that handles a single deadline, so that each has an index of its own, return
     /// the number of deadlines that have passed.
@@ -263,35 +265,10 @@ pub trait StateMachine: Snapshot + Send + 'static {
         false
     }
 
-    /// Returns whether a leader whose disk is nearly full takes this command. `replicated_actor!` adds its own commands
-    /// here, and leaves [`frees_space`](Self::frees_space) to its user.
-    fn is_taken_on_low_disk(command: &Self::Command) -> bool {
-        Self::frees_space(command)
-    }
-
-    /// Returns whether the group should use revision 1 before a collection has asked for it.
-    fn needs_revision() -> bool {
-        false
-    }
-
     /// Returns the [revision](ApplyContext::revision) that an existing group should use before a collection has asked for one. By
     /// default, that follows from the collections in the state. A new group begins with the newest revision.
     fn first_revision() -> Option<u32> {
         None
-    }
-
-    /// Moves each [`Outbox`](crate::collections::Outbox) with pending messages to `heir`, a new state, and returns whether there was
-    /// one. So the messages of an entity outlive its deletion. `replicated_actor!` implements this for its `outboxes`. Without that macro,
-    /// the commands of workers count as calls, so they begin a new entity.
-    fn pass_on_outboxes(&mut self, heir: &mut Self) -> bool {
-        let _ = heir;
-        false
-    }
-
-    /// Tells metrics and `raftctl jobs` what waits in the state. It runs after each batch of commands, so it must be quick. Pass it on to
-    /// [`Outbox::report`](crate::collections::Outbox::report), as `replicated_actor!` does for its `outboxes`.
-    fn report_backlog(&self, ctx: &QueryContext, backlog: &mut Backlog) {
-        let _ = (ctx, backlog);
     }
 
     /// Forgets what the state keeps only as a record of the commands through this index, for a [purge](crate::RaftAdmin::purge). Pass
@@ -300,28 +277,6 @@ pub trait StateMachine: Snapshot + Send + 'static {
     /// All members call this at the same entries, so it must be deterministic like `apply`. Each purge first calls it with the index 0.
     fn erase_history(&mut self, through: LogIndex) {
         let _ = through;
-    }
-
-    /// Like [`erase_history`](Self::erase_history), which it calls by default, for a state that needs the version of commands.
-    fn erase_history_at(&mut self, ctx: &QueryContext, through: LogIndex) {
-        let _ = ctx;
-        self.erase_history(through);
-    }
-
-    /// Returns what the [attributes](crate::attributes) of an actor say about its start. A wrapper passes it on.
-    fn declaration() -> Declaration {
-        Declaration::default()
-    }
-
-    /// Called if the response to a command of a session cannot be encoded in `bytes_max`. A response with the results of several
-    /// callers can replace the faulty ones, so that the others arrive.
-    fn repair_response(response: &mut Self::Response, bytes_max: usize) {
-        let _ = (response, bytes_max);
-    }
-
-    /// Returns how this build decodes a command from the log. The simulator replaces it to run an older build.
-    fn command_decoder(&self) -> CommandDecoder<Self::Command> {
-        decode_command
     }
 
     /// Returns whether each new snapshot is [read back](Snapshot::check_saved) before the log is compacted, which is the
@@ -388,16 +343,35 @@ pub trait StateMachine: Snapshot + Send + 'static {
     fn durable_through(&self) -> Option<LogIndex> {
         None
     }
-}
 
-/// See [`StateMachine::declaration`].
-#[derive(Debug, Clone, Default)]
-#[non_exhaustive]
-pub struct Declaration {
-    /// Whether the program is [supervised](crate::HostBuilder::supervised), even if its builder does not say so.
-    pub is_supervised: bool,
-    /// Why this type must not start, and how to correct it.
-    pub mistake: Option<String>,
+    // These released methods are the defaults of the `Hooks` with their names.
+    #[doc(hidden)]
+    fn alarm_at(&self, ctx: &QueryContext, _time: Duration) -> Option<(Duration, Self::Command)> {
+        self.alarm(ctx)
+    }
+
+    #[doc(hidden)]
+    fn is_taken_on_low_disk(command: &Self::Command) -> bool {
+        Self::frees_space(command)
+    }
+
+    #[doc(hidden)]
+    fn needs_revision() -> bool {
+        false
+    }
+
+    #[doc(hidden)]
+    fn pass_on_outboxes(&mut self, _heir: &mut Self) -> bool {
+        false
+    }
+
+    #[doc(hidden)]
+    fn repair_response(_response: &mut Self::Response, _bytes_max: usize) {}
+
+    #[doc(hidden)]
+    fn command_decoder(&self) -> CommandDecoder<Self::Command> {
+        decode_command
+    }
 }
 
 /// Decodes a command, or returns why that is not possible.
@@ -415,17 +389,10 @@ pub struct ApplyContext<'a> {
     time: Duration,
     version: u32,
     revision: u32,
-    /// The latest revision that a collection has asked for in vain. It is atomic so that the type is `Sync`.
-    wanted_revision: AtomicU32,
-    wants_history: AtomicBool,
-    failed: Option<io::Error>,
-    extension: Option<Box<dyn Any + Send + Sync>>,
-    /// Only the framework's own contexts have it.
-    variants: Option<&'a mut variants::VariantRecorder>,
-    pub(crate) outboxes: nesting::OutboxUse,
-    /// `None` unless the entry has marks, or is rehearsed.
-    handlers: Option<&'a mut supervision::Handlers>,
-    drops_timer: bool,
+    /// The [`Needs`] that collections have had in vain. It is atomic so that the type is `Sync`.
+    needs: AtomicU32,
+    /// For [extensions](crate::extension) of the library.
+    pub nesting: Nesting<'a>,
     history: HistoryId,
 }
 
@@ -436,14 +403,8 @@ impl ApplyContext<'_> {
             time,
             version,
             revision: crate::revision::NEWEST,
-            wanted_revision: AtomicU32::new(0),
-            wants_history: AtomicBool::new(false),
-            failed: None,
-            extension: None,
-            variants: None,
-            outboxes: nesting::OutboxUse::new(),
-            handlers: None,
-            drops_timer: false,
+            needs: AtomicU32::new(0),
+            nesting: Nesting::new(position.index),
             history: HistoryId::new(0),
         }
     }
@@ -538,21 +499,32 @@ impl ApplyContext<'_> {
         self.version
     }
 
-    /// Returns whether the group applies this command by this revision of the library's own rules, or by a later one.
-    /// Revision 0 has the rules of version 0.1.1. If not, the leader raises the revision as soon as all members
-    /// understand it. So a group that never asks keeps revision 0, and can go back to that version.
-    pub(crate) fn uses_revision(&self, revision: u32) -> bool {
-        if self.revision < revision {
-            self.wanted_revision.fetch_max(revision, Ordering::Relaxed);
+    /// Returns whether the group applies this command by a revision that meets these needs. If not, the leader raises the revision as
+    /// soon as all members understand it. So a group that never asks keeps its revision, and can go back to an earlier release.
+    #[inline]
+    pub(crate) fn meets(&self, needs: Needs) -> bool {
+        let is_met = self.revision >= needs.revision();
+        if !is_met {
+            self.needs.fetch_or(needs.0, Ordering::Relaxed);
         }
-        self.revision >= revision
+        is_met
     }
 
-    /// Like [`uses_revision`](Self::uses_revision) for a history. It is apart, because it says nothing about the revisions before.
-    pub(crate) fn uses_history(&self) -> bool {
-        let has_history = self.revision >= crate::revision::HISTORIES;
-        self.wants_history.store(!has_history, Ordering::Relaxed);
-        has_history
+    /// Returns the history of the group at this command.
+    pub const fn history(&self) -> HistoryId {
+        self.history
+    }
+
+    /// Returns the same context in this history.
+    #[must_use]
+    pub const fn with_history(mut self, history: HistoryId) -> Self {
+        self.history = history;
+        self
+    }
+
+    /// Returns the [origin](crate::collections::Delivery::origin) of the work that this command starts.
+    pub fn origin(&self) -> u64 {
+        self.history.in_term(self.term()).get()
     }
 
     /// Returns a result together with the index and the time of this command. A command that a session repeats gets the
@@ -567,7 +539,7 @@ impl ApplyContext<'_> {
     ///
     /// Do not use this for invalid commands. Report those in the response, which is the same on all members.
     pub fn fail(&mut self, error: impl Into<io::Error>) {
-        self.failed.get_or_insert_with(|| error.into());
+        self.nesting.failed.get_or_insert_with(|| error.into());
     }
 }
 

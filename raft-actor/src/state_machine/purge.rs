@@ -31,7 +31,7 @@ pub(super) fn index_in_entry(framed: &[u8]) -> Option<LogIndex> {
 impl<S: StateMachine> MachineRunner<S> {
     pub(super) fn apply_purge(&mut self, through: LogIndex) -> Result<(), MachineError> {
         let ctx = self.query_context();
-        self.machine.erase_history_at(&ctx, through);
+        (const { S::HOOKS.erase_history })(&mut self.machine, &ctx, through);
         self.is_unchecked = true;
         self.waiters.wake_topics(None);
         if through > LogIndex::ZERO {

@@ -38,7 +38,7 @@ pub(super) fn encode_response<S: StateMachine>(response: &mut S::Response) -> Re
     if encoded.as_ref().is_ok_and(|encoded| encoded.len() <= RESPONSE_BYTES_MAX) {
         return encoded;
     }
-    S::repair_response(response, RESPONSE_BYTES_MAX);
+    (const { S::HOOKS.repair_response })(response, RESPONSE_BYTES_MAX);
     encode_answer(response)
 }
 

@@ -22,7 +22,9 @@ use super::streaming::StreamedSnapshot;
 use super::supervision::{Fork, Handlers, mark};
 use super::variants::{ProbeDecoder, VariantRecorder};
 use super::waiters::Waiters;
-use super::{ApplyContext, ApplyLimit, Digest, DueAlarm, QueryContext, ReadRequests, StateMachine, Versions, alarm};
+use super::{
+    ApplyContext, ApplyLimit, Digest, DueAlarm, Needs, QueryContext, ReadRequests, StateMachine, Versions, alarm,
+};
 use crate::callers::{AnswerSink, Failure, StopReason};
 use crate::clock::Clock;
 use crate::encoding::bytes_to_remember;
@@ -54,10 +56,7 @@ pub(super) struct MachineRunner<S: StateMachine> {
     /// The version of commands and the revision that the group uses at the entry that is being applied. Copied from
     /// `sessions`, like `time_ms`.
     version: Versions,
-    /// See [`Applied::wanted_revision`].
-    wanted_revision: u32,
-    wants_history: bool,
-    has_ordered_calls: bool,
+    needs: Needs,
     /// See [`Applied::had_commands_at_raise`].
     had_commands_at_raise: bool,
     ends_replay: bool,
@@ -138,11 +137,9 @@ impl<S: StateMachine> MachineRunner<S> {
             variants: VariantRecorder::new(
                 sessions.clone(),
                 machine.version(),
-                ProbeDecoder::of(machine.command_decoder()),
+                ProbeDecoder::of((const { S::HOOKS.command_decoder })(&machine)),
             ),
-            wanted_revision: 0,
-            wants_history: false,
-            has_ordered_calls: false,
+            needs: Needs::default(),
             had_commands_at_raise: false,
             ends_replay: false,
             undecodable: None,
@@ -329,15 +326,14 @@ impl<S: StateMachine> MachineRunner<S> {
         self.variants.record(&command);
         self.first_uncommitted.get_or_insert(position.index);
         let mut ctx = ApplyContext::new(position, Duration::from_millis(self.time_ms), self.version.commands);
-        (ctx.revision, ctx.variants) = (self.version.revision, Some(&mut self.variants));
-        (ctx.handlers, ctx.history) = (self.handlers.as_deref_mut(), self.history);
+        (ctx.revision, ctx.nesting.variants) = (self.version.revision, Some(&mut self.variants));
+        (ctx.nesting.handlers, ctx.history) = (self.handlers.as_deref_mut(), self.history);
         self.is_unchecked = true;
         let span = self.watch.enter_span(self.owner.group, position.index);
         let response = self.machine.apply(&mut ctx, command);
         drop(span);
-        self.wanted_revision = self.wanted_revision.max(*ctx.wanted_revision.get_mut());
-        self.wants_history |= *ctx.wants_history.get_mut();
-        match ctx.failed {
+        self.needs.add(Needs(*ctx.needs.get_mut()));
+        match ctx.nesting.failed {
             None => Ok(response),
             Some(source) => Err(HaltReason::of_apply(position.index, source)),
         }
@@ -362,8 +358,10 @@ impl<S: StateMachine> MachineRunner<S> {
                 let answer = bytes_to_remember(&mut response, answer);
                 let mut sessions = self.sessions.lock();
                 sessions.remember(once.client, once.sequence, answer);
-                self.wanted_revision = self.wanted_revision.max(sessions.wanted_revision());
-                self.has_ordered_calls |= once.is_ordered();
+                self.needs.add(Needs::rules_of(sessions.wanted_revision()));
+                if once.is_ordered() {
+                    self.needs.add(Needs::ORDERED_CALLS);
+                }
                 CommandOutcome::Response(response, for_caller)
             }
             DuplicateCheck::Answered(answer) => CommandOutcome::repeated(&answer, Failure::Unknown),
@@ -386,9 +384,7 @@ impl<S: StateMachine> MachineRunner<S> {
             through: self.applied(),
             time_ms: self.time_ms,
             version: self.version,
-            wanted_revision: self.wanted_revision,
-            wants_history: self.wants_history,
-            has_ordered_calls: self.has_ordered_calls,
+            needs: self.needs,
             had_commands_at_raise: self.had_commands_at_raise,
             ends_replay: std::mem::take(&mut self.ends_replay),
             is_unchecked: self.is_unchecked,
@@ -425,7 +421,7 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
         let ctx = self.query_context();
         self.publisher.publish(&self.machine, ctx);
         let mut backlog = super::Backlog::default();
-        self.machine.report_backlog(&ctx, &mut backlog);
+        (const { S::HOOKS.report_backlog })(&self.machine, &ctx, &mut backlog);
         let have_keys_aged = std::mem::replace(&mut self.published_time_ms, self.time_ms) != self.time_ms
             && self.sessions.lock().has_keys();
         if (std::mem::replace(&mut self.has_backlog, !backlog.is_empty()) || self.has_backlog || have_keys_aged)

@@ -191,7 +191,7 @@ fn load_past<S: StateMachine>(
     let mut sessions = Sessions::load(body).map_err(unusable)?;
     sessions.versions().check(known).map_err(|why| unusable(io::Error::other(why)))?;
     let version = sessions.variants.latest_version().max(sessions.version());
-    let unknown = sessions.variants.remove_unknown(&ProbeDecoder::of(machine.command_decoder()));
+    let unknown = sessions.variants.remove_unknown(&ProbeDecoder::of((const { S::HOOKS.command_decoder })(machine)));
     let unknown = unknown.or(undecodable.map(|error| UnknownCommand { error, version }));
     let loaded = catch_unwind(AssertUnwindSafe(|| match unknown.filter(|unknown| unknown.version >= known) {
         None => preloaded.map(|state| *machine = *state).map_or_else(|| while_loading(|| machine.load(body)), Ok),
@@ -220,7 +220,7 @@ fn load_without_loss<S: Snapshot>(machine: &mut S, body: &mut dyn io::Read) -> i
 pub(crate) fn check_stored<S: StateMachine>(machine: &S, sessions: &mut Sessions) -> io::Result<()> {
     let known = machine.version();
     sessions.versions().check(known).map_err(|why| io::Error::other(why + ": use a newer build"))?;
-    let unknown = sessions.variants.remove_unknown(&ProbeDecoder::of(machine.command_decoder()));
+    let unknown = sessions.variants.remove_unknown(&ProbeDecoder::of((const { S::HOOKS.command_decoder })(machine)));
     unknown.filter(|unknown| unknown.version > known).map_or(Ok(()), |unknown| Err(unknown.refusal()))
 }
 

@@ -14,15 +14,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::KeyTable;
 use super::command::keyed::KeyHash;
 use super::command::{LeaderStamp, SessionHeader};
 use super::variants::AppliedVariants;
 use super::versions::Versions;
+use super::{KeyTable, old_rules};
 use crate::encoding::encode_to_vec;
 use crate::encoding::{accounted_answer_size, decode_record};
 use crate::history::{HistoryId, IndexGaps};
-use crate::revision;
 
 mod erase;
 mod evicted;
@@ -38,7 +37,7 @@ const CLIENTS_MAX: usize = 65_536;
 pub(crate) const ANSWERS_MAX: usize = 1_024;
 /// Maximum size of all remembered answers together, in bytes. Beyond it, the answers of idle clients are emptied. Before revision 2,
 /// clients are evicted instead, as for [`CLIENTS_MAX`]. The last client stays then, and loses its oldest answers.
-const BYTES_MAX: u64 = 64 << 20;
+pub(super) const BYTES_MAX: u64 = 64 << 20;
 /// Approximate memory that an answer occupies in addition to its bytes.
 const ANSWER_OVERHEAD_BYTES: u64 = 64;
 /// Maximum number of answers of all clients, from revision 2 on. Beyond it, clients are evicted. Empty answers take half of [`BYTES_MAX`] then.
@@ -52,14 +51,14 @@ pub(crate) struct Sessions {
     /// The version of commands that the group uses. It never falls.
     version: u32,
     /// The revision of the library's rules that the group uses. It never falls.
-    revision: u32,
+    pub(super) revision: u32,
     /// The variants of the commands that were applied. No command depends on them, so they may differ between members.
     pub(super) variants: AppliedVariants,
     /// The clients by name. Snapshots that are being written share them, so a change copies the client first.
-    clients: BTreeMap<String, Arc<ClientSession>>,
+    pub(super) clients: BTreeMap<String, Arc<ClientSession>>,
     /// When each client is forgotten, in log time. The earliest comes first.
     ends: BTreeSet<(u64, String)>,
-    bytes: u64,
+    pub(super) bytes: u64,
     answer_count: usize,
     /// Clients that were evicted before their lifetime was over. [`look_up`](Self::look_up) does not depend on them, so
     /// a build that does not record them applies the log in the same way. The leader checks them before it lets a
@@ -69,7 +68,7 @@ pub(crate) struct Sessions {
     pub(super) keys: KeyTable,
     /// The keys of the records that a state machine on disk has to store again. `None` if the state machine is not on
     /// disk.
-    changed: Option<BTreeSet<SessionKey>>,
+    pub(super) changed: Option<BTreeSet<SessionKey>>,
     /// The indexes that restores and recoveries have left behind. No command depends on them, so a build that skips
     /// them applies the log in the same way.
     pub(crate) gaps: IndexGaps,
@@ -108,13 +107,13 @@ pub(crate) enum SessionValue {
 
 /// What is remembered of one client.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct ClientSession {
+pub(super) struct ClientSession {
     /// The client is forgotten once the log time is later than this.
     ends_ms: u64,
     /// All commands through this sequence number were answered, and their answers forgotten.
     forgotten: u64,
     /// The answers, by sequence number. An empty one is forgotten, and only shows that its command was applied.
-    answers: BTreeMap<u64, Bytes>,
+    pub(super) answers: BTreeMap<u64, Bytes>,
 }
 
 /// Whether a command was applied before.
@@ -202,7 +201,7 @@ impl Sessions {
             self.ends.insert((0, once.client.to_owned()));
             record_changed_key(&mut self.changed, || SessionKey::Client(once.client.to_owned()));
         }
-        let is_ordered = once.is_ordered() && self.revision >= revision::ORDERED_CALLS;
+        let is_ordered = once.is_ordered() && old_rules::keeps_order_of_calls(self.revision);
         let Some(client) = self.touch(once.client, stamp) else { return DuplicateCheck::Forgotten };
         let seen = match client.answers.get(&once.sequence) {
             Some(answer) if answer.is_empty() => DuplicateCheck::Forgotten,
@@ -230,8 +229,7 @@ impl Sessions {
     fn touch(&mut self, client: &str, stamp: LeaderStamp) -> Option<&ClientSession> {
         let ends_ms = self.time_ms.saturating_add(u64::from(stamp.lifetime_ms));
         let known = self.clients.get_mut(client)?;
-        // A delayed copy of the first command may arrive within the lifetime that was granted to it.
-        let ends_ms = if self.revision >= revision::KEY_SETTINGS { ends_ms.max(known.ends_ms) } else { ends_ms };
+        let ends_ms = old_rules::end_of_session(self.revision, known.ends_ms, ends_ms);
         // Most commands arrive within a millisecond of the previous one, so the end of their client's lifetime often
         // stays the same.
         if known.ends_ms != ends_ms {
@@ -270,20 +268,12 @@ impl Sessions {
         if let Some(oldest) = oldest {
             self.forget_through(client, oldest);
         }
-        if self.revision >= revision::STABLE_SIZES {
-            return self.fit_without_deciding_by_bytes(client, sequence);
-        }
-        while self.bytes > BYTES_MAX && self.clients.len() > 1 {
-            self.evict_longest_idle();
-        }
-        if self.bytes > BYTES_MAX {
-            self.empty_oldest_answers();
-        }
+        self.fit_answers(client, sequence);
     }
 
     /// Builds encode answers in other sizes, so sizes must not decide which commands are applied. The command of an empty answer is
     /// not applied again, like that of any other. So members may differ in which answers they empty. The newest one stays.
-    fn fit_without_deciding_by_bytes(&mut self, newest_client: &str, newest: u64) {
+    pub(super) fn fit_without_deciding_by_bytes(&mut self, newest_client: &str, newest: u64) {
         while self.answer_count > ALL_ANSWERS_MAX {
             self.evict_longest_idle();
         }
@@ -301,31 +291,6 @@ impl Sessions {
                     self.bytes -= accounted_answer_size(&std::mem::take(answer));
                     record_changed_key(&mut self.changed, || SessionKey::Answer(name.clone(), *sequence));
                 }
-            }
-        }
-    }
-
-    /// Returns the revision that the group should use before the sizes of answers begin to matter.
-    pub(crate) fn wanted_revision(&self) -> u32 {
-        if self.bytes > BYTES_MAX / 2 { 2 } else { 0 }
-    }
-
-    /// Empties each answer of the only client whose later answers alone exceed [`BYTES_MAX`].
-    ///
-    /// Earlier builds keep these answers, and must still apply the same commands as this one:
-    /// - The sequence numbers stay, and `forgotten` does not rise. Otherwise this build would refuse a delayed command
-    ///   with a lower number that the others apply.
-    /// - Answers are removed from the lowest number upwards. So while an emptied answer exists, its later ones do, and
-    ///   all builds are above the limit. Without one, all count the same bytes. So they evict the same clients.
-    fn empty_oldest_answers(&mut self) {
-        let Some((name, client)) = self.clients.iter_mut().next() else { return };
-        let mut later_bytes = 0;
-        for (sequence, answer) in Arc::make_mut(client).answers.iter_mut().rev() {
-            if later_bytes <= BYTES_MAX {
-                later_bytes += size(answer);
-            } else if !answer.is_empty() {
-                self.bytes -= accounted_answer_size(&std::mem::take(answer));
-                record_changed_key(&mut self.changed, || SessionKey::Answer(name.clone(), *sequence));
             }
         }
     }
@@ -376,7 +341,7 @@ impl Sessions {
 
     /// Evicts the client that has been idle longest. Only the fact that it was known is kept, because a command that it
     /// sends again may have been applied.
-    fn evict_longest_idle(&mut self) {
+    pub(super) fn evict_longest_idle(&mut self) {
         let Some((ends_ms, name)) = self.ends.first() else { return };
         for hash in self.evicted.insert(name, *ends_ms) {
             record_changed_key(&mut self.changed, || SessionKey::Evicted(hash));
@@ -559,7 +524,7 @@ impl ClientSession {
 }
 
 /// Records that a key has changed, if a state machine on disk stores the sessions.
-fn record_changed_key(changed: &mut Option<BTreeSet<SessionKey>>, key: impl FnOnce() -> SessionKey) {
+pub(super) fn record_changed_key(changed: &mut Option<BTreeSet<SessionKey>>, key: impl FnOnce() -> SessionKey) {
     if let Some(changed) = changed {
         changed.insert(key());
     }
@@ -569,7 +534,7 @@ fn is_zero(version: &u32) -> bool {
     *version == 0
 }
 
-fn size(answer: &Bytes) -> u64 {
+pub(super) fn size(answer: &Bytes) -> u64 {
     accounted_answer_size(answer) + ANSWER_OVERHEAD_BYTES
 }
 

@@ -33,6 +33,14 @@ mod tests;
 /// Maximum number of variants that are listed. Only recursive commands come near it.
 const VARIANTS_MAX: usize = 4_096;
 
+/// Returns whether the error of a [decoder](super::Hooks::command_decoder) means that this build lacks a variant of an enum.
+///
+/// The decoders of released programs return only text. So this compares it with an error that serde makes here, whatever its words are.
+pub fn is_unknown_variant(error: &str) -> bool {
+    let sample = <serde::de::value::Error as serde::de::Error>::unknown_variant("", &[]).to_string();
+    sample.split('`').next().is_some_and(|before_name| error.contains(before_name.trim_end()))
+}
+
 /// Tells whether a build knows the variant at the end of a probe.
 pub(crate) struct ProbeDecoder(Box<ErrorOfDecoding>);
 
@@ -47,7 +55,7 @@ impl ProbeDecoder {
     /// Returns serde's error if the build does not know the variant.
     fn unknown(&self, probe: &[u8]) -> Option<String> {
         // Nearly every probe fails in some way, because the rest of its command is missing.
-        catch_unwind(AssertUnwindSafe(|| self.0(probe))).ok()?.filter(|error| error.contains("unknown variant"))
+        catch_unwind(AssertUnwindSafe(|| self.0(probe))).ok()?.filter(|error| is_unknown_variant(error))
     }
 }
 

@@ -22,6 +22,7 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use crate::envelope::{Envelope, Forward, ForwardError, ForwardReply};
 use crate::metrics::Metrics;
+use crate::remedy::Remedy;
 
 pub(crate) use founding::{Founding, FoundingWithPeers};
 pub use local::{LocalNetwork, LocalTransport};
@@ -401,6 +402,19 @@ pub enum Refusal {
         /// The newest version the refusing host speaks.
         ours: u8,
     },
+}
+
+impl Refusal {
+    /// Returns what the text advises, if a program may have an option for that.
+    pub fn remedy(&self) -> Option<Remedy> {
+        match self {
+            Self::Cluster { .. } => Some(Remedy::CorrectClusterName),
+            Self::Incarnation | Self::Wiped { .. } => Some(Remedy::Join),
+            Self::Target { .. } | Self::Identity { .. } => Some(Remedy::CorrectId),
+            Self::Unencrypted => Some(Remedy::UseCertificate),
+            Self::Busy | Self::Crowded | Self::Certificate { .. } | Self::Version { .. } => None,
+        }
+    }
 }
 
 /// The former name of [`ClusterIncarnationId`].

@@ -42,17 +42,22 @@ pub(super) enum BadRequest {
 impl BadRequest {
     /// Parses the query parameters of a request. `known` lists the valid ones.
     pub(super) fn parse_query<T: DeserializeOwned>(http: &HttpRequest, known: &str) -> Result<T, Self> {
-        let parse =
-            |query: &str| Query::<T>::from_query(query).map(Query::into_inner).map_err(|error| error.to_string());
+        let parse = |query: &str| {
+            Query::<T>::from_query(query)
+                .map(Query::into_inner)
+                .map_err(|error| std::error::Error::source(&error).unwrap_or(&error).to_string())
+        };
         // All routes take this parameter, and `Target` has read it.
         let pairs: Vec<&str> = http.query_string().split('&').filter(|pair| !pair.starts_with("group=")).collect();
         parse(&pairs.join("&")).map_err(|error| {
-            // The parser does not say which value it cannot read. That parameter alone gives the same error.
-            let is_cause = |pair: &&str| !error.contains("missing field") && parse(pair).is_err_and(|own| own == error);
+            // The parser does not say which value it cannot read. That parameter alone gives the same error, also if it
+            // is given twice. If a parameter is missing instead, a valid one fails as a duplicate.
+            let fails_alike = |query: &str| parse(query).is_err_and(|own| own == error);
+            let is_cause =
+                |pair: &&str| !fails_alike("") && fails_alike(pair) && fails_alike(&format!("{pair}&{pair}"));
             let cause = pairs.iter().copied().find(is_cause);
             let cause = cause.map(|pair| format!("{pair:.100} is not valid: ")).unwrap_or_default();
-            let reason = error.trim_start_matches("Query deserialize error: ");
-            Self::Parameter { detail: format!("{cause}{reason}; known here: {known}") }
+            Self::Parameter { detail: format!("{cause}{error}; known here: {known}") }
         })
     }
 

@@ -10,6 +10,7 @@ mod follower_reads;
 mod full_disk;
 mod group_threads;
 mod groups;
+mod hooks;
 mod idempotency_keys;
 mod leadership_transfer;
 mod local_cluster;

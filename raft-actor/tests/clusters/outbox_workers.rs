@@ -10,9 +10,10 @@ use std::time::Duration;
 
 use actix::prelude::*;
 use futures_util::future::{BoxFuture, try_join_all};
-use raft_actor::client::{DeliveryHost, HostedJob, RequestError, Workers};
+use raft_actor::client::RequestError;
 use raft_actor::clock::Clock;
 use raft_actor::collections::OutboxStatus;
+use raft_actor::extension::{DeliveryHost, HostedJob, Workers};
 use raft_actor::handle::OutboxError;
 use raft_actor::prelude::*;
 use raft_actor::remote::{LastSeenAnswer, ObservedAnswer};

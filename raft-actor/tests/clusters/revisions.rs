@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use raft_actor::backup::{BackupFile, NewCluster, restore};
+use raft_actor::extension::Hooks;
 use raft_actor::log_storage::sim_disk::SimDisk;
 use raft_actor::prelude::*;
 use raft_actor::test_counter::Counter;
@@ -105,9 +106,11 @@ impl StateMachine for Mailer {
 
     fn query(&self, (): ()) {}
 
-    fn report_backlog(&self, ctx: &QueryContext, backlog: &mut raft_actor::state_machine::Backlog) {
-        self.0.report("mails", ctx, backlog);
-    }
+    const HOOKS: Hooks<Self> = {
+        let mut hooks = Hooks::<Self>::DEFAULT;
+        hooks.report_backlog = |mailer, ctx, backlog| mailer.0.report("mails", ctx, backlog);
+        hooks
+    };
 }
 
 #[test]

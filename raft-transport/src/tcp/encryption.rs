@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use litemap::LiteMap;
+use raft_actor::extension::Remedy;
 use raft_actor::transport::Refusal;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
@@ -53,7 +54,7 @@ impl TransportState {
             }
             Err(problem) => {
                 self.counters.increment(problem.count());
-                self.warn_of_tls(problem.count(), format_args!("closed a connection from {address}: {problem}"));
+                self.warn_of_tls(problem.count(), None, format_args!("closed a connection from {address}: {problem}"));
                 None
             }
         }
@@ -82,7 +83,7 @@ impl TransportState {
         };
         if tls.is_required() || !problem.is_closed_by_peer() {
             self.counters.increment(problem.count());
-            self.warn_of_tls(problem.count(), format_args!("no TLS with {whom} at {address}: {problem}"));
+            self.warn_of_tls(problem.count(), None, format_args!("no TLS with {whom} at {address}: {problem}"));
         }
         if tls.is_required() {
             return Err(problem.into());
@@ -111,9 +112,9 @@ impl TransportState {
     }
 
     /// Logs a warning, unless there was one of the same kind within the last minute.
-    pub(super) fn warn_of_tls(&self, kind: TcpCounterKind, message: fmt::Arguments<'_>) {
+    pub(super) fn warn_of_tls(&self, kind: TcpCounterKind, remedy: Option<Remedy>, message: fmt::Arguments<'_>) {
         if self.tls_warnings.borrow_mut().is_due(kind, Instant::now()) {
-            tracing::warn!("{message}");
+            tracing::warn!(remedy = remedy.map(Remedy::logged), "{message}");
         } else {
             tracing::debug!("{message}");
         }

@@ -11,6 +11,7 @@ use std::time::Duration;
 use litemap::LiteMap;
 use raft_actor::NodeId;
 use raft_actor::envelope::codec::VERSION;
+use raft_actor::extension::Remedy;
 use raft_actor::transport::{Hello, Refusal};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
@@ -252,6 +253,7 @@ async fn handshake(
                     Refusal::Unencrypted | Refusal::Certificate { .. } => {
                         shared.warn_of_tls(
                             TcpCounterKind::of_refusal(&refusal),
+                            refusal.remedy(),
                             format_args!("refused {address}: {refusal}"),
                         );
                     }
@@ -276,6 +278,7 @@ async fn handshake(
                           or the other side without one";
             shared.warn_of_tls(
                 TcpCounterKind::TlsUnexpected,
+                Some(Remedy::UseCertificate),
                 format_args!("closed a connection from {address}: {advice}"),
             );
             return None;

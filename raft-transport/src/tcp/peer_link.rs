@@ -149,14 +149,14 @@ impl ConnectFailures {
 
     /// Returns why the peer refuses this host, if it does. A refusal with the reason "wrong node" comes from another
     /// node at one of the addresses, so it is returned only if there is no other refusal.
-    pub(super) fn refusal(self) -> Option<Refusal> {
-        let refusals = self.0.into_iter().filter_map(|(_, error)| match error {
+    pub(super) fn refusal(&self) -> Option<Refusal> {
+        let refusals = self.0.iter().filter_map(|(_, error)| match error {
             ConnectError::Handshake(HandshakeError::Refused(refusal)) => Some(refusal),
             ConnectError::Dial(_) | ConnectError::Unanswered(_) | ConnectError::Tls(_) | ConnectError::Handshake(_) => {
                 None
             }
         });
-        refusals.min_by_key(|refusal| matches!(refusal, Refusal::Target { .. }))
+        refusals.min_by_key(|refusal| matches!(refusal, Refusal::Target { .. })).cloned()
     }
 }
 

@@ -99,7 +99,7 @@ impl StateMachine for TooOld {
     type Answer = u64;
 
     fn apply(&mut self, ctx: &mut ApplyContext<'_>, _: u64) -> u64 {
-        ctx.halt_at_unknown_command("it is too new".to_owned());
+        ctx.nesting.halt_at_unknown_command("it is too new".to_owned());
         0
     }
 

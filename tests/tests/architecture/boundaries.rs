@@ -186,7 +186,19 @@ fn only_old_rules_of_a_shard_name_revisions() {
 
 #[test]
 fn library_names_no_option_of_the_server() {
-    let options = ["--join", "--id", "--cluster", "--data-dir", "--listen", "--peer", "--http", "--tls-"];
+    let options = [
+        "--join",
+        "--id",
+        "--cluster",
+        "--data-dir",
+        "--listen",
+        "--peer",
+        "--http",
+        "--tls-",
+        "--commands-version",
+        "--accept-replay",
+        "--fail-handler",
+    ];
     let files = ["raft-actor/src", "raft-transport/src", "raft-actor/entities/src", "raft-actor/sqlite/src"]
         .into_iter()
         .flat_map(code_in)

@@ -8,7 +8,9 @@ mod boundaries;
 mod documents;
 mod features;
 mod licences;
+mod old_rules;
 mod source;
+mod text_searches;
 
 use source::{find_forbidden_words, manifest_keys, read, sources};
 
@@ -96,9 +98,9 @@ fn framework_does_not_depend_on_its_transports() {
 }
 
 /// The modules of the framework, from the bottom to the top.
-const MODULE_ORDER: &str = "revision manual group tasks executable latency metrics clock registry busy_poll encoding member_recipient events envelope observer \
+const MODULE_ORDER: &str = "revision remedy manual group tasks executable latency metrics clock registry busy_poll encoding member_recipient events envelope observer \
     transport log_storage machine_errors history callers state_machine messages collections attributes client recovery backup \
-    handle replication node host remote local_cluster test_counter web prelude";
+    handle replication node host remote extension local_cluster test_counter web prelude";
 
 /// A module uses only those before it, so there is no cycle. Only the last two may use the crate's re-exports.
 #[test]

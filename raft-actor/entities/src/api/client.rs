@@ -7,9 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use raft_actor::client::{DeliveryHost, Workers};
+use raft_actor::extension::{DeliveryHost, KeyTable, Workers};
 use raft_actor::remote::{self, LastSeenAnswer, ObservedAnswer};
-use raft_actor::state_machine::KeyTable;
 use raft_actor::{LogIndex, RaftClient, StateMachine, revision};
 use raft_transport::RemoteClient;
 use tokio::sync::mpsc::error::TrySendError;

@@ -116,7 +116,7 @@ impl EntityContext for ApplyContext<'_> {
     }
 
     fn for_entity(mut self, key: &str) -> Self {
-        *self.extension_mut() = Some(Box::new(HandlerScope { key: key.into(), ..HandlerScope::default() }));
+        self.nesting.extension = Some(Box::new(HandlerScope { key: key.into(), ..HandlerScope::default() }));
         self
     }
 }

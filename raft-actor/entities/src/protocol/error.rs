@@ -71,7 +71,7 @@ pub enum EntityError {
     TooManyKeys {},
     /// A host runs a build without idempotency keys, or limits the version of commands.
     #[error(
-        "idempotency keys work once all hosts are upgraded, and run without --commands-version. Nothing was applied"
+        "idempotency keys work once all hosts are upgraded, and do not limit the version of commands. Nothing was applied"
     )]
     #[non_exhaustive]
     KeysNeedUpgrade {},
@@ -435,7 +435,20 @@ pub(crate) fn named<N: ToString>(noun: &str, numbers: impl IntoIterator<Item = N
 }
 
 fn without_advice_for_calls(error: &EntityError) -> String {
-    error.to_string().replace(advice(error.maybe_applied()), "The request can be repeated")
+    let cause = match error {
+        EntityError::TimedOut { shard, .. } => {
+            &format!("shard {shard} has not answered in time; check with raftctl groups that it has a leader")
+        }
+        EntityError::CannotApply { shard, .. } => {
+            &format!("no leader can apply the log of shard {shard}; raftctl groups says why")
+        }
+        EntityError::DiskFull { shard } => &format!("the disks of shard {shard} are nearly full; add space or hosts"),
+        EntityError::Overloaded {} => "too many requests are in progress",
+        EntityError::BadResponse { .. } => "an answer cannot be decoded or was lost; check the builds of all hosts",
+        EntityError::HostStopped { .. } => "this host has stopped; use another one",
+        _ => return error.to_string(),
+    };
+    format!("{cause}. The request can be repeated")
 }
 
 #[doc(hidden)]

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor::collections::CollectionsWithin;
-use raft_actor::state_machine::Declaration;
+use raft_actor::extension::Declaration;
 use raft_actor::{LogIndex, QueryContext, StateMachine, remote};
 
 use super::keys::Keys;

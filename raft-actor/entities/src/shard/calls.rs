@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use raft_actor::ApplyContext;
-use raft_actor::state_machine::KeyTable;
+use raft_actor::extension::KeyTable;
 
 use super::keyed_calls::{hash_key, millis, repeat};
 use super::member::ShardCore;

@@ -77,7 +77,7 @@ impl ShardState {
             contents.lives.forget_due(Duration::MAX, &contents.tables, &mut Default::default());
             self.copy = Some(CutCopy {
                 contents: Arc::new(contents),
-                commands: ctx.listed_commands(),
+                commands: ctx.nesting.listed_commands(),
                 version: ctx.version(),
                 expires: ctx.time() + COPY_LIFETIME,
             });

@@ -98,7 +98,9 @@ impl Turn<'_, '_> {
         if outcome == Err(Refusal::Panicked) {
             let Address { entity_type, key, kind } = Address::of(message());
             let what = if kind == TIMERS { "a timer".to_owned() } else { format!("the message {kind:.100}") };
-            self.entry.name_failed_handler(format!("{what} of the entity {entity_type} {:?}", format!("{key:.200}")));
+            self.entry
+                .nesting
+                .name_failed_handler(format!("{what} of the entity {entity_type} {:?}", format!("{key:.200}")));
         }
         outcome
     }
@@ -110,7 +112,7 @@ impl Turn<'_, '_> {
         handle: impl FnOnce(&mut Self) -> Result<(), Refusal>,
     ) -> Result<(), Refusal> {
         let shelf = self.shard.state.contents.set_aside.shelf_for(message);
-        self.entry.identify_next_handler(&|| Some(Bytes::copy_from_slice(message)));
+        self.entry.nesting.identify_next_handler(&|| Some(Bytes::copy_from_slice(message)));
         self.handle_or_keep(message, shelf, handle).map(drop)
     }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use imbl::Vector;
-use raft_actor::state_machine::{FirstUse, KeyTable};
+use raft_actor::extension::{FirstUse, KeyTable};
 use serde::{Deserialize, Serialize, Serializer};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor::QueryContext;
-use raft_actor::state_machine::{Backlog, ChangedTopics, KeyLimits};
+use raft_actor::extension::Backlog;
+use raft_actor::state_machine::{ChangedTopics, KeyLimits};
 use tokio::sync::Notify;
 
 use super::any_table::Tables;

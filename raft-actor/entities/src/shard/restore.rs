@@ -29,7 +29,8 @@ impl ShardCore {
                 || matches!(step, Step::Page { number, .. } if number > pages))
         {
             let halt = "this build cannot read the backup that is being restored";
-            self.import_page(ctx, restore, pages).inspect_err(|_| ctx.halt_at_unknown_command(halt.to_owned()))?;
+            self.import_page(ctx, restore, pages)
+                .inspect_err(|_| ctx.nesting.halt_at_unknown_command(halt.to_owned()))?;
         }
         let state = &mut self.state;
         match (state.stage, step) {
@@ -96,7 +97,7 @@ impl ShardCore {
         match page {
             Page::Head { version, .. } if version > ctx.version() => return Err(Refusal::OtherBuild),
             Page::Head { timeline, received, commands, lives, last_job, version: _ } => {
-                ctx.adopt_listed_commands(&commands).map_err(|error| other_build(&error))?;
+                ctx.nesting.adopt_listed_commands(&commands).map_err(|error| other_build(&error))?;
                 contents.timeline = timeline;
                 contents.inboxes =
                     received.into_iter().map(|(from, received)| (from, Inbox::after(received))).collect();

@@ -41,11 +41,11 @@ impl HandlerScope {
     }
 
     pub(crate) fn borrowed_from<'a>(ctx: &'a ApplyContext<'_>) -> &'a Self {
-        ctx.extension().and_then(|scope| scope.downcast_ref()).expect(OUTSIDE)
+        ctx.nesting.extension.as_ref().and_then(|scope| scope.downcast_ref()).expect(OUTSIDE)
     }
 
     pub(crate) fn of<'a>(ctx: &'a mut ApplyContext<'_>) -> &'a mut Self {
-        ctx.extension_mut().as_mut().and_then(|scope| scope.downcast_mut()).expect(OUTSIDE)
+        ctx.nesting.extension.as_mut().and_then(|scope| scope.downcast_mut()).expect(OUTSIDE)
     }
 }
 

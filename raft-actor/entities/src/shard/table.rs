@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor::collections::CollectionsWithin;
-use raft_actor::state_machine::{Backlog, Declaration, decode_command};
+use raft_actor::extension::{Backlog, Declaration};
+use raft_actor::state_machine::decode_command;
 use raft_actor::{LogIndex, QueryContext, Snapshot, remote};
 use serde::ser::SerializeSeq;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -32,7 +33,7 @@ impl<E: Entity> AnyEntity for E {
     }
 
     fn alarm_message(&self, key: &str, ctx: &QueryContext, time: Duration) -> Option<(Duration, Bytes)> {
-        let (deadline, command) = self.alarm_at(ctx, time)?;
+        let (deadline, command) = (const { E::HOOKS.alarm_at })(self, ctx, time)?;
         Some((deadline, encode_message::<E>(key, command).ok()?))
     }
 
@@ -41,11 +42,11 @@ impl<E: Entity> AnyEntity for E {
     }
 
     fn leave_outboxes_to(&mut self, heir: &mut dyn Any) -> bool {
-        self.pass_on_outboxes(heir.downcast_mut().expect(SAME_TYPE))
+        (const { E::HOOKS.pass_on_outboxes })(self, heir.downcast_mut().expect(SAME_TYPE))
     }
 
     fn erase_through(&mut self, ctx: &QueryContext, through: LogIndex) {
-        self.erase_history_at(ctx, through);
+        (const { E::HOOKS.erase_history })(self, ctx, through);
     }
 
     fn state_hash(&self) -> Option<u64> {
@@ -102,7 +103,7 @@ impl<E: Entity> AnyTable for Table<E> {
     }
 
     fn declaration(&self) -> Declaration {
-        E::declaration()
+        (const { E::HOOKS.declaration })()
     }
 
     fn has_digest(&self) -> bool {

@@ -143,7 +143,7 @@ impl Member {
         self.index += 1;
         let mut ctx = ApplyContext::for_test(self.index, self.time).with_revision(self.revision);
         let response = self.shard.apply(&mut ctx, decode(&encode(command)).unwrap());
-        self.failure = self.failure.take().or(ctx.take_failure().map(|error| error.to_string()));
+        self.failure = self.failure.take().or(ctx.nesting.take_failure().map(|error| error.to_string()));
         response
     }
 
@@ -153,7 +153,8 @@ impl Member {
 
     /// Applies the alarm, if it is due.
     fn keep_up(&mut self) -> Option<Response> {
-        let (_, command) = self.shard.alarm_at(&self.context(), self.time).filter(|(at, _)| *at <= self.time)?;
+        let (_, command) =
+            (Shard::HOOKS.alarm_at)(&self.shard, &self.context(), self.time).filter(|(at, _)| *at <= self.time)?;
         Some(self.apply(decode(&encode(command)).unwrap()))
     }
 

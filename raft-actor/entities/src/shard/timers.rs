@@ -165,7 +165,7 @@ impl Turn<'_, '_> {
             let start = std::mem::replace(&mut first, end);
             self.drops_timer = dropped.contains(&id);
             let outcome = (start..end).try_for_each(|at| {
-                self.entry.identify_next_handler(&|| self.shard.identify_timer(name, &key, &ctx));
+                self.entry.nesting.identify_next_handler(&|| self.shard.identify_timer(name, &key, &ctx));
                 timers.handle(at, self)
             });
             let outcome = self.name_if_failed(outcome, || nth_message(batch, start));

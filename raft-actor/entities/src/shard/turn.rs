@@ -89,7 +89,7 @@ impl<'a, 'b> Turn<'a, 'b> {
     pub(super) fn handle_encoded(&mut self, message: &[u8], messages: &mut dyn Messages) -> Result<(), Refusal> {
         messages
             .push(message)
-            .map_err(|error| self.entry.halt_at_unknown_command(error))
+            .map_err(|error| self.entry.nesting.halt_at_unknown_command(error))
             .map_err(|()| Refusal::OtherBuild)?;
         messages.handle(messages.count() - 1, self)
     }
@@ -99,7 +99,7 @@ impl<'a, 'b> Turn<'a, 'b> {
         let drops_timer = std::mem::take(&mut self.drops_timer);
         let mut ctx = self.begin(name, key, drops_timer)?;
         let entity = self.find_or_create(name, key)?;
-        let (undoes_panic, may_refuse) = (self.entry.undoes_panics() && !drops_timer, self.may_refuse(&entity));
+        let (undoes_panic, may_refuse) = (self.entry.nesting.undoes_panics() && !drops_timer, self.may_refuse(&entity));
         let (place, needs_copy) = (entity.place, !entity.is_new && (undoes_panic || may_refuse));
         let before = needs_copy.then(|| self.table(place).share(place.position));
         let blank = entity.is_new.then(|| Blank::at(place, &self.shard.state)).flatten();
@@ -120,15 +120,15 @@ impl<'a, 'b> Turn<'a, 'b> {
         self.handled += 1;
         let work = || format!("{} of the entity {name} {:?}", cause.name(), format!("{key:.200}"));
         let mut ctx = state.contents.timeline.apply_context(self.entry, number);
-        match self.entry.begin_handler(number as u16, &work) {
+        match self.entry.nesting.begin_handler(number as u16, &work) {
             true => {}
-            false if drops_timer => ctx.drop_next_timer(),
+            false if drops_timer => ctx.nesting.drop_next_timer(),
             false => return Err(Refusal::Panicked),
         }
         if !state.follows(OldRule::NoLives) {
-            *ctx.last_outbox_id_mut() = state.contents.last_job.max(1);
+            *ctx.nesting.last_outbox_id_mut() = state.contents.last_job.max(1);
         }
-        *ctx.extension_mut() = Some(self.scope.take().unwrap_or_else(|| Box::new(HandlerScope::default())));
+        ctx.nesting.extension = Some(self.scope.take().unwrap_or_else(|| Box::new(HandlerScope::default())));
         let scope = HandlerScope::of(&mut ctx);
         (scope.types, scope.key, scope.deletes) = (Some(self.shard.types.id), key.into(), false);
         (scope.shards, scope.last_job) = (state.layout.shards, state.contents.outside.jobs.last_number);
@@ -170,11 +170,11 @@ impl<'a, 'b> Turn<'a, 'b> {
     ) -> Result<(), Refusal> {
         let table = self.table(place);
         let Err(panic) = catch_unwind(AssertUnwindSafe(|| handler(table.get_mut(place.position), ctx))) else {
-            ctx.take_failure().into_iter().for_each(|error| self.entry.fail(error));
+            ctx.nesting.take_failure().into_iter().for_each(|error| self.entry.fail(error));
             return Ok(());
         };
         if undoes_panic {
-            self.entry.report_undone_panic(&*panic);
+            self.entry.nesting.report_undone_panic(&*panic);
             return Err(Refusal::Panicked);
         }
         *self.shard.signals.panicked() = Some((name, key.into(), self.cause));
@@ -245,7 +245,7 @@ impl<'a, 'b> Turn<'a, 'b> {
             contents.set_aside.orphan_results(id);
             self.shard.failing.forget_timer(id);
         }
-        (self.scope, contents.last_job) = (ctx.extension_mut().take(), *ctx.last_outbox_id_mut());
+        (self.scope, contents.last_job) = (ctx.nesting.extension.take(), *ctx.nesting.last_outbox_id_mut());
         if is_new {
             contents.lives.on_added(name, key);
         }
@@ -254,7 +254,7 @@ impl<'a, 'b> Turn<'a, 'b> {
         if is_new || was_draining || deletes {
             self.shard.changed.add(bucket_topic(name, id));
         }
-        let has_no_life = (is_new || was_draining) && (self.cause == Cause::Timer || ctx.has_stepped_outbox());
+        let has_no_life = (is_new || was_draining) && (self.cause == Cause::Timer || ctx.nesting.has_stepped_outbox());
         match (state.follows(OldRule::NoLives), deletes) {
             (true, true) => self.remove(place),
             (false, _) if deletes || has_no_life => self.delete(entity, (!has_no_life).then_some(&ctx)),
@@ -273,7 +273,7 @@ impl<'a, 'b> Turn<'a, 'b> {
             if left.has_pending_messages {
                 tracing::error!(entity_type = name, key = ?format!("{key:.200}"),
                     "a deleted entity had messages in an outbox that it does not pass on. List the field under `outboxes` in \
-                     replicated_actor!, or implement StateMachine::pass_on_outboxes");
+                     replicated_actor!, or set pass_on_outboxes in StateMachine::HOOKS");
             }
             if left.has_feed {
                 let (end, at) = (last.index().next(), self.entry.time());

@@ -8,8 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use raft_actor::extension::Hooks;
 use raft_actor::host::SalvagedState;
-use raft_actor::state_machine::{Backlog, ChangedTopics, KeyLimits, decode_command};
+use raft_actor::state_machine::{ChangedTopics, KeyLimits, decode_command};
 use raft_actor::{ApplyContext, Digest, QueryContext, Snapshot, StateMachine, remote};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -77,7 +78,7 @@ impl<T: EntityTypes> Messages for TypedMessages<T> {
     fn handle(&mut self, at: usize, turn: &mut Turn<'_, '_>) -> Result<(), Refusal> {
         let (_, key, command) = &mut self.messages[at];
         let command = command.take().expect("a message is applied once");
-        turn.entry.list_command(&("", &command));
+        turn.entry.nesting.list_command(&("", &command));
         let result = T::handle(key, command, turn);
         let outcome = result.as_ref().map(drop).map_err(|refusal| *refusal);
         if turn.cause == Cause::Call {
@@ -138,6 +139,25 @@ impl<T: EntityTypes> Shard<T> {
         }
         entities
     }
+
+    fn replace_faulty_results(response: &mut <Self as StateMachine>::Response, bytes_max: usize) {
+        let Reply(Ok(ShardResponse::Calls(results))) = response else { return };
+        let encode = |result| {
+            let encoded = remote::encode_answer(result).ok()?;
+            remote::decode_answer::<Result<T::Response, Refusal>>(&encoded).is_ok().then_some(encoded.len())
+        };
+        for at in faulty_results(&mut results.iter_mut().map(encode), bytes_max) {
+            results[at] = Err(Refusal::BadResult);
+        }
+    }
+
+    /// The list of applied commands also has the beginnings of messages, which are pairs.
+    fn decode_command_or_probe(bytes: &[u8]) -> Result<<Self as StateMachine>::Command, String> {
+        if bytes.first() == Some(&0x92) {
+            Self::check_message(bytes)?;
+        }
+        decode_command(bytes)
+    }
 }
 
 impl<T: EntityTypes> StateMachine for Shard<T> {
@@ -145,6 +165,17 @@ impl<T: EntityTypes> StateMachine for Shard<T> {
     type Response = Reply<ShardResponse<T::Response>>;
     type Query = ShardQuery;
     type Answer = Reply<ShardAnswer>;
+
+    const HOOKS: Hooks<Self> = {
+        let mut hooks = Hooks::<Self>::DEFAULT;
+        hooks.alarm_at =
+            |shard, ctx, time| shard.0.alarm_to_write(ctx, time).map(|(due, command)| (due, command.into()));
+        hooks.repair_response = Self::replace_faulty_results;
+        hooks.command_decoder = |_| Self::decode_command_or_probe;
+        hooks.erase_history = |shard, ctx, through| shard.0.erase_history(ctx, through);
+        hooks.report_backlog = |shard, ctx, backlog| shard.0.report_backlog(ctx, backlog);
+        hooks
+    };
 
     fn apply(&mut self, ctx: &mut ApplyContext<'_>, TypedCommand(command, mut typed): Self::Command) -> Self::Response {
         let has_calls =
@@ -161,17 +192,6 @@ impl<T: EntityTypes> StateMachine for Shard<T> {
             Ok(ShardResponse::Stepped(response)) => ShardResponse::Stepped(response),
             Err(refusal) => return Reply(Err(refusal)),
         }))
-    }
-
-    fn repair_response(response: &mut Self::Response, bytes_max: usize) {
-        let Reply(Ok(ShardResponse::Calls(results))) = response else { return };
-        let encode = |result| {
-            let encoded = remote::encode_answer(result).ok()?;
-            remote::decode_answer::<Result<T::Response, Refusal>>(&encoded).is_ok().then_some(encoded.len())
-        };
-        for at in faulty_results(&mut results.iter_mut().map(encode), bytes_max) {
-            results[at] = Err(Refusal::BadResult);
-        }
     }
 
     fn query(&self, query: ShardQuery) -> Self::Answer {
@@ -194,18 +214,6 @@ impl<T: EntityTypes> StateMachine for Shard<T> {
         Some((self.0.next_deadline(ctx)?, ShardCommand::Alarm.into()))
     }
 
-    fn alarm_at(&self, ctx: &QueryContext, time: Duration) -> Option<(Duration, Self::Command)> {
-        self.0.alarm_at(ctx, time).map(|(deadline, command)| (deadline, command.into()))
-    }
-
-    fn report_backlog(&self, ctx: &QueryContext, backlog: &mut Backlog) {
-        self.0.report_backlog(ctx, backlog);
-    }
-
-    fn erase_history_at(&mut self, ctx: &QueryContext, through: raft_actor::LogIndex) {
-        self.0.erase_history(ctx, through);
-    }
-
     fn alarms_due(&self, time: Duration) -> usize {
         self.0.alarms_due(time)
     }
@@ -214,20 +222,10 @@ impl<T: EntityTypes> StateMachine for Shard<T> {
         self.0.state.contents.tables.iter().map(|table| table.version()).max().unwrap_or(0)
     }
 
-    /// The list of applied commands also has the beginnings of messages, which are pairs.
-    fn command_decoder(&self) -> fn(&[u8]) -> Result<Self::Command, String> {
-        |bytes| {
-            if bytes.first() == Some(&0x92) {
-                Self::check_message(bytes)?;
-            }
-            decode_command(bytes)
-        }
-    }
-
     fn frees_space(TypedCommand(command, typed): &Self::Command) -> bool {
         match command {
             ShardCommand::Calls(_) | ShardCommand::KeyedCalls(..) | ShardCommand::GuardedCalls(..) => {
-                typed.messages.iter().all(|(.., command)| command.iter().all(T::is_taken_on_low_disk))
+                typed.messages.iter().all(|(.., command)| command.iter().all(T::passes_low_disk))
             }
             ShardCommand::Acknowledge { .. }
             | ShardCommand::StepJobs(..)

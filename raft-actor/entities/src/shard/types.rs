@@ -41,7 +41,7 @@ pub trait EntityTypes: Clone + Default + Serialize + DeserializeOwned + Send + S
     #[doc(hidden)]
     fn handle(key: &str, command: Self::Command, turn: &mut Turn<'_, '_>) -> Result<Self::Response, Refusal>;
     #[doc(hidden)]
-    fn is_taken_on_low_disk(command: &Self::Command) -> bool;
+    fn passes_low_disk(command: &Self::Command) -> bool;
     #[doc(hidden)]
     fn table_name(command: &Self::Command) -> &'static str;
     #[doc(hidden)]
@@ -178,9 +178,9 @@ macro_rules! entities {
                     }
                 }
 
-                fn is_taken_on_low_disk(command: &__EntityCommand) -> bool {
+                fn passes_low_disk(command: &__EntityCommand) -> bool {
                     match command {
-                        $(__EntityCommand::$name(command) => <$entity as __support::StateMachine>::is_taken_on_low_disk(command),)+
+                        $(__EntityCommand::$name(command) => (const { <$entity as __support::StateMachine>::HOOKS.is_taken_on_low_disk })(command),)+
                     }
                 }
 

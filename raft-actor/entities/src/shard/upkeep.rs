@@ -68,7 +68,7 @@ impl ShardCore {
     }
 
     /// Returns the entry for this log time, and the log time before which it must not be applied.
-    pub(super) fn alarm_at(&self, ctx: &QueryContext, time: Duration) -> Option<(Duration, ShardCommand)> {
+    pub(super) fn alarm_to_write(&self, ctx: &QueryContext, time: Duration) -> Option<(Duration, ShardCommand)> {
         let deadline = self.next_deadline(ctx)?;
         // An `Alarm` also begins the new rules, before which the entry would be written many times.
         if self.state.follows(OldRule::NoUpkeep) || deadline > time {
@@ -99,7 +99,7 @@ impl ShardCore {
     pub(super) fn keep_up(&mut self, ctx: &mut ApplyContext<'_>, entry: Upkeep, messages: &mut dyn Messages) {
         if let Some(initial) = entry.initial.filter(|initial| self.lacks_initial_entities(initial.version)) {
             if let Err(error) = initial.install(&mut self.state.contents.tables) {
-                return ctx.halt_at_unknown_command(error);
+                return ctx.nesting.halt_at_unknown_command(error);
             }
             self.state.initial = Some(initial);
             self.changed.add_all();
@@ -135,7 +135,7 @@ impl ShardCore {
             if turn.shard.state.contents.set_aside.skip_released() {
                 continue;
             }
-            turn.entry.identify_next_handler(&|| Some(message.clone()));
+            turn.entry.nesting.identify_next_handler(&|| Some(message.clone()));
             let outcome = turn.handle_encoded(&message, messages);
             match turn.name_if_failed(outcome, || &message) {
                 Ok(()) => turn.shard.state.contents.set_aside.pop_released(None),

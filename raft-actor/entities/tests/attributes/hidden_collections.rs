@@ -15,7 +15,7 @@ macro_rules! is_refused {
         }
         #[handlers]
         impl Actor {}
-        Actor::declaration().mistake.is_some()
+        (Actor::HOOKS.declaration)().mistake.is_some()
     }};
 }
 

@@ -70,7 +70,7 @@ fn shapes_and_attributes_of_serde_decide_the_bytes() {
 
 #[test]
 fn options_reach_the_state_machine() {
-    let declared = Notes::declaration();
+    let declared = (Notes::HOOKS.declaration)();
     assert_eq!((Notes::default().version(), Notes::checks_snapshots()), (3, false));
     assert_eq!((declared.is_supervised, declared.mistake), (false, None));
     assert_eq!(

@@ -4,7 +4,7 @@ use std::io::{self, Write};
 use std::path::PathBuf;
 
 use super::origin::Origin;
-use crate::options::{OptionsError, UNKNOWN_HOST};
+use crate::options::{OptionsError, is_unknown_host};
 
 /// Why the program cannot start with a configuration, or a request for help. The text says what to change.
 #[derive(Debug, thiserror::Error)]
@@ -85,8 +85,8 @@ impl ConfigError {
     }
 
     pub(crate) fn exit_code(&self) -> u8 {
-        let code = if let Self::Usage { error, .. } = self { error.exit_code() } else { 2 };
+        let Self::Usage { error, .. } = self else { return 2 };
         // The name server may answer at the next start, and supervisors do not repeat a start that has ended with 2.
-        if self.to_string().contains(UNKNOWN_HOST) { 1 } else { u8::try_from(code).unwrap_or(1) }
+        if is_unknown_host(error) { 1 } else { u8::try_from(error.exit_code()).unwrap_or(1) }
     }
 }

@@ -109,6 +109,8 @@ impl OptionCatalog {
             Ok(matches) => Ok(Some(matches)),
             // A conflict involves several options, so leave it to the later check of the complete command line.
             Err(error) if error.kind() == ErrorKind::ArgumentConflict => Ok(None),
+            // That check also keeps the type of the cause, which decides the exit code.
+            Err(error) if crate::options::is_unknown_host(&error) => Ok(None),
             Err(error) => {
                 let text = error.to_string();
                 let reason = text.split("\n\n").next().unwrap_or_default().trim_start_matches("error: ").trim();

@@ -324,3 +324,15 @@ fn program_keeps_an_option_whose_name_a_later_release_uses() {
     let http = http_options(crate::Server::with_options("shop", open), "--host-threads 5 --http-idle-timeout 7", &[]);
     assert_eq!((http.route_threads, http.idle_timeout.as_secs()), (1, 660));
 }
+
+/// A name with a zero byte fails without a question to the name server.
+#[test]
+fn only_an_unknown_host_is_worth_another_start() {
+    let line = "raft-kv node --id 1 --cluster demo --data-dir d1 --listen 127.0.0.1:7101 --join";
+    for (address, code) in [("a\0b:8101", 1), ("a:is not known here", 2)] {
+        let words = || line.split(' ').map(OsString::from);
+        let typed = read_as_kv(words().chain(["--http".into(), address.into()]), []);
+        let of_variable = read_as_kv(words(), [("RAFT_KV_HTTP".into(), address.into())]);
+        assert_eq!([typed, of_variable].map(|read| read.err().map(|error| error.exit_code())), [Some(code); 2]);
+    }
+}

@@ -6,8 +6,6 @@
 
 use std::time::Duration;
 
-use actix_web::body::{BoxBody, MessageBody};
-use actix_web::dev::ServiceResponse;
 use actix_web::{HttpRequest, HttpResponse};
 use raft_actor::RaftAdmin;
 use raft_actor::handle::ConflictReason;
@@ -64,28 +62,6 @@ async fn found_cluster(slot: &NodeSlot, awaits_restore: bool) -> Result<Value, S
     others.dedup_by_key(|other| other.node_id);
     tracing::info!("this node has founded a new cluster");
     Ok(json!({ "node_id": slot.id(), "joining": others }))
-}
-
-/// Replaces the library's advice to check the voters, if the node has none yet.
-pub(super) fn advise_if_waiting(answer: ServiceResponse) -> ServiceResponse {
-    let node = answer.request().app_data::<NodeSlots>().and_then(|slots| slots.own.node());
-    if !node.is_some_and(|node| node.status().voters.is_empty()) {
-        return answer;
-    }
-    let advise = |text: &[u8]| {
-        let mut error: Value = serde_json::from_slice(text).ok()?;
-        error["detail"].as_str()?.contains("check that a majority of the voters runs").then(|| {
-            error["detail"] =
-                "this node belongs to no cluster yet. If the cluster is new, found it once with raftctl init; \
-                               otherwise add this node with raftctl add"
-                    .into();
-            BoxBody::new(error.to_string())
-        })
-    };
-    answer.map_body(|_, body| match body.try_into_bytes() {
-        Ok(text) => advise(&text).unwrap_or_else(|| BoxBody::new(text)),
-        Err(stream) => stream,
-    })
 }
 
 /// Returns why a node must not found a cluster, if it knows of one.

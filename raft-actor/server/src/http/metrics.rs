@@ -1,10 +1,14 @@
 //! `GET /raft/metrics`: the metrics that `raft-actor` provides for every node, those of the HTTP
 //! port, and the number of log lines that this program has dropped.
 
+use std::sync::atomic::Ordering;
+
 use actix_web::{HttpRequest, HttpResponse, Responder};
 use raft_actor::web::Metrics;
 
 use super::answers::AnswerBudget;
+use super::chaos::NodeSlots;
+use super::paths::EmbeddedAt;
 use crate::certificates::Certificates;
 use crate::http_server::StalledReaders;
 use crate::output::LineSender;
@@ -23,6 +27,11 @@ fn with_those_of_server(http: &HttpRequest, mut metrics: Metrics) -> Metrics {
             "Lines for standard error that were dropped, because its reader was too slow or had exited.",
             log.dropped(),
         );
+    }
+    if let Some(slots) = http.app_data::<EmbeddedAt>().and(http.app_data::<NodeSlots>()) {
+        let help = "Messages to the node's recipients that were dropped, because it was stopped or too many waited.";
+        let dropped = slots.own.dropped_messages.load(Ordering::Relaxed);
+        metrics.counter("raft_recipient_messages_dropped_total", help, dropped);
     }
     if let Some(certificates) = http.app_data::<Certificates>() {
         certificates.add_metrics(&mut metrics);

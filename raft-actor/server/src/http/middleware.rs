@@ -15,7 +15,7 @@ use raft_actor::web::{is_foreign_page, precondition};
 use super::paths::{EmbeddedAt, operator_path};
 use super::request_errors::InvalidRequest;
 use super::revocable_body::RevocableBody;
-use super::{access, answers, chaos, cors, host_names, init};
+use super::{access, answers, chaos, cors, host_names, remedies};
 use crate::application::Application;
 use crate::connection_limit;
 use crate::http_server::ConnectionInUse;
@@ -66,7 +66,7 @@ pub(crate) async fn check_request(
                 let is_embedded = answer.request().app_data::<EmbeddedAt>().is_some();
                 if is_embedded { answer } else { answers::pace(answer) }.map_into_right_body()
             } else if answer.status() == StatusCode::SERVICE_UNAVAILABLE {
-                init::advise_if_waiting(answer.map_into_boxed_body()).map_into_right_body()
+                remedies::add_to(answer.map_into_boxed_body()).map_into_right_body()
             } else {
                 answer.map_into_left_body()
             }

@@ -14,6 +14,7 @@ mod metrics_history;
 pub(crate) mod middleware;
 pub(crate) mod paths;
 pub(crate) mod port_data;
+mod remedies;
 pub(crate) mod request_errors;
 pub(crate) mod retry_headers;
 mod revocable_body;

@@ -3,7 +3,6 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use actix_web::body::{BoxBody, MessageBody};
 use actix_web::dev::Url;
 use actix_web::error::JsonPayloadError;
 use actix_web::guard::{GuardContext, fn_guard};
@@ -18,7 +17,6 @@ use raft_actor::web::support::{AdminRoute, Answer, JsonError, Methods, add_route
 use super::paths::{OnApplicationPort, SCOPED_PAGE, within_scope};
 use super::request_errors::InvalidRequest;
 use super::{chaos, init, log_level, metrics, metrics_history};
-use crate::advice::with_options;
 use crate::application::Application;
 use crate::one_group::OneGroup;
 use crate::service::{ApplicationPort, Service};
@@ -79,14 +77,7 @@ fn add_operator_routes(config: &mut web::ServiceConfig, service: &'static dyn Se
             AdminRoute::Transfer => service.transfer(http, body),
             _ => route.answer(service.target(&http), http, body),
         };
-        add_route(
-            config,
-            route.path(),
-            route.methods(),
-            Rc::new(move |http, body| {
-                answer(http, body).map(move |outcome| Ok(name_options(service, outcome))).boxed_local()
-            }),
-        );
+        add_route(config, route.path(), route.methods(), Rc::new(answer));
     }
     add_route(config, "/raft/jobs", Methods::GetAndPost, Rc::new(|http, body| service.jobs(http, body)));
     let mut add = |path, methods, answer: fn(HttpRequest, web::Payload) -> Answer| {
@@ -106,22 +97,6 @@ fn add_operator_routes(config: &mut web::ServiceConfig, service: &'static dyn Se
         _ => log_level::get_log_level(http).err_into().boxed_local(),
     });
     config.service(web::resource("/").route(page()).default_service(web::to(|| wrong_method("GET, HEAD"))));
-}
-
-/// Adds the server's options to the advice in an error of the library.
-fn name_options(service: &dyn Service, outcome: actix_web::Result<HttpResponse>) -> HttpResponse {
-    let response = outcome.unwrap_or_else(HttpResponse::from_error);
-    if response.status().is_success() {
-        return response;
-    }
-    response.map_body(|_, body| match body.try_into_bytes() {
-        // The library takes the directory for one of several groups, but `raftctl add` adds a whole host of entities.
-        Ok(text) if service.has_entities() => {
-            BoxBody::new(with_options(&String::from_utf8_lossy(&text).replace(" --group 1 add ", " add ")))
-        }
-        Ok(text) => BoxBody::new(with_options(&String::from_utf8_lossy(&text))),
-        Err(stream) => stream,
-    })
 }
 
 /// Lets `web::Json` take any content type, and answer errors as all other routes do. The content type need not keep the forms of

@@ -17,7 +17,7 @@ mod timing;
 mod tls;
 
 pub use access::AccessOptions;
-pub(crate) use address::{UNKNOWN_HOST, parse_listen_address};
+pub(crate) use address::{is_unknown_host, parse_listen_address};
 pub use config_source::ConfigSourceOptions;
 pub use dev::Dev;
 pub use error::OptionsError;

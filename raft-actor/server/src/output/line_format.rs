@@ -2,6 +2,7 @@
 
 use std::fmt::{self, Debug, Write};
 
+use raft_actor::extension::Remedy;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::field::VisitOutput;
@@ -13,7 +14,7 @@ use tracing_subscriber::registry::LookupSpan;
 use super::apply_span;
 use super::log_crate::{self, Origin};
 
-/// Writes `TIME LEVEL span{field=value}: target: message field=value`.
+/// Writes `TIME LEVEL span{field=value}: target: message field=value`, and the options for the event's remedy.
 pub(super) struct LineFormat;
 
 impl<S: Subscriber + for<'a> LookupSpan<'a>> FormatEvent<S, DefaultFields> for LineFormat {
@@ -44,7 +45,9 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> FormatEvent<S, DefaultFields> for L
         } else {
             context.format_fields(line.by_ref(), event)?;
         }
-        writeln!(line)
+        let mut remedy = FindRemedy(None);
+        event.record(&mut remedy);
+        writeln!(line, "{}", crate::advice::options_for(remedy.0))
     }
 }
 
@@ -67,4 +70,14 @@ impl Visit for OnlyMessage<'_> {
             self.0.record_debug(field, value);
         }
     }
+}
+
+struct FindRemedy(Option<Remedy>);
+
+impl Visit for FindRemedy {
+    fn record_error(&mut self, _: &Field, value: &(dyn std::error::Error + 'static)) {
+        self.0 = self.0.or(value.downcast_ref().copied());
+    }
+
+    fn record_debug(&mut self, _: &Field, _: &dyn Debug) {}
 }

@@ -80,3 +80,12 @@ fn record_of_log_keeps_its_level_and_target() {
     });
     assert_eq!(lines, ["INFO apply{node=2 group=1 index=7 replay=false}: shop::mail: sent\\x1b"]);
 }
+
+#[test]
+fn options_follow_from_the_remedy_and_not_from_the_words() {
+    let lines = logged("info", |_| {
+        tracing::warn!(target: "raft_actor::host", remedy = Some(raft_actor::extension::Remedy::Join.logged()), "wiped");
+        tracing::warn!(target: "raft_actor::host", "with an empty directory");
+    });
+    assert!(lines[0].ends_with("--join") && lines[1].ends_with("directory"), "{lines:?}");
+}

@@ -138,7 +138,7 @@ pub(crate) fn apply_alone(schema: &str, sql: &str) -> Result<String, SqlError> {
     let mut db = Sqlite::open(place.path(), schema).expect("opens").with_steps_max(0);
     let mut ctx = ApplyContext::for_test(1, Duration::from_millis(1_234));
     let result = db.apply(&mut ctx, command(sql));
-    assert!(ctx.take_failure().is_none(), "{sql} stops the node: {result:?}");
+    assert!(ctx.nesting.take_failure().is_none(), "{sql} stops the node: {result:?}");
     result.map(|results| text(&results[results.len() - 1]))
 }
 
@@ -199,7 +199,7 @@ impl Alone {
         self.index += 1;
         let mut ctx = ApplyContext::for_test(self.index, Duration::ZERO).with_revision(self.revision);
         let result = self.db.apply(&mut ctx, statements);
-        assert!(ctx.take_failure().is_none(), "the node stops: {result:?}");
+        assert!(ctx.nesting.take_failure().is_none(), "the node stops: {result:?}");
         self.db.commit_or_defer(&Records::for_test(self.index)).expect("commits");
         result
     }

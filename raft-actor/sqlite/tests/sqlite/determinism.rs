@@ -212,7 +212,7 @@ fn member_with_another_sqlite_applies_nothing_unless_a_build_allows_it() {
         let own_note = member.preamble_note().expect("it has one");
         let change = member.apply_preamble(&Preamble::for_test(4, Duration::ZERO, 0, &own_note));
         assert!(change.expect("it runs no SQL").ends_replay, "a new member could not replay the earlier entries");
-        assert_eq!(ctx.take_failure().is_none(), applies);
+        assert_eq!(ctx.nesting.take_failure().is_none(), applies);
         if applies {
             assert_eq!(text(&result.expect("valid")[0]), "1")
         } else {

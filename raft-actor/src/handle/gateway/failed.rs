@@ -6,6 +6,7 @@ use std::time::Duration;
 use raft_actor_core::{GroupId, NodeId, Time};
 
 use crate::callers::WriteError;
+use crate::remedy::Remedy;
 
 /// Minimum time between two warnings.
 const WARN_EVERY: Duration = Duration::from_secs(10);
@@ -28,10 +29,10 @@ impl FailedMessages {
 
     pub(super) fn warn_of_order(&self) {
         let (node, group) = self.member;
-        tracing::warn!(%node, %group,
+        tracing::warn!(%node, %group, remedy = Remedy::LiftVersionLimit.logged(),
             "raft.addr() has a backlog and sends many calls at once. They can lose their order unless the group uses revision 5, \
-             which this node has not seen. For that revision, all members must run version 0.1.4 or later without \
-             --commands-version, and a state machine with durable_through needs OnDisk");
+             which this node has not seen. For that revision, all members must run version 0.1.4 or later with no limit \
+             on the version of commands, and a state machine with durable_through needs OnDisk");
     }
 
     pub(super) fn record(&self, message_type: &str, error: &WriteError, now: Time) {

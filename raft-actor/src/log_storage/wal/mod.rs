@@ -535,7 +535,7 @@ fn check(index: &WalIndex, writes: &[GroupWrite]) {
 }
 
 /// Advice for damage that is not repaired automatically.
-const MANUAL: &str = "Remove this node from the cluster, let it join with an empty directory and add it \
+pub(super) const MANUAL: &str = "Remove this node from the cluster, let it join with an empty directory and add it \
      again: the others bring it up to date. If it is the only voter, restore a backup (raftctl restore). Do not cut or \
      remove single files: what was acknowledged would be lost";
 

@@ -7,6 +7,7 @@ use crate::callers::DEFAULT_TIMEOUT;
 use crate::events::EventKind;
 use crate::handle::{CannotApplyCause, UndecodableEntry};
 use crate::node::Turn;
+use crate::remedy::Remedy;
 use crate::state_machine::command;
 use crate::state_machine::guard::GuardNotice;
 
@@ -46,7 +47,7 @@ impl Member {
             CannotApplyCause::Undecodable => tracing::error!(%node, %group, %index,
                 "{explanation}. If no build can decode it, the entry can be dropped: raftctl recover --fatal-entry"),
             CannotApplyCause::ReplayDiffers | CannotApplyCause::Diverged | CannotApplyCause::Panicked => {
-                tracing::error!(%node, %group, %index, "{explanation}")
+                tracing::error!(%node, %group, %index, remedy = entry.remedy().map(Remedy::logged), "{explanation}")
             }
             CannotApplyCause::AwaitsRepair => {
                 tracing::warn!(%node, %group, %index, "{explanation}");

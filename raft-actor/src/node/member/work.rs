@@ -13,6 +13,7 @@ use crate::handle::StopReason;
 use crate::node::Turn;
 use crate::node::context::{CoreInput, Order};
 use crate::node::membership::peer_addresses::ConfigurationMark;
+use crate::remedy::Remedy;
 use crate::state_machine::guard::GuardOrder;
 
 impl Member {
@@ -127,9 +128,9 @@ impl Member {
         if let Some(reason) = turn.queue.stop.take().filter(|_| self.stopped.is_none()) {
             let (node, group) = (self.links.streams.node, self.links.streams.group);
             if matches!(reason, StopReason::ShutDown | StopReason::Dropped) {
-                tracing::info!(%node, %group, %reason, "node stops");
+                tracing::info!(%node, %group, %reason, remedy = reason.remedy().map(Remedy::logged), "node stops");
             } else {
-                tracing::error!(%node, %group, %reason, "node stops");
+                tracing::error!(%node, %group, %reason, remedy = reason.remedy().map(Remedy::logged), "node stops");
             }
             let cx = context!(self, turn);
             self.status.publish(cx);

@@ -70,7 +70,7 @@ fn revision_rises_only_if_needed_and_understood_by_all() {
     let mut versions = CommandVersions::new(OWN, newest, version(1));
     MEMBERS.into_iter().for_each(|member| report_version(&mut versions, member, 1, 1));
     assert_eq!(versions.next(others()), None, "the state machine has neither timers nor outboxes");
-    versions.needed_revision = 1;
+    versions.needs = crate::state_machine::Needs::rules_of(1);
     assert_eq!(versions.next(others()), Some(newest));
     report_understood_version(&mut versions, 3, 1);
     assert_eq!(versions.next(others()), None, "version 0.1.1 gives only one answer");

@@ -231,7 +231,7 @@ impl<S: StateMachine> Contract<'_, S> {
         let mut ctx =
             ApplyContext::for_test(number as u64, Duration::from_secs(number as u64)).with_version(machine.version());
         let response = machine.apply(&mut ctx, decode(&self.commands[number - 1]).map_err(io::Error::other)?);
-        if let Some(error) = ctx.failed {
+        if let Some(error) = ctx.nesting.failed {
             require(false, &format!("command {number} calls ctx.fail, which is only for a failing disk: {error}"))?;
         }
         hash_value(response)

@@ -105,7 +105,7 @@ impl<S: StateMachine> MachineRunner<S> {
 
     /// Decodes the command of the entry at `index`.
     pub(super) fn decode(&self, index: LogIndex, stored: &[u8]) -> Result<S::Command, String> {
-        let command = self.machine.command_decoder()(stored)?;
+        let command = (const { S::HOOKS.command_decoder })(&self.machine)(stored)?;
         if index <= self.watch.inherited_through {
             note_lost_fields(stored, &command);
         }

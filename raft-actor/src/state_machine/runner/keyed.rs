@@ -18,7 +18,7 @@ impl<S: StateMachine> MachineRunner<S> {
     ) -> Result<CommandOutcome<S>, HaltReason> {
         if self.version.revision < revision::IDEMPOTENCY_KEYS {
             // A member of an earlier build applies nothing either, and gives the same answer.
-            self.wanted_revision = self.wanted_revision.max(revision::IDEMPOTENCY_KEYS);
+            self.needs.add(super::Needs::rules_of(revision::IDEMPOTENCY_KEYS));
             return Ok(CommandOutcome::Failed(Failure::SessionExpired));
         }
         if let Some(outcome) = self.look_up_key(keyed) {

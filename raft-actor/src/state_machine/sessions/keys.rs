@@ -13,11 +13,9 @@ use serde::{Deserialize, Deserializer, Serializer};
 
 use super::{SessionKey, Sessions, record_changed_key};
 use crate::callers::Refusal;
-use crate::clock::millis;
-use crate::revision;
-use crate::state_machine::command::keyed::{KeyHash, KeyedCommand};
+use crate::state_machine::command::keyed::KeyedCommand;
 use crate::state_machine::snapshots::{SNAPSHOT_FORMAT_WITH_KEYS, format_version_for};
-use crate::state_machine::{FirstUse, KeyLimits, KeyTable};
+use crate::state_machine::{FirstUse, KeyTable, old_rules};
 
 /// What the records of a state machine on disk count for each key, in addition to its response.
 pub(super) const STORED_KEY_BYTES: u64 = 160;
@@ -60,14 +58,10 @@ impl Sessions {
         bytes < bytes_max || bytes - freed() < bytes_max
     }
 
-    fn unquoted(&self, keyed: &KeyedCommand<'_>) -> Option<KeyHash> {
-        keyed.unquoted.filter(|_| self.revision >= revision::KEY_SETTINGS)
-    }
-
     /// Returns the first response under a command's key. With `None`, apply the command and [remember](Self::remember_key) it.
     pub(crate) fn look_up_key(&self, keyed: &KeyedCommand<'_>) -> Result<Option<Bytes>, Refusal> {
         let find = |key| self.keys.get(key).filter(|first| first.ends_ms >= self.time_ms);
-        match find(keyed.key).or_else(|| find(self.unquoted(keyed)?)) {
+        match find(keyed.key).or_else(|| find(old_rules::unquoted_key(self.revision, keyed)?)) {
             Some(first) if first.hash != keyed.command_hash.to_le_bytes() => Err(Refusal::KeyReused),
             Some(first) if first.response.is_empty() => Err(Refusal::ResultErased),
             Some(first) => Ok(Some(Bytes::copy_from_slice(first.response))),
@@ -78,9 +72,11 @@ impl Sessions {
 
     /// Remembers a new key. `response` is empty if it cannot be encoded.
     pub(crate) fn remember_key(&mut self, keyed: &KeyedCommand<'_>, response: &[u8], bytes_max: u64) {
-        let has_lifetime = self.revision >= revision::KEY_SETTINGS;
-        let lifetime_ms = if has_lifetime { keyed.lifetime_ms.into() } else { millis(KeyLimits::default().lifetime) };
-        let (key, ends_ms) = (self.unquoted(keyed).unwrap_or(keyed.key), self.time_ms.saturating_add(lifetime_ms));
+        let lifetime_ms = old_rules::key_lifetime_ms(self.revision, keyed);
+        let (key, ends_ms) = (
+            old_rules::unquoted_key(self.revision, keyed).unwrap_or(keyed.key),
+            self.time_ms.saturating_add(lifetime_ms),
+        );
         self.keys.insert(key, FirstUse { ends_ms, hash: &keyed.command_hash.to_le_bytes(), command: &[], response });
         for key in std::iter::once(key).chain(std::iter::from_fn(|| self.keys.erase_oldest_large(bytes_max))) {
             record_changed_key(&mut self.changed, || SessionKey::Idempotency(key));

@@ -20,7 +20,7 @@ use std::any::Any;
 use bytes::Bytes;
 use raft_actor_core::LogIndex;
 
-use super::ApplyContext;
+use super::Nesting;
 
 pub(crate) mod mark;
 mod rehearsal;
@@ -85,13 +85,13 @@ fn name_of_timer((field, message): (&str, &str), actor: &str) -> String {
     format!("the timer {message} in the field {field} of {actor}")
 }
 
-/// For a state machine whose commands run several handlers, each of which may fail alone. Applications do not need these methods.
-impl ApplyContext<'_> {
+/// For a state machine whose commands run several handlers, each of which may fail alone.
+impl Nesting<'_> {
     /// Returns whether to run the handler with this number, which must be below 65 535, the same on all members, and unique within this command.
     /// `false` means that it has panicked in the [rehearsal](crate::HostBuilder::supervised). `name` must be the same for each attempt of
     /// this work, because the operator can [let it fail](crate::HostBuilder::fail_handler).
     pub fn begin_handler(&mut self, number: u16, name: &dyn Fn() -> String) -> bool {
-        let id = (self.index(), number);
+        let id = (self.index, number);
         let Some(handlers) = self.handlers.as_deref_mut() else { return true };
         handlers.last = Some(id);
         if handlers.marked.contains(&number) {
@@ -135,7 +135,7 @@ impl ApplyContext<'_> {
 
     /// Returns whether to run the handler of a timer that was just removed. In an alarm, a mark of handler 0 drops the timer.
     pub(crate) fn begin_timer(&mut self, field: &'static str, message: &'static str) -> bool {
-        let index = self.index();
+        let index = self.index;
         let Some(handlers) = self.handlers.as_deref_mut() else { return !self.drops_timer };
         handlers.timer = Some((index, field, message));
         !handlers.marked.contains(&0)

@@ -250,8 +250,7 @@ pub(super) fn parse_query<T: DeserializeOwned>(request: &HttpRequest, known: &st
         // The parser does not say which value it cannot read.
         let (pair, error) =
             query.split('&').find_map(|pair| Some((pair, parse(pair).err()?))).unwrap_or((query, error));
-        let reason = error.to_string();
-        let reason = reason.trim_start_matches("Query deserialize error: ");
+        let reason = std::error::Error::source(&error).unwrap_or(&error);
         InvalidRequest::BadParameter { detail: format!("{pair:.100} is not valid: {reason}; known here: {known}") }
     })
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
+use raft_actor::extension::is_unknown_variant;
 use raft_actor::revision;
 
 use super::{EntityAdmin, KnownNames};
@@ -19,7 +20,7 @@ impl KnownNames {
         {
             let Some(kind) = &filter.kind else { return Ok(()) };
             let beginning = encode((String::new(), BTreeMap::from([((*name).to_owned(), kind.clone())])));
-            if !(self.check_message)(&beginning).is_err_and(|error| error.contains("unknown variant")) {
+            if !(self.check_message)(&beginning).is_err_and(|error| is_unknown_variant(&error)) {
                 return Ok(());
             }
             why = format!("no such entity has the command {kind:?}; raftctl messages shows the kinds that wait");

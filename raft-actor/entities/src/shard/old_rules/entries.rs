@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use raft_actor::ApplyContext;
+use raft_actor::extension::is_unknown_variant;
 
 use super::OldRule;
 use crate::protocol::Stage;
@@ -57,7 +58,7 @@ impl ShardCore {
 impl Inbox {
     pub(in crate::shard) fn add_unhashed(&mut self, piece: Piece, turn: &mut Turn<'_, '_>, into: &mut dyn Messages) {
         let Some(whole) = self.pieces.add(piece) else { return };
-        if (turn.shard.types.check_message)(&whole).is_err_and(|error| !error.contains("unknown variant")) {
+        if (turn.shard.types.check_message)(&whole).is_err_and(|error| !is_unknown_variant(&error)) {
             // These pieces may be of two encodings. The courier sends them again.
             self.pieces = Assembly::default();
         } else {

@@ -78,7 +78,7 @@ fn lifetimes_and_quotes_count_from_their_revision_and_change_no_stored_key() {
     let quoted = |key: u128| KeyedCommand { unquoted: Some((key + 10).to_be_bytes()), ..keyed(key) };
     let mut sessions = Sessions::default();
     sessions.remember_key(&quoted(1), &PAID, BYTES_MAX);
-    sessions.revision = revision::KEY_SETTINGS;
+    sessions.revision = crate::revision::KEY_SETTINGS;
     sessions.remember_key(&quoted(2), &PAID, BYTES_MAX);
     let known = |sessions: &Sessions| {
         [quoted(1), keyed(11), quoted(2), keyed(12)].map(|key| sessions.look_up_key(&key) != Ok(None))

@@ -1,0 +1,50 @@
+//! Adds the server's options and commands to the library's answers with status 503.
+
+use actix_web::body::{BoxBody, MessageBody};
+use actix_web::dev::ServiceResponse;
+use futures_util::FutureExt;
+use raft_actor::extension::Remedy;
+use raft_actor::{MembershipError, RaftAdmin};
+use serde_json::Value;
+
+use super::chaos::NodeSlots;
+use crate::advice::options_for;
+
+/// An application may wrap the library's errors in its own. So most remedies follow from the code in the body and the state of the node.
+pub(super) fn add_to(answer: ServiceResponse) -> ServiceResponse {
+    let Some(node) = answer.request().app_data::<NodeSlots>().and_then(|slots| slots.own.node()) else { return answer };
+    let cause = answer.response().error().and_then(|error| error.as_error());
+    let of_cause = matches!(cause, Some(MembershipError::NotCaughtUp { .. })).then_some(Remedy::Join);
+    let advise = |text: &[u8]| {
+        let mut body: Value = serde_json::from_slice(text).ok()?;
+        let (code, detail) = (body["error"].as_str()?, body["detail"].as_str()?);
+        body["detail"] = Value::from(match of_cause.or_else(|| remedy_for(code, &node)) {
+            None if code == "no_leader" && waits_to_be_added(&node) => format!(
+                "this node belongs to no cluster yet. Add it through a member: raftctl --node URL add {}=HOST:PORT. Only if the \
+                 cluster is new, found it: raftctl init",
+                node.status().node_id
+            ),
+            None => return None,
+            remedy => format!("{detail}{}", options_for(remedy)),
+        });
+        Some(BoxBody::new(body.to_string()))
+    };
+    answer.map_body(|_, body| match body.try_into_bytes() {
+        Ok(text) => advise(&text).unwrap_or_else(|| BoxBody::new(text)),
+        Err(stream) => stream,
+    })
+}
+
+fn remedy_for(code: &str, node: &RaftAdmin) -> Option<Remedy> {
+    match code {
+        "wrong_cluster" | "no_leader" if node.is_in_wrong_cluster() => node.conflicts().first()?.remedy(),
+        "cannot_apply" | "member_failed" => node.status().cannot_apply.as_ref()?.remedy(),
+        "node_stopped" => node.stopped().now_or_never()?.remedy(),
+        "upgrade_pending" => Some(Remedy::LiftVersionLimit),
+        _ => None,
+    }
+}
+
+fn waits_to_be_added(node: &RaftAdmin) -> bool {
+    node.status().voters.is_empty() && !node.status().was_removed && node.waiting_for().is_empty()
+}

@@ -1,0 +1,49 @@
+//! What the packages on top of this one use: the entities, SQLite, the server and the simulator. Few applications need any of it.
+//!
+//! A state machine that wraps or contains others passes on their [`Hooks`], and uses the [`Nesting`] of its context. A client that
+//! wraps another passes on its [`DeliveryHost`]. A program with a command line names its options for each [`Remedy`].
+//!
+//! ```
+//! use raft_actor::{extension::Hooks, prelude::*};
+//! # #[derive(Clone, serde::Serialize, serde::Deserialize)]
+//! struct Mailer(Outbox<String>);
+//!
+//! impl StateMachine for Mailer {
+//!     const HOOKS: Hooks<Self> = {
+//!         let mut hooks = Hooks::<Self>::DEFAULT;
+//!         hooks.report_backlog = |mailer, ctx, backlog| mailer.0.report("mails", ctx, backlog);
+//!         hooks
+//!     };
+//! #   type Command = (); type Response = (); type Query = (); type Answer = ();
+//! #   fn apply(&mut self, _: &mut ApplyContext<'_>, (): ()) {}
+//! #   fn query(&self, (): ()) {}
+//! }
+//! ```
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+pub use crate::client::delivery::{DeliveryHost, HostedJob, Workers};
+use crate::encoding;
+pub use crate::remedy::Remedy;
+use crate::remote::{Malformed, encode_request};
+pub use crate::state_machine::backlog::Backlog;
+pub use crate::state_machine::hooks::{Declaration, Hooks};
+pub use crate::state_machine::key_table::{FirstUse, KeyTable};
+pub use crate::state_machine::nesting::Nesting;
+pub use crate::state_machine::variants::is_unknown_variant;
+
+/// Encodes a value that a command carries as binary data. An idempotency key and the command `log` then see the value, not its bytes.
+///
+/// # Errors
+/// If the value cannot be encoded, or cannot be decoded again.
+pub fn nest<T: Serialize + DeserializeOwned + Send>(mut value: T) -> Result<Bytes, Malformed> {
+    let hash = encoding::hash_command(&mut value).map_err(|_| Malformed)?;
+    Ok([encoding::NESTED, &hash.to_le_bytes(), &encode_request(value)?].concat().into())
+}
+
+/// Returns the encoded value in what [`nest`] has returned.
+pub fn nested(data: &[u8]) -> Option<&[u8]> {
+    encoding::split_nested(data).map(|(_, encoded)| encoded)
+}
