@@ -1,7 +1,6 @@
 //! One outgoing connection: connects, performs the handshake, writes, and reconnects when it breaks.
 
 use std::cell::{Cell, RefCell};
-use std::convert::Infallible;
 use std::io;
 use std::rc::Rc;
 use std::time::Duration;
@@ -10,7 +9,7 @@ use raft_actor::NodeId;
 use raft_actor::client::engine::Backoff;
 use raft_actor::envelope::Envelope;
 use raft_actor::transport::Refusal;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncWriteExt, WriteHalf};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
@@ -20,7 +19,7 @@ use super::receipts::Receipts;
 use super::send_queue::{DropReason, SendQueue, SendQueueLimits};
 use super::{TcpCounterKind, TcpOptions, TransportState, moved_peers, urgent_connection};
 use crate::dial::{CandidateAddress, DialError};
-use crate::stream::{SharedStreamHandle, Stream};
+use crate::stream::Stream;
 use crate::tls::TlsProblem;
 
 /// The outgoing connection to one peer.
@@ -319,8 +318,8 @@ async fn serve_connection(
     let urgent = link.urgent.as_deref().filter(|_| welcome.urgent_lane);
     let error = tokio::select! {
         biased;
-        error = write_until_broken(link, shared, stream, welcome) => error,
-        Some(error) = async { Some(urgent_connection::run(urgent?, shared).await) } => error,
+        Err(error) = write_queue(link, shared, stream, welcome) => error,
+        Some(Err(error)) = async { Some(urgent_connection::run(urgent?, shared).await) } => error,
         never = moved_peers::report_move(link.peer, &link.peer_addresses, shared) => match never {},
     };
     urgent.into_iter().chain([link]).for_each(|link| link.set_connected(false));
@@ -329,42 +328,45 @@ async fn serve_connection(
     shared.inbound.unreachable(link.peer);
 }
 
-pub(super) async fn write_until_broken(
+/// Writes the messages of the queue until the connection breaks. Only the connection for snapshots ends without an error,
+/// when its queue has been empty for a while.
+pub(super) async fn write_queue(
     link: &PeerLink,
     shared: &TransportState,
     stream: Stream,
     welcome: &Welcome,
-) -> io::Error {
-    let (stream, receipts) = (RefCell::new(stream), Receipts::new(link.lane, welcome));
+) -> io::Result<()> {
+    let (reader, mut writer) = tokio::io::split(stream);
+    let receipts = Receipts::new(link.lane, welcome);
+    let write = async {
+        let mut buffer = Vec::new();
+        loop {
+            buffer = link.queue.borrow_mut().take(buffer);
+            if !buffer.is_empty() {
+                write_all(link, shared, &receipts, &mut writer, &buffer).await?;
+            } else if link.lane == ConnectionKind::Bulk {
+                let filled = timeout(shared.options.bulk_idle_timeout, link.wait_for_messages()).await;
+                if filled.is_err() && link.queue.borrow().bytes() == 0 {
+                    return Ok(());
+                }
+            } else {
+                link.wait_for_messages().await;
+            }
+        }
+    };
     tokio::select! {
         biased;
-        error = receipts.read_until_closed(SharedStreamHandle(&stream), &shared.own_queue) => error,
-        Err(error) = write_queue(link, shared, &receipts, SharedStreamHandle(&stream)) => error,
-    }
-}
-
-async fn write_queue(
-    link: &PeerLink,
-    shared: &TransportState,
-    receipts: &Receipts,
-    mut writer: SharedStreamHandle<'_>,
-) -> io::Result<Infallible> {
-    let mut buffer = Vec::new();
-    loop {
-        buffer = link.queue.borrow_mut().take(buffer);
-        if buffer.is_empty() {
-            link.wait_for_messages().await;
-        }
-        write_all(link, shared, receipts, &mut writer, &buffer).await?;
+        error = receipts.read_until_closed(reader, &shared.own_queue) => Err(error),
+        written = write => written,
     }
 }
 
 /// Writes data from the queue, unless there is no progress for too long.
-pub(super) async fn write_all(
+async fn write_all(
     link: &PeerLink,
     shared: &TransportState,
     receipts: &Receipts,
-    writer: &mut SharedStreamHandle<'_>,
+    writer: &mut WriteHalf<Stream>,
     mut left: &[u8],
 ) -> io::Result<()> {
     while !left.is_empty() {

@@ -8,13 +8,13 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf, ReadHalf};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::handshake::{ConnectionKind, Welcome};
 use super::link_window::{BLOCK_BYTES, LinkWindow, OwnQueueSeenAt};
-use crate::stream::{SharedStreamHandle, Stream};
+use crate::stream::Stream;
 
 const RECEIPT: u8 = 0x06;
 const RECEIPTS_AT_ONCE: usize = 256;
@@ -56,7 +56,7 @@ impl Receipts {
     /// Reads receipts until the connection ends, and returns why it has ended.
     pub(super) async fn read_until_closed(
         &self,
-        mut reader: SharedStreamHandle<'_>,
+        mut reader: ReadHalf<Stream>,
         own_queue: &OwnQueueSeenAt,
     ) -> io::Error {
         let mut buffer = [0; RECEIPTS_AT_ONCE];

@@ -4,17 +4,13 @@
 //! the heartbeats. The sender of a snapshot waits for answers from the receiver, asks again when there are none, and
 //! finally gives up.
 
-use std::cell::RefCell;
 use std::io;
 use std::rc::Rc;
 
-use tokio::time::timeout;
-
-use super::handshake::{ConnectionKind, Welcome};
+use super::handshake::Welcome;
 use super::peer_link::{self, PeerLink};
-use super::receipts::Receipts;
 use super::{TcpCounterKind, TransportState};
-use crate::stream::{SharedStreamHandle, Stream};
+use crate::stream::Stream;
 
 /// Runs one connection, from the first message in the queue to the last.
 pub(super) async fn run(link: Rc<PeerLink>, shared: Rc<TransportState>) {
@@ -53,29 +49,5 @@ async fn serve_connection(
     shared.counters.increment(TcpCounterKind::BulkConnected);
     tracing::debug!(peer = %link.peer, "connected for snapshots");
     shared.inbound.confirmed(&welcome.hello);
-    let (stream, receipts) = (RefCell::new(stream), Receipts::new(ConnectionKind::Bulk, welcome));
-    tokio::select! {
-        biased;
-        error = receipts.read_until_closed(SharedStreamHandle(&stream), &shared.own_queue) => Err(error),
-        written = write_until_idle(link, shared, &receipts, SharedStreamHandle(&stream)) => written,
-    }
-}
-
-async fn write_until_idle(
-    link: &PeerLink,
-    shared: &TransportState,
-    receipts: &Receipts,
-    mut writer: SharedStreamHandle<'_>,
-) -> io::Result<()> {
-    let mut buffer = Vec::new();
-    loop {
-        buffer = link.queue.borrow_mut().take(buffer);
-        if buffer.is_empty() {
-            let filled = timeout(shared.options.bulk_idle_timeout, link.wait_for_messages()).await;
-            if filled.is_err() && link.queue.borrow().bytes() == 0 {
-                return Ok(());
-            }
-        }
-        peer_link::write_all(link, shared, receipts, &mut writer, &buffer).await?;
-    }
+    peer_link::write_queue(link, shared, stream, welcome).await
 }

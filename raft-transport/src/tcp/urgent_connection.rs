@@ -12,14 +12,14 @@ use super::TransportState;
 use super::peer_link::{self, PeerLink};
 
 /// Connects when there is a first urgent message, and writes the queue until the connection breaks.
-pub(super) async fn run(link: &PeerLink, shared: &TransportState) -> io::Error {
+pub(super) async fn run(link: &PeerLink, shared: &TransportState) -> io::Result<()> {
     link.wait_for_messages().await;
     let mut wait = Backoff::new(shared.options.reconnect_delay_min, shared.options.reconnect_delay_max);
     loop {
         match peer_link::connect(link, shared, &mut false).await {
             Ok((stream, welcome, _)) => {
                 link.set_connected(true);
-                return peer_link::write_until_broken(link, shared, stream, &welcome).await;
+                return peer_link::write_queue(link, shared, stream, &welcome).await;
             }
             Err(failures) => tracing::debug!(peer = %link.peer, %failures, "cannot connect for urgent messages"),
         }
