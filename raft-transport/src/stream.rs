@@ -7,6 +7,7 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio_util::either::Either;
 
 use crate::tls::{Session, TlsReadHalf, TlsStream};
 
@@ -27,11 +28,11 @@ impl Stream {
         match self {
             Self::Plain(stream) => {
                 let (reader, half) = stream.into_split();
-                Ok((ReadHalf::Plain(reader), WriteHalf { half, session: None }))
+                Ok((Either::Left(reader), WriteHalf { half, session: None }))
             }
             Self::Tls(stream) => {
                 let (reader, half, session) = stream.into_split()?;
-                Ok((ReadHalf::Tls(reader), WriteHalf { half, session: Some(session) }))
+                Ok((Either::Right(reader), WriteHalf { half, session: Some(session) }))
             }
         }
     }
@@ -70,20 +71,7 @@ impl AsyncWrite for Stream {
 }
 
 /// The half of a connection that its task reads.
-#[derive(Debug)]
-pub(crate) enum ReadHalf {
-    Plain(OwnedReadHalf),
-    Tls(TlsReadHalf),
-}
-
-impl AsyncRead for ReadHalf {
-    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        match self.get_mut() {
-            Self::Plain(reader) => Pin::new(reader).poll_read(cx, buffer),
-            Self::Tls(reader) => Pin::new(reader).poll_read(cx, buffer),
-        }
-    }
-}
+pub(crate) type ReadHalf = Either<OwnedReadHalf, TlsReadHalf>;
 
 /// The half of a connection that any thread can write to. With a TLS session, everything that is written to `half` has
 /// to be encrypted by the session first.

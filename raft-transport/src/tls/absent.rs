@@ -2,7 +2,6 @@
 //! code for them.
 
 use std::convert::Infallible;
-use std::fmt;
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -21,13 +20,12 @@ pub(crate) enum Tls {}
 #[derive(Debug)]
 pub(crate) enum TlsStream {}
 
-#[derive(Debug)]
-pub(crate) enum TlsReadHalf {}
+pub(crate) type TlsReadHalf = TlsStream;
 
 #[derive(Debug)]
 pub(crate) enum Session {}
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum TlsProblem {}
 
 #[derive(Debug)]
@@ -101,12 +99,6 @@ impl AsyncWrite for TlsStream {
     }
 }
 
-impl AsyncRead for TlsReadHalf {
-    fn poll_read(self: Pin<&mut Self>, _: &mut Context<'_>, _: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        match *self {}
-    }
-}
-
 impl Session {
     pub(crate) fn encrypt(&self, _: &[u8], _: &mut Vec<u8>) -> io::Result<()> {
         match *self {}
@@ -138,11 +130,3 @@ impl From<IdentityMismatch> for Refusal {
         match holder {}
     }
 }
-
-impl fmt::Display for TlsProblem {
-    fn fmt(&self, _: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match *self {}
-    }
-}
-
-impl std::error::Error for TlsProblem {}

@@ -4,13 +4,13 @@
 //! read by a task, while any thread may write to it. Both then share the [`Session`], and the socket is split as without
 //! TLS.
 
-use std::io::{self, ErrorKind, Read};
+use std::io::{self, ErrorKind};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 
 use raft_actor::NodeId;
-use tokio::io::{AsyncRead, AsyncWrite, BufReader, ReadBuf};
+use tokio::io::{AsyncBufRead, AsyncRead, AsyncWrite, BufReader, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio_rustls::rustls::Connection;
@@ -180,38 +180,11 @@ impl AsyncRead for TlsReadHalf {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
                 Err(error) => return Poll::Ready(treat_eof_as_close(Err(error))),
             }
-            ready!(read_tls(&mut session, reader, cx))?;
+            // At the end of the stream this is empty, which tells the session that it has ended.
+            let mut encrypted = ready!(Pin::new(&mut *reader).poll_fill_buf(cx))?;
+            let taken = session.read_tls(&mut encrypted)?;
+            Pin::new(&mut *reader).consume(taken);
             session.process_new_packets().map_err(|error| io::Error::new(ErrorKind::InvalidData, error))?;
-        }
-    }
-}
-
-/// Moves encrypted data from the socket to the session.
-fn read_tls(
-    session: &mut Connection,
-    reader: &mut BufReader<OwnedReadHalf>,
-    cx: &mut Context<'_>,
-) -> Poll<io::Result<()>> {
-    match session.read_tls(&mut SyncReadAdapter { reader, cx }) {
-        Ok(_) => Poll::Ready(Ok(())),
-        Err(error) if error.kind() == ErrorKind::WouldBlock => Poll::Pending,
-        Err(error) => Poll::Ready(Err(error)),
-    }
-}
-
-/// Adapts an async socket to the synchronous reads of the TLS library. If there is no data, the task is woken when some
-/// arrives.
-struct SyncReadAdapter<'a, 'b> {
-    reader: &'a mut BufReader<OwnedReadHalf>,
-    cx: &'a mut Context<'b>,
-}
-
-impl Read for SyncReadAdapter<'_, '_> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let mut buffer = ReadBuf::new(buffer);
-        match Pin::new(&mut *self.reader).poll_read(self.cx, &mut buffer) {
-            Poll::Ready(result) => result.map(|()| buffer.filled().len()),
-            Poll::Pending => Err(ErrorKind::WouldBlock.into()),
         }
     }
 }
