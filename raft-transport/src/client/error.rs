@@ -10,6 +10,8 @@ use raft_actor::transport::Refusal;
 
 use crate::dial::DialError;
 use crate::tcp::handshake::HandshakeError;
+use crate::tcp::peer_link;
+#[cfg(feature = "tls")]
 use crate::tls::TlsProblem;
 
 /// Why a request was not answered. Check [`maybe_applied`](RemoteError::maybe_applied) before you retry.
@@ -275,14 +277,6 @@ impl AttemptError {
     pub(super) fn is_final(&self) -> bool {
         matches!(self, Self::Refused(Refusal::Cluster { .. }))
     }
-
-    /// Returns whether the attempt could succeed without TLS.
-    pub(super) fn is_tls_failure(&self) -> bool {
-        #[cfg(feature = "tls")]
-        return matches!(self, Self::Tls(_));
-        #[cfg(not(feature = "tls"))]
-        false
-    }
 }
 
 impl From<DialError> for AttemptError {
@@ -297,12 +291,15 @@ impl From<DialError> for AttemptError {
     }
 }
 
-impl From<TlsProblem> for AttemptError {
-    fn from(problem: TlsProblem) -> Self {
-        #[cfg(feature = "tls")]
-        return Self::Tls(problem);
-        #[cfg(not(feature = "tls"))]
-        match problem {}
+impl From<peer_link::ConnectError> for AttemptError {
+    fn from(error: peer_link::ConnectError) -> Self {
+        match error {
+            peer_link::ConnectError::Dial(error) => error.into(),
+            peer_link::ConnectError::Unanswered(limit) => Self::Unanswered(limit),
+            #[cfg(feature = "tls")]
+            peer_link::ConnectError::Tls(problem) => Self::Tls(problem),
+            peer_link::ConnectError::Handshake(error) => error.into(),
+        }
     }
 }
 
@@ -311,10 +308,7 @@ impl From<HandshakeError> for AttemptError {
         match error {
             // A node checks the client's certificate only after the client has finished its TLS handshake, so a refused
             // certificate appears as an I/O error.
-            HandshakeError::Io(error) => match TlsProblem::find_in_error(&error) {
-                Some(problem) => problem.into(),
-                None => Self::Io(Arc::new(error)),
-            },
+            HandshakeError::Io(error) => Self::Io(Arc::new(error)),
             HandshakeError::Refused(refusal) => Self::Refused(refusal),
             HandshakeError::TooLong { .. }
             | HandshakeError::Tls

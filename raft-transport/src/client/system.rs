@@ -22,10 +22,12 @@ use crate::dial::{DialError, Dialer};
 use crate::shared_writer::{PushError, SharedWriter};
 use crate::stream::{ReadHalf, Stream};
 use crate::tcp::frames::FrameDecoder;
-use crate::tcp::handshake::{self, ClientWelcome};
+use crate::tcp::handshake::ClientWelcome;
+use crate::tcp::peer_link::ConnectError;
 use crate::tcp::receive::shrink_buffer;
+use crate::tcp::seed_discovery::greet_member;
 use crate::tcp::socket;
-use crate::tls::{Tls, TlsProblem};
+use crate::tls::Tls;
 
 /// The clock and the network of the operating system.
 pub(super) struct System {
@@ -138,7 +140,7 @@ async fn open_stream(
     let mut failure = None;
     while let Some((_, opened)) = dial.next().await {
         let introduced = match opened {
-            Ok(stream) => handshake(system, options, stream).await,
+            Ok(stream) => handshake(system, options, stream).await.map_err(AttemptError::from),
             Err(error) => Err(error.into()),
         };
         match introduced {
@@ -158,39 +160,25 @@ async fn handshake(
     system: &System,
     options: &ClientOptions,
     stream: TcpStream,
-) -> Result<(Stream, ClientWelcome), AttemptError> {
+) -> Result<(Stream, ClientWelcome), ConnectError> {
     let ClientOptions { connect_timeout, handshake_timeout: limit, stall_timeout, .. } = *options;
+    let greet = |stream| greet_member(stream, &system.cluster, limit);
     let prepare = |stream: &TcpStream| socket::configure_stream(stream, stall_timeout).map_err(DialError::Io);
     prepare(&stream)?;
-    let Some(tls) = &system.tls else { return greet(system, options, Stream::Plain(stream)).await };
+    let Some(tls) = &system.tls else { return greet(Stream::Plain(stream)).await };
     let address = stream.peer_addr().map_err(DialError::Io)?;
     let introduced = match timeout(limit, tls.connect(stream)).await {
-        Ok(Ok(stream)) => greet(system, options, Stream::Tls(stream)).await,
+        Ok(Ok(stream)) => greet(Stream::Tls(stream)).await,
         Ok(Err(problem)) => Err(problem.into()),
-        Err(_) => Err(AttemptError::Unanswered(limit)),
+        Err(_) => Err(ConnectError::Unanswered(limit)),
     };
     match introduced {
-        Err(error) if error.is_tls_failure() && !tls.is_required() => {
+        Err(ConnectError::Tls(error)) if !tls.is_required() => {
             tracing::info!(%address, "connects without TLS: {error}");
             let stream = system.dialer.open(address, connect_timeout).await?;
             prepare(&stream)?;
-            greet(system, options, Stream::Plain(stream)).await
+            greet(Stream::Plain(stream)).await
         }
         introduced => introduced,
     }
-}
-
-/// Sends the client's greeting, waits until the node accepts it, and checks the certificate of the node.
-async fn greet(
-    system: &System,
-    options: &ClientOptions,
-    mut stream: Stream,
-) -> Result<(Stream, ClientWelcome), AttemptError> {
-    let limit = options.handshake_timeout;
-    let greeting = timeout(limit, handshake::greet_as_client(&mut stream, &system.cluster)).await;
-    let welcome = greeting.map_err(|_| AttemptError::Unanswered(limit))??;
-    if let Stream::Tls(stream) = &stream {
-        stream.check_is_node(welcome.hello.node, &system.cluster).map_err(TlsProblem::from)?;
-    }
-    Ok((stream, welcome))
 }

@@ -64,10 +64,11 @@ impl TransportState {
     /// `whom` names the other side in a warning.
     pub(super) async fn connect_tls<T>(
         &self,
-        stream: TcpStream,
+        opened: Result<TcpStream, DialError>,
         whom: fmt::Arguments<'_>,
         greet: impl AsyncFn(Stream) -> Result<T, ConnectError>,
     ) -> Result<T, ConnectError> {
+        let stream = opened?;
         let TcpOptions { connect_timeout, handshake_timeout: limit, stall_timeout, .. } = self.options;
         socket::configure_stream(&stream, stall_timeout).map_err(DialError::Io)?;
         let Some(tls) = &self.tls else { return greet(Stream::Plain(stream)).await };

@@ -44,8 +44,8 @@ pub(super) async fn report_move(
 /// Returns whether an address certainly does not lead to the peer any more. A silent name server or proxy is no proof,
 /// because the address may work again later.
 async fn is_address_stale(peer: NodeId, address: &str, shared: &TransportState) -> bool {
-    match seed_discovery::query_seeds(shared, &[address.to_owned()]).await {
-        Ok((_, welcome)) => welcome.hello.node != peer,
+    match seed_discovery::query_seed(shared, address).await {
+        Ok(welcome) => welcome.hello.node != peer,
         Err(failures) => failures.are_all_resolved() && failures.indicate_peer_moved(),
     }
 }

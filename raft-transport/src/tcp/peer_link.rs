@@ -98,7 +98,7 @@ impl PeerLink {
 
 /// Why a connection to one address failed.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum ConnectError {
+pub(crate) enum ConnectError {
     #[error(transparent)]
     Dial(#[from] DialError),
     #[error("no answer to our handshake within {0:?}")]
@@ -243,11 +243,11 @@ pub(super) type Connection = (Stream, Welcome, CandidateAddress);
 async fn try_all_addresses(
     link: &PeerLink,
     shared: &TransportState,
-    addresses: impl IntoIterator<Item = String, IntoIter: Clone>,
+    addresses: Vec<String>,
     was_there: &mut bool,
     failures: &mut ConnectFailures,
 ) -> Option<Connection> {
-    let (addresses, before) = (addresses.into_iter(), failures.0.len());
+    let before = failures.0.len();
     let mut dial = shared.dialer.dial(addresses.clone(), shared.options.connect_timeout);
     loop {
         let (place, opened) = tokio::select! {
@@ -261,14 +261,8 @@ async fn try_all_addresses(
                 continue;
             }
         };
-        let introduced = match opened {
-            Ok(stream) => {
-                let whom = format_args!("node {}", link.peer);
-                shared.connect_tls(stream, whom, async |stream| greet(link, shared, stream).await).await
-            }
-            Err(error) => Err(error.into()),
-        };
-        match introduced {
+        let whom = format_args!("node {}", link.peer);
+        match shared.connect_tls(opened, whom, async |stream| greet(link, shared, stream).await).await {
             Ok((stream, welcome)) => {
                 link.peer_addresses.borrow_mut().record_reached(&place);
                 shared.addresses_changed.notify_waiters();

@@ -36,12 +36,12 @@ pub(super) async fn find_members(shared: Rc<TransportState>, seeds: Vec<String>)
         let mut places = shared.outgoing.borrow().connected_addresses();
         places.extend(seeds.iter().cloned());
         // Ask all of them, because the first one to answer may know nothing, or belong to another cluster.
-        let asked = places.iter().map(|place| query_seeds(&shared, std::slice::from_ref(place)));
+        let asked = places.iter().map(async |place| (place.as_str(), query_seed(&shared, place).await));
         let mut asked: FuturesUnordered<_> = asked.collect();
         let (mut failures, takes_all) = (ConnectFailures::default(), is_waiting || !has_found);
-        while let Some(answer) = asked.next().await {
+        while let Some((address, answer)) = asked.next().await {
             match answer {
-                Ok((address, welcome)) => {
+                Ok(welcome) => {
                     let is_seed = seeds.iter().any(|seed| seed == address);
                     has_found |= is_seed;
                     record_member_addresses(&shared, is_seed.then_some(address), &welcome, is_seed && takes_all);
@@ -83,30 +83,18 @@ fn record_member_addresses(shared: &Rc<TransportState>, seed: Option<&str>, welc
     }
 }
 
-/// Asks the members at these addresses. Returns the address and the reply of the first one that answers.
-pub(super) async fn query_seeds<'a>(
-    shared: &TransportState,
-    seeds: &'a [String],
-) -> Result<(&'a str, ClientWelcome), ConnectFailures> {
+/// Asks the member at this address. If a name has several IP addresses, returns the reply of the first one that answers.
+pub(super) async fn query_seed(shared: &TransportState, seed: &str) -> Result<ClientWelcome, ConnectFailures> {
     let mut failures = ConnectFailures::default();
-    let mut dial = shared.dialer.dial(seeds.iter().cloned(), shared.options.connect_timeout);
+    let mut dial = shared.dialer.dial([seed.to_owned()], shared.options.connect_timeout);
     while let Some((place, opened)) = dial.next().await {
-        let asked = match opened {
-            Ok(stream) => {
-                let whom = format_args!("a member");
-                shared.connect_tls(stream, whom, async |stream| query_seed(shared, stream).await).await
-            }
-            Err(error) => Err(error.into()),
-        };
-        match asked {
+        let greet = async |stream| greet_member(stream, &shared.hello.cluster, shared.options.handshake_timeout).await;
+        match shared.connect_tls(opened, format_args!("a member"), greet).await {
             // The list of seeds may be the same on all hosts, so it may contain this one.
-            Ok(ClientWelcome { hello, .. }) if hello.node == shared.hello.node => {
+            Ok((_, ClientWelcome { hello, .. })) if hello.node == shared.hello.node => {
                 failures.0.push((place, HandshakeError::WrongNode { found: hello.node }.into()));
             }
-            Ok(welcome) => {
-                let seed = seeds.iter().find(|seed| place.was_given_as(seed)).expect("only these are tried");
-                return Ok((seed, welcome));
-            }
+            Ok((_, welcome)) => return Ok(welcome),
             Err(error) => failures.0.push((place, error)),
         }
     }
@@ -114,12 +102,15 @@ pub(super) async fn query_seeds<'a>(
 }
 
 /// Asks a member for its id and the addresses of the others.
-async fn query_seed(shared: &TransportState, mut stream: Stream) -> Result<ClientWelcome, ConnectError> {
-    let (limit, cluster) = (shared.options.handshake_timeout, &shared.hello.cluster);
+pub(crate) async fn greet_member(
+    mut stream: Stream,
+    cluster: &str,
+    limit: Duration,
+) -> Result<(Stream, ClientWelcome), ConnectError> {
     let greeted = timeout(limit, handshake::greet_as_client(&mut stream, cluster)).await;
     let welcome = greeted.map_err(|_| ConnectError::Unanswered(limit))??;
     if let Stream::Tls(stream) = &stream {
         stream.check_is_node(welcome.hello.node, cluster).map_err(TlsProblem::from)?;
     }
-    Ok(welcome)
+    Ok((stream, welcome))
 }
