@@ -99,10 +99,6 @@ impl CandidateAddress {
         self.given.parse::<SocketAddr>().is_ok()
     }
 
-    pub(crate) fn is_at(&self, address: SocketAddr) -> bool {
-        self.address == Some(address)
-    }
-
     /// Returns whether `address` is the text that the caller wrote.
     pub(crate) fn was_given_as(&self, address: &str) -> bool {
         self.given == address

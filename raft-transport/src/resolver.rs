@@ -4,7 +4,6 @@
 //! each look-up has its own thread, and no task, runtime or shutdown waits for it. There is at most one look-up for
 //! each name. Callers that request the same name meanwhile share its answer.
 
-use std::fmt;
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -82,12 +81,6 @@ fn is_usable(lookup: &watch::Receiver<Option<LookUpResult>>) -> bool {
         Some((at, Ok(_))) => at.elapsed() < ANSWER_LIFETIME,
         Some((_, Err(_))) => false,
         None => lookup.has_changed().is_ok(),
-    }
-}
-
-impl fmt::Debug for Resolver {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Resolver").finish_non_exhaustive()
     }
 }
 

@@ -80,10 +80,6 @@ impl SharedClientState {
     pub(super) fn now(&self) -> Instant {
         self.pool.environment.now()
     }
-
-    fn close(&self) {
-        self.with_requests(|requests| requests.close(self.now()));
-    }
 }
 
 /// Answers all callers when the task ends, for whatever reason.
@@ -91,7 +87,7 @@ struct AnswerCallersOnExit(Arc<SharedClientState>);
 
 impl Drop for AnswerCallersOnExit {
     fn drop(&mut self) {
-        self.0.close();
+        self.0.with_requests(|requests| requests.close(self.0.now()));
     }
 }
 

@@ -218,14 +218,10 @@ pub enum WaitingFor {
 /// Why a client could not connect: the result of the last attempt at each address.
 #[derive(Debug, Clone)]
 pub struct ConnectError {
-    attempts: Vec<(String, AttemptError)>,
+    pub(super) attempts: Vec<(String, AttemptError)>,
 }
 
 impl ConnectError {
-    pub(super) fn new(attempts: Vec<(String, AttemptError)>) -> Self {
-        Self { attempts }
-    }
-
     /// Returns the addresses that were tried, with the error of each.
     pub fn attempts(&self) -> &[(String, AttemptError)] {
         &self.attempts

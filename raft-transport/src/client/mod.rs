@@ -138,7 +138,7 @@ impl GroupClient {
                 if lock(&pool.book).all_failed_permanently()
                     || !matches!(pool.environment.until(deadline, attempts.changed()).await, Some(Ok(())))
                 {
-                    return Err(ConnectError::new(lock(&pool.book).failures()));
+                    return Err(ConnectError { attempts: lock(&pool.book).failures() });
                 }
             }
             Ok(core)
@@ -267,7 +267,7 @@ impl<S: StateMachine> RemoteClient<S> {
     /// # Errors
     /// See [`RemoteError`]. Check its [`maybe_applied`](RemoteError::maybe_applied) before you retry.
     pub fn write(&self, command: S::Command) -> RemoteAnswer<S::Response> {
-        self.send_request(ForwardKind::Write, command)
+        self.submit_one(ForwardKind::Write, self.encode(command))
     }
 
     /// Sends many commands like [`write`](RemoteClient::write), several of them in each message. Returns the outcomes
@@ -283,7 +283,7 @@ impl<S: StateMachine> RemoteClient<S> {
     /// # Errors
     /// See [`RemoteError`].
     pub fn read(&self, query: S::Query) -> RemoteAnswer<S::Answer> {
-        self.send_request(ForwardKind::Read, query)
+        self.submit_one(ForwardKind::Read, self.encode(query))
     }
 
     /// Answers a query as linearizably as [`read`](RemoteClient::read). If the leader has a lease, it uses the lease,
@@ -292,7 +292,7 @@ impl<S: StateMachine> RemoteClient<S> {
     /// # Errors
     /// See [`RemoteError`].
     pub fn read_lease(&self, query: S::Query) -> RemoteAnswer<S::Answer> {
-        self.send_request(ForwardKind::LeaseRead, query)
+        self.submit_one(ForwardKind::LeaseRead, self.encode(query))
     }
 
     /// Answers a query from the current state of the node that this client is connected to. It works without a
@@ -301,7 +301,7 @@ impl<S: StateMachine> RemoteClient<S> {
     /// # Errors
     /// See [`RemoteError`].
     pub fn read_local(&self, query: S::Query) -> RemoteAnswer<S::Answer> {
-        self.send_request(ForwardKind::ReadLocal, query)
+        self.submit_one(ForwardKind::ReadLocal, self.encode(query))
     }
 
     /// Returns a client with the same connection and another session. A session has up to 1 024 commands in progress at
@@ -347,14 +347,12 @@ impl<S: StateMachine> RemoteClient<S> {
         self.core.shared.lock().connected_node()
     }
 
-    fn send_request<Q, A>(&self, kind: ForwardKind, request: Q) -> RemoteAnswer<A>
-    where
-        Q: Serialize + DeserializeOwned + Send,
-        A: DeserializeOwned + Send,
-    {
-        let encoded = self.encode(request);
-        let mut answers = self.submit_all(kind, vec![encoded]);
-        answers.pop().expect("one request, one answer")
+    fn submit_one<A: DeserializeOwned + Send>(
+        &self,
+        kind: ForwardKind,
+        encoded: Result<bytes::Bytes, RemoteError>,
+    ) -> RemoteAnswer<A> {
+        self.submit_all(kind, vec![encoded]).pop().expect("one request, one answer")
     }
 
     fn encode<Q>(&self, request: Q) -> Result<bytes::Bytes, RemoteError>
@@ -375,12 +373,11 @@ impl<S: StateMachine> RemoteClient<S> {
         A: DeserializeOwned + Send,
     {
         let is_write = kind == ForwardKind::Write;
-        let session = self.session.as_ref().filter(|_| is_write).map(|session| session.id);
-        let answers = self.core.submit(kind, encoded, session, self.timeout);
-        let keep = self.session.as_ref().filter(|_| is_write);
+        let session = self.session.as_ref().filter(|_| is_write);
+        let answers = self.core.submit(kind, encoded, session.map(|session| session.id), self.timeout);
         answers
             .into_iter()
-            .map(|pushed| RemoteAnswer::new(Arc::clone(&self.core), keep.cloned(), is_write, pushed))
+            .map(|pushed| RemoteAnswer::new(Arc::clone(&self.core), session.cloned(), is_write, pushed))
             .collect()
     }
 }

@@ -85,6 +85,6 @@ impl<S: StateMachine> RemoteClient<S> {
     }
 
     fn read_encoded<A: DeserializeOwned + Send>(&self, request: Bytes) -> RemoteAnswer<A> {
-        self.submit_all(ForwardKind::Read, vec![self.check_size(request)]).pop().expect("one request, one answer")
+        self.submit_one(ForwardKind::Read, self.check_size(request))
     }
 }

@@ -243,24 +243,22 @@ impl PendingRequests {
         }
         let Some(Some(first)) = requests.first() else { return };
         let sent = self.send_forward(first.kind, framed, latest - now);
-        let left = requests.len();
-        let flight = InflightBatch { notice: None, requests, left };
         match sent {
             Ok(id) => {
-                self.flights.insert(id, flight);
+                self.flights.insert(id, InflightBatch { notice: None, left: requests.len(), requests });
                 self.expect_answer(now);
             }
             // The connection is closed. The background task notices that too, and connects again.
             Err(PushError::Closed) => {
                 self.line = None;
-                for mut request in flight.requests.into_iter().flatten() {
+                for mut request in requests.into_iter().flatten() {
                     request.attempts.take_back();
                     self.enqueue(request);
                 }
             }
             Err(PushError::Unsendable(_)) => {
                 let (bytes, bytes_max) = (bytes as u64, self.options.frame_bytes_max.into());
-                for mut request in flight.requests.into_iter().flatten() {
+                for mut request in requests.into_iter().flatten() {
                     request.attempts.take_back();
                     self.complete_request(request, Err(RemoteError::TooLarge { bytes, bytes_max }), now);
                 }

@@ -16,18 +16,13 @@ use super::{GroupClient, SessionGuard};
 /// The answer to a request in progress. Dropping it does not cancel the request. It works on any runtime.
 #[must_use = "the request was sent, but only the future returns its outcome"]
 pub struct RemoteAnswer<T> {
-    state: AnswerFutureState,
+    /// Where the outcome arrives, or why the request was not sent.
+    pushed: Result<oneshot::Receiver<Outcome>, RemoteError>,
     is_write: bool,
     /// Keeps the client and the session alive while a caller waits.
     _core: Arc<GroupClient>,
     _session: Option<Arc<SessionGuard>>,
     decode: fn(&[u8]) -> Result<T, Malformed>,
-}
-
-enum AnswerFutureState {
-    Waiting(oneshot::Receiver<Outcome>),
-    /// The request was not accepted. `None` once the error has been returned.
-    Refused(Option<RemoteError>),
 }
 
 impl<T: DeserializeOwned + Send> RemoteAnswer<T> {
@@ -37,11 +32,7 @@ impl<T: DeserializeOwned + Send> RemoteAnswer<T> {
         is_write: bool,
         pushed: Result<oneshot::Receiver<Outcome>, RemoteError>,
     ) -> Self {
-        let state = match pushed {
-            Ok(receiver) => AnswerFutureState::Waiting(receiver),
-            Err(error) => AnswerFutureState::Refused(Some(error)),
-        };
-        Self { state, is_write, _core: core, _session: session, decode: remote::decode_answer }
+        Self { pushed, is_write, _core: core, _session: session, decode: remote::decode_answer }
     }
 }
 
@@ -60,11 +51,9 @@ impl<T: DeserializeOwned> Future for RemoteAnswer<T> {
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.get_mut();
         let maybe_applied = this.is_write;
-        let outcome = match &mut this.state {
-            AnswerFutureState::Waiting(receiver) => {
-                ready!(Pin::new(receiver).poll(cx)).unwrap_or(Err(RemoteError::Closed { maybe_applied }))
-            }
-            AnswerFutureState::Refused(error) => Err(error.take().expect("a future is not polled after it was ready")),
+        let outcome = match &mut this.pushed {
+            Ok(receiver) => ready!(Pin::new(receiver).poll(cx)).unwrap_or(Err(RemoteError::Closed { maybe_applied })),
+            Err(error) => Err(error.clone()),
         };
         let decode = |answer: bytes::Bytes| {
             let response = remote::response_of(&answer).map_err(super::keyed::convert)?;

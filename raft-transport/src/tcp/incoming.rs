@@ -75,11 +75,6 @@ impl IncomingConnections {
         self.clients.clear();
     }
 
-    /// Records the connection of a client.
-    fn add_client(&mut self, connection: u64, task: AbortTaskOnDrop) {
-        self.clients.insert(connection, task);
-    }
-
     /// Removes the connection of a client that has ended by itself.
     fn remove_client(&mut self, connection: u64) {
         if let Some(task) = self.clients.remove(&connection) {
@@ -97,11 +92,6 @@ impl IncomingConnections {
             Some(listener) => listener.poll_accept(cx).map(Some),
             None => Poll::Ready(None),
         }
-    }
-
-    /// Records that a handshake is complete. Returns the task of the connection, unless it was closed meanwhile.
-    fn finish_handshake(&mut self, connection: u64) -> Option<AbortTaskOnDrop> {
-        self.unidentified.remove(&connection)
     }
 
     /// Records `connection` as the current one of its peer. Returns the peer's limit for unprocessed bytes, or `None`
@@ -193,11 +183,11 @@ async fn serve_connection(shared: Rc<TransportState>, stream: TcpStream, address
                                      itself in time");
         None
     });
-    let Some(task) = shared.incoming.borrow_mut().finish_handshake(connection) else { return };
+    let Some(task) = shared.incoming.borrow_mut().unidentified.remove(&connection) else { return };
     let (greeting, mut stream) = match newcomer {
         Some((HostOrClientGreeting::Peer(greeting), stream)) => (greeting, stream),
         Some((HostOrClientGreeting::Client(_), stream)) => {
-            shared.incoming.borrow_mut().add_client(connection, task);
+            shared.incoming.borrow_mut().clients.insert(connection, task);
             let _counted = count_unencrypted(&shared, &stream);
             clients::serve(&shared, stream, address).await;
             return shared.incoming.borrow_mut().remove_client(connection);

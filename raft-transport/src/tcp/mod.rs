@@ -32,7 +32,6 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
-use std::fmt;
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::pin::Pin;
@@ -195,9 +194,7 @@ impl Tcp {
             operator.cloned().chain([self.local.to_string()]).find(|address| peer_addresses::is_usable(address));
         address.unwrap_or_default()
     }
-}
 
-impl Tcp {
     /// Warns if the announced port differs from the listening port. If that is a typing error, other nodes cannot reach
     /// this one, and nothing else would report it.
     fn warn_of_port_mismatch(&self, announced: &str) {
@@ -370,12 +367,6 @@ impl Drop for TcpOutbound {
     fn drop(&mut self) {
         self.shared.outgoing.borrow_mut().clear();
         self.shared.incoming.borrow_mut().close();
-    }
-}
-
-impl fmt::Debug for TcpOutbound {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("TcpOutbound").field("node", &self.shared.hello.node).finish_non_exhaustive()
     }
 }
 

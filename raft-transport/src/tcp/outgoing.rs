@@ -153,7 +153,7 @@ impl TransportState {
         // Then use the address that the peer has sent.
         let known = outgoing.peers.entry(peer).or_default();
         let is_told = known.peer_addresses.borrow().is_configured();
-        let is_connected = known.links.get(&ConnectionKind::Raft).is_some_and(|open| open.link.is_connected());
+        let is_connected = known.is_connected() == Some(true);
         let announced = address.map_or(AnnouncedAddressChange::Same, |(address, is_certain)| {
             known.peer_addresses.borrow_mut().record_announced(address, is_certain)
         });

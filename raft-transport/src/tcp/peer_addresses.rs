@@ -160,7 +160,7 @@ impl PeerAddresses {
     /// Returns whether the peer last answered at this address.
     fn is_reached(&self, address: &str) -> bool {
         let is_same = |place: &CandidateAddress| {
-            place.was_given_as(address) || address.parse().ok().is_some_and(|at| place.is_at(at))
+            place.was_given_as(address) || address.parse().is_ok_and(|at| place.address == Some(at))
         };
         self.reached.as_ref().is_some_and(is_same)
     }

@@ -166,10 +166,7 @@ impl Tls {
     }
 
     pub(crate) fn is_required(&self) -> bool {
-        match self.mode {
-            TlsMode::Require => true,
-            TlsMode::Prefer => false,
-        }
+        self.mode == TlsMode::Require
     }
 
     /// Checks that others accept the certificate as that of this node. From now on, [`reload`](Self::reload) requires the
