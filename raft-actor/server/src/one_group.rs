@@ -66,8 +66,8 @@ impl Service for OneGroup {
         launch(host, place)
     }
 
-    fn target(&self, http: &HttpRequest) -> Result<Target> {
-        (self.find)(http).map(Target::Group)
+    fn answer(&self, route: AdminRoute, http: HttpRequest, body: Payload) -> Answer {
+        route.answer((self.find)(&http).map(Target::Group), http, body)
     }
 
     fn metrics(&self, http: HttpRequest) -> LocalBoxFuture<'static, Result<(Metrics, bool)>> {
@@ -80,33 +80,5 @@ impl Service for OneGroup {
 
     fn own_routes(&self) -> Vec<crate::service::OwnRoute> {
         Vec::new()
-    }
-
-    fn ready(&self, http: HttpRequest, body: Payload) -> Answer {
-        AdminRoute::Ready.answer(self.target(&http), http, body)
-    }
-
-    fn can_stop(&self, http: HttpRequest, body: Payload) -> Answer {
-        AdminRoute::CanStop.answer(self.target(&http), http, body)
-    }
-
-    fn groups(&self, http: HttpRequest, body: Payload) -> Answer {
-        AdminRoute::Groups.answer(self.target(&http), http, body)
-    }
-
-    fn back_up(&self, http: HttpRequest, body: Payload) -> Answer {
-        AdminRoute::Backup.answer(self.target(&http), http, body)
-    }
-
-    fn change_hosts(&self, http: HttpRequest, body: Payload) -> Answer {
-        AdminRoute::Membership.answer(self.target(&http), http, body)
-    }
-
-    fn snapshot(&self, http: HttpRequest, body: Payload) -> Answer {
-        AdminRoute::Snapshot.answer(self.target(&http), http, body)
-    }
-
-    fn transfer(&self, http: HttpRequest, body: Payload) -> Answer {
-        AdminRoute::Transfer.answer(self.target(&http), http, body)
     }
 }

@@ -11,7 +11,7 @@ use actix_web::web::Payload;
 use actix_web::{HttpRequest, Result};
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use raft_actor::recovery::StoredCommand;
-use raft_actor::web::support::{Answer, Target};
+use raft_actor::web::support::{AdminRoute, Answer};
 use raft_actor::{HostBuilder, Metrics, NodeId, RaftAdmin, RaftHost};
 use tokio::sync::watch;
 
@@ -41,26 +41,13 @@ pub(crate) trait Service: Sync {
     /// Starts a node, up to the moment from which it may serve.
     fn start(&self, host: HostBuilder, place: NodePlace, launch: &Launch) -> StartFuture;
 
-    /// Returns the groups for the routes that are the same for all kinds, such as the status and the events.
-    fn target(&self, http: &HttpRequest) -> Result<Target>;
     /// Returns the metrics of the groups, and whether they are those of the whole node.
     fn metrics(&self, http: HttpRequest) -> LocalBoxFuture<'static, Result<(Metrics, bool)>>;
-    /// Answers `GET /health/ready`.
-    fn ready(&self, http: HttpRequest, body: Payload) -> Answer;
-    /// Answers `GET /raft/can-stop`.
-    fn can_stop(&self, http: HttpRequest, body: Payload) -> Answer;
-    /// Answers `GET /raft/groups`.
-    fn groups(&self, http: HttpRequest, body: Payload) -> Answer;
-    /// Answers `GET /raft/backup`.
-    fn back_up(&self, http: HttpRequest, body: Payload) -> Answer;
     /// Returns the routes for operators that only this kind has.
     fn own_routes(&self) -> Vec<OwnRoute>;
-    /// Answers `POST /raft/membership`.
-    fn change_hosts(&self, http: HttpRequest, body: Payload) -> Answer;
-    /// Answers `POST /raft/snapshot`.
-    fn snapshot(&self, http: HttpRequest, body: Payload) -> Answer;
-    /// Answers `POST /raft/transfer`.
-    fn transfer(&self, http: HttpRequest, body: Payload) -> Answer;
+    /// Answers a route of the library. A kind may replace the library's answer with its own.
+    fn answer(&self, route: AdminRoute, http: HttpRequest, body: Payload) -> Answer;
+    /// Answers `/raft/jobs`.
     fn jobs(&self, http: HttpRequest, body: Payload) -> Answer;
 }
 

@@ -8,7 +8,7 @@ use actix_web::web::Payload;
 use actix_web::{HttpRequest, HttpResponse, Result};
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
-use raft_actor::web::support::{self, Answer, Methods, Target};
+use raft_actor::web::support::{self, AdminRoute, Answer, Methods, Target};
 use raft_actor::{HostBuilder, Metrics};
 use raft_actor_entities::{Entities, EntityAdmin, EntityHost, EntityOptions, EntityTypes};
 use serde_json::json;
@@ -105,28 +105,21 @@ impl Service for EntityService {
         start::start(host, place, launch)
     }
 
-    fn target(&self, http: &HttpRequest) -> Result<Target> {
-        Target::of_host(http)
+    fn answer(&self, route: AdminRoute, http: HttpRequest, body: Payload) -> Answer {
+        match route {
+            AdminRoute::Ready => Box::pin(health::ready(http, body)),
+            AdminRoute::CanStop => Box::pin(health::can_stop(http, body)),
+            AdminRoute::Groups => Box::pin(overview::groups(http)),
+            AdminRoute::Backup => Box::pin(backup::backup(http, false)),
+            AdminRoute::Membership => Box::pin(hosts::membership(http, body)),
+            AdminRoute::Snapshot => Box::pin(snapshot(http)),
+            AdminRoute::Transfer => Box::pin(placing::transfer(http, body)),
+            _ => route.answer(Target::of_host(&http), http, body),
+        }
     }
 
     fn metrics(&self, http: HttpRequest) -> LocalBoxFuture<'static, Result<(Metrics, bool)>> {
         Box::pin(overview::metrics(http))
-    }
-
-    fn ready(&self, http: HttpRequest, body: Payload) -> Answer {
-        Box::pin(health::ready(http, body))
-    }
-
-    fn can_stop(&self, http: HttpRequest, body: Payload) -> Answer {
-        Box::pin(health::can_stop(http, body))
-    }
-
-    fn groups(&self, http: HttpRequest, _: Payload) -> Answer {
-        Box::pin(overview::groups(http))
-    }
-
-    fn back_up(&self, http: HttpRequest, _: Payload) -> Answer {
-        Box::pin(backup::backup(http, false))
     }
 
     fn jobs(&self, http: HttpRequest, body: Payload) -> Answer {
@@ -142,18 +135,6 @@ impl Service for EntityService {
             ("/raft/restore", Methods::Post, |http, body| Box::pin(backup::restore(http, body))),
             ("/raft/messages", Methods::GetAndPost, |http, body| Box::pin(messages::messages(http, body))),
         ]
-    }
-
-    fn change_hosts(&self, http: HttpRequest, body: Payload) -> Answer {
-        Box::pin(hosts::membership(http, body))
-    }
-
-    fn snapshot(&self, http: HttpRequest, _: Payload) -> Answer {
-        Box::pin(snapshot(http))
-    }
-
-    fn transfer(&self, http: HttpRequest, body: Payload) -> Answer {
-        Box::pin(placing::transfer(http, body))
     }
 }
 

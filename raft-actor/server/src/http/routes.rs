@@ -68,14 +68,7 @@ fn add_operator_routes(config: &mut web::ServiceConfig, service: &'static dyn Se
     for route in AdminRoute::ALL.iter().copied() {
         let answer = move |http, body| match route {
             AdminRoute::Metrics => metrics::metrics(service, http).boxed_local(),
-            AdminRoute::Ready => service.ready(http, body),
-            AdminRoute::CanStop => service.can_stop(http, body),
-            AdminRoute::Groups => service.groups(http, body),
-            AdminRoute::Backup => service.back_up(http, body),
-            AdminRoute::Membership => service.change_hosts(http, body),
-            AdminRoute::Snapshot => service.snapshot(http, body),
-            AdminRoute::Transfer => service.transfer(http, body),
-            _ => route.answer(service.target(&http), http, body),
+            _ => service.answer(route, http, body),
         };
         add_route(config, route.path(), route.methods(), Rc::new(answer));
     }
