@@ -135,16 +135,14 @@ fn example_commands(application: &Application, options: &Dev, more: &MoreOptions
 
 /// Returns the settings of a node, except for its transport.
 fn host_builder(application: &Application, id: u64, options: &Dev, more: &MoreOptions) -> HostBuilder {
-    let host = RaftHost::builder()
+    let host = options.timing.apply_to(RaftHost::builder());
+    let host = host
         .node(id)
         .cluster("dev")
         .data_dir(options.data_dir.join(id.to_string()))
         .peers(options.members().into_iter().map(|(id, raft, _)| (id, raft.to_string())))
-        .settings(options.timing.settings())
-        .lease_reads(options.timing.lease_reads)
         .snapshot_every(options.snapshot_every)
-        .compare_each_command(COMPARISON_TIME_MAX)
-        .session_lifetime(options.timing.session_ttl);
+        .compare_each_command(COMPARISON_TIME_MAX);
     application.configure(more.apply_to(host, application.service.has_entities()))
 }
 

@@ -89,8 +89,7 @@ impl Past {
 
     fn note_removals(&mut self, is_member: impl Fn(&NodeId) -> bool) {
         self.removed.retain(|(id, _)| !is_member(id));
-        self.removed.extend(self.members.iter().filter(|(id, _)| !is_member(id)).map(|(id, url)| (*id, url.clone())));
-        self.members.retain(|id, _| is_member(id));
+        self.removed.extend(self.members.extract_if(.., |id, _| !is_member(id)));
         // A member may have taken over the address of a removed node.
         self.removed.retain(|(_, url)| !self.members.values().any(|used| used == url));
         self.removed.drain(..self.removed.len().saturating_sub(REMOVED_MAX));

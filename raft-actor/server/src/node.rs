@@ -132,15 +132,13 @@ fn http_url(application: &Application, options: &Node, more: &MoreOptions) -> St
 
 /// Returns the settings of the node, except for its transport.
 fn host_builder(application: &Application, options: &Node, more: &MoreOptions) -> HostBuilder {
-    let host = RaftHost::builder()
+    let host = options.timing.apply_to(RaftHost::builder());
+    let host = host
         .node(options.id)
         .cluster(&options.cluster)
         .http_url(http_url(application, options, more))
         .data_dir(&options.data_dir)
-        .settings(options.timing.settings())
-        .lease_reads(options.timing.lease_reads)
         .snapshot_every(options.snapshot_every)
-        .session_lifetime(options.timing.session_ttl)
         .election_priority(options.election_priority)
         .add_nodes(options.joining.auto)
         .replace_after(options.joining.replace_after)
@@ -152,12 +150,10 @@ fn host_builder(application: &Application, options: &Node, more: &MoreOptions) -
 }
 
 impl Timing {
-    /// Returns the raft-actor settings with this election timeout and heartbeat interval.
-    pub(super) fn settings(self) -> Settings {
-        Settings {
-            election_timeout_ms_min: self.election_timeout_ms,
-            heartbeat_ms: self.heartbeat_ms,
-            ..Settings::default()
-        }
+    /// Adds these times to the settings of a node.
+    pub(super) fn apply_to(self, host: HostBuilder) -> HostBuilder {
+        let Self { election_timeout_ms, heartbeat_ms, lease_reads, session_ttl } = self;
+        let settings = Settings { election_timeout_ms_min: election_timeout_ms, heartbeat_ms, ..Settings::default() };
+        host.settings(settings).lease_reads(lease_reads).session_lifetime(session_ttl)
     }
 }

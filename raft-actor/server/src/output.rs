@@ -318,18 +318,12 @@ impl OutputState {
     /// Waits for the next message. Returns it with the number of lines that are missing before it, or `None` at the
     /// end.
     fn wait_for_message(&self) -> Option<(Vec<u8>, u64)> {
-        let mut queue = self.lock_queue();
-        loop {
-            if let Some(message) = queue.waiting.pop_front() {
-                queue.bytes -= message.len();
-                queue.is_writing = true;
-                return Some((message, queue.dropped - queue.dropped_reported));
-            }
-            if queue.is_closed {
-                return None;
-            }
-            queue = self.changed.wait(queue).unwrap_or_else(PoisonError::into_inner);
-        }
+        let waited = self.changed.wait_while(self.lock_queue(), |queue| queue.waiting.is_empty() && !queue.is_closed);
+        let mut queue = waited.unwrap_or_else(PoisonError::into_inner);
+        let message = queue.waiting.pop_front()?;
+        queue.bytes -= message.len();
+        queue.is_writing = true;
+        Some((message, queue.dropped - queue.dropped_reported))
     }
 }
 

@@ -1,6 +1,5 @@
 //! The access list: the tokens and certificates that may use the HTTP interface.
 
-use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet};
 use std::fmt;
 use std::str::FromStr;
@@ -143,13 +142,11 @@ impl FromStr for AccessList {
                 continue;
             }
             let (proof, holder) = parse_entry(line).map_err(|reason| AccessListError { line: at + 1, reason })?;
-            match entries.entry(proof) {
-                Entry::Vacant(place) => place.insert(holder),
-                Entry::Occupied(other) => {
-                    let reason = format!("{} has the same token or certificate as {}", holder.name, other.get().name);
-                    return Err(AccessListError { line: at + 1, reason });
-                }
-            };
+            if let Some(other) = entries.get(&proof) {
+                let reason = format!("{} has the same token or certificate as {}", holder.name, other.name);
+                return Err(AccessListError { line: at + 1, reason });
+            }
+            entries.insert(proof, holder);
         }
         Ok(Self { entries })
     }

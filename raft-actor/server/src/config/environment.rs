@@ -16,16 +16,10 @@ pub(super) struct EnvConfig {
     /// The options that environment variables set, by option name.
     pub(super) given: BTreeMap<String, OptionEntry>,
     /// The path of the configuration file, and the variable that names it.
-    path: Option<(PathBuf, Origin)>,
+    pub(super) path: Option<(PathBuf, Origin)>,
     /// Variables with the program's prefix that match no option. Other programs have some, and Kubernetes sets more
     /// for a service with the program's name.
     pub(super) unknown: Vec<String>,
-}
-
-impl EnvConfig {
-    pub(super) fn path(&self) -> Option<(PathBuf, Origin)> {
-        self.path.clone()
-    }
 }
 
 /// Reads the variables that are options of the command.

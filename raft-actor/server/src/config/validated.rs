@@ -104,7 +104,7 @@ impl ValidatedConfig {
         let mut origins = OptionOrigins::default();
         let path = match typed.get_one::<PathBuf>(option_catalog::CONFIG) {
             Some(path) => Some((path.clone(), Origin::CommandLine)),
-            None => variables.path(),
+            None => variables.path,
         };
         let file = path.map(|(path, origin)| file::read(&known, &path, &origin)).transpose()?.unwrap_or_default();
         for option in known.options() {

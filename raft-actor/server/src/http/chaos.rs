@@ -3,10 +3,9 @@
 use std::sync::Arc;
 
 use actix_web::dev::ServiceRequest;
-use actix_web::http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, CONTENT_TYPE, ORIGIN};
+use actix_web::http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, CONTENT_TYPE};
 use actix_web::{HttpRequest, HttpResponse, web};
 use futures_util::future::{FutureExt, LocalBoxFuture, pending, select};
-use raft_actor::web::PageOptions;
 use serde::Deserialize;
 use serde_json::json;
 
@@ -81,11 +80,8 @@ pub(super) fn add_current_node(request: &mut ServiceRequest) -> Option<HttpRespo
         return None;
     }
     let mut answer = node_stopped("this node was stopped on its page; start it there again");
-    let (page, origin) = (request.app_data::<PageOptions>(), request.headers().get(ORIGIN));
-    if let Some((page, origin)) = page.zip(origin)
-        && origin.to_str().is_ok_and(|origin| page.allows(origin))
-    {
-        answer.headers_mut().insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone());
+    if let Some(origin) = super::access::allowed_origin(request) {
+        answer.headers_mut().insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
     }
     Some(answer)
 }

@@ -43,14 +43,9 @@ impl Tls {
         match (&self.tls_ca, &self.tls_cert, &self.tls_key) {
             (Some(ca), Some(certificate), Some(key)) => Ok(Some([ca, certificate, key])),
             (None, None, None) => Ok(None),
-            (ca, certificate, _) => {
-                let missing = match (ca, certificate) {
-                    (None, _) => "--tls-ca",
-                    (Some(_), None) => "--tls-cert",
-                    (Some(_), Some(_)) => "--tls-key",
-                };
-                Err(OptionsError::TlsFiles { missing })
-            }
+            (None, _, _) => Err(OptionsError::TlsFiles { missing: "--tls-ca" }),
+            (_, None, _) => Err(OptionsError::TlsFiles { missing: "--tls-cert" }),
+            (_, _, None) => Err(OptionsError::TlsFiles { missing: "--tls-key" }),
         }
     }
 }

@@ -42,23 +42,17 @@ enum Value {
     Text(String),
 }
 
-impl Slot {
-    fn set(&mut self, field: &Field, value: Value) {
-        self.fields.push((field.name(), value));
-    }
-}
-
 impl Visit for Slot {
     fn record_u64(&mut self, field: &Field, value: u64) {
-        self.set(field, Value::Number(value));
+        self.fields.push((field.name(), Value::Number(value)));
     }
 
     fn record_bool(&mut self, field: &Field, value: bool) {
-        self.set(field, Value::Flag(value));
+        self.fields.push((field.name(), Value::Flag(value)));
     }
 
     fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
-        self.set(field, Value::Text(format!("{value:?}")));
+        self.fields.push((field.name(), Value::Text(format!("{value:?}"))));
     }
 }
 
