@@ -166,15 +166,6 @@ impl KeyRequest {
         String::from_utf8(self.read_body(http, body, VALUE_BYTES_MAX).await?).map_err(|_| InvalidRequest::BadValue)
     }
 
-    /// Reads the body as the expected value and the new value.
-    pub(super) async fn read_compare_and_swap(
-        &self,
-        http: &HttpRequest,
-        body: web::Payload,
-    ) -> Result<(Option<String>, String), InvalidRequest> {
-        parse_compare_and_swap(&self.read_body(http, body, JSON_BYTES_MAX).await?)
-    }
-
     /// Reads a body of at most `limit` bytes, within the timeout of the request.
     pub(super) async fn read_body(
         &self,
@@ -204,7 +195,7 @@ struct CompareAndSwap {
 
 /// Returns the expected value and the new one. Both are read as text at once, so a list or an object is refused at its
 /// first byte, before it takes memory.
-fn parse_compare_and_swap(body: &[u8]) -> Result<(Option<String>, String), InvalidRequest> {
+pub(super) fn parse_compare_and_swap(body: &[u8]) -> Result<(Option<String>, String), InvalidRequest> {
     let refusal = |error| json_refusal(error, |detail| InvalidRequest::BadJson { detail });
     let CompareAndSwap { expect, value } = json_reader().parse(body).map_err(refusal)?;
     Ok((expect, value))
@@ -344,12 +335,8 @@ fn key_from_path(path: &str) -> Result<String, InvalidRequest> {
 }
 
 fn parse_hex_digit(digit: Option<u8>) -> Result<u8, InvalidRequest> {
-    match digit {
-        Some(digit @ b'0'..=b'9') => Ok(digit - b'0'),
-        Some(digit @ b'a'..=b'f') => Ok(digit - b'a' + 10),
-        Some(digit @ b'A'..=b'F') => Ok(digit - b'A' + 10),
-        Some(_) | None => Err(InvalidRequest::BadKey),
-    }
+    let value = digit.and_then(|digit| char::from(digit).to_digit(16));
+    value.and_then(|value| u8::try_from(value).ok()).ok_or(InvalidRequest::BadKey)
 }
 
 #[cfg(test)]

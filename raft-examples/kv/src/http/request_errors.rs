@@ -207,67 +207,46 @@ fn route_advice(path: &str) -> String {
 impl InvalidRequest {
     /// Returns a short error code for programs. The `Display` text is for people.
     pub fn code(&self) -> &'static str {
+        self.status_and_code().1
+    }
+
+    fn status_and_code(&self) -> (StatusCode, &'static str) {
         match self {
-            Self::BadKey => "bad_key",
-            Self::KeyTooLong { .. } => "key_too_long",
-            Self::BadValue => "bad_value",
-            Self::ValueTooLong => "value_too_long",
-            Self::BadParameter { .. } => "bad_parameter",
-            Self::BadJson { .. } | Self::BadTransaction { .. } | Self::BadTransfer { .. } => "bad_json",
-            Self::TransactionTooLarge { .. } => "too_large",
-            Self::BadMembership { .. } => "bad_membership",
-            Self::ChaosNotAllowed => "chaos_not_allowed",
-            Self::ForeignPage | Self::UnknownHost { .. } => "foreign_page",
-            Self::BadPrecondition { .. } => "bad_precondition",
-            Self::KeyExists => "key_exists",
-            Self::TooManyBodies | Self::TooManyAnswers { .. } => "overloaded",
-            Self::BadAct { .. } => "bad_act",
-            Self::BadLogLevel { .. } => "bad_log_level",
-            Self::NoToken => "token_missing",
-            Self::UnknownToken => "token_unknown",
-            Self::UnknownCertificate { .. } => "certificate_unknown",
-            Self::RoleTooLow { .. } => "role_missing",
-            Self::BadBody { .. } => "bad_body",
-            Self::BodyTooSlow { .. } => "body_too_slow",
-            Self::BadSession { .. } => "bad_session",
-            Self::NoSuchKey => "no_such_key",
-            Self::NoSuchRoute { .. } => "no_such_route",
-            Self::WrongMethod { .. } => "wrong_method",
-            Self::CannotFound { .. } => "cannot_found",
+            Self::BadKey => (StatusCode::BAD_REQUEST, "bad_key"),
+            Self::KeyTooLong { .. } => (StatusCode::PAYLOAD_TOO_LARGE, "key_too_long"),
+            Self::BadValue => (StatusCode::BAD_REQUEST, "bad_value"),
+            Self::ValueTooLong => (StatusCode::PAYLOAD_TOO_LARGE, "value_too_long"),
+            Self::BadParameter { .. } => (StatusCode::BAD_REQUEST, "bad_parameter"),
+            Self::BadJson { .. } | Self::BadTransaction { .. } | Self::BadTransfer { .. } => {
+                (StatusCode::BAD_REQUEST, "bad_json")
+            }
+            Self::TransactionTooLarge { .. } => (StatusCode::PAYLOAD_TOO_LARGE, "too_large"),
+            Self::BadMembership { .. } => (StatusCode::BAD_REQUEST, "bad_membership"),
+            Self::ChaosNotAllowed => (StatusCode::FORBIDDEN, "chaos_not_allowed"),
+            Self::ForeignPage | Self::UnknownHost { .. } => (StatusCode::FORBIDDEN, "foreign_page"),
+            Self::BadPrecondition { .. } => (StatusCode::BAD_REQUEST, "bad_precondition"),
+            Self::KeyExists => (StatusCode::PRECONDITION_FAILED, "key_exists"),
+            Self::TooManyBodies | Self::TooManyAnswers { .. } => (StatusCode::SERVICE_UNAVAILABLE, "overloaded"),
+            Self::BadAct { .. } => (StatusCode::BAD_REQUEST, "bad_act"),
+            Self::BadLogLevel { .. } => (StatusCode::BAD_REQUEST, "bad_log_level"),
+            Self::NoToken => (StatusCode::UNAUTHORIZED, "token_missing"),
+            Self::UnknownToken => (StatusCode::UNAUTHORIZED, "token_unknown"),
+            Self::UnknownCertificate { .. } => (StatusCode::UNAUTHORIZED, "certificate_unknown"),
+            Self::RoleTooLow { .. } => (StatusCode::FORBIDDEN, "role_missing"),
+            Self::BadBody { .. } => (StatusCode::BAD_REQUEST, "bad_body"),
+            Self::BodyTooSlow { .. } => (StatusCode::REQUEST_TIMEOUT, "body_too_slow"),
+            Self::BadSession { .. } => (StatusCode::BAD_REQUEST, "bad_session"),
+            Self::NoSuchKey => (StatusCode::NOT_FOUND, "no_such_key"),
+            Self::NoSuchRoute { .. } => (StatusCode::NOT_FOUND, "no_such_route"),
+            Self::WrongMethod { .. } => (StatusCode::METHOD_NOT_ALLOWED, "wrong_method"),
+            Self::CannotFound { .. } => (StatusCode::CONFLICT, "cannot_found"),
         }
     }
 }
 
-#[allow(deprecated)]
 impl ResponseError for InvalidRequest {
     fn status_code(&self) -> StatusCode {
-        match self {
-            Self::BadKey
-            | Self::BadValue
-            | Self::BadParameter { .. }
-            | Self::BadJson { .. }
-            | Self::BadTransaction { .. }
-            | Self::BadTransfer { .. }
-            | Self::BadMembership { .. }
-            | Self::BadAct { .. }
-            | Self::BadLogLevel { .. }
-            | Self::BadBody { .. }
-            | Self::BadPrecondition { .. }
-            | Self::BadSession { .. } => StatusCode::BAD_REQUEST,
-            Self::NoToken | Self::UnknownToken | Self::UnknownCertificate { .. } => StatusCode::UNAUTHORIZED,
-            Self::ChaosNotAllowed | Self::ForeignPage | Self::UnknownHost { .. } | Self::RoleTooLow { .. } => {
-                StatusCode::FORBIDDEN
-            }
-            Self::KeyExists => StatusCode::PRECONDITION_FAILED,
-            Self::TooManyBodies | Self::TooManyAnswers { .. } => StatusCode::SERVICE_UNAVAILABLE,
-            Self::NoSuchKey | Self::NoSuchRoute { .. } => StatusCode::NOT_FOUND,
-            Self::WrongMethod { .. } => StatusCode::METHOD_NOT_ALLOWED,
-            Self::CannotFound { .. } => StatusCode::CONFLICT,
-            Self::BodyTooSlow { .. } => StatusCode::REQUEST_TIMEOUT,
-            Self::KeyTooLong { .. } | Self::ValueTooLong | Self::TransactionTooLarge { .. } => {
-                StatusCode::PAYLOAD_TOO_LARGE
-            }
-        }
+        self.status_and_code().0
     }
 
     fn error_response(&self) -> HttpResponse {

@@ -13,7 +13,7 @@ use serde::Serialize;
 use super::answers::{AnswerBudget, Claim, Share, UNCOUNTED_BYTES, json_in_pieces, with_claim};
 use super::key_value::KvStateMachine;
 use super::read::read_value;
-use super::request::{Consistency, KeyRequest};
+use super::request::{Consistency, JSON_BYTES_MAX, KeyRequest, parse_compare_and_swap};
 use super::watch::await_version;
 use super::{InvalidRequest, VALUE_BYTES_MAX};
 use crate::json_text::{escaped_len, escaped_pieces};
@@ -66,10 +66,10 @@ pub(super) async fn compare_and_swap<S: KvStateMachine>(
     body: web::Payload,
 ) -> actix_web::Result<HttpResponse> {
     let mut request = KeyRequest::parse_write(&http)?;
-    let (expect, value) = request.read_compare_and_swap(&http, body).await?;
+    let (expect, value) = parse_compare_and_swap(&request.read_body(&http, body, JSON_BYTES_MAX).await?)?;
     let command = Command::CompareAndSwap { key: request.take_key(), expect, value };
     Ok(match execute_write(&request, &raft, command).await? {
-        Outcome::Done { index, previous: _ } => json_response(StatusCode::OK, &SwapResponse { index }),
+        Outcome::Done { index, previous: _ } => json_response(StatusCode::OK, &WriteResponse::Swapped { index }),
         mismatch @ Outcome::Mismatch { .. } => respond(&http, mismatch, None).await?,
     })
 }
@@ -136,34 +136,26 @@ async fn respond(http: &HttpRequest, outcome: Outcome, earlier: Option<Claim>) -
 }
 
 #[derive(Serialize)]
-struct WriteResponse<'a> {
-    index: u64,
-    previous: Option<&'a str>,
-}
-
-#[derive(Serialize)]
-struct SwapResponse {
-    index: u64,
-}
-
-#[derive(Serialize)]
-struct MismatchResponse<'a> {
-    current: Option<&'a str>,
+#[serde(untagged)]
+enum WriteResponse<'a> {
+    Done { index: u64, previous: Option<&'a str> },
+    Swapped { index: u64 },
+    Mismatch { current: Option<&'a str> },
 }
 
 /// Returns the response to a write with a small value, or with none.
 fn write_response(outcome: &Outcome) -> HttpResponse {
     match outcome {
         Outcome::Done { index, previous } => {
-            json_response(StatusCode::OK, &WriteResponse { index: *index, previous: previous.as_deref() })
+            json_response(StatusCode::OK, &WriteResponse::Done { index: *index, previous: previous.as_deref() })
         }
         Outcome::Mismatch { current } => {
-            json_response(StatusCode::CONFLICT, &MismatchResponse { current: current.as_deref() })
+            json_response(StatusCode::CONFLICT, &WriteResponse::Mismatch { current: current.as_deref() })
         }
     }
 }
 
-fn json_response(status: StatusCode, body: &impl Serialize) -> HttpResponse {
+fn json_response(status: StatusCode, body: &WriteResponse<'_>) -> HttpResponse {
     // Set the content type here, because actix-web would otherwise format the same header again for each response.
     let kind = (CONTENT_TYPE, HeaderValue::from_static("application/json"));
     HttpResponse::build(status).insert_header(kind).json(body)
