@@ -11,7 +11,7 @@ use rusqlite::hooks::AuthContext;
 use rusqlite::limits::Limit;
 use rusqlite::{Batch, Connection, ErrorCode, OpenFlags, Result, ffi};
 
-use crate::errors::{ErrorDetails, error, may_be_local, unless_refused};
+use crate::errors::{ErrorDetails, error, may_be_local, refusal, unless_refused};
 use crate::functions::Inputs;
 use crate::guard::{Guard, Mode, StatementFacts};
 use crate::large_values::{LargeValues, RUNNING};
@@ -141,16 +141,13 @@ impl GuardedConnection {
     ) -> Result<(rusqlite::Statement<'_>, StatementFacts)> {
         let mut batch = Batch::new(&self.db, &statement.sql);
         let (prepared, facts) = self.guarded(mode, || batch.next())?;
-        let mut prepared = prepared.ok_or_else(|| error(ffi::SQLITE_ERROR, "the statement is empty"))?;
+        let mut prepared = prepared.ok_or_else(|| refusal("the statement is empty"))?;
         match self.guarded(mode, || batch.next()) {
             Ok((None, _)) => statement
                 .bind_to(&mut prepared)
                 .map(|()| (prepared, StatementFacts { bytes: statement.bytes(), ..facts })),
             Err(error) if may_be_local(&error) => Err(error),
-            _ => Err(error(
-                ffi::SQLITE_ERROR,
-                "a Statement holds one statement; send several as a list, or a script as a migration",
-            )),
+            _ => Err(refusal("a Statement holds one statement; send several as a list, or a script as a migration")),
         }
     }
 

@@ -98,6 +98,11 @@ pub(crate) fn error(code: i32, message: impl Into<String>) -> Error {
     Error::SqliteFailure(ffi::Error::new(code), Some(message.into()))
 }
 
+/// Returns an error with the general code of SQLite.
+pub(crate) fn refusal(message: impl Into<String>) -> Error {
+    error(ffi::SQLITE_ERROR, message)
+}
+
 /// Returns whether an error can come from this machine. A statement can cause some of them too; see [`Writer`](crate::writer::Writer).
 pub(crate) fn may_be_local(error: &Error) -> bool {
     use ErrorCode::*;

@@ -5,12 +5,12 @@ use std::io::{self, Read};
 use std::path::Path;
 
 use raft_actor::backup::{self, BackupFile};
-use rusqlite::{Connection, OpenFlags, Result, ffi};
+use rusqlite::{Connection, OpenFlags, Result};
 use tempfile::TempDir;
 
 use crate::catalog::{self, has_table, quote};
 use crate::connection::open_plain;
-use crate::errors::{error, unless_refused};
+use crate::errors::{refusal, unless_refused};
 use crate::guard::MIGRATIONS_TABLE;
 use crate::settings::{CREATE_RECORDS, Settings, applied_migrations};
 use crate::snapshots::{open_scratch, vacuum_into};
@@ -114,7 +114,6 @@ fn export_file(backup: &Path, database: &Path) -> io::Result<()> {
 }
 
 fn check_importable(db: &Connection) -> Result<()> {
-    let refused = |message: String| Err(error(ffi::SQLITE_ERROR, message));
     // This fails if a name is not UTF-8.
     catalog::texts(db, "SELECT sql FROM sqlite_schema WHERE sql IS NOT NULL")?;
     for name in catalog::virtual_table_names(db)? {
@@ -122,26 +121,28 @@ fn check_importable(db: &Connection) -> Result<()> {
     }
     let report: String = db.query_row("PRAGMA integrity_check(1)", [], |row| row.get(0))?;
     if report != "ok" {
-        return refused(format!("PRAGMA integrity_check finds: {report}"));
+        return Err(refusal(format!("PRAGMA integrity_check finds: {report}")));
     }
     match catalog::find_broken_key(db)? {
-        Some(broken) => refused(format!(
+        Some(broken) => Err(refusal(format!(
             "{broken}, and a cluster enforces foreign keys. PRAGMA foreign_key_check lists all such rows"
-        )),
+        ))),
         None => Ok(()),
     }
 }
 
 /// Extends the list of applied migrations to `count`.
 fn list_migrations(db: &Connection, count: u32) -> Result<()> {
-    let (listed, refused) = (applied_migrations(db)?.len(), |message: String| Err(error(ffi::SQLITE_ERROR, message)));
+    let listed = applied_migrations(db)?.len();
     if count > MIGRATIONS_MAX {
-        return refused(format!(
+        return Err(refusal(format!(
             "{count} migrations are too many. Say how many the file has had, not the name of the last one"
-        ));
+        )));
     }
     if listed > count as usize {
-        return refused(format!("its table {MIGRATIONS_TABLE} shows that it has had {listed} migrations, not {count}"));
+        return Err(refusal(format!(
+            "its table {MIGRATIONS_TABLE} shows that it has had {listed} migrations, not {count}"
+        )));
     }
     let mut insert = db.prepare(&format!("INSERT INTO {MIGRATIONS_TABLE} VALUES (?, ?, CURRENT_TIMESTAMP)"))?;
     db.execute_batch("BEGIN")?;

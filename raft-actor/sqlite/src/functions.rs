@@ -12,7 +12,7 @@ use rusqlite::types::{Value, ValueRef};
 use rusqlite::{Connection, Result, ffi, params_from_iter};
 
 use crate::connection::{SharedHooks, VALUE_BYTES_MAX};
-use crate::errors::error;
+use crate::errors::{error, refusal};
 use crate::math::PURE;
 
 /// The functions of dates, each with its number of arguments and the position of its first date.
@@ -183,8 +183,7 @@ fn call_with_date(
     // The modifier 'utc' does nothing to a date that is known to be in UTC.
     let zones: &[&str] = if args[dates.clone()].iter().all(is_utc) { &["localtime"] } else { &["localtime", "utc"] };
     if args[dates.end..].iter().any(|modifier| is_word(modifier, zones)) {
-        return Err(error(
-            ffi::SQLITE_ERROR,
+        return Err(refusal(
             "'localtime' and 'utc' depend on each member's time zone. Store UTC and convert it in a query, or give an offset such as '+02:00'",
         ));
     }
@@ -205,7 +204,7 @@ fn read_clock(hooks: &SharedHooks, name: &str) -> Result<u64> {
     if inputs.is_clock_off {
         let message =
             format!("non-deterministic use of {name}() in an index, a CHECK constraint or a generated column");
-        return Err(error(ffi::SQLITE_ERROR, message));
+        return Err(refusal(message));
     }
     Ok(inputs.moment.unix_ms)
 }

@@ -10,7 +10,7 @@ use rusqlite::{Batch, Connection, ErrorCode, Result, config::DbConfig, ffi};
 use crate::calls::Functions;
 use crate::catalog::{self, Table};
 use crate::connection::{GuardedConnection, Hooks, RESULT_BYTES_MAX, VALUE_BYTES_MAX};
-use crate::errors::{error, may_be_local, unless_refused};
+use crate::errors::{error, may_be_local, refusal, unless_refused};
 use crate::functions::DATE_FUNCTIONS;
 use crate::guard::{Mode, StatementFacts, is_library_table};
 use crate::large_values::RUNNING;
@@ -157,7 +157,7 @@ impl<'a> Transaction<'a> {
 
     pub(crate) fn run_script(&mut self, mode: Mode, script: &str) -> Result<()> {
         if script.contains('\0') {
-            return Err(error(ffi::SQLITE_ERROR, "the script contains a zero byte; save it as UTF-8"));
+            return Err(refusal("the script contains a zero byte; save it as UTF-8"));
         }
         // Without a zero at the end, SQLite copies the rest of the script for each statement.
         let (connection, script) = (self.connection, format!("{script}\0"));
@@ -166,7 +166,7 @@ impl<'a> Transaction<'a> {
             let locate = |failure: rusqlite::Error| match failure {
                 rusqlite::Error::SqlInputError { msg, sql, offset, .. } => {
                     let before = &script.as_bytes()[..(script.len() - sql.len() + offset as usize).min(script.len())];
-                    error(ffi::SQLITE_ERROR, format!("line {}: {msg}", before.split(|byte| *byte == b'\n').count()))
+                    refusal(format!("line {}: {msg}", before.split(|byte| *byte == b'\n').count()))
                 }
                 rusqlite::Error::SqliteFailure(code, Some(message)) => {
                     rusqlite::Error::SqliteFailure(code, Some(format!("statement {number}: {message}")))
@@ -488,8 +488,4 @@ fn has_dates_in_schema(db: &Connection, table: &Table, update: &str) -> Result<b
         }
     }
     Ok(false)
-}
-
-fn refusal(message: impl Into<String>) -> rusqlite::Error {
-    error(ffi::SQLITE_ERROR, message)
 }

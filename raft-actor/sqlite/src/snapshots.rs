@@ -16,7 +16,7 @@ use crate::Sqlite;
 use crate::catalog::{Table, has_table, table_names, texts};
 use crate::connection::open_plain;
 use crate::damage::DamageWatch;
-use crate::errors::error;
+use crate::errors::{error, refusal};
 use crate::machine::{COPIES, FILE};
 use crate::space::{DatabaseSize, Space};
 
@@ -133,10 +133,7 @@ pub(crate) fn vacuum_into(db: &Connection, file: &Path) -> Result<()> {
         let ends =
             format!("SELECT format('%d %d', (SELECT min({rowid}) FROM {path}), (SELECT max({rowid}) FROM {path}))");
         if texts(db, &ends)? != texts(&copy, &ends)? {
-            return Err(error(
-                ffi::SQLITE_ERROR,
-                format!("a copy of {name} has other rowids; give the table an INTEGER PRIMARY KEY"),
-            ));
+            return Err(refusal(format!("a copy of {name} has other rowids; give the table an INTEGER PRIMARY KEY")));
         }
     }
     Ok(())
