@@ -7,36 +7,35 @@ use std::sync::Arc;
 use raft_actor::StateMachine;
 
 use super::environment::Environment;
-use super::{ClientOptions, ConnectError, RemoteClient};
+use super::{ClientOptions, ConnectError, GroupClient, RemoteClient};
 use crate::tls::Tls;
 
 /// Connects a [`RemoteClient`]. [`RemoteClient::builder`] creates it.
 pub struct ClientBuilder<S> {
+    settings: ConnectSettings,
+    machine: PhantomData<fn() -> S>,
+}
+
+/// The part of a builder that does not depend on the state machine.
+#[derive(Default)]
+pub(super) struct ConnectSettings {
     pub(super) cluster: String,
     pub(super) addresses: Vec<String>,
     pub(super) options: ClientOptions,
     pub(super) tls: Option<Tls>,
     /// `None` outside of simulations.
     pub(super) environment: Option<Arc<dyn Environment>>,
-    machine: PhantomData<fn() -> S>,
 }
 
 impl<S: StateMachine> ClientBuilder<S> {
     pub(super) fn new(cluster: String, addresses: Vec<String>) -> Self {
-        Self {
-            cluster,
-            addresses,
-            options: ClientOptions::default(),
-            tls: None,
-            environment: None,
-            machine: PhantomData,
-        }
+        Self { settings: ConnectSettings { cluster, addresses, ..ConnectSettings::default() }, machine: PhantomData }
     }
 
     /// Sets other limits than the default ones.
     #[must_use]
     pub fn options(mut self, options: ClientOptions) -> Self {
-        self.options = options;
+        self.settings.options = options;
         self
     }
 
@@ -45,7 +44,7 @@ impl<S: StateMachine> ClientBuilder<S> {
     #[cfg(feature = "tls")]
     #[must_use]
     pub fn tls(mut self, tls: Tls) -> Self {
-        self.tls = Some(tls);
+        self.settings.tls = Some(tls);
         self
     }
 
@@ -54,7 +53,7 @@ impl<S: StateMachine> ClientBuilder<S> {
     #[doc(hidden)]
     #[must_use]
     pub fn simulated(mut self, machine: raft_simulator::remote_clients::ClientMachine) -> Self {
-        self.environment = Some(Arc::new(super::simulated::Simulated::new(machine)));
+        self.settings.environment = Some(Arc::new(super::simulated::Simulated::new(machine)));
         self
     }
 
@@ -66,12 +65,13 @@ impl<S: StateMachine> ClientBuilder<S> {
     /// # Panics
     /// Outside of a tokio runtime with I/O and time.
     pub async fn connect(self) -> Result<RemoteClient<S>, ConnectError> {
-        RemoteClient::connect_from_builder(self).await
+        let timeout = self.settings.options.timeout;
+        Ok(RemoteClient::with_new_session(GroupClient::connect(self.settings).await?, timeout))
     }
 }
 
 impl<S> fmt::Debug for ClientBuilder<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ClientBuilder").field("cluster", &self.cluster).finish_non_exhaustive()
+        f.debug_struct("ClientBuilder").field("cluster", &self.settings.cluster).finish_non_exhaustive()
     }
 }

@@ -59,11 +59,9 @@ pub use options::ClientOptions;
 
 use background_task::SharedClientState;
 use connection_pool::ConnectionPool;
-use environment::{AbortOnDrop, Environment};
+use environment::AbortOnDrop;
 use requests::{Outcome, OutcomeRecipient, PendingRequest, PendingRequests};
 use system::System;
-
-use crate::tls::Tls;
 
 /// Maximum duration until a deadline. It is so long that it makes no difference, and cannot overflow the clock.
 const LONGEST: Duration = Duration::from_secs(30 * 365 * 24 * 3_600);
@@ -121,13 +119,8 @@ struct GroupClient {
 
 impl GroupClient {
     /// Waits until one of the addresses has answered.
-    fn connect(
-        cluster: String,
-        addresses: Vec<String>,
-        options: ClientOptions,
-        tls: Option<Tls>,
-        environment: Option<Arc<dyn Environment>>,
-    ) -> BoxFuture<'static, Result<Arc<Self>, ConnectError>> {
+    fn connect(settings: builder::ConnectSettings) -> BoxFuture<'static, Result<Arc<Self>, ConnectError>> {
+        let builder::ConnectSettings { cluster, addresses, options, tls, environment } = settings;
         Box::pin(async move {
             let environment = environment.unwrap_or_else(|| Arc::new(System::new(cluster, tls)));
             let deadline = deadline_after(options.timeout, environment.now());
@@ -252,11 +245,8 @@ impl<S: StateMachine> RemoteClient<S> {
         Self::builder(cluster, addresses).options(options).connect().await
     }
 
-    async fn connect_from_builder(builder: ClientBuilder<S>) -> Result<Self, ConnectError> {
-        let ClientBuilder { cluster, addresses, options, tls, environment, .. } = builder;
-        let core = GroupClient::connect(cluster, addresses, options, tls, environment).await?;
-        let (session, timeout) = (Some(SessionGuard::new(&core.shared)), core.shared.options.timeout);
-        Ok(Self { core, session, timeout, machine: PhantomData })
+    fn with_new_session(core: Arc<GroupClient>, timeout: Duration) -> Self {
+        Self { session: Some(SessionGuard::new(&core.shared)), core, timeout, machine: PhantomData }
     }
 
     /// Replicates a command and applies it once. Returns the response of the state machine.
@@ -327,13 +317,7 @@ impl<S: StateMachine> RemoteClient<S> {
     pub fn group<T: StateMachine>(&self, group: impl Into<GroupId>) -> RemoteClient<T> {
         let shared = &self.core.shared;
         let options = ClientOptions { group: group.into(), ..(*shared.options).clone() };
-        let core = GroupClient::get_or_start(&shared.pool, options);
-        RemoteClient {
-            session: Some(SessionGuard::new(&core.shared)),
-            core,
-            timeout: self.timeout,
-            machine: PhantomData,
-        }
+        RemoteClient::with_new_session(GroupClient::get_or_start(&shared.pool, options), self.timeout)
     }
 
     /// Returns the same client with another timeout for its requests. `Duration::MAX` means no timeout.
