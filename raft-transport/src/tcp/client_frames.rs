@@ -183,10 +183,10 @@ impl<R: AsyncRead + Unpin> ClientFrameReader<R> {
                 None => self.reader.read_buf(&mut self.buffer).await,
             };
             match read {
-                Ok(0) if self.buffer.is_empty() => return Err(CloseReason::ByPeer(None)),
-                Ok(0) => return Err(CloseReason::ByPeer(Some(io::ErrorKind::UnexpectedEof.into()))),
+                Ok(0) if self.buffer.is_empty() => return Err(CloseReason::ByPeer),
+                Ok(0) => return Err(CloseReason::Broken(io::ErrorKind::UnexpectedEof.into())),
                 Ok(_) => {}
-                Err(error) => return Err(CloseReason::ByPeer(Some(error))),
+                Err(error) => return Err(CloseReason::Broken(error)),
             }
         }
     }

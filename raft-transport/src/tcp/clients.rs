@@ -54,7 +54,7 @@ pub(super) async fn serve(shared: &Rc<TransportState>, mut stream: Stream, addre
         Err(error) = answers.pipe.run(shared.options.stall_timeout, |bytes, _| answers.on_written(bytes)) => {
             match error.kind() {
                 io::ErrorKind::TimedOut => CloseReason::SlowClient,
-                _ => CloseReason::ByPeer(Some(error)),
+                _ => CloseReason::Broken(error),
             }
         }
         never = tell_members(shared, &answers, told) => match never {},

@@ -33,6 +33,7 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 const SCARCE_HANDSHAKES_MAX: usize = 4;
 
 /// All incoming connections.
+#[derive(Default)]
 pub(super) struct IncomingConnections {
     /// `None` after the transport was stopped.
     listener: Option<TcpListener>,
@@ -56,13 +57,7 @@ struct AdmittedPeer {
 
 impl IncomingConnections {
     pub(super) fn new(listener: TcpListener) -> Self {
-        Self {
-            listener: Some(listener),
-            next_connection: 0,
-            unidentified: LiteMap::new(),
-            admitted: LiteMap::new(),
-            clients: LiteMap::new(),
-        }
+        Self { listener: Some(listener), ..Self::default() }
     }
 
     /// Stops listening, and closes all connections.
@@ -183,6 +178,7 @@ async fn serve_connection(shared: Rc<TransportState>, stream: TcpStream, address
                                      itself in time");
         None
     });
+    // The task is missing if the connection was closed meanwhile.
     let Some(task) = shared.incoming.borrow_mut().unidentified.remove(&connection) else { return };
     let (greeting, mut stream) = match newcomer {
         Some((HostOrClientGreeting::Peer(greeting), stream)) => (greeting, stream),
@@ -218,10 +214,7 @@ async fn serve_connection(shared: Rc<TransportState>, stream: TcpStream, address
 }
 
 fn count_unencrypted(shared: &TransportState, stream: &Stream) -> Option<UnencryptedCountGuard> {
-    match stream {
-        Stream::Plain(_) => Some(shared.counters.count_unencrypted()),
-        Stream::Tls(_) => None,
-    }
+    matches!(stream, Stream::Plain(_)).then(|| shared.counters.count_unencrypted())
 }
 
 /// Performs the handshake. Returns `None` if the connection is refused.

@@ -1,6 +1,5 @@
 //! Reads the messages of one accepted peer.
 
-use std::fmt;
 use std::io;
 use std::sync::Arc;
 
@@ -24,21 +23,30 @@ pub(super) const READ_BUFFER_BYTES: usize = 64 << 10;
 const MESSAGE_OVERHEAD_BYTES: usize = 256;
 
 /// Why a connection was closed.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(super) enum CloseReason {
-    ByPeer(Option<io::Error>),
+    #[error("closed by the peer")]
+    ByPeer,
+    #[error("broken: {0}")]
+    Broken(io::Error),
+    #[error("a frame exceeds the limit")]
     FrameTooLarge,
+    #[error("{0}")]
     FrameBroken(DecodeError),
+    #[error("it carried a message from {from} to {to}")]
     Misaddressed { from: NodeId, to: NodeId },
+    #[error("the client sent a message that only hosts may send")]
     Presumptuous,
+    #[error("the client does not read its answers")]
     SlowClient,
+    #[error("the client takes too long for a large request, and others wait for memory")]
     SlowFrame,
 }
 
 impl CloseReason {
     pub(super) fn count(&self) -> TcpCounterKind {
         match self {
-            Self::ByPeer(_) => TcpCounterKind::ClosedByPeer,
+            Self::ByPeer | Self::Broken(_) => TcpCounterKind::ClosedByPeer,
             Self::FrameTooLarge => TcpCounterKind::ClosedFrameTooLarge,
             Self::FrameBroken(_) => TcpCounterKind::ClosedFrameBroken,
             Self::Misaddressed { .. } => TcpCounterKind::ClosedMisaddressed,
@@ -50,22 +58,7 @@ impl CloseReason {
     pub(super) fn from_read_error(error: io::Error) -> Self {
         match error.get_ref() {
             Some(inner) if inner.is::<FrameTooLarge>() => Self::FrameTooLarge,
-            Some(_) | None => Self::ByPeer(Some(error)),
-        }
-    }
-}
-
-impl fmt::Display for CloseReason {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::ByPeer(None) => write!(f, "closed by the peer"),
-            Self::ByPeer(Some(error)) => write!(f, "broken: {error}"),
-            Self::FrameTooLarge => write!(f, "a frame exceeds the limit"),
-            Self::FrameBroken(error) => error.fmt(f),
-            Self::Misaddressed { from, to } => write!(f, "it carried a message from {from} to {to}"),
-            Self::Presumptuous => write!(f, "the client sent a message that only hosts may send"),
-            Self::SlowClient => write!(f, "the client does not read its answers"),
-            Self::SlowFrame => write!(f, "the client takes too long for a large request, and others wait for memory"),
+            Some(_) | None => Self::Broken(error),
         }
     }
 }
@@ -114,7 +107,7 @@ pub(super) async fn run(
         drop(frame);
         shrink_buffer(reader.read_buffer_mut(), buffered);
     }
-    CloseReason::ByPeer(None)
+    CloseReason::ByPeer
 }
 
 /// Returns how many bytes a message counts towards the limit for unprocessed bytes from its sender.

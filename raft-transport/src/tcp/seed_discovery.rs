@@ -101,7 +101,7 @@ pub(super) async fn query_seed(shared: &TransportState, seed: &str) -> Result<Cl
     Err(failures)
 }
 
-/// Asks a member for its id and the addresses of the others.
+/// Asks a member for its id and the addresses of the others, as a client does, and checks its certificate.
 pub(crate) async fn greet_member(
     mut stream: Stream,
     cluster: &str,
