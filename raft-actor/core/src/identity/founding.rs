@@ -19,7 +19,8 @@
 //!   lists keeps its disk, as if the group had been created with the short list. A list with a node that the entry lacks
 //!   could not promise that, so it changes nothing.
 //! - Nothing assumes that the absent node is dead, or knows this rule. It stays a voter, so all majorities intersect. With its
-//!   disk, it returns as a follower that lags. With a new disk, it has no vote, and its own list makes it wait for the others.
+//!   disk, it votes once it has an entry. With a new disk, it has no vote, and its own list makes it wait for the others.
+//! - Blank disks cannot tell that their list is only a minority. If they have founded the group, the others do not pass step 3.
 //!
 //! # A majority agrees
 //!
@@ -102,7 +103,10 @@ impl Identities {
         if !self.uses_introductions || self.origin != LogOrigin::Blank || !is_unused {
             return None;
         }
-        let mut offered = self.peers.iter().filter_map(|peer| peer.introduction.as_ref()?.first_entry.as_ref());
+        // The entry of a founder that was left out would compete with the one that the listed founders write.
+        let is_listed = |peer: &&KnownPeer| self.founds.as_ref().is_none_or(|own| own.voters.contains(&peer.id));
+        let mut offered =
+            self.peers.iter().filter(is_listed).filter_map(|peer| peer.introduction.as_ref()?.first_entry.as_ref());
         if let Some(first) = offered.find(|first| first.directories.get(&self.id) == self.disk.as_ref()) {
             return Some(first.clone()).filter(|first| first.is_settled() && first.voters.contains(&self.id));
         }
@@ -148,7 +152,10 @@ impl Identities {
         } else if self.awaits_first_election(log, term) {
             self.voters_without(self.required_founders(latest), |peer| {
                 let has_other_disk = peer.disk.as_ref() != latest.directories.get(&peer.id);
-                peer.introduction.as_ref().is_some_and(|theirs| theirs.origin == self.origin || has_other_disk)
+                peer.introduction.as_ref().is_some_and(|theirs| {
+                    let has_begun_alone = theirs.origin.has_founding() && !theirs.voters.contains_key(&self.id);
+                    theirs.origin == self.origin || (has_other_disk && !has_begun_alone)
+                })
             })
         } else if !self.has_joined && self.may_found_again(latest) {
             self.voters_without(&latest.voters, |peer| self.knows_no_other_founder(peer))

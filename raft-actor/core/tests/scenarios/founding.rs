@@ -10,7 +10,7 @@ use crate::support::{ClusterSetup, index, node};
 
 const ALL: &[u64] = &[1, 2, 3];
 
-/// Three members that begin with blank logs, and exchange introductions.
+/// Members that begin with blank logs, and exchange introductions.
 struct Founders {
     members: BTreeMap<u64, Member>,
     now: Time,
@@ -18,11 +18,17 @@ struct Founders {
 }
 
 impl Founders {
+    fn blank(list: &[u64]) -> Self {
+        let member = |n: &u64| (*n, ClusterSetup::of(list.len() as u64).disks().joining(*n).member(*n));
+        let mut group =
+            Self { members: list.iter().map(member).collect(), now: Time::ZERO, in_flight: VecDeque::new() };
+        list.iter().for_each(|n| group.start(*n, list));
+        group
+    }
+
     /// All three have agreed to the founding, but only members 1 and 2 have the first entry.
     fn interrupted() -> Self {
-        let members = ALL.iter().map(|n| (*n, ClusterSetup::of(3).disks().joining(*n).member(*n))).collect();
-        let mut group = Self { members, now: Time::ZERO, in_flight: VecDeque::new() };
-        ALL.iter().for_each(|n| group.start(*n, ALL));
+        let mut group = Self::blank(ALL);
         group.introduce(3, 1);
         group.run(&[1, 2]);
         group
@@ -186,4 +192,26 @@ fn late_founder_gets_the_first_entry_after_the_first_leader_has_died() {
     (0..50).for_each(|_| group.tick(&[1, 2], |message| !matches!(message, Message::AppendEntries(_))));
     assert_eq!([1, 2].map(|n| group.raft(n).log().last().index > index(1)), [true, false], "setup");
     assert!(group.run(&[2, 3]).is_some());
+}
+
+#[test]
+fn group_does_not_begin_beside_that_of_a_minority_with_new_disks() {
+    let five = &[1, 2, 3, 4, 5];
+    let mut group = Founders::blank(five);
+    [4, 5].into_iter().for_each(|n| group.introduce(n, 1));
+    group.run(&[1, 2, 3]);
+    [4, 5].into_iter().for_each(|n| group.replace_disk(n, &[4, 5]));
+    assert!(group.run(&[4, 5]).is_some(), "setup");
+    group.run(five);
+    assert_eq!([1, 2, 3].map(|n| group.raft(n).log().last().index), [index(1); 3]);
+}
+
+#[test]
+fn founder_that_was_left_out_cannot_split_the_others() {
+    let mut group = Founders::blank(ALL);
+    [2, 3].into_iter().for_each(|n| group.introduce(n, 1));
+    [2, 3].into_iter().for_each(|n| group.start(n, &[2, 3]));
+    group.introduce(3, 2);
+    group.introduce(1, 3);
+    assert!(matches!(group.run(ALL), Some(2 | 3)));
 }
