@@ -5,7 +5,7 @@
 
 use raft_actor_core::{Entries, GroupId, HardState, LogIndex, LogPosition, LogWrite, SameTermRun};
 
-use super::record::{DAMAGED, HEADER_BYTES, LAST, MOVED, RecordHeader, RecordKind, VOTED};
+use super::record::{DAMAGED, HEADER_BYTES, LAST, RecordHeader, RecordKind, VOTED};
 use crate::encoding::encode_to_vec;
 use crate::log_storage::GroupWrite;
 
@@ -35,6 +35,12 @@ impl RecordContentFields {
     /// Returns the header fields for a record that concerns the segment and no group.
     pub(super) const fn for_segment(kind: RecordKind, index: u64) -> Self {
         Self { kind, flags: 0, group: 0, term: 0, index }
+    }
+
+    /// Returns the fields for a copy of a record in another batch, with the flags `added`.
+    pub(super) const fn for_copy(header: RecordHeader, added: u8) -> Self {
+        let RecordHeader { kind, flags, group, term, index, .. } = header;
+        Self { kind, flags: (flags & !LAST) | added, group, term, index }
     }
 }
 
@@ -121,12 +127,6 @@ impl<'a> RecordBatch<'a> {
                 }
             }
         }
-    }
-
-    /// Adds a copy of an entry that an older segment contains.
-    pub(super) fn add_moved_entry(&mut self, mut label: RecordContentFields, payload: &[u8]) {
-        label.flags |= MOVED;
-        self.record(label, payload);
     }
 
     /// Adds a record.

@@ -49,11 +49,6 @@ impl WalDirectory {
         Ok(Self { disk, directory, _lock: lock })
     }
 
-    /// Returns whether a sync takes no time.
-    pub(super) fn syncs_instantly(&self) -> bool {
-        self.disk.takes_no_time()
-    }
-
     /// Lists the directory, and removes unfinished files of an interrupted run. Also syncs the directory, because a
     /// name that was given just before a crash of the process could still be lost in a crash of the machine.
     pub(super) fn list_files(&self) -> Result<FileListing, LogError> {
@@ -130,11 +125,6 @@ impl WalDirectory {
         }
         self.sync_directory()?;
         Ok(true)
-    }
-
-    /// Returns the free space of the disk in bytes, if it is known.
-    pub(super) fn free_bytes(&self) -> io::Result<Option<u64>> {
-        self.disk.free_bytes(&self.directory)
     }
 
     pub(super) fn remove_spare(&self, number: u32) -> Result<(), LogError> {

@@ -296,12 +296,9 @@ impl WalIndex {
         }
     }
 
-    /// Returns a group with missing entries, and the index of the first missing one.
-    pub(super) fn first_missing(&self) -> Option<(GroupId, LogIndex)> {
-        self.groups.iter().find_map(|(id, group)| {
-            let missing = group.runs.iter().find(|run| run.segment.is_none())?;
-            Some((*id, missing.first))
-        })
+    /// Returns whether an entry has no known location.
+    pub(super) fn has_missing(&self) -> bool {
+        self.groups.values().flat_map(|group| &group.runs).any(|run| run.segment.is_none())
     }
 
     /// Cuts the log of each group before its first missing entry.

@@ -309,9 +309,8 @@ impl Wal {
 
     /// Writes and syncs copies of old entries. Returns whether there was space for them.
     fn append_moved_entries(&mut self, moves: &[EntryToMove]) -> Result<bool, LogError> {
-        let is_moved = self.append_if_it_fits(&|batch| {
-            moves.iter().for_each(|(label, payload)| batch.add_moved_entry(*label, payload))
-        })?;
+        let is_moved =
+            self.append_if_it_fits(&|batch| moves.iter().for_each(|(label, payload)| batch.record(*label, payload)))?;
         self.sync_batch()?;
         Ok(is_moved)
     }
@@ -359,14 +358,9 @@ impl LogStorage for Wal {
     fn recover(&mut self, group: GroupId) -> Result<RecoveredGroup, LogError> {
         self.shared.check_running()?;
         let index = self.shared.index();
-        let recovered = match index.groups.get(&group) {
-            Some(group) => RecoveredGroup { hard_state: group.shape.hard_state, log: group.recover() },
-            None => {
-                let nothing = index::GroupIndex::default();
-                RecoveredGroup { hard_state: nothing.shape.hard_state, log: nothing.recover() }
-            }
-        };
-        Ok(recovered)
+        let nothing = index::GroupIndex::default();
+        let group = index.groups.get(&group).unwrap_or(&nothing);
+        Ok(RecoveredGroup { hard_state: group.shape.hard_state, log: group.recover() })
     }
 
     /// Writes everything as one batch. Syncs the previous batch first, if that has not happened.
@@ -388,7 +382,7 @@ impl LogStorage for Wal {
                 restated.iter().for_each(|hard_states| batch.add_hard_states(hard_states));
                 // Add the copies of old entries before the new writes, because a write may remove the same entries from
                 // the log.
-                moves.iter().for_each(|(label, payload)| batch.add_moved_entry(*label, payload));
+                moves.iter().for_each(|(label, payload)| batch.record(*label, payload));
                 writes.iter().for_each(|write| batch.write(write));
             })?;
             if is_written {
@@ -411,7 +405,7 @@ impl LogStorage for Wal {
     }
 
     fn is_volatile(&self) -> bool {
-        self.files.syncs_instantly()
+        self.files.disk().takes_no_time()
     }
 
     /// Does one piece of work that can wait: copies entries out of an old segment, writes all hard states again, writes

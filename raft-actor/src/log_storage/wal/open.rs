@@ -23,7 +23,7 @@ use super::batch::RecordContentFields;
 use super::files::{FileListing, SpareFile, WalDirectory};
 use super::index::WalIndex;
 use super::log_metadata::LogMetadata;
-use super::record::{HEADER_BYTES, LAST, RecordHeader, RecordKind};
+use super::record::{HEADER_BYTES, RecordHeader, RecordKind};
 use super::scan::{SegmentScanner, SegmentTail};
 use super::segment::{FORMAT_VERSION, Segment, SegmentHeader};
 use super::{damage_error, repair};
@@ -135,7 +135,7 @@ fn find_segments(files: &WalDirectory, numbers: &[u32]) -> Result<Vec<FoundSegme
         .collect()
 }
 
-pub(super) fn read_segment_header(segment: &Segment, scanner: &mut SegmentScanner) -> Result<SegmentHeader, LogError> {
+fn read_segment_header(segment: &Segment, scanner: &mut SegmentScanner) -> Result<SegmentHeader, LogError> {
     #[derive(Deserialize)]
     struct VersionField {
         version: u32,
@@ -158,6 +158,14 @@ pub(super) fn read_segment_header(segment: &Segment, scanner: &mut SegmentScanne
         return Err(LogError::Version { path, found: version, supported: FORMAT_VERSION });
     }
     decode_record(payload).map_err(undecodable)
+}
+
+/// Like [`read_segment_header`], but returns `None` if the header is damaged.
+pub(super) fn read_header_if_intact(segment: &Arc<Segment>) -> Result<Option<SegmentHeader>, LogError> {
+    match read_segment_header(segment, &mut SegmentScanner::new(segment)?) {
+        Err(LogError::Damaged { .. }) => Ok(None),
+        read => read.map(Some),
+    }
 }
 
 /// Reads a segment that has a successor. All of it was durable before the successor was created. Returns the offset at
@@ -292,8 +300,7 @@ fn continue_in_new_segment(
         let record = last.scanner.record(place)?;
         let (header, payload) =
             record.ok_or_else(|| damage_error(&last.segment.path, offset, "a record changed while it was read"))?;
-        let RecordHeader { kind, flags, group, term, index, .. } = header;
-        carried.push((RecordContentFields { kind, flags: flags & !LAST, group, term, index }, payload.to_vec()));
+        carried.push((RecordContentFields::for_copy(header, 0), payload.to_vec()));
         offset += header.record_bytes();
     }
     let batches = if start == tail.end { tail.next_batch() } else { tail.batch };
@@ -315,8 +322,8 @@ fn continue_in_new_segment(
 
 /// Fails if an entry of the log was not found.
 fn check_complete(files: &WalDirectory, index: &WalIndex) -> Result<(), LogError> {
-    match index.first_missing() {
-        None => Ok(()),
-        Some(_) => Err(damage_error(files.directory(), 0, "entries are missing: the oldest segment was removed")),
+    if index.has_missing() {
+        return Err(damage_error(files.directory(), 0, "entries are missing: the oldest segment was removed"));
     }
+    Ok(())
 }

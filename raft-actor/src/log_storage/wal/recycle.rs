@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use super::active_segment::{ActiveSegment, MissingResource, encode_first_batch, write_seal, write_zeros};
 use super::batch::RecordContentFields;
+use super::record::MOVED;
 use super::{EntryToMove, Wal};
 use crate::log_storage::disk::is_open_file_limit_error;
 use crate::log_storage::error::io_error;
@@ -121,14 +122,7 @@ impl Wal {
             .into_iter()
             .map(|location| {
                 let (header, payload) = self.shared.read_record(oldest, location)?;
-                let label = RecordContentFields {
-                    kind: header.kind,
-                    flags: 0,
-                    group: header.group,
-                    term: header.term,
-                    index: header.index,
-                };
-                Ok((label, payload))
+                Ok((RecordContentFields::for_copy(header, MOVED), payload))
             })
             .collect()
     }

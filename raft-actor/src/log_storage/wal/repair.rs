@@ -24,8 +24,8 @@ use super::batch::RecordContentFields;
 use super::files::{FileListing, WalDirectory};
 use super::index::{self, WalIndex};
 use super::log_metadata::LogMetadata;
-use super::open::{FoundSegment, read, read_segment_header};
-use super::record::{LAST, MOVED, RecordHeader, RecordKind};
+use super::open::{FoundSegment, read, read_header_if_intact};
+use super::record::{MOVED, RecordHeader, RecordKind};
 use super::repair_sources::{self, RepairSources};
 use super::scan::SegmentScanner;
 use super::segment::{Segment, SegmentHeader};
@@ -187,13 +187,9 @@ impl LatestHardStates {
             | RecordKind::Purge
             | RecordKind::Barrier => {}
         }
-        self.restated = match self.restated.take() {
-            Some((0, all)) => {
-                self.hard_states = Some(all);
-                None
-            }
-            unfinished => unfinished,
-        };
+        if let Some((_, all)) = self.restated.take_if(|(left, _)| *left == 0) {
+            self.hard_states = Some(all);
+        }
     }
 
     fn state(&mut self, group: GroupId, hard_state: HardState) {
@@ -240,12 +236,7 @@ fn open_segment_with_header(
     number: u32,
 ) -> Result<Option<(Arc<Segment>, SegmentHeader)>, LogError> {
     let segment = Arc::new(files.open_segment(number)?);
-    let mut scanner = SegmentScanner::new(&segment)?;
-    match read_segment_header(&segment, &mut scanner) {
-        Ok(beginning) => Ok(Some((segment, beginning))),
-        Err(LogError::Damaged { .. }) => Ok(None),
-        Err(error) => Err(error),
-    }
+    Ok(read_header_if_intact(&segment)?.map(|beginning| (segment, beginning)))
 }
 
 /// Sets the latest hard state of each group, and records in it that the group's log has this damage.
@@ -289,11 +280,7 @@ fn read_kept_entries(index: &mut WalIndex, bytes_max: u64) -> Result<Vec<RecordT
                     let place = u64::from(location.offset);
                     return Err(damage_error(&segment.path, place, "a record changed while it was read"));
                 };
-                let RecordHeader { kind, flags, group, term, index, .. } = header;
-                carried.push((
-                    RecordContentFields { kind, flags: (flags & !LAST) | MOVED, group, term, index },
-                    payload.to_vec(),
-                ));
+                carried.push((RecordContentFields::for_copy(header, MOVED), payload.to_vec()));
                 kept = kept.next();
             }
         }

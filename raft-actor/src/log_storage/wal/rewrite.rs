@@ -9,13 +9,13 @@ use std::sync::Arc;
 use litemap::LiteMap;
 use raft_actor_core::{GroupId, HardState, LogIndex, LogPosition, Payload};
 
-use super::active_segment::{ActiveSegment, SegmentContinuation, encode_first_batch, too_large};
+use super::active_segment::{ActiveSegment, RecordToCopy, SegmentContinuation, encode_first_batch, too_large};
 use super::batch::RecordContentFields;
 use super::damage_error;
 use super::files::WalDirectory;
 use super::index::WalIndex;
 use super::log_metadata::LogMetadata;
-use super::record::{HEADER_BYTES, LAST, MOVED, RecordHeader, RecordKind};
+use super::record::{HEADER_BYTES, MOVED, RecordKind};
 use super::salvage::SalvagedLog;
 use super::salvaged_group::SalvagedGroup;
 use super::scan::SegmentScanner;
@@ -39,9 +39,6 @@ pub(crate) struct KeptGroup<'a> {
     /// An entry to append after the kept ones, in the term of the hard state.
     pub(crate) added: Option<Payload>,
 }
-
-/// The header fields and the payload of a record for the rewritten log.
-type RecordToWrite = (RecordContentFields, Vec<u8>);
 
 /// Writes a new log in `directory`, and removes the old one. All entries that are kept must be readable.
 ///
@@ -80,12 +77,12 @@ pub(crate) fn rewrite(
 /// The segment that is being written, and the records of its next batch.
 struct SegmentWriter {
     active: ActiveSegment,
-    records: Vec<RecordToWrite>,
+    records: Vec<RecordToCopy>,
     bytes: usize,
 }
 
 impl SegmentWriter {
-    fn add(&mut self, record: RecordToWrite) -> Result<(), LogError> {
+    fn add(&mut self, record: RecordToCopy) -> Result<(), LogError> {
         self.bytes += HEADER_BYTES + record.1.len();
         self.records.push(record);
         if self.bytes >= BATCH_BYTES { self.write() } else { Ok(()) }
@@ -143,25 +140,17 @@ impl KeptGroup<'_> {
     /// Copies the entries of the group `id` to the new log.
     fn copy_entries(&self, id: GroupId, next: &mut SegmentWriter) -> Result<(), LogError> {
         let (salvage, remains) = self.source;
-        let mut open: Option<(u32, SegmentScanner)> = None;
+        let mut open = None;
         let mut index = self.base.index;
         while index < self.through {
             index = index.next();
             let place = remains.location_of(index).expect("only entries that can be read are kept");
-            let segment = salvage.segment(place.segment).expect("the entry was found there");
-            let mut scanner = match open.take().filter(|(number, _)| *number == place.segment) {
-                Some((_, scanner)) => scanner,
-                None => SegmentScanner::new(segment)?,
-            };
+            let segment = salvage.segment(place.segment);
+            let scanner = SegmentScanner::reuse(&mut open, segment)?;
             let offset = place.location.offset;
             let changed = || damage_error(&segment.path, u64::from(offset), "a record changed while it was read");
             let (header, payload) = scanner.record(offset)?.ok_or_else(changed)?;
-            let RecordHeader { kind, flags, group, term, index, .. } = header;
-            next.add((
-                RecordContentFields { kind, flags: (flags & !LAST) | MOVED, group, term, index },
-                payload.to_vec(),
-            ))?;
-            open = Some((place.segment, scanner));
+            next.add((RecordContentFields::for_copy(header, MOVED), payload.to_vec()))?;
         }
         if let Some(added) = &self.added {
             let LogPosition { term, index } = self.added_position();

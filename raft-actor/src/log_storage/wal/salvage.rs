@@ -12,7 +12,7 @@ use raft_actor_core::{GroupId, LogIndex};
 
 use super::index::RecordLocation;
 use super::log_metadata::LogMetadata;
-use super::open::read_segment_header;
+use super::open::read_header_if_intact;
 use super::record::{HEADER_BYTES, RecordHeader, RecordKind};
 use super::salvaged_group::{SalvagedGroup, SalvagedLocation};
 use super::scan::SegmentScanner;
@@ -20,7 +20,7 @@ use super::segment::{Segment, SegmentHeader, WalFileName, segment_name, set_asid
 use super::window::LogWindow;
 use crate::encoding::decode_record;
 use crate::log_storage::LogError;
-use crate::log_storage::disk::Disk;
+use crate::log_storage::disk::{Disk, list_or_empty};
 use crate::log_storage::error::io_error;
 
 /// Maximum number of damaged locations that are reported for one log.
@@ -116,10 +116,7 @@ impl SalvagedLog {
         directory: &Path,
         choose: impl Fn(&str) -> Option<(u32, String)>,
     ) -> Result<Self, LogError> {
-        let names = match disk.list(directory) {
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(self),
-            names => names.map_err(io_error("list", directory))?,
-        };
+        let names = list_or_empty(disk, directory).map_err(io_error("list", directory))?;
         let mut chosen: Vec<(u32, String)> = names.iter().filter_map(|name| choose(name)).collect();
         chosen.sort_unstable();
         let mut found = Vec::new();
@@ -149,7 +146,6 @@ impl SalvagedLog {
             let is_sealed = self.scan_segment(current, end, &mut is_doubtful)?;
             if !is_next_there && (next.is_some() || is_sealed) {
                 self.is_damaged(&directory.join(segment_name(number.saturating_add(1))), 0, "the segment is missing");
-                is_doubtful = true;
             }
             let is_end_lost = next.is_some() && end.is_none() && !is_sealed;
             if is_end_lost || (!is_next_there && (next.is_some() || is_sealed)) {
@@ -266,6 +262,7 @@ impl SalvagedLog {
                 None => window.apply_record(segment, offset, header, payload),
             };
         }
+        let place = SalvagedLocation { segment, location: RecordLocation { offset, length: header.length } };
         match header.kind {
             RecordKind::Segment | RecordKind::Barrier | RecordKind::Seal => {}
             RecordKind::GroupState if !restates => {}
@@ -280,22 +277,18 @@ impl SalvagedLog {
                     let (first, last) = current.entries.entry(id).or_insert((index, index));
                     (*first, *last) = (index.min(*first), index.max(*last));
                 }
-                self.add_record(id, segment, offset, header, payload);
+                self.group(id).apply_record(place, header, payload);
             }
             RecordKind::HardState | RecordKind::Truncate | RecordKind::Reset | RecordKind::Purge => {
-                self.add_record(id, segment, offset, header, payload);
+                self.group(id).apply_record(place, header, payload);
             }
         }
     }
 
-    fn add_record(&mut self, id: GroupId, segment: u32, offset: u32, header: &RecordHeader, payload: Option<&[u8]>) {
-        let place = SalvagedLocation { segment, location: RecordLocation { offset, length: header.length } };
-        self.group(id).apply_record(place, header, payload);
-    }
-
-    /// Returns the segment with this number.
-    pub(super) fn segment(&self, number: u32) -> Option<&Arc<Segment>> {
-        self.segments.iter().map(|left| &left.segment).find(|segment| segment.number == number)
+    /// Returns the segment in which an entry was found. The segments are sorted by their numbers.
+    pub(super) fn segment(&self, number: u32) -> &Arc<Segment> {
+        let at = self.segments.binary_search_by_key(&number, |left| left.segment.number);
+        &self.segments[at.expect("the entry was found there")].segment
     }
 
     /// Returns whether `is_wanted` holds for a readable command of a group after the first index, through the second.
@@ -305,18 +298,14 @@ impl SalvagedLog {
         (after, through): (LogIndex, LogIndex),
         is_wanted: &dyn Fn(LogIndex, &[u8]) -> bool,
     ) -> Result<bool, LogError> {
-        let mut open: Option<(u32, SegmentScanner)> = None;
+        let mut open = None;
         for index in (1..=through.since(after)).map(|count| after.plus(count)) {
             let Some(place) = group.location_of(index) else { continue };
-            let mut scanner = match open.take().filter(|(number, _)| *number == place.segment) {
-                Some((_, scanner)) => scanner,
-                None => SegmentScanner::new(self.segment(place.segment).expect("the entry was found there"))?,
-            };
-            let record = scanner.record(place.location.offset)?;
+            let record =
+                SegmentScanner::reuse(&mut open, self.segment(place.segment))?.record(place.location.offset)?;
             if record.is_some_and(|(header, payload)| header.kind == RecordKind::Command && is_wanted(index, payload)) {
                 return Ok(true);
             }
-            open = Some((place.segment, scanner));
         }
         Ok(false)
     }
@@ -326,12 +315,7 @@ impl FoundSegment {
     fn open(disk: &dyn Disk, number: u32, path: PathBuf) -> Result<Self, LogError> {
         let file = disk.open(&path).map_err(io_error("open", &path))?;
         let segment = Arc::new(Segment { number, path, file });
-        let beginning = match read_segment_header(&segment, &mut SegmentScanner::new(&segment)?) {
-            Ok(beginning) => Some(beginning),
-            Err(LogError::Damaged { .. }) => None,
-            Err(error) => return Err(error),
-        };
-        Ok(Self { segment, beginning })
+        Ok(Self { beginning: read_header_if_intact(&segment)?, segment })
     }
 
     fn starts_new_log(&self) -> bool {

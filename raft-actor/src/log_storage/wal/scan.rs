@@ -41,24 +41,18 @@ impl SegmentTail {
     pub(super) const fn next_batch(&self) -> u32 {
         if self.is_complete { self.batch + 1 } else { self.batch }
     }
-
-    /// Returns this `SegmentTail` as it is after one more record, which has the given `header` and belongs to
-    /// [`next_batch`](Self::next_batch).
-    fn after(&self, header: RecordHeader) -> Self {
-        Self {
-            end: self.end + header.record_bytes(),
-            batch_start: if self.is_complete { self.end } else { self.batch_start },
-            batch: header.batch,
-            is_complete: header.is_last(),
-            last: header,
-        }
-    }
 }
 
 impl SegmentScanner {
     pub(super) fn new(segment: &Arc<Segment>) -> Result<Self, LogError> {
         let length = segment.file.length().map_err(io_error("measure", &segment.path))?;
         Ok(Self { segment: Arc::clone(segment), length, window: Vec::new(), window_start: 0 })
+    }
+
+    /// Returns a scanner of `segment`. Keeps the one in `open`, with its buffer, if that reads the same segment.
+    pub(super) fn reuse<'a>(open: &'a mut Option<Self>, segment: &Arc<Segment>) -> Result<&'a mut Self, LogError> {
+        let same = open.take().filter(|scanner| scanner.segment.number == segment.number);
+        Ok(open.insert(same.map_or_else(|| Self::new(segment), Ok)?))
     }
 
     /// Returns the length of the file in bytes.
@@ -88,16 +82,9 @@ impl SegmentScanner {
                 return Ok(tail);
             }
             take(place, &header, payload)?;
-            tail = Some(match tail {
-                Some(tail) => tail.after(header),
-                None => SegmentTail {
-                    end: header.record_bytes(),
-                    batch_start: 0,
-                    batch: header.batch,
-                    is_complete: header.is_last(),
-                    last: header,
-                },
-            });
+            let batch_start = tail.filter(|tail| !tail.is_complete).map_or(offset, |tail| tail.batch_start);
+            let end = offset + header.record_bytes();
+            tail = Some(SegmentTail { end, batch_start, batch, is_complete: header.is_last(), last: header });
         }
     }
 

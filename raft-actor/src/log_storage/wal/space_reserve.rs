@@ -127,7 +127,7 @@ impl Wal {
     }
 
     fn query_free_bytes(&self) -> Option<u64> {
-        self.files.free_bytes().unwrap_or_else(|error| {
+        self.files.disk().free_bytes(self.files.directory()).unwrap_or_else(|error| {
             tracing::warn!(%error, "cannot find out how much space the disk has; the log goes on until it is full");
             None
         })

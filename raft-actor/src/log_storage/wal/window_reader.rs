@@ -16,7 +16,7 @@ pub(crate) struct WindowReader {
     pub(crate) window: LogWindow,
     log: SalvagedLog,
     /// The segment that was read last, by its number.
-    open: Option<(u32, SegmentScanner)>,
+    open: Option<SegmentScanner>,
 }
 
 impl WindowReader {
@@ -33,11 +33,7 @@ impl WindowReader {
 
     /// Returns the payload of an entry, or `None` if its record is damaged or was overwritten.
     pub(crate) fn payload(&mut self, index: LogIndex, entry: WindowEntry) -> Result<Option<&[u8]>, LogError> {
-        let scanner = match self.open.take().filter(|(number, _)| *number == entry.segment) {
-            Some((_, scanner)) => scanner,
-            None => SegmentScanner::new(self.log.segment(entry.segment).expect("the entry was found there"))?,
-        };
-        let record = self.open.insert((entry.segment, scanner)).1.record(entry.offset)?;
+        let record = SegmentScanner::reuse(&mut self.open, self.log.segment(entry.segment))?.record(entry.offset)?;
         Ok(record.filter(|(header, _)| header.index == index.get()).map(|(_, payload)| payload))
     }
 }
