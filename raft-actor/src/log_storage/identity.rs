@@ -148,8 +148,7 @@ pub(super) fn decode(path: &Path, file: &[u8]) -> Result<(Identity, DiskOrigin),
 }
 
 fn u32_at(file: &[u8], offset: usize) -> Option<u32> {
-    let bytes = file.get(offset..offset.checked_add(4)?)?;
-    Some(u32::from_le_bytes(bytes.try_into().expect("the slice has four bytes")))
+    Some(u32::from_le_bytes(*file.get(offset..)?.first_chunk()?))
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use rustix::io::{FdFlags, dup2, fcntl_setfd};
 
-use super::real::{RealDisk, RealFile};
+use super::real::{RealDisk, RealFile, retry_waiter};
 use super::{Disk, DiskFile, Lock};
 
 /// Number of descriptors in reserve. A new log file takes one permanently and another one briefly. The last descriptor
@@ -112,12 +112,7 @@ impl DescriptorReserve {
 
 impl HostDisk {
     fn open_fd<T>(&self, open: impl FnMut() -> io::Result<T>) -> io::Result<T> {
-        let mut pauses_left = PAUSES;
-        self.reserve.open_fd(open, || {
-            std::thread::sleep(PAUSE);
-            pauses_left -= 1;
-            pauses_left > 0
-        })
+        self.reserve.open_fd(open, retry_waiter(PAUSE, PAUSES))
     }
 
     fn file(&self, file: RealFile) -> Box<dyn DiskFile> {

@@ -131,7 +131,7 @@ impl Disk for RealDisk {
 
     fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn Lock>>> {
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).mode(FILE_MODE).open(path)?;
-        lock_file(file, File::try_lock, lock_retry_waiter())
+        lock_file(file, File::try_lock, retry_waiter(LOCK_PAUSE, LOCK_PAUSES))
     }
 
     /// Gives the file a second name. Copies it where the file system cannot do that.
@@ -235,11 +235,10 @@ fn is_same_file(file: &File, path: &Path) -> io::Result<bool> {
 const LOCK_PAUSE: Duration = Duration::from_millis(10);
 const LOCK_PAUSES: u32 = 25;
 
-/// Returns a function that waits before the next attempt to take a lock. It returns `false` after the last one.
-fn lock_retry_waiter() -> impl FnMut() -> bool {
-    let mut pauses_left = LOCK_PAUSES;
+/// Returns a function that sleeps for `pause`, and tells whether another attempt may follow.
+pub(super) fn retry_waiter(pause: Duration, mut pauses_left: u32) -> impl FnMut() -> bool {
     move || {
-        std::thread::sleep(LOCK_PAUSE);
+        std::thread::sleep(pause);
         pauses_left -= 1;
         pauses_left > 0
     }
@@ -247,7 +246,7 @@ fn lock_retry_waiter() -> impl FnMut() -> bool {
 
 /// Locks a file together with others that only read. Returns `None` if another process holds it exclusively.
 pub(super) fn lock_shared(file: File) -> io::Result<Option<Box<dyn Lock>>> {
-    lock_file(file, File::try_lock_shared, lock_retry_waiter())
+    lock_file(file, File::try_lock_shared, retry_waiter(LOCK_PAUSE, LOCK_PAUSES))
 }
 
 /// Locks a file with `attempt`. If another process holds the lock, calls `pause` and tries again. Returns `None` once

@@ -408,20 +408,11 @@ impl DiskState {
         files.map(|(_, file)| file.pages.length() as u64).sum()
     }
 
-    fn sync_file(&mut self, id: FileId) {
+    /// Gives the file a new version, and returns its content for a change of the durable bytes.
+    fn change_durably(&mut self, id: FileId) -> &mut FileContent {
         self.version += 1;
-        let version = self.version;
-        let file = self.file_mut(id);
-        file.pages.sync();
-        file.version = version;
-    }
-
-    fn truncate_file(&mut self, id: FileId, length: u64) {
-        self.version += 1;
-        let version = self.version;
-        let file = self.file_mut(id);
-        file.pages.truncate(length);
-        file.version = version;
+        self.file_mut(id).version = self.version;
+        &mut self.file_mut(id).pages
     }
 
     fn sync_names(&mut self, directory: &Path) {

@@ -48,11 +48,14 @@ impl ProcessDiskView {
         Ok((state, dies))
     }
 
+    /// Begins a change that does not happen at all if the process dies in it.
+    fn begin_atomic_change(&self) -> io::Result<MutexGuard<'_, DiskState>> {
+        let (state, dies) = self.begin_change()?;
+        if dies { Err(dead_process_error()) } else { Ok(state) }
+    }
+
     fn change_name(&self, change: impl FnOnce(&mut DiskState) -> io::Result<NamespaceChange>) -> io::Result<()> {
-        let (mut state, dies) = self.begin_change()?;
-        if dies {
-            return Err(dead_process_error());
-        }
+        let mut state = self.begin_atomic_change()?;
         let change = change(&mut state)?;
         state.names.apply_change(change);
         Ok(())
@@ -118,10 +121,7 @@ impl Disk for ProcessDiskView {
     }
 
     fn sync_directory(&self, directory: &Path) -> io::Result<()> {
-        let (mut state, dies) = self.begin_change()?;
-        if dies {
-            return Err(dead_process_error());
-        }
+        let mut state = self.begin_atomic_change()?;
         state.names.check_directory(directory)?;
         state.sync_names(directory);
         Ok(())
@@ -206,19 +206,13 @@ impl DiskFile for SimFile {
 
     /// Truncates the file durably, without a sync.
     fn truncate(&self, length: u64) -> io::Result<()> {
-        let (mut state, dies) = self.process.begin_change()?;
-        if dies {
-            return Err(dead_process_error());
-        }
-        state.truncate_file(self.id, length);
+        let mut state = self.process.begin_atomic_change()?;
+        state.change_durably(self.id).truncate(length);
         Ok(())
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        let (mut state, dies) = self.process.begin_change()?;
-        if dies {
-            return Err(dead_process_error());
-        }
+        let mut state = self.process.begin_atomic_change()?;
         match &mut state.orders.syncs_before_failure {
             None => {}
             Some(0) => {
@@ -229,7 +223,7 @@ impl DiskFile for SimFile {
             }
             Some(syncs) => *syncs -= 1,
         }
-        state.sync_file(self.id);
+        state.change_durably(self.id).sync();
         Ok(())
     }
 }
