@@ -184,7 +184,7 @@ pub(crate) fn encoded_size(value: &dyn Writable) -> u64 {
 /// Returns whether a value can be written in plain MessagePack with at most this many bytes. It stops at that size.
 pub(crate) fn is_encoded_size_at_most(value: &dyn Writable, bytes_max: usize) -> bool {
     let (notes, written) = write_stream(value, EncodingForm::Plain, SHALLOW, &mut LimitedSink(bytes_max));
-    written.is_ok() && !notes.is_too_deep()
+    written.is_ok() && !notes.is_too_deep
 }
 
 /// Appends an encoded command or query to `out`. It takes the value, because dropping a deeply nested one also needs a
@@ -252,7 +252,7 @@ fn try_encode(
 ) -> Result<(), encode::Error> {
     let begin = out.len();
     let (notes, written) = write(value, EncodingForm::Plain, depth_max, out);
-    if notes.is_too_deep() {
+    if notes.is_too_deep {
         return Err(encode::Error::DepthLimitExceeded);
     }
     written?;
@@ -327,10 +327,11 @@ fn reencodes_equally(
         let mut bytes = Vec::with_capacity(plain.len());
         write(value, form, depth_max, &mut bytes).1.ok().map(|()| bytes)
     };
-    !notes.has_some_around_nil()
+    !notes.has_some_around_nil
         && plain.len() <= SCRATCH_BYTES_MAX
         && written(read, EncodingForm::Plain).is_some_and(|again| again == plain)
-        && (!notes.has_two_forms() || written(value, EncodingForm::Readable) == written(read, EncodingForm::Readable))
+        && (!notes.has_two_forms.get()
+            || written(value, EncodingForm::Readable) == written(read, EncodingForm::Readable))
 }
 
 /// Returns the bytes that members remember of an answer, given its encoding. Members forget clients when the remembered
@@ -345,7 +346,7 @@ pub(crate) fn bytes_to_remember(answer: &mut dyn Encodable, encoded: Result<Byte
     };
     let mut plain = ByteCounter(0);
     let mut outcome = write_stream(answer, EncodingForm::Plain, SHALLOW, &mut plain);
-    if outcome.0.is_too_deep() {
+    if outcome.0.is_too_deep {
         plain = ByteCounter(0);
         let mut again = || {
             let answer: &mut dyn Encodable = &mut *answer;

@@ -30,7 +30,7 @@ pub(crate) fn write_state(state: &mut dyn Encodable, out: &mut dyn Write) -> io:
     // First write the state to nowhere, only to find out whether the plain form may lose something. What has been
     // written to `out` could not be replaced by another form.
     let (notes, written) = write_stream(state, EncodingForm::Plain, SHALLOW, &mut io::sink());
-    if notes.is_too_deep() || notes.may_be_lossy() {
+    if notes.is_too_deep || notes.may_be_lossy() {
         let mut encoded = Vec::new();
         encode(state, ReadBackPolicy::Doubtful, &mut encoded).map_err(io::Error::other)?;
         return out.write_all(&encoded);

@@ -5,18 +5,16 @@ use std::fmt::{Display, Error};
 
 use serde::ser::{self, Serialize, Serializer};
 
+use super::head::{EMPTY_LIST, EMPTY_MAP, EMPTY_TEXT, NIL};
+
 /// Maximum number of steps from a value to a part that is shown.
 const DEPTH_MAX: u8 = 16;
 /// Maximum number of elements of a tuple that are shown.
 const ELEMENTS_MAX: usize = 8;
 
 /// The shortest MessagePack value of each kind. A *blank* is the one that can stand in for a given value.
-const NIL: u8 = 0xc0;
 const FALSE: u8 = 0xc2;
 const ZERO: u8 = 0;
-const EMPTY_TEXT: u8 = 0xa0;
-const EMPTY_LIST: u8 = 0x90;
-const EMPTY_MAP: u8 = 0x80;
 
 /// Receives what [`walk`] finds.
 pub(crate) trait Visitor {

@@ -36,29 +36,17 @@ pub(super) enum EncodingForm {
 /// The constructs that plain MessagePack may lose, noted while a value was written.
 #[derive(Debug, Default)]
 pub(super) struct LossyConstructs {
-    is_too_deep: bool,
-    has_some_around_nil: bool,
+    /// Whether writing stopped because the value is nested deeper than allowed.
+    pub(super) is_too_deep: bool,
+    /// Whether plain MessagePack has a nil where the value has a `Some`.
+    pub(super) has_some_around_nil: bool,
     has_other_doubts: bool,
-    has_two_forms: Cell<bool>,
+    /// Whether [`EncodingForm::Plain`] and [`EncodingForm::Readable`] write parts of the value differently. Two values may then
+    /// be equal in only one of these forms.
+    pub(super) has_two_forms: Cell<bool>,
 }
 
 impl LossyConstructs {
-    /// Returns whether writing stopped because the value is nested deeper than allowed.
-    pub(super) fn is_too_deep(&self) -> bool {
-        self.is_too_deep
-    }
-
-    /// Returns whether plain MessagePack has a nil where the value has a `Some`.
-    pub(super) fn has_some_around_nil(&self) -> bool {
-        self.has_some_around_nil
-    }
-
-    /// Returns whether [`EncodingForm::Plain`] and [`EncodingForm::Readable`] write parts of the value differently. Two values may then
-    /// be equal in only one of these forms.
-    pub(super) fn has_two_forms(&self) -> bool {
-        self.has_two_forms.get()
-    }
-
     /// Returns whether the value may be read back as another value, or not at all.
     pub(super) fn may_be_lossy(&self) -> bool {
         self.has_some_around_nil || self.has_two_forms.get() || self.has_other_doubts
