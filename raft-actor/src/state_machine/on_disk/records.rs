@@ -73,29 +73,17 @@ struct HeadRecord {
     commands_version: Versions,
 }
 
-#[derive(Serialize)]
-struct MembersToStore<'a> {
-    configuration: &'a Configuration,
-    configured_at: LogPosition,
-    /// Earlier builds skip this field, but would refuse a record of another kind.
-    #[serde(skip_serializing_if = "AppliedVariants::is_empty")]
-    variants: &'a AppliedVariants,
-    /// They change only together with the members.
-    #[serde(skip_serializing_if = "IndexGaps::is_empty")]
-    gaps: &'a IndexGaps,
-    #[serde(skip_serializing_if = "HistoryId::is_unnamed")]
-    history: HistoryId,
-}
-
-#[derive(Deserialize)]
+#[derive(Serialize, Deserialize)]
 struct StoredMembers {
     configuration: Configuration,
     configured_at: LogPosition,
-    #[serde(default)]
+    /// Earlier builds skip this field, but would refuse a record of another kind.
+    #[serde(default, skip_serializing_if = "AppliedVariants::is_empty")]
     variants: AppliedVariants,
-    #[serde(default)]
+    /// They change only together with the members.
+    #[serde(default, skip_serializing_if = "IndexGaps::is_empty")]
     gaps: IndexGaps,
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "HistoryId::is_unnamed")]
     history: HistoryId,
 }
 
@@ -119,10 +107,15 @@ pub(super) fn changed_records(
     let head = HeadRecord { owner, position, time_ms, extent, version, commands_version };
     let mut changes = vec![(vec![HEAD], Some(head.encode()))];
     if sessions.variants.mark_stored() || stored.is_none_or(|stored| stored.configured_at != *configured_at) {
-        let (configured_at, variants, gaps) = (*configured_at, &sessions.variants, &sessions.gaps);
-        let members =
-            encode_to_vec(&MembersToStore { configuration, configured_at, variants, gaps, history: sessions.history });
-        let members = members.map_err(|error| MachineError::Failed {
+        let (variants, gaps, history) = (sessions.variants.clone(), sessions.gaps.clone(), sessions.history);
+        let members = StoredMembers {
+            configuration: configuration.clone(),
+            configured_at: *configured_at,
+            variants,
+            gaps,
+            history,
+        };
+        let members = encode_to_vec(&members).map_err(|error| MachineError::Failed {
             action: "be given the list of the members",
             source: std::io::Error::other(error),
         })?;
@@ -223,38 +216,20 @@ impl HeadRecord {
 }
 
 fn encode_key(key: &SessionKey) -> Vec<u8> {
-    let mut out = Vec::new();
     match key {
-        SessionKey::Client(name) => {
-            out.put_u8(CLIENT);
-            out.put_slice(name.as_bytes());
-        }
+        SessionKey::Client(name) => [&[CLIENT], name.as_bytes()].concat(),
         SessionKey::Answer(name, sequence) => {
-            out.put_u8(ANSWER);
-            out.put_u8(u8::try_from(name.len()).expect("names of clients are no longer than CLIENT_BYTES_MAX"));
-            out.put_slice(name.as_bytes());
-            out.put_u64(*sequence);
+            let length = u8::try_from(name.len()).expect("names of clients are no longer than CLIENT_BYTES_MAX");
+            [&[ANSWER, length], name.as_bytes(), &sequence.to_be_bytes()].concat()
         }
-        SessionKey::Evicted(hash) => {
-            out.put_u8(EVICTED);
-            out.put_u64(*hash);
-        }
-        SessionKey::Idempotency(key) => {
-            out.put_u8(IDEMPOTENCY_KEY);
-            out.put_slice(key);
-        }
+        SessionKey::Evicted(hash) => [&[EVICTED][..], &hash.to_be_bytes()].concat(),
+        SessionKey::Idempotency(key) => [&[IDEMPOTENCY_KEY][..], key].concat(),
     }
-    out
 }
 
 fn encode_value(value: SessionValue) -> Bytes {
     match value {
-        SessionValue::Client { ends_ms, forgotten } => {
-            let mut out = Vec::with_capacity(16);
-            out.put_u64_le(ends_ms);
-            out.put_u64_le(forgotten);
-            out.into()
-        }
+        SessionValue::Client { ends_ms, forgotten } => [ends_ms.to_le_bytes(), forgotten.to_le_bytes()].concat().into(),
         SessionValue::Answer(answer) => answer,
         SessionValue::Evicted(ends_ms) => Bytes::copy_from_slice(&ends_ms.to_le_bytes()),
         SessionValue::Idempotency(first) => first,
