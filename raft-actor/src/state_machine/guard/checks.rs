@@ -135,17 +135,13 @@ pub(super) struct Trace {
     /// How long they may still take before the next check.
     time_left: Duration,
     /// The last command, or an entry after it.
-    previous: LogIndex,
+    pub(super) previous: LogIndex,
 }
 
 impl Trace {
     pub(super) fn new(setup: &GuardSetup, applied: LogIndex) -> Self {
         let time_left = setup.digests.as_ref().map_or(Duration::ZERO, |digests| digests.trace_time_max);
         Self { time_left, previous: applied }
-    }
-
-    pub(super) fn restart(&mut self, index: LogIndex) {
-        self.previous = index;
     }
 }
 
@@ -270,7 +266,7 @@ impl StateGuard {
         match &self.setup.file {
             _ if self.record.diverged.take().is_some() => self.store_record(),
             Some(file) if is_marked && self.setup.may_start_threads => file.store_soon(&self.record),
-            Some(file) if is_marked => file.store(&self.record),
+            Some(file) if is_marked => file.writer.store(&self.record),
             Some(_) | None => {}
         }
     }

@@ -215,7 +215,7 @@ impl StateGuard {
 
     fn forget_traced(&mut self, through: LogIndex) {
         self.setup.digests.iter().for_each(|digests| digests.note_agreement(through));
-        self.trace.restart(through);
+        self.trace.previous = through;
     }
 
     /// The state is that of another member from this entry on. So earlier checks and marks no longer count.
@@ -238,7 +238,7 @@ impl StateGuard {
 
     /// Returns when the record is durable, or has failed to become so.
     fn store_record(&self) {
-        self.setup.file.iter().for_each(|file| file.store(&self.record));
+        self.setup.file.iter().for_each(|file| file.writer.store(&self.record));
     }
 }
 

@@ -126,10 +126,6 @@ impl RecordFile {
         std::mem::take(&mut self.found)
     }
 
-    pub(super) fn store(&self, record: &StateRecord) {
-        self.writer.store(record);
-    }
-
     /// Returns whether the last attempt to store the record has failed.
     pub(super) fn has_failed(&self) -> bool {
         self.writer.has_failed.load(Ordering::Relaxed)

@@ -61,7 +61,6 @@ impl ReplayCheck {
         }
         Self {
             ahead: record.marks.iter().cloned().collect(),
-            confirmed: Vec::new(),
             is_same_build,
             has_new_build,
             version_hold: setup
@@ -72,9 +71,8 @@ impl ReplayCheck {
             is_binding: setup.is_strict || !is_same_build,
             began_after: applied,
             right_at: applied,
-            wrong_at: None,
             unchecked_after: (has_changed && record.at_stop.is_none()).then_some(last),
-            failure: None,
+            ..Self::default()
         }
     }
 

@@ -205,9 +205,7 @@ impl SnapshotParser {
     pub(super) fn begin(file: &dyn DiskFile) -> Result<Self, FormatError> {
         let damaged = |offset: usize, what| FormatError::Damaged { offset: offset as u64, what };
         let mut raw = Vec::new();
-        if !fill_buffer(file, 0, &mut raw, PREAMBLE_BYTES)? {
-            return Err(damaged(raw.len(), "the file is cut short"));
-        }
+        fill_buffer(file, 0, &mut raw, PREAMBLE_BYTES)?;
         if raw[..MAGIC.len()] != *MAGIC {
             return Err(damaged(0, "this is no snapshot"));
         }
@@ -216,9 +214,7 @@ impl SnapshotParser {
             return Err(damaged(12, "the length of the header makes no sense"));
         }
         let end = PREAMBLE_BYTES + length;
-        if !fill_buffer(file, 0, &mut raw, end + 4)? {
-            return Err(damaged(raw.len(), "the file is cut short"));
-        }
+        fill_buffer(file, 0, &mut raw, end + 4)?;
         if crc32fast::hash(&raw[..end]) != u32_at(&raw, end) {
             return Err(damaged(end, "the checksum of the header does not match"));
         }
@@ -239,16 +235,12 @@ impl SnapshotParser {
         let offset = self.offset;
         let damaged = |offset: u64, what| FormatError::Damaged { offset, what };
         self.raw.clear();
-        if !fill_buffer(file, offset, &mut self.raw, BLOCK_HEADER_BYTES)? {
-            return Err(damaged(offset + self.raw.len() as u64, "the file is cut short"));
-        }
+        fill_buffer(file, offset, &mut self.raw, BLOCK_HEADER_BYTES)?;
         let length = u32_at(&self.raw, 4) as usize;
         if length > BLOCK_BYTES_MAX {
             return Err(damaged(offset, "the length of the block makes no sense"));
         }
-        if !fill_buffer(file, offset, &mut self.raw, BLOCK_HEADER_BYTES + length)? {
-            return Err(damaged(offset + self.raw.len() as u64, "the file is cut short"));
-        }
+        fill_buffer(file, offset, &mut self.raw, BLOCK_HEADER_BYTES + length)?;
         if block_crc(offset, &self.raw[4..]) != u32_at(&self.raw, 0) {
             return Err(damaged(offset, "the checksum of the block does not match"));
         }
@@ -302,13 +294,16 @@ impl SnapshotParser {
     }
 }
 
-/// Reads until `buffer` holds the `length` bytes that start at `offset`. Returns whether the file has that many.
-fn fill_buffer(file: &dyn DiskFile, offset: u64, buffer: &mut Vec<u8>, length: usize) -> io::Result<bool> {
+/// Reads until `buffer` holds the `length` bytes that start at `offset`. Fails if the file has fewer.
+fn fill_buffer(file: &dyn DiskFile, offset: u64, buffer: &mut Vec<u8>, length: usize) -> Result<(), FormatError> {
     let done = buffer.len();
     buffer.resize(length, 0);
     let count = file.read_at(&mut buffer[done..], offset + done as u64)?;
     buffer.truncate(done + count);
-    Ok(buffer.len() == length)
+    if buffer.len() < length {
+        return Err(FormatError::Damaged { offset: offset + buffer.len() as u64, what: "the file is cut short" });
+    }
+    Ok(())
 }
 
 fn u32_at(bytes: &[u8], offset: usize) -> u32 {

@@ -119,8 +119,7 @@ impl StoreState {
         meta: SnapshotMeta,
         file: Box<dyn DiskFile>,
     ) -> Result<SnapshotFile, SnapshotError> {
-        let _publishing = lock(&self.publishing);
-        self.check_open()?;
+        let _publishing = self.keep_open()?;
         let path = self.directory.join(id.final_name());
         self.disk.rename(temporary, &path).map_err(io_error("rename", temporary))?;
         if let Err(source) = self.disk.sync_directory(&self.directory) {
@@ -326,8 +325,7 @@ impl SnapshotStore {
     ) -> Result<SnapshotFile, SnapshotError> {
         let shared = &self.shared;
         let (mut temporary, path, file) = {
-            let mut written = lock(&shared.publishing);
-            shared.check_open()?;
+            let mut written = shared.keep_open()?;
             *written += 1;
             let path = shared.directory.join(name_while_writing(*written));
             let file = shared.disk.create(&path).map_err(io_error("create", &path))?;

@@ -73,11 +73,10 @@ impl IncrementalVerifier {
         group: GroupId,
         id: Option<SnapshotId>,
     ) -> Result<(SnapshotId, SnapshotMeta), SnapshotError> {
-        let mut parser = self
-            .parser
-            .map_or_else(|| SnapshotParser::begin(file), |parser| Ok(*parser))
-            .map_err(|flaw| from_format_error(flaw, path))?;
-        let found = parser.verify(file).map_err(|flaw| from_format_error(flaw, path))?;
+        let failed = |flaw| from_format_error(flaw, path);
+        let mut parser =
+            self.parser.map_or_else(|| SnapshotParser::begin(file).map_err(failed), |parser| Ok(*parser))?;
+        let found = parser.verify(file).map_err(failed)?;
         if parser.header().group != group {
             return Err(damaged(path, 0, "it is the snapshot of another group"));
         }
