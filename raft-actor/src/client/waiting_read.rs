@@ -4,7 +4,7 @@ use bytes::Bytes;
 use raft_actor_core::LogIndex;
 
 use super::{RaftClient, RequestError};
-use crate::callers::observation::{LastSeenAnswer, ObservedAnswer};
+use crate::callers::observation::ObservedAnswer;
 use crate::encoding::{decode, encode_request, write_to_exact_buffer};
 use crate::state_machine::{Stamped, StateMachine};
 
@@ -22,20 +22,6 @@ pub(super) fn decode_answer<S: StateMachine, T, E: RequestError>(
     decode(observed.answer()).ok().and_then(unwrap).ok_or_else(|| E::malformed(false))
 }
 
-/// Returns the first answer, or the next one that differs from the one that was `seen`.
-pub(super) async fn next_answer<S: StateMachine, C: RaftClient<S>>(
-    client: &C,
-    query: &Bytes,
-    mut seen: Option<LastSeenAnswer>,
-) -> Result<ObservedAnswer, C::ReadError> {
-    loop {
-        let observed = client.observe(query.clone(), seen).await?;
-        if seen.replace(observed.seen()).is_none_or(|before| before.fingerprint != observed.seen().fingerprint) {
-            return Ok(observed);
-        }
-    }
-}
-
 pub(super) async fn wait_for<S: StateMachine, C: RaftClient<S>, T>(
     client: C,
     query: S::Query,
@@ -44,12 +30,14 @@ pub(super) async fn wait_for<S: StateMachine, C: RaftClient<S>, T>(
 ) -> Result<T, C::ReadError> {
     let (query, mut seen) = (encode_query::<S, C::ReadError>(query)?, None);
     loop {
-        let observed = next_answer(&client, &query, seen).await?;
+        let observed = client.observe(query.clone(), seen).await?;
+        if seen.replace(observed.seen()).is_some_and(|before| before.fingerprint == observed.seen().fingerprint) {
+            continue;
+        }
         let answer = decode_answer::<S, T, C::ReadError>(&observed, unwrap)?;
         if is_done(&answer) {
             return Ok(answer);
         }
-        seen = Some(observed.seen());
     }
 }
 

@@ -41,6 +41,7 @@ const RESPONSE_BYTES_MAX: u64 = 8 << 20;
 const AFTER_PAUSE: (Duration, usize) = (Duration::from_secs(1), 64);
 
 /// The calls to one address that have not ended.
+#[derive(Default)]
 pub(crate) struct CallOrder {
     run: u64,
     renames: u32,
@@ -109,28 +110,7 @@ fn session_name(run: u64, renames: u32) -> String {
 impl CallOrder {
     /// `run`: a number that no other address of the group has had. `lifetime`: how long the cluster remembers an idle session.
     pub(crate) fn new(run: u64, lifetime: Duration, timeout: Duration) -> Self {
-        Self {
-            run,
-            renames: 0,
-            name: session_name(run, 0),
-            lifetime,
-            timeout,
-            calls: VecDeque::new(),
-            ended: 0,
-            next: 0,
-            in_flight: 0,
-            window: ANSWERS_MAX,
-            is_round_over: false,
-            is_open: false,
-            has_failed: false,
-            answered_at: Time::ZERO,
-            answers: 0,
-            has_backlog: false,
-            unordered_through: 0,
-            gives_up_doubts: false,
-            keeps_name_until: Time::ZERO,
-            members_keep_order: false,
-        }
+        Self { run, name: session_name(run, 0), lifetime, timeout, window: ANSWERS_MAX, ..Self::default() }
     }
 
     /// Returns the size of the header that each attempt puts before its command.
