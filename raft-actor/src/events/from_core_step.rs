@@ -70,12 +70,11 @@ impl StateBeforeStep {
             kinds.push(EventKind::Applied { index: raft.applied() });
         }
         if configured_now != configured {
-            let (at, committed) = configured_now;
-            kinds.push(EventKind::ConfigurationChanged(summarize_configuration(
-                raft.log().configuration(),
-                at.index,
-                committed,
-            )));
+            let (LogPosition { index, .. }, committed) = configured_now;
+            let Configuration { voters, voters_outgoing, learners, addresses, directories: _, wish: _, lease_reads: _ } =
+                raft.log().configuration().clone();
+            let summary = ConfigurationSummary { index, committed, voters, voters_outgoing, learners, addresses };
+            kinds.push(EventKind::ConfigurationChanged(summary));
         }
         kinds
     }
@@ -165,10 +164,4 @@ fn push_write_events(write: &LogWrite, kinds: &mut Vec<EventKind>) {
     if let (Some(first), Some(last)) = (entries.first_position(), entries.last_position()) {
         kinds.push(EventKind::Appended { first, last });
     }
-}
-
-fn summarize_configuration(configuration: &Configuration, index: LogIndex, committed: bool) -> ConfigurationSummary {
-    let Configuration { voters, voters_outgoing, learners, addresses, directories: _, wish: _, lease_reads: _ } =
-        configuration.clone();
-    ConfigurationSummary { index, committed, voters, voters_outgoing, learners, addresses }
 }

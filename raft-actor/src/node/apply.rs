@@ -26,7 +26,7 @@ const APPLY_BATCH_BYTES_MAX: u64 = 1 << 20;
 const APPLY_INFLIGHT_BYTES_MAX: u64 = 8 << 20;
 
 /// Tracks which entries the state machine has been given, and which ones it may be given next.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct ApplyProgress {
     /// The last entry that may be applied: committed, and durable on this member.
     target: LogIndex,
@@ -61,16 +61,7 @@ pub(crate) struct EntriesRead {
 impl ApplyProgress {
     /// Starts feeding the state machine after `applied`, the last entry that it has applied.
     pub(super) fn new(applied: LogIndex) -> Self {
-        Self {
-            target: applied,
-            sent: applied,
-            inflight: VecDeque::new(),
-            inflight_bytes: 0,
-            reading: false,
-            held: false,
-            halted: false,
-            unproven: (applied, LogIndex::ZERO),
-        }
+        Self { target: applied, sent: applied, unproven: (applied, LogIndex::ZERO), ..Self::default() }
     }
 
     /// Returns whether the entries that end with `last` are the only ones that the state machine still has to apply.

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::Recipient;
+use actix::Addr;
 use litemap::LiteMap;
 use raft_actor_core::{LogIndex, LogPosition, NodeId, Round, SendSnapshotOrder, SnapshotMeta, Time};
 
@@ -22,9 +22,9 @@ use crate::handle::{CannotApplyCause, RepairCall, StopReason};
 use crate::member_recipient::{Deliver, MemberRecipient};
 use crate::replication::{OutgoingTransfer, SnapshotReceived, SnapshotReceiverHandle, StreamContext};
 use crate::revision;
-use crate::state_machine::RestoreSnapshot;
 use crate::state_machine::guard::GuardOrder;
 use crate::state_machine::snapshots::ReceivedSnapshot;
+use crate::state_machine::{RestoreSnapshot, StateMachineActor};
 use crate::transport::FlowControlCredit;
 
 mod old_state;
@@ -58,8 +58,7 @@ pub(crate) struct Repairs {
     sendings: LiteMap<NodeId, OutgoingTransfer>,
     streams: StreamContext,
     is_held_back: bool,
-    guard: Recipient<GuardOrder>,
-    restore: Recipient<RestoreSnapshot>,
+    machine: Addr<StateMachineActor>,
 }
 
 /// A step that this member has asked another one for.
@@ -159,7 +158,7 @@ impl Repairs {
                     apply.pause_for_snapshot();
                 }
                 if let Some(entry) = problem.filter(|entry| is_waiting || entry.cause == CannotApplyCause::Diverged) {
-                    self.guard.do_send(GuardOrder::Resume(entry.index));
+                    self.machine.do_send(GuardOrder::Resume(entry.index));
                 }
                 StepOutcome::Done
             }
@@ -267,7 +266,7 @@ impl Repairs {
     /// A source that was outvoted may not know that its entry is committed. All other members wait at that entry, so it has to lead.
     fn resume_as_source(&self, cx: &PartContext<'_>) {
         if let Some(entry) = cx.condition.cannot_apply.as_ref().filter(|_| cx.condition.has_diverged()) {
-            self.guard.do_send(GuardOrder::Resume(entry.index));
+            self.machine.do_send(GuardOrder::Resume(entry.index));
         }
     }
 
@@ -338,7 +337,7 @@ impl Repairs {
         if !is_busy && self.wants(apply, snapshot.meta().position) && cx.raft.log().contains(snapshot.meta().position) {
             self.loading = Some(snapshot.meta().clone());
             apply.pause_for_snapshot();
-            self.restore.do_send(RestoreSnapshot { snapshot });
+            self.machine.do_send(RestoreSnapshot { snapshot });
         }
     }
 
@@ -375,8 +374,7 @@ impl Part for Repairs {
             sendings: LiteMap::new(),
             streams: setup.links.streams.clone(),
             is_held_back: setup.revision_max < revision::REPAIRS,
-            guard: setup.machine.actor.clone().recipient(),
-            restore: setup.machine.actor.clone().recipient(),
+            machine: setup.machine.actor.clone(),
         }
     }
 

@@ -49,7 +49,7 @@ pub(crate) struct Query {
 }
 
 /// Tells the node, once for each [`Apply`], that all entries through an index are applied and their callers answered.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Message)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub(crate) struct Applied {
     /// The last applied entry.

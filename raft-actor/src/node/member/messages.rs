@@ -165,7 +165,7 @@ impl Member {
                     PeerQuestion::Version => return self.versions.on_question(cx, from, id),
                     PeerQuestion::Membership => removal::answer_whether_removed(cx.raft, from),
                     PeerQuestion::SnapshotTurn | PeerQuestion::KeepSnapshotTurn => {
-                        let may_write = self.parts.snapshots().turns().may_write(cx, from, question);
+                        let may_write = self.parts.snapshots().turns.may_write(cx, from, question);
                         PeerAnswer::SnapshotTurn { may_write: Some(may_write) }
                     }
                     PeerQuestion::CanApply if cx.condition.is_stopping => {
@@ -182,8 +182,8 @@ impl Member {
                 PeerAnswer::Membership { removed_at } => {
                     self.parts.removal().on_answer(cx, &mut self.status, from, id, removed_at)
                 }
-                PeerAnswer::SnapshotTurn { may_write } => self.parts.snapshots().turns().on_answer(cx, id, may_write),
-                PeerAnswer::CanApply(can_apply) => self.parts.changes().successors().on_answer(from, id, can_apply),
+                PeerAnswer::SnapshotTurn { may_write } => self.parts.snapshots().turns.on_answer(cx, id, may_write),
+                PeerAnswer::CanApply(can_apply) => self.parts.changes().successors.on_answer(from, id, can_apply),
                 PeerAnswer::Digest(digest) => self.parts.state_checks().on_answer(from, id, digest, cx.now),
             },
             Carried::LogTime(reading) => self.log_time.receive_reading(cx, from, reading),
@@ -196,7 +196,7 @@ impl Member {
                 // The question is accepted or refused like one forwarded change.
                 let requests = vec![bytes::Bytes::new()];
                 let forward = Forward { id, timeout_ms, kind: ForwardKind::Membership, term, requests };
-                if incoming::may_serve_forward(cx, self.parts.forwarding().recent(), from, &forward) {
+                if incoming::may_serve_forward(cx, &mut self.parts.forwarding().recent, from, &forward) {
                     let request = changes::question_to_stop(cx, from, &forward, member);
                     self.accept_change(request, turn);
                 }
@@ -213,7 +213,7 @@ impl Member {
                 self.parts.state_checks().on_command_digests(from, check, digests)
             }
             Carried::Repair(message) => self.parts.repairs().receive(cx, &mut self.machine.progress, from, *message),
-            Carried::Stopping => self.parts.changes().successors().on_stopping(cx, from),
+            Carried::Stopping => self.parts.changes().successors.on_stopping(cx, from),
             Carried::HasWaiters => self.commit_notices.record_follower_waiters(cx, from),
             Carried::Speed(report) => self.parts.speeds().on_report(cx, from, report),
         }
@@ -287,7 +287,7 @@ impl Member {
     /// Serves requests that another member has forwarded, or sends them back. They are never forwarded again.
     fn serve_forward(&mut self, origin: NodeId, forward: Forward, turn: &mut Turn) {
         let cx = context!(self, turn);
-        if !incoming::may_serve_forward(cx, self.parts.forwarding().recent(), origin, &forward) {
+        if !incoming::may_serve_forward(cx, &mut self.parts.forwarding().recent, origin, &forward) {
             return;
         }
         match forward.kind {
@@ -429,7 +429,7 @@ impl Member {
     fn replace_damaged_snapshot(&mut self, damaged: SnapshotDamaged, turn: &mut Turn) {
         if damaged.report(context!(self, turn), &self.links.streams.snapshots) {
             self.work(turn);
-            self.parts.snapshots().turns().begin();
+            self.parts.snapshots().turns.begin();
         }
     }
 }

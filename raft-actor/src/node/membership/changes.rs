@@ -79,16 +79,12 @@ pub(crate) struct Changes {
     /// Changes in progress, with the term and index of the first configuration that each of them has added to the log.
     begun: Vec<(LogPosition, Box<Change>)>,
     /// Which voters could lead in place of one that is to be stopped.
-    successors: Successors,
+    pub(in crate::node) successors: Successors,
 }
 
 impl Changes {
     fn len(&self) -> usize {
         self.checking.len() + self.in_doubt.len() + self.begun.len()
-    }
-
-    pub(in crate::node) fn successors(&mut self) -> &mut Successors {
-        &mut self.successors
     }
 
     /// Waits for the end of a change whose first configuration is at this position.

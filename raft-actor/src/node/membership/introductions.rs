@@ -4,7 +4,7 @@
 //! introduction when the others will need it. If a message arrives first, it is held while this member asks its sender.
 
 use std::collections::VecDeque;
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -304,7 +304,5 @@ fn report_uncounted(cx: &PartContext<'_>, status: &mut StatusPublisher, awaited_
 }
 
 fn hash_of(introduction: &Introduction) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    introduction.hash(&mut hasher);
-    hasher.finish()
+    BuildHasherDefault::<DefaultHasher>::new().hash_one(introduction)
 }

@@ -23,6 +23,7 @@ const CHECK_AFTER: u32 = 3;
 const RETRY_AFTER_MAX: u32 = 96;
 
 /// When a leader next checks whether to hand over to the voter that its group selects.
+#[derive(Default)]
 pub(crate) struct LeaderSpread {
     is_wanted: bool,
     election_timeout: Duration,
@@ -45,13 +46,9 @@ impl Part for LeaderSpread {
         Self {
             is_wanted: setup.spreads_leaders,
             election_timeout: setup.raft.settings().election_timeout_min(),
-            must_plan: false,
             check_at: Time::NEVER,
             retry_after: CHECK_AFTER,
-            test_entry: None,
-            retry_at: Time::ZERO,
-            selected: None,
-            selected_leads_since: None,
+            ..Self::default()
         }
     }
 

@@ -91,7 +91,7 @@ pub(crate) struct Forwarding {
     /// How long a former leader may still answer: a minimum election timeout.
     late_answers_for: Duration,
     /// The requests that other nodes have lately forwarded to this one.
-    recent: RecentForwards,
+    pub(in crate::node) recent: RecentForwards,
     /// Has the free space of the disk, for the error that it is full.
     log_counters: Arc<LogCounters>,
 }
@@ -119,10 +119,6 @@ impl Forwarding {
         if !self.is_empty() {
             self.retry_at = Time::ZERO;
         }
-    }
-
-    pub(in crate::node) fn recent(&mut self) -> &mut RecentForwards {
-        &mut self.recent
     }
 
     fn keep_forwarded(&mut self, id: u64, forwarded: ForwardedRequest) {

@@ -41,6 +41,7 @@ impl ProposalCallers {
 }
 
 /// The requests that this node serves and has not answered yet.
+#[derive(Default)]
 pub(crate) struct PendingRequests {
     pub(in crate::node) proposed: VecDeque<ProposalCallers>,
     /// Reads whose read index the core has yet to confirm.
@@ -60,15 +61,7 @@ pub(crate) struct PendingRequests {
 
 impl PendingRequests {
     pub(crate) fn new() -> Self {
-        Self {
-            proposed: VecDeque::new(),
-            asked: BTreeMap::new(),
-            indexes: BTreeSet::new(),
-            confirmed: Vec::new(),
-            applying: VecDeque::new(),
-            querying: VecDeque::new(),
-            earliest_deadline: Time::NEVER,
-        }
+        Self { earliest_deadline: Time::NEVER, ..Self::default() }
     }
 
     fn note_deadline(&mut self, waiting: &WaitingCallers) {

@@ -193,37 +193,27 @@ impl Proposals {
         entry: OwnEntry,
     ) {
         cx.wake_group();
-        match &entry {
+        let single = |entry: Vec<u8>| Commands::from(vec![entry.into()]);
+        let commands = match &entry {
             OwnEntry::Version(version) => {
                 let preamble =
                     self.preambles.as_mut().and_then(|preambles| preambles.with_versions(cx, log_time, *version));
-                let commands = Commands::from(vec![
-                    preamble.unwrap_or_else(|| command::version_entry(*version, self.history)).into(),
-                ]);
-                self.queue_input(cx, commands, Proposer::Own(entry), false);
+                single(preamble.unwrap_or_else(|| command::version_entry(*version, self.history)))
             }
-            OwnEntry::Purge(through, _) => {
-                let commands = Commands::from(vec![purge::entry(*through).into()]);
-                self.queue_input(cx, commands, Proposer::Own(entry), false);
-            }
-            OwnEntry::Repair(source) => {
-                let commands = Commands::from(vec![repair::entry(*source).into()]);
-                self.queue_input(cx, commands, Proposer::Own(entry), false);
-            }
-            OwnEntry::Time => {
-                // The entry with the initial state has a time stamp, too.
-                let commands = match self.initial_state_if_first(cx, queue, log_time) {
-                    Some(initial_state) => initial_state,
-                    None => log_time.time_entry(cx.now, uncommitted(cx)),
-                };
-                self.queue_input(cx, commands, Proposer::Own(entry), false);
-            }
+            OwnEntry::Purge(through, _) => single(purge::entry(*through)),
+            OwnEntry::Repair(source) => single(repair::entry(*source)),
+            // The entry with the initial state has a time stamp, too.
+            OwnEntry::Time => match self.initial_state_if_first(cx, queue, log_time) {
+                Some(initial_state) => initial_state,
+                None => log_time.time_entry(cx.now, uncommitted(cx)),
+            },
             OwnEntry::Alarm(due) => {
                 let mut commands = Commands::default();
                 let has_own_entry = self.stamp_alarm(cx, queue, log_time, due, &mut commands);
-                self.queue_input(cx, commands, Proposer::Own(entry), has_own_entry);
+                return self.queue_input(cx, commands, Proposer::Own(entry), has_own_entry);
             }
-        }
+        };
+        self.queue_input(cx, commands, Proposer::Own(entry), false);
     }
 
     /// Returns the preamble or the initial state, if the next commands need it. Both have a time stamp.

@@ -67,7 +67,7 @@ pub(crate) struct Snapshots {
     received: LiteMap<LogPosition, ReceivedSnapshot>,
     /// Where the log time and the version of commands are found after a snapshot was loaded.
     sessions: SharedSessions,
-    turns: SnapshotTurns,
+    pub(super) turns: SnapshotTurns,
     space: SpaceRecovery,
     /// The entry through which the log has to be compacted, and when to try that next.
     purge: Option<(LogIndex, Time)>,
@@ -154,10 +154,6 @@ impl Part for Snapshots {
 
 /// Snapshots that this member takes.
 impl Snapshots {
-    pub(super) fn turns(&mut self) -> &mut SnapshotTurns {
-        &mut self.turns
-    }
-
     /// Tells the core how large the log may grow after the newest snapshot. The core does not know the sizes of files.
     pub(super) fn report_size(&self, cx: &mut PartContext<'_>, usage: &GroupSpaceUsage) {
         let bytes = self.store.newest().map_or(0, |newest| newest.id().size_bytes);
@@ -421,16 +417,7 @@ impl Snapshots {
     pub(super) fn report_of_installed(&self, position: LogPosition) -> Applied {
         let (time_ms, version) = self.sessions.time_and_version();
         // Only a leader needs the alarm, and it learns of that with its no-op.
-        Applied {
-            through: position.index,
-            time_ms,
-            version,
-            needs: Default::default(),
-            had_commands_at_raise: false,
-            ends_replay: false,
-            is_unchecked: false,
-            alarm_ms: None,
-        }
+        Applied { through: position.index, time_ms, version, ..Applied::default() }
     }
 }
 

@@ -23,6 +23,7 @@ const FOLLOWER_FACTOR: u32 = 2;
 /// Maximum number of checks in a row that are repeated for a missing digest, because some members never give one.
 const REPEATS_MAX: u8 = 3;
 
+#[derive(Default)]
 pub(super) struct PromptChecks {
     /// `None` if the operator has chosen an interval, or if there is no digest or no log to replay.
     digests: Option<Arc<RecentDigests>>,
@@ -41,15 +42,7 @@ pub(super) struct PromptChecks {
 impl PromptChecks {
     pub(super) fn new(setup: &MemberSetup) -> Self {
         let digests = setup.digests.clone().filter(|_| setup.check_state_every.is_none() && setup.data_dir.is_some());
-        Self {
-            digests,
-            is_unchecked: setup.is_unchecked,
-            since: setup.links.streams.clock.now(),
-            reserved: None,
-            must_repeat: false,
-            repeats: 0,
-            idle_checks: 0,
-        }
+        Self { digests, is_unchecked: setup.is_unchecked, since: setup.links.streams.clock.now(), ..Self::default() }
     }
 
     pub(super) fn set_unchecked(&mut self, is_unchecked: bool, now: Time) {
