@@ -89,6 +89,7 @@
 //! | feature | adds |
 //! |---|---|
 //! | `actix-web` | the module `web` with the routes for operators, [`RaftHandle`] as an extractor, and errors as HTTP responses |
+//! | `operator-client` | for programs like `raftctl`: writes the requests of `web::bodies`, and reads the answers |
 //! | `sim` | the module `log_storage::sim_disk`, a disk in memory that can crash |
 //!
 //! # The actors

@@ -7,24 +7,16 @@ use raft_actor::RaftAdmin;
 use raft_actor::handle::OutboxError;
 use raft_actor::state_machine::OutboxReport;
 use raft_actor::web::{explained, support};
-use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::http::bodies::{JobsAnswer, JobsRequest, ShardRow, ShardsAnswer};
 use crate::http::body::read_json;
 use crate::http::request_errors::InvalidRequest;
 
 pub(crate) const TIMEOUT_MS_DEFAULT: u64 = 5_000;
 const BODY_BYTES_MAX: usize = 1 << 10;
 
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum Order {
-    Drop(String),
-    Pause(String),
-    Resume(String),
-}
-
-impl Order {
+impl JobsRequest {
     pub(crate) async fn read(body: Payload) -> Result<Self> {
         let example = r#"Send a body such as {"drop":"3-1280"}, {"pause":"charge"} or {"resume":"charge"}"#;
         let order =
@@ -36,9 +28,9 @@ impl Order {
 
     pub(crate) fn confirm(self) -> HttpResponse {
         HttpResponse::Ok().json(match self {
-            Self::Drop(id) => json!({ "dropped": id }),
-            Self::Pause(job) => json!({ "paused": job }),
-            Self::Resume(job) => json!({ "resumed": job }),
+            Self::Drop(id) => JobsAnswer::Dropped(id),
+            Self::Pause(job) => JobsAnswer::Paused(job),
+            Self::Resume(job) => JobsAnswer::Resumed(job),
         })
     }
 }
@@ -50,17 +42,18 @@ pub(crate) async fn outboxes(admin: Result<RaftAdmin>, http: HttpRequest, body: 
         let mut outboxes = admin.outboxes().await.map_err(explained(&admin))?;
         outboxes.retain(|outbox| outbox.pending > 0 || outbox.is_paused);
         let jobs = Value::from_iter(outboxes.iter().map(describe));
-        return Ok(HttpResponse::Ok().json(json!({ "shards": [{ "shard": 0, "jobs": jobs }] })));
+        let row = ShardRow { shard: 0, report: Some(json!({ "jobs": jobs })), problem: None };
+        return Ok(HttpResponse::Ok().json(ShardsAnswer { shards: vec![row] }));
     }
-    let (order, bad) = (Order::read(body).await?, |detail: String| InvalidRequest::BadParameter { detail });
+    let (order, bad) = (JobsRequest::read(body).await?, |detail: String| InvalidRequest::BadParameter { detail });
     let outcome = match &order {
-        Order::Drop(id) => {
+        JobsRequest::Drop(id) => {
             let (name, id, origin) = parse_id(id)
                 .ok_or_else(|| bad("an id has the name of its outbox and a number, as in mail-17".into()))?;
             admin.drop_outbox_message(name, id, origin).await
         }
-        Order::Pause(name) => admin.set_outbox_paused(name, true).await,
-        Order::Resume(name) => admin.set_outbox_paused(name, false).await,
+        JobsRequest::Pause(name) => admin.set_outbox_paused(name, true).await,
+        JobsRequest::Resume(name) => admin.set_outbox_paused(name, false).await,
     };
     match outcome {
         Ok(()) => Ok(order.confirm()),

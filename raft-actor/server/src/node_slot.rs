@@ -8,7 +8,7 @@ use futures_util::future::try_join_all;
 use raft_actor::transport::Transport;
 use raft_actor::{HostBuilder, RaftAdmin, StopReason};
 use raft_transport::Tcp;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use tokio::sync::{Mutex, watch};
 
 use super::application::Application;
@@ -16,6 +16,7 @@ use super::failure::{BoxError, Failure};
 use super::fault_switch::FaultSwitch;
 use super::history::History;
 use super::service::{ApplicationPort, Founding, NodePlace, StartedNode};
+use crate::http::bodies::NodeCondition;
 
 /// A fault that a user can cause or undo on a node, for demonstrations and tests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -35,15 +36,6 @@ pub(super) enum ChaosAction {
     Isolate,
     /// Messages from and to the node arrive again.
     Heal,
-}
-
-/// The present condition of a node.
-#[derive(Debug, PartialEq, Eq, Serialize)]
-pub(super) struct NodeCondition {
-    node_id: u64,
-    is_running: bool,
-    is_paused: bool,
-    is_isolated: bool,
 }
 
 /// Opens the node's Raft port.
@@ -246,7 +238,7 @@ impl NodeSlot {
 
     pub(super) fn condition(&self) -> NodeCondition {
         NodeCondition {
-            node_id: self.place.id,
+            node_id: self.place.id.into(),
             is_running: self.node.borrow().is_some(),
             is_paused: self.switch.as_ref().is_some_and(|switch| switch.is_paused()),
             is_isolated: self.switch.as_ref().is_some_and(|switch| switch.is_cut()),

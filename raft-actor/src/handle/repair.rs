@@ -31,6 +31,7 @@ impl RepairOptions {
 
 /// A finished [repair](RaftAdmin::repair). It serializes to the JSON of `POST /raft/repair`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "operator-client", derive(serde::Deserialize))]
 #[non_exhaustive]
 pub struct Repaired {
     /// The member whose state all members have now.

@@ -11,6 +11,7 @@ use crate::state_machine::guard::Verdict;
 
 /// The result of comparing the states of all members. It serializes to the JSON of `POST /raft/check`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "operator-client", derive(serde::Deserialize))]
 #[non_exhaustive]
 pub struct StateCheck {
     /// The entry of the log at which the members took their digests.
@@ -24,6 +25,7 @@ pub struct StateCheck {
     /// The members of which the check says nothing.
     pub not_compared: BTreeMap<NodeId, NotCompared>,
     /// The members with the state that more than half of all voters have. Empty if no state has so many.
+    #[serde(default)]
     pub majority: BTreeSet<NodeId>,
     /// Where this node's state began to differ from that of another member.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -35,6 +37,7 @@ pub struct StateCheck {
 
 /// The entries between which two states began to differ.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "operator-client", derive(serde::Deserialize))]
 #[non_exhaustive]
 pub struct FirstDifference {
     /// The last entry after which the states are known to have been equal.
@@ -48,6 +51,7 @@ pub struct FirstDifference {
 /// Why a check says nothing of a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
+#[cfg_attr(feature = "operator-client", derive(serde::Deserialize))]
 #[non_exhaustive]
 pub enum NotCompared {
     /// It does not answer, or has not finished in time.
@@ -56,6 +60,9 @@ pub enum NotCompared {
     NoDigest,
     /// The members from which it differs run another executable.
     OtherBuild,
+    /// A newer node has answered with a reason that this build does not know.
+    #[serde(other)]
+    Unknown,
 }
 
 /// Why the members were not compared.

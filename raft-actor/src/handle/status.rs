@@ -169,6 +169,7 @@ pub struct MembershipStatus {
 
 /// A node that waits to be added to the group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "operator-client", derive(serde::Deserialize))]
 #[non_exhaustive]
 pub struct JoiningNode {
     /// The id of the node that waits to be added.

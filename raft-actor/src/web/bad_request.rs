@@ -1,5 +1,6 @@
 //! Errors for invalid requests.
 
+use actix_web::error::QueryPayloadError;
 use actix_web::http::StatusCode;
 use actix_web::http::header::HeaderName;
 use actix_web::web::Query;
@@ -42,10 +43,10 @@ pub(super) enum BadRequest {
 impl BadRequest {
     /// Parses the query parameters of a request. `known` lists the valid ones.
     pub(super) fn parse_query<T: DeserializeOwned>(http: &HttpRequest, known: &str) -> Result<T, Self> {
-        let parse = |query: &str| {
-            Query::<T>::from_query(query)
-                .map(Query::into_inner)
-                .map_err(|error| std::error::Error::source(&error).unwrap_or(&error).to_string())
+        let parse = |query: &str| match Query::<T>::from_query(query) {
+            Ok(Query(parameters)) => Ok(parameters),
+            Err(QueryPayloadError::Deserialize(error)) => Err(error.to_string()),
+            Err(error) => Err(error.to_string()),
         };
         // All routes take this parameter, and `Target` has read it.
         let pairs: Vec<&str> = http.query_string().split('&').filter(|pair| !pair.starts_with("group=")).collect();

@@ -4,9 +4,10 @@ use actix_web::body::BoxBody;
 use actix_web::{HttpRequest, HttpResponse, Responder};
 use serde_json::json;
 
+use super::bodies::{DropTimerAnswer, GroupRow};
 use super::{Metrics, Target, explained, request_timeout};
 use crate::RaftAdmin;
-use crate::handle::{DropTimerError, GroupProblem};
+use crate::handle::DropTimerError;
 
 /// Default timeout of a check, which reads the whole state.
 const CHECK_TIMEOUT_MS_DEFAULT: u64 = 60_000;
@@ -19,9 +20,14 @@ pub(super) async fn groups(target: Target) -> HttpResponse {
 /// Returns the entry of a group in `GET /raft/groups`.
 pub fn describe_group(node: &RaftAdmin) -> serde_json::Value {
     let status = node.status();
-    json!({
-        "group": node.group(), "leader_id": status.leader_id, "voters": status.voters, "learners": status.learners,
-        "term": status.term, "last_applied": status.last_applied, "problem": node.problem().map(GroupProblem::name),
+    json!(GroupRow {
+        group: node.group(),
+        leader_id: status.leader_id,
+        voters: status.voters.clone(),
+        learners: status.learners.clone(),
+        term: Some(status.term),
+        last_applied: Some(status.last_applied),
+        problem: node.problem().map(|problem| problem.name().to_owned())
     })
 }
 
@@ -52,7 +58,7 @@ pub(super) async fn check(http: HttpRequest, target: Target) -> actix_web::Resul
 pub(super) async fn drop_timer(http: HttpRequest, target: Target) -> actix_web::Result<HttpResponse> {
     let node = target.chosen_group()?.with_timeout(request_timeout(&http, 5_000)?);
     let error = match node.drop_failing_timer().await {
-        Ok(name) => return Ok(HttpResponse::Ok().json(json!({ "dropped": name }))),
+        Ok(name) => return Ok(HttpResponse::Ok().json(DropTimerAnswer { dropped: name })),
         Err(error) => error,
     };
     let (mut response, name) = match error {

@@ -1,76 +1,21 @@
 //! `POST /raft/membership` and `GET /raft/can-stop`.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use actix_web::{HttpRequest, HttpResponse, web};
 use futures_util::future::join_all;
 use raft_actor_core::{DesiredMembership, NodeId};
 use serde::Deserialize;
-use serde::de::{Deserializer, Error, MapAccess, Visitor};
-use serde_json::json;
 
 use super::bad_request::BadRequest;
+use super::bodies::{CanStopAnswer, MembershipAnswer, MembershipRequest};
 use super::not_ready::naming_group;
 use super::{TIMEOUT_MS_DEFAULT, Target, explained, read_json, request_timeout, timeout};
 use crate::handle::{CanStopError, GroupProblem};
 
 /// Maximum size of the body. This is enough for a thousand members.
 const BODY_BYTES_MAX: usize = 64 * 1024;
-
-/// The requested members of the cluster.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct MembershipRequest {
-    voters: Vec<NodeId>,
-    #[serde(default)]
-    learners: Vec<NodeId>,
-    /// The addresses of members that are new or have moved.
-    #[serde(default, deserialize_with = "deserialize_unique_keys")]
-    peers: BTreeMap<String, String>,
-    /// If set, change the membership only if the cluster has these members now, or is changing to them.
-    instead_of: Option<ExpectedMembers>,
-    /// Whether to change the membership even if the voters that are present would not be a majority afterwards.
-    #[serde(default)]
-    force: bool,
-}
-
-/// The members that the cluster has according to the caller.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct ExpectedMembers {
-    voters: Vec<NodeId>,
-    #[serde(default)]
-    learners: Vec<NodeId>,
-}
-
-/// Reads a map and refuses duplicate keys. serde would use the last value, so a typing error could give a member the
-/// wrong address.
-fn deserialize_unique_keys<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<String, String>, D::Error> {
-    struct UniqueKeyMap;
-
-    impl<'de> Visitor<'de> for UniqueKeyMap {
-        type Value = BTreeMap<String, String>;
-
-        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-            f.write_str("an address for each of some node numbers")
-        }
-
-        fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Self::Value, A::Error> {
-            let mut map = BTreeMap::new();
-            while let Some((id, address)) = entries.next_entry::<String, String>()? {
-                if map.contains_key(&id) {
-                    return Err(A::Error::custom(format_args!("node {id} has two addresses in \"peers\"")));
-                }
-                map.insert(id, address);
-            }
-            Ok(map)
-        }
-    }
-
-    deserializer.deserialize_map(UniqueKeyMap)
-}
 
 /// The valid body of `POST /raft/membership`.
 #[derive(Debug)]
@@ -112,7 +57,7 @@ pub(super) async fn membership(
         None => in_time.change_membership(wanted).await,
     };
     let at = at.map_err(explained(&node))?;
-    Ok(HttpResponse::Ok().json(json!({ "index": at.index, "term": at.term, "voters": voters, "learners": learners })))
+    Ok(HttpResponse::Ok().json(MembershipAnswer::new(at.index, at.term, voters, learners)))
 }
 
 /// `GET /raft/can-stop?id=2`: 200 if the cluster keeps a majority without that node. Any node accepts the request.
@@ -125,11 +70,10 @@ pub(super) async fn can_stop(http: HttpRequest, target: Target) -> actix_web::Re
     }
     let parameters: MembershipQuery = BadRequest::parse_query(&http, "id=NUMBER, timeout_ms=MILLISECONDS")?;
     let (id, timeout) = (NodeId::from(parameters.id), timeout(parameters.timeout_ms.unwrap_or(TIMEOUT_MS_DEFAULT))?);
-    let mut answer = json!({ "id": id, "can_stop": true });
     let host = match target {
         Target::Group(node) => {
             node.with_timeout(timeout).can_stop(id).await.map_err(explained(&node))?;
-            return Ok(HttpResponse::Ok().json(answer));
+            return Ok(HttpResponse::Ok().json(CanStopAnswer::yes(id, None)));
         }
         Target::Host(host) => host,
     };
@@ -147,11 +91,11 @@ pub(super) async fn can_stop(http: HttpRequest, target: Target) -> actix_web::Re
             Err(error) => return Ok(naming_group(node, explained(node)(error).error_response())),
         }
     }
-    answer["groups"] = shared.len().into();
+    let mut answer = CanStopAnswer::yes(id, Some(shared.len()));
     if id != host.node() {
         let node = shared.first().ok_or(CanStopError::NotMember { node: id })?;
-        answer["http"] = json!(node.programs().remove(&id).and_then(|program| program.http_url));
-        answer["detail"] =
+        answer.http = Some(node.programs().remove(&id).and_then(|program| program.http_url));
+        answer.detail =
             format!("in the groups that it shares with node {}; if it has others, ask node {id} itself", host.node())
                 .into();
     }

@@ -26,7 +26,7 @@
 //! `?timeout_ms=`. The default is 5 000, and 900 for `/health/ready`. Changes and backups are refused to
 //! [pages of other sites](is_foreign_page).
 //!
-//! [`page`] shows all of this to people: the cluster while it runs, in a browser.
+//! [`bodies`] has the requests and answers as types. [`page`] shows all of this to people: the cluster while it runs, in a browser.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -39,6 +39,7 @@ use crate::StateMachine;
 
 mod backup;
 mod bad_request;
+pub mod bodies;
 mod events;
 mod groups;
 mod health;

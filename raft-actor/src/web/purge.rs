@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use actix_web::{HttpRequest, HttpResponse};
 use serde_json::json;
 
+use super::bodies::PurgeAnswer;
 use super::{BadRequest, Target, request_timeout};
 use crate::handle::{PurgeError, Purged};
 
@@ -23,9 +24,7 @@ pub(super) async fn purge(http: HttpRequest, target: Target) -> actix_web::Resul
         Target::Host(host) => host.purge(timeout).await,
     };
     Ok(match outcome {
-        Ok(Purged { hosts, groups }) => {
-            HttpResponse::Ok().json(json!({ "purged": true, "hosts": hosts, "groups": groups }))
-        }
+        Ok(Purged { hosts, groups }) => HttpResponse::Ok().json(PurgeAnswer { purged: true, hosts, groups }),
         Err(error) => {
             let detail = error.to_string();
             let problems = match error {

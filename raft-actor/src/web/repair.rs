@@ -2,24 +2,15 @@
 
 use actix_web::http::StatusCode;
 use actix_web::{HttpRequest, HttpResponse, web};
-use raft_actor_core::NodeId;
-use serde::Deserialize;
 use serde_json::json;
 
+use super::bodies::RepairRequest;
 use super::{BadRequest, Target, read_json, request_timeout};
 use crate::handle::{RepairError, RepairOptions};
 
 const TIMEOUT_MS_DEFAULT: u64 = 60_000;
 /// Maximum size of the body.
 const BODY_BYTES_MAX: usize = 1024;
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct RepairRequest {
-    from: NodeId,
-    #[serde(default)]
-    force: bool,
-}
 
 /// `POST /raft/repair` `{"from":2}`: 200 once all members have the state of that one. Any node accepts the request.
 pub(super) async fn repair(http: HttpRequest, target: Target, body: web::Payload) -> actix_web::Result<HttpResponse> {

@@ -1,22 +1,13 @@
 //! `POST /raft/transfer`.
 
 use actix_web::{HttpRequest, HttpResponse, web};
-use raft_actor_core::NodeId;
-use serde::Deserialize;
-use serde_json::json;
 
 use super::bad_request::BadRequest;
+use super::bodies::{TransferAnswer, TransferRequest};
 use super::{TIMEOUT_MS_DEFAULT, Target, explained, read_json, request_timeout};
 
 /// Maximum size of the body.
 const BODY_BYTES_MAX: usize = 1024;
-
-/// The requested leader. Without a node, the leader chooses one of the other voters.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct TransferRequest {
-    to: Option<NodeId>,
-}
 
 /// `POST /raft/transfer` `{"to":2}`: 200 once that node is the leader. Any node accepts the request.
 pub(super) async fn transfer(http: HttpRequest, target: Target, body: web::Payload) -> actix_web::Result<HttpResponse> {
@@ -25,5 +16,5 @@ pub(super) async fn transfer(http: HttpRequest, target: Target, body: web::Paylo
     let bad = |detail: String| BadRequest::Transfer { detail };
     let TransferRequest { to } = read_json(body, BODY_BYTES_MAX, timeout, bad).await?;
     let new = node.with_timeout(timeout).transfer_leadership(to).await.map_err(explained(&node))?;
-    Ok(HttpResponse::Ok().json(json!({ "leader_id": new.leader, "term": new.term })))
+    Ok(HttpResponse::Ok().json(TransferAnswer { leader_id: new.leader, shard: None, term: Some(new.term) }))
 }

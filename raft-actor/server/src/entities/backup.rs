@@ -11,9 +11,9 @@ use actix_web::{HttpRequest, HttpResponse, Result};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use raft_actor::web::{is_foreign_page, support};
 use raft_actor_entities::{AdminError, BackupSummary, EntityError};
-use serde_json::json;
 
 use super::requests::{TIMEOUT_MS_DEFAULT, admin_of, chosen_group, http_error, refuse_if, timed_out};
+use crate::http::bodies::RestoreAnswer;
 use crate::http::request_errors::InvalidRequest;
 
 /// How long a restore waits for the next bytes.
@@ -66,6 +66,5 @@ pub(super) async fn restore(http: HttpRequest, body: Payload) -> Result<HttpResp
     let BackupSummary { cluster, shards, entities, size_bytes, .. } =
         outcome.map_err(|error| http_error(&admin, error))?;
     tracing::info!("{entities} entities are restored from a backup of cluster {cluster:?}");
-    Ok(HttpResponse::Ok()
-        .json(json!({ "cluster": cluster, "shards": shards, "entities": entities, "bytes": size_bytes })))
+    Ok(HttpResponse::Ok().json(RestoreAnswer { cluster, shards, entities, bytes: size_bytes }))
 }

@@ -3,6 +3,7 @@
 use actix_web::web::{Payload, Query};
 use actix_web::{HttpRequest, HttpResponse, Result};
 use raft_actor::NodeId;
+use raft_actor::web::bodies::CanStopAnswer;
 use raft_actor::web::support::{self, AdminRoute, Target};
 use raft_actor_entities::AdminError;
 use serde::Deserialize;
@@ -44,7 +45,7 @@ pub(super) async fn can_stop(http: HttpRequest, body: Payload) -> Result<HttpRes
         match admin.can_stop(id).await {
             Ok(()) => {
                 let groups = 1 + admin.shards().iter().filter(|shard| shard.members.contains(&id)).count();
-                return Ok(HttpResponse::Ok().json(json!({ "id": id, "can_stop": true, "groups": groups })));
+                return Ok(HttpResponse::Ok().json(CanStopAnswer::yes(id, Some(groups))));
             }
             // During an upgrade, only the host itself can ask the leaders of all its shards.
             Err(AdminError::OlderBuild { .. }) => {}

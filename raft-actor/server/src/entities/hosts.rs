@@ -6,10 +6,10 @@ use actix_web::web::Payload;
 use actix_web::{HttpRequest, HttpResponse, Result};
 use futures_util::future::try_join_all;
 use raft_actor::NodeId;
+use raft_actor::web::bodies::MembershipAnswer;
 use raft_actor::web::explained;
 use raft_actor::web::support::{self, MembershipChange};
 use raft_actor_entities::{AdminError, EntityAdmin};
-use serde_json::json;
 use tokio::time::{Instant, timeout_at};
 
 use super::requests::{TIMEOUT_MS_DEFAULT, admin_of, http_error, is_for_one_shard, refuse_if, timed_out};
@@ -50,8 +50,7 @@ pub(super) async fn membership(http: HttpRequest, body: Payload) -> Result<HttpR
         Ok(outcome) => outcome.map_err(|error| http_error(&admin, error))?,
     }
     let (status, (voters, learners)) = (directory.status(), directory_members(&admin));
-    Ok(HttpResponse::Ok()
-        .json(json!({ "index": status.commit_index, "term": status.term, "voters": voters, "learners": learners })))
+    Ok(HttpResponse::Ok().json(MembershipAnswer::new(status.commit_index, status.term, voters, learners)))
 }
 
 /// Returns the voters and the learners of the directory, after the change that is in progress.

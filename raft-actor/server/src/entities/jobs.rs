@@ -7,7 +7,8 @@ use raft_actor::web::support;
 use serde_json::json;
 
 use super::requests::{admin_of, chosen_group, http_error, list_shards, refuse_if};
-use crate::job_orders::{Order, TIMEOUT_MS_DEFAULT};
+use crate::http::bodies::JobsRequest;
+use crate::job_orders::TIMEOUT_MS_DEFAULT;
 
 pub(super) async fn jobs(http: HttpRequest, body: Payload) -> Result<HttpResponse> {
     let (admin, group) =
@@ -16,11 +17,11 @@ pub(super) async fn jobs(http: HttpRequest, body: Payload) -> Result<HttpRespons
         return list_shards(&admin, group, async |shard| Ok(json!({ "jobs": admin.jobs(shard).await? }))).await;
     }
     refuse_if(group.is_some(), "jobs are chosen by their id or type; choose no group")?;
-    let order = Order::read(body).await?;
+    let order = JobsRequest::read(body).await?;
     let outcome = match &order {
-        Order::Drop(id) => admin.drop_job(id).await,
-        Order::Pause(job) => admin.set_jobs_paused(job, true).await,
-        Order::Resume(job) => admin.set_jobs_paused(job, false).await,
+        JobsRequest::Drop(id) => admin.drop_job(id).await,
+        JobsRequest::Pause(job) => admin.set_jobs_paused(job, true).await,
+        JobsRequest::Resume(job) => admin.set_jobs_paused(job, false).await,
     };
     outcome.map(|()| order.confirm()).map_err(|error| http_error(&admin, error))
 }

@@ -6,9 +6,9 @@ use actix_web::web::Query;
 use actix_web::{HttpRequest, HttpResponse, Result};
 use raft_actor_entities::{AdminError, EntityError};
 use serde::Deserialize;
-use serde_json::json;
 
 use super::requests::{admin_of, http_error};
+use crate::http::bodies::{KeysAnswer, TypesAnswer};
 use crate::http::request_errors::InvalidRequest;
 
 const TIMEOUT_MS_DEFAULT: u64 = 5_000;
@@ -33,7 +33,8 @@ pub(super) async fn keys(http: HttpRequest) -> Result<HttpResponse> {
     let timeout = Duration::from_millis(timeout_ms.unwrap_or(TIMEOUT_MS_DEFAULT).min(TIMEOUT_MS_MAX));
     let admin = admin_of(&http).with_timeout(timeout);
     let Some(entity_type) = entity_type else {
-        return Ok(HttpResponse::Ok().json(json!({ "types": admin.entity_types() })));
+        let types = admin.entity_types().iter().map(ToString::to_string).collect();
+        return Ok(HttpResponse::Ok().json(TypesAnswer { types }));
     };
     let (keys, next) = admin.entity_keys(&entity_type, cursor).await.map_err(|error| match error {
         AdminError::Shard(EntityError::BadRequest { .. }) if cursor >> 32 >= admin.shards().len() as u64 => {
@@ -41,5 +42,5 @@ pub(super) async fn keys(http: HttpRequest) -> Result<HttpResponse> {
         }
         other => http_error(&admin, other),
     })?;
-    Ok(HttpResponse::Ok().json(json!({ "keys": keys, "next": next })))
+    Ok(HttpResponse::Ok().json(KeysAnswer { keys, next }))
 }

@@ -4,24 +4,15 @@ use actix_web::http::Method;
 use actix_web::web::Payload;
 use actix_web::{HttpRequest, HttpResponse, Result};
 use raft_actor::web::support;
-use raft_actor_entities::MessageFilter;
-use serde::Deserialize;
 use serde_json::json;
 
 use super::requests::{admin_of, chosen_group, http_error, list_shards, refuse_if, timed_out};
+use crate::http::bodies::{MessagesAnswer, MessagesRequest};
 use crate::http::body::read_json;
 use crate::http::request_errors::InvalidRequest;
 
 const TIMEOUT_MS_DEFAULT: u64 = 5_000;
 const BODY_BYTES_MAX: usize = 64 << 10;
-
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "snake_case")]
-enum Order {
-    SetAside(MessageFilter),
-    Deliver(MessageFilter),
-    Drop(MessageFilter),
-}
 
 pub(super) async fn messages(http: HttpRequest, body: Payload) -> Result<HttpResponse> {
     let (admin, group) =
@@ -36,13 +27,13 @@ pub(super) async fn messages(http: HttpRequest, body: Payload) -> Result<HttpRes
     let order = read_json(body, BODY_BYTES_MAX, bad).await?;
     tracing::warn!("an operator has ordered for messages between entities: {order:?}");
     let count = match order {
-        Order::SetAside(filter) => admin.set_aside(filter).await.map(|()| None),
-        Order::Deliver(filter) => admin.deliver_set_aside(filter).await.map(Some),
-        Order::Drop(filter) => admin.drop_set_aside(filter).await.map(Some),
+        MessagesRequest::SetAside(filter) => admin.set_aside(filter).await.map(|()| None),
+        MessagesRequest::Deliver(filter) => admin.deliver_set_aside(filter).await.map(Some),
+        MessagesRequest::Drop(filter) => admin.drop_set_aside(filter).await.map(Some),
     };
     let count = count.map_err(|error| match error {
         raft_actor_entities::AdminError::Shard(_) => timed_out(format!("{error}. The shards that answer have obeyed")),
         other => http_error(&admin, other),
     })?;
-    Ok(HttpResponse::Ok().json(json!({ "messages": count })))
+    Ok(HttpResponse::Ok().json(MessagesAnswer { messages: count }))
 }

@@ -8,10 +8,10 @@ use actix_web::web::Payload;
 use actix_web::{HttpRequest, HttpResponse, Result};
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
+use raft_actor::web::bodies::SnapshotAnswer;
 use raft_actor::web::support::{self, AdminRoute, Answer, Methods, Target};
 use raft_actor::{HostBuilder, Metrics};
 use raft_actor_entities::{Entities, EntityAdmin, EntityHost, EntityOptions, EntityTypes};
-use serde_json::json;
 
 use crate::node_context::RunningNode;
 use crate::server::Server;
@@ -148,5 +148,7 @@ async fn snapshot(http: HttpRequest) -> Result<HttpResponse> {
     if indexes.is_empty() {
         return Err(timed_out("this host has no state yet, because it waits to be added".to_owned()));
     }
-    Ok(HttpResponse::Ok().json(json!({ "index": indexes.first(), "groups": indexes.len() })))
+    let mut answer = SnapshotAnswer::default();
+    (answer.index, answer.groups) = (indexes[0], Some(indexes.len()));
+    Ok(HttpResponse::Ok().json(answer))
 }

@@ -2,33 +2,16 @@
 
 use actix_web::web::Payload;
 use actix_web::{HttpRequest, HttpResponse, Result};
-use raft_actor::NodeId;
+use raft_actor::web::bodies::{TransferAnswer, TransferRequest};
 use raft_actor::web::support::{self, AdminRoute, Target};
-use serde::Deserialize;
-use serde::de::DeserializeOwned;
-use serde_json::json;
 
 use super::requests::{TIMEOUT_MS_DEFAULT, admin_of, chosen_group, http_error, is_for_one_shard, refuse_if};
+use crate::http::bodies::{MoveAnswer, MoveRequest};
 use crate::http::body::{SHORT_BYTES_MAX, read_json};
 use crate::http::request_errors::InvalidRequest;
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Transfer {
-    to: NodeId,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Move {
-    shard: u32,
-    from: NodeId,
-    to: NodeId,
-}
-
-async fn read<Request: DeserializeOwned>(body: Payload, example: &str) -> Result<Request> {
-    let bad = |why: String| InvalidRequest::BadParameter { detail: format!("{why}. Send a body such as {example}") };
-    Ok(read_json(body, SHORT_BYTES_MAX, bad).await?)
+fn bad_body(why: &str, example: &str) -> InvalidRequest {
+    InvalidRequest::BadParameter { detail: format!("{why}. Send a body such as {example}") }
 }
 
 pub(super) async fn transfer(http: HttpRequest, body: Payload) -> Result<HttpResponse> {
@@ -38,15 +21,18 @@ pub(super) async fn transfer(http: HttpRequest, body: Payload) -> Result<HttpRes
     let (admin, group) =
         (admin_of(&http).with_timeout(support::timeout(&http, TIMEOUT_MS_DEFAULT)?), chosen_group(&http)?);
     let shard = admin.shards().into_iter().find(|shard| Some(shard.group.get()) == group);
-    let (shard, Transfer { to }) = (shard.ok_or(InvalidRequest::NoSuchGroup)?.shard, read(body, r#"{"to":2}"#).await?);
+    let (shard, example) = (shard.ok_or(InvalidRequest::NoSuchGroup)?.shard, r#"{"to":2}"#);
+    let TransferRequest { to, .. } = read_json(body, SHORT_BYTES_MAX, |why| bad_body(&why, example)).await?;
+    let to = to.ok_or_else(|| bad_body("missing field `to`", example))?;
     admin.choose_leader(shard, to).await.map_err(|error| http_error(&admin, error))?;
-    Ok(HttpResponse::Ok().json(json!({ "shard": shard, "leader_id": to })))
+    Ok(HttpResponse::Ok().json(TransferAnswer::of_shard(shard, to)))
 }
 
 pub(super) async fn move_shard(http: HttpRequest, body: Payload) -> Result<HttpResponse> {
     refuse_if(chosen_group(&http)?.is_some(), "a move names its shard, and not a group")?;
     let admin = admin_of(&http).with_timeout(support::timeout(&http, TIMEOUT_MS_DEFAULT)?);
-    let Move { shard, from, to } = read(body, r#"{"shard":7,"from":2,"to":4}"#).await?;
+    let MoveRequest { shard, from, to } =
+        read_json(body, SHORT_BYTES_MAX, |why| bad_body(&why, r#"{"shard":7,"from":2,"to":4}"#)).await?;
     admin.move_shard(shard, from, to).await.map_err(|error| http_error(&admin, error))?;
-    Ok(HttpResponse::Ok().json(json!({ "shard": shard, "from": from, "to": to })))
+    Ok(HttpResponse::Ok().json(MoveAnswer { shard, from, to }))
 }

@@ -9,6 +9,7 @@ use raft_actor::web::explained;
 use raft_actor_entities::{AdminError, EntityAdmin};
 use serde_json::{Value, json};
 
+use crate::http::bodies::{ShardRow, ShardsAnswer};
 use crate::http::request_errors::InvalidRequest;
 
 /// Default timeout of requests that move or save shards.
@@ -85,15 +86,18 @@ pub(super) async fn list_shards(
     row_of: impl AsyncFn(u32) -> Result<Value, AdminError>,
 ) -> Result<HttpResponse> {
     let chosen = admin.shards().into_iter().filter(|shard| group.is_none_or(|group| group == shard.group.get()));
-    let shards = join_all(chosen.map(async |shard| {
-        let mut row = row_of(shard.shard).await.unwrap_or_else(|error| json!({ "problem": error.to_string() }));
-        row["shard"] = json!(shard.shard);
-        row
+    let shards = join_all(chosen.map(async |placement| {
+        let report = row_of(placement.shard).await;
+        ShardRow {
+            shard: placement.shard,
+            problem: report.as_ref().err().map(ToString::to_string),
+            report: report.ok(),
+        }
     }))
     .await;
     match group {
         Some(_) if shards.is_empty() => Err(InvalidRequest::NoSuchGroup.into()),
         None if shards.is_empty() => Err(timed_out("this host knows no shards yet".to_owned())),
-        Some(_) | None => Ok(HttpResponse::Ok().json(json!({ "shards": shards }))),
+        Some(_) | None => Ok(HttpResponse::Ok().json(ShardsAnswer { shards })),
     }
 }

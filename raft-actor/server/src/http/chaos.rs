@@ -9,6 +9,7 @@ use futures_util::future::{FutureExt, LocalBoxFuture, pending, select};
 use serde::Deserialize;
 use serde_json::json;
 
+use super::bodies::ChaosAnswer;
 use super::current_node::CurrentNode;
 use super::paths::operator_path;
 use super::request_errors::InvalidRequest;
@@ -37,7 +38,7 @@ struct ChaosRequest {
 pub(super) async fn get_conditions(http: HttpRequest) -> HttpResponse {
     let slots = http.app_data::<NodeSlots>().filter(|slots| slots.own.allows_chaos());
     let nodes: Vec<_> = slots.into_iter().flat_map(|slots| &slots.all).map(|slot| slot.condition()).collect();
-    HttpResponse::Ok().json(json!({ "allowed": !nodes.is_empty(), "nodes": nodes }))
+    HttpResponse::Ok().json(ChaosAnswer { allowed: !nodes.is_empty(), nodes })
 }
 
 /// `POST /raft/chaos` `{"act":"stop","node":2}`: 200 with the condition of the node when it is done.

@@ -9,8 +9,9 @@ use std::time::Duration;
 use actix_web::{HttpRequest, HttpResponse};
 use raft_actor::RaftAdmin;
 use raft_actor::handle::ConflictReason;
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use super::bodies::InitAnswer;
 use super::chaos::NodeSlots;
 use super::request_errors::InvalidRequest;
 use crate::node_slot::NodeSlot;
@@ -33,7 +34,7 @@ pub(super) async fn init(http: HttpRequest, awaits_restore: bool) -> actix_web::
     Ok(HttpResponse::Ok().json(founded.map_err(|detail| InvalidRequest::CannotFound { detail })?))
 }
 
-async fn found_cluster(slot: &NodeSlot, awaits_restore: bool) -> Result<Value, String> {
+async fn found_cluster(slot: &NodeSlot, awaits_restore: bool) -> Result<InitAnswer, String> {
     let running = || slot.node().ok_or_else(|| "this node was stopped".to_owned());
     let waiting = running()?;
     founding_obstacle(&waiting)?;
@@ -61,7 +62,7 @@ async fn found_cluster(slot: &NodeSlot, awaits_restore: bool) -> Result<Value, S
     others.sort_by_key(|other| (other.node_id, other.address.is_empty()));
     others.dedup_by_key(|other| other.node_id);
     tracing::info!("this node has founded a new cluster");
-    Ok(json!({ "node_id": slot.id(), "joining": others }))
+    Ok(InitAnswer { node_id: slot.id().into(), joining: others })
 }
 
 /// Returns why a node must not found a cluster, if it knows of one.

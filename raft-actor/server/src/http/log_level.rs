@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use actix_web::{HttpRequest, HttpResponse, web};
 use serde::Deserialize;
-use serde_json::json;
 
+use super::bodies::LogLevelAnswer;
 use super::body;
 use super::request_errors::InvalidRequest;
 use crate::output::{LineSender, LogFilter, LogLevel};
@@ -19,7 +19,7 @@ struct LogLevelQuery {
 
 /// `GET /raft/log-level`: the present level, and how long it remains.
 pub(super) async fn get_log_level(http: HttpRequest) -> Result<HttpResponse, InvalidRequest> {
-    Ok(level_response(&log_filter(&http)?.current_level()))
+    Ok(level_response(log_filter(&http)?.current_level()))
 }
 
 /// `POST /raft/log-level?for=10m` with a body like `info,raft_actor=debug`: changes the level.
@@ -31,7 +31,7 @@ pub(super) async fn set_log_level(http: HttpRequest, body: web::Payload) -> Resu
     let level = std::str::from_utf8(&level).map_err(|_| bad("the body is not UTF-8".into()))?;
     let level = filter.set(level, time).map_err(|error| bad(error.to_string()))?;
     tracing::info!("logging {}", level.level);
-    Ok(level_response(&level))
+    Ok(level_response(level))
 }
 
 fn log_filter(http: &HttpRequest) -> Result<LogFilter, InvalidRequest> {
@@ -52,7 +52,7 @@ fn requested_duration(http: &HttpRequest) -> Result<Option<Duration>, InvalidReq
     time.map(Some).map_err(|_| bad(format!("for={text} is not a time from 1s to 7d, such as 10m")))
 }
 
-fn level_response(LogLevel { level, usual, left }: &LogLevel) -> HttpResponse {
+fn level_response(LogLevel { level, usual, left }: LogLevel) -> HttpResponse {
     let left_ms = left.map(|left| u64::try_from(left.as_millis()).unwrap_or(u64::MAX));
-    HttpResponse::Ok().json(json!({ "level": level, "usual": usual, "left_ms": left_ms }))
+    HttpResponse::Ok().json(LogLevelAnswer { level, usual, left_ms })
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod access;
 pub mod answers;
+pub mod bodies;
 pub(crate) mod body;
 pub(crate) mod chaos;
 mod cors;
