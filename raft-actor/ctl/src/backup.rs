@@ -12,13 +12,13 @@ use raft_actor_server::data_dir::create_directory;
 use raft_actor_server::output::restrict_stdout;
 use serde_json::{Value, json};
 
-use super::backup_file::{file_error, is_stdio_name};
 use super::backup_series::BackupSeries;
 use super::entity_backup::{self, DownloadCheck};
-use super::node_client::NodeClient;
+use super::errors::{Failure, file_error};
+use super::node_client::{BackupKind, NodeClient};
+use super::printer::{Printer, is_stdio_name};
 use super::progress::{ProgressLine, format_size};
 use super::unfinished_file::UnfinishedFile;
-use super::{Failure, Printer};
 
 const EXAMPLE: &str = "\
 Example, from a follower, so that the leader has no work with it:
@@ -29,7 +29,7 @@ The cluster serves meanwhile. raftctl restore begins a new cluster with the file
 before the first byte arrives.";
 
 /// Options of `raftctl backup`.
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 #[command(after_help = EXAMPLE)]
 pub struct BackupOptions {
     /// The new file. It gets this name when it is complete and checked. With -, the backup goes to standard output
@@ -54,14 +54,6 @@ pub(super) struct MoreBackupOptions {
     /// be lost. It needs no directory and no leaders. Start all hosts that still have their disks first
     #[arg(long, conflicts_with_all = ["keep", "possibly_old"])]
     salvage: bool,
-}
-
-/// What a backup has to hold.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum BackupKind {
-    Complete,
-    PossiblyOld,
-    Salvaged,
 }
 
 /// What people are told about a backup that no leader has confirmed.
@@ -102,7 +94,7 @@ pub(super) fn backup(
         return Err(Failure::KeepWithoutDirectory);
     }
     create_directory(&options.file).map_err(file_error("keep backups in the directory", &options.file))?;
-    let series = BackupSeries::new(&options.file, node.status()?["cluster"].as_str().unwrap_or_default(), node.group());
+    let series = BackupSeries::new(&options.file, &node.status()?.cluster, node.group());
     let mut file = series.path_at(SystemTime::now());
     if file.exists() {
         thread::sleep(Duration::from_secs(1));
@@ -153,8 +145,7 @@ fn report(out: Printer, (mut text, mut object): (String, Value), removed: &[Path
 
 /// Says what a backup without a leader may lack.
 fn describe_age(node: &NodeClient) -> String {
-    let unapplied = |status: Value| status["last_log_index"].as_u64()?.checked_sub(status["last_applied"].as_u64()?);
-    match node.status().ok().and_then(unapplied) {
+    match node.status().ok().and_then(|status| status.last_log_index.checked_sub(status.last_applied)) {
         None | Some(0) => MAY_BE_OLD.to_owned(),
         Some(entries) => format!(
             "{MAY_BE_OLD} The node's log has {entries} later entries, which only its data directory keeps (raftctl recover)."

@@ -7,19 +7,15 @@ use std::path::Path;
 use raft_actor::backup::{BackupError, BackupFile};
 
 use super::entity_backup::EntityBackup;
+use super::errors::{Failure, file_error};
+use super::printer::{Printer, is_stdio_name};
 use super::progress::ProgressLine;
 use super::unfinished_file::UnfinishedFile;
-use super::{Failure, Printer};
 
 /// A backup that was checked.
 pub(super) enum CheckedBackup {
     Group(Box<BackupFile>),
     Entities(EntityBackup),
-}
-
-/// Returns whether this name stands for standard input or output.
-pub(super) fn is_stdio_name(path: &Path) -> bool {
-    path.as_os_str() == "-"
 }
 
 /// Opens a backup, and checks all of it. A pipe can be read only once, so its content is first copied to the directory
@@ -67,10 +63,4 @@ fn open_file(path: &Path, out: Printer) -> Result<CheckedBackup, Failure> {
         return Ok(CheckedBackup::Entities(backup));
     }
     Ok(CheckedBackup::Group(Box::new(BackupFile::open_with(path, move |position| progress.update(position))?)))
-}
-
-/// Returns a function that adds the attempted operation and the path to an error of the operating system.
-pub(super) fn file_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Failure {
-    let path = path.to_owned();
-    move |source| BackupError::Io { action, path, source }.into()
 }

@@ -4,8 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use super::Failure;
-use super::backup_file::file_error;
+use super::errors::Failure;
+use super::errors::file_error;
 
 /// The backups of one cluster, or of one of its groups, in a directory.
 pub(super) struct BackupSeries<'a> {

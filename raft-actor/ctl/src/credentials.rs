@@ -1,6 +1,7 @@
 //! The token and the certificates with which `raftctl` reaches nodes that restrict access.
 
 use std::env;
+use std::path::Path;
 
 use ureq::config::ConfigBuilder;
 use ureq::http::HeaderValue;
@@ -8,7 +9,7 @@ use ureq::http::header::AUTHORIZATION;
 use ureq::http::request::Builder;
 use ureq::typestate::AgentScope;
 
-use super::{Failure, RaftCtl};
+use super::errors::Failure;
 
 /// The environment variable that holds the access token if no token file is given.
 const VARIABLE: &str = "RAFT_TOKEN";
@@ -29,8 +30,12 @@ pub(super) struct Credentials {
 
 impl Credentials {
     /// Reads the token and the certificates that the command line or the environment gives.
-    pub(super) fn from_options(options: &RaftCtl) -> Result<Self, Failure> {
-        let token = match &options.token_file {
+    pub(super) fn read(
+        token_file: Option<&Path>,
+        ca: Option<&Path>,
+        cert_and_key: [Option<&Path>; 2],
+    ) -> Result<Self, Failure> {
+        let token = match token_file {
             Some(path) => {
                 let place = path.display().to_string();
                 let text = raft_actor_server::input::read_text_file(path);
@@ -43,12 +48,13 @@ impl Credentials {
                 Ok(_) | Err(_) => None,
             },
         };
+        let needs_https = ca.is_some() || cert_and_key[0].is_some();
         Ok(Self {
             group: None,
             token,
-            needs_https: options.ca.is_some() || options.cert.is_some(),
+            needs_https,
             #[cfg(feature = "tls")]
-            tls: tls_config(options)?,
+            tls: needs_https.then(|| tls_config(ca, cert_and_key)).transpose()?,
         })
     }
 
@@ -77,7 +83,7 @@ impl Credentials {
 }
 
 #[cfg(feature = "tls")]
-fn tls_config(options: &RaftCtl) -> Result<Option<ureq::tls::TlsConfig>, Failure> {
+fn tls_config(ca: Option<&Path>, cert_and_key: [Option<&Path>; 2]) -> Result<ureq::tls::TlsConfig, Failure> {
     use raft_transport::tls::PemFile;
     use ureq::tls::{Certificate, ClientCert, PrivateKey, RootCerts, TlsConfig};
 
@@ -87,18 +93,18 @@ fn tls_config(options: &RaftCtl) -> Result<Option<ureq::tls::TlsConfig>, Failure
         Ok::<Vec<_>, Failure>(found.iter().map(|found| Certificate::from_der(found).to_owned()).collect())
     };
     let mut config = TlsConfig::builder();
-    if let Some(ca) = &options.ca {
+    if let Some(ca) = ca {
         config = config.root_certs(RootCerts::new_with_certs(&certificates(&read(ca)?)?));
     }
-    if let (Some(certificate), Some(path)) = (&options.cert, &options.key) {
+    if let [Some(certificate), Some(path)] = cert_and_key {
         let (certificate, key) = (read(certificate)?, read(path)?);
         // The HTTP client panics if the two do not belong together.
         certificate.with_key(&key).map_err(Failure::TlsFile)?;
         let key = PrivateKey::from_pem(key.text().as_bytes());
-        let key = key.map_err(|_| Failure::BadPem { path: path.clone(), wanted: "private key" })?;
+        let key = key.map_err(|_| Failure::BadPem { path: path.to_owned(), wanted: "private key" })?;
         config = config.client_cert(Some(ClientCert::new_with_certs(&certificates(&certificate)?, key)));
     }
-    Ok((options.ca.is_some() || options.cert.is_some()).then(|| config.build()))
+    Ok(config.build())
 }
 
 /// Returns the header with the token in this text. Editors add a new line at the end.

@@ -1,7 +1,7 @@
-//! Checks and restores the backup of a whole cluster of entities.
+//! Checks and describes the backup of a whole cluster of entities.
 
 use std::fs::File;
-use std::io::{self, Read, Seek, Write};
+use std::io::{self, Read, Seek};
 use std::path::Path;
 
 use raft_actor::backup::BackupWriter;
@@ -9,13 +9,10 @@ use raft_actor_entities::{AdminError, BackupCheck, BackupSummary};
 use raft_actor_server::data_dir::{PENDING_RESTORE_FILE, ProgramRecord};
 use serde_json::{Value, json};
 
-use super::backup_file::{self, CheckedBackup, file_error, is_stdio_name};
-use super::new_cluster_commands::{guess_http_address, shell_quote};
-use super::node_client::NodeClient;
+use super::errors::{Failure, file_error};
+use super::printer::is_stdio_name;
 use super::progress::{ProgressLine, format_size};
-use super::restore::RestoreOptions;
 use super::tables::format_ids;
-use super::{Failure, Printer};
 
 /// Number of bytes that are read at once.
 const PIECE_BYTES: usize = 256 << 10;
@@ -25,10 +22,6 @@ const LINES_MAX: usize = 20;
 
 pub(crate) const MIRROR_WARNING: &str = "If the program has a mirror, save its database first: after the restore, the mirror deletes all rows that \
     the backup lacks. Restored jobs run at once, unless the hosts have --pause-jobs.";
-
-fn warn_of_mirrors_on_stderr() {
-    let _ = writeln!(io::stderr(), "raftctl: {MIRROR_WARNING}");
-}
 
 fn unusable(error: AdminError) -> Failure {
     Failure::EntityBackup(Box::new(error))
@@ -58,7 +51,7 @@ impl DownloadCheck {
 
 /// An open file that was checked.
 pub(super) struct EntityBackup {
-    file: File,
+    pub(super) file: File,
     pub(super) summary: BackupSummary,
 }
 
@@ -126,13 +119,13 @@ pub(super) fn describe(file: &Path, summary: &BackupSummary) -> (String, Value) 
 /// Returns the lines that say what a salvaged backup may lack, each behind a line break.
 pub(super) fn describe_salvage(summary: &BackupSummary) -> String {
     let Some(report) = &summary.salvage else { return String::new() };
-    let list = |numbers: Value, sentence: &str| format_ids(&numbers).map(|numbers| format!("{sentence}: {numbers}."));
+    let list = |numbers: Option<String>, sentence: &str| numbers.map(|numbers| format!("{sentence}: {numbers}."));
     let mut lines = Vec::from_iter(list(
-        json!(report.shards_lost),
+        format_ids(&report.shards_lost),
         "These shards are LOST with all their entities, and all messages that they ever had are in doubt",
     ));
     lines.extend(list(
-        json!(report.shards_possibly_old),
+        format_ids(&report.shards_possibly_old),
         "These shards had no leader, and may lack their last acknowledged calls",
     ));
     lines.extend(lines.is_empty().then(|| "All shards had their leaders, so the backup lacks nothing.".to_owned()));
@@ -152,76 +145,13 @@ pub(super) fn describe_salvage(summary: &BackupSummary) -> String {
             .then(|| "raftctl inspect --json lists more.".to_owned()),
     );
     lines.extend(list(
-        json!(report.answering_hosts),
+        format_ids(&report.answering_hosts),
         "These hosts have answered. If another one runs and has its disk, salvage again at that host",
     ));
     lines.extend(list(
-        json!(report.silent_hosts),
+        format_ids(&report.silent_hosts),
         "These hosts have not answered. If one still has its disk, start it, and salvage again",
     ));
     lines.push(MIRROR_WARNING.to_owned());
     lines.iter().flat_map(|line| ["\n", line]).collect()
-}
-
-/// Says how a cluster begins with a backup that was [left in a directory](EntityBackup::leave_in).
-pub(super) fn print_next_steps(
-    out: Printer,
-    options: &RestoreOptions,
-    summary: &BackupSummary,
-    note: &str,
-) -> Result<(), Failure> {
-    let (contents, mut object) = describe(&options.data_dir, summary);
-    (object["file"], object["data_dir"]) = (json!(options.file), json!(options.data_dir));
-    let (id, data_dir) = (options.id, shell_quote(&options.data_dir.to_string_lossy()));
-    let cluster = shell_quote(options.cluster.as_ref().unwrap_or(&summary.cluster));
-    let address = options.address.as_deref().unwrap_or("HOST:PORT");
-    let http = guess_http_address(address);
-    let text = format!(
-        "{contents}.\n{note}{MIRROR_WARNING}\n\
-         Start one host on it, with your program and your other options. It founds a new cluster, and restores all shards:\n  \
-         PROGRAM node --id {id} --cluster {cluster} --data-dir {data_dir} --listen {address} --http {http} --join\n\
-         Start each other host with --join and an empty directory, and add it. Do not run raftctl init:\n  \
-         raftctl --node http://{http} add ID=HOST:PORT\n\
-         For an embedded node, leave out the word node, and add its scope to the URL.\n\
-         If one host cannot hold all entities, found an empty cluster instead, and restore without --data-dir.\n\
-         Do not start hosts with their old directories: they would continue the old cluster."
-    );
-    if out.json {
-        warn_of_mirrors_on_stderr();
-    }
-    out.print(|| text, [object])
-}
-
-/// Restores a backup into a new cluster that runs. A damaged file is refused before the cluster gets any of it.
-pub(super) fn upload(node: &NodeClient, out: Printer, path: &Path) -> Result<(), Failure> {
-    let timeout = node.time_left();
-    let CheckedBackup::Entities(EntityBackup { file, summary }) = backup_file::open(path, &std::env::temp_dir(), out)?
-    else {
-        return Err(Failure::WrongOptions(
-            "this is a backup of one group, which is restored into a directory; add --data-dir DIR",
-        ));
-    };
-    // Reading the file may have taken long.
-    let node = node.at(node.url(), timeout)?;
-    // Send nothing at first. A node that refuses a token closes the connection, and its answer would get lost in a long upload.
-    match node.post("/raft/restore", &Value::Null) {
-        Err(Failure::Refused { error, .. }) if error == "bad_backup" => {}
-        Err(Failure::Refused { error, .. }) if error == "no_such_route" => {
-            return Err(Failure::WrongOptions("this is a backup of entities, and that node runs none; correct --node"));
-        }
-        answer => drop(answer?),
-    }
-    if out.json {
-        warn_of_mirrors_on_stderr();
-    } else {
-        out.print(|| MIRROR_WARNING.to_owned(), [])?;
-    }
-    let progress = ProgressLine::new("restored", summary.size_bytes, !out.json);
-    let answer = node.upload("/raft/restore", &mut progress.reading(file))?;
-    drop(progress);
-    let BackupSummary { cluster, shards, entities, .. } = summary;
-    out.print(
-        || format!("{entities} entities of cluster {cluster:?} are restored, and all {shards} shards serve"),
-        [answer],
-    )
 }

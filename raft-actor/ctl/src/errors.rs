@@ -47,7 +47,7 @@ pub enum Failure {
     #[error(transparent)]
     TlsFile(raft_transport::tls::TlsError),
     /// Something else than a node answers at this address.
-    #[error("what answers at {url} is not the HTTP port of a node {}", other_server_advice(*status, text))]
+    #[error("what answers at {url} is not the HTTP port of a node {}", other_server_advice(url, *status, text))]
     NoNode {
         /// The address at which something other than a node answered.
         url: String,
@@ -289,11 +289,11 @@ impl Failure {
 }
 
 /// Says what another server has answered, and what to do.
-fn other_server_advice(status: u16, text: &str) -> String {
+fn other_server_advice(url: &str, status: u16, text: &str) -> String {
     let title = text.split_once("<title>").and_then(|(_, rest)| rest.split_once("</title>"));
     let advice = match status {
         502..=504 => "if it is a proxy, check that its node runs, or ask another one",
-        400 if text.contains("HTTPS") => "write https://",
+        400 if url.starts_with("http:") => "if that port expects TLS, write https://; otherwise correct --node",
         200 | 404 => "correct --node; an embedded node needs its scope, as in http://HOST:PORT/admin",
         _ => "correct --node",
     };
@@ -321,7 +321,18 @@ fn certificate_advice(path: &Path, error: &io::Error) -> &'static str {
 
 /// Returns the failure of a command that could not do or check all that it was asked to.
 pub(super) fn incomplete(detail: impl Into<String>) -> Failure {
-    Failure::Refused { error: "incomplete".to_owned(), detail: detail.into() }
+    refused("incomplete", detail)
+}
+
+/// Returns a failure with a code, like that of a node.
+pub(super) fn refused(code: &str, detail: impl Into<String>) -> Failure {
+    Failure::Refused { error: code.to_owned(), detail: detail.into() }
+}
+
+/// Returns a function that adds the attempted operation and the path to an error of the operating system.
+pub(super) fn file_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Failure {
+    let path = path.to_owned();
+    move |source| BackupError::Io { action, path, source }.into()
 }
 
 /// Returns advice that follows the error message of the node.
@@ -333,6 +344,7 @@ fn refusal_advice(error: &str) -> &'static str {
             " (raftctl takes it from --token-file FILE, or from the variable RAFT_TOKEN)"
         }
         "majority_at_risk" => " (raftctl members shows the voters; in a single group, add and remove take --force)",
+        "needs_force" => " with --force",
         "not_voter" => " (raftctl members shows the voters)",
         "no_leader" => " (raftctl status and raftctl members work without a leader, too)",
         "superseded" | "change_in_progress" => " (raftctl members shows the change)",

@@ -7,7 +7,7 @@ use std::path::Path;
 #[cfg(unix)]
 use raft_actor_server::data_dir::{PENDING_RESTORE_FILE, PROGRAM_FILE};
 
-use super::Failure;
+use super::errors::Failure;
 
 /// Runs `work`, which writes into `data_dir`. If this process is root's, gives what it has written to the owner of the
 /// directory, or of the nearest one above that existed before. Also returns a note if the files stay root's.

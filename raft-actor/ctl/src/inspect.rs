@@ -8,11 +8,13 @@ use raft_actor::recovery::{InspectedGroup, InspectedIdentity, InspectedSegment, 
 use serde_json::json;
 
 use super::backup_file::CheckedBackup;
+use super::errors::Failure;
+use super::printer::{Printer, is_stdio_name};
 use super::progress::format_size;
-use super::{Failure, Printer, backup_file, entity_backup, tables};
+use super::{backup_file, entity_backup, tables};
 
 /// Options of `raftctl inspect`.
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 #[command(
     after_help = "Example:\n  raftctl inspect --data-dir d1\n  raftctl inspect monday.backup\nIt changes nothing, and needs no running cluster."
 )]
@@ -27,7 +29,7 @@ pub struct InspectOptions {
 
 pub(super) fn run(options: &InspectOptions, out: Printer) -> Result<(), Failure> {
     let path = options.data_dir.as_deref().or(options.dir.as_deref()).unwrap_or(Path::new("."));
-    let is_file = backup_file::is_stdio_name(path) || path.metadata().is_ok_and(|found| !found.is_dir());
+    let is_file = is_stdio_name(path) || path.metadata().is_ok_and(|found| !found.is_dir());
     if is_file {
         return match backup_file::open(path, &std::env::temp_dir(), out)? {
             CheckedBackup::Group(backup) => describe_backup(path, backup.info(), out),
@@ -54,7 +56,7 @@ fn describe_backup(path: &Path, info: &BackupInfo, out: Printer) -> Result<(), F
         format!(
             "{} has the state of group {group} of cluster {cluster:?} after entry {} of term {} ({}).\n\
              The voters were {}. It was written by {written_by}.{}\n\nNothing is damaged.",
-            if backup_file::is_stdio_name(path) { Path::new("The backup") } else { path }.display(),
+            if is_stdio_name(path) { Path::new("The backup") } else { path }.display(),
             position.index,
             position.term,
             format_size(*size_bytes),

@@ -3,20 +3,23 @@
 use std::cmp::Reverse;
 
 use clap::{Args, Subcommand};
-use serde_json::{Value, json};
+use raft_actor_server::http::bodies::{JobsAnswer, JobsRequest};
+use serde::Deserialize;
 
-use super::messages::{items, list_shards};
+use super::errors::Failure;
+use super::messages::{Shards, list_shards};
 use super::node_client::NodeClient;
+use super::printer::Printer;
 use super::progress::format_size;
+use super::reports::{JobReport, Jobs};
 use super::tables::{format_cell, new_table};
-use super::{Failure, Printer};
 
 const ROUTE: &str = "/raft/jobs";
 /// Maximum number of failing jobs that people are shown.
 const ROWS_MAX: usize = 20;
 
 /// Shows how many jobs or outbox messages wait, and which of them fail
-#[derive(Debug, Default, Args)]
+#[derive(Debug, Args)]
 #[command(after_help = "Example:\n  raftctl jobs drop 3-1280")]
 pub(super) struct JobsOptions {
     #[command(subcommand)]
@@ -42,56 +45,52 @@ enum Order {
     },
 }
 
-pub(super) fn run(node: &NodeClient, out: Printer, options: &JobsOptions) -> Result<(), Failure> {
-    let (order, done) = match &options.order {
-        None => return list_shards(node, out, ROUTE, format_listing),
-        Some(Order::Drop { id }) => (json!({ "drop": id }), format!("job {id} is dropped")),
-        Some(Order::Pause { job }) => {
-            (json!({ "pause": job }), format!("{job} is paused until raftctl jobs resume {job}"))
-        }
-        Some(Order::Resume { job }) => (json!({ "resume": job }), format!("{job} runs again")),
-    };
-    out.print(|| done, [node.post(ROUTE, &order)?])
+/// Reads the answer from among any further fields.
+#[derive(Deserialize)]
+struct Confirmation {
+    #[serde(flatten)]
+    _answer: JobsAnswer,
 }
 
-fn format_listing(shards: &Value) -> String {
-    let mut reports = Vec::from_iter(items(shards).flat_map(|shard| items(&shard["jobs"])));
+pub(super) fn run(node: &NodeClient, out: Printer, options: &JobsOptions) -> Result<(), Failure> {
+    let (request, done) = match &options.order {
+        None => return list_shards(node, out, ROUTE, format_listing),
+        Some(Order::Drop { id }) => (JobsRequest::Drop(id.clone()), format!("job {id} is dropped")),
+        Some(Order::Pause { job }) => {
+            (JobsRequest::Pause(job.clone()), format!("{job} is paused until raftctl jobs resume {job}"))
+        }
+        Some(Order::Resume { job }) => (JobsRequest::Resume(job.clone()), format!("{job} runs again")),
+    };
+    out.print(|| done, [node.post::<Confirmation>(ROUTE, &request)?.json()])
+}
+
+fn format_listing(shards: &Shards<Jobs>) -> String {
+    let mut reports = Vec::from_iter(shards.iter().flat_map(|shard| &shard.report).flat_map(|report| &report.jobs));
     if reports.is_empty() {
         return "no jobs wait in the shards that answer".to_owned();
     }
-    reports.sort_by_key(|report| report["job"].as_str());
+    reports.sort_by_key(|report| &report.job);
     let mut totals = new_table(["JOB", "PENDING", "WAIT FOR A WORKER", "FAILING", "SIZE", "OLDEST"]);
-    for alike in reports.chunk_by(|one, other| one["job"] == other["job"]) {
-        let sum = |field: &str| alike.iter().filter_map(|report| report[field].as_u64()).sum::<u64>();
-        let [count, ready, failing] = ["count", "ready", "failing"].map(|field| sum(field).to_string());
-        let name = format_cell(&alike[0]["job"])
-            + match alike.iter().filter(|report| report["is_paused"] == true).count() {
+    for alike in reports.chunk_by(|one, other| one.job == other.job) {
+        let sum = |field: fn(&&JobReport) -> u64| alike.iter().map(field).sum::<u64>().to_string();
+        let name = alike[0].job.clone()
+            + match alike.iter().filter(|report| report.is_paused).count() {
                 0 => "",
-                paused if paused == items(shards).count() => " (paused)",
+                paused if paused == shards.len() => " (paused)",
                 _ => " (paused in some shards)",
             };
-        let size = if alike[0]["bytes"].is_null() { format_cell(&Value::Null) } else { format_size(sum("bytes")) };
-        let oldest =
-            alike.iter().filter(|report| report["count"] != 0).max_by_key(|report| report["age_seconds"].as_u64());
-        totals.add_row([
-            name,
-            count,
-            ready,
-            failing,
-            size,
-            format_cell(oldest.map_or(&Value::Null, |report| &report["oldest"])),
-        ]);
+        let size = format_cell(alike.iter().map(|report| report.bytes).sum::<Option<u64>>().map(format_size));
+        let oldest = alike.iter().filter(|report| report.count != 0).max_by_key(|report| report.age_seconds);
+        let oldest = format_cell(oldest.and_then(|report| report.oldest.as_ref()));
+        totals.add_row([name, sum(|jobs| jobs.count), sum(|jobs| jobs.ready), sum(|jobs| jobs.failing), size, oldest]);
     }
-    let mut failing = Vec::from_iter(
-        reports.iter().flat_map(|report| items(&report["oldest_failing"]).map(|job| (&report["job"], job))),
-    );
-    failing.sort_by_key(|(_, job)| Reverse(job["attempts"].as_u64()));
+    let mut failing =
+        Vec::from_iter(reports.iter().flat_map(|report| report.oldest_failing.iter().map(|job| (&report.job, job))));
+    failing.sort_by_key(|(_, job)| Reverse(job.attempts));
     let mut worst = new_table(["ID", "JOB", "TYPE", "KEY", "ATTEMPTS"]);
     for (name, job) in failing.iter().take(ROWS_MAX) {
-        worst.add_row(
-            [&job["id"], name, &job["type"], &job["key"], &job["attempts"]]
-                .map(|cell| format_cell(cell).escape_debug().to_string()),
-        );
+        let (entity_type, key) = (format_cell(job.r#type.as_ref()), format_cell(job.key.as_ref()));
+        worst.add_row([&job.id, *name, &entity_type, &key, &job.attempts.to_string()].map(|cell| cell.escape_debug()));
     }
     if failing.is_empty() { totals.trim_fmt() } else { format!("{}\n\n{}", totals.trim_fmt(), worst.trim_fmt()) }
 }

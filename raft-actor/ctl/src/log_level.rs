@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use clap::Args;
-use serde_json::Value;
+use raft_actor_server::http::bodies::LogLevelAnswer;
 
+use super::errors::Failure;
 use super::node_client::NodeClient;
-use super::{Failure, Printer};
+use super::printer::Printer;
 
 /// Options of `raftctl log-level`.
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 pub struct LogLevelOptions {
     /// What to log from now on, for example debug, or info,raft_actor=debug, as in RUST_LOG. Without it, the present level
     /// is shown
@@ -22,22 +23,21 @@ pub struct LogLevelOptions {
 /// Shows or changes the log level of a node.
 pub(super) fn log_level(node: &NodeClient, out: Printer, options: &LogLevelOptions) -> Result<(), Failure> {
     let answer = match &options.level {
-        None => node.get("/raft/log-level")?,
+        None => node.get::<LogLevelAnswer>("/raft/log-level")?,
         Some(level) => {
             let time = options.time.map(|time| format!("?for={}ms", time.as_millis())).unwrap_or_default();
             node.post_text(&format!("/raft/log-level{time}"), level)?
         }
     };
-    out.print(|| format_level(&answer), [answer.clone()])
+    out.print(|| format_level(&answer), [answer.json()])
 }
 
-fn format_level(answer: &Value) -> String {
-    let text = |field: &str| answer[field].as_str().unwrap_or_default().to_owned();
-    match answer["left_ms"].as_u64() {
-        None => format!("the node logs {}", text("level")),
+fn format_level(LogLevelAnswer { level, usual, left_ms, .. }: &LogLevelAnswer) -> String {
+    match left_ms {
+        None => format!("the node logs {level}"),
         Some(ms) => {
             let left = humantime::format_duration(Duration::from_secs(ms.div_ceil(1000)));
-            format!("the node logs {} for {left}, then {} again", text("level"), text("usual"))
+            format!("the node logs {level} for {left}, then {usual} again")
         }
     }
 }

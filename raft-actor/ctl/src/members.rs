@@ -3,228 +3,180 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use raft_actor::NodeId;
+use raft_actor::handle::JoiningNode;
+use raft_actor::web::bodies::MembershipRequest;
 use raft_actor_server::options::Peer;
 use raft_transport::tcp::NodeAddress;
+use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::Failure;
+use super::errors::Failure;
+use super::reports::Status;
 
-/// A member of the cluster, according to the status of one node.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct Member {
+/// A member of the cluster, according to the status of one node. `raftctl members --json` prints it.
+#[derive(Debug, Serialize)]
+pub(super) struct Member<'a> {
     pub(super) id: u64,
-    pub(super) is_voter: bool,
+    pub(super) role: &'static str,
     /// The member's next role, if a membership change is changing it: "voter", "learner" or "removed".
     pub(super) becomes: Option<&'static str>,
-    pub(super) leads: bool,
+    pub(super) leader: bool,
     /// Why the process that runs under this id does not count, if it does not.
-    pub(super) uncounted: Option<String>,
-    pub(super) address: Option<String>,
-    /// The version of the member's program, or null if the node does not know it.
-    pub(super) version: Value,
-    /// The member's labels as a JSON object, or null if it has none.
-    pub(super) labels: Value,
-    /// The leader's view of this member, if the status is from the leader.
-    pub(super) peer: Value,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) uncounted: Option<&'a str>,
+    pub(super) address: Option<&'a String>,
+    /// The version of the member's program.
+    pub(super) version: Option<&'a String>,
+    pub(super) labels: Option<&'a BTreeMap<String, String>>,
+    // Only the leader knows these three.
+    match_index: Option<u64>,
+    state: Option<&'a String>,
+    last_contact_ms: Option<u64>,
+    /// Whether the status contains everything that was committed. Otherwise, the node may be behind.
+    latest: bool,
 }
 
-impl Member {
-    pub(super) fn role(&self) -> &'static str {
-        if self.is_voter { "voter" } else { "learner" }
-    }
-
-    /// Returns the member as JSON. `is_latest` says that the status contains everything that was committed. Otherwise,
-    /// the node may be behind.
-    pub(super) fn json(&self, is_latest: bool) -> Value {
-        let mut member = json!({
-            "id": self.id,
-            "role": self.role(),
-            "becomes": self.becomes,
-            "leader": self.leads,
-            "address": self.address,
-            "match_index": self.peer["match_index"],
-            "state": self.peer["state"],
-            "last_contact_ms": self.peer["last_contact_ms"],
-            "version": self.version,
-            "labels": self.labels,
-            "latest": is_latest,
-        });
-        if let Some(reason) = &self.uncounted {
-            member["uncounted"] = reason.as_str().into();
-        }
-        member
-    }
-}
-
-/// A node that waits to be added, according to the status of one node.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct JoiningMember {
-    pub(super) id: u64,
-    /// The address of the waiting node. Empty if that node does not know where others reach it.
-    pub(super) address: String,
-    /// Whether the node that reported the status can connect to the waiting node.
-    pub(super) is_reached: bool,
-    /// Whether the waiting node has the id of a member that is gone, but another disk than that member had.
-    pub(super) has_other_disk: bool,
-}
-
-impl JoiningMember {
-    pub(super) fn json(&self) -> Value {
-        json!({
-            "id": self.id, "role": "waiting", "becomes": null, "leader": false, "address": self.address,
-            "match_index": null, "state": null, "last_contact_ms": null, "is_reached": self.is_reached,
-            "has_other_disk": self.has_other_disk,
-        })
-    }
+/// Returns the line of `raftctl members --json` for a node that waits to be added.
+pub(super) fn joining_json(node: &JoiningNode) -> Value {
+    json!({
+        "id": node.node_id, "role": "waiting", "becomes": null, "leader": false, "address": node.address,
+        "match_index": null, "state": null, "last_contact_ms": null, "is_reached": node.is_reached,
+        "has_other_disk": node.has_other_disk,
+    })
 }
 
 /// Returns the nodes that wait to be added. A node that belongs to no cluster itself cannot add any.
-pub(super) fn joining_nodes(status: &Value) -> Vec<JoiningMember> {
-    let belongs = !target_membership(status).0.is_empty();
-    let nodes = status["joining"].as_array().filter(|_| belongs).into_iter().flatten();
-    let newcomer = |node: &Value| {
-        let address = node["address"].as_str().unwrap_or_default().to_owned();
-        let holds = |field: &str| node[field] == Value::Bool(true);
-        let (is_reached, has_other_disk) = (holds("is_reached"), holds("has_other_disk"));
-        Some(JoiningMember { id: node["node_id"].as_u64()?, address, is_reached, has_other_disk })
-    };
-    nodes.filter_map(newcomer).collect()
+pub(super) fn joining_nodes(status: &Status) -> &[JoiningNode] {
+    if target_membership(status).0.is_empty() { &[] } else { &status.joining }
 }
 
 /// Returns whether member `id` is gone, and a node with the same id but another disk waits to be added.
-pub(super) fn has_other_disk(status: &Value, id: u64) -> bool {
-    joining_nodes(status).iter().any(|newcomer| newcomer.id == id && newcomer.has_other_disk)
-}
-
-/// Returns whether the configuration gives node `id` a vote.
-pub(super) fn has_voter(status: &Value, id: u64) -> bool {
-    parse_id_set(&status["voters"]).contains(&id)
+pub(super) fn has_other_disk(status: &Status, id: u64) -> bool {
+    joining_nodes(status).iter().any(|newcomer| newcomer.node_id.get() == id && newcomer.has_other_disk)
 }
 
 /// Returns why the process that runs as member `id` does not count, if it does not.
-pub(super) fn uncounted_reason(status: &Value, id: u64) -> Option<&str> {
-    let listed = status["uncounted"].as_array().into_iter().flatten().find(|member| member["node_id"] == id);
-    listed.and_then(|member| member["reason"].as_str()).or(has_other_disk(status, id).then_some("other_disk"))
+pub(super) fn uncounted_reason(status: &Status, id: u64) -> Option<&str> {
+    let listed = status.uncounted.iter().find(|member| member.node_id == id);
+    listed.map(|member| member.reason.as_str()).or(has_other_disk(status, id).then_some("other_disk"))
 }
 
 /// Returns all members in a status.
-pub(super) fn members_in_status(status: &Value) -> Vec<Member> {
-    let (voters, learners) = (parse_id_set(&status["voters"]), parse_id_set(&status["learners"]));
-    let next = &status["changing_to"];
-    let (next_voters, next_learners) = (parse_id_set(&next["voters"]), parse_id_set(&next["learners"]));
+pub(super) fn members_in_status(status: &Status, is_latest: bool) -> Vec<Member<'_>> {
     let member = |id: u64| {
-        let is_voter = voters.contains(&id);
-        let becomes = match (next_voters.contains(&id), next_learners.contains(&id)) {
-            _ if next.is_null() => None,
-            (true, _) => Some("voter").filter(|_| !is_voter),
-            (_, true) => Some("learner").filter(|_| is_voter),
-            (false, false) => Some("removed"),
-        };
-        let key = id.to_string();
+        let (role, peer) = (role_of(id, &status.voters, &status.learners), status.peers.get(&id));
+        let next = status.changing_to.as_ref().map(|next| role_of(id, &next.voters, &next.learners));
         Member {
             id,
-            is_voter,
-            becomes,
-            uncounted: uncounted_reason(status, id).map(str::to_owned),
+            role,
+            becomes: next.filter(|next| *next != role),
             // A removed node hears of no later election.
-            leads: status["leader_id"].as_u64() == Some(id) && status["was_removed"] != true,
-            address: status["addresses"][&key].as_str().map(str::to_owned),
-            version: status["versions"][&key].clone(),
-            labels: status["labels"][&key].clone(),
-            peer: status["peers"][&key].clone(),
+            leader: status.leader_id == Some(id) && !status.was_removed,
+            uncounted: uncounted_reason(status, id),
+            address: status.addresses.get(&id),
+            version: status.versions.get(&id),
+            labels: status.labels.get(&id),
+            match_index: peer.map(|peer| peer.match_index),
+            state: peer.map(|peer| &peer.state),
+            last_contact_ms: peer.and_then(|peer| peer.last_contact_ms),
+            latest: is_latest,
         }
     };
-    voters.union(&learners).copied().map(member).collect()
+    status.voters.union(&status.learners).copied().map(member).collect()
 }
 
-/// Returns the body of `POST /raft/membership` that adds a member.
-pub(super) fn add_request(status: &Value, peer: &Peer, as_learner: bool) -> Result<Value, Failure> {
-    let (mut voters, mut learners) = target_membership(status);
-    let seen = json!({ "voters": voters, "learners": learners });
-    if voters.is_empty() {
-        return Err(Failure::KnowsNobody(format!("node {}", status["node_id"])));
+fn role_of(id: u64, voters: &BTreeSet<u64>, learners: &BTreeSet<u64>) -> &'static str {
+    match (voters.contains(&id), learners.contains(&id)) {
+        (true, _) => "voter",
+        (false, true) => "learner",
+        (false, false) => "removed",
+    }
+}
+
+/// Returns the request that adds a member.
+pub(super) fn add_request(status: &Status, peer: &Peer, as_learner: bool) -> Result<MembershipRequest, Failure> {
+    if target_membership(status).0.is_empty() {
+        return Err(Failure::KnowsNobody(format!("node {}", status.node_id)));
     }
     if let Some(other) = member_at_address(status, peer) {
         return Err(Failure::AddressInUse { id: peer.id, other, address: peer.address.clone() });
     }
-    voters.remove(&peer.id);
-    learners.remove(&peer.id);
-    if as_learner { &mut learners } else { &mut voters }.insert(peer.id);
-    let peers = BTreeMap::from([(peer.id, &peer.address)]);
-    Ok(json!({ "voters": voters, "learners": learners, "peers": peers, "instead_of": seen }))
+    let mut request = request_without(status, peer.id);
+    if as_learner { &mut request.learners } else { &mut request.voters }.push(peer.id.into());
+    request.peers.insert(peer.id.to_string(), peer.address.clone());
+    Ok(request)
 }
 
 /// Returns another member that has the same address.
-fn member_at_address(status: &Value, peer: &Peer) -> Option<u64> {
+fn member_at_address(status: &Status, peer: &Peer) -> Option<u64> {
     let place: NodeAddress = peer.address.parse().ok()?;
     let (voters, learners) = target_membership(status);
-    let is_there = |id: &u64| {
-        let address = status["addresses"][id.to_string()].as_str();
-        address.is_some_and(|address| address.parse().as_ref() == Ok(&place))
-    };
-    voters.union(&learners).copied().find(|id| *id != peer.id && is_there(id))
+    let is_there = |id: &u64| status.addresses.get(id).is_some_and(|address| address.parse().as_ref() == Ok(&place));
+    voters.union(learners).copied().find(|id| *id != peer.id && is_there(id))
 }
 
 /// Returns whether the node already is a member with this role and address, and no change is in progress.
-pub(super) fn has_member(status: &Value, peer: &Peer, as_learner: bool) -> bool {
-    let role = if as_learner { "learners" } else { "voters" };
-    let address = status["addresses"][peer.id.to_string()].as_str();
+pub(super) fn has_member(status: &Status, peer: &Peer, as_learner: bool) -> bool {
     // The log records another name for the same address too, such as localhost for 127.0.0.1.
-    status["changing_to"].is_null()
-        && parse_id_set(&status[role]).contains(&peer.id)
-        && address.is_some_and(|address| address.eq_ignore_ascii_case(&peer.address))
+    status.changing_to.is_none()
+        && if as_learner { &status.learners } else { &status.voters }.contains(&peer.id)
+        && status.addresses.get(&peer.id).is_some_and(|address| address.eq_ignore_ascii_case(&peer.address))
 }
 
 /// Returns whether the leader has heard from a member within this time. `None` if the status is not from the leader, or
 /// if the member is the leader.
-pub(super) fn is_in_contact(status: &Value, id: u64, within: Duration) -> Option<bool> {
-    let peer = &status["peers"][id.to_string()];
-    let is_asleep = status["rests"] == Value::Bool(true);
-    (!peer.is_null() && !is_asleep)
-        .then(|| peer["last_contact_ms"].as_u64().is_some_and(|ms| u128::from(ms) <= within.as_millis()))
+pub(super) fn is_in_contact(status: &Status, id: u64, within: Duration) -> Option<bool> {
+    let peer = status.peers.get(&id).filter(|_| !status.rests)?;
+    Some(peer.last_contact_ms.is_some_and(|ms| u128::from(ms) <= within.as_millis()))
 }
 
-/// Returns the body of `POST /raft/membership` that removes a member.
-pub(super) fn remove_request(status: &Value, id: u64) -> Result<Value, Failure> {
-    let (mut voters, mut learners) = target_membership(status);
-    let seen = json!({ "voters": voters, "learners": learners });
-    if !voters.remove(&id) && !learners.remove(&id) {
+/// Returns the request that removes a member.
+pub(super) fn remove_request(status: &Status, id: u64) -> Result<MembershipRequest, Failure> {
+    let (voters, learners) = target_membership(status);
+    if !voters.contains(&id) && !learners.contains(&id) {
         return Err(Failure::NoMember { id });
     }
-    if voters.is_empty() {
-        return Err(Failure::LastVoter { id });
-    }
-    Ok(json!({ "voters": voters, "learners": learners, "instead_of": seen }))
+    let request = request_without(status, id);
+    if request.voters.is_empty() { Err(Failure::LastVoter { id }) } else { Ok(request) }
 }
 
-/// Returns the present membership, or the next one if a change is in progress. So a new change does not undo the one in
+/// Returns a request for all members but `id`, which the cluster refuses if its members have changed since this status.
+fn request_without(status: &Status, id: u64) -> MembershipRequest {
+    let all = |ids: &BTreeSet<u64>| ids.iter().copied().map(NodeId::from).collect();
+    let others = |ids: &BTreeSet<u64>| all(&(ids - &[id].into()));
+    let (mut request, (voters, learners)) = (MembershipRequest::default(), target_membership(status));
+    (request.voters, request.learners) = (others(voters), others(learners));
+    let seen = request.instead_of.insert(Default::default());
+    (seen.voters, seen.learners) = (all(voters), all(learners));
+    request
+}
+
+/// Returns the present voters and learners, or the next ones if a change is in progress. So a new change does not undo the one in
 /// progress.
-fn target_membership(status: &Value) -> (BTreeSet<u64>, BTreeSet<u64>) {
-    let next = &status["changing_to"];
-    let now = if next.is_null() { status } else { next };
-    (parse_id_set(&now["voters"]), parse_id_set(&now["learners"]))
-}
-
-fn parse_id_set(list: &Value) -> BTreeSet<u64> {
-    list.as_array().into_iter().flatten().filter_map(Value::as_u64).collect()
+fn target_membership(status: &Status) -> (&BTreeSet<u64>, &BTreeSet<u64>) {
+    status.changing_to.as_ref().map_or((&status.voters, &status.learners), |next| (&next.voters, &next.learners))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::reports::{Members, PeerStatus};
 
-    fn status() -> Value {
-        json!({
-            "leader_id": 1, "voters": [1, 2, 3], "learners": [4], "changing_to": null,
-            "addresses": { "1": "a:1", "2": "a:2", "3": "a:3", "4": "a:4" },
-            "peers": { "2": { "match_index": 7, "state": "replicate", "last_contact_ms": 12 } },
-        })
+    fn status() -> Status {
+        let peer = PeerStatus { match_index: 7, state: "replicate".to_owned(), last_contact_ms: Some(12) };
+        Status {
+            leader_id: Some(1),
+            voters: [1, 2, 3].into(),
+            learners: [4].into(),
+            addresses: (1..=4).map(|id| (id, format!("a:{id}"))).collect(),
+            peers: [(2, peer)].into(),
+            ..Status::default()
+        }
     }
 
-    fn changing_status() -> Value {
-        let mut status = status();
-        status["changing_to"] = json!({ "voters": [1, 2, 4], "learners": [] });
-        status
+    fn changing_status() -> Status {
+        Status { changing_to: Some(Members { voters: [1, 2, 4].into(), learners: [].into() }), ..status() }
     }
 
     fn peer(text: &str) -> Peer {
@@ -233,21 +185,21 @@ mod tests {
 
     #[test]
     fn add_keeps_current_and_pending_members() {
-        let more = add_request(&status(), &peer("5=b:5"), false).expect("one more");
+        let more = json!(add_request(&status(), &peer("5=b:5"), false).expect("one more"));
         let seen = json!({ "voters": [1, 2, 3], "learners": [4] });
         let wanted = json!({ "voters": [1, 2, 3, 5], "learners": [4], "peers": { "5": "b:5" }, "instead_of": seen });
         assert_eq!(more, wanted);
-        let more = add_request(&changing_status(), &peer("5=b:5"), true).expect("one more");
+        let more = json!(add_request(&changing_status(), &peer("5=b:5"), true).expect("one more"));
         assert_eq!((&more["voters"], &more["learners"]), (&json!([1, 2, 4]), &json!([5])));
         assert_eq!(more["instead_of"], json!({ "voters": [1, 2, 4], "learners": [] }));
     }
 
     #[test]
     fn add_promotes_learner_or_demotes_voter() {
-        let promoted = add_request(&status(), &peer("4=a:4"), false).expect("a voter");
+        let promoted = json!(add_request(&status(), &peer("4=a:4"), false).expect("a voter"));
         assert_eq!((&promoted["voters"], &promoted["learners"]), (&json!([1, 2, 3, 4]), &json!([])));
-        let demoted = add_request(&status(), &peer("3=a:3"), true).expect("a learner");
-        assert_eq!((&demoted["voters"], &demoted["learners"]), (&json!([1, 2]), &json!([3, 4])));
+        let demoted = json!(add_request(&status(), &peer("3=a:3"), true).expect("a learner"));
+        assert_eq!((&demoted["voters"], &demoted["learners"]), (&json!([1, 2]), &json!([4, 3])));
     }
 
     #[test]
@@ -260,7 +212,7 @@ mod tests {
         assert_eq!((is_in_contact(&status(), 2, second), is_in_contact(&status(), 1, second)), (Some(true), None));
         assert_eq!(is_in_contact(&status(), 2, Duration::ZERO), Some(false));
         let mut silent = status();
-        silent["peers"]["2"]["last_contact_ms"] = Value::Null;
+        silent.peers.get_mut(&2).expect("a peer").last_contact_ms = None;
         assert_eq!(is_in_contact(&silent, 2, second), Some(false));
     }
 
@@ -273,11 +225,11 @@ mod tests {
     #[test]
     fn only_members_know_pending_joins() {
         let mut status = status();
-        status["joining"] = json!([{ "node_id": 5, "address": "b:5", "is_reached": true, "has_other_disk": false }]);
-        let newcomer = JoiningMember { id: 5, address: "b:5".to_owned(), is_reached: true, has_other_disk: false };
-        assert_eq!(joining_nodes(&status), [newcomer]);
+        let joining = json!([{ "node_id": 5, "address": "b:5", "is_reached": true, "has_other_disk": false }]);
+        status.joining = serde_json::from_value(joining.clone()).expect("a node");
+        assert_eq!(json!(joining_nodes(&status)), joining);
         assert!(!has_other_disk(&status, 5));
-        status["voters"] = json!([]);
+        status.voters.clear();
         assert_eq!(joining_nodes(&status), []);
         assert_eq!(joining_nodes(&changing_status()), [], "an older node says nothing of them");
     }
@@ -286,29 +238,29 @@ mod tests {
     /// node.
     #[test]
     fn add_is_refused_if_membership_is_unknown() {
-        let joining = json!({ "node_id": 4, "voters": [], "learners": [], "changing_to": null });
+        let joining = Status { node_id: 4, ..Status::default() };
         assert!(matches!(add_request(&joining, &peer("4=a:4"), false), Err(Failure::KnowsNobody(_))));
     }
 
     #[test]
     fn remove_refuses_non_member_and_last_voter() {
-        let fewer = remove_request(&status(), 4).expect("a learner");
+        let fewer = json!(remove_request(&status(), 4).expect("a learner"));
         assert_eq!((&fewer["voters"], &fewer["learners"]), (&json!([1, 2, 3]), &json!([])));
         assert_eq!(fewer["instead_of"], json!({ "voters": [1, 2, 3], "learners": [4] }));
-        assert_eq!(remove_request(&changing_status(), 4).expect("a future voter")["voters"], json!([1, 2]));
+        assert_eq!(json!(remove_request(&changing_status(), 4).expect("a future voter"))["voters"], json!([1, 2]));
         assert!(matches!(remove_request(&status(), 9), Err(Failure::NoMember { id: 9 })));
-        let alone = json!({ "voters": [1], "learners": [2] });
+        let alone = Status { voters: [1].into(), learners: [2].into(), ..Status::default() };
         assert!(matches!(remove_request(&alone, 1), Err(Failure::LastVoter { id: 1 })));
     }
 
     #[test]
     fn member_list_shows_target_roles() {
-        let becomes = |status: &Value| {
-            members_in_status(status).iter().map(|member| (member.id, member.becomes)).collect::<Vec<_>>()
+        let becomes = |status: &Status| {
+            members_in_status(status, true).iter().map(|member| (member.id, member.becomes)).collect::<Vec<_>>()
         };
         assert_eq!(becomes(&status()), [(1, None), (2, None), (3, None), (4, None)]);
         assert_eq!(becomes(&changing_status()), [(1, None), (2, None), (3, Some("removed")), (4, Some("voter"))]);
-        let lines: Vec<Value> = members_in_status(&status()).iter().map(|member| member.json(true)).collect();
+        let lines = json!(members_in_status(&status(), true));
         assert_eq!(
             lines[1],
             json!({ "id": 2, "role": "voter", "becomes": null, "leader": false, "address": "a:2", "match_index": 7,

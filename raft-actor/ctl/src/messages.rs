@@ -3,20 +3,27 @@
 use std::collections::BTreeSet;
 
 use clap::{Args, Subcommand};
-use serde_json::{Value, json};
+use raft_actor_entities::MessageFilter;
+use raft_actor_server::http::bodies::{MessagesAnswer, MessagesRequest, ShardRow, ShardsAnswer};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
 
+use super::errors::Failure;
 use super::new_cluster_commands::shell_quote;
 use super::node_client::NodeClient;
+use super::printer::Printer;
 use super::progress::format_size;
+use super::received::Received;
+use super::reports::Messages;
+use super::shards;
 use super::tables::{format_cell, new_table};
-use super::{Failure, Printer, shards};
 
 const ROUTE: &str = "/raft/messages";
 /// Maximum number of rows for people.
 const ROWS_MAX: usize = 40;
 
 /// Shows which messages between entities fill the queues, and which are set aside
-#[derive(Debug, Default, Args)]
+#[derive(Debug, Args)]
 #[command(after_help = "Example:\n  raftctl messages set-aside --type room --to lobby")]
 pub(super) struct MessagesOptions {
     #[command(subcommand)]
@@ -51,11 +58,11 @@ struct Filter {
 }
 
 /// Returns the options that choose the messages of a filter.
-fn format_filter(filter: &Value) -> String {
-    let option = |(name, field)| {
-        Some(format!("--{name} {}", shell_quote(&filter.get::<&str>(field)?.as_str()?.replace(char::is_control, "?"))))
+fn format_filter(entity_type: &Option<String>, key: &Option<String>, kind: &Option<String>) -> String {
+    let option = |(name, value): (&str, &Option<String>)| {
+        Some(format!("--{name} {}", shell_quote(&value.as_ref()?.replace(char::is_control, "?"))))
     };
-    let options: Vec<_> = [("type", "type"), ("to", "key"), ("kind", "kind")].into_iter().filter_map(option).collect();
+    let options: Vec<_> = [("type", entity_type), ("to", key), ("kind", kind)].into_iter().filter_map(option).collect();
     if options.is_empty() { "--all".to_owned() } else { options.join(" ") }
 }
 
@@ -64,14 +71,18 @@ pub(super) fn run(node: &NodeClient, out: Printer, options: &MessagesOptions) ->
         return Err(Failure::WrongOptions("that node runs no entities, so it has no such messages; correct --node"));
     }
     let Some(order) = &options.order else { return list_shards(node, out, ROUTE, format_listing) };
-    let (name, filter) = match order {
-        Order::SetAside(filter) => ("set_aside", filter),
-        Order::Deliver(filter) => ("deliver", filter),
-        Order::Drop(filter) => ("drop", filter),
+    let (Order::SetAside(chosen) | Order::Deliver(chosen) | Order::Drop(chosen)) = order;
+    let mut filter = MessageFilter::default();
+    (filter.entity_type, filter.key, filter.kind) =
+        (chosen.entity_type.clone(), chosen.receiver.clone(), chosen.kind.clone());
+    let deliver = format!("raftctl messages deliver {}", format_filter(&filter.entity_type, &filter.key, &filter.kind));
+    let request = match order {
+        Order::SetAside(_) => MessagesRequest::SetAside(filter),
+        Order::Deliver(_) => MessagesRequest::Deliver(filter),
+        Order::Drop(_) => MessagesRequest::Drop(filter),
     };
-    let filter = json!({ "type": filter.entity_type, "key": filter.receiver, "kind": filter.kind });
-    let answer = node.post(ROUTE, &json!({ name: filter }))?;
-    let (count, deliver) = (&answer["messages"], format!("raftctl messages deliver {}", format_filter(&filter)));
+    let answer = node.post::<MessagesAnswer>(ROUTE, &request)?;
+    let count = format_cell(answer.messages);
     let text = match order {
         Order::SetAside(_) => {
             format!("such messages are set aside from now on, as raftctl messages shows. To end that: {deliver}")
@@ -81,46 +92,43 @@ pub(super) fn run(node: &NodeClient, out: Printer, options: &MessagesOptions) ->
             format!("{count} messages are dropped. If you have set them aside, let later ones pass with: {deliver}")
         }
     };
-    out.print(|| text, [answer])
+    out.print(|| text, [answer.json()])
 }
 
-pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> + Clone {
-    list.as_array().into_iter().flatten()
-}
+pub(super) type Shards<Report> = [Received<ShardRow<Report>>];
 
 /// Prints what a route says of each shard, and fails if one is missing.
-pub(super) fn list_shards(
+pub(super) fn list_shards<Report: DeserializeOwned>(
     node: &NodeClient,
     out: Printer,
     route: &str,
-    format: fn(&Value) -> String,
+    format: fn(&Shards<Report>) -> String,
 ) -> Result<(), Failure> {
-    let listing = node.get(&format!("{route}?{}", node.leader_timeout_ms()))?;
-    let printed = out.print(|| format(&listing["shards"]), items(&listing["shards"]).cloned());
-    let silent: Vec<_> = items(&listing["shards"]).filter(|shard| shard["problem"].is_string()).collect();
+    let listing = node.get::<ShardsAnswer<_>>(&format!("{route}?{}", node.leader_timeout_ms()))?;
+    let printed = out.print(|| format(&listing.shards), listing.shards.iter().map(Received::json));
+    let silent: Vec<_> = listing.shards.iter().filter(|shard| shard.report.is_none()).collect();
     let Some(first) = silent.first() else { return printed };
-    let numbers = Value::from_iter(silent.iter().map(|shard| shard["shard"].clone()));
-    let detail = format!("the shards {numbers} are not listed: {}", format_cell(&first["problem"]));
-    Err(super::errors::incomplete(detail))
+    let numbers = Value::from_iter(silent.iter().map(|shard| shard.shard));
+    let problem = first.problem.as_deref().unwrap_or("their reports cannot be read; check --node");
+    Err(super::errors::incomplete(format!("the shards {numbers} are not listed: {problem}")))
 }
 
-fn format_listing(shards: &Value) -> String {
+fn format_listing(shards: &Shards<Messages>) -> String {
+    let reports = || shards.iter().filter_map(|row| Some((row.shard, row.report.as_ref()?)));
     let mut groups: Vec<_> =
-        items(shards).flat_map(|shard| items(&shard["groups"]).map(|group| (&shard["shard"], group))).collect();
-    groups.sort_by_key(|(_, group)| (group["state"] == "queued", std::cmp::Reverse(group["bytes"].as_u64())));
+        reports().flat_map(|(shard, report)| report.groups.iter().map(move |group| (shard, group))).collect();
+    groups.sort_by_key(|(_, group)| (group.state == "queued", std::cmp::Reverse(group.bytes)));
     let mut table = new_table(["SHARD", "TO SHARD", "STATE", "TYPE", "KIND", "MESSAGES", "SIZE", "MOST GO TO"]);
     for (shard, group) in groups.iter().take(ROWS_MAX) {
-        let cell = |field: &str| format_cell(&group[field]).escape_debug().to_string();
-        let keys: Vec<_> = items(&group["keys"]).map(|pair| format!("{} ({})", pair[0], pair[1])).collect();
-        let (state, size) = (cell("state").replace('_', " "), format_size(group["bytes"].as_u64().unwrap_or(0)));
+        let keys: Vec<_> = group.keys.iter().map(|(key, count)| format!("{key:?} ({count})")).collect();
         table.add_row([
             shard.to_string(),
-            cell("to_shard"),
-            state,
-            cell("type"),
-            cell("kind"),
-            cell("count"),
-            size,
+            format_cell(group.to_shard),
+            group.state.replace('_', " "),
+            group.r#type.escape_debug().to_string(),
+            group.kind.escape_debug().to_string(),
+            group.count.to_string(),
+            format_size(group.bytes),
             keys.join(", "),
         ]);
     }
@@ -130,10 +138,9 @@ fn format_listing(shards: &Value) -> String {
         table.trim_fmt()
     }];
     lines.extend((groups.len() > ROWS_MAX).then(|| format!("--json shows {} further rows.", groups.len() - ROWS_MAX)));
-    lines.extend(
-        items(shards).any(|shard| shard["is_estimated"] == true).then(|| "Large numbers are estimates.".to_owned()),
-    );
-    let holds: BTreeSet<_> = items(shards).flat_map(|shard| items(&shard["holds"])).map(format_filter).collect();
+    lines.extend(reports().any(|(_, report)| report.is_estimated).then(|| "Large numbers are estimates.".to_owned()));
+    let holds = reports().flat_map(|(_, report)| &report.holds);
+    let holds: BTreeSet<_> = holds.map(|hold| format_filter(&hold.r#type, &hold.key, &hold.kind)).collect();
     lines.extend(
         holds.iter().map(|hold| format!("Messages are set aside until you run: raftctl messages deliver {hold}")),
     );

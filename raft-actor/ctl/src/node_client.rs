@@ -4,13 +4,17 @@ use std::io::{BufRead, BufReader, Read};
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
 use ureq::Agent;
 use ureq::http::{Method, Request, Response, Uri};
 
-use super::Failure;
-use super::backup::BackupKind;
 use super::credentials::Credentials;
+use super::errors::{Failure, refused};
+use super::old_nodes;
+use super::received::Received;
+use super::reports::Status;
 
 /// How long to wait for the answer after a request's timeout has passed. The node also knows the timeout, and then
 /// answers with an error.
@@ -22,6 +26,21 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(15);
 /// Maximum size of an event. A longer line ends the stream.
 const EVENT_BYTES_MAX: u64 = 4 << 20;
+
+/// What a backup has to hold.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum BackupKind {
+    Complete,
+    PossiblyOld,
+    Salvaged,
+}
+
+/// The body of a node's error.
+#[derive(Deserialize)]
+struct Refusal {
+    error: String,
+    detail: String,
+}
 
 /// The node that gets the requests of a command, and the time when the command has to end.
 #[derive(Clone)]
@@ -81,21 +100,20 @@ impl NodeClient {
     }
 
     /// Returns the present status of the node, without waiting for other nodes.
-    pub(super) fn status(&self) -> Result<Value, Failure> {
-        self.call_api(Method::GET, "/raft/status", "")
+    pub(super) fn status(&self) -> Result<Received<Status>, Failure> {
+        self.get("/raft/status")
     }
 
     /// Returns the status of the node after it has applied everything that is committed now.
-    pub(super) fn latest_status(&self) -> Result<Value, Failure> {
-        self.call_api(Method::GET, &format!("/raft/status?consistency=linearizable&{}", self.timeout_ms()), "")
+    pub(super) fn latest_status(&self) -> Result<Received<Status>, Failure> {
+        self.get(&format!("/raft/status?consistency=linearizable&{}", self.timeout_ms()))
     }
 
     /// Returns the node's status after it has applied everything that is committed, and `true`. Without a leader,
     /// returns its present status, which may be old, and `false`.
-    pub(super) fn latest_status_if_any(&self) -> Result<(Value, bool), Failure> {
+    pub(super) fn latest_status_if_any(&self) -> Result<(Received<Status>, bool), Failure> {
         let timeout_ms = self.time_left().min(LEADER_TIMEOUT).as_millis().max(1);
-        match self.call_api(Method::GET, &format!("/raft/status?consistency=linearizable&timeout_ms={timeout_ms}"), "")
-        {
+        match self.get(&format!("/raft/status?consistency=linearizable&timeout_ms={timeout_ms}")) {
             Ok(status) => Ok((status, true)),
             // The request is valid, but the node cannot serve it now. Ask for the present status instead.
             Err(Failure::Refused { error, .. }) if error != "bad_parameter" => Ok((self.status()?, false)),
@@ -104,19 +122,27 @@ impl NodeClient {
     }
 
     /// Sends a `GET` for this path to the node, and returns the JSON response.
-    pub(super) fn get(&self, path: &str) -> Result<Value, Failure> {
+    pub(super) fn get<T: DeserializeOwned>(&self, path: &str) -> Result<Received<T>, Failure> {
         self.call_api(Method::GET, path, "")
     }
 
     /// Sends a `POST` with this text as its body.
-    pub(super) fn post_text(&self, path: &str, text: &str) -> Result<Value, Failure> {
+    pub(super) fn post_text<T: DeserializeOwned>(&self, path: &str, text: &str) -> Result<Received<T>, Failure> {
         self.call_api(Method::POST, path, text)
     }
 
-    /// Sends a request with this body. Null means no body.
-    pub(super) fn post(&self, path: &str, body: &Value) -> Result<Value, Failure> {
-        let body = if body.is_null() { String::new() } else { body.to_string() };
-        self.call_api(Method::POST, &format!("{path}?{}", self.timeout_ms()), &body)
+    /// Sends a `POST` with this request as its body.
+    pub(super) fn post<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        request: &impl Serialize,
+    ) -> Result<Received<T>, Failure> {
+        self.post_text(&format!("{path}?{}", self.timeout_ms()), &json!(request).to_string())
+    }
+
+    /// Sends a `POST` without a body.
+    pub(super) fn post_empty<T: DeserializeOwned>(&self, path: &str) -> Result<Received<T>, Failure> {
+        self.post_text(&format!("{path}?{}", self.timeout_ms()), "")
     }
 
     /// Returns the parameter for a question that a leader answers within an election timeout. Without a leader, the
@@ -130,34 +156,15 @@ impl NodeClient {
         format!("timeout_ms={}", self.time_left().as_millis().max(1))
     }
 
-    fn call_api(&self, method: Method, path: &str, body: &str) -> Result<Value, Failure> {
+    fn call_api<T: DeserializeOwned>(&self, method: Method, path: &str, body: &str) -> Result<Received<T>, Failure> {
         let answer = self.parse_response(self.send(method, path, body, Some(self.time_left() + ANSWER_MARGIN))?);
-        let lacks_route = match &answer {
-            Err(Failure::NoNode { status, .. }) => *status == 404,
-            Err(Failure::Refused { error, .. }) => error == "no_such_route",
-            Ok(_) | Err(_) => false,
-        };
-        let detail = match path {
-            _ if is_route_of_server(path) => {
-                "this node does not have that command, because its program is older or does that by itself. A program without \
-                 raft-actor-server founds its cluster with HostBuilder::found, and sets up its own logging"
-            }
-            _ if path == "/raft/groups"
-                || ["/raft/purge", "/raft/repair"].iter().any(|route| path.starts_with(route)) =>
-            {
-                "the build of this node does not have that command; ask a node that is upgraded"
-            }
-            _ => return answer,
-        };
-        let is_node = lacks_route && self.status().is_ok();
-        if is_node {
-            Err(Failure::Refused { error: "no_such_route".to_owned(), detail: detail.to_owned() })
-        } else {
-            answer
-        }
+        answer.map_err(|failure| {
+            old_nodes::explain_missing_route(path, &failure).filter(|_| self.status().is_ok()).unwrap_or(failure)
+        })
     }
 
-    fn parse_response(&self, mut response: Response<ureq::Body>) -> Result<Value, Failure> {
+    /// Fails unless the body has the type of the answer, because a wrong `--node` may lead to a service that says yes to everything.
+    fn parse_response<T: DeserializeOwned>(&self, mut response: Response<ureq::Body>) -> Result<Received<T>, Failure> {
         let status = response.status();
         let text = response.body_mut().read_to_string().map_err(|error| self.connection_error(error))?;
         match serde_json::from_str(&text) {
@@ -169,11 +176,19 @@ impl NodeClient {
     /// Converts an HTTP error response into a `Failure`: a node's refusal, or an answer of something that is not a
     /// node.
     fn error_from_response(&self, status: u16, text: String) -> Failure {
-        let answer: Value = serde_json::from_str(&text).unwrap_or_default();
-        match (answer["error"].as_str(), answer["detail"].as_str()) {
-            (Some(error), Some(detail)) => Failure::Refused { error: error.to_owned(), detail: detail.to_owned() },
-            _ => Failure::NoNode { url: self.url.clone(), status, text },
+        match serde_json::from_str(&text) {
+            Ok(Refusal { error, detail }) => Failure::Refused { error, detail },
+            Err(_) => Failure::NoNode { url: self.url.clone(), status, text },
         }
+    }
+
+    /// Fails if an answer has the right type, but does not confirm the request.
+    pub(super) fn confirmed<T>(
+        &self,
+        answer: Received<T>,
+        confirms: impl Fn(&T) -> bool,
+    ) -> Result<Received<T>, Failure> {
+        if confirms(&answer) { Ok(answer) } else { Err(self.error_from_response(200, answer.json().to_string())) }
     }
 
     /// Asks for a backup. Returns its size, if the node knows it, and its bytes, which arrive without a time limit.
@@ -189,19 +204,21 @@ impl NodeClient {
         let request = request.map_err(|_| Failure::BadNode { url: self.url.clone() })?;
         let request = self.agent.configure_request(request).timeout_recv_response(patience).build();
         let response = self.agent.run(request).map_err(|error| self.connection_error(error))?;
-        let status = response.status();
-        let size_bytes = response.body().content_length();
-        if status.is_success()
-            && (size_bytes.is_some() || response.body().mime_type() == Some("application/octet-stream"))
-        {
-            return Ok((size_bytes, response.into_body().into_reader()));
+        let body = self.stream_of(response, "application/octet-stream")?;
+        Ok((body.content_length(), body.into_reader()))
+    }
+
+    /// Returns the body of a response that is no JSON. Fails unless it has this type.
+    fn stream_of(&self, response: Response<ureq::Body>, mime_type: &str) -> Result<ureq::Body, Failure> {
+        let (status, mut body) = (response.status(), response.into_body());
+        if status.is_success() && body.mime_type() == Some(mime_type) {
+            return Ok(body);
         }
-        let answer = self.parse_response(response)?;
-        Err(Failure::NoNode { url: self.url.clone(), status: status.as_u16(), text: answer.to_string() })
+        Err(self.error_from_response(status.as_u16(), body.read_to_string().unwrap_or_default()))
     }
 
     /// Sends a `POST` with a body of any length. The timeout holds for each step of the node, and not for the whole request.
-    pub(super) fn upload(&self, path: &str, body: &mut dyn Read) -> Result<Value, Failure> {
+    pub(super) fn upload<T: DeserializeOwned>(&self, path: &str, body: &mut dyn Read) -> Result<Received<T>, Failure> {
         let request = Request::post(self.url_of(&format!("{path}?{}", self.timeout_ms())));
         let request = self.reach.authorize(request).body(ureq::SendBody::from_reader(body));
         let request = request.map_err(|_| Failure::BadNode { url: self.url.clone() })?;
@@ -213,9 +230,19 @@ impl NodeClient {
         Self::new(url, timeout, self.reach.clone())
     }
 
-    /// Returns the events of the node as JSON, as they happen. Ends with the stream.
-    pub(super) fn events(&self) -> Result<impl Iterator<Item = Value>, Failure> {
-        Ok(self.event_lines(None)?.filter_map(|line| serde_json::from_str(&line).ok()))
+    /// Returns a client of one of these hosts that answers, if possible of this one.
+    pub(super) fn one_of(&self, hosts: &[u64]) -> Result<Self, Failure> {
+        let node = self.clone().for_group(None);
+        let status = node.status()?;
+        if hosts.contains(&status.node_id) {
+            return Ok(node);
+        }
+        let reach = |host: &u64| {
+            let other = node.at(status.url_of(*host)?, Duration::ZERO).ok()?;
+            (other.status().ok()?.node_id == *host).then(|| other.with_time_left(node.time_left()))
+        };
+        let detail = format!("none of its hosts {hosts:?} can be reached from here; ask one of them with --node");
+        hosts.iter().find_map(reach).ok_or_else(|| refused("no_such_group", detail))
     }
 
     /// Returns the events of the node as text, each a JSON object on one line. With a limit, the node leaves out the
@@ -223,12 +250,7 @@ impl NodeClient {
     pub(super) fn event_lines(&self, per_second: Option<u32>) -> Result<impl Iterator<Item = String>, Failure> {
         let limit = per_second.map(|per_second| format!("?per_second={per_second}")).unwrap_or_default();
         let response = self.send(Method::GET, &format!("/raft/events{limit}"), "", None)?;
-        let status = response.status();
-        if !status.is_success() {
-            let text = response.into_body().read_to_string().unwrap_or_default();
-            return Err(self.error_from_response(status.as_u16(), text));
-        }
-        let mut stream = BufReader::new(response.into_body().into_reader());
+        let mut stream = BufReader::new(self.stream_of(response, "text/event-stream")?.into_reader());
         let lines = std::iter::from_fn(move || {
             let mut line = String::new();
             stream.by_ref().take(EVENT_BYTES_MAX).read_line(&mut line).ok()?;

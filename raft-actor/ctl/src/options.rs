@@ -3,20 +3,24 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Args, Parser, Subcommand};
+use clap::{Parser, Subcommand};
 use raft_actor_server::options::Peer;
 
 pub use super::backup::BackupOptions;
 use super::cert::CertOptions;
 use super::inspect::InspectOptions;
 use super::log_level::LogLevelOptions;
+pub use super::record_events::RecordOptions;
 use super::recover::RecoverOptions;
 pub use super::restore::RestoreOptions;
 use super::token::TokenOptions;
 
+/// The version of the program, and its commit if that is known: `0.1.2 (4f2a9c1e)`.
+const VERSION: &str = env!("VERSION_AND_COMMIT");
+
 /// Operates a cluster.
 #[derive(Debug, Parser)]
-#[command(name = "raftctl", version = crate::VERSION, about = "Operates a cluster of raft-kv or of any other service of raft-actor, through any node", after_help = EXAMPLE)]
+#[command(name = "raftctl", version = VERSION, about = "Operates a cluster of raft-kv or of any other service of raft-actor, through any node", after_help = EXAMPLE)]
 pub struct RaftCtl {
     /// HTTP address of any node of the cluster
     #[arg(long, global = true, default_value = "http://127.0.0.1:8101", value_name = "URL")]
@@ -77,7 +81,7 @@ Example:
   raftctl log-level info,raft_actor=debug --for 10m";
 
 /// The subcommands.
-#[derive(Debug, Subcommand)]
+#[derive(Debug, Clone, Subcommand)]
 pub enum Command {
     /// Shows the status of the node given by --node
     Status,
@@ -131,37 +135,6 @@ pub enum Command {
     Recover(RecoverOptions),
 }
 
-/// Options of `raftctl record`.
-#[derive(Debug, Args)]
-pub struct RecordOptions {
-    /// The new file, with one JSON object per line (docs/reference/EVENTS.md describes them)
-    pub file: PathBuf,
-    /// End when the file has this size, for example 500k, 100M or 2G
-    #[arg(long, default_value = "100M", value_name = "SIZE", value_parser = parse_size)]
-    pub max_bytes: u64,
-    /// Save about this many events a second of each node, and leave out what is more. By default, all are saved
-    #[arg(long, value_name = "EVENTS", value_parser = clap::value_parser!(u32).range(2..))]
-    pub per_second: Option<u32>,
-    /// HTTP address of another node that is to be recorded; can be repeated. Members that serve HTTP at an address that
-    /// others reach are found without it
-    #[arg(long, value_name = "URL", value_delimiter = ',')]
-    pub also: Vec<String>,
-}
-
-/// Parses a number of bytes with an optional unit.
-fn parse_size(text: &str) -> Result<u64, String> {
-    let text = text.trim().trim_end_matches(['b', 'B']);
-    let unit = match text.chars().last().map(|unit| unit.to_ascii_lowercase()) {
-        Some('k') => 1_000,
-        Some('m') => 1_000_000,
-        Some('g') => 1_000_000_000,
-        _ => 1,
-    };
-    let number = if unit == 1 { text } else { &text[..text.len() - 1] };
-    let bytes = number.trim().parse().ok().and_then(|number: u64| number.checked_mul(unit));
-    bytes.ok_or_else(|| "expected a number of bytes, as in 500k, 100M or 2G".into())
-}
-
 /// Parses the timeout of a command. The limits are those that a node accepts for the timeout of a request.
 fn parse_timeout(text: &str) -> Result<Duration, String> {
     raft_actor_server::input::parse_time_within(text, "1ms", "10m")
@@ -178,18 +151,3 @@ pub type Backup = BackupOptions;
 #[doc(hidden)]
 #[deprecated(note = "use `RestoreOptions`")]
 pub type Restore = RestoreOptions;
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn sizes_have_units() {
-        let read = |text: &str| parse_size(text).ok();
-        assert_eq!(
-            [read("1000"), read("500k"), read("100 MB"), read("2G")],
-            [1_000, 500_000, 100_000_000, 2_000_000_000].map(Some)
-        );
-        assert_eq!([read(""), read("much"), read("-1"), read("99999999999G")], [None; 4]);
-    }
-}

@@ -4,17 +4,24 @@
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{BufWriter, Write};
+use std::path::PathBuf;
 use std::sync::mpsc::{Receiver, SyncSender, TryRecvError, sync_channel};
 use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use clap::Args;
+use raft_actor_server::http::bodies::ChaosAnswer;
 use raft_actor_server::signals::Signals;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::credentials::Credentials;
+use super::errors::Failure;
 use super::node_client::NodeClient;
-use super::options::RecordOptions;
-use super::{Failure, Printer, tables};
+use super::printer::Printer;
+use super::received::Received;
+use super::reports::Status;
+use super::tables;
+use super::watch_events::Event;
 
 /// Maximum number of events that wait to be written to the file. If the disk is slower than that, the nodes drop events
 /// and report how many.
@@ -22,12 +29,43 @@ const WAITING_MAX: usize = 10_000;
 /// How long to wait before connecting again to a node that does not answer.
 const RECONNECT_DELAY: Duration = Duration::from_millis(250);
 
+/// Options of `raftctl record`.
+#[derive(Debug, Clone, Args)]
+pub struct RecordOptions {
+    /// The new file, with one JSON object per line (docs/reference/EVENTS.md describes them)
+    pub file: PathBuf,
+    /// End when the file has this size, for example 500k, 100M or 2G
+    #[arg(long, default_value = "100M", value_name = "SIZE", value_parser = parse_size)]
+    pub max_bytes: u64,
+    /// Save about this many events a second of each node, and leave out what is more. By default, all are saved
+    #[arg(long, value_name = "EVENTS", value_parser = clap::value_parser!(u32).range(2..))]
+    pub per_second: Option<u32>,
+    /// HTTP address of another node that is to be recorded; can be repeated. Members that serve HTTP at an address that
+    /// others reach are found without it
+    #[arg(long, value_name = "URL", value_delimiter = ',')]
+    pub also: Vec<String>,
+}
+
+/// Parses a number of bytes with an optional unit.
+fn parse_size(text: &str) -> Result<u64, String> {
+    let text = text.trim().trim_end_matches(['b', 'B']);
+    let unit = match text.chars().last().map(|unit| unit.to_ascii_lowercase()) {
+        Some('k') => 1_000,
+        Some('m') => 1_000_000,
+        Some('g') => 1_000_000_000,
+        _ => 1,
+    };
+    let number = if unit == 1 { text } else { &text[..text.len() - 1] };
+    let bytes = number.trim().parse().ok().and_then(|number: u64| number.checked_mul(unit));
+    bytes.ok_or_else(|| "expected a number of bytes, as in 500k, 100M or 2G".into())
+}
+
 /// What the threads that listen to the nodes send to the thread that writes the file.
 enum RecorderMessage {
     /// A line of a node's event stream.
     Line(String),
     /// The stream of a node has begun, with the node's status.
-    Begins(Value),
+    Begins(Box<Received<Status>>),
     /// The connection to a node has ended.
     Gone(u64),
     /// The user has pressed Ctrl-C.
@@ -40,11 +78,11 @@ pub(super) fn record(node: NodeClient, out: Printer, options: &RecordOptions) ->
     let (status, reach) = (node.status()?, node.credentials().clone());
     let of_others = reach.for_others_of(node.url());
     let mut nodes = RecordedNodes { known: BTreeSet::new(), heard: BTreeSet::new(), sender, options, reach: of_others };
-    nodes.start_recording(&status, node);
+    nodes.start_listener(status.node_id, status.cluster.clone(), node);
     for url in &options.also {
         let node = NodeClient::new(url, RECONNECT_DELAY, reach.clone())?;
         let status = node.status()?;
-        nodes.start_recording(&status, node);
+        nodes.start_listener(status.node_id, status.cluster.clone(), node);
     }
     nodes.discover_nodes(&status);
     let file = File::options().write(true).create_new(true).open(&options.file);
@@ -63,25 +101,19 @@ pub(super) fn record(node: NodeClient, out: Printer, options: &RecordOptions) ->
         }
     });
     if !out.json {
-        let ids = nodes.format_ids();
+        let ids = tables::format_id_set(&nodes.known);
         // The recording goes on even if nobody reads this.
         let _ = out.print(|| format!("recording node {ids} to {}; Ctrl-C ends it", options.file.display()), []);
-        if nodes.known.len() < status["voters"].as_array().map_or(0, Vec::len) {
+        if nodes.known.len() < status.voters.len() {
             let advice = "name them with --also URL, or give the nodes --http-peer";
-            let _ = out.print(
-                || {
-                    format!(
-                        "node {} knows no address of the others that can be used from here: {advice}",
-                        status["node_id"]
-                    )
-                },
-                [],
-            );
+            let text =
+                format!("node {} knows no address of the others that can be used from here: {advice}", status.node_id);
+            let _ = out.print(|| text, []);
         }
     }
     let is_full = tape.write_events(&heard, &mut nodes, options.max_bytes).map_err(failed)?;
     let RecordingFile { bytes, events, .. } = tape;
-    let (file, ids) = (options.file.display(), tables::format_ids(&json!(nodes.heard)).unwrap_or_default());
+    let (file, ids) = (options.file.display(), tables::format_ids(&nodes.heard).unwrap_or_default());
     let sentence = || {
         let end = if is_full { "it is full (--max-bytes)" } else { "open it on the page of a node" };
         format!("{file} has {events} events of node {ids} in {bytes} bytes; {end}")
@@ -90,9 +122,9 @@ pub(super) fn record(node: NodeClient, out: Printer, options: &RecordOptions) ->
         "nodes": nodes.heard });
     let printed = out.print(sentence, [object]);
     // A small file may be full before each node has had its turn.
-    let members = super::members::members_in_status(&status).into_iter().map(|member| member.id);
+    let members = status.voters.union(&status.learners);
     let missing = members.filter(|id| !(nodes.heard.contains(id) || (is_full && nodes.known.contains(id))));
-    match tables::format_ids(&missing.collect()) {
+    match tables::format_ids(missing) {
         Some(ids) => Err(super::errors::incomplete(format!(
             "{file} has no events of node {ids}; name a running node with --also URL"
         ))),
@@ -111,28 +143,17 @@ struct RecordedNodes<'a> {
 }
 
 impl RecordedNodes<'_> {
-    fn format_ids(&self) -> String {
-        tables::format_ids(&json!(self.known)).unwrap_or_default()
-    }
-
-    /// Starts recording the events of the node that reported this status, unless they are recorded already.
-    fn start_recording(&mut self, status: &Value, node: NodeClient) {
-        if let Some(id) = status["node_id"].as_u64() {
-            self.start_listener(id, status["cluster"].clone(), node);
-        }
-    }
-
     /// Starts recording the events of the nodes whose HTTP addresses this status lists.
-    fn discover_nodes(&mut self, status: &Value) {
-        for (id, url) in status["http"].as_object().into_iter().flatten() {
-            let node = url.as_str().and_then(|url| NodeClient::new(url, RECONNECT_DELAY, self.reach.clone()).ok());
-            if let (Ok(id), Some(node)) = (id.parse(), node) {
-                self.start_listener(id, status["cluster"].clone(), node);
+    fn discover_nodes(&mut self, status: &Status) {
+        for (id, url) in status.http.iter().flatten() {
+            if let Ok(node) = NodeClient::new(url, RECONNECT_DELAY, self.reach.clone()) {
+                self.start_listener(*id, status.cluster.clone(), node);
             }
         }
     }
 
-    fn start_listener(&mut self, id: u64, cluster: Value, node: NodeClient) {
+    /// Starts recording the events of a node, unless they are recorded already.
+    fn start_listener(&mut self, id: u64, cluster: String, node: NodeClient) {
         if self.known.insert(id) {
             let (sender, per_second) = (self.sender.clone(), self.options.per_second);
             let (of_faults, faults) = ((cluster.clone(), node.clone()), sender.clone());
@@ -144,7 +165,7 @@ impl RecordedNodes<'_> {
 
 /// Waits until this node of this cluster answers, and says once why it does not. Behind a proxy or a
 /// tunnel, the address that a node has announced may lead elsewhere.
-fn wait_for_node(id: u64, cluster: &Value, node: &NodeClient) {
+fn wait_for_node(id: u64, cluster: &str, node: &NodeClient) {
     for attempt in 0_u64.. {
         let reason = match node.status() {
             Ok(status) if is_member(&status, id, cluster) => return,
@@ -160,20 +181,21 @@ fn wait_for_node(id: u64, cluster: &Value, node: &NodeClient) {
 
 /// Passes on when people let a node hang or cut it off. The node has no event for that, because it does not notice. Ends
 /// if the node does not allow such faults.
-fn forward_faults(id: u64, cluster: &Value, node: &NodeClient, sender: &SyncSender<RecorderMessage>) {
+fn forward_faults(id: u64, cluster: &str, node: &NodeClient, sender: &SyncSender<RecorderMessage>) {
     while !node.status().is_ok_and(|status| is_member(&status, id, cluster)) {
         thread::sleep(RECONNECT_DELAY);
     }
-    let mut faults = [("is_paused", "pause", false), ("is_isolated", "isolate", false)];
+    let mut faults = [("pause", false), ("isolate", false)];
     loop {
-        let conditions = match node.get("/raft/chaos") {
-            Ok(answer) if answer["allowed"] == true => answer,
-            Err(Failure::Unreachable { .. }) => Value::Null,
+        let present = match node.get::<ChaosAnswer>("/raft/chaos") {
+            Ok(answer) if answer.allowed => {
+                answer.nodes.iter().find(|own| own.node_id.get() == id).map(|own| [own.is_paused, own.is_isolated])
+            }
+            Err(Failure::Unreachable { .. }) => None,
             Ok(_) | Err(_) => return,
         };
-        let own = conditions["nodes"].as_array().into_iter().flatten().find(|condition| condition["node_id"] == id);
-        for (field, kind, lasts) in &mut faults {
-            if own.is_some_and(|own| own[*field] == true) == *lasts {
+        for ((kind, lasts), is_present) in faults.iter_mut().zip(present.unwrap_or_default()) {
+            if is_present == *lasts {
                 continue;
             }
             *lasts = !*lasts;
@@ -187,14 +209,14 @@ fn forward_faults(id: u64, cluster: &Value, node: &NodeClient, sender: &SyncSend
     }
 }
 
-fn is_member(status: &Value, id: u64, cluster: &Value) -> bool {
-    status["node_id"] == id && status["cluster"] == *cluster
+fn is_member(status: &Status, id: u64, cluster: &str) -> bool {
+    status.node_id == id && status.cluster == cluster
 }
 
 /// Passes on the events of a node, also after the node restarts. Ends when the thread that writes the file has ended.
 fn forward_events(
     id: u64,
-    cluster: &Value,
+    cluster: &str,
     node: &NodeClient,
     per_second: Option<u32>,
     sender: &SyncSender<RecorderMessage>,
@@ -203,7 +225,7 @@ fn forward_events(
         wait_for_node(id, cluster, node);
         let mut has_begun = false;
         for line in node.event_lines(per_second).into_iter().flatten() {
-            let heard = if line.starts_with(r#"{"event":"status""#) {
+            let heard = if serde_json::from_str(&line).is_ok_and(|event: Event| event.is_status()) {
                 has_begun = true;
                 serde_json::from_str(&line).map_or(RecorderMessage::Line(line), RecorderMessage::Begins)
             } else {
@@ -261,12 +283,11 @@ impl RecordingFile {
                     self.events += 1;
                     line
                 }
-                RecorderMessage::Begins(mut status) => {
-                    nodes.heard.extend(status["node_id"].as_u64());
+                RecorderMessage::Begins(status) => {
+                    nodes.heard.insert(status.node_id);
                     nodes.discover_nodes(&status);
                     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-                    status["unix_ms"] = u64::try_from(now.as_millis()).unwrap_or(u64::MAX).into();
-                    status.to_string()
+                    status.with("unix_ms", u64::try_from(now.as_millis()).unwrap_or(u64::MAX)).json().to_string()
                 }
                 RecorderMessage::Gone(node) => json!({ "event": "disconnected", "node": node }).to_string(),
                 RecorderMessage::Enough => {
@@ -275,5 +296,20 @@ impl RecordingFile {
                 }
             });
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sizes_have_units() {
+        let read = |text: &str| parse_size(text).ok();
+        assert_eq!(
+            [read("1000"), read("500k"), read("100 MB"), read("2G")],
+            [1_000, 500_000, 100_000_000, 2_000_000_000].map(Some)
+        );
+        assert_eq!([read(""), read("much"), read("-1"), read("99999999999G")], [None; 4]);
     }
 }

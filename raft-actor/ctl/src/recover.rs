@@ -1,20 +1,25 @@
 //! `raftctl recover`: lets a node serve alone after a majority was lost for good, or after a fatal entry.
 
+use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use raft_actor::LogIndex;
-use raft_actor::recovery::{self, CutRefusal, FatalEntry, GroupRecovery, RecoveryError, RecoveryReport};
+use raft_actor::recovery::{
+    self, CutRefusal, DroppedEntries, FatalEntry, GroupRecovery, RecoveryError, RecoveryReport, UnprovenEntry,
+};
 use raft_actor_server::data_dir::{PROGRAM_FILE, ProgramRecord, STATE_DIRECTORY};
 use serde_json::json;
 
+use super::errors::Failure;
 use super::file_owner::run_preserving_owner;
 use super::inspect::ENDS_ABRUPTLY;
 use super::new_cluster_commands::{NewClusterPlan, shell_quote};
-use super::{Failure, Printer, tables, without_proof};
+use super::printer::Printer;
+use super::tables;
 
 /// Options of `raftctl recover`.
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 #[command(after_help = "\
 Example, after two of three nodes were lost for good:
   raftctl inspect --data-dir d1          # on each node that is left
@@ -30,51 +35,51 @@ If they abort or hang there, add --without-proof 57 to the first and the last of
 pub struct RecoverOptions {
     /// The data directory of the node, which must not run
     #[arg(long, value_name = "DIR")]
-    pub(super) data_dir: PathBuf,
+    data_dir: PathBuf,
     /// Drop the entry at which this node has stopped, and all later ones. Refuses unless it is certain that no member has
     /// ever applied it
     #[arg(long)]
     fatal_entry: bool,
     /// The files that --evidence-for has written on the other members
     #[arg(long, value_name = "FILE", num_args = 1.., requires = "fatal_entry")]
-    pub(super) evidence: Vec<PathBuf>,
+    evidence: Vec<PathBuf>,
     /// Drop this entry although nothing proves that no member has applied it, and list the entries that are lost. Still refuses if a
     /// member is known to have applied one
     #[arg(long, value_name = "INDEX", requires = "fatal_entry")]
     without_proof: Option<u64>,
     /// With --without-proof: the group of that entry, on a host with several
     #[arg(long, value_name = "N")]
-    pub(super) group: Option<u64>,
+    group: Option<u64>,
     /// The members that give no evidence, because their disks are lost
     #[arg(long, value_name = "ID", num_args = 1.., requires = "without_proof")]
-    pub(super) lost: Vec<u64>,
+    lost: Vec<u64>,
     /// Recover nothing, but write this member's evidence about a fatal entry into its data directory. The node does not
     /// start while that file is there
     #[arg(long, value_name = "INDEX", conflicts_with = "fatal_entry")]
     evidence_for: Option<u64>,
     /// Do it. Without this, the command only says what it would do, and what may be lost
     #[arg(long)]
-    pub(super) yes: bool,
+    yes: bool,
 }
 
 /// What the copy of a data directory has of the server's own files.
-pub(super) const COPIED: &[&str] = &[STATE_DIRECTORY, PROGRAM_FILE];
+const COPIED: &[&str] = &[STATE_DIRECTORY, PROGRAM_FILE];
 
 pub(super) fn run(options: &RecoverOptions, out: Printer) -> Result<(), Failure> {
     let path = &options.data_dir;
     // A record that cannot be read may be that of a host of entities.
     let record = path.join(PROGRAM_FILE);
     if record.exists() {
-        std::fs::read(&record).map_err(super::backup_file::file_error("read", &record))?;
+        std::fs::read(&record).map_err(super::errors::file_error("read", &record))?;
     }
     if let Some(entry) = options.evidence_for {
         return write_evidence(options, LogIndex::new(entry), out);
     }
     if let Some(index) = options.without_proof {
-        return without_proof::run(options, LogIndex::new(index), out);
+        return run_without_proof(options, LogIndex::new(index), out);
     }
     match (ProgramRecord::read(path).has_entities, options.fatal_entry) {
-        (true, true) => return Err(without_proof::offer(Failure::FatalEntryOfShard, options)),
+        (true, true) => return Err(offer_without_proof(Failure::FatalEntryOfShard, options)),
         (true, false) => return Err(Failure::RecoveryOfShards),
         (false, _) => {}
     }
@@ -125,12 +130,12 @@ fn write_evidence(options: &RecoverOptions, entry: LogIndex, out: Printer) -> Re
     out.print(|| text, [json!({ "file": file.to_string_lossy(), "done": true })])
 }
 
-pub(super) fn quote_path(path: &Path) -> String {
+fn quote_path(path: &Path) -> String {
     shell_quote(&path.to_string_lossy())
 }
 
 /// Returns the command that drops the fatal entry, with the files that were given and with `more`.
-pub(super) fn cut_command(options: &RecoverOptions, more: impl IntoIterator<Item = String>) -> String {
+fn cut_command(options: &RecoverOptions, more: impl IntoIterator<Item = String>) -> String {
     let list = |name: &str, values: Vec<String>| {
         if values.is_empty() { String::new() } else { format!(" --{name} {}", values.join(" ")) }
     };
@@ -146,7 +151,7 @@ pub(super) fn cut_command(options: &RecoverOptions, more: impl IntoIterator<Item
 }
 
 /// Adds the next commands to an error.
-pub(super) fn explain_refusal(error: RecoveryError, options: &RecoverOptions) -> Failure {
+fn explain_refusal(error: RecoveryError, options: &RecoverOptions) -> Failure {
     use CutRefusal::{EvidenceMissing, MayHaveApplied, MembersUnknown, NotStopped, OtherDirectory, SeveralGroups};
     let if_lost = match options.without_proof {
         Some(_) => "If the disk of a member is lost, name that member with --lost ID.",
@@ -168,7 +173,7 @@ pub(super) fn explain_refusal(error: RecoveryError, options: &RecoverOptions) ->
         RecoveryError::Cut(NotStopped { .. } | MayHaveApplied { .. } | MembersUnknown { .. } | SeveralGroups)
             if options.without_proof.is_none() =>
         {
-            without_proof::offer(error.into(), options)
+            offer_without_proof(error.into(), options)
         }
         _ => error.into(),
     }
@@ -270,7 +275,7 @@ fn describe_damage(recovery: &RecoveryReport) -> String {
 const PLACES_MAX: usize = 10;
 
 /// Returns a description of the completed recovery, and the operator's next steps.
-pub(super) fn describe_result(recovery: &RecoveryReport, path: &Path, note: &str, fatal_entry: &str) -> String {
+fn describe_result(recovery: &RecoveryReport, path: &Path, note: &str, fatal_entry: &str) -> String {
     let RecoveryReport { node_id, cluster, groups, copy, .. } = recovery;
     let mut text = format!("Node {node_id} is the only member of cluster {cluster:?} now.\n");
     for group in groups {
@@ -295,6 +300,95 @@ pub(super) fn describe_result(recovery: &RecoveryReport, path: &Path, note: &str
     let program = &raft_actor_server::input::read_text_file(&path.join(PROGRAM_FILE)).unwrap_or_default();
     let beginning = NewClusterPlan { program, cluster, node: node_id.get(), address: own, data_dir, others: &others };
     text + &beginning.commands()
+}
+
+/// Drops an entry at which the members abort or hang.
+fn run_without_proof(options: &RecoverOptions, index: LogIndex, out: Printer) -> Result<(), Failure> {
+    let (path, evidence, mut entry) = (&options.data_dir, &options.evidence, UnprovenEntry::new(index));
+    (entry.group, entry.lost) = (options.group.map(Into::into), options.lost.iter().copied().map(Into::into).collect());
+    let explain = |error| match error {
+        RecoveryError::Cut(CutRefusal::GroupUnknown { ref groups, .. }) if !groups.is_empty() => {
+            Failure::ProofMissing { steps: format!("{error}, and name it with --group. Nothing was changed") }
+        }
+        error => explain_refusal(error, options),
+    };
+    let (done, note) = if options.yes {
+        run_preserving_owner(path, || recovery::drop_without_proof(path, &entry, evidence, COPIED).map_err(explain))?
+    } else {
+        (recovery::plan_without_proof(path, &entry, evidence).map_err(explain)?, String::new())
+    };
+    let mut object =
+        done.recovery.as_ref().map_or_else(|| json!({ "other_members": done.other_members }), |it| json!(it));
+    let dropped = Vec::from_iter(done.dropped.iter().flat_map(|(first, last)| first.get()..=last.get()));
+    (object["group"], object["dropped"], object["done"]) = (json!(done.group), json!(dropped), json!(options.yes));
+    let text = || {
+        let loss = describe_dropped(&done, options);
+        match (&done.recovery, options.yes) {
+            (Some(recovery), _) if !recovery.is_needed => "Nothing to do: the entry is dropped already.".to_owned(),
+            (_, false) => format!("{loss}Nothing was changed yet.\n\nTo go on: {} --yes", cut_command(options, [])),
+            (Some(recovery), true) => loss + &describe_result(recovery, path, &note, ""),
+            (None, true) if done.other_members.is_empty() => format!("{loss}{note}Start the host as before."),
+            (None, true) => format!(
+                "{loss}{note}Run the same command on each of the nodes {}, unless you have. This node's evidence for that is in the \
+                 file used-evidence-* of its directory. Then start all hosts as before.",
+                tables::format_id_set(&done.other_members)
+            ),
+        }
+    };
+    out.print(text, [object])
+}
+
+/// Returns the lines that list the lost entries.
+fn describe_dropped(done: &DroppedEntries, options: &RecoverOptions) -> String {
+    let Some((first, last)) = done.dropped else { return String::new() };
+    let (are, log) = (if options.yes { "is" } else { "would be" }, format!("PROGRAM log --from {first} --data-dir"));
+    let (dir, group) = (quote_path(&options.data_dir), done.group);
+    let what = if first == last { format!("entry {first}") } else { format!("each of the entries {first} to {last}") };
+    let (what, rest) = match done.recovery.as_ref().map(|recovery| &recovery.copy) {
+        Some(copy) => {
+            let dir = copy.as_deref().map_or(dir, quote_path);
+            (what, format!("`{log} {dir}` prints the commands. The other members join again with empty directories."))
+        }
+        None if options.yes => (format!("{what} of group {group}"), "All other groups stay as they are.".to_owned()),
+        None => (
+            format!("{what} of group {group}"),
+            format!(
+                "`{log} {dir} --group {group}` prints the commands. No copy is kept. All other groups stay as they are."
+            ),
+        ),
+    };
+    format!(
+        "Without a proof, {what} {are} LOST. No member is known to have applied it, but one may have acknowledged it.\n{rest}\n\
+         If a client, a timer or a message brings the fatal command again, the members stop again.\n"
+    )
+}
+
+/// Adds the option `--without-proof` to a refusal that only the proof is missing for.
+fn offer_without_proof(refusal: Failure, options: &RecoverOptions) -> Failure {
+    let groups = recovery::inspect(&options.data_dir).map(|found| found.groups).unwrap_or_default();
+    let mut steps = format!("{refusal}.\n");
+    let mut has_named = false;
+    for (group, index) in groups.iter().filter_map(|found| Some((found.group, found.unfinished_entry?))) {
+        let (of_group, option) = match groups.len() {
+            1 => Default::default(),
+            _ => (format!(" of group {group}"), format!(" --group {group}")),
+        };
+        let command = cut_command(options, []);
+        _ = write!(
+            steps,
+            "This node has not finished entry {index}{of_group}. To see what is lost without the proof:\n  "
+        );
+        _ = writeln!(steps, "{command} --without-proof {index}{option}");
+        has_named = true;
+    }
+    if !has_named {
+        if matches!(refusal, Failure::FatalEntryOfShard) {
+            return refusal;
+        }
+        steps.push_str("With --without-proof INDEX, this command needs no proof, and lists what is lost. To learn the index, start the \
+            members again, until one logs that its last run has not finished an entry");
+    }
+    Failure::ProofMissing { steps: steps.trim_end().to_owned() }
 }
 
 #[doc(hidden)]

@@ -1,19 +1,27 @@
 //! `raftctl restore`: begins a new cluster with a backup.
 
-use std::path::PathBuf;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use clap::Args;
 use raft_actor::LogIndex;
 use raft_actor::backup::{self, BackupError, BackupFile, BackupInfo, NewCluster, RestoreReport};
+use raft_actor_entities::BackupSummary;
 use raft_actor_server::data_dir::ProgramRecord;
+use raft_actor_server::http::bodies::RestoreAnswer;
 use raft_transport::tcp::{AddressError, NodeAddress};
 use serde_json::json;
 
-use super::backup_file::{CheckedBackup, file_error};
+use super::backup_file::CheckedBackup;
+use super::entity_backup::{EntityBackup, MIRROR_WARNING, describe};
+use super::errors::{Failure, file_error};
 use super::file_owner::run_preserving_owner;
-use super::new_cluster_commands::{NewClusterPlan, shell_quote};
-use super::{Failure, Printer, backup_file, entity_backup, tables};
+use super::new_cluster_commands::{NewClusterPlan, guess_http_address, shell_quote};
+use super::node_client::NodeClient;
+use super::printer::Printer;
+use super::progress::ProgressLine;
+use super::{backup_file, tables};
 
 const EXAMPLE: &str = "\
 Example, on the machine of node 1, after all nodes of the old cluster were stopped:
@@ -39,7 +47,7 @@ pub(super) fn with_optional_directory(command: clap::Command) -> clap::Command {
 }
 
 /// Options of `raftctl restore`.
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 #[command(after_help = EXAMPLE)]
 pub struct RestoreOptions {
     /// The file that raftctl backup has made; - reads it from standard input
@@ -79,7 +87,7 @@ fn parse_address(text: &str) -> Result<String, String> {
 /// What a restore has put into a data directory.
 enum Restored {
     Group(Box<(BackupInfo, RestoreReport)>),
-    Entities(raft_actor_entities::BackupSummary),
+    Entities(BackupSummary),
 }
 
 pub(super) fn restore(out: Printer, options: &RestoreOptions, indexes: &StartIndexOptions) -> Result<(), Failure> {
@@ -93,7 +101,7 @@ pub(super) fn restore(out: Printer, options: &RestoreOptions, indexes: &StartInd
     })?;
     match restored {
         Restored::Group(group) => report(out, options, indexes, *group, note),
-        Restored::Entities(summary) => entity_backup::print_next_steps(out, options, &summary, &note),
+        Restored::Entities(summary) => print_next_steps(out, options, &summary, &note),
     }
 }
 
@@ -120,8 +128,8 @@ fn restore_group(
     let info = backup.info().clone();
     let restored = match backup::restore(&[backup], &options.data_dir, &cluster) {
         Err(BackupError::NoAddress { node }) if !info.configuration.addresses.is_empty() => {
-            let members = info.configuration.addresses.keys().copied().collect();
-            return Err(Failure::NotInBackup { id: node.get(), members: tables::format_id_set(&members) });
+            let members = tables::format_id_set(info.configuration.addresses.keys());
+            return Err(Failure::NotInBackup { id: node.get(), members });
         }
         restored => restored?,
     };
@@ -172,4 +180,71 @@ fn next_steps(
         info.cluster,
         beginning.commands()
     )
+}
+
+/// Says how a cluster begins with a backup that was [left in a directory](EntityBackup::leave_in).
+fn print_next_steps(
+    out: Printer,
+    options: &RestoreOptions,
+    summary: &BackupSummary,
+    note: &str,
+) -> Result<(), Failure> {
+    let (contents, mut object) = describe(&options.data_dir, summary);
+    (object["file"], object["data_dir"]) = (json!(options.file), json!(options.data_dir));
+    let (id, data_dir) = (options.id, shell_quote(&options.data_dir.to_string_lossy()));
+    let cluster = shell_quote(options.cluster.as_ref().unwrap_or(&summary.cluster));
+    let address = options.address.as_deref().unwrap_or("HOST:PORT");
+    let http = guess_http_address(address);
+    let text = format!(
+        "{contents}.\n{note}{MIRROR_WARNING}\n\
+         Start one host on it, with your program and your other options. It founds a new cluster, and restores all shards:\n  \
+         PROGRAM node --id {id} --cluster {cluster} --data-dir {data_dir} --listen {address} --http {http} --join\n\
+         Start each other host with --join and an empty directory, and add it. Do not run raftctl init:\n  \
+         raftctl --node http://{http} add ID=HOST:PORT\n\
+         For an embedded node, leave out the word node, and add its scope to the URL.\n\
+         If one host cannot hold all entities, found an empty cluster instead, and restore without --data-dir.\n\
+         Do not start hosts with their old directories: they would continue the old cluster."
+    );
+    if out.json {
+        warn_of_mirrors_on_stderr();
+    }
+    out.print(|| text, [object])
+}
+
+/// Restores a backup into a new cluster that runs. A damaged file is refused before the cluster gets any of it.
+pub(super) fn upload(node: &NodeClient, out: Printer, path: &Path) -> Result<(), Failure> {
+    let timeout = node.time_left();
+    let CheckedBackup::Entities(EntityBackup { file, summary }) = backup_file::open(path, &std::env::temp_dir(), out)?
+    else {
+        return Err(Failure::WrongOptions(
+            "this is a backup of one group, which is restored into a directory; add --data-dir DIR",
+        ));
+    };
+    // Reading the file may have taken long.
+    let node = node.at(node.url(), timeout)?;
+    // Send nothing at first. A node that refuses a token closes the connection, and its answer would get lost in a long upload.
+    match node.post_empty::<RestoreAnswer>("/raft/restore") {
+        Err(Failure::Refused { error, .. }) if error == "bad_backup" => {}
+        Err(Failure::Refused { error, .. }) if error == "no_such_route" => {
+            return Err(Failure::WrongOptions("this is a backup of entities, and that node runs none; correct --node"));
+        }
+        answer => drop(answer?),
+    }
+    if out.json {
+        warn_of_mirrors_on_stderr();
+    } else {
+        out.print(|| MIRROR_WARNING.to_owned(), [])?;
+    }
+    let progress = ProgressLine::new("restored", summary.size_bytes, !out.json);
+    let answer = node.upload::<RestoreAnswer>("/raft/restore", &mut progress.reading(file))?;
+    drop(progress);
+    let BackupSummary { cluster, shards, entities, .. } = summary;
+    out.print(
+        || format!("{entities} entities of cluster {cluster:?} are restored, and all {shards} shards serve"),
+        [answer.json()],
+    )
+}
+
+fn warn_of_mirrors_on_stderr() {
+    let _ = writeln!(io::stderr(), "raftctl: {MIRROR_WARNING}");
 }

@@ -3,28 +3,23 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serde_json::Value;
-
 use super::progress::format_size;
-use super::tables::{format_cell, format_ids, new_table};
+use super::reports::{Groups, Host};
+use super::tables::{format_cell, format_id_set, format_ids, new_table};
 
 /// Maximum number of different problems that get a sentence.
 const SENTENCES_MAX: usize = 12;
 
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
-}
-
-fn format_age(millis: &Value) -> Option<String> {
-    Some(humantime::format_duration(Duration::from_secs(millis.as_u64()? / 1_000)).to_string())
+fn format_age(millis: Option<u64>) -> Option<String> {
+    Some(humantime::format_duration(Duration::from_secs(millis? / 1_000)).to_string())
 }
 
 /// Keeps the control characters in users' text from the terminal.
-fn printable(text: &Value) -> String {
-    format_cell(text).chars().map(|letter| if letter.is_control() { ' ' } else { letter }).collect()
+fn printable(text: &str) -> String {
+    text.replace(char::is_control, " ")
 }
 
-pub(super) fn format_table(listing: &Value) -> String {
+pub(super) fn format_table(listing: &Groups) -> String {
     let mut table = new_table([
         "SHARD",
         "GROUP",
@@ -39,44 +34,36 @@ pub(super) fn format_table(listing: &Value) -> String {
         "OLDEST",
         "PROBLEM",
     ]);
-    for shard in items(&listing["groups"]) {
-        let (cell, or_dash) =
-            (|field: &str| format_cell(&shard[field]), |text: Option<String>| text.unwrap_or_else(|| "-".to_owned()));
-        let zones: Vec<_> = items(&shard["zones"]).map(printable).collect();
-        let since = format_age(&shard["moving_ms"]).map(|age| format!(" ({age})")).unwrap_or_default();
+    for shard in &listing.groups {
+        let since = format_age(shard.moving_ms).map(|age| format!(" ({age})")).unwrap_or_default();
         table.add_row([
-            cell("shard"),
-            cell("group"),
-            cell("leader_id"),
-            or_dash(format_ids(&shard["voters"])),
-            or_dash((!zones.is_empty()).then(|| zones.join(", "))),
-            or_dash(format_ids(&shard["moving_to"]).map(|hosts| hosts + &since)),
-            cell("entities"),
-            or_dash(shard["size_bytes"].as_u64().map(format_size)),
-            cell("calls_per_second"),
-            cell("waiting_messages"),
-            or_dash(format_age(&shard["oldest_message_ms"])),
-            cell("problem").replace('_', " "),
+            format_cell(shard.shard),
+            shard.raft.group.to_string(),
+            format_cell(shard.raft.leader_id),
+            format_id_set(&shard.raft.voters),
+            printable(&format_id_set(&shard.zones)),
+            format_cell(shard.moving_to.as_ref().and_then(format_ids).map(|hosts| hosts + &since)),
+            format_cell(shard.entities),
+            format_cell(shard.size_bytes.map(format_size)),
+            format_cell(shard.calls_per_second),
+            format_cell(shard.waiting_messages),
+            format_cell(format_age(shard.oldest_message_ms)),
+            format_cell(shard.raft.problem.as_ref()).replace('_', " "),
         ]);
     }
     table.trim_fmt()
 }
 
 /// Returns a sentence for each problem. Shards with the same one share it, and those that take no calls come first.
-pub(super) fn describe_problems(listing: &Value) -> Vec<String> {
-    let mut by_problem = BTreeMap::<(bool, String), Vec<Value>>::new();
-    for shard in items(&listing["groups"]).filter(|shard| shard["detail"].is_string()) {
-        by_problem
-            .entry((shard["available"] == true, printable(&shard["detail"])))
-            .or_default()
-            .push(shard["shard"].clone());
+pub(super) fn describe_problems(listing: &Groups) -> Vec<String> {
+    let mut by_problem = BTreeMap::<(bool, String), Vec<u32>>::new();
+    for shard in &listing.groups {
+        let Some(detail) = &shard.detail else { continue };
+        by_problem.entry((shard.available == Some(true), printable(detail))).or_default().extend(shard.shard);
     }
     let mut lines = Vec::new();
     for ((is_available, detail), shards) in by_problem.iter().take(SENTENCES_MAX) {
-        let (numbers, state) = (
-            format_ids(&Value::from(&shards[..])).unwrap_or_default(),
-            if *is_available { "" } else { ", UNAVAILABLE" },
-        );
+        let (numbers, state) = (format_id_set(shards), if *is_available { "" } else { ", UNAVAILABLE" });
         lines.push(format!(
             "{} {numbers}{state}: {detail}.",
             if shards.len() == 1 { "Shard" } else { "Each of the shards" }
@@ -85,15 +72,14 @@ pub(super) fn describe_problems(listing: &Value) -> Vec<String> {
     lines.extend(
         (by_problem.len() > SENTENCES_MAX).then(|| "More shards have problems; --json has the details.".to_owned()),
     );
-    for host in items(&listing["hosts"]) {
-        let id = &host["id"];
-        lines.extend(host["detail"].is_string().then(|| format!("Host {id}: {}.", printable(&host["detail"]))));
-        let cut = format_ids(&host["cut_from"]);
+    for Host { id, detail, cut_from, .. } in listing.hosts.iter().flatten() {
+        lines.extend(detail.as_ref().map(|detail| format!("Host {id}: {}.", printable(detail))));
+        let cut = format_ids(cut_from);
         lines.extend(
             cut.map(|others| format!("Host {id}: its link to host {others} is cut, so its requests take a detour.")),
         );
     }
-    lines.extend(listing["directory"]["problem"].as_str().map(|problem| {
+    lines.extend(listing.directory.as_ref().and_then(|directory| directory.raft.problem.as_ref()).map(|problem| {
         format!("The directory (group 1) has a problem: {}. raftctl status says more.", problem.replace('_', " "))
     }));
     lines

@@ -5,13 +5,20 @@ use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::thread;
 use std::time::Duration;
 
+use raft_actor::web::bodies::{GroupRow, MembershipRequest};
+use raft_actor_server::http::bodies::{MoveAnswer, MoveRequest};
 use raft_actor_server::options::Peer;
-use serde_json::{Value, json};
+use serde_json::json;
 
+use super::errors::{Failure, refused};
+use super::members;
+use super::membership::{Change, ProbeResult, change_membership, probe_member};
 use super::node_client::NodeClient;
+use super::printer::Printer;
 use super::progress::ProgressLine;
+use super::received::Received;
+use super::reports::{Groups, Status};
 use super::tables::format_ids;
-use super::{Failure, Printer, ProbeResult, change_membership, members, probe_member};
 
 /// The group whose members are the hosts.
 const DIRECTORY: u64 = 1;
@@ -19,18 +26,13 @@ const DIRECTORY: u64 = 1;
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Returns where the shards are, without waking them.
-fn places(node: &NodeClient) -> Result<Value, Failure> {
+fn places(node: &NodeClient) -> Result<Received<Groups>, Failure> {
     node.clone().for_group(None).get("/raft/groups?consistency=stale")
-}
-
-/// Returns whether an answer of `GET /raft/groups` lists shards.
-pub(super) fn are_in(listing: &Value) -> bool {
-    listing["directory"].is_object()
 }
 
 /// Returns whether the node is a host of entities.
 pub(super) fn exist(node: &NodeClient) -> Result<bool, Failure> {
-    Ok(!node.clone().for_group(None).status()?["group"].is_null() && are_in(&places(node)?))
+    Ok(node.clone().for_group(None).status()?.group.is_some() && places(node)?.directory.is_some())
 }
 
 /// Fails unless the node is a host of entities.
@@ -44,31 +46,28 @@ pub(super) fn require(node: &NodeClient) -> Result<(), Failure> {
 
 pub(super) fn none_known() -> Failure {
     let detail = "this host knows no shards yet; ask a member of the cluster with --node".to_owned();
-    Failure::Refused { error: "no_leader".to_owned(), detail }
-}
-
-pub(super) fn locate_command() -> clap::Command {
-    let key = clap::Arg::new("entity").value_name("KEY").required(true).help("The key of an entity, of any type");
-    clap::Command::new("locate").about("Names the shard of a key, and the hosts that hold it").arg(key)
+    refused("no_leader", detail)
 }
 
 /// Prints where the entities with this key are, whether or not they exist.
 pub(super) fn locate(node: &NodeClient, out: Printer, key: &str) -> Result<(), Failure> {
     require(node)?;
-    let listing = node.get("/raft/groups")?;
-    let shards = listing["groups"].as_array().filter(|shards| !shards.is_empty()).ok_or_else(none_known)?;
-    let shard = raft_actor_entities::shard_of(key, shards.len() as u32);
-    let (found, group) = (&shards[shard as usize], &shards[shard as usize]["group"]);
-    let leader = found["leader_id"].as_u64().map_or("No leader answers".to_owned(), |id| format!("Host {id} leads it"));
-    let hosts = format_ids(&found["voters"]).map_or("no host yet".to_owned(), |ids| format!("host {ids}"));
+    let listing = node.get::<Groups>("/raft/groups")?;
+    if listing.groups.is_empty() {
+        return Err(none_known());
+    }
+    let shard = raft_actor_entities::shard_of(key, listing.groups.len() as u32);
+    let GroupRow { group, leader_id, voters, .. } = &listing.groups[shard as usize].raft;
+    let leader = leader_id.map_or("No leader answers".to_owned(), |id| format!("Host {id} leads it"));
+    let hosts = format_ids(voters).map_or("no host yet".to_owned(), |ids| format!("host {ids}"));
     out.print(
         || format!("{key:?} belongs to shard {shard} (group {group}), on {hosts}. {leader}."),
-        [json!({ "shard": shard, "group": group, "leader_id": found["leader_id"], "voters": found["voters"] })],
+        [json!({ "shard": shard, "group": group, "leader_id": leader_id, "voters": voters })],
     )
 }
 
 /// Moves a shard to another host
-#[derive(Debug, Default, clap::Args)]
+#[derive(Debug, clap::Args)]
 #[command(
     after_help = "Example, for a shard with many calls:\n  raftctl move 7 --from 2 --to 4\nAnother shard moves back if the hosts would otherwise be uneven."
 )]
@@ -83,14 +82,12 @@ pub(super) struct MoveOptions {
     to: u64,
 }
 
-pub(super) fn move_shard(
-    node: &NodeClient,
-    out: Printer,
-    MoveOptions { shard, from, to }: &MoveOptions,
-) -> Result<(), Failure> {
+pub(super) fn move_shard(node: &NodeClient, out: Printer, options: &MoveOptions) -> Result<(), Failure> {
     require(node)?;
-    let answer = node.post("/raft/move", &json!({ "shard": shard, "from": from, "to": to }))?;
-    out.print(|| format!("shard {shard} is on host {to}, and not on host {from}"), [answer])
+    let request = MoveRequest::new(options.shard, options.from.into(), options.to.into());
+    let answer = node.post("/raft/move", &request)?;
+    let MoveAnswer { shard, from, to, .. } = *answer;
+    out.print(|| format!("shard {shard} is on host {to}, and not on host {from}"), [answer.json()])
 }
 
 /// Adds a host, also one that has lost its disk, and waits until it has its share.
@@ -103,12 +100,12 @@ pub(super) fn add_host(
 ) -> Result<(), Failure> {
     let host = node.clone().for_group(None);
     // Only the leader of the directory knows whether a host answers.
-    let leader = client_of(&host, &[host.status()?["leader_id"].take()]).unwrap_or_else(|_| host.clone());
+    let leader = host.one_of(host.status()?.leader_id.as_slice()).unwrap_or_else(|_| host.clone());
     let is_silent = probe_member(&leader, peer.id)? == ProbeResult::Nothing;
     let (before, mut answer) =
         change_hosts(node, out, is_forced, |status| members::add_request(status, peer, learner))?;
     let was_member = [false, true].iter().any(|learner| members::has_member(&before, peer, *learner));
-    let has_moved = !was_member && members::has_voter(&before, peer.id);
+    let has_moved = !was_member && before.voters.contains(&peer.id);
     if has_moved || (was_member && is_silent) {
         match probe_member(&leader, peer.id)? {
             // The host that was asked has waited for an answer of this one.
@@ -121,11 +118,12 @@ pub(super) fn add_host(
             ProbeResult::Nothing => return Err(Failure::MemberIsSilent { id: peer.id }),
         }
     }
-    answer["changed"] = (!was_member || members::has_other_disk(&before, peer.id)).into();
+    let answer = answer.with("changed", !was_member || members::has_other_disk(&before, peer.id));
     let text = || {
-        let listing = host.get("/raft/groups").or_else(|_| places(node)).unwrap_or_default();
-        let is_healthy =
-            listing["hosts"].as_array().is_none_or(|hosts| hosts.iter().all(|host| host["answers"] == true));
+        let Ok(listing) = host.get("/raft/groups").or_else(|_| places(node)) else {
+            return format!("host {} is a member", peer.id);
+        };
+        let is_healthy = listing.hosts.iter().flatten().all(|host| host.answers);
         let verdict = if is_healthy {
             "has its share"
         } else {
@@ -134,19 +132,19 @@ pub(super) fn add_host(
         let lines = [format!("host {} {verdict}", peer.id), format_shares(&listing)];
         Vec::from_iter(lines.into_iter().chain(super::shard_table::describe_problems(&listing))).join("\n")
     };
-    out.print(text, [answer])
+    out.print(text, [answer.json()])
 }
 
 /// Adds the first hosts together, so that no shard moves once for each of them.
-pub(super) fn add_first_hosts(node: &NodeClient, out: Printer, founder: &Value, peers: &[Peer]) -> Result<(), Failure> {
-    let voters: Vec<_> = peers.iter().map(|peer| peer.id).chain(founder.as_u64()).collect();
-    let peers: BTreeMap<_, _> = peers.iter().map(|peer| (peer.id, &peer.address)).collect();
+pub(super) fn add_first_hosts(node: &NodeClient, out: Printer, founder: u64, peers: &[Peer]) -> Result<(), Failure> {
     change_hosts(node, out, false, |status| {
         // With `--auto`, further hosts may have joined, and must stay.
-        let mut all: Vec<_> = members::members_in_status(status).iter().map(|member| member.id).collect();
-        all.retain(|id| !voters.contains(id));
-        all.extend(&voters);
-        Ok(json!({ "voters": all, "peers": peers }))
+        let mut hosts = &status.voters | &status.learners;
+        hosts.extend(peers.iter().map(|peer| peer.id).chain([founder]));
+        let mut request = MembershipRequest::default();
+        request.voters = hosts.into_iter().map(Into::into).collect();
+        request.peers = peers.iter().map(|peer| (peer.id.to_string(), peer.address.clone())).collect();
+        Ok(request)
     })
     .map(drop)
 }
@@ -154,9 +152,9 @@ pub(super) fn add_first_hosts(node: &NodeClient, out: Printer, founder: &Value, 
 /// Moves all shards away from a host, and removes it.
 pub(super) fn remove_host(node: &NodeClient, out: Printer, id: u64, is_forced: bool) -> Result<(), Failure> {
     let (_, answer) = change_hosts(node, out, is_forced, |status| members::remove_request(status, id))?;
-    let are_few = answer["voters"].as_array().is_some_and(|hosts| hosts.len() < 3);
+    let are_few = answer.voters.len() < 3;
     let warning = if are_few { "\nFewer than three hosts remain, so the cluster survives no failure." } else { "" };
-    out.print(|| format!("host {id} is drained and removed; stop its process{warning}"), [answer])
+    out.print(|| format!("host {id} is drained and removed; stop its process{warning}"), [answer.json()])
 }
 
 /// Like [`change_membership`], and shows the moves meanwhile.
@@ -164,9 +162,9 @@ fn change_hosts(
     node: &NodeClient,
     out: Printer,
     is_forced: bool,
-    next: impl Fn(&Value) -> Result<Value, Failure>,
-) -> Result<(Value, Value), Failure> {
-    if node.credentials().group.is_some_and(|group| group != DIRECTORY) {
+    next: impl Fn(&Status) -> Result<MembershipRequest, Failure>,
+) -> Result<Change, Failure> {
+    if node.group().is_some_and(|group| group != DIRECTORY) {
         return Err(Failure::WrongOptions(
             "the cluster chooses the members of each shard; leave out --group, to add or remove a whole host",
         ));
@@ -189,34 +187,16 @@ pub(super) fn present_shares(node: &NodeClient) -> String {
 }
 
 /// Returns a line such as `16 shards, 2 moving: 16 on host 1, 9 on host 2`.
-pub(super) fn format_shares(listing: &Value) -> String {
-    let (shards, mut shares) = (listing["groups"].as_array().map_or(&[][..], Vec::as_slice), BTreeMap::new());
-    for host in shards.iter().filter_map(|shard| shard["voters"].as_array()).flatten().filter_map(Value::as_u64) {
+pub(super) fn format_shares(listing: &Groups) -> String {
+    let (shards, mut shares) = (&listing.groups, BTreeMap::new());
+    for host in shards.iter().flat_map(|shard| &shard.raft.voters) {
         *shares.entry(host).or_insert(0) += 1;
     }
     if shares.is_empty() {
         return "this host knows no shards yet".to_owned();
     }
-    let moving = shards.iter().filter(|shard| shard["moving_to"].is_array()).count();
-    let draining = format_ids(&listing["draining"]).map(|ids| format!(", draining host {ids}")).unwrap_or_default();
+    let moving = shards.iter().filter(|shard| shard.moving_to.is_some()).count();
+    let draining = format_ids(&listing.draining).map(|ids| format!(", draining host {ids}")).unwrap_or_default();
     let shares: Vec<_> = shares.iter().map(|(host, share)| format!("{share} on host {host}")).collect();
     format!("{} shards, {moving} moving{draining}: {}", shards.len(), shares.join(", "))
-}
-
-/// Returns a client of one of these hosts that answers, if possible of `node` itself.
-pub(super) fn client_of(node: &NodeClient, hosts: &[Value]) -> Result<NodeClient, Failure> {
-    let node = node.clone().for_group(None);
-    let status = node.status()?;
-    if hosts.contains(&status["node_id"]) {
-        return Ok(node);
-    }
-    let reach = |host: &Value| {
-        let url = status["http"][host.to_string()].as_str()?;
-        node.at(url, Duration::ZERO).ok()?.status().ok().filter(|status| status["node_id"] == *host)?;
-        node.at(url, node.time_left()).ok()
-    };
-    hosts.iter().find_map(reach).ok_or_else(|| Failure::Refused {
-        error: "no_such_group".to_owned(),
-        detail: format!("none of its hosts {} can be reached from here; ask one of them with --node", json!(hosts)),
-    })
 }

@@ -1,100 +1,89 @@
 //! Formats results as tables for people.
 
-use std::collections::BTreeSet;
+use std::fmt::Display;
 
 use comfy_table::{CellAlignment, Table, presets};
-use raft_actor::NodeId;
-use serde_json::Value;
+use raft_actor::handle::JoiningNode;
 
-use super::members::{JoiningMember, Member};
+use super::members::Member;
+use super::reports::{CannotApply, PeerStatus, Slowness, Status};
 
 /// Formats a status with one line for each field, followed by the leader's view of the other members.
-pub(super) fn format_status(status: &Value) -> String {
+pub(super) fn format_status(status: &Status) -> String {
     let mut table = borderless_table();
     let mut row = |name: &str, value: String| {
         table.add_row([name, &value]);
     };
-    row("node", format!("{} of cluster {}", format_cell(&status["node_id"]), format_cell(&status["cluster"])));
-    if !status["group"].is_null() {
-        row("group", format!("{}; raftctl groups shows all of this node", status["group"]));
+    row("node", format!("{} of cluster {}", status.node_id, status.cluster));
+    if let Some(group) = status.group {
+        row("group", format!("{group}; raftctl groups shows all of this node"));
     }
-    row("role", format_cell(&status["role"]));
-    row("term", format_cell(&status["term"]));
-    row("leader", format_cell(&status["leader_id"]));
-    if let Some(missing) = format_ids(&status["waiting_for"]) {
+    row("role", status.role.clone());
+    row("term", status.term.to_string());
+    row("leader", format_cell(status.leader_id));
+    if let Some(missing) = format_ids(&status.waiting_for) {
         row("waits for", format!("node {missing}: a new cluster begins when all its first members run"));
     }
-    if status["voters"].as_array().is_some_and(Vec::is_empty) && status["last_log_index"] == 0 {
+    if status.voters.is_empty() && status.last_log_index == 0 {
         row("waits for", "raftctl add through a member, or raftctl init if the cluster is new".into());
     }
-    row("committed", format_cell(&status["commit_index"]));
-    row("applied", format_cell(&status["last_applied"]));
-    let (first, last) = (&status["first_log_index"], &status["last_log_index"]);
-    row(
-        "log",
-        if first.as_u64() > last.as_u64() {
-            "empty".into()
-        } else {
-            format!("{} to {}", format_cell(first), format_cell(last))
-        },
-    );
-    row("snapshot", format_cell(&status["snapshot_index"]));
-    if status["damaged"] == Value::Bool(true) {
+    row("committed", status.commit_index.to_string());
+    row("applied", status.last_applied.to_string());
+    let (first, last) = (status.first_log_index, status.last_log_index);
+    row("log", if first > last { "empty".into() } else { format!("{first} to {last}") });
+    row("snapshot", status.snapshot_index.to_string());
+    if status.damaged {
         row("damaged", "yes: its peers repair its log, until then it has no vote".into());
     }
-    if let Some(index) = status["cannot_apply"]["index"].as_u64() {
-        row(
-            "cannot apply",
-            format!("entry {index}: {}; it does not lead", format_cell(&status["cannot_apply"]["reason"])),
-        );
+    if let Some(CannotApply { index, reason }) = &status.cannot_apply {
+        row("cannot apply", format!("entry {index}: {reason}; it does not lead"));
     }
-    if let Some(ids) = format_ids(&status["diverged"]) {
+    if let Some(ids) = format_ids(&status.diverged) {
         row("diverged", format!("the state of node {ids} differed in the last check; raftctl check says more"));
     }
-    if let Some(count) = status["handler_panics"].as_u64() {
+    if let Some(count) = status.handler_panics {
         row("panics", format!("{count} since the start of this node; its log names the handlers"));
     }
-    if let Some(timer) = status["failing_timer"].as_str() {
+    if let Some(timer) = status.failing_timer.as_deref() {
         row("failing timer", format!("{timer} panics, and later timers wait. Correct it, or run raftctl drop-timer"));
     }
-    for slow in status["slow"].as_array().into_iter().flatten() {
-        let (part, node, ms) = (format_cell(&slow["part"]).replace('_', " "), &slow["node_id"], &slow["delay_ms"]);
+    for Slowness { node_id: node, part, delay_ms: ms } in &status.slow {
+        let part = part.replace('_', " ");
         let of = if part == "link" { "to" } else { "of" };
         row("slow", format!("the {part} {of} node {node}: entries wait {ms} ms or more"));
     }
-    match status["disk_room"].as_str() {
+    match status.disk_room.as_deref() {
         Some("low") => row("disk", "nearly full: it takes no commands from clients".into()),
         Some("full") => row("disk", "full: it stores only votes and terms".into()),
         Some(_) | None => {}
     }
-    if let Some(known @ 1..) = status["commands_version_max"].as_u64() {
-        row("commands", format!("version {}; this build knows {known}", format_cell(&status["commands_version"])));
+    if let Some(known @ 1..) = status.commands_version_max {
+        row("commands", format!("version {}; this build knows {known}", format_cell(status.commands_version)));
     }
-    if let Some(reason) = status["refused_migration"].as_str() {
+    if let Some(reason) = status.refused_migration.as_deref() {
         row("migration", format!("{reason}. Correct the script or the rows; the next leader tries again"));
     }
-    if status["was_removed"] == Value::Bool(true) {
+    if status.was_removed {
         row(
             "removed",
             "yes; to let it join again, start it with --join HOST:PORT and an empty --data-dir, and add it".into(),
         );
     }
-    if status["wrong_cluster"] == Value::Bool(true) {
+    if status.wrong_cluster {
         row("wrong cluster", "yes: nodes that it should work with refuse it, so it is not ready".into());
     }
-    for conflict in status["conflicts"].as_array().into_iter().flatten() {
-        row("conflict", format_cell(&conflict["detail"]));
+    for conflict in &status.conflicts {
+        row("conflict", conflict.detail.clone());
     }
-    row("voters", format_ids(&status["voters"]).unwrap_or_else(|| "-".into()));
-    row("learners", format_ids(&status["learners"]).unwrap_or_else(|| "-".into()));
-    if let Some(voters) = format_ids(&status["changing_to"]["voters"]) {
-        let learners = format_ids(&status["changing_to"]["learners"]).map(|learners| format!(", learners {learners}"));
-        row("changing to", format!("voters {voters}{}", learners.unwrap_or_default()));
+    row("voters", format_id_set(&status.voters));
+    row("learners", format_id_set(&status.learners));
+    if let Some(next) = &status.changing_to {
+        let learners = format_ids(&next.learners).map(|learners| format!(", learners {learners}"));
+        row("changing to", format!("voters {}{}", format_id_set(&next.voters), learners.unwrap_or_default()));
     }
     let mut text = table.trim_fmt();
-    let peers = status["peers"].as_object().into_iter().flatten();
     let mut table = new_table(["PEER", "MATCH", "STATE", "LAST CONTACT"]);
-    table.add_rows(peers.map(|(id, peer)| [vec![id.clone()], format_progress(peer)].concat()));
+    table.add_rows(status.peers.iter().map(|(id, peer)| [vec![id.to_string()], format_progress(Some(peer))].concat()));
     if !table.is_empty() {
         text.push_str("\n\n");
         text.push_str(&table.trim_fmt());
@@ -103,21 +92,21 @@ pub(super) fn format_status(status: &Value) -> String {
 }
 
 /// Formats the members with one line for each. `is_latest` says that the status contains everything that was committed.
-pub(super) fn format_members(status: &Value, members: &[Member], is_latest: bool) -> String {
+pub(super) fn format_members(status: &Status, members: &[Member<'_>], is_latest: bool) -> String {
     if members.is_empty() {
         return format!(
             "node {} belongs to no cluster yet; ask a member to add it (raftctl add), or found a new cluster (raftctl init)",
-            status["node_id"]
+            status.node_id
         );
     }
-    let has_labels = members.iter().any(|member| member.labels.is_object());
+    let has_labels = members.iter().any(|member| member.labels.is_some());
     let mut table = match has_labels {
         true => new_table(["ID", "ROLE", "ADDRESS", "MATCH", "STATE", "LAST CONTACT", "VERSION", "LABELS"]),
         false => new_table(["ID", "ROLE", "ADDRESS", "MATCH", "STATE", "LAST CONTACT", "VERSION"]),
     };
     for member in members {
-        let mut role = member.role().to_owned();
-        if member.leads {
+        let mut role = member.role.to_owned();
+        if member.leader {
             role.push_str(", leads");
         }
         if let Some(reason) = &member.uncounted {
@@ -127,43 +116,39 @@ pub(super) fn format_members(status: &Value, members: &[Member], is_latest: bool
             role.push_str(" => ");
             role.push_str(next);
         }
-        let address = member.address.clone().unwrap_or_else(|| "-".to_owned());
-        let labels = has_labels.then(|| format_labels(&member.labels));
-        let columns = [vec![member.id.to_string(), role, address], format_progress(&member.peer)].concat();
-        table.add_row(columns.into_iter().chain([format_cell(&member.version)]).chain(labels));
+        let address = format_cell(member.address);
+        let labels = has_labels.then(|| format_labels(member));
+        let columns =
+            [vec![member.id.to_string(), role, address], format_progress(status.peers.get(&member.id))].concat();
+        table.add_row(columns.into_iter().chain([format_cell(member.version)]).chain(labels));
     }
     let mut text = table.trim_fmt();
-    if status["was_removed"] == Value::Bool(true) {
+    if status.was_removed {
         return format!(
             "{text}\nNode {} was removed from the cluster. These are the last members that it knew; ask another node for \
              the present ones.",
-            status["node_id"]
+            status.node_id
         );
     }
-    if status["role"] != "leader" && is_latest {
-        let leader = status["leader_id"].as_u64();
-        let leader = leader.map_or("no leader is known".to_owned(), |id| format!("ask node {id}"));
+    if !status.is_leader() && is_latest {
+        let leader = status.leader_id.map_or("no leader is known".to_owned(), |id| format!("ask node {id}"));
         text.push_str(&format!("\nOnly the leader knows how much of the log each member has; {leader}."));
     }
     if !is_latest {
-        text.push_str(&format!(
-            "\nThere is no leader now. These are the members that node {} knows.",
-            status["node_id"]
-        ));
+        text.push_str(&format!("\nThere is no leader now. These are the members that node {} knows.", status.node_id));
     }
     text
 }
 
 /// Formats labels as `rack=7 zone=b`.
-fn format_labels(labels: &Value) -> String {
-    let labels = labels.as_object().into_iter().flatten();
-    let labels: Vec<String> = labels.map(|(name, value)| format!("{name}={}", format_cell(value))).collect();
+fn format_labels(member: &Member<'_>) -> String {
+    let labels = Vec::from_iter(member.labels.into_iter().flatten().map(|(name, value)| format!("{name}={value}")));
     if labels.is_empty() { "-".to_owned() } else { labels.join(" ") }
 }
 
 /// Formats a line for each node that waits to be added, with the command that adds it through the node at `url`.
-pub(super) fn format_joining(newcomers: &[JoiningMember], url: &str) -> String {
-    let line = |JoiningMember { id, address, is_reached, has_other_disk }: &JoiningMember| {
+pub(super) fn format_joining(newcomers: &[JoiningNode], url: &str) -> String {
+    let line = |JoiningNode { node_id: id, address, is_reached, has_other_disk, .. }: &JoiningNode| {
         let (address, warning) = match (address.as_str(), is_reached) {
             ("", _) => ("HOST:PORT", "; it does not know where others reach it".to_owned()),
             (address, _) if *has_other_disk => (address, " again, with a new disk".to_owned()),
@@ -176,22 +161,19 @@ pub(super) fn format_joining(newcomers: &[JoiningMember], url: &str) -> String {
 }
 
 /// Formats numbers as `1, 2, 3`. Returns `None` for an empty list.
-pub(super) fn format_ids(list: &Value) -> Option<String> {
-    let ids: Vec<String> = list.as_array()?.iter().map(format_cell).collect();
+pub(super) fn format_ids(ids: impl IntoIterator<Item: Display>) -> Option<String> {
+    let ids: Vec<String> = ids.into_iter().map(|id| id.to_string()).collect();
     (!ids.is_empty()).then(|| ids.join(", "))
 }
 
-fn format_progress(peer: &Value) -> Vec<String> {
-    let contact = peer["last_contact_ms"].as_u64().map_or("-".to_owned(), |ms| format!("{ms} ms ago"));
-    vec![format_cell(&peer["match_index"]), format_cell(&peer["state"]), contact]
+fn format_progress(peer: Option<&PeerStatus>) -> Vec<String> {
+    let Some(PeerStatus { match_index, state, last_contact_ms }) = peer else { return vec!["-".to_owned(); 3] };
+    vec![match_index.to_string(), state.clone(), format_cell(last_contact_ms.map(|ms| format!("{ms} ms ago")))]
 }
 
-pub(super) fn format_cell(value: &Value) -> String {
-    match value {
-        Value::Null => "-".to_owned(),
-        Value::String(text) => text.clone(),
-        Value::Bool(_) | Value::Number(_) | Value::Array(_) | Value::Object(_) => value.to_string(),
-    }
+/// Formats a missing value as `-`.
+pub(super) fn format_cell(value: Option<impl Display>) -> String {
+    value.map_or_else(|| "-".to_owned(), |value| value.to_string())
 }
 
 fn borderless_table() -> Table {
@@ -201,9 +183,8 @@ fn borderless_table() -> Table {
 }
 
 /// Formats ids as `1, 2, 3`, and an empty set as `-`.
-pub(super) fn format_id_set(ids: &BTreeSet<NodeId>) -> String {
-    let ids: Vec<String> = ids.iter().map(ToString::to_string).collect();
-    if ids.is_empty() { "-".to_owned() } else { ids.join(", ") }
+pub(super) fn format_id_set(ids: impl IntoIterator<Item: Display>) -> String {
+    format_cell(format_ids(ids))
 }
 
 pub(super) fn new_table<const N: usize>(header: [&str; N]) -> Table {
@@ -220,7 +201,10 @@ mod tests {
     #[test]
     fn status_shows_a_refused_migration() {
         let reason = "migration 2 was refused: no such table: users";
-        assert!(super::format_status(&serde_json::json!({ "refused_migration": reason })).contains(reason));
-        assert!(!super::format_status(&serde_json::json!({})).contains("migration"));
+        assert!(
+            super::format_status(&super::Status { refused_migration: Some(reason.into()), ..Default::default() })
+                .contains(reason)
+        );
+        assert!(!super::format_status(&Default::default()).contains("migration"));
     }
 }

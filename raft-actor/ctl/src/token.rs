@@ -8,10 +8,11 @@ use clap::Args;
 use raft_actor_server::access::{AccessList, Role};
 use serde_json::json;
 
-use super::{Failure, Printer};
+use super::errors::Failure;
+use super::printer::Printer;
 
 /// Options of `raftctl token`.
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 pub struct TokenOptions {
     /// What the holder may do: read, write or administer. Each includes the ones before it. Roles count on
     /// HTTP only: on the Raft port, every certificate of the CA may read and write

@@ -1,34 +1,51 @@
 //! Prints the events of a node, one per line.
 
+use raft_actor::LogPosition;
+use serde::Deserialize;
 use serde_json::Value;
 
+use super::errors::Failure;
 use super::node_client::NodeClient;
-use super::{Failure, Printer};
+use super::printer::Printer;
+use super::received::Received;
+use super::tables::format_cell;
+
+/// The fields that events share. The others differ from event to event, and are printed as they come.
+#[derive(Deserialize)]
+pub(super) struct Event {
+    event: String,
+    node: Option<u64>,
+    term: Option<u64>,
+    at_us: Option<u64>,
+}
+
+impl Event {
+    /// Returns whether this is the status, with which a stream begins.
+    pub(super) fn is_status(&self) -> bool {
+        self.event == "status"
+    }
+}
 
 /// Prints the events of a node until the stream ends or the reader has exited. Both are errors here.
 pub(super) fn watch(node: &NodeClient, out: Printer, only: &[String]) -> Result<(), Failure> {
-    for event in node.events()? {
-        let is_wanted = only.is_empty() || only.iter().any(|name| event["event"] == name.as_str());
-        if !is_wanted {
-            continue;
+    for event in node.event_lines(None)?.filter_map(|line| serde_json::from_str::<Received<Event>>(&line).ok()) {
+        if only.is_empty() || only.contains(&event.event) {
+            out.print(|| format_event(&event), [event.json()])?;
         }
-        out.print(|| format_event(&event), [event.clone()])?;
     }
     Err(Failure::StreamEnded { url: node.url().to_owned() })
 }
 
 /// Formats an event like ` 12.345678 n1@3 message_sent from=1 to=2 kind=append_entries term=3 prev=4@2 last=5@3`.
-fn format_event(event: &Value) -> String {
-    let name = event["event"].as_str().unwrap_or("?");
-    if name == "status" {
-        let Value::Object(fields) = event else { return name.to_owned() };
-        return format!("status{}", format_fields(fields.iter().filter(|(field, _)| *field != "event")));
+fn format_event(event: &Received<Event>) -> String {
+    let json = event.json();
+    let fields = json.as_object().into_iter().flatten().filter(|(field, _)| *field != "event");
+    if event.is_status() {
+        return format!("status{}", format_fields(fields));
     }
-    let seconds = std::time::Duration::from_micros(event["at_us"].as_u64().unwrap_or_default()).as_secs_f64();
-    let is_told = |field: &str| ["event", "node", "group", "term", "at_us"].contains(&field);
-    let fields = event.as_object().into_iter().flatten();
-    let rest = format_fields(fields.filter(|(field, _)| !is_told(field)));
-    format!("{seconds:12.6} n{}@{} {name}{rest}", event["node"], event["term"])
+    let seconds = std::time::Duration::from_micros(event.at_us.unwrap_or_default()).as_secs_f64();
+    let rest = format_fields(fields.filter(|(field, _)| !["node", "group", "term", "at_us"].contains(&field.as_str())));
+    format!("{seconds:12.6} n{}@{} {}{rest}", format_cell(event.node), format_cell(event.term), event.event)
 }
 
 fn format_fields<'a>(fields: impl Iterator<Item = (&'a String, &'a Value)>) -> String {
@@ -40,9 +57,10 @@ fn format_fields<'a>(fields: impl Iterator<Item = (&'a String, &'a Value)>) -> S
 fn format_field(field: &str, value: &Value) -> String {
     match value {
         Value::Object(message) if field == "message" => format_fields(message.iter()),
-        Value::Object(position) if position.len() == 2 && position.contains_key("index") => {
-            format!(" {field}={}@{}", value["index"], value["term"])
-        }
+        Value::Object(fields) if fields.len() == 2 => match LogPosition::deserialize(value) {
+            Ok(LogPosition { index, term }) => format!(" {field}={index}@{term}"),
+            Err(_) => format!(" {field}={value}"),
+        },
         Value::String(text) => format!(" {field}={text}"),
         Value::Null => format!(" {field}=-"),
         Value::Bool(_) | Value::Number(_) | Value::Array(_) | Value::Object(_) => format!(" {field}={value}"),
@@ -60,7 +78,7 @@ mod tests {
         let event = json!({ "event": "message_sent", "node": 1, "group": 0, "term": 3, "at_us": 12_345_678, "from": 1,
             "to": 2, "message": { "kind": "request_vote", "term": 3, "last": { "term": 2, "index": 4 } } });
         assert_eq!(
-            format_event(&event),
+            format_event(&serde_json::from_value(event).expect("an event")),
             "   12.345678 n1@3 message_sent from=1 kind=request_vote last=4@2 term=3 to=2",
         );
     }

@@ -13,8 +13,8 @@ use rcgen::{
 };
 use serde_json::{Value, json};
 
-use super::super::Failure;
-use super::{CaDirectory, IssueOptions, Kind};
+use super::options::{CaDirectory, IssueOptions, Kind};
+use crate::errors::Failure;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 /// How long a CA is valid.

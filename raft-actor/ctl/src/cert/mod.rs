@@ -1,107 +1,13 @@
 //! `raftctl cert`: creates certificates for TLS. It asks no node.
 
-use std::path::PathBuf;
-
-use clap::{Args, Subcommand};
-
-use super::{Failure, Printer};
+use super::errors::Failure;
+use super::printer::Printer;
 
 #[cfg(feature = "tls")]
 mod issue;
+mod options;
 
-const EXAMPLE: &str = "\
-Example, for a cluster of three nodes and a service that uses it:
-  raftctl cert ca
-  raftctl cert node 1 2 3 --cluster demo
-  raftctl cert client billing --cluster demo
-Each command shows the options for the new files. docs/operate/SECURITY.md says how to replace them, and how a running cluster
-changes to TLS.";
-
-/// Options of `raftctl cert`.
-#[derive(Debug, Args)]
-#[command(after_help = EXAMPLE)]
-pub struct CertOptions {
-    /// What to create.
-    #[command(subcommand)]
-    pub kind: Kind,
-}
-
-/// The kinds of certificates.
-#[derive(Debug, Subcommand)]
-pub enum Kind {
-    /// Creates a CA, which issues the certificates of the nodes and clients
-    Ca(CaDirectory),
-    /// Creates a certificate for each of these nodes
-    Node {
-        /// Numbers of the nodes (--id of each node)
-        #[arg(required = true, value_name = "ID", value_delimiter = ',', value_parser = clap::value_parser!(u64).range(1..))]
-        ids: Vec<u64>,
-        /// Name or IP address under which programs reach these nodes over HTTPS, besides localhost; with commas for
-        /// several
-        #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = parse_host)]
-        host: Vec<String>,
-        /// The cluster that the certificate is for, and how long it is valid.
-        #[command(flatten)]
-        terms: IssueOptions,
-    },
-    /// Creates a certificate for a service that uses the cluster without a node. On the Raft port, it may read and write
-    /// everything, whatever role a file of tokens gives it on HTTP
-    Client {
-        /// Name of the service: letters, digits, - and _
-        #[arg(value_parser = parse_client_name)]
-        name: String,
-        /// The cluster that the certificate is for, and how long it is valid.
-        #[command(flatten)]
-        terms: IssueOptions,
-    },
-}
-
-/// The directory of the CA's files.
-#[derive(Debug, Args)]
-pub struct CaDirectory {
-    /// Directory of the CA, with ca.pem and ca.key
-    #[arg(long, default_value = "certs", value_name = "DIR")]
-    pub dir: PathBuf,
-}
-
-/// The cluster that a new certificate is for, how long it is valid, and where its files go.
-#[derive(Debug, Args)]
-pub struct IssueOptions {
-    /// Name of the cluster (--cluster of each node)
-    #[arg(long, value_name = "NAME")]
-    pub cluster: String,
-    /// Number of days for which the certificate is valid
-    #[arg(long, default_value_t = 365, value_name = "DAYS", value_parser = clap::value_parser!(u32).range(1..=3650))]
-    pub days: u32,
-    /// Where the CA is.
-    #[command(flatten)]
-    pub place: CaDirectory,
-    /// Directory for the new files, if it is not that of the CA. Existing files are never overwritten
-    #[arg(long, value_name = "DIR")]
-    pub out: Option<PathBuf>,
-}
-
-/// Parses a host name or an IP address.
-fn parse_host(text: &str) -> Result<String, String> {
-    let host = text.trim().trim_matches(['[', ']']);
-    let is_label =
-        |label: &str| !label.is_empty() && label.bytes().all(|c| c.is_ascii_alphanumeric() || b"-_".contains(&c));
-    if host.parse::<std::net::IpAddr>().is_ok() || host.trim_start_matches("*.").split('.').all(is_label) {
-        Ok(host.to_owned())
-    } else {
-        Err("expected a name or an IP address alone, without https:// and without a port, as in db-1.example".into())
-    }
-}
-
-/// Parses the name of a client, which becomes the name of a file.
-fn parse_client_name(text: &str) -> Result<String, String> {
-    let is_simple = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
-    if !text.is_empty() && text.len() <= 64 && text.chars().all(is_simple) {
-        Ok(text.to_owned())
-    } else {
-        Err("expected up to 64 letters, digits, - and _".into())
-    }
-}
+pub use options::{CaDirectory, CertOptions, IssueOptions, Kind};
 
 #[cfg(feature = "tls")]
 pub(super) fn create(cert: &CertOptions, out: Printer) -> Result<(), Failure> {

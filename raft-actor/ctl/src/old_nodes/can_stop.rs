@@ -6,10 +6,10 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
-
-use super::Failure;
-use super::node_client::NodeClient;
+use crate::errors::{Failure, refused};
+use crate::node_client::NodeClient;
+use crate::received::Received;
+use crate::reports::{PeerStatus, Status};
 
 /// How long the voters have to answer the leader.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
@@ -17,91 +17,81 @@ const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
 const ASK_EVERY: Duration = Duration::from_millis(50);
 
 /// Returns whether a node has refused `can-stop` only because its own build or its leader's does not know the question.
-pub(super) fn is_unknown_question(node: &NodeClient, error: &str) -> bool {
+pub(crate) fn is_unknown_question(node: &NodeClient, error: &str) -> bool {
     // Builds that know the question also tell the others their version.
-    let has_old_leader = |status: Value| {
-        status["leader_id"].as_u64().is_some_and(|leader| status["versions"][leader.to_string()].is_null())
-    };
+    let has_old_leader =
+        |status: Received<Status>| status.leader_id.is_some_and(|id| !status.versions.contains_key(&id));
     error == "no_such_route" || (error == "timeout" && node.status().is_ok_and(has_old_leader))
 }
 
 /// Decides whether node `id` can be stopped. Returns what the permission relies on.
-pub(super) fn can_stop(node: &NodeClient, id: u64) -> Result<&'static str, Failure> {
+pub(crate) fn can_stop(node: &NodeClient, id: u64) -> Result<&'static str, Failure> {
     let asked_at = Instant::now();
     let status = current_status(node)?;
-    if !status["group"].is_null() && node.group().is_none() {
-        return Err(refusal(
-            "cannot_check",
-            "a node runs an older build, so ask for each group with --group N".to_owned(),
-        ));
+    if status.group.is_some() && node.group().is_none() {
+        return Err(refused("cannot_check", "a node runs an older build, so ask for each group with --group N"));
     }
-    let voters = ids(&status["voters"]);
-    if !voters.contains(&id) && !ids(&status["learners"]).contains(&id) {
+    let voters = &status.voters;
+    if !voters.contains(&id) && !status.learners.contains(&id) {
         let detail = format!(
             "node {id} is no member of the cluster; check the number. A node that was removed can always be stopped"
         );
-        return Err(refusal("not_member", detail));
+        return Err(refused("not_member", detail));
     }
-    if !status["changing_to"].is_null() {
+    if status.changing_to.is_some() {
         let detail = format!("do not stop node {id} now: the members are being changed; ask again when that has ended");
-        return Err(refusal("majority_at_risk", detail));
+        return Err(refused("majority_at_risk", detail));
     }
     let Some(leader) = leader_client(node, &status) else {
         let detail = format!(
             "cannot check whether node {id} can be stopped, because of an older build. Ask the leader with --node"
         );
-        check_majority(&voters, id, &present_for_follower(&status)).map_err(|_| refusal("cannot_check", detail))?;
+        check_majority(voters, id, &present_for_follower(&status)).map_err(|_| refused("cannot_check", detail))?;
         return Ok("the leader runs an older build, so this relies on one follower's status");
     };
-    let (committed, until) = (status["commit_index"].as_u64().unwrap_or(0), Instant::now() + ANSWERS_WITHIN);
+    let (committed, until) = (status.commit_index, Instant::now() + ANSWERS_WITHIN);
     loop {
         // Only an answer that is younger than the question shows that a voter is still there.
         let waited = asked_at.elapsed();
-        match check_majority(&voters, id, &present_for_leader(&current_status(&leader)?, committed, waited)) {
+        match check_majority(voters, id, &present_for_leader(&*current_status(&leader)?, committed, waited)) {
             Ok(()) => return Ok("a node runs an older build, so this relies on the leader's status"),
-            Err(failure) if Instant::now() >= until => return Err(failure),
+            Err(failure) if asked_at + waited >= until => return Err(failure),
             Err(_) => std::thread::sleep(ASK_EVERY),
         }
     }
 }
 
 /// Returns the status of a node that has applied everything that is committed. Its leader asks all members for that.
-fn current_status(node: &NodeClient) -> Result<Value, Failure> {
+fn current_status(node: &NodeClient) -> Result<Received<Status>, Failure> {
     node.get(&format!("/raft/status?consistency=linearizable&{}", node.leader_timeout_ms()))
 }
 
 /// Returns a client of the leader, if the node with this status leads or knows where the leader answers.
-fn leader_client(node: &NodeClient, status: &Value) -> Option<NodeClient> {
-    if status["role"] == "leader" {
+fn leader_client(node: &NodeClient, status: &Status) -> Option<NodeClient> {
+    if status.is_leader() {
         return Some(node.clone());
     }
-    let url = status["http"][status["leader_id"].to_string()].as_str()?;
-    let leader = NodeClient::new(url, node.time_left(), node.credentials().clone()).ok()?;
+    let leader = node.at(status.url_of(status.leader_id?)?, node.time_left()).ok()?;
     let theirs = leader.status().ok()?;
-    (theirs["node_id"] == status["leader_id"] && theirs["cluster"] == status["cluster"]).then_some(leader)
+    (Some(theirs.node_id) == status.leader_id && theirs.cluster == status.cluster).then_some(leader)
 }
 
 /// Returns the leader, and the members that have answered it within `waited` and hold the log through `committed`.
-fn present_for_leader(status: &Value, committed: u64, waited: Duration) -> BTreeSet<u64> {
-    let is_present = |peer: &Value| {
-        let has_answered = peer["last_contact_ms"].as_u64().is_some_and(|ms| Duration::from_millis(ms) < waited);
-        has_answered && peer["state"] != "repair" && peer["match_index"].as_u64() >= Some(committed)
+fn present_for_leader(status: &Status, committed: u64, waited: Duration) -> BTreeSet<u64> {
+    let is_present = |peer: &PeerStatus| {
+        let has_answered = peer.last_contact_ms.is_some_and(|ms| Duration::from_millis(ms) < waited);
+        has_answered && peer.state != "repair" && peer.match_index >= committed
     };
-    let peers = status["peers"].as_object().into_iter().flatten();
-    peers
-        .filter(|(_, peer)| is_present(peer))
-        .filter_map(|(id, _)| id.parse().ok())
-        .chain(own_id_if_sound(status))
-        .collect()
+    status.peers.iter().filter(|(_, peer)| is_present(peer)).map(|(id, _)| *id).chain(own_id_if_sound(status)).collect()
 }
 
 /// Returns the follower with this status, and its leader.
-fn present_for_follower(status: &Value) -> BTreeSet<u64> {
-    own_id_if_sound(status).into_iter().chain(status["leader_id"].as_u64()).collect()
+fn present_for_follower(status: &Status) -> BTreeSet<u64> {
+    own_id_if_sound(status).into_iter().chain(status.leader_id).collect()
 }
 
-fn own_id_if_sound(status: &Value) -> Option<u64> {
-    status["node_id"].as_u64().filter(|_| status["damaged"] != true && status["disk_room"] != "full")
+fn own_id_if_sound(status: &Status) -> Option<u64> {
+    (!status.damaged && status.disk_room.as_deref() != Some("full")).then_some(status.node_id)
 }
 
 /// Fails unless the voters that are present are a majority without `stopped`.
@@ -117,15 +107,7 @@ fn check_majority(voters: &BTreeSet<u64>, stopped: u64, present: &BTreeSet<u64>)
         "do not stop node {stopped} now: {left} of the voters {voters} would be left, and a majority is {needed}"
     )];
     parts.extend(absent.iter().map(|id| format!("node {id} does not answer or has not caught up")));
-    Err(refusal("majority_at_risk", parts.join("; ")))
-}
-
-fn ids(list: &Value) -> BTreeSet<u64> {
-    list.as_array().into_iter().flatten().filter_map(Value::as_u64).collect()
-}
-
-fn refusal(error: &str, detail: String) -> Failure {
-    Failure::Refused { error: error.to_owned(), detail }
+    Err(refused("majority_at_risk", parts.join("; ")))
 }
 
 #[cfg(test)]
@@ -144,13 +126,13 @@ mod tests {
             "5": peer(9, "repair", Some(5)),
             "6": peer(0, "probe", None),
         });
-        let status = json!({ "node_id": 1, "damaged": false, "disk_room": "enough", "peers": peers });
+        let status = Status { node_id: 1, peers: serde_json::from_value(peers).expect("peers"), ..Status::default() };
         assert_eq!(present_for_leader(&status, 9, Duration::from_millis(50)), [1, 2].into());
     }
 
     #[test]
     fn follower_status_counts_only_itself_and_its_leader() {
-        let status = json!({ "node_id": 1, "leader_id": 2, "voters": [1, 2, 3, 4, 5] });
+        let status = Status { node_id: 1, leader_id: Some(2), voters: (1..=5).collect(), ..Status::default() };
         assert_eq!(present_for_follower(&status), [1, 2].into());
     }
 
