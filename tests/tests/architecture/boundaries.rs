@@ -123,6 +123,11 @@ fn modules_of_the_server_form_no_cycle() {
     assert_no_cycle(SERVER);
 }
 
+#[test]
+fn modules_of_raftctl_form_no_cycle() {
+    assert_no_cycle("raft-actor/ctl/src");
+}
+
 fn assert_no_cycle(folder: &str) {
     let module_of = |file: &str| {
         let path = file[folder.len()..].trim_end_matches(".rs").trim_end_matches("/mod").trim_end_matches("/lib");
