@@ -34,6 +34,7 @@ mod protections;
 mod published_packages;
 mod purge;
 mod raftctl;
+mod raftctl_answers;
 mod released_api;
 mod released_data;
 mod remote_client;
