@@ -262,7 +262,7 @@ pub enum AttemptError {
     /// The connection could not be encrypted, or one side does not accept the certificate of the other (feature `tls`).
     #[cfg(feature = "tls")]
     #[error(transparent)]
-    Tls(TlsProblem),
+    Tls(#[from] TlsProblem),
     /// The other end is not a node, or its build has no protocol version in common with this one.
     #[error("the other end is not a node, or has no protocol version in common with this client")]
     NotANode,

@@ -57,11 +57,15 @@ impl CertificateName {
 
     /// Returns whether the holder is this node.
     pub fn is_node(&self, cluster: &str, node: NodeId) -> bool {
-        self.is_client(cluster) && self.holder == CertificateHolder::Node(node)
+        self.is_in_cluster(cluster) && self.holder == CertificateHolder::Node(node)
     }
 
     /// Returns whether the holder may use the cluster as a client. Its nodes may do so, too.
     pub fn is_client(&self, cluster: &str) -> bool {
+        self.is_in_cluster(cluster)
+    }
+
+    fn is_in_cluster(&self, cluster: &str) -> bool {
         self.cluster.as_ref().is_none_or(|own| own == cluster)
     }
 }

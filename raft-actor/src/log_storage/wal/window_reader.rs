@@ -15,7 +15,7 @@ use crate::log_storage::disk::Disk;
 pub(crate) struct WindowReader {
     pub(crate) window: LogWindow,
     log: SalvagedLog,
-    /// The segment that was read last, by its number.
+    /// The segment that was read last.
     open: Option<SegmentScanner>,
 }
 
