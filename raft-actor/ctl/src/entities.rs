@@ -12,7 +12,7 @@ use super::shards;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  raftctl entities --type cart --prefix eu- | sort -u")]
 pub(super) struct EntitiesOptions {
-    /// Only the keys of this type, as entities! names it
+    /// Only the keys of this type, by its name in the program
     #[arg(long = "type", value_name = "NAME")]
     entity_type: Option<String>,
     /// The same as --type

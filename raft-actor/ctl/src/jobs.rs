@@ -1,4 +1,4 @@
-//! `raftctl jobs`: lists the jobs and outbox messages that wait, pauses them, and drops one.
+//! `raftctl jobs`: lists the jobs that wait, pauses them, and drops one.
 
 use std::cmp::Reverse;
 
@@ -18,7 +18,7 @@ const ROUTE: &str = "/raft/jobs";
 /// Maximum number of failing jobs that people are shown.
 const ROWS_MAX: usize = 20;
 
-/// Shows how many jobs or outbox messages wait, and which of them fail
+/// Shows how many jobs wait, and which of them fail
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  raftctl jobs drop 3-1280")]
 pub(super) struct JobsOptions {
@@ -35,7 +35,7 @@ enum Order {
     },
     /// Keeps all workers from beginning jobs of a type. Running attempts go on
     Pause {
-        /// The name under `jobs` in entities!, or that of an outbox
+        /// The name of a type of job or of an outbox, as `raftctl jobs` lists it
         job: String,
     },
     /// Ends a pause

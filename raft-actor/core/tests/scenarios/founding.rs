@@ -19,7 +19,8 @@ struct Founders {
 
 impl Founders {
     fn blank(list: &[u64]) -> Self {
-        let member = |n: &u64| (*n, ClusterSetup::of(list.len() as u64).disks().joining(*n).member(*n));
+        let member =
+            |n: &u64| (*n, ClusterSetup::of(list.len().try_into().expect("few")).disks().joining(*n).member(*n));
         let mut group =
             Self { members: list.iter().map(member).collect(), now: Time::ZERO, in_flight: VecDeque::new() };
         list.iter().for_each(|n| group.start(*n, list));

@@ -9,7 +9,6 @@ use std::time::Duration;
 use actix_web::{HttpRequest, HttpResponse};
 use raft_actor::RaftAdmin;
 use raft_actor::handle::ConflictReason;
-use serde_json::Value;
 
 use super::bodies::InitAnswer;
 use super::chaos::NodeSlots;
