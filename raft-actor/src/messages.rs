@@ -247,8 +247,8 @@ macro_rules! replicated_actor {
                 })*
                 match __support::earliest_field(fields, |field| __next_deadline(state, field)) {
                     $(Some(__TimerField::$timers) => {
-                        __support::identify_timer(ctx, &|| state.$timers.next_deadline().map(|at| (at, state.$timers.count_due(at))));
-                        if let Some(message) = state.$timers.pop_due(ctx).filter(|due| __support::begin_timer(ctx, ::core::stringify!($timers), due)) {
+                        __support::identify_timer(ctx, &|| state.$timers.next_deadline().map(|__at| (__at, state.$timers.count_due(__at))));
+                        if let Some(message) = state.$timers.pop_due(ctx).filter(|__due| __support::begin_timer(ctx, ::core::stringify!($timers), __due)) {
                             let _ = $crate::messages::Update::update(state, message, ctx);
                         }
                     })*
@@ -265,17 +265,17 @@ macro_rules! replicated_actor {
 
                 // The other hooks remain methods, which the wrappers of released programs call.
                 const HOOKS: $crate::extension::Hooks<Self> = {
-                    let mut hooks = $crate::extension::Hooks::<Self>::DEFAULT;
-                    $(hooks.declaration = $declaration;)?
-                    hooks.report_backlog = |state, ctx, backlog| {
-                        $(state.$outbox.report(::core::stringify!($outbox), ctx, backlog);)*
+                    let mut __hooks = $crate::extension::Hooks::<Self>::DEFAULT;
+                    $(__hooks.declaration = $declaration;)?
+                    __hooks.report_backlog = |state, ctx, __backlog| {
+                        $(state.$outbox.report(::core::stringify!($outbox), ctx, __backlog);)*
                     };
-                    hooks.erase_history = |state, ctx, through| {
+                    __hooks.erase_history = |state, ctx, through| {
                         $(if __support::has_begun(ctx.version(), &[$($feed_since)?]) {
                             state.$feed.forget_through(through);
                         })*
                     };
-                    hooks
+                    __hooks
                 };
 
                 fn apply(&mut self, ctx: &mut $crate::ApplyContext<'_>, command: __Command) -> Self::Response {

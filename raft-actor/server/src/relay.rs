@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use actix::dev::{MessageResponse, OneshotSender, channel};
-use actix::{Actor, Addr, Context, Handler, Message, Recipient, ResponseFuture, System};
+use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, Recipient, ResponseFuture, System};
 use futures_util::{FutureExt, TryFutureExt};
 use raft_actor::handle::Gateway;
 use raft_actor::{RaftHandle, StateMachine};
@@ -90,7 +90,7 @@ impl<S: StateMachine, M: Message<Result: Send> + Send + 'static> MessageResponse
 where
     Gateway<S>: Handler<M> + Actor<Context = Context<Gateway<S>>>,
 {
-    fn handle(self, _: &mut Context<Relay<S>>, reply: Option<OneshotSender<M::Result>>) {
+    fn handle(self, ctx: &mut Context<Relay<S>>, reply: Option<OneshotSender<M::Result>>) {
         let Self(message, queue) = self;
         queue.push(Box::new(move |handle| {
             let gateway = handle.downcast_ref::<RaftHandle<S>>().expect("a node has one state machine").addr();
@@ -99,6 +99,10 @@ where
                 None => gateway.do_send(message),
             }
         }));
+        // A mailbox that is never empty would keep the thread, and the queue would miss the end of the restart.
+        if queue.waiting.borrow().len().max(1).is_multiple_of(256) {
+            ctx.wait(actix::fut::wrap_future(tokio::task::yield_now()));
+        }
     }
 }
 

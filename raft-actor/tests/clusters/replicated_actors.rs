@@ -70,6 +70,15 @@ impl Answer<Pending> for Bells {
     }
 }
 
+/// actix-web makes such a struct of each route's function, and the macro's variables must not clash with them.
+#[expect(non_camel_case_types, dead_code)]
+mod routes {
+    pub(super) struct hooks;
+    pub(super) struct backlog;
+}
+#[expect(unused_imports)]
+use routes::*;
+
 replicated_actor!(Bells {
     commands { set: Set, ring: Ring }
     queries { rings: Rings, pending: Pending }

@@ -38,8 +38,10 @@ pub(super) fn add_to(answer: ServiceResponse) -> ServiceResponse {
 fn remedy_for(code: &str, node: &RaftAdmin) -> Option<Remedy> {
     match code {
         "wrong_cluster" | "no_leader" if node.is_in_wrong_cluster() => node.conflicts().first()?.remedy(),
-        "cannot_apply" | "member_failed" => node.status().cannot_apply.as_ref()?.remedy(),
-        "node_stopped" => node.stopped().now_or_never()?.remedy(),
+        "cannot_apply" | "member_failed" | "node_stopped" => match node.stopped().now_or_never() {
+            Some(reason) => reason.remedy(),
+            None => node.status().cannot_apply.as_ref()?.remedy(),
+        },
         "upgrade_pending" => Some(Remedy::LiftVersionLimit),
         _ => None,
     }
