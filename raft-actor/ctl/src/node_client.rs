@@ -169,6 +169,9 @@ impl NodeClient {
         let text = response.body_mut().read_to_string().map_err(|error| self.connection_error(error))?;
         match serde_json::from_str(&text) {
             Ok(answer) if status.is_success() => Ok(answer),
+            Err(error) if status.is_success() && error.is_data() => {
+                Err(self.error_from_response(status.as_u16(), format!("{error} of {text}")))
+            }
             Ok(_) | Err(_) => Err(self.error_from_response(status.as_u16(), text)),
         }
     }
@@ -204,17 +207,19 @@ impl NodeClient {
         let request = request.map_err(|_| Failure::BadNode { url: self.url.clone() })?;
         let request = self.agent.configure_request(request).timeout_recv_response(patience).build();
         let response = self.agent.run(request).map_err(|error| self.connection_error(error))?;
-        let body = self.stream_of(response, "application/octet-stream")?;
+        let body = self.stream_of(response)?;
         Ok((body.content_length(), body.into_reader()))
     }
 
-    /// Returns the body of a response that is no JSON. Fails unless it has this type.
-    fn stream_of(&self, response: Response<ureq::Body>, mime_type: &str) -> Result<ureq::Body, Failure> {
+    /// Returns the body of a backup or of events. A proxy may drop or change its type, so only the usual types of other services fail.
+    fn stream_of(&self, response: Response<ureq::Body>) -> Result<ureq::Body, Failure> {
         let (status, mut body) = (response.status(), response.into_body());
-        if status.is_success() && body.mime_type() == Some(mime_type) {
-            return Ok(body);
-        }
-        Err(self.error_from_response(status.as_u16(), body.read_to_string().unwrap_or_default()))
+        let text = match body.mime_type() {
+            _ if !status.is_success() => body.read_to_string().unwrap_or_default(),
+            Some(foreign @ ("application/json" | "text/html")) => format!("{foreign} in place of a stream"),
+            Some(_) | None => return Ok(body),
+        };
+        Err(self.error_from_response(status.as_u16(), text))
     }
 
     /// Sends a `POST` with a body of any length. The timeout holds for each step of the node, and not for the whole request.
@@ -250,7 +255,7 @@ impl NodeClient {
     pub(super) fn event_lines(&self, per_second: Option<u32>) -> Result<impl Iterator<Item = String>, Failure> {
         let limit = per_second.map(|per_second| format!("?per_second={per_second}")).unwrap_or_default();
         let response = self.send(Method::GET, &format!("/raft/events{limit}"), "", None)?;
-        let mut stream = BufReader::new(self.stream_of(response, "text/event-stream")?.into_reader());
+        let mut stream = BufReader::new(self.stream_of(response)?.into_reader());
         let lines = std::iter::from_fn(move || {
             let mut line = String::new();
             stream.by_ref().take(EVENT_BYTES_MAX).read_line(&mut line).ok()?;

@@ -22,6 +22,7 @@ pub(super) struct Status {
     pub(super) role: String,
     pub(super) term: u64,
     pub(super) leader_id: Option<u64>,
+    #[serde(default)]
     pub(super) rests: bool,
     pub(super) damaged: bool,
     pub(super) commit_index: u64,

@@ -253,7 +253,8 @@ impl Sqlite {
         let mut calls = statements.iter().filter_map(Statement::as_call);
         let refusal = calls.clone().find_map(|(name, arguments)| match leader.functions.get(name) {
             _ if !old_rules::has_functions(ctx.revision()) => Some(
-                "a function needs all members to run version 0.1.4 or later, with no limit on the version of commands"
+                "a function needs all members to run version 0.1.4 or later, with no limit on the version of commands; see \
+                 docs/operate/UPGRADING.md"
                     .to_owned(),
             ),
             Some(_) if arguments.is_empty() => {

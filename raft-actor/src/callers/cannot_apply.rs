@@ -18,6 +18,8 @@ pub struct UndecodableEntry {
     pub reason: Arc<str>,
     /// The kind of the problem.
     pub cause: CannotApplyCause,
+    #[serde(skip)]
+    pub(crate) remedy: Option<Remedy>,
 }
 
 /// Why a member serves nothing.
@@ -40,11 +42,11 @@ pub enum CannotApplyCause {
 impl UndecodableEntry {
     /// Returns what the text advises, if a program may have an option for that.
     pub fn remedy(&self) -> Option<Remedy> {
-        (self.cause == CannotApplyCause::ReplayDiffers).then_some(Remedy::AcceptReplay)
+        self.remedy
     }
 
     pub(crate) fn new(cause: CannotApplyCause, index: LogIndex, reason: impl Into<Arc<str>>) -> Self {
-        Self { index, reason: reason.into(), cause }
+        Self { index, reason: reason.into(), cause, remedy: None }
     }
 
     /// Callers see the reason, so it lacks the text of the panic.
@@ -58,7 +60,7 @@ impl UndecodableEntry {
 
     /// Returns what has happened and what to do, in whole sentences.
     pub(crate) fn explanation(&self) -> Arc<str> {
-        let Self { index, reason, cause } = self;
+        let Self { index, reason, cause, .. } = self;
         if *cause != CannotApplyCause::Undecodable {
             return Arc::clone(reason);
         }

@@ -123,6 +123,7 @@ async fn rule_that_panics_at_an_old_command_serves_nothing_after_a_crash() {
     let new = data.start::<Greedy>().await;
     for raft in new.running() {
         let reason = refusal(raft, CannotApplyCause::ReplayDiffers).await.reason;
+        assert_eq!(refusal(raft, CannotApplyCause::ReplayDiffers).await.remedy(), None);
         assert!(
             reason.contains("apply has panicked: the fee") && reason.contains("Start the earlier build"),
             "{reason}"
@@ -154,6 +155,8 @@ async fn operator_accepts_the_new_results_by_the_name_of_the_old_build() {
     let data = crashed().await;
     let wrong_name = data.builder().accept_replay("12345678").start(Till::<5>::default).await.expect("starts");
     let reason = refusal(wrong_name.node(1), CannotApplyCause::ReplayDiffers).await.reason;
+    let remedy = refusal(wrong_name.node(1), CannotApplyCause::ReplayDiffers).await.remedy();
+    assert_eq!(remedy, Some(raft_actor::extension::Remedy::AcceptReplay));
     wrong_name.shutdown().await;
     let name = &reason.split_once("accept_replay to ").expect("the message names the build").1[..8];
 

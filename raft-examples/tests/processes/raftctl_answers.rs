@@ -231,3 +231,9 @@ fn answer_has_to_confirm_the_request() {
         assert_eq!(run(Path::new("."), words, |_| ok(&answer)).0, code, "{words} with {answer}");
     }
 }
+
+#[test]
+fn events_pass_a_proxy_that_changes_their_type() {
+    let events = |_: &str| Exchange { kind: "text/plain".to_owned(), ..ok("data: {\"event\":\"later\"}\n\n") };
+    assert_eq!(run(Path::new("."), "watch --json", events).1, "{\"event\":\"later\"}\n");
+}

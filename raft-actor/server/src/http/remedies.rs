@@ -24,6 +24,11 @@ pub(super) fn add_to(answer: ServiceResponse) -> ServiceResponse {
                  cluster is new, found it: raftctl init",
                 node.status().node_id
             ),
+            _ if code == "no_leader" && !node.waiting_for().is_empty() => return None,
+            remedy if code == "no_leader" && node.is_in_wrong_cluster() => {
+                let conflict = node.conflicts().into_iter().next()?;
+                format!("there is no leader, and {conflict}{}", options_for(remedy))
+            }
             None => return None,
             remedy => format!("{detail}{}", options_for(remedy)),
         });

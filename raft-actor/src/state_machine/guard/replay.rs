@@ -15,6 +15,7 @@ use crate::callers::{CannotApplyCause, UndecodableEntry};
 use crate::encoding::skipped::take_skipped;
 use crate::encoding::{Comparison, StateHash};
 use crate::executable::Build;
+use crate::remedy::Remedy;
 
 /// If a digest takes longer, only the last mark is compared.
 const DIGEST_TIME_MAX: Duration = Duration::from_millis(100);
@@ -340,6 +341,7 @@ impl StateGuard {
             "{what}, so it serves nothing and leaves its files as they are.{problem} {cause}{otherwise}; see \
              docs/operate/RECOVERY.md#a-replay-that-differs"
         );
-        UndecodableEntry::new(CannotApplyCause::ReplayDiffers, machine.covered().position.index, reason)
+        let entry = UndecodableEntry::new(CannotApplyCause::ReplayDiffers, machine.covered().position.index, reason);
+        UndecodableEntry { remedy: self.replay.failure.is_none().then_some(Remedy::AcceptReplay), ..entry }
     }
 }
