@@ -412,7 +412,7 @@ fn act_at_random(member: &mut Member, number: u64) {
 fn answer_changes_only_with_its_topic_and_a_call_wakes_no_other_entity() {
     for revision in [1, 2] {
         let mut member = Member::new(revision);
-        for step in 0..1_000_u64 {
+        for step in 0..raft_test_support::length::scaled(1_000).max(100) {
             let index = member.index;
             let queries = || {
                 let positions = [None, Some(0), Some(1), Some(index << 8)].map(|at| at.map(LogIndex::new));
@@ -454,7 +454,7 @@ fn answer_changes_only_with_its_topic_and_a_call_wakes_no_other_entity() {
 
 #[test]
 fn scan_misses_no_entity_while_others_come_and_go() {
-    for seed in 0..50_u64 {
+    for seed in 0..raft_test_support::length::scaled(50) {
         let (mut member, mut below, mut met) = (Member::new(2), u32::MAX, Vec::new());
         let number =
             |member: &Member| xxh3_64(&(seed << 32 | member.index ^ member.time.as_secs() << 16).to_le_bytes());
