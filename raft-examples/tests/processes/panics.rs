@@ -282,7 +282,7 @@ fn let_handler_fail(cluster: &mut ProcessCluster, name: &str) {
         }
         let printed = node.printed();
         let line = printed.lines().find(|line| line.contains(&format!("it rehearsed {name}")))?;
-        Some(line.split_once("fail_handler ").filter(|_| line.contains("--fail-handler"))?.1[..12].to_owned())
+        Some(line.split_once("fail_handler ")?.1[..12].to_owned())
     });
     node.kill();
     node.set("--fail-handler", id).restart();
