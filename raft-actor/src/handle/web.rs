@@ -13,6 +13,7 @@ use super::{
     CanStopError, MembershipError, RaftHandle, ReadError, StateCheckError, StopReason, TakeSnapshotError,
     TransferError, WriteError,
 };
+use crate::remedy::Remedy;
 use crate::state_machine::StateMachine;
 
 /// Marks a request whose handle [writes only with `write_once`](crate::web::support::require_write_once).
@@ -105,7 +106,11 @@ impl ResponseError for MembershipError {
             Self::NodeStopped { .. } => (StatusCode::SERVICE_UNAVAILABLE, "node_stopped"),
         };
         let (maybe_applied, leader_id) = (self.maybe_applied(), self.leader());
-        ErrorBody { error, maybe_applied, leader_id, detail: self.to_string() }.answer(status)
+        let mut answer = ErrorBody { error, maybe_applied, leader_id, detail: self.to_string() }.answer(status);
+        if let Self::NotCaughtUp { .. } = self {
+            answer.extensions_mut().insert(Remedy::Join);
+        }
+        answer
     }
 }
 

@@ -42,6 +42,8 @@ impl HostBudget {
     /// The digests around rehearsals get one part in this many of a host's time, and it may save up for this long.
     const WATCH_SHARE: u32 = 100;
     const WATCH_SAVED_MAX: Duration = Duration::from_secs(30);
+    /// The most that one digest costs, so that a group with a large state leaves time for the others.
+    const WATCH_COST_MAX: Duration = Duration::from_secs(10);
 
     /// Returns whether a leader may check now that a rehearsal leaves its real state alone.
     pub(super) fn may_watch(&self, now: Time) -> bool {
@@ -49,7 +51,8 @@ impl HostBudget {
     }
 
     pub(super) fn pay_for_watch(&self, now: Time, took: Duration) {
-        let pay = |spent_us| Some(now.max(Time::from_micros(spent_us)).after(took * Self::WATCH_SHARE).as_micros());
+        let cost = (took * Self::WATCH_SHARE).min(Self::WATCH_COST_MAX);
+        let pay = |spent_us| Some(now.max(Time::from_micros(spent_us)).after(cost).as_micros());
         _ = self.watch_spent_us.fetch_update(Ordering::Relaxed, Ordering::Relaxed, pay);
     }
 
@@ -127,6 +130,14 @@ mod tests {
         let watched = (0..100_000).map(Time::from_millis).filter(|now| budget.may_watch(*now));
         let milliseconds = watched.inspect(|now| budget.pay_for_watch(*now, Duration::from_millis(1))).count();
         assert_eq!(milliseconds, 300 + 1_000);
+    }
+
+    #[test]
+    fn slow_digests_of_one_group_leave_time_for_the_others() {
+        let budget = HostBudget::default();
+        budget.pay_for_watch(Time::ZERO, Duration::from_secs(5));
+        budget.pay_for_watch(Time::from_millis(5_000), Duration::from_secs(5));
+        assert!(budget.may_watch(Time::from_millis(10_000)));
     }
 
     #[test]

@@ -35,14 +35,18 @@ where
         if status != StatusCode::SERVICE_UNAVAILABLE {
             return error.into();
         }
-        let body = error.error_response().into_body().try_into_bytes().unwrap_or_default();
+        let (mut head, body) = error.error_response().into_parts();
+        let body = body.try_into_bytes().unwrap_or_default();
         let Ok(Value::Object(mut body)) = serde_json::from_slice(&body) else { return error.into() };
         // A node that cannot apply the log has said why.
         let reason =
             node.status().cannot_apply.is_none().then(|| not_ready_reason(node).or_else(|| slow_reason(node, &body)));
         let Some(reason) = reason.flatten() else { return error.into() };
         body.insert("detail".to_owned(), reason.into());
-        InternalError::from_response(error, HttpResponse::build(status).json(body)).into()
+        let mut answer = HttpResponse::build(status).json(body);
+        // The extensions hold the error's remedy.
+        answer.extensions_mut().extend(std::mem::take(&mut *head.extensions_mut()));
+        InternalError::from_response(error, answer).into()
     }
 }
 

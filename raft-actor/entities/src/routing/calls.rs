@@ -38,7 +38,7 @@ const FIRST_BATCH_LENGTH: usize = 16;
 /// Maximum memory of the calls that wait for one shard. So a shard that is down leaves room for the calls to the others.
 const WAITING_BYTES_MAX: usize = 16 << 20;
 const CALL_OVERHEAD_BYTES: usize = 192;
-/// Maximum number of calls that are taken at once, before other work gets the host's thread.
+/// Maximum number of calls that are taken or answered at once, before other work gets the host's thread.
 const TURN_CALLS_MAX: usize = 4_096;
 /// How often the deadlines of calls are checked.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(50);
@@ -208,12 +208,14 @@ pub(crate) async fn dispatch<R: DeserializeOwned + Send>(router: &Router, mut qu
                 sweep.set(router.sleep(SWEEP_INTERVAL));
             }
             Some(first) = dispatcher.responses.next() => {
-                dispatcher.finish(first);
-                while let Some(Some(next)) = unconstrained(dispatcher.responses.next()).now_or_never() {
-                    dispatcher.finish(next);
+                let mut finished = dispatcher.finish(first);
+                while finished < TURN_CALLS_MAX
+                    && let Some(Some(next)) = unconstrained(dispatcher.responses.next()).now_or_never()
+                {
+                    finished += dispatcher.finish(next);
                 }
                 // Many callers call again at once. If the next batches take those calls along, a busy host needs a third fewer.
-                if !dispatcher.woken.is_empty() {
+                if !dispatcher.woken.is_empty() || finished >= TURN_CALLS_MAX {
                     let_woken_tasks_run().await;
                     queue.recv_many(&mut calls, TURN_CALLS_MAX).now_or_never();
                 }
@@ -290,14 +292,15 @@ impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
         }
     }
 
-    fn finish(&mut self, (number, session, response): Outcome) {
+    /// Returns how many calls the batch had.
+    fn finish(&mut self, (number, session, response): Outcome) -> usize {
         let SentBatch { shard, mut calls } = self.sent.remove(&number).expect("each batch ends once");
-        let of_shard = &mut self.shards[shard as usize];
+        let (of_shard, count) = (&mut self.shards[shard as usize], calls.len());
         of_shard.in_flight -= 1;
-        let response = response.inspect(|response| of_shard.waiting.record_results(calls.len(), response.len()));
+        let response = response.inspect(|response| of_shard.waiting.record_results(count, response.len()));
         match response.map(|response| remote::decode_answer(&response).or_else(|_| decode_singly(&response).ok_or(())))
         {
-            Ok(Ok(Reply(Ok(ShardResponse::Calls(results))))) if results.len() == calls.len() => {
+            Ok(Ok(Reply(Ok(ShardResponse::Calls(results))))) if results.len() == count => {
                 self.router.count_failed_calls(results.iter().filter(|result| result.is_err()).count());
                 calls.iter_mut().zip(results).for_each(|(call, result)| call.answer(result.map_err(Into::into)));
                 of_shard.idle_sessions.push(session);
@@ -312,12 +315,13 @@ impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
             Ok(_) => calls
                 .iter_mut()
                 .for_each(|call| call.fail(self.router, EntityError::BadResponse { maybe_applied: true })),
-            Err(EntityError::BadRequest {} | EntityError::DiskFull { .. }) if calls.len() > 1 => {
+            Err(EntityError::BadRequest {} | EntityError::DiskFull { .. }) if count > 1 => {
                 of_shard.waiting.put_back(calls, true)
             }
             Err(error) => calls.iter_mut().for_each(|call| call.fail(self.router, error.clone())),
         }
         self.woken.extend((!of_shard.waiting.calls.is_empty()).then_some(shard));
+        count
     }
 
     fn expire(&mut self) {

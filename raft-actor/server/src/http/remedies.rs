@@ -3,8 +3,8 @@
 use actix_web::body::{BoxBody, MessageBody};
 use actix_web::dev::ServiceResponse;
 use futures_util::FutureExt;
+use raft_actor::RaftAdmin;
 use raft_actor::extension::Remedy;
-use raft_actor::{MembershipError, RaftAdmin};
 use serde_json::Value;
 
 use super::chaos::NodeSlots;
@@ -13,8 +13,7 @@ use crate::advice::options_for;
 /// An application may wrap the library's errors in its own. So most remedies follow from the code in the body and the state of the node.
 pub(super) fn add_to(answer: ServiceResponse) -> ServiceResponse {
     let Some(node) = answer.request().app_data::<NodeSlots>().and_then(|slots| slots.own.node()) else { return answer };
-    let cause = answer.response().error().and_then(|error| error.as_error());
-    let of_cause = matches!(cause, Some(MembershipError::NotCaughtUp { .. })).then_some(Remedy::Join);
+    let of_cause = answer.response().extensions().get::<Remedy>().copied();
     let advise = |text: &[u8]| {
         let mut body: Value = serde_json::from_slice(text).ok()?;
         let (code, detail) = (body["error"].as_str()?, body["detail"].as_str()?);
