@@ -106,3 +106,23 @@ pub(super) fn not_ready_reason(node: &RaftAdmin) -> Option<String> {
         )
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::remedy::Remedy;
+    use crate::test_counter::Counter;
+    use crate::transport::LocalNetwork;
+    use crate::{MembershipError, RaftHost};
+
+    #[actix_rt::test]
+    async fn explained_error_keeps_its_remedy() {
+        let host = RaftHost::builder().node(1).transport(LocalNetwork::default().transport(1));
+        let raft = host.in_memory().join().start(Counter::default()).await.expect("it starts");
+        let answer =
+            explained(&raft.admin())(MembershipError::NotCaughtUp { waiting_for: Vec::new() }).error_response();
+        assert_eq!(answer.extensions().get(), Some(&Remedy::Join));
+        let body = answer.into_body().try_into_bytes().expect("a whole body");
+        assert!(String::from_utf8_lossy(&body).contains("belongs to no cluster yet"), "{body:?}");
+    }
+}

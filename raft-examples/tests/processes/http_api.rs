@@ -46,6 +46,7 @@ fn check_membership(node: &Client) {
     assert_eq!((&status["learners"], &status["addresses"]["2"]), (&json!([2]), &json!("127.0.0.1:9")), "{status}");
     // Node 2 does not run, so it cannot catch up, and the voters stay the same.
     let too_slow = change(json!({ "voters": [1, 2] }));
+    assert!(too_slow.text.contains("start it with --join"), "{too_slow:?}");
     assert_eq!((too_slow.status, &too_slow.json()["error"]), (503, &json!("timeout")), "{too_slow:?}");
     assert!(too_slow.maybe_applied(), "it becomes a voter yet, if it runs one day");
     let status = send_request(node, "GET", "/raft/status", "").json();
