@@ -27,7 +27,10 @@ use post::{OldPost, Post};
 use trouble::Trouble;
 
 /// Runs the cluster of this seed. If `traced`, every event goes to standard output.
-pub(super) fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
+///
+/// # Errors
+/// If a check fails.
+pub fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
     let mut chance = SimRng::new(run.seed ^ u64::from_be_bytes(*b"shards  "));
     let (shards, queue_bytes_max) =
         (*chance.pick(&[1, 2, 3, 3, 4, 4, 6]), *chance.pick(&[100, 400, 1_000, 3_000, 4 << 20, 4 << 20]));
@@ -153,33 +156,4 @@ fn run_planned(
         failure.violation.what += " (in the cluster with planned stops)";
         failure
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn report(seed: u64) -> Report {
-        let drawn = RunConfig::of_entities(seed);
-        let lasting = drawn.lasting.min(Duration::from_secs(crate::length::scaled(drawn.lasting.as_secs()).max(4)));
-        run(&RunConfig { lasting, ..drawn }, false).unwrap_or_else(|failure| panic!("{failure}"))
-    }
-
-    #[test]
-    fn entities_keep_their_guarantees_amid_faults() {
-        let (mut seen, seeds) = (raft_simulator::RareSituationCounts::default(), crate::length::scaled(16));
-        (0..seeds).for_each(|seed| seen.add(&report(seed).situations));
-        // A shard is seldom healthy for long while others are not, so some situations need further seeds.
-        for seed in (seeds..).take_while(|_| seeds >= 16) {
-            let is_wanted = |name: &str| name.starts_with("entit") || name.ends_with("rejoined");
-            let Some((name, _)) = seen.rows().find(|(name, count)| is_wanted(name) && *count == 0) else { break };
-            assert!(seed < 100, "{name} has never happened");
-            seen.add(&report(seed).situations);
-        }
-    }
-
-    #[test]
-    fn same_seed_repeats_the_entities() {
-        (0..crate::length::scaled(3)).for_each(|seed| assert_eq!(report(seed), report(seed)));
-    }
 }

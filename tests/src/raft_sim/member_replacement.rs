@@ -38,7 +38,10 @@ pub(super) fn runs_for_seed(run: &RunConfig) -> bool {
 }
 
 /// Runs the cluster of this seed. If `traced`, every event goes to standard output.
-pub(super) fn run(seed: u64, traced: bool) -> Result<Report, Box<Failure>> {
+///
+/// # Errors
+/// If a check fails.
+pub fn run(seed: u64, traced: bool) -> Result<Report, Box<Failure>> {
     let mut chance = SimRng::new(seed ^ u64::from_be_bytes(*b"upkeep  "));
     let settings = Settings {
         election_timeout_ms_min: *chance.pick(&[500, 1000]),
@@ -295,24 +298,5 @@ impl MemberReplacementTest<'_> {
     fn spare_servers(&self) -> Vec<NodeId> {
         let is_empty = |id: &NodeId| self.sim.durable(*id).is_ok_and(|log| log.state(1.into()).last().index.get() == 0);
         self.sim.ids().into_iter().filter(|id| !self.sim.is_up(*id) && is_empty(id)).collect()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn clusters_restore_members_without_operator() {
-        let mut seen = raft_simulator::RareSituationCounts::default();
-        let seeds = crate::length::scaled(30);
-        for seed in 0..seeds {
-            seen.add(&run(seed, false).unwrap_or_else(|failure| panic!("{failure}")).situations);
-        }
-        if seeds < 30 {
-            return;
-        }
-        assert!(seen.automatic_replacements_in_a_row >= 15, "{seen:?}");
-        assert!(seen.leader_changed_in_automatic_change >= 15 && seen.change_that_needs_a_dead_voter >= 3, "{seen:?}");
     }
 }

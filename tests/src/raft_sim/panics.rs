@@ -79,7 +79,10 @@ struct Operator<'a> {
 }
 
 /// Runs the cluster of this seed. If `traced`, every event goes to standard output.
-pub(super) fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
+///
+/// # Errors
+/// If a check fails.
+pub fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
     let mut chance = SimRng::new(run.seed ^ u64::from_be_bytes(*b"handlers"));
     let settings = Settings {
         election_timeout_ms_min: 300,
@@ -288,18 +291,5 @@ impl<'a> Operator<'a> {
             self.pause()?;
         }
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn panic_fails_its_call_and_nothing_else() {
-        for seed in 0..crate::length::scaled(16) {
-            let config = RunConfig { panics: true, ..RunConfig::of_mistakes(seed, seed % 4 == 1) };
-            run(&config, false).unwrap_or_else(|failure| panic!("{config}: {failure}"));
-        }
     }
 }

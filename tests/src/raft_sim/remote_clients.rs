@@ -18,7 +18,10 @@ pub(super) fn runs_for_seed(run: &RunConfig) -> bool {
 }
 
 /// Runs the cluster and the clients of this seed. If `traced`, every event goes to standard output.
-pub(super) fn run(seed: u64, traced: bool) -> Result<Report, Box<Failure>> {
+///
+/// # Errors
+/// If a check fails.
+pub fn run(seed: u64, traced: bool) -> Result<Report, Box<Failure>> {
     remote_clients::run::<RealClients>(seed, traced)
 }
 
@@ -35,31 +38,5 @@ impl RemoteClients for RealClients {
 
     fn of_group<S: StateMachine>(client: &RemoteClient<S>, group: GroupId) -> RemoteClient<S> {
         client.group(group)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn remote_clients_are_served_while_a_majority_is_healthy() {
-        let mut seen = raft_simulator::RareSituationCounts::default();
-        let seeds = crate::length::scaled(3);
-        for seed in 0..seeds {
-            seen.add(&run(seed, false).unwrap_or_else(|failure| panic!("{failure}")).situations);
-        }
-        let counts = [
-            seen.impatient_client_at_hung_leader,
-            seen.dead_connection_shared_by_groups,
-            seen.client_outlived_its_members,
-            seen.group_found_on_other_hosts,
-        ];
-        assert!(seeds < 3 || !counts.contains(&0), "{counts:?}");
-    }
-
-    #[test]
-    fn same_seed_repeats_the_remote_clients() {
-        assert_eq!(run(0, false).unwrap(), run(0, false).unwrap());
     }
 }

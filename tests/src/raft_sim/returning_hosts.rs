@@ -41,7 +41,10 @@ pub(super) fn runs_for_seed(run: &RunConfig) -> bool {
 }
 
 /// Runs the cluster of this seed. If `traced`, every event goes to standard output.
-pub(super) fn run(seed: u64, traced: bool) -> Result<Report, Box<Failure>> {
+///
+/// # Errors
+/// If a check fails.
+pub fn run(seed: u64, traced: bool) -> Result<Report, Box<Failure>> {
     let mut chance = SimRng::new(seed ^ u64::from_be_bytes(*b"returns "));
     let settings = Settings {
         election_timeout_ms_min: *chance.pick(&[500, 1000]),
@@ -297,22 +300,4 @@ impl Hosts<'_> {
 fn membership(voters: &BTreeSet<NodeId>) -> DesiredMembership {
     let wanted = DesiredMembership::of_voters(voters.iter().copied());
     voters.iter().fold(wanted, |wanted, id| wanted.address(*id, format!("sim:{id}")))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn returning_hosts_take_part_again() {
-        let mut seen = RareSituationCounts::default();
-        let seeds = crate::length::scaled(20);
-        for seed in 0..seeds {
-            seen.add(&run(seed, false).unwrap_or_else(|failure| panic!("{failure}")).situations);
-        }
-        if seeds >= 20 {
-            assert!(seen.removed_node_returned_after_restarts >= 5 && seen.host_added_to_full_disks >= 5, "{seen:?}");
-            assert!(seen.replaced_host_in_new_group >= 10 && seen.new_group_on_outdated_host >= 5, "{seen:?}");
-        }
-    }
 }

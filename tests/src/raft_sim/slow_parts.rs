@@ -58,7 +58,8 @@ impl StateMachine for LongestText {
 type CheckResult = Result<(), Violation>;
 type Script = fn(&mut Scene<'_>) -> CheckResult;
 
-const SCENES: u64 = 8;
+/// The number of scenes with slow parts. This many seeds in a row run each scene once.
+pub const SCENES: u64 = 8;
 
 /// Returns whether this run is followed by one with slow parts. That needs slow disks among its faults.
 pub(super) fn runs_for_seed(run: &RunConfig) -> bool {
@@ -67,7 +68,10 @@ pub(super) fn runs_for_seed(run: &RunConfig) -> bool {
 }
 
 /// Runs the cluster of this seed. If `traced`, every event goes to standard output.
-pub(super) fn run(seed: u64, traced: bool) -> Result<Report, Box<Failure>> {
+///
+/// # Errors
+/// If a check fails.
+pub fn run(seed: u64, traced: bool) -> Result<Report, Box<Failure>> {
     let mut chance = SimRng::new(seed ^ u64::from_be_bytes(*b"slowness"));
     let settings = Settings { rest_after_ms: *chance.pick(&[0, 2_000]), ..Settings::default() };
     let of = |nodes| SimCluster::of(nodes).settings(settings.clone());
@@ -158,17 +162,5 @@ impl Scene<'_> {
             self.sim.run_for(SECOND / 5)?;
         }
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn slow_clusters_make_progress() {
-        for seed in 0..SCENES * crate::length::scaled(3) {
-            run(seed, false).unwrap_or_else(|failure| panic!("{failure}"));
-        }
     }
 }

@@ -2,6 +2,9 @@
 
 mod buggy_state_machine;
 mod command_line;
+mod entity_seeds;
+mod mistake_seeds;
 mod operator_seeds;
 mod passing_seeds;
+mod scripts;
 mod verify;

@@ -4,10 +4,8 @@ use crate::passing_seeds::assert_seeds_pass;
 
 /// Runs a few seeds with these faults and groups. Each of the situations must come up.
 fn assert_pass_and_cover(faults: &str, groups: &str, situations: &[&str]) {
-    let Some(summary) = assert_seeds_pass(0..8, &["--virtual-seconds", "30", "--faults", faults, "--groups", groups])
-    else {
-        return;
-    };
+    let arguments = ["--virtual-seconds", "30", "--faults", faults, "--groups", groups, "--no-scripts"];
+    let Some(summary) = assert_seeds_pass(0..8, &arguments) else { return };
     for situation in situations {
         assert!(summary["situations"][situation].as_u64() >= Some(1), "{situation}: {summary}");
     }

@@ -16,7 +16,8 @@ pub(crate) fn assert_seeds_pass(seeds: Range<u64>, arguments: &[&str]) -> Option
     let mut arguments = [&["raft-sim", "--json", "--seeds", &range], arguments].concat();
     if let Some(at) = arguments.iter().position(|word| *word == "--virtual-seconds").filter(|_| end < seeds.end) {
         arguments[at + 1] = "4";
-        // The scripts depend only on the seed, so each test would repeat them. They have tests of their own.
+        // The scripts have tests of their own.
+        arguments.retain(|word| *word != "--no-scripts");
         arguments.push("--no-scripts");
     }
     let options = Options::try_parse_from(arguments).unwrap_or_else(|error| panic!("{error}"));
@@ -30,6 +31,7 @@ pub(crate) fn assert_seeds_pass(seeds: Range<u64>, arguments: &[&str]) -> Option
     (end >= seeds.end).then_some(summary)
 }
 
+/// The scripts depend only on the seed, so other tests of these seeds leave them out.
 #[test]
 fn two_hundred_seeds_pass() {
     let Some(summary) = assert_seeds_pass(0..200, &["--virtual-seconds", "20"]) else { return };
@@ -44,7 +46,9 @@ fn two_hundred_seeds_pass() {
 #[test]
 fn seeds_with_disk_machines_pass() {
     // Disks are rarely wiped, but these seeds include such a case.
-    let Some(summary) = assert_seeds_pass(50..90, &["--virtual-seconds", "20", "--on-disk"]) else { return };
+    let Some(summary) = assert_seeds_pass(50..90, &["--virtual-seconds", "20", "--on-disk", "--no-scripts"]) else {
+        return;
+    };
     for kind in ["crash", "power_loss", "sync_failure", "disk_full", "bit_flip", "wiped_disk"] {
         assert!(summary["faults"][kind].as_u64() >= Some(1), "{kind}: {summary}");
     }
@@ -63,7 +67,8 @@ fn seeds_with_deferred_commits_that_fail_pass() {
 
 #[test]
 fn seeds_with_several_groups_pass() {
-    let Some(summary) = assert_seeds_pass(0..30, &["--virtual-seconds", "20", "--groups", "3", "--clients", "3"])
+    let Some(summary) =
+        assert_seeds_pass(0..30, &["--virtual-seconds", "20", "--groups", "3", "--clients", "3", "--no-scripts"])
     else {
         return;
     };
@@ -92,7 +97,10 @@ fn seed_without_its_planned_membership_changes_passes() {
 
 #[test]
 fn seeds_with_instant_work_pass() {
-    let Some(summary) = assert_seeds_pass(0..30, &["--virtual-seconds", "20", "--no-time", "true"]) else { return };
+    let Some(summary) = assert_seeds_pass(0..30, &["--virtual-seconds", "20", "--no-time", "true", "--no-scripts"])
+    else {
+        return;
+    };
     for kind in ["crash", "power_loss", "sync_failure", "disk_full"] {
         assert!(summary["faults"][kind].as_u64() >= Some(1), "{kind}: {summary}");
     }
@@ -103,13 +111,18 @@ fn seeds_with_instant_work_pass() {
 /// A check in the simulator ensures that no voter is replaced while it answers.
 #[test]
 fn seeds_with_automatic_replacement_pass() {
-    let Some(summary) = assert_seeds_pass(0..30, &["--virtual-seconds", "40", "--replace"]) else { return };
+    let Some(summary) = assert_seeds_pass(0..30, &["--virtual-seconds", "40", "--replace", "--no-scripts"]) else {
+        return;
+    };
     assert!(summary["faults"]["membership_change"].as_u64() >= Some(10), "{summary}");
 }
 
 #[test]
 fn clusters_losing_majority_stall_safely() {
-    let Some(summary) = assert_seeds_pass(0..30, &["--virtual-seconds", "20", "--faults", "all,lost"]) else { return };
+    let Some(summary) = assert_seeds_pass(0..30, &["--virtual-seconds", "20", "--faults", "all,lost", "--no-scripts"])
+    else {
+        return;
+    };
     assert!(summary["unbearable_losses"].as_u64() >= Some(20), "{summary}");
     assert!(summary["standstills"].as_u64() >= Some(5), "{summary}");
 }
@@ -127,7 +140,9 @@ fn clusters_recovered_from_one_server_keep_its_data() {
 
 #[test]
 fn clusters_on_small_disks_get_their_space_back() {
-    let Some(summary) = assert_seeds_pass(0..12, &["--virtual-seconds", "20", "--faults", "all,small_disks"]) else {
+    let Some(summary) =
+        assert_seeds_pass(0..12, &["--virtual-seconds", "20", "--faults", "all,small_disks", "--no-scripts"])
+    else {
         return;
     };
     assert!(summary["situations"]["full_disk_freed"].as_u64() >= Some(5), "{summary}");
