@@ -31,7 +31,7 @@ pub(crate) fn assert_seeds_pass(seeds: Range<u64>, arguments: &[&str]) -> Option
     (end >= seeds.end).then_some(summary)
 }
 
-/// The scripts depend only on the seed, so other tests of these seeds leave them out.
+/// What a script does depends only on the seed. Other tests of these seeds would mostly repeat the scripts, and leave them out.
 #[test]
 fn two_hundred_seeds_pass() {
     let Some(summary) = assert_seeds_pass(0..200, &["--virtual-seconds", "20"]) else { return };

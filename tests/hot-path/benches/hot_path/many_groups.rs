@@ -44,7 +44,6 @@ impl StateMachine for ByteCounter {
 /// The paused clock of tokio. The machine's clock also measures suspensions, with a call that crashes under valgrind.
 struct PausedClock(Instant);
 
-#[expect(clippy::disallowed_methods, reason = "this is a clock")]
 impl TimeSource for PausedClock {
     fn now(&self) -> Time {
         Time::ZERO.after(self.0.elapsed())
@@ -76,7 +75,6 @@ async fn start_groups() -> Vec<RaftHandle<ByteCounter>> {
         election_timeout_ms_max: 2000,
         ..Settings::DEFAULT
     };
-    #[expect(clippy::disallowed_methods, reason = "the clock begins now")]
     let clock = Clock::of(Arc::new(PausedClock(Instant::now())));
     for id in 1..=3_u64 {
         let builder = RaftHost::builder().node(id).cluster("bench").transport(network.transport(id)).in_memory();
