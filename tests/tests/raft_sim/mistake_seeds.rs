@@ -63,6 +63,12 @@ fn state_of_a_stop_does_not_outlast_the_first_state_of_the_log() {
     report(9_200_337, false);
 }
 
+/// In this run, a diverged leader's message to its successor is lost, and the only other voter needs a snapshot.
+#[test]
+fn diverged_leader_asks_its_successor_again() {
+    report(9_500_481, true);
+}
+
 #[test]
 fn same_seed_repeats_the_mistakes() {
     [false, true].into_iter().for_each(|entities| assert_eq!(report(1, entities), report(1, entities)));

@@ -1,7 +1,7 @@
 //! The build of a member does not understand a committed command, so its state machine applies no more entries. Such a
 //! member is a good follower, but must not lead, because writes would wait for it in vain.
 
-use raft_actor_core::{Role, TransferOutcome, TransferRefusal};
+use raft_actor_core::{LocalChange, Role, TransferOutcome, TransferRefusal};
 
 use crate::led_by_node_1;
 use crate::support::{Cluster, ClusterSetup, node};
@@ -100,6 +100,24 @@ fn members_unable_to_apply_replicate_to_one_that_can() {
     cluster.run(10_000);
     assert_eq!(cluster.leader(), Some(3));
     assert_eq!(cluster.log(3)[..cluster.log(1).len()], cluster.log(1)[..]);
+}
+
+/// n3 answers, but never catches up, as if it needed the snapshot of a leader whose state has diverged.
+#[test]
+fn leader_unable_to_apply_asks_again_while_another_voter_lags() {
+    let mut cluster = led_by_node_1(3);
+    cluster.partition(&[3]);
+    cluster.propose(1, "c");
+    cluster.settle();
+    cluster.member_mut(1).streams_held = true;
+    cluster.heal();
+    cluster.cannot_apply(2);
+    cluster.cannot_apply(1);
+    cluster.run(5_000);
+    assert_eq!(cluster.leader(), Some(1), "n2 has refused, and n1 waits for n3");
+    cluster.change_locally(2, LocalChange::CanApply);
+    cluster.run(5_000);
+    assert_eq!(cluster.leader(), Some(2));
 }
 
 #[test]

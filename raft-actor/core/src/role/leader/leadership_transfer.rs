@@ -81,8 +81,13 @@ impl Leader {
         if common.transfer.is_some() {
             return true;
         }
-        // Do not ask a voter again that was told to campaign and did not take over in time.
-        self.unwilling.extend(self.timeout_now_sent_to.take());
+        match self.timeout_now_sent_to.take() {
+            // This voter was told to campaign and did not take over in time, so the others get their turn.
+            Some(asked) => _ = self.unwilling.insert(asked),
+            // The last target has not caught up, and perhaps never will: a leader whose state has diverged sends no
+            // snapshot. So all voters are asked again. Their message may have been lost, or they can lead by now.
+            None => self.unwilling.clear(),
+        }
         let Ok(target) = self.choose_transfer_target(common, None) else { return false };
         self.begin_transfer(common, target, true);
         true
