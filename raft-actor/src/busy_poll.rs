@@ -306,7 +306,8 @@ mod tests {
     #[test]
     fn second_poller_on_same_thread_is_idle() {
         let turns = Arc::<CountingWaker>::default();
-        let (mut first, mut second) = (pin!(busy_poll(Duration::ZERO)), pin!(busy_poll(Duration::ZERO)));
+        let mut first = pin!(busy_poll(Duration::ZERO));
+        let mut second = pin!(busy_poll(Duration::ZERO));
         assert!(!poll_once(&turns, first.as_mut()));
         assert!(!poll_once(&turns, second.as_mut()));
         note_activity();
@@ -316,7 +317,8 @@ mod tests {
     /// The node is woken when the other tasks have had their turns, or when enough of them have sent a request.
     #[test]
     fn node_wakes_after_other_ready_tasks() {
-        let (turns, node) = (Arc::<CountingWaker>::default(), Arc::<CountingWaker>::default());
+        let turns = Arc::<CountingWaker>::default();
+        let node = Arc::<CountingWaker>::default();
         let waker = || Waker::from(Arc::clone(&node));
         let woken = || node.count();
         wake_node(waker(), 3);
@@ -350,7 +352,8 @@ mod tests {
 
     #[test]
     fn polling_thread_wakes_its_own_tasks() {
-        let (turns, task) = (Arc::<CountingWaker>::default(), Arc::<CountingWaker>::default());
+        let turns = Arc::<CountingWaker>::default();
+        let task = Arc::<CountingWaker>::default();
         let mut polling = Box::pin(busy_poll(Duration::from_secs(3600)));
         assert!(waker_inbox().is_none(), "nobody would fetch it");
         poll_once(&turns, polling.as_mut());
@@ -380,8 +383,10 @@ mod tests {
     #[test]
     fn wakers_are_not_left_for_inactive_runtime() {
         let runtime = || runtime::Builder::new_current_thread().build().expect("a runtime");
-        let (first, second) = (runtime(), runtime());
-        let (turns, node) = (Arc::<CountingWaker>::default(), Arc::<CountingWaker>::default());
+        let first = runtime();
+        let second = runtime();
+        let turns = Arc::<CountingWaker>::default();
+        let node = Arc::<CountingWaker>::default();
         let task = Waker::from(Arc::clone(&turns));
         let mut polling = Box::pin(busy_poll(Duration::from_secs(3600)));
         first.block_on(async {

@@ -21,7 +21,8 @@ pub(crate) fn executable_hash() -> Option<u64> {
 fn read_hash() -> io::Result<u64> {
     // The link leads to the file that runs, even after an upgrade has replaced it.
     let file = File::open("/proc/self/exe").or_else(|_| File::open(std::env::current_exe()?))?;
-    let (size, mut head) = (file.metadata()?.len(), Vec::new());
+    let size = file.metadata()?.len();
+    let mut head = Vec::new();
     (&file).take(HEAD_BYTES).read_to_end(&mut head)?;
     let has_id = !head.starts_with(b"\x7fELF") || head.windows(BUILD_ID_NOTE.len()).any(|bytes| bytes == BUILD_ID_NOTE);
     let mut hash = xxh3_64_with_seed(&head, size);

@@ -262,7 +262,9 @@ impl<S: StateMachine> LocalCluster<S> {
     /// # }
     /// ```
     pub fn member(&self, group: impl Into<GroupId>, node: impl Into<NodeId>) -> &RaftHandle<S> {
-        let (group, node, groups) = (group.into(), node.into(), self.builder.groups);
+        let group = group.into();
+        let node = node.into();
+        let groups = self.builder.groups;
         assert!(
             (1..=groups).contains(&group.get()),
             "there is no group {group}; this cluster has the groups 1 to {groups}"
@@ -377,7 +379,8 @@ impl<S: StateMachine> LocalCluster<S> {
         let founds = self.starts <= self.builder.nodes && !self.joined.contains(&id);
         let known = host.groups();
         for group in (1..=self.builder.groups).map(GroupId::new) {
-            let (machine, options) = ((self.machine)(), GroupOptions::from_member_options(self.builder.member.clone()));
+            let machine = (self.machine)();
+            let options = GroupOptions::from_member_options(self.builder.member.clone());
             let started = match (known.contains_key(&group), founds) {
                 (true, _) => host.open_group(group, machine, options).await,
                 #[expect(deprecated, reason = "a test may stop a host at once, and the others are to go on")]

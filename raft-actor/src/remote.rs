@@ -143,7 +143,8 @@ pub fn frame_keyed<T: Serialize + DeserializeOwned + Send>(
     mut command: T,
     timeout: std::time::Duration,
 ) -> Result<Bytes, WriteError> {
-    let (hash, encoded) = (encoding::hash_command(&mut command), encode_request(command));
+    let hash = encoding::hash_command(&mut command);
+    let encoded = encode_request(command);
     let (hash, encoded) = hash.ok().zip(encoded.ok()).ok_or(WriteError::BadRequest { reason: None })?;
     let header = command::keyed::header(command::keyed::hash_key(key).ok_or(WriteError::BadKey {})?, hash, timeout);
     Ok([&header[..], &encoded].concat().into())

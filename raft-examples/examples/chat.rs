@@ -47,7 +47,8 @@ struct Resume {
 
 #[get("/rooms/{room}")]
 async fn join(rooms: RaftHandle<Rooms>, room: Path<String>, resume: Query<Resume>, ws: WebSocket) -> HttpResponse {
-    let (mut frames, mut client) = (ws.stream, ws.session.clone());
+    let mut frames = ws.stream;
+    let mut client = ws.session.clone();
     let talk = async move {
         let name = room.clone();
         let lines = move |after| rooms::Lines { room: name.clone(), after };

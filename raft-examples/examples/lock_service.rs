@@ -18,7 +18,8 @@ struct Locks {
 impl Locks {
     /// Returns the fencing token: each holder has a higher one than all before it.
     fn acquire(&mut self, name: String, lease: Duration, ctx: &mut ApplyContext<'_>) -> u64 {
-        let (queue, token) = (self.queues.entry(name.clone()).or_default(), ctx.index().get());
+        let queue = self.queues.entry(name.clone()).or_default();
+        let token = ctx.index().get();
         if queue.is_empty() {
             self.leases.set(locks::Release { name, token }, lease, ctx);
         }

@@ -73,7 +73,8 @@ struct Listing {
 
 /// Lists all orders, or one page with the cursor of the next. A page reads `limit` orders, and leaves out those of other states.
 async fn list(shop: Entities<Shop>, Query(query): Query<Listing>) -> Result<Json<Value>, EntityError> {
-    let (orders, Listing { state, limit, cursor }) = (shop.scan::<Order>(), query);
+    let orders = shop.scan::<Order>();
+    let Listing { state, limit, cursor } = query;
     let wanted = |(id, order): (String, Order)| (state.is_none() || state == order.state).then_some(id);
     if limit.is_none() && cursor.is_none() {
         let ids = orders.ask(order::Show).try_filter_map(|order| async move { Ok(wanted(order)) });

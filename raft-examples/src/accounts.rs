@@ -176,7 +176,8 @@ impl Snapshot for Accounts {
         batch.delete_table(BALANCES).map_err(io::Error::other)?;
         let mut balances = batch.open_table(BALANCES).map_err(io::Error::other)?;
         for _ in 0..read_u64(&mut input)? {
-            let (length, mut account) = (read_u64(&mut input)?, Vec::new());
+            let length = read_u64(&mut input)?;
+            let mut account = Vec::new();
             input.by_ref().take(length).read_to_end(&mut account)?;
             let account = String::from_utf8(account).map_err(io::Error::other)?;
             balances.insert(account.as_str(), read_u64(&mut input)?).map_err(io::Error::other)?;

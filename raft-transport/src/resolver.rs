@@ -65,7 +65,8 @@ impl Resolver {
             return Err(io::Error::other("too many names are being looked up; the name server does not answer"));
         }
         let (answer, lookup) = watch::channel(None);
-        let (look_up, asked) = (Arc::clone(&self.look_up), name.to_owned());
+        let look_up = Arc::clone(&self.look_up);
+        let asked = name.to_owned();
         std::thread::Builder::new().name("raft-names".to_owned()).spawn(move || {
             let found = look_up(&asked).map_err(|error| (error.kind(), error.to_string()));
             answer.send_replace(Some((Instant::now(), found)));
@@ -98,7 +99,8 @@ mod tests {
     /// Returns a look-up that answers each question only when the test says so, and a counter of the questions.
     fn blocking_resolver() -> (Resolver, mpsc::Sender<()>, Arc<AtomicUsize>) {
         let (answer_now, wait) = mpsc::channel::<()>();
-        let (wait, asked) = (Mutex::new(wait), Arc::new(AtomicUsize::new(0)));
+        let wait = Mutex::new(wait);
+        let asked = Arc::new(AtomicUsize::new(0));
         let count = Arc::clone(&asked);
         let names = Resolver::from_fn(move |_| {
             count.fetch_add(1, Ordering::SeqCst);

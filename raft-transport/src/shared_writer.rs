@@ -235,7 +235,9 @@ mod tests {
 
     #[tokio::test]
     async fn deferred_messages_are_flushed_on_close() {
-        let ((pipe, mut there), mut sent, mut received) = (connected_writer().await, Vec::new(), Vec::new());
+        let (pipe, mut there) = connected_writer().await;
+        let mut sent = Vec::new();
+        let mut received = Vec::new();
         while sent.len() < 2_000 || pipe.bytes() == 0 {
             pipe.push_deferred(&reply_of_size(10, &mut sent)).unwrap();
         }
@@ -254,7 +256,8 @@ mod tests {
 
     #[tokio::test]
     async fn partial_writes_keep_message_order() {
-        let ((pipe, mut there), mut sent) = (connected_writer().await, Vec::new());
+        let (pipe, mut there) = connected_writer().await;
+        let mut sent = Vec::new();
         for bytes in [10, 16 << 20, 10] {
             pipe.push_deferred(&reply_of_size(bytes, &mut sent)).unwrap();
             pipe.push(&reply_of_size(10, &mut sent)).unwrap();

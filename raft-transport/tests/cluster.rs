@@ -7,7 +7,8 @@ use raft_transport::TcpCounterKind;
 
 async fn start_three() -> TcpCluster<RaftHandle<Counter>> {
     let mut hosts = TcpCluster::new("sum", 3);
-    (hosts.settings.election_timeout_ms_min, hosts.settings.heartbeat_ms) = (500, 50);
+    hosts.settings.election_timeout_ms_min = 500;
+    hosts.settings.heartbeat_ms = 50;
     hosts.found(async |host| host.in_memory().start(Counter::default()).await).await
 }
 
@@ -32,7 +33,8 @@ async fn cluster_survives_leader_loss() {
     hosts.host(1).write(1).await.unwrap();
     let leader = hosts.host(1).status().leader_id.expect("it answered a write").get();
     hosts.stop(leader).await;
-    let (mut applied, mut unknown) = (1, 0);
+    let mut applied = 1;
+    let mut unknown = 0;
     for raft in hosts.running.values() {
         // A write in progress at the old leader may or may not be lost. The next one finds the new leader.
         while let Err(error) = raft.write(1).await {
@@ -52,7 +54,8 @@ async fn cluster_survives_leader_loss() {
 #[actix_rt::test]
 async fn joiner_is_reached_by_address_in_configuration() {
     let mut hosts = start_three().await;
-    let (address, no_peers) = (hosts.address(4), Vec::<(u64, String)>::new());
+    let address = hosts.address(4);
+    let no_peers = Vec::<(u64, String)>::new();
     hosts.start(4, async |host| host.in_memory().peers(no_peers).start(Counter::default()).await).await;
 
     let patience = std::time::Duration::from_secs(60);

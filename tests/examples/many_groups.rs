@@ -59,7 +59,8 @@ async fn show(groups: Groups, group: Path<usize>) -> Result<Json<Value>> {
 #[actix_web::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let args = Options::parse();
-    let (election_timeout_ms_min, heartbeat_ms) = (args.election_timeout_ms, args.heartbeat_ms);
+    let election_timeout_ms_min = args.election_timeout_ms;
+    let heartbeat_ms = args.heartbeat_ms;
     let builder = RaftHost::builder()
         .node(args.id)
         .cluster(args.cluster)
@@ -81,7 +82,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
             host.create_group(group, Counter(0), options).await?
         });
     }
-    let (groups, served) = (Data::new(groups), host.clone());
+    let groups = Data::new(groups);
+    let served = host.clone();
     // A group runs only while it has a handle, so `groups` must outlive the HTTP server.
     let routes = Data::clone(&groups);
     let app = move || {

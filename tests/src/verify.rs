@@ -49,10 +49,13 @@ pub fn main(options: &Options, out: &mut dyn Write) -> io::Result<ExitCode> {
         true => options.list || scope.size < ScopeSize::Long,
         false => options.scope.iter().any(|name| name == scope.name),
     };
-    let (mut do_all_hold, mut events) = (true, options.events.as_deref());
+    let mut do_all_hold = true;
+    let mut events = options.events.as_deref();
     for scope in scopes().iter().filter(is_wanted) {
         if options.list {
-            let (name, size, about) = (scope.name, format!("{:?}", scope.size).to_lowercase(), scope.about);
+            let name = scope.name;
+            let size = format!("{:?}", scope.size).to_lowercase();
+            let about = scope.about;
             match options.json {
                 true => writeln!(out, "{}", json!({ "scope": name, "size": size, "about": about }))?,
                 false => writeln!(out, "{name:26}{size:8}{about}")?,
@@ -79,7 +82,8 @@ pub fn main(options: &Options, out: &mut dyn Write) -> io::Result<ExitCode> {
 fn explore(scope: &Scope, options: &Options) -> Report {
     let line = ProgressBar::new_spinner();
     let on_progress = |Progress { states, depth, memory_bytes }| {
-        let (states, memory) = (HumanCount(states), HumanBytes(memory_bytes as u64));
+        let states = HumanCount(states);
+        let memory = HumanBytes(memory_bytes as u64);
         line.set_message(format!(
             "{}: {states} states, depth {depth}, {memory}, {} s",
             scope.name,
@@ -122,7 +126,8 @@ fn print_report(scope: &Scope, report: &Report, took: Duration, out: &mut dyn Wr
         None if !missing.is_empty() => format!("INCOMPLETE: the bounds are too narrow for: {}", missing.join("; ")),
         None => "complete".to_owned(),
     };
-    let (states, seconds) = (HumanCount(report.states).to_string(), took.as_secs_f64());
+    let states = HumanCount(report.states).to_string();
+    let seconds = took.as_secs_f64();
     writeln!(out, "{:26}{states:>12} states {seconds:6.1} s  {verdict}", scope.name)?;
     let Some(found) = &report.counterexample else { return Ok(()) };
     writeln!(out, "\n# {}\n{}\n", found.violation, found.story.join("\n"))?;

@@ -63,7 +63,8 @@ impl Snapshot for LargeState {
             let mut bytes = [0; 8];
             input.read_exact(&mut bytes).map(|()| u64::from_le_bytes(bytes))
         };
-        let (mib, applied) = (number()?, number()?);
+        let mib = number()?;
+        let applied = number()?;
         let mut found = vec![0; BLOCK_BYTES];
         for number in 0..block_count(mib) {
             input.read_exact(&mut found)?;
@@ -137,7 +138,8 @@ async fn large_snapshot_transfers_in_bounded_memory() {
     let heartbeats = || hosts.counters[&behind].get(TcpCounterKind::MessagesIn);
     // Break the links twice during the transfer: within the first third and within the second.
     for third in 1..=2 {
-        let (bytes, beats) = (received(), heartbeats());
+        let bytes = received();
+        let beats = heartbeats();
         let enough = bytes + (mib << 20) / 4;
         WAIT.expect("a part of the snapshot", async || (received() >= enough).then_some(())).await;
         assert!(heartbeats() > beats, "no message beside the snapshot in part {third}");

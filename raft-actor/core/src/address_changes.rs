@@ -52,7 +52,8 @@ impl MovedMembers {
         now: Time,
     ) -> Option<DesiredMembership> {
         let Configuration { learners, addresses, wish, .. } = configuration;
-        let (voters, learners) = (configuration.next_voters(), wish.as_ref().map_or(learners, |wish| &wish.learners));
+        let voters = configuration.next_voters();
+        let learners = wish.as_ref().map_or(learners, |wish| &wish.learners);
         self.moved.retain(|id, server| addresses.get(id).is_some_and(|recorded| server.left.contains(recorded)));
         if self.moved.is_empty() || self.recorded_at.is_some_and(|at| now < at.after(RECORD_EVERY)) {
             return None;
@@ -86,7 +87,8 @@ mod tests {
 
     #[test]
     fn new_address_is_recorded_only_if_old_one_fails() {
-        let (mut moves, members) = (MovedMembers::default(), configuration(1..=3));
+        let mut moves = MovedMembers::default();
+        let members = configuration(1..=3);
         moves.insert(moved_server(2, "new", &["n2", "older"]));
         moves.insert(moved_server(3, "proxy", &["another"]));
         moves.insert(moved_server(4, "stranger", &["n4"]));
@@ -103,9 +105,12 @@ mod tests {
 
     #[test]
     fn address_is_recorded_at_most_once_a_minute() {
-        let (mut moves, mut members, mut entries) = (MovedMembers::default(), configuration(1..=3), 0);
+        let mut moves = MovedMembers::default();
+        let mut members = configuration(1..=3);
+        let mut entries = 0;
         for second in 0..600 {
-            let (before, now) = (members.addresses[&id(2)].clone(), format!("place {second}"));
+            let before = members.addresses[&id(2)].clone();
+            let now = format!("place {second}");
             moves.insert(moved_server(2, &now, &[&before]));
             if recorded_addresses(&mut moves, &members, second) == [(2, now.clone())] {
                 members.addresses.insert(id(2), now);

@@ -200,7 +200,8 @@ impl Autopilot {
             let absence = before.get(&id).copied().unwrap_or_default();
             self.absences.insert(id, if is_heard { Duration::ZERO } else { absence + passed });
         }
-        let (last, configuration) = (raft.log().last().index, raft.log().configuration());
+        let last = raft.log().last().index;
+        let configuration = raft.log().configuration();
         let future = raft.peers().filter(|(id, _)| configuration.future_voters().any(|future| future == *id));
         self.attempts.record_progress(future.map(|(id, peer)| (id, last.since(peer.matched))), passed);
         self.attempts.forget_failures_of_promoted(&configuration.voters);

@@ -104,7 +104,8 @@ impl CommandRun {
 
     /// Returns the running sums of [`Entry::size_bytes`]: the size of the first command, of the first two, and so on.
     pub(crate) fn cumulative_bytes(&self) -> impl ExactSizeIterator<Item = u64> {
-        let (before, each) = (to_u64(self.offset(self.start)), u64::from(Entry::size_bytes_of(0)));
+        let before = to_u64(self.offset(self.start));
+        let each = u64::from(Entry::size_bytes_of(0));
         let ends = self.common.ends[self.start..self.end].iter().enumerate();
         ends.map(move |(at, end)| u64::from(*end) - before + (to_u64(at) + 1) * each)
     }
@@ -188,7 +189,8 @@ impl Commands {
     /// If there are fewer than `n` commands.
     #[must_use]
     pub fn split_off(&mut self, n: usize) -> Self {
-        let (mut before, mut at) = (0, 0);
+        let mut before = 0;
+        let mut at = 0;
         while let Some(run) = self.runs.get(at).filter(|run| before + run.len() <= n) {
             before += run.len();
             at += 1;

@@ -458,7 +458,8 @@ impl CommonState {
 
     /// Appends entries after the last one.
     pub(crate) fn append(&mut self, mut entries: Entries, effects: &mut Effects) {
-        let (configured_at, was_initial) = (self.log.configured_at(), self.log.last().index.get() <= 1);
+        let configured_at = self.log.configured_at();
+        let was_initial = self.log.last().index.get() <= 1;
         self.log.append(&entries);
         if self.log.configured_at() != configured_at || was_initial {
             self.adopt_configurations(&mut entries);
@@ -501,7 +502,9 @@ impl CommonState {
         let term = self.term();
         match &mut self.installation {
             Some(under_way) if under_way.snapshot.position == snapshot.position => {
-                (under_way.leader, under_way.term, under_way.round) = (leader, term, round);
+                under_way.leader = leader;
+                under_way.term = term;
+                under_way.round = round;
             }
             // Only one snapshot is installed at a time. The next reply tells the leader how far this member has come,
             // and the leader continues from there.

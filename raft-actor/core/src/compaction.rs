@@ -47,7 +47,8 @@ impl Compaction {
     /// Returns whether enough entries were applied since the last snapshot to take the next one (dissertation 5.1.3).
     pub(crate) fn is_due(&self, settings: &Settings, log: &Log, applied: LogIndex) -> bool {
         let reaches = |count: u64, enough: u64| enough > 0 && count >= enough;
-        let (entries, bytes) = (applied.since(self.counted_from), || log.bytes_between(self.counted_from, applied));
+        let entries = applied.since(self.counted_from);
+        let bytes = || log.bytes_between(self.counted_from, applied);
         let has_enough = (reaches(entries, settings.snapshot_entries) && bytes() >= self.counted_bytes_min)
             || (settings.snapshot_bytes > 0 && bytes() >= settings.snapshot_bytes);
         has_enough && self.may_take_snapshot(applied)

@@ -60,7 +60,8 @@ pub(crate) struct DiskSpaceState {
 impl DiskSpaceState {
     /// Sets how many bytes of commands may be stored from now on while the disk is full.
     pub(crate) fn set_allowance(&mut self, bytes: u64) {
-        (self.allowance_bytes, self.is_spent) = (bytes, false);
+        self.allowance_bytes = bytes;
+        self.is_spent = false;
     }
 
     /// Records that entries are stored.

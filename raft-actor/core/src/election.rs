@@ -95,8 +95,10 @@ crate::state_key::key_fields!(ElectionTimer {
 
 impl ElectionTimer {
     pub(crate) fn new(seed: u64, settings: &Settings, now: Time) -> Self {
-        let (min, max) = (settings.election_timeout_min(), settings.election_timeout_max());
-        let (rng, delay) = (SeededRng::from_seed(seed), settings.election_delay());
+        let min = settings.election_timeout_min();
+        let max = settings.election_timeout_max();
+        let rng = SeededRng::from_seed(seed);
+        let delay = settings.election_delay();
         let mut timer = Self {
             rng,
             min,
@@ -133,7 +135,8 @@ impl ElectionTimer {
     pub(crate) fn randomize(&mut self) {
         let micros = |duration: Duration| u64::try_from(duration.as_micros()).unwrap_or(u64::MAX);
         // If the range is empty, the timeout is the minimum.
-        let (min_us, max_us) = (micros(self.min), micros(self.max.saturating_sub(Duration::from_micros(1))));
+        let min_us = micros(self.min);
+        let max_us = micros(self.max.saturating_sub(Duration::from_micros(1)));
         let timeout_us = self.rng.random_range(min_us..=max_us.max(min_us));
         self.timeout = Duration::from_micros(timeout_us).saturating_add(self.delay);
     }
@@ -165,7 +168,8 @@ impl ElectionTimer {
 
     /// Returns to the normal timeout from the next restart on, because there is a leader.
     pub(crate) fn end_prolongation(&mut self) {
-        (self.prolongation, self.ranges_max) = (Duration::ZERO, FIRST_RANGES_MAX);
+        self.prolongation = Duration::ZERO;
+        self.ranges_max = FIRST_RANGES_MAX;
     }
 
     pub(crate) fn is_prolonged(&self) -> bool {
@@ -233,7 +237,8 @@ mod tests {
 
     #[test]
     fn one_vote_per_term_first_come_first_served() {
-        let (first, second) = (NodeId::from(1), NodeId::from(2));
+        let first = NodeId::from(1);
+        let second = NodeId::from(2);
         let voted = VoterState { vote: Some(first), ..voter() };
         assert!(grants_vote(&voter(), second, &request(3, at(2, 5))));
         assert!(grants_vote(&voted, first, &request(3, at(2, 5))), "a repeated request gets the same answer");
@@ -311,8 +316,10 @@ mod tests {
                 timer.restart(Time::ZERO);
                 drawn_us.push(timer.deadline().as_micros());
             }
-            let (shortest, longest) = (drawn_us.iter().min(), drawn_us.iter().max());
-            let (shortest, longest) = (*shortest.expect("drawn"), *longest.expect("drawn"));
+            let shortest = drawn_us.iter().min();
+            let longest = drawn_us.iter().max();
+            let shortest = *shortest.expect("drawn");
+            let longest = *longest.expect("drawn");
             let slack_us = (longest_us - shortest_us) / 50;
             assert!((shortest_us..=shortest_us + slack_us).contains(&shortest), "max {max}: {shortest} us");
             assert!((longest_us - slack_us..=longest_us).contains(&longest), "max {max}: {longest} us");
@@ -338,7 +345,8 @@ mod tests {
     #[test]
     fn slow_votes_prolong_elections_until_there_is_a_leader() {
         let settings = Settings { election_timeout_ms_min: 100, election_timeout_ms_max: 200, ..Settings::default() };
-        let (mut timer, ms) = (ElectionTimer::new(1, &settings, Time::ZERO), Duration::from_millis);
+        let mut timer = ElectionTimer::new(1, &settings, Time::ZERO);
+        let ms = Duration::from_millis;
         let mut now = Time::ZERO;
         for (vote_ms, extra_ms) in [(10, 0), (120, 360), (900, 800), (900, 1_600), (900, 2_700), (900, 2_700)] {
             timer.begin_election(now);

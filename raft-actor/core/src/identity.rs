@@ -102,11 +102,14 @@ impl KnownPeer {
 
     /// The present disk can now say for itself whether it is the founder.
     fn end_earlier_build(&mut self) {
-        (self.earlier_build, self.founder) = (None, self.founder.filter(|bound| self.disk != Some(*bound)));
+        self.earlier_build = None;
+        self.founder = self.founder.filter(|bound| self.disk != Some(*bound));
     }
 
     fn forget_introduction(&mut self) {
-        (self.introduction, self.founding, self.campaigned_in) = (None, FoundingMatch::Unknown, None);
+        self.introduction = None;
+        self.founding = FoundingMatch::Unknown;
+        self.campaigned_in = None;
     }
 }
 

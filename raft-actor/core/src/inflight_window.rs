@@ -66,8 +66,12 @@ mod tests {
     /// Sends as much as the window admits for a minute. Returns the share of the link that was used, in percent, and how
     /// long the last message took, in milliseconds.
     fn saturate(window: &mut InflightWindow, bytes_per_ms: u64, distance_ms: u64, entry_bytes: u64) -> (u64, u64) {
-        let (mut inflight, mut inflight_bytes) = (VecDeque::new(), 0);
-        let (mut now, mut free_at, mut delivered, mut took) = (0, 0, 0, 0);
+        let mut inflight = VecDeque::new();
+        let mut inflight_bytes = 0;
+        let mut now = 0;
+        let mut free_at = 0;
+        let mut delivered = 0;
+        let mut took = 0;
         while now < 60_000 {
             let bytes = window.message_bytes_max().clamp(entry_bytes, 1 << 20);
             while window.admits(inflight_bytes, bytes) {
@@ -76,8 +80,10 @@ mod tests {
                 inflight_bytes += bytes;
             }
             let (sent_at, acked_at, before, bytes) = inflight.pop_front().expect("an empty link admits a message");
-            (now, took) = (acked_at, acked_at - sent_at);
-            (inflight_bytes, delivered) = (inflight_bytes - bytes, delivered + bytes);
+            now = acked_at;
+            took = acked_at - sent_at;
+            inflight_bytes = inflight_bytes - bytes;
+            delivered = delivered + bytes;
             window.record_ack(before, bytes, Duration::from_millis(took), Duration::from_secs(1));
         }
         (100 * delivered / (now * bytes_per_ms), took)

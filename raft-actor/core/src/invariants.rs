@@ -55,9 +55,11 @@ pub(crate) struct InvariantState {
 impl InvariantState {
     #[inline(always)]
     pub(crate) fn of(raft: &Raft) -> Self {
-        let (common, log) = (&raft.common, raft.common.log());
+        let common = &raft.common;
+        let log = raft.common.log();
         let commit_term = log.term_at(common.commit()).unwrap_or_default();
-        let (role, snapshot) = (raft.role(), common.compaction.snapshot_position());
+        let role = raft.role();
+        let snapshot = common.compaction.snapshot_position();
         Self {
             id: common.id,
             role,
@@ -198,7 +200,8 @@ fn check_change(before: &InvariantState, after: &InvariantState, log: &Log) -> R
     // A leader makes one change at a time, and none before it has committed an entry of its own term.
     ensure!(before.configuration.index <= after.commit.index, before, after);
     ensure!(after.commit.term == after.hard_state.term, before, after);
-    let (old, new) = (log.configuration_through(before.configuration.index), log.configuration());
+    let old = log.configuration_through(before.configuration.index);
+    let new = log.configuration();
     let Some(old) = old else { return Err(format!("the log has no configuration at {}", before.configuration)) };
     ensure!(!new.voters.is_empty() && new.voters.is_disjoint(&new.learners), new);
     let is_member = |of: &Configuration, id| of.voters.contains(&id) || of.learners.contains(&id);

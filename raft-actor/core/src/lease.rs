@@ -132,7 +132,9 @@ mod tests {
     /// Checks the figures that docs/guide/READS.md#lease-reads gives.
     #[test]
     fn slewed_clocks_need_ten_percent_drift_bound() {
-        let (chrony, kernel, others) = (0.083_333, 0.1, 0.000_5);
+        let chrony = 0.083_333;
+        let kernel = 0.1;
+        let others = 0.000_5;
         assert!((lease_excess_ms(1, chrony) - 146.0).abs() < 0.5, "{}", lease_excess_ms(1, chrony));
         assert!(
             lease_excess_ms(8, chrony) < 0.0 && lease_excess_ms(10, chrony) < -50.0 + 0.5,

@@ -78,7 +78,8 @@ impl LogClock {
 
     /// The group has another leader, or none. `noop`: the index of this member's no-op, if it is the new leader.
     pub fn leader_changed(&mut self, noop: Option<LogIndex>, now: Time) {
-        (self.count, self.counted_at) = (self.at(now), now);
+        self.count = self.at(now);
+        self.counted_at = now;
         self.noop = noop;
     }
 
@@ -94,9 +95,11 @@ impl LogClock {
         if !self.may_stamp() {
             // Compare indexes, not times: a new command may have the same time as the one before.
             if last_command > self.valid_through {
-                (self.count, self.counted_at) = (time, now);
+                self.count = time;
+                self.counted_at = now;
             }
-            (self.recorded, self.idle_since) = (time, time);
+            self.recorded = time;
+            self.idle_since = time;
         }
         self.applied = self.applied.max(through);
         self.last_command = self.last_command.max(last_command);
@@ -125,7 +128,8 @@ impl LogClock {
     /// Adopts another member's reading, if it is valid here and this member has counted less.
     pub fn adopt_reading(&mut self, reading: ClockReading, now: Time) {
         if !self.may_stamp() && reading.valid_through >= self.last_command && reading.time > self.at(now) {
-            (self.count, self.counted_at) = (reading.time, now);
+            self.count = reading.time;
+            self.counted_at = now;
             self.valid_through = reading.valid_through.max(self.applied);
         }
     }
@@ -137,7 +141,8 @@ impl LogClock {
 
     /// This leader has proposed commands of clients with this time.
     pub fn proposed(&mut self, time: Duration) {
-        (self.recorded, self.idle_since) = (time, time);
+        self.recorded = time;
+        self.idle_since = time;
     }
 
     /// Returns whether this leader has to append an entry that only holds the time. The interval is as long as the idle

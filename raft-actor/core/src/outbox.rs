@@ -294,7 +294,8 @@ fn merge_messages(old: &Message, new: Message) -> Message {
     match (old, new) {
         (Message::AppendEntriesReply(old), Message::AppendEntriesReply(new)) => match (old.outcome, new.outcome) {
             (AppendOutcome::Matched { durable: before }, AppendOutcome::Matched { durable }) => {
-                let (round, durable) = (old.round.max(new.round), before.max(durable));
+                let round = old.round.max(new.round);
+                let durable = before.max(durable);
                 Message::AppendEntriesReply(AppendEntriesReply {
                     round,
                     outcome: AppendOutcome::Matched { durable },

@@ -13,7 +13,8 @@ pub(crate) fn keep(log: &Log, entries: &Entries) -> Option<Entries> {
     if !log.configurations(first, log.last().index).any(|(_, next)| next.only_records()) {
         return None;
     }
-    let (mut addresses, mut is_changed) = (log.configuration_through(first.prev())?.addresses.clone(), false);
+    let mut addresses = log.configuration_through(first.prev())?.addresses.clone();
+    let mut is_changed = false;
     let mut kept: Vec<_> = entries.iter().collect();
     for entry in &mut kept {
         let Payload::Configuration(next) = &mut entry.payload else { continue };

@@ -15,7 +15,8 @@ const BYTES_MAX: usize = 8 << 10;
 /// Loads a value, but not what it points to.
 #[inline]
 pub fn value<T: ?Sized>(value: &T) {
-    let (start, bytes) = (std::ptr::from_ref(value).cast::<u8>(), size_of_val(value).min(BYTES_MAX));
+    let start = std::ptr::from_ref(value).cast::<u8>();
+    let bytes = size_of_val(value).min(BYTES_MAX);
     let mut offset = 0;
     while offset < bytes {
         line(start.wrapping_add(offset));

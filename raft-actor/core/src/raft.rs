@@ -352,7 +352,8 @@ impl Raft {
             self.common.count_ignored(reason);
             return;
         }
-        let (theirs, ours) = (message.term(), self.common.term());
+        let theirs = message.term();
+        let ours = self.common.term();
         if theirs > ours {
             match &message {
                 // A PreVote and its granted reply carry a term that no server has entered yet (dissertation 9.6).

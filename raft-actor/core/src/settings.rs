@@ -105,7 +105,8 @@ impl Settings {
     /// Returns how much longer this member's election timeouts are than those of a member with the highest priority.
     pub fn election_delay(&self) -> Duration {
         let below = ELECTION_PRIORITY_MAX.saturating_sub(self.election_priority);
-        let (min, max) = (self.election_timeout_min(), self.election_timeout_max());
+        let min = self.election_timeout_min();
+        let max = self.election_timeout_max();
         min.max(max.saturating_sub(min)) * u32::from(below)
     }
 

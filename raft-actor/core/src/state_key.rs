@@ -55,11 +55,14 @@ impl Raft {
     /// # Panics
     /// If the settings let something decide that the key leaves out: random timeouts, quiescence or a stuck storage.
     pub fn state_key(&self, age_max: Duration) -> Vec<u8> {
-        let (common, settings) = (&self.common, self.settings());
+        let common = &self.common;
+        let settings = self.settings();
         assert_eq!(settings.election_timeout_min(), settings.election_timeout_max(), "the key leaves out randomness");
         assert_eq!(settings.quiesce_after(), None, "the key leaves out quiescence");
         assert!(settings.storage_stall_max() >= Duration::from_secs(3_600), "the key leaves out the age of writes");
-        let (now, persisted, checks_presence) = (common.now, common.outbox.persisted_through(), common.checks_presence);
+        let now = common.now;
+        let persisted = common.outbox.persisted_through();
+        let checks_presence = common.checks_presence;
         let mut key = StateKey { bytes: Vec::new(), now, age_max, persisted, checks_presence };
         self.write_key(&mut key);
         key.bytes

@@ -51,7 +51,9 @@ pub(crate) fn start(n: u64, voters: impl IntoIterator<Item = u64>, terms: &[u64]
 
 /// Returns an AppendEntries of round 1 that commits nothing.
 pub(crate) fn append_entries(term: u64, prev: LogPosition, entries: Entries) -> AppendEntries {
-    let (term, commit, round) = (Term::new(term), LogIndex::ZERO, Round::new(1));
+    let term = Term::new(term);
+    let commit = LogIndex::ZERO;
+    let round = Round::new(1);
     AppendEntries { term, prev, entries, commit, round, rest: false, repair: None }
 }
 

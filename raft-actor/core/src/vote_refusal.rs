@@ -79,7 +79,8 @@ mod tests {
         for case in 0..(1_u64 << 6) {
             let bit = |n: u32| case >> n & 1 == 1;
             let vote = bit(0).then(|| id(if bit(1) { 1 } else { 2 }));
-            let (may_vote, leader_alive) = (bit(2), bit(3));
+            let may_vote = bit(2);
+            let leader_alive = bit(3);
             let voter = VoterState { term: Term::new(3), vote, last: at(2, 5), may_vote, leader_alive };
             let last = if bit(4) { at(2, 5) } else { at(1, 9) };
             for term in 2..=4 {

@@ -100,7 +100,8 @@ pub struct QuorumShortfall {
 impl fmt::Display for QuorumShortfall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let voters: Vec<String> = self.voters.iter().map(ToString::to_string).collect();
-        let (left, needed) = (voters.len().saturating_sub(self.absent.len()), majority(voters.len()));
+        let left = voters.len().saturating_sub(self.absent.len());
+        let needed = majority(voters.len());
         write!(f, "{left} of the voters {} would be left, and a majority is {needed}", voters.join(", "))?;
         let stopped = self.absent.values().filter(|absence| **absence == AbsenceReason::Stopped).count();
         self.absent.iter().try_for_each(|(id, absence)| match absence {

@@ -64,7 +64,9 @@ impl MessageForger {
     /// Returns a random configuration, which may be invalid.
     fn configuration(&mut self) -> Configuration {
         let mut some = || (1..=4).filter(|_| self.rng.random_bool(0.4)).map(support::node).collect::<BTreeSet<_>>();
-        let (voters, voters_outgoing, learners) = (some(), some(), some());
+        let voters = some();
+        let voters_outgoing = some();
+        let learners = some();
         let wish = TargetMembership { voters: some(), learners: some() };
         let wish = self.rng.random_bool(0.3).then_some(wish);
         Configuration { voters, voters_outgoing, learners, wish, ..Configuration::default() }
@@ -83,7 +85,9 @@ impl MessageForger {
     }
 
     fn message(&mut self, lone: &SingleNode) -> Message {
-        let (term, last, round) = (self.term(lone), self.position(lone), Round::new(self.random_number_near(3)));
+        let term = self.term(lone);
+        let last = self.position(lone);
+        let round = Round::new(self.random_number_near(3));
         let granted = self.rng.random_bool(0.5);
         if self.rng.random_bool(0.02) {
             let configured_at = self.position(lone);

@@ -130,7 +130,9 @@ fn save(
 }
 
 fn describe(node: &NodeClient, file: &Path, info: &BackupInfo) -> (String, Value) {
-    let (cluster, index, size) = (&info.cluster, info.position.index.get(), format_size(info.size_bytes));
+    let cluster = &info.cluster;
+    let index = info.position.index.get();
+    let size = format_size(info.size_bytes);
     let text = format!("{} has the state of cluster {cluster:?} after entry {index} ({size}, checked)", file.display());
     let object = json!({ "file": file, "cluster": cluster, "index": index, "term": info.position.term.get(),
         "bytes": info.size_bytes, "may_be_old": info.may_be_old });
@@ -162,7 +164,8 @@ fn stream_to_stdout(node: &NodeClient, kind: BackupKind) -> Result<(), Failure> 
         return Err(failed()(io::Error::other("it is a terminal; name a file, or add a pipe")));
     }
     let file = restrict_stdout();
-    let (mut end, mut entities) = (BackupEndCheck::default(), DownloadCheck::default());
+    let mut end = BackupEndCheck::default();
+    let mut entities = DownloadCheck::default();
     download_backup(node, true, kind, |piece| {
         if !entities.takes(piece)? {
             end.append(piece);

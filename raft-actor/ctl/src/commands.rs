@@ -88,7 +88,8 @@ impl From<Command> for AnyCommand {
 impl AnyCommand {
     /// Runs this command, whichever one `options` has.
     pub(super) fn run(&self, options: &RaftCtl, added: &AddedOptions) -> Result<(), Failure> {
-        let (out, force) = (Printer { json: options.json }, added.change.force);
+        let out = Printer { json: options.json };
+        let force = added.change.force;
         let node = || connect(options).map(|node| node.for_group(added.group));
         let outcome = match self {
             Self::Public(Command::Status) => groups::status(&node()?, out),

@@ -97,7 +97,8 @@ fn tls_config(ca: Option<&Path>, cert_and_key: [Option<&Path>; 2]) -> Result<ure
         config = config.root_certs(RootCerts::new_with_certs(&certificates(&read(ca)?)?));
     }
     if let [Some(certificate), Some(path)] = cert_and_key {
-        let (certificate, key) = (read(certificate)?, read(path)?);
+        let certificate = read(certificate)?;
+        let key = read(path)?;
         // The HTTP client panics if the two do not belong together.
         certificate.with_key(&key).map_err(Failure::TlsFile)?;
         let key = PrivateKey::from_pem(key.text().as_bytes());

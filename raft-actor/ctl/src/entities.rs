@@ -28,7 +28,8 @@ pub(super) fn list(
     out: Printer,
     EntitiesOptions { entity_type, plain_type, prefix }: &EntitiesOptions,
 ) -> Result<(), Failure> {
-    let (timeout, entity_type) = (node.time_left(), entity_type.as_deref().or(plain_type.as_deref()));
+    let timeout = node.time_left();
+    let entity_type = entity_type.as_deref().or(plain_type.as_deref());
     shards::require(node)?;
     let known = node.get::<TypesAnswer>("/raft/entities")?;
     let known = Vec::from_iter(known.types.iter().map(String::as_str));

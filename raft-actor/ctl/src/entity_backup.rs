@@ -106,8 +106,8 @@ fn for_each_piece(
 /// Describes a backup that was checked, as text and as JSON.
 pub(super) fn describe(file: &Path, summary: &BackupSummary) -> (String, Value) {
     let BackupSummary { cluster, shards, entities, size_bytes, .. } = summary;
-    let (name, size) =
-        (if is_stdio_name(file) { Path::new("The backup") } else { file }.display(), format_size(*size_bytes));
+    let name = if is_stdio_name(file) { Path::new("The backup") } else { file }.display();
+    let size = format_size(*size_bytes);
     let mut object =
         json!({ "file": file, "cluster": cluster, "shards": shards, "entities": entities, "bytes": size_bytes });
     if let Value::Object(report) = json!(summary.salvage) {

@@ -127,7 +127,8 @@ fn check_groups<'a>(
 pub(super) fn check(node: &NodeClient, out: Printer) -> Result<(), Failure> {
     let listing = node.get::<Groups>("/raft/groups")?;
     let mut groups: Vec<&Group> = listing.groups.iter().map(|group| &**group).collect();
-    let (mut problems, mut checked) = (Vec::new(), 0);
+    let mut problems = Vec::new();
+    let mut checked = 0;
     if let (Some(directory), None) = (&listing.directory, node.group()) {
         problems.extend(groups.is_empty().then(|| "this host knows no shards yet".to_owned()));
         groups.insert(0, directory);

@@ -16,9 +16,12 @@ pub(super) fn run(node: &NodeClient, out: Printer, awaits_restore: bool) -> Resu
     let founded =
         node.post_empty::<InitAnswer>(if awaits_restore { "/raft/init/for-restore" } else { "/raft/init" })?;
     let founder = founded.node_id.get();
-    let (has_shards, mut hosts, mut left_out) = (shards::exist(node)?, Vec::new(), Vec::new());
+    let has_shards = shards::exist(node)?;
+    let mut hosts = Vec::new();
+    let mut left_out = Vec::new();
     for other in &founded.joining {
-        let (id, address) = (other.node_id.get(), other.address.as_str());
+        let id = other.node_id.get();
+        let address = other.address.as_str();
         let peer = Peer { id, address: address.to_owned() };
         if has_shards && !address.is_empty() {
             hosts.push(peer);
@@ -38,7 +41,8 @@ pub(super) fn run(node: &NodeClient, out: Printer, awaits_restore: bool) -> Resu
         return Err(refused("not_added", detail));
     }
     let status = node.latest_status()?;
-    let (cluster, voters) = (&status.cluster, &status.voters);
+    let cluster = &status.cluster;
+    let voters = &status.voters;
     let text = || {
         let voters = tables::format_ids(voters).unwrap_or_default();
         let shares = if has_shards { format!("\n{}", shards::present_shares(node)) } else { String::new() };

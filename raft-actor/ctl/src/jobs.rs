@@ -89,7 +89,8 @@ fn format_listing(shards: &Shards<Jobs>) -> String {
     failing.sort_by_key(|(_, job)| Reverse(job.attempts));
     let mut worst = new_table(["ID", "JOB", "TYPE", "KEY", "ATTEMPTS"]);
     for (name, job) in failing.iter().take(ROWS_MAX) {
-        let (entity_type, key) = (format_cell(job.r#type.as_ref()), format_cell(job.key.as_ref()));
+        let entity_type = format_cell(job.r#type.as_ref());
+        let key = format_cell(job.key.as_ref());
         worst.add_row([&job.id, *name, &entity_type, &key, &job.attempts.to_string()].map(|cell| cell.escape_debug()));
     }
     if failing.is_empty() { totals.trim_fmt() } else { format!("{}\n\n{}", totals.trim_fmt(), worst.trim_fmt()) }

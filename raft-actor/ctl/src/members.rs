@@ -65,7 +65,8 @@ pub(super) fn uncounted_reason(status: &Status, id: u64) -> Option<&str> {
 /// Returns all members in a status.
 pub(super) fn members_in_status(status: &Status, is_latest: bool) -> Vec<Member<'_>> {
     let member = |id: u64| {
-        let (role, peer) = (role_of(id, &status.voters, &status.learners), status.peers.get(&id));
+        let role = role_of(id, &status.voters, &status.learners);
+        let peer = status.peers.get(&id);
         let next = status.changing_to.as_ref().map(|next| role_of(id, &next.voters, &next.learners));
         Member {
             id,
@@ -145,10 +146,13 @@ pub(super) fn remove_request(status: &Status, id: u64) -> Result<MembershipReque
 fn request_without(status: &Status, id: u64) -> MembershipRequest {
     let all = |ids: &BTreeSet<u64>| ids.iter().copied().map(NodeId::from).collect();
     let others = |ids: &BTreeSet<u64>| all(&(ids - &[id].into()));
-    let (mut request, (voters, learners)) = (MembershipRequest::default(), target_membership(status));
-    (request.voters, request.learners) = (others(voters), others(learners));
+    let mut request = MembershipRequest::default();
+    let (voters, learners) = target_membership(status);
+    request.voters = others(voters);
+    request.learners = others(learners);
     let seen = request.instead_of.insert(Default::default());
-    (seen.voters, seen.learners) = (all(voters), all(learners));
+    seen.voters = all(voters);
+    seen.learners = all(learners);
     request
 }
 

@@ -73,8 +73,9 @@ pub(super) fn run(node: &NodeClient, out: Printer, options: &MessagesOptions) ->
     let Some(order) = &options.order else { return list_shards(node, out, ROUTE, format_listing) };
     let (Order::SetAside(chosen) | Order::Deliver(chosen) | Order::Drop(chosen)) = order;
     let mut filter = MessageFilter::default();
-    (filter.entity_type, filter.key, filter.kind) =
-        (chosen.entity_type.clone(), chosen.receiver.clone(), chosen.kind.clone());
+    filter.entity_type = chosen.entity_type.clone();
+    filter.key = chosen.receiver.clone();
+    filter.kind = chosen.kind.clone();
     let deliver = format!("raftctl messages deliver {}", format_filter(&filter.entity_type, &filter.key, &filter.kind));
     let request = match order {
         Order::SetAside(_) => MessagesRequest::SetAside(filter),

@@ -19,7 +19,8 @@ impl NewClusterPlan<'_> {
     /// Returns the shell commands that start the cluster, with instructions for the operator.
     pub(super) fn commands(&self) -> String {
         let Self { program, cluster, node, address, data_dir, others } = *self;
-        let (scope, program) = (ProgramRecord::embedded_scope(program), ProgramRecord::parse(program));
+        let scope = ProgramRecord::embedded_scope(program);
+        let program = ProgramRecord::parse(program);
         let name = shell_quote(program.name.as_deref().unwrap_or("PROGRAM"));
         let start = if scope.is_some() { name } else { format!("{name} node") };
         let scope = scope.filter(|scope| !scope.is_empty()).map(shell_quote).unwrap_or_default();
@@ -27,7 +28,9 @@ impl NewClusterPlan<'_> {
             if program.has_port { format!(" --app {}", guess_address(address, 2_000)) } else { String::new() }
         };
         let own_app = app(address);
-        let (cluster, data_dir, http) = (shell_quote(cluster), shell_quote(data_dir), guess_http_address(address));
+        let cluster = shell_quote(cluster);
+        let data_dir = shell_quote(data_dir);
+        let http = guess_http_address(address);
         let peers: Vec<String> = [(node, address)].iter().chain(others).map(|(id, at)| format!("{id}={at}")).collect();
         let peers = shell_quote(&peers.join(","));
         // With `--join`, no node founds a cluster if its directory is empty one day.
@@ -38,7 +41,8 @@ impl NewClusterPlan<'_> {
         );
         let example = [(node + 1, "HOST:PORT")];
         for (id, address) in if others.is_empty() { &example } else { others } {
-            let (its_http, its_app) = (guess_http_address(address), app(address));
+            let its_http = guess_http_address(address);
+            let its_app = app(address);
             text.push_str(&format!(
                 "\n  {start} --join --id {id} --cluster {cluster} --data-dir NEW_DIRECTORY --listen {address} --http {its_http}{its_app} --peer {peers}\n  \
                  raftctl --node http://{http}{scope} add {id}={address}"

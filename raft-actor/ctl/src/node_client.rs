@@ -213,7 +213,8 @@ impl NodeClient {
 
     /// Returns the body of a backup or of events. A proxy may drop or change its type, so only the usual types of other services fail.
     fn stream_of(&self, response: Response<ureq::Body>) -> Result<ureq::Body, Failure> {
-        let (status, mut body) = (response.status(), response.into_body());
+        let status = response.status();
+        let mut body = response.into_body();
         let text = match body.mime_type() {
             _ if !status.is_success() => body.read_to_string().unwrap_or_default(),
             Some(foreign @ ("application/json" | "text/html")) => format!("{foreign} in place of a stream"),

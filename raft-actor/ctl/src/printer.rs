@@ -34,7 +34,8 @@ impl Printer {
     /// With `--json`, prints this object with the code and the text of a refusal.
     pub(super) fn print_refusal(self, failure: &Failure, mut object: Value) {
         if let (Failure::Refused { error, detail }, true) = (failure, self.json) {
-            (object["error"], object["detail"]) = (error.as_str().into(), detail.as_str().into());
+            object["error"] = error.as_str().into();
+            object["detail"] = detail.as_str().into();
             // Ignore a closed output, because the exit code has to report the refusal in any case.
             let _ = self.print(String::new, [object]);
         }

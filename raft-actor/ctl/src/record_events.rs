@@ -75,7 +75,8 @@ enum RecorderMessage {
 /// Records until the user presses Ctrl-C, or until the file is full. Then prints what the file contains.
 pub(super) fn record(node: NodeClient, out: Printer, options: &RecordOptions) -> Result<(), Failure> {
     let (sender, heard) = sync_channel(WAITING_MAX);
-    let (status, reach) = (node.status()?, node.credentials().clone());
+    let status = node.status()?;
+    let reach = node.credentials().clone();
     let of_others = reach.for_others_of(node.url());
     let mut nodes = RecordedNodes { known: BTreeSet::new(), heard: BTreeSet::new(), sender, options, reach: of_others };
     nodes.start_listener(status.node_id, status.cluster.clone(), node);
@@ -113,7 +114,8 @@ pub(super) fn record(node: NodeClient, out: Printer, options: &RecordOptions) ->
     }
     let is_full = tape.write_events(&heard, &mut nodes, options.max_bytes).map_err(failed)?;
     let RecordingFile { bytes, events, .. } = tape;
-    let (file, ids) = (options.file.display(), tables::format_ids(&nodes.heard).unwrap_or_default());
+    let file = options.file.display();
+    let ids = tables::format_ids(&nodes.heard).unwrap_or_default();
     let sentence = || {
         let end = if is_full { "it is full (--max-bytes)" } else { "open it on the page of a node" };
         format!("{file} has {events} events of node {ids} in {bytes} bytes; {end}")
@@ -155,8 +157,10 @@ impl RecordedNodes<'_> {
     /// Starts recording the events of a node, unless they are recorded already.
     fn start_listener(&mut self, id: u64, cluster: String, node: NodeClient) {
         if self.known.insert(id) {
-            let (sender, per_second) = (self.sender.clone(), self.options.per_second);
-            let (of_faults, faults) = ((cluster.clone(), node.clone()), sender.clone());
+            let sender = self.sender.clone();
+            let per_second = self.options.per_second;
+            let of_faults = (cluster.clone(), node.clone());
+            let faults = sender.clone();
             thread::spawn(move || forward_faults(id, &of_faults.0, &of_faults.1, &faults));
             thread::spawn(move || forward_events(id, &cluster, &node, per_second, &sender));
         }
@@ -199,7 +203,8 @@ fn forward_faults(id: u64, cluster: &str, node: &NodeClient, sender: &SyncSender
                 continue;
             }
             *lasts = !*lasts;
-            let (event, number) = (if *lasts { "fault" } else { "fault_ended" }, format!("{kind} {id}"));
+            let event = if *lasts { "fault" } else { "fault_ended" };
+            let number = format!("{kind} {id}");
             let line = json!({ "event": event, "number": number, "kind": kind, "node": id, "lasts": true });
             if sender.send(RecorderMessage::Line(line.to_string())).is_err() {
                 return;

@@ -83,7 +83,8 @@ pub(super) fn run(options: &RecoverOptions, out: Printer) -> Result<(), Failure>
         (true, false) => return Err(Failure::RecoveryOfShards),
         (false, _) => {}
     }
-    let (copied, evidence) = (COPIED, &options.evidence);
+    let copied = COPIED;
+    let evidence = &options.evidence;
     let explain = |error| explain_refusal(error, options);
     let (recovery, note) = match (options.yes, options.fatal_entry) {
         (true, false) => run_preserving_owner(path, || Ok(recovery::recover_copying(path, copied)?))?,
@@ -304,8 +305,11 @@ fn describe_result(recovery: &RecoveryReport, path: &Path, note: &str, fatal_ent
 
 /// Drops an entry at which the members abort or hang.
 fn run_without_proof(options: &RecoverOptions, index: LogIndex, out: Printer) -> Result<(), Failure> {
-    let (path, evidence, mut entry) = (&options.data_dir, &options.evidence, UnprovenEntry::new(index));
-    (entry.group, entry.lost) = (options.group.map(Into::into), options.lost.iter().copied().map(Into::into).collect());
+    let path = &options.data_dir;
+    let evidence = &options.evidence;
+    let mut entry = UnprovenEntry::new(index);
+    entry.group = options.group.map(Into::into);
+    entry.lost = options.lost.iter().copied().map(Into::into).collect();
     let explain = |error| match error {
         RecoveryError::Cut(CutRefusal::GroupUnknown { ref groups, .. }) if !groups.is_empty() => {
             Failure::ProofMissing { steps: format!("{error}, and name it with --group. Nothing was changed") }
@@ -320,7 +324,9 @@ fn run_without_proof(options: &RecoverOptions, index: LogIndex, out: Printer) ->
     let mut object =
         done.recovery.as_ref().map_or_else(|| json!({ "other_members": done.other_members }), |it| json!(it));
     let dropped = Vec::from_iter(done.dropped.iter().flat_map(|(first, last)| first.get()..=last.get()));
-    (object["group"], object["dropped"], object["done"]) = (json!(done.group), json!(dropped), json!(options.yes));
+    object["group"] = json!(done.group);
+    object["dropped"] = json!(dropped);
+    object["done"] = json!(options.yes);
     let text = || {
         let loss = describe_dropped(&done, options);
         match (&done.recovery, options.yes) {
@@ -341,8 +347,10 @@ fn run_without_proof(options: &RecoverOptions, index: LogIndex, out: Printer) ->
 /// Returns the lines that list the lost entries.
 fn describe_dropped(done: &DroppedEntries, options: &RecoverOptions) -> String {
     let Some((first, last)) = done.dropped else { return String::new() };
-    let (are, log) = (if options.yes { "is" } else { "would be" }, format!("PROGRAM log --from {first} --data-dir"));
-    let (dir, group) = (quote_path(&options.data_dir), done.group);
+    let are = if options.yes { "is" } else { "would be" };
+    let log = format!("PROGRAM log --from {first} --data-dir");
+    let dir = quote_path(&options.data_dir);
+    let group = done.group;
     let what = if first == last { format!("entry {first}") } else { format!("each of the entries {first} to {last}") };
     let (what, rest) = match done.recovery.as_ref().map(|recovery| &recovery.copy) {
         Some(copy) => {

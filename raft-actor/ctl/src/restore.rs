@@ -169,7 +169,8 @@ fn next_steps(
     note: &str,
 ) -> String {
     let RestoreReport { cluster, node, address, continues_above, .. } = restored;
-    let (index, data_dir) = (info.position.index, &options.data_dir.to_string_lossy());
+    let index = info.position.index;
+    let data_dir = &options.data_dir.to_string_lossy();
     let program = info.program.as_deref().unwrap_or_default();
     let beginning = NewClusterPlan { program, cluster, node: node.get(), address, data_dir, others };
     format!(
@@ -190,8 +191,10 @@ fn print_next_steps(
     note: &str,
 ) -> Result<(), Failure> {
     let (contents, mut object) = describe(&options.data_dir, summary);
-    (object["file"], object["data_dir"]) = (json!(options.file), json!(options.data_dir));
-    let (id, data_dir) = (options.id, shell_quote(&options.data_dir.to_string_lossy()));
+    object["file"] = json!(options.file);
+    object["data_dir"] = json!(options.data_dir);
+    let id = options.id;
+    let data_dir = shell_quote(&options.data_dir.to_string_lossy());
     let cluster = shell_quote(options.cluster.as_ref().unwrap_or(&summary.cluster));
     let address = options.address.as_deref().unwrap_or("HOST:PORT");
     let http = guess_http_address(address);

@@ -63,7 +63,8 @@ pub(super) fn describe_problems(listing: &Groups) -> Vec<String> {
     }
     let mut lines = Vec::new();
     for ((is_available, detail), shards) in by_problem.iter().take(SENTENCES_MAX) {
-        let (numbers, state) = (format_id_set(shards), if *is_available { "" } else { ", UNAVAILABLE" });
+        let numbers = format_id_set(shards);
+        let state = if *is_available { "" } else { ", UNAVAILABLE" };
         lines.push(format!(
             "{} {numbers}{state}: {detail}.",
             if shards.len() == 1 { "Shard" } else { "Each of the shards" }

@@ -188,7 +188,8 @@ pub(super) fn present_shares(node: &NodeClient) -> String {
 
 /// Returns a line such as `16 shards, 2 moving: 16 on host 1, 9 on host 2`.
 pub(super) fn format_shares(listing: &Groups) -> String {
-    let (shards, mut shares) = (&listing.groups, BTreeMap::new());
+    let shards = &listing.groups;
+    let mut shares = BTreeMap::new();
     for host in shards.iter().flat_map(|shard| &shard.raft.voters) {
         *shares.entry(host).or_insert(0) += 1;
     }

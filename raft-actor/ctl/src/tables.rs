@@ -29,7 +29,8 @@ pub(super) fn format_status(status: &Status) -> String {
     }
     row("committed", status.commit_index.to_string());
     row("applied", status.last_applied.to_string());
-    let (first, last) = (status.first_log_index, status.last_log_index);
+    let first = status.first_log_index;
+    let last = status.last_log_index;
     row("log", if first > last { "empty".into() } else { format!("{first} to {last}") });
     row("snapshot", status.snapshot_index.to_string());
     if status.damaged {

@@ -87,7 +87,8 @@ async fn entities_are_small_and_snapshots_and_digests_add_little() -> Result<(),
     let bytes = HEAP.current_usage().saturating_sub(before) / COUNT;
     println!("an idempotency key takes {bytes} bytes");
     assert!(bytes <= 125);
-    let (members, before) = (host.admin().host().admins(), HEAP.current_usage());
+    let members = host.admin().host().admins();
+    let before = HEAP.current_usage();
     HEAP.reset_peak_usage();
     try_join_all(members.iter().map(|member| member.with_timeout(PATIENCE).snapshot())).await?;
     try_join_all(members.iter().map(|member| member.with_timeout(PATIENCE).check_state())).await?;

@@ -224,7 +224,9 @@ fn path_to<M: Model>(
     depth: usize,
     mut levels: VecDeque<Level<M>>,
 ) -> Path<M> {
-    let (mut path, mut cache, mut next) = (Path::<M>::new(), M::Cache::default(), Vec::new());
+    let mut path = Path::<M>::new();
+    let mut cache = M::Cache::default();
+    let mut next = Vec::new();
     levels.pop_back();
     for depth in (0..depth).rev() {
         if levels.is_empty() {
@@ -248,7 +250,8 @@ fn path_to<M: Model>(
 impl<'a, M: Model> Search<'a, M> {
     /// Searches until no state is left, a rule is broken, the memory is used up, or the level `depth_max` is known.
     fn run(model: &'a M, options: SearchOptions<'a>, depth_max: usize) -> Self {
-        let (visited, mut first) = (Visited::new(), Vec::new());
+        let visited = Visited::new();
+        let mut first = Vec::new();
         visited.insert_all(model, &mut vec![(model.fingerprint(&model.initial()), model.initial())], &mut first);
         let mut search = Self {
             model,
@@ -296,7 +299,9 @@ impl<'a, M: Model> Search<'a, M> {
     where
         M::State: 'l,
     {
-        let (mut found, mut next, mut reached) = (Vec::new(), Vec::new(), Vec::new());
+        let mut found = Vec::new();
+        let mut next = Vec::new();
+        let mut reached = Vec::new();
         let mut new = Vec::new();
         while let Some(chunk) = take_chunk().filter(|_| !self.must_stop.load(Ordering::Relaxed)) {
             for state in chunk {

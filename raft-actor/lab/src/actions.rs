@@ -210,7 +210,8 @@ impl Simulation {
                 self.servers.get_mut(&id).into_iter().for_each(|server| server.disk.delay_us = delay_us);
             }
             Action::ClockRate { server, permille } => {
-                let (id, now_us) = (self.existing_server(*server)?, self.now_us);
+                let id = self.existing_server(*server)?;
+                let now_us = self.now_us;
                 if !(100..=10_000).contains(permille) {
                     return Err("A clock runs at a tenth to ten times of its rate: 100 to 10 000.".to_owned());
                 }
@@ -322,7 +323,8 @@ impl Simulation {
         }
         let ids = self.ids();
         for link in ids.iter().flat_map(|from| ids.iter().map(move |to| (*from, *to))).filter(|(from, to)| from != to) {
-            let (from, to) = (group_of.get(&link.0), group_of.get(&link.1));
+            let from = group_of.get(&link.0);
+            let to = group_of.get(&link.1);
             if from.is_some() && from == to {
                 self.network.link(link).is_cut = false;
             } else {

@@ -121,7 +121,9 @@ mod tests {
 
     #[test]
     fn safety_checker_catches_each_violation() {
-        let (one, two, index) = (NodeId::new(1), NodeId::new(2), LogIndex::new);
+        let one = NodeId::new(1);
+        let two = NodeId::new(2);
+        let index = LogIndex::new;
         let mut judge = SafetyChecker::default();
         judge.check_leader(one, Term::new(2), &log(&[1, 2]));
         judge.check_commit(one, Term::new(2), &log(&[1, 2]), index(0), index(2));

@@ -182,7 +182,8 @@ impl Clients {
                 // interval.
                 let after_us = if leader.is_some() { settings.one_way_us } else { settings.heartbeat_ms * 1_000 };
                 waiting.server = leader.or_else(|| next_server(servers, waiting.server)).unwrap_or(waiting.server);
-                (waiting.is_asked, waiting.next_us) = (false, now_us + after_us);
+                waiting.is_asked = false;
+                waiting.next_us = now_us + after_us;
                 return None;
             }
         };

@@ -244,7 +244,8 @@ impl Server {
 
     /// Answers the reads that have waited for an entry that is now applied.
     pub(crate) fn serve_reads(&mut self, env: &mut ServerEnvironment<'_>) {
-        let (applied, data) = (self.machine.applied.index, &self.machine.data);
+        let applied = self.machine.applied.index;
+        let data = &self.machine.data;
         let ready = self.requests.reads.extract_if(.., |(index, ..)| *index <= applied);
         let answers =
             ready.map(|(_, request, key)| (request, Reply::Answer(Answer::Read { value: data.get(&key).cloned() })));

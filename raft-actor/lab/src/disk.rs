@@ -64,7 +64,10 @@ impl DiskImage {
                 self.entries.truncate(kept);
                 self.entries.extend(entries.iter());
             }
-            Some(LogWrite::Reset { to }) => (self.base, self.entries) = (*to, Vec::new()),
+            Some(LogWrite::Reset { to }) => {
+                self.base = *to;
+                self.entries = Vec::new();
+            }
             Some(LogWrite::Purge { through }) => {
                 let purged = self.offset_of(*through).min(self.entries.len());
                 self.base = self.entries.drain(..purged).next_back().map_or(self.base, |entry| entry.position);
@@ -76,7 +79,8 @@ impl DiskImage {
 impl Disk {
     /// Returns a disk with this content, all of it durable.
     pub(crate) fn with(directory: DirectoryId, image: DiskImage) -> Self {
-        let (durable, written) = (image.clone(), image);
+        let durable = image.clone();
+        let written = image;
         Self { directory, delay_us: None, snapshot: None, durable, written, pending: Vec::new(), sync: None }
     }
 
@@ -139,7 +143,8 @@ impl Disk {
         match LogSnapshotRelation::of(&log, self.snapshot.as_ref().map(|snapshot| &snapshot.meta)) {
             LogSnapshotRelation::Continues | LogSnapshotRelation::BeginsAboveSnapshot => log,
             LogSnapshotRelation::LacksSnapshot { reset_to } => {
-                (self.durable.base, self.durable.entries) = (reset_to, Vec::new());
+                self.durable.base = reset_to;
+                self.durable.entries = Vec::new();
                 self.written = self.durable.clone();
                 log_metadata(&self.durable, first)
             }

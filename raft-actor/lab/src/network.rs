@@ -174,7 +174,8 @@ mod tests {
     /// A message takes at most one and a half times the delay of its link.
     #[test]
     fn link_delivers_in_order_with_bounded_delay() {
-        let (mut network, mut random) = (Network::default(), Random::new(3));
+        let mut network = Network::default();
+        let mut random = Random::new(3);
         let sent: Vec<u64> = (0..200).map(|at| send(&mut network, &mut random, at * 10)).collect();
         let mut arrived = Vec::new();
         while let Some(due_us) = network.due_us() {
@@ -188,8 +189,10 @@ mod tests {
 
     #[test]
     fn lost_message_vanishes_halfway() {
-        let (mut network, mut random) = (Network::default(), Random::new(3));
-        let (dropped, cut) = (send(&mut network, &mut random, 0), send(&mut network, &mut random, 0));
+        let mut network = Network::default();
+        let mut random = Random::new(3);
+        let dropped = send(&mut network, &mut random, 0);
+        let cut = send(&mut network, &mut random, 0);
         assert!(network.drop_packets(LossReason::Dropped, |packet| packet.id == dropped));
         assert!(!network.drop_packets(LossReason::Dropped, |packet| packet.id == dropped), "it is lost already");
         network.cut((NodeId::new(1), NodeId::new(2)));

@@ -90,7 +90,8 @@ impl Simulation {
         let scene = all().find(|scene| scene.name == name).ok_or_else(|| format!("There is no scene \"{name}\"."))?;
         self.settings = Settings::default().changed(&scene.settings)?;
         self.reset_servers(scene.servers, |id| initial_disk(scene.logs, id));
-        let (since_us, is_taken_over) = (self.now_us, false);
+        let since_us = self.now_us;
+        let is_taken_over = false;
         self.scene = Some(ScenePlayback { scene, since_us, done: 0, begins_us: None, ends_us: None, is_taken_over });
         Ok(())
     }

@@ -119,14 +119,16 @@ impl Server {
         self.refusals.clear();
         self.heartbeats.clear();
         self.received.clear();
-        (self.saving, self.installing) = (None, None);
+        self.saving = None;
+        self.installing = None;
         self.requests = PendingRequests::default();
         self.disk.crash();
     }
 
     /// Replaces the disk by an empty one. The server must be stopped.
     pub(crate) fn lose_disk(&mut self) {
-        let (delay_us, losses) = (self.disk.delay_us, self.disk.directory.0 % DISKS_MAX + 1);
+        let delay_us = self.disk.delay_us;
+        let losses = self.disk.directory.0 % DISKS_MAX + 1;
         self.first = Configuration::default();
         self.disk = Disk::with(disk_id(self.id, losses), DiskImage::default());
         self.disk.delay_us = delay_us;

@@ -82,8 +82,9 @@ impl Simulation {
         for id in ids() {
             self.servers.insert(id, Server::new(id, first.clone(), image(id)));
         }
-        (self.network, self.clients, self.judge) =
-            (self.network.without_packets(), Clients::new(self.options.client_us), SafetyChecker::default());
+        self.network = self.network.without_packets();
+        self.clients = Clients::new(self.options.client_us);
+        self.judge = SafetyChecker::default();
         ids().for_each(|id| self.start(id));
     }
 

@@ -106,10 +106,12 @@ impl Timeline {
     /// Returns a hash of the JSON of all events up to `to_us`, and the number of events.
     pub(crate) fn hash(&self, to_us: u64) -> Result<(u64, usize), String> {
         let (mut timeline, events) = Self::new(self.run())?;
-        let (mut hash, mut count) = (events::hash(HASH_START, &events), events.len());
+        let mut hash = events::hash(HASH_START, &events);
+        let mut count = events.len();
         while timeline.world.now_us < to_us.min(RUN_US_MAX) {
             let events = timeline.advance((timeline.world.now_us + 1_000_000).min(to_us));
-            (hash, count) = (events::hash(hash, &events), count + events.len());
+            hash = events::hash(hash, &events);
+            count = count + events.len();
         }
         Ok((hash, count))
     }

@@ -30,10 +30,11 @@ pub(crate) fn expand(input: ParseStream<'_>) -> syn::Result<TokenStream> {
         checks.require(&timers.item, quote!(__support::IsTimerOf<#name>));
     }
     let lists = lists(&state, &handlers, &types, &checks);
-    let (declaration, version) = (declaration(&state, &checks), state.version.iter());
+    let declaration = declaration(&state, &checks);
+    let version = state.version.iter();
     let methods = quote!(#(fn version(&self) -> u32 { #version })* #(#of_state_machine)*);
-    let (module, (client_trait, client_impl)) =
-        (declare_module(name, &state.item.vis, &state.module, &messages), client_methods(&state, &messages, &types));
+    let module = declare_module(name, &state.item.vis, &state.module, &messages);
+    let (client_trait, client_impl) = client_methods(&state, &messages, &types);
     let checked = checks.checked(name);
     let machine = quote_spanned!(at(name)=> raft_actor::replicated_actor!(#name { @checked(#checked, #declaration) #lists methods { #methods } }););
     let scope = in_own_scope(quote! {
@@ -91,7 +92,8 @@ fn lists(state: &State, handlers: &[Handler], types: &[Type], checks: &Checks) -
 fn declaration(state: &State, checks: &Checks) -> TokenStream {
     let is_supervised = state.is_supervised;
     let searches = state.searched.iter().map(|field| {
-        let (name, ty) = (field.ident.as_ref().map_or_else(|| text_of(&field.ty), text_of), checks.checked(&field.ty));
+        let name = field.ident.as_ref().map_or_else(|| text_of(&field.ty), text_of);
+        let ty = checks.checked(&field.ty);
         let search = if state.is_deserialized(field) { quote!(collection_within) } else { quote!(collection_named_by) };
         let conditions = conditions(field);
         quote!(#conditions (#name, raft_actor::attributes::support::#search::<#ty>()))
@@ -101,8 +103,10 @@ fn declaration(state: &State, checks: &Checks) -> TokenStream {
 
 /// Returns the trait with a method for each handler, and its impl for all clients.
 fn client_methods(State { item, .. }: &State, messages: &[Message<'_>], types: &[Type]) -> (TokenStream, TokenStream) {
-    let (state, visibility) = (&item.ident, &item.vis);
-    let (name, client) = (format_ident!("{}Methods", state, span = at(state)), quote!(raft_actor::RaftClient<#state>));
+    let state = &item.ident;
+    let visibility = &item.vis;
+    let name = format_ident!("{}Methods", state, span = at(state));
+    let client = quote!(raft_actor::RaftClient<#state>);
     let is_for_callers = |(message, _): &(&Message<'_>, _)| {
         !message.handler.has_taken_name() && !message.existing().is_some_and(|parameter| is_job_result(&parameter.ty))
     };
@@ -110,7 +114,8 @@ fn client_methods(State { item, .. }: &State, messages: &[Message<'_>], types: &
         let Handler { method, docs, is_command, parameters, result, .. } = message.handler;
         let (send, error) =
             if *is_command { (quote!(call), quote!(WriteError)) } else { (quote!(ask), quote!(ReadError)) };
-        let (names, types) = (parameters.iter().map(|it| &it.name), parameters.iter().map(|it| &it.ty));
+        let names = parameters.iter().map(|it| &it.name);
+        let types = parameters.iter().map(|it| &it.ty);
         let signature = quote! {
             fn #method(&self, #(#names: #types),*) -> raft_actor::attributes::Reply<#result, <Self as #client>::#error>
         };

@@ -30,14 +30,15 @@ impl Checks {
 
     /// Returns the type in the form that is unknown if any check so far has failed.
     pub(crate) fn checked(&self, ty: &impl ToTokens) -> Type {
-        let (owner, outcome) = (&self.owner, self.outcome());
+        let owner = &self.owner;
+        let outcome = self.outcome();
         Type::Verbatim(quote_spanned!(at(ty)=> raft_actor::attributes::support::Checked<#owner, #ty, { #outcome }>))
     }
 
     /// Checks that a type has a trait with the constant `OK`.
     pub(crate) fn require(&mut self, ty: &impl ToTokens, bound: TokenStream) -> Type {
-        let (name, checked) =
-            (format_ident!("__CHECK_{}_{}", self.owner, self.constants.len(), span = at(ty)), self.checked(ty));
+        let name = format_ident!("__CHECK_{}_{}", self.owner, self.constants.len(), span = at(ty));
+        let checked = self.checked(ty);
         self.constants.push(
             quote_spanned!(at(ty)=> #[allow(non_upper_case_globals)] const #name: usize = <#checked as #bound>::OK;),
         );

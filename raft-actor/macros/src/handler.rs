@@ -112,13 +112,15 @@ impl Handler {
             let name = name.as_ref().map_or_else(|| Ident::new("_", at(ty)), |(name, _)| name.clone());
             quote!(#(#attrs)* #name: #ty)
         });
-        let (result, shape) = (&job.output, (!job.inputs.is_empty()).then(|| quote!(#[handler(fields)])));
+        let result = &job.output;
+        let shape = (!job.inputs.is_empty()).then(|| quote!(#[handler(fields)]));
         let mut method = parse_quote!(#shape fn job(&mut self, #(#parameters),*) #result {});
         Self { method: name.clone(), ..Self::read(&mut method, owner, mistakes) }
     }
 
     fn read(method: &mut ImplItemFn, state: &Ident, mistakes: &mut Mistakes) -> Self {
-        let (before, name) = (mistakes.count(), &method.sig.ident);
+        let before = mistakes.count();
+        let name = &method.sig.ident;
         let mut handler = Self {
             method: name.clone(),
             stored_name: name.clone(),
@@ -244,7 +246,8 @@ pub(crate) fn is_job_result(ty: &Type) -> bool {
 }
 
 fn check_signature(method: &ImplItemFn, mistakes: &mut Mistakes) {
-    let (signature, name) = (&method.sig, &method.sig.ident);
+    let signature = &method.sig;
+    let name = &method.sig.ident;
     if let Some(keyword) = signature.asyncness {
         mistakes.add(
             keyword,

@@ -37,13 +37,15 @@ impl<'a> Message<'a> {
     }
 
     pub(crate) fn path(&self) -> TokenStream {
-        let (module, name) = (self.module, &self.name);
+        let module = self.module;
+        let name = &self.name;
         self.existing().map_or_else(|| quote!(#module::#name), |message| message.ty.to_token_stream())
     }
 
     /// Returns the message with the names of the parameters. It serves as an expression and as a pattern.
     pub(crate) fn literal(&self) -> TokenStream {
-        let (path, names) = (self.path(), self.handler.parameters.iter().map(|parameter| &parameter.name));
+        let path = self.path();
+        let names = self.handler.parameters.iter().map(|parameter| &parameter.name);
         match self.handler.shape {
             Shape::Message => quote!(#(#names)*),
             Shape::Tuple => quote!(#path(#(#names),*)),
@@ -53,7 +55,8 @@ impl<'a> Message<'a> {
 
     /// Returns a struct of this shape. `field` gives the beginning and the type of each field.
     fn declare_with(&self, field: impl Fn(usize, &Parameter) -> (TokenStream, TokenStream)) -> TokenStream {
-        let (name, members) = (&self.name, &self.members);
+        let name = &self.name;
+        let members = &self.members;
         let (heads, types): (Vec<_>, Vec<_>) =
             self.handler.parameters.iter().enumerate().map(|(position, parameter)| field(position, parameter)).unzip();
         match self.handler.shape {
@@ -94,7 +97,8 @@ impl<'a> Message<'a> {
         } else {
             quote!(Self::#method(self, #(#arguments),*))
         };
-        let (state, pattern) = (self.owner, self.literal());
+        let state = self.owner;
+        let pattern = self.literal();
         impls.extend(if self.handler.is_command {
             quote! {
                 impl raft_actor::messages::Update<#ty> for #state {
@@ -112,7 +116,8 @@ impl<'a> Message<'a> {
     }
 
     pub(crate) fn implement_new(&self, checks: &mut Checks) -> TokenStream {
-        let (path, module) = (self.path(), self.module);
+        let path = self.path();
+        let module = self.module;
         let copy = self.declare_with(|_, Parameter { ty, serde, .. }| (quote!(#(#serde)*), quote!(#ty)));
         let serde = checks.implement_serde(&path, parse_quote!(#copy), self.handler.shape != Shape::Tuple);
         let result = checks.require_stored(&self.handler.result);
@@ -121,20 +126,24 @@ impl<'a> Message<'a> {
         });
         let message =
             quote_spanned!(at(&self.handler.result)=> impl __support::Message for #path { type Result = #result; });
-        let (standard, assertion) = (self.implement_standard_traits(), self.refuse_wrapped_message());
+        let standard = self.implement_standard_traits();
+        let assertion = self.refuse_wrapped_message();
         quote!(#(#fields)* #message #serde #standard #assertion)
     }
 
     /// Each impl applies only if all parameters have its trait. With `for<'a>`, a bound that does not hold is no error.
     fn implement_standard_traits(&self) -> TokenStream {
-        let (path, name, members) = (self.path(), self.name.to_string(), &self.members);
+        let path = self.path();
+        let name = self.name.to_string();
+        let members = &self.members;
         let debug = if self.handler.shape == Shape::Tuple {
             quote!(debug_tuple(#name) #(.field(&self.#members))*)
         } else {
             quote!(debug_struct(#name) #(.field(::core::stringify!(#members), &self.#members))*)
         };
         let implement = |name: TokenStream, bound: Option<TokenStream>, method: TokenStream| {
-            let (bound, types) = (bound.unwrap_or(name.clone()), self.handler.parameters.iter().map(|it| &it.ty));
+            let bound = bound.unwrap_or(name.clone());
+            let types = self.handler.parameters.iter().map(|it| &it.ty);
             let inline = (!method.is_empty()).then(|| quote!(#[inline]));
             quote!(#[automatically_derived] impl ::core::#name for #path where #(for<'a> #types: ::core::#bound),* { #inline #method })
         };

@@ -24,10 +24,13 @@ pub(crate) fn expand(options: TokenStream, tokens: TokenStream) -> syn::Result<T
         )
     };
     let ItemStruct { attrs, vis, ident: types, fields, generics, .. } = syn::parse2(tokens).map_err(|_| usage())?;
-    let (mut mistakes, mut checks) = (Mistakes::default(), Checks::new(&types, None));
+    let mut mistakes = Mistakes::default();
+    let mut checks = Checks::new(&types, None);
     let [mut entities, mut jobs, mut changes, mut declared, mut implemented] = [(); 5].map(|()| TokenStream::new());
-    let (mut module, mut new_jobs, mut impls, mut listed) =
-        (module_name(&types), Vec::new(), TokenStream::new(), BTreeSet::new());
+    let mut module = module_name(&types);
+    let mut new_jobs = Vec::new();
+    let mut impls = TokenStream::new();
+    let mut listed = BTreeSet::new();
     let read_option = syn::meta::parser(|option| {
         module = if option.path.is_ident("module") {
             option.value()?.parse()?
@@ -43,8 +46,8 @@ pub(crate) fn expand(options: TokenStream, tokens: TokenStream) -> syn::Result<T
     for Field { mut attrs, ident, ty, .. } in fields {
         let method = ident.ok_or_else(usage)?;
         let docs = take_attributes(&mut attrs, "doc");
-        let (mut name, mut kind) =
-            (method.clone(), if matches!(ty, Type::BareFn(_)) { "job" } else { "entity" }.to_owned());
+        let mut name = method.clone();
+        let mut kind = if matches!(ty, Type::BareFn(_)) { "job" } else { "entity" }.to_owned();
         for attribute in attrs {
             match attribute.path().get_ident().filter(|kind| is_one_of(kind, "entity job change")) {
                 Some(named) => {
@@ -98,8 +101,8 @@ pub(crate) fn expand(options: TokenStream, tokens: TokenStream) -> syn::Result<T
     let name = format_ident!("{}Methods", types, span = at(&types));
     let doc = format!("Returns the addresses of the entities of `{types}`, by their keys.");
     let messages: Vec<_> = new_jobs.iter().map(|job| Message::of(&types, &module, job)).collect();
-    let (module, impls) =
-        ((!messages.is_empty()).then(|| declare_module(&types, &vis, &module, &messages)), in_own_scope(impls));
+    let module = (!messages.is_empty()).then(|| declare_module(&types, &vis, &module, &messages));
+    let impls = in_own_scope(impls);
     // The compiler takes an impl for a checked type as public, and would not let it name a private struct.
     let hidden = (!matches!(vis, syn::Visibility::Public(_))).then(|| quote!(#[doc(hidden)] #[allow(unreachable_pub)]));
     Ok(quote! {

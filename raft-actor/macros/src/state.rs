@@ -50,15 +50,19 @@ pub(crate) fn expand(options: TokenStream, tokens: TokenStream) -> syn::Result<T
     if !item.generics.params.is_empty() {
         return Err(syn::Error::new_spanned(item.generics, "a replicated actor cannot be generic. Name its types"));
     }
-    let (mut mistakes, mut checks) = (Mistakes::default(), Checks::new(&item.ident, None));
+    let mut mistakes = Mistakes::default();
+    let mut checks = Checks::new(&item.ident, None);
     let mut state = State::read(options.clone(), item, &mut mistakes);
     for Collection { item, .. } in state.collections.iter().filter(|collection| collection.kind == "Timers") {
         checks.require(item, quote!(__support::TimerKey));
     }
     let imports = take_over_derives(&mut state.item.attrs);
     let (derives, impls) = state.implement_traits(&mut checks);
-    let (assertions, outcome) = (state.assertions(), checks.outcome());
-    let (item, name, holder) = (&state.item, &state.item.ident, macro_name(&state.item.ident));
+    let assertions = state.assertions();
+    let outcome = checks.outcome();
+    let item = &state.item;
+    let name = &state.item.ident;
+    let holder = macro_name(&state.item.ident);
     let scope = in_own_scope(quote! {
         #(use #imports as _;)*
         #checks #impls #assertions
@@ -164,7 +168,8 @@ impl State {
 
     /// Returns the attributes and the impls for the traits that the user has not provided.
     fn implement_traits(&mut self, checks: &mut Checks) -> (TokenStream, TokenStream) {
-        let (name, attributes) = (self.item.ident.clone(), self.item.attrs.clone());
+        let name = self.item.ident.clone();
+        let attributes = self.item.attrs.clone();
         let lacks = |wanted: &str| {
             !self.handwritten.iter().any(|own| own == wanted) && !has_option(&attributes, "derive", wanted)
         };
@@ -196,7 +201,8 @@ impl State {
         take_attributes(&mut self.item.attrs, "serde");
         data.fields.iter_mut().for_each(|field| drop(take_attributes(&mut field.attrs, "serde")));
         if lacks("Clone") {
-            let (members, types) = (data.fields.members(), data.fields.iter().map(|field| checks.checked(&field.ty)));
+            let members = data.fields.members();
+            let types = data.fields.iter().map(|field| checks.checked(&field.ty));
             impls.extend(quote! {
                 #[automatically_derived]
                 impl ::core::clone::Clone for #name {
@@ -221,7 +227,8 @@ impl State {
     /// Returns the checks that need the compiler's knowledge of types and constants.
     fn assertions(&self) -> TokenStream {
         let aliases = self.searched.iter().map(|field| {
-            let (ty, conditions) = (&field.ty, conditions(field));
+            let ty = &field.ty;
+            let conditions = conditions(field);
             quote_spanned! {at(ty)=>
                 #conditions
                 const _: () = ::core::assert!(
@@ -245,7 +252,8 @@ impl State {
 
 /// Removes the user's derives of the traits that the attribute implements with fewer errors. Returns them, so that their imports stay in use.
 fn take_over_derives(attributes: &mut [syn::Attribute]) -> Vec<syn::Path> {
-    let (mut taken, is_shared) = (Vec::new(), attributes.iter().any(is_of_other_macro));
+    let mut taken = Vec::new();
+    let is_shared = attributes.iter().any(is_of_other_macro);
     for derive in attributes.iter_mut().filter(|it| !is_shared && it.path().is_ident("derive")) {
         let Ok(listed) = derive.parse_args_with(Punctuated::<syn::Path, syn::Token![,]>::parse_terminated) else {
             continue;

@@ -85,7 +85,8 @@ pub(super) fn announced_urls(node: &RaftAdmin) -> BTreeMap<NodeId, String> {
 /// Returns the URL under which others reach the HTTP port of a member with this Raft address, if they can.
 fn reachable_url(announced: &str, raft_address: &str) -> Option<String> {
     let url: Uri = announced.parse().ok()?;
-    let (host, raft_host) = (url.host()?, raft_address.rsplit_once(':')?.0);
+    let host = url.host()?;
+    let raft_host = raft_address.rsplit_once(':')?.0;
     let ip = |host: &str| host.trim_matches(['[', ']']).parse::<IpAddr>().ok();
     let is_loopback = |host: &str| host == "localhost" || ip(host).is_some_and(|ip| ip.is_loopback());
     if ip(host).is_some_and(|ip| ip.is_unspecified()) {

@@ -85,7 +85,8 @@ pub(crate) fn run(
         if let Some(filter) = log.as_ref().and_then(LineSender::filter) {
             filter.cover_log_crate();
         }
-        let (more, application) = (config.more_options(&application)?, Arc::new(application));
+        let more = config.more_options(&application)?;
+        let application = Arc::new(application);
         match config.command {
             Command::Node(options) => node::run(application, options, more, log).await,
             Command::Dev(options) => dev::run(application, options, more, log).await,

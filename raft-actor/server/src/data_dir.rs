@@ -94,7 +94,8 @@ pub(crate) fn write_record(text: &str, data_dir: &Path) -> io::Result<()> {
     if crate::input::read_text_file(&path).is_ok_and(|stored| stored.trim_end() == text) {
         return Ok(());
     }
-    let (mut options, next) = (File::options(), path.with_extension("tmp"));
+    let mut options = File::options();
+    let next = path.with_extension("tmp");
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     // There is such a file only after a crash.

@@ -87,9 +87,11 @@ pub(super) async fn run(
         let data_dir = options.data_dir.join(id.to_string());
         let place =
             NodePlace { id, data_dir, access: guard.clone(), port, replace_after: None, founding: Arc::default() };
-        let (host_names, certificates) =
-            (HostNames::of_urls(options.readers.allowed_origins.clone()), Certificates::default());
-        let (of_host, options, more) = (Arc::clone(&application), options.clone(), more.clone());
+        let host_names = HostNames::of_urls(options.readers.allowed_origins.clone());
+        let certificates = Certificates::default();
+        let of_host = Arc::clone(&application);
+        let options = options.clone();
+        let more = more.clone();
         let build = move || host_builder(&of_host, id, &options, &more);
         let slot =
             Arc::new(NodeSlot::new(Arc::clone(&application), place, true, move || bind(raft, "--raft-base"), build));
@@ -127,7 +129,8 @@ fn example_commands(application: &Application, options: &Dev, more: &MoreOptions
         [members[0], members[members.len() - 1]].map(|(id, _, http)| app_address(id, more).unwrap_or(http).to_string());
     let requests: String =
         (application.program.example)(&first, &last).lines().map(|line| format!("  {line}\n")).collect();
-    let (heading, page) = (if requests.is_empty() { "" } else { "Try this in another terminal:\n" }, members[0].2);
+    let heading = if requests.is_empty() { "" } else { "Try this in another terminal:\n" };
+    let page = members[0].2;
     format!(
         "\n{heading}{requests}Open http://{page} in a browser to watch the nodes, and to stop some. Ctrl-C ends them all.\n"
     )

@@ -259,7 +259,8 @@ impl Shared {
         assert!(application.program.port.is_none(), "an embedded node has no --app; open that port in your main");
         application.embedded_at = Some(scope);
         Box::pin(async move {
-            let (config, log) = (options.read(&application)?, LastingLog::start(log_target));
+            let config = options.read(&application)?;
+            let log = LastingLog::start(log_target);
             if let Command::Node(node) = &config.command {
                 options.warn_of_renamed_protections(node);
             }
@@ -268,7 +269,8 @@ impl Shared {
                 let _ = writeln!(io::stdout(), "{}", config.overview());
                 log.exit();
             }
-            let (more, out) = (config.more_options(&application).map_err(Failure::from)?, Output::stdout());
+            let more = config.more_options(&application).map_err(Failure::from)?;
+            let out = Output::stdout();
             let Command::Node(mut options) = config.command else { unreachable!("`read` names this command") };
             for peer in &mut options.http_peers {
                 if peer.url.parse::<Uri>().is_ok_and(|url| url.path() == "/") {

@@ -67,7 +67,9 @@ impl History {
 
 impl Past {
     fn sample(&mut self, node: &RaftAdmin, log: Option<&LineSender>) {
-        let (now, status, syncs) = (Instant::now(), node.status(), node.latencies().sync);
+        let now = Instant::now();
+        let status = node.status();
+        let syncs = node.latencies().sync;
         // The terms before the first leader belong to the start, and show no loss of a leader.
         let has_begun = status.leader_id.is_some() || self.metrics.contains_key("raft_term");
         let fast_syncs = syncs.up_to.iter().find(|(limit, _)| *limit == SLOW_SYNC).map(|(_, count)| *count);
@@ -118,7 +120,8 @@ mod tests {
 
     #[test]
     fn history_is_bounded_and_reaches_back_six_hours() {
-        let (start, mut changes) = (Instant::now(), Vec::new());
+        let start = Instant::now();
+        let mut changes = Vec::new();
         for second in 0..30_000 {
             for _ in 0..2 {
                 add_value(&mut changes, start + Duration::from_secs(second), second);

@@ -45,7 +45,8 @@ pub(crate) async fn outboxes(admin: Result<RaftAdmin>, http: HttpRequest, body: 
         let row = ShardRow { shard: 0, report: Some(json!({ "jobs": jobs })), problem: None };
         return Ok(HttpResponse::Ok().json(ShardsAnswer { shards: vec![row] }));
     }
-    let (order, bad) = (JobsRequest::read(body).await?, |detail: String| InvalidRequest::BadParameter { detail });
+    let order = JobsRequest::read(body).await?;
+    let bad = |detail: String| InvalidRequest::BadParameter { detail };
     let outcome = match &order {
         JobsRequest::Drop(id) => {
             let (name, id, origin) = parse_id(id)
@@ -68,7 +69,8 @@ pub(crate) async fn outboxes(admin: Result<RaftAdmin>, http: HttpRequest, body: 
 /// Splits an id into the name of the outbox, the number of the message, and the origin that a delivery's key also has.
 fn parse_id(id: &str) -> Option<(&str, u64, Option<u64>)> {
     let mut parts = id.splitn(3, '-');
-    let (name, number) = (parts.next()?, parts.next()?.parse().ok()?);
+    let name = parts.next()?;
+    let number = parts.next()?.parse().ok()?;
     Some((name, number, parts.next().map(|origin| u64::from_str_radix(origin, 16)).transpose().ok()?))
 }
 

@@ -115,7 +115,8 @@ impl Printer<'_> {
         let first_node = self.options.data_dir.join("1");
         LogFailure::WrongOption(match error {
             RecoveryError::NoData { path } if ProgramRecord::read(&first_node).name.is_some() => {
-                let (path, first_node) = (path.display(), first_node.display());
+                let path = path.display();
+                let first_node = first_node.display();
                 format!("{path} holds the nodes of dev; choose one of them, as in --data-dir {first_node}")
             }
             RecoveryError::NoGroup { .. } if self.service.has_entities() => format!("{error}. {CHOOSE_SHARD}"),
@@ -127,7 +128,9 @@ impl Printer<'_> {
     fn print_group(&mut self, group: GroupId) -> Result<(), LogFailure> {
         let from = LogIndex::new(self.options.from.unwrap_or(1).max(1));
         let log = StoredLog::open(&self.options.data_dir, group, from).map_err(|error| self.explain(error))?;
-        let (first, last, committed) = (log.first_index(), log.last_index(), log.committed_index());
+        let first = log.first_index();
+        let last = log.last_index();
+        let committed = log.committed_index();
         let of_group = if self.service.has_entities() { format!("group {group}: ") } else { String::new() };
         if from < first {
             let replaced = first.prev();
@@ -160,7 +163,8 @@ impl Printer<'_> {
     }
 
     fn print_command(&mut self, group: GroupId, stored: &StoredCommand, may_be_uncommitted: bool) -> io::Result<()> {
-        let (StoredCommand { index, term, session, key_hash, failed_handlers, .. }, out) = (stored, &mut self.out);
+        let StoredCommand { index, term, session, key_hash, failed_handlers, .. } = stored;
+        let out = &mut self.out;
         let command = self.service.command_to_json(stored);
         if self.options.json {
             write!(out, r#"{{"index":{index},"term":{term},"command":{command},"group":{group}"#)?;

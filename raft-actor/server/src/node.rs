@@ -82,9 +82,10 @@ pub(super) async fn start(
         replace_after,
         founding: Arc::default(),
     };
-    let (of_transport, of_host) =
-        ((options.clone(), certificates.clone()), (Arc::clone(&application), options.clone()));
-    let (tls, scheme) = (if options.tls.tls_cert.is_some() { ", with TLS" } else { "" }, http_scheme(&options));
+    let of_transport = (options.clone(), certificates.clone());
+    let of_host = (Arc::clone(&application), options.clone());
+    let tls = if options.tls.tls_cert.is_some() { ", with TLS" } else { "" };
+    let scheme = http_scheme(&options);
     let urls = options.http_peers.iter().map(|peer| peer.url.clone()).chain(options.readers.allowed_origins.clone());
     let host_names = HostNames::of_urls(urls.chain([http_url(&application, &options, &more)]));
     let bind = move || transport(&of_transport.0, &of_transport.1);

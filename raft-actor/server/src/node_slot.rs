@@ -70,7 +70,8 @@ impl NodeSlot {
         bind: impl Fn() -> Result<Tcp, Failure> + Send + Sync + 'static,
         build: impl Fn() -> HostBuilder + Send + Sync + 'static,
     ) -> Self {
-        let (bind, build) = (Box::new(bind), Box::new(build));
+        let bind = Box::new(bind);
+        let build = Box::new(build);
         let switch = allows_chaos.then(Arc::default);
         Self {
             application,

@@ -8,7 +8,8 @@ use crate::program::PortServer;
 
 /// Returns a warning for each protection that a port of this node lacks. `app` is the application's port, if there is one.
 pub(crate) fn of_node(options: &Node, app: Option<(SocketAddr, PortServer)>) -> Vec<String> {
-    let (has_tokens, has_tls) = (options.access.tokens.is_some(), options.tls.tls_cert.is_some());
+    let has_tokens = options.access.tokens.is_some();
+    let has_tls = options.tls.tls_cert.is_some();
     let has_https = options.https.https || options.https.https_cert.is_some();
     let is_public = |address: SocketAddr| !address.ip().to_canonical().is_loopback();
     let mut warnings = Vec::new();
@@ -59,7 +60,8 @@ mod tests {
     #[test]
     fn each_open_port_is_named_with_its_remedy() {
         const TLS: &str = "--tls-ca a --tls-cert b --tls-key c";
-        let (node, program) = (Some(PortServer::Node), Some(PortServer::Program));
+        let node = Some(PortServer::Node);
+        let program = Some(PortServer::Program);
         let all = format!("{TLS} --https --tokens t");
         for (host, more, server, expected) in [
             ("127.0.0.1", "--tokens t", node, &[][..]),

@@ -168,7 +168,8 @@ mod tests {
         let place = NodePlace { id: 1, data_dir, access, port, replace_after, founding };
         let slot = Arc::new(NodeSlot::new(Arc::new(application), place, true, || unreachable!(), || unreachable!()));
         let relay = RelayAddress::start::<Counter>(Arc::clone(&slot));
-        let (address, dropped) = (relay.typed::<Counter>(), || slot.dropped_messages.load(Ordering::Relaxed));
+        let address = relay.typed::<Counter>();
+        let dropped = || slot.dropped_messages.load(Ordering::Relaxed);
 
         let restart = slot.between_restarts().await;
         (0..WAITING_MAX + 2).for_each(|_| address.do_send(Write::<Counter>(1)));

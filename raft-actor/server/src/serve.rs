@@ -139,8 +139,9 @@ impl Serving {
             background.spawn(super::history::record(Arc::clone(&slot.history), move || recorded.node(), log.clone()));
             let history = Arc::clone(&slot.history);
             let page = page.discover_removed_nodes(move || history.removed_urls());
-            let (https, answers, stalled) =
-                (certificates.start_https(), AnswerBudget::default(), StalledReaders::default());
+            let https = certificates.start_https();
+            let answers = AnswerBudget::default();
+            let stalled = StalledReaders::default();
             let mut listeners = vec![(listener, None)];
             if let Some(port) = slot.application_port().filter(|_| application.program.port == Some(PortServer::Node)) {
                 listeners.push((port.listener.try_clone()?, Some(port)));
@@ -172,7 +173,8 @@ impl Serving {
     /// Serves all ports with the server of this crate.
     pub(super) async fn run(mut self) -> Result<(), Failure> {
         let HttpOptions { idle_timeout, app_threads, route_threads, .. } = self.options;
-        let (mut servers, idle) = (Vec::new(), IdleConnections::new(idle_timeout));
+        let mut servers = Vec::new();
+        let idle = IdleConnections::new(idle_timeout);
         for HttpPort { listener, https, data } in self.ports.drain(..) {
             let threads = if data.application_port.is_some() { app_threads } else { route_threads };
             servers
@@ -252,7 +254,8 @@ async fn reload_until_stopped(
 ) {
     while signals.next().await == Request::Reload {
         tracing::info!("SIGHUP: reading tokens and certificates again; other options need a restart");
-        let (guard, certificates) = (guard.clone(), certificates.clone());
+        let guard = guard.clone();
+        let certificates = certificates.clone();
         // Reading can take long, for example from a network drive.
         tokio::task::spawn_blocking(move || {
             guard.iter().for_each(|guard| guard.reload());

@@ -66,9 +66,11 @@ impl<S: StateMachine, O: clap::Args + Send + Sync + 'static> Server<S, O> {
         name: &'static str,
         open: impl Fn(&NodeSetup<O>) -> Result<S, BoxError> + Send + Sync + 'static,
     ) -> Self {
-        let (path, open) = (type_name_of_val(&open), Arc::new(open));
+        let path = type_name_of_val(&open);
+        let open = Arc::new(open);
         let launch = move |host, NodePlace { id, data_dir, .. }, options| {
-            let (open, setup) = (Arc::clone(&open), NodeSetup { id: id.into(), data_dir, options });
+            let open = Arc::clone(&open);
+            let setup = NodeSetup { id: id.into(), data_dir, options };
             one_group::launch(host, id, move || open(&setup)).boxed()
         };
         Self::begin(name, path, OneGroup::of::<S>(), Box::new(launch))
@@ -253,7 +255,8 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     /// It logs to standard error, unless the program has set a subscriber of `tracing`. `raftctl log-level` cannot change that one.
     /// Its own log also has the records of the crate `log`, unless the program has set a logger for them.
     pub async fn run(self) -> ExitCode {
-        let (name, log_target) = (self.program.name, self.log_target);
+        let name = self.program.name;
+        let log_target = self.log_target;
         let args: Vec<OsString> = std::env::args_os().collect();
         if let Some(code) = log_command::run_if_asked(name, self.service, &args) {
             return code;
@@ -309,12 +312,15 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     pub(crate) fn into_application(self, options: O) -> Application {
         let Self { program, service, launch, adjust_host, mut routes, roles, retry_headers, tasks, .. } = self;
         let options = Arc::new(options);
-        let (of_host, of_routes) = (Arc::clone(&options), Data::from(Arc::clone(&options)));
+        let of_host = Arc::clone(&options);
+        let of_routes = Data::from(Arc::clone(&options));
         routes.insert(0, Box::new(move |config| _ = config.app_data(of_routes.clone())));
         let tasks = tasks.into_iter().map(|task| -> Box<application::Task> {
             let options = Arc::clone(&options);
             Box::new(move |node, place| {
-                let (handle, options, access) = (Arc::clone(&node.handle), Arc::clone(&options), place.access.clone());
+                let handle = Arc::clone(&node.handle);
+                let options = Arc::clone(&options);
+                let access = place.access.clone();
                 task(RunningNode { handle, options, access, state: PhantomData }, place)
             })
         });

@@ -119,7 +119,8 @@ async fn convert_response(response: Response<AnyBody>) -> Result<HttpResponse> {
     }
     // The answer to `HEAD` has its length only in the header.
     let announced = head.headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
-    let (length, mut chunks) = (announced.or(body.size_hint().exact()), body.into_data_stream());
+    let length = announced.or(body.size_hint().exact());
+    let mut chunks = body.into_data_stream();
     let Some(length) = length else { return Ok(response.body(BodyStream::new(chunks))) };
     Ok(match chunks.next().await {
         // A body that is in memory has to count towards the budget for unread answers, which a stream does not.

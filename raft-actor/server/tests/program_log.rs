@@ -50,8 +50,9 @@ fn dev_and_node_log_the_lines_of_the_program() {
     }
     for command in ["dev", "node"] {
         let mut cluster = ProcessCluster::new(Program::plain(std::env::current_exe().expect("this program")), 0);
-        let ([http_base, raft_base, _], http, raft) =
-            (cluster.ports.bases(), cluster.ports.http(0), cluster.ports.raft(0));
+        let [http_base, raft_base, _] = cluster.ports.bases();
+        let http = cluster.ports.http(0);
+        let raft = cluster.ports.raft(0);
         let options = match command {
             "dev" => format!("NODES=1 HTTP_BASE={http_base} RAFT_BASE={raft_base} DATA_DIR=data"),
             _ => format!("ID=1 CLUSTER=test LISTEN={raft} HTTP={http} PEER=1={raft} DATA_DIR=data"),
@@ -61,7 +62,8 @@ fn dev_and_node_log_the_lines_of_the_program() {
         variables.extend(options.map(|(name, value)| (format!("TILL_{name}"), value.to_owned())));
         variables.insert("RUST_LOG".to_owned(), String::new());
         let cluster = cluster.started();
-        let (service, client) = (&cluster.nodes[0], &cluster.clients[0]);
+        let service = &cluster.nodes[0];
+        let client = &cluster.clients[0];
         let expect = |line: &str| eventually(line, || service.printed().contains(line).then_some(()));
 
         assert_eq!(client.served("POST", "/pay", "", &[]).text, "paid");

@@ -50,7 +50,8 @@ impl SessionCommand {
     /// Creates a sequence number that a script has chosen.
     pub(super) fn scripted(sequence: Sequence<'_>, now_us: u64) -> Self {
         let Sequence { client, sequence, acknowledged, may_open } = sequence;
-        let (client, session) = (Arc::from(client), None);
+        let client = Arc::from(client);
+        let session = None;
         Self { client, sequence, acknowledged, may_open, session, since_us: now_us, may_have_happened: false }
     }
 
@@ -104,10 +105,12 @@ impl Sessions {
     pub(super) fn next_sequence(&mut self, client: usize, now_us: u64) -> Option<SessionCommand> {
         let at = *self.of.get(&client)?;
         let session = self.list.get_mut(at).filter(|session| session.silent_until_us <= now_us)?;
-        let (client, sequence) = (Arc::clone(&session.name), session.next);
+        let client = Arc::clone(&session.name);
+        let sequence = session.next;
         session.next += 1;
         session.outstanding.insert(sequence);
-        let (acknowledged, may_open) = (0, true);
+        let acknowledged = 0;
+        let may_open = true;
         let number = SessionCommand {
             client,
             sequence,
@@ -173,7 +176,9 @@ impl Sessions {
     /// Replaces the session to which this sequence number belongs with a new one.
     fn replace_session(&mut self, number: &SessionCommand) {
         if let Some(session) = self.session_of(number) {
-            let (group, clients, place) = (session.group, session.clients, number.session.unwrap_or_default());
+            let group = session.group;
+            let clients = session.clients;
+            let place = number.session.unwrap_or_default();
             *session = Session { clients, ..Session::new(group, place, session.before + 1) };
         }
     }
@@ -197,7 +202,8 @@ impl Sessions {
 impl Session {
     fn new(group: usize, place: usize, before: u64) -> Self {
         let name = format!("session-{place}-{before}").into();
-        let (outstanding, open_since_us) = (BTreeSet::new(), None);
+        let outstanding = BTreeSet::new();
+        let open_since_us = None;
         Self { name, group, before, clients: 1, next: 1, outstanding, open_since_us, silent_until_us: 0, used_us: 0 }
     }
 }
@@ -212,7 +218,8 @@ impl Engine {
 
     /// Repeats a client's unanswered request through this server. Returns whether there was one.
     pub(super) fn retry(&mut self, client: usize, node: NodeId) -> bool {
-        let (now_us, is_awake) = (self.now_us(), self.group().is_quiet);
+        let now_us = self.now_us();
+        let is_awake = self.group().is_quiet;
         let Some((request, number)) = self.sessions.take_due_retry(client, now_us, is_awake) else { return false };
         let Some(what) = self.group().replay.pending_request(request) else { return false };
         if !number.may_have_happened {

@@ -46,7 +46,8 @@ impl ClockErrorBound {
 
     /// Returns a random rate for a clock, in parts per million of the correct rate.
     fn rate(&self, chance: &mut SimRng) -> u64 {
-        let (slowest, fastest) = (1_000_000 - self.rate_parts, 1_000_000 + self.rate_parts);
+        let slowest = 1_000_000 - self.rate_parts;
+        let fastest = 1_000_000 + self.rate_parts;
         if chance.happens(EXTREME_PARTS) {
             *chance.pick(&[slowest, fastest])
         } else {
@@ -72,7 +73,8 @@ impl Engine {
         let by_us = match self.setup.clock_bound {
             None => JUMP_US_UNBOUNDED.start + die % (JUMP_US_UNBOUNDED.end - JUMP_US_UNBOUNDED.start),
             Some(bound) => {
-                let (now_us, node) = (self.now_us(), self.node_mut(victim));
+                let now_us = self.now_us();
+                let node = self.node_mut(victim);
                 if bound.jump_us == 0 || node.leaps_again_us > now_us {
                     return;
                 }

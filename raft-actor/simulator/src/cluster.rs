@@ -348,7 +348,8 @@ impl<S: StateMachine> SimCluster<S> {
         let drawn = *chance.pick(if clocks_leap { &LONG_LIFETIMES } else { &LIFETIMES });
         let session_lifetime = self.session_lifetime.unwrap_or(drawn);
         let is_short = session_lifetime < LONG_LIFETIMES[0];
-        let (mut scale, has_groups) = (SimRng::for_purpose(seed, 8), is_drawn && self.groups > 1);
+        let mut scale = SimRng::for_purpose(seed, 8);
+        let has_groups = is_drawn && self.groups > 1;
         SimSetup {
             seed,
             groups: self.groups,
@@ -418,7 +419,8 @@ impl<S: StateMachine> SimCluster<S> {
     /// If the run violates a property that the simulator checks.
     pub fn run(&self, seed: u64, workload: impl Workload<S> + Send) -> Result<Report, Box<Failure>> {
         let faults = self.planned(seed);
-        let (clients, lasting) = (self.clients, self.lasting);
+        let clients = self.clients;
+        let lasting = self.lasting;
         let planned = faults.clone();
         let clocks_are_off = self.faults.contains(FaultKind::ClockDrift);
         let loses_its_majority = self.faults.ends_with_a_recovery() && self.groups == 1;

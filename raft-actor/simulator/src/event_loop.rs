@@ -304,9 +304,11 @@ impl Engine {
     pub(super) fn add_node(&mut self) -> NodeId {
         let id = NodeId::from(self.nodes.len() as u64 + 1);
         let seed = self.chance.number();
-        let (mut clock, mut disk) = (NodeClock::new(self.time.clone(), seed, SYNC), SimDisk::new(seed));
+        let mut clock = NodeClock::new(self.time.clone(), seed, SYNC);
+        let mut disk = SimDisk::new(seed);
         if self.setup.work_takes_no_time {
-            (clock, disk) = (clock.with_instant_work(), disk.with_instant_syncs());
+            clock = clock.with_instant_work();
+            disk = disk.with_instant_syncs();
         }
         let clock = Arc::new(clock);
         self.checks.on_join(id, &disk);
@@ -508,7 +510,8 @@ impl Engine {
 
     /// Wakes the tasks whose timers have expired. Returns false if this alarm is outdated.
     fn fire_timers(&mut self, id: NodeId) -> bool {
-        let (at, now) = (node_index(id), self.now_us());
+        let at = node_index(id);
+        let now = self.now_us();
         if self.nodes[at].armed_at != Some(now) {
             return false;
         }
@@ -549,7 +552,8 @@ impl Engine {
     pub(super) fn schedule_delivery(&mut self, envelope: Box<Envelope>, is_urgent: bool) {
         self.sent += 1;
         let queued = self.occupy_link(&envelope, is_urgent);
-        let (number, link) = (self.sent, (envelope.from, envelope.to));
+        let number = self.sent;
+        let link = (envelope.from, envelope.to);
         let disk = self.network.last_disk(link.0);
         if self.chance.happens(self.noise.loss) {
             self.tally.count(FaultKind::Loss);

@@ -223,7 +223,8 @@ impl Engine {
                 self.transfer_leadership(if more.is_multiple_of(2) { victim } else { any }, to);
                 // Cut the link to the target. If the target misses the order to campaign, the leader keeps the
                 // leadership.
-                let (from, to) = (self.leader()?, to.filter(|_| more & 4 == 4)?);
+                let from = self.leader()?;
+                let to = to.filter(|_| more & 4 == 4)?;
                 self.network.cut((from, to));
                 Some(FaultUndo::Links(LinkCutFault { links: vec![(from, to)], kind: None }))
             }
@@ -341,7 +342,8 @@ impl Engine {
                 let node = self.node_mut(victim);
                 node.broken.apply.activate(fault.number, WorkDurationRange { min_us: max_us / 4, max_us });
                 node.apply_slowdowns();
-                let (begun, kind) = (node.clock.apply_count(), Some(fault.kind));
+                let begun = node.clock.apply_count();
+                let kind = Some(fault.kind);
                 Some(FaultUndo::Apply(SlowServerFault { node: victim, begun, kind }))
             }
             FaultKind::RetryStorm => {

@@ -345,7 +345,8 @@ pub struct Fault {
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { number, kind, at_us, duration_us, .. } = self;
-        let (at, duration) = (*at_us as f64 / 1e6, *duration_us as f64 / 1e6);
+        let at = *at_us as f64 / 1e6;
+        let duration = *duration_us as f64 / 1e6;
         write!(f, "#{number} {kind} at {at:.6}s for {duration:.3}s")
     }
 }

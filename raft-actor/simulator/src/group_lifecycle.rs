@@ -151,7 +151,8 @@ impl Engine {
     }
 
     pub(crate) fn stop_group(&mut self, node: impl Into<NodeId>) {
-        let (node, id) = (node.into(), self.group().id);
+        let node = node.into();
+        let id = self.group().id;
         self.group_mut().stopped_on = Some(node);
         if let Some(process) = &mut self.node_mut(node).process {
             process.remove_group(id);
@@ -204,7 +205,8 @@ impl Engine {
     }
 
     fn open_machine(&self, node: NodeId, process: &Process) -> Box<dyn AnyMachine> {
-        let (member, saves_alike) = ((self.group().id, node), self.setup.saves_alike);
+        let member = (self.group().id, node);
+        let saves_alike = self.setup.saves_alike;
         let place = MachinePlace { member, run: self.node(node).run, checks: self.checks_of(node), saves_alike };
         self.setup.machine.open_observed(process.disk(), None, place, &mut |_| None)
     }
@@ -228,7 +230,8 @@ impl Engine {
     /// Tells a host of several Raft groups, after its start, which of them to run and which to destroy.
     pub(super) fn send_groups_to_host(&mut self, node: NodeId) {
         for group in self.groups.iter_mut().filter(|group| group.stopped_on == Some(node)) {
-            (group.stopped_on, group.opens_again) = (None, false);
+            group.stopped_on = None;
+            group.opens_again = false;
         }
         for group in 0..self.groups.len() {
             self.with_group(group, |sim| match sim.group().ends.get(&node) {

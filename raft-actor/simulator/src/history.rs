@@ -91,7 +91,8 @@ pub struct History {
 impl History {
     /// Records the call of an operation. Its outcome is unknown until [`returned`](History::returned) is called.
     pub fn called(&mut self, client: u64, key: Key, action: Action, at_us: u64) -> OperationId {
-        let (returned_us, outcome) = (None, Outcome::Unknown);
+        let returned_us = None;
+        let outcome = Outcome::Unknown;
         self.operations.push(Operation { client, key, action, called_us: at_us, returned_us, outcome });
         OperationId(self.operations.len() - 1)
     }

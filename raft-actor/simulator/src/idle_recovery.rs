@@ -108,7 +108,8 @@ impl Engine {
         let Some(status) = self.leader().and_then(|leader| self.handle(leader)).map(|leader| leader.status()) else {
             return false;
         };
-        let (last, members) = (status.last_log_index, self.intact_members());
+        let last = status.last_log_index;
+        let members = self.intact_members();
         let has_all = |id: &NodeId| {
             self.observed_state(*id).is_some_and(|seen| (seen.last, seen.commit, seen.applied) == (last, last, last))
         };

@@ -90,7 +90,9 @@ struct GroupChecks {
 
 impl Default for ClusterChecksState {
     fn default() -> Self {
-        let (now, trace, replacing) = (Time::ZERO, Trace::with_capacity(0), VoterReplacementCheck::default());
+        let now = Time::ZERO;
+        let trace = Trace::with_capacity(0);
+        let replacing = VoterReplacementCheck::default();
         let (violation, before, cases, places, new_members) = Default::default();
         Self { is_muted: false, now, violation, before, trace, steps: 0, replacing, cases, places, new_members }
     }

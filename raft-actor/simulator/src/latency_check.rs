@@ -33,7 +33,8 @@ impl Engine {
     /// Called before the next fault. Checks that no request has been waiting for too long.
     pub(super) fn end_fault_free_period(&mut self) -> Result<(), Violation> {
         let Some(calm) = self.group_mut().calm.take() else { return Ok(()) };
-        let (now_us, within_us) = (self.now_us(), self.latency_limit_us());
+        let now_us = self.now_us();
+        let within_us = self.latency_limit_us();
         let sound = self.intact_servers();
         let waits_long = self.clients.in_progress(self.selected).find(|(_, node, asked_us)| {
             *asked_us >= calm.since_us && now_us - asked_us > within_us && sound.contains(node)

@@ -60,7 +60,8 @@ impl Engine {
     /// Waits until the leader that all members follow has handed over to the selected voter, if there is one. Nothing is
     /// broken, so that takes one election.
     fn await_selected_leader(&mut self, limit: Duration) -> Result<(), Violation> {
-        let (before, timed_out) = (self.followed_leader(), self.checks.situations().transfer_timed_out);
+        let before = self.followed_leader();
+        let timed_out = self.checks.situations().transfer_timed_out;
         self.check(limit, CALM, |sim| sim.agreed_leader().is_some())?;
         let elections = before.zip(self.agreed_leader()).map_or(0, |(before, after)| after.0.get() - before.0.get());
         let timed_out = self.checks.situations().transfer_timed_out - timed_out;

@@ -110,7 +110,8 @@ impl Engine {
     /// enough data to be recovered.
     fn recover_server(&mut self, id: NodeId, chance: &mut SimRng) -> Result<bool, Violation> {
         let node = self.node(id);
-        let (disk, is_sound) = (node.disk.clone(), node.is_intact());
+        let disk = node.disk.clone();
+        let is_sound = node.is_intact();
         disk.cancel_pending_faults();
         disk.set_room(None);
         for _ in 0..chance.between(0..=CRASHES_MAX) {
@@ -148,7 +149,10 @@ impl Engine {
                 self.configure_to_join(id);
             }
             let node = self.node_mut(id);
-            (node.is_lost, node.is_wiped, node.has_lost_its_vote, node.disk_is_damaged) = (false, false, false, false);
+            node.is_lost = false;
+            node.is_wiped = false;
+            node.has_lost_its_vote = false;
+            node.disk_is_damaged = false;
             node.rot = FlippedBits::default();
         }
         self.schedule

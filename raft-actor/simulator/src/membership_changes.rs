@@ -86,7 +86,8 @@ impl Engine {
 
     pub(crate) fn transfer_leadership(&mut self, node: impl Into<NodeId>, to: Option<NodeId>) -> bool {
         let Some(handle) = self.handle(node.into()) else { return false };
-        let (before, transfer) = (handle.status().leader_id, handle.transfer_leadership(to));
+        let before = handle.status().leader_id;
+        let transfer = handle.transfer_leadership(to);
         // The transfer counts only if the leader has changed.
         let has_moved = async move { transfer.await.is_ok_and(|new| Some(new.leader) != before) };
         self.changes.add(FaultKind::LeadershipTransfer, Box::pin(has_moved));

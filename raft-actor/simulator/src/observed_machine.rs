@@ -273,7 +273,8 @@ impl<S: StateMachine> StateMachine for ObservedMachine<S> {
     }
 
     fn view(&self) -> Option<View<Self>> {
-        let (index, view) = (self.applied, self.machine.view().filter(|_| self.has_views)?);
+        let index = self.applied;
+        let view = self.machine.view().filter(|_| self.has_views)?;
         Some(View::with_context(move |ctx, query| {
             IndexedValue::answer(index, ctx, query, |query| view.query_at(ctx, query))
         }))

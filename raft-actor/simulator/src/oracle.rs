@@ -170,7 +170,8 @@ impl Oracle {
         request: u64,
         response: u64,
     ) -> Verdict {
-        let (by, index) = (Some(node), position.index);
+        let by = Some(node);
+        let index = position.index;
         let applied = AppliedCommand { request, position, response, after };
         if let Some(known) = self.log.get(&index) {
             return known.check_reapplied(node, &applied);
@@ -353,7 +354,8 @@ impl Oracle {
                 self.seen = self.seen.max(index);
             }
             (ReportedOutcome::Done { index, .. }, RequestKind::LocalRead(node)) => {
-                let (at, floor) = (Some(node), asked.floor);
+                let at = Some(node);
+                let floor = asked.floor;
                 ensure!("local_reads_go_forward", at, index >= floor, "{floor} had been seen there before: {who}");
                 ensure!("reads_see_a_state", at, has_state(&self.log, index), "no state ends with {index}: {who}");
                 let seen = self.seen_locally.entry(node).or_insert(index);
@@ -374,7 +376,8 @@ impl Oracle {
     /// If a member has applied the request.
     pub fn check_not_applied(&self, request: u64) -> Verdict {
         let Some(asked) = self.requests.get(&request) else { return Ok(()) };
-        let (place, who) = (asked.place.unwrap_or_default(), DisplayRequest(request, asked));
+        let place = asked.place.unwrap_or_default();
+        let who = DisplayRequest(request, asked);
         ensure!(
             "failed_is_not_applied",
             None,
@@ -441,8 +444,10 @@ fn has_state(log: &BTreeMap<LogIndex, AppliedCommand>, index: LogIndex) -> bool 
 impl AppliedCommand {
     /// Checks that another member, or the same one after a restart, has applied the same command with the same result.
     fn check_reapplied(&self, node: NodeId, again: &Self) -> Verdict {
-        let (by, place) = (Some(node), again.position);
-        let (one, other) = (self.request, again.request);
+        let by = Some(node);
+        let place = again.position;
+        let one = self.request;
+        let other = again.request;
         let same = one == other && self.position == place;
         ensure!(
             "one_log",
@@ -451,14 +456,16 @@ impl AppliedCommand {
             "n{node} applies request {other} at {place}, but others {one} at {}",
             self.position
         );
-        let (one, other) = (self.after, again.after);
+        let one = self.after;
+        let other = again.after;
         ensure!(
             "nothing_is_skipped",
             by,
             one == other,
             "n{node} applies {place} to the state after {other}, not {one}"
         );
-        let (one, other) = (self.response, again.response);
+        let one = self.response;
+        let other = again.response;
         ensure!(
             "same_response",
             by,

@@ -75,12 +75,14 @@ impl SimCluster<NoMachine> {
         if self.settings.is_none() {
             // Programs have many groups, whose heartbeats and tiny chunks would take most of the run. They also count in election timeouts.
             let timeout_ms = setup.settings.election_timeout_ms_min.clamp(300, 500);
-            (setup.settings.election_timeout_ms_min, setup.settings.heartbeat_ms) = (timeout_ms, timeout_ms / 3);
+            setup.settings.election_timeout_ms_min = timeout_ms;
+            setup.settings.heartbeat_ms = timeout_ms / 3;
             setup.piece_bytes_max += 1_000;
             setup.group_threads = *SimRng::for_purpose(seed, 8).pick(&[1, 1, 2]);
         }
-        (setup.lease_drift_percent_max, setup.clock_bound, setup.session_lifetime) =
-            (None, None, Duration::from_secs(3_600));
+        setup.lease_drift_percent_max = None;
+        setup.clock_bound = None;
+        setup.session_lifetime = Duration::from_secs(3_600);
         self.run_on_own_thread(setup, seed, |_: usize, _: &mut SimRng| Request::Read(()), script)
     }
 }
@@ -118,7 +120,8 @@ impl World {
     /// Removes the files with this prefix from the data directory of a running server. A failing disk may keep them.
     pub fn remove_files(&self, node: NodeId, prefix: &str) {
         let Some(process) = &self.engine.node(node).process else { return };
-        let (disk, directory) = (process.disk(), Path::new(DATA_DIRECTORY));
+        let disk = process.disk();
+        let directory = Path::new(DATA_DIRECTORY);
         for name in disk.list(directory).into_iter().flatten().filter(|name| name.starts_with(prefix)) {
             drop(disk.remove(&directory.join(name)));
         }
@@ -241,7 +244,8 @@ impl Engine {
                 self.checks.on_member_end(group, node);
                 continue;
             };
-            let (stopped, checks) = (admin.stopped(), self.checks.clone());
+            let stopped = admin.stopped();
+            let checks = self.checks.clone();
             process.spawn_report(async move {
                 let reason = stopped.await;
                 checks.on_member_end(group, node);

@@ -68,7 +68,8 @@ impl<S: StateMachine> ReplayChecker<S> {
     pub(super) fn with_factory(fresh: MachineFactory<S>) -> Self {
         let machine = fresh.create_empty();
         let is_possible = machine.durable_through().is_none_or(|index| index == LogIndex::ZERO);
-        let (asked, late) = (BTreeMap::new(), BTreeMap::new());
+        let asked = BTreeMap::new();
+        let late = BTreeMap::new();
         Self { fresh, machine, applied: LogIndex::ZERO, is_possible, asked, late }
     }
 
@@ -120,7 +121,8 @@ impl<S: StateMachine> ReplayChecker<S> {
                 let AppliedCommand { request, position, .. } = applied;
                 let command =
                     self.asked.get(request).map(|asked| format_encoded(request_bytes(asked))).unwrap_or_default();
-                let (first, second) = (words.describe_first_response(position.index), format_value(&response));
+                let first = words.describe_first_response(position.index);
+                let second = format_value(&response);
                 let what = format!(
                     "{first} to {command}, request {request} at {position}, but a new state machine responds {second} \
                      after the same commands: {ADVICE}"
@@ -238,7 +240,8 @@ impl RecordedAnswer {
         if told.is_none_or(|told| hash_of(&answer) == told) || hash_of_answer(&answer).is_none() {
             return Ok(());
         }
-        let (query, answer) = (format_encoded(&self.query), format_value(&answer));
+        let query = format_encoded(&self.query);
+        let answer = format_value(&answer);
         let what = format!(
             "request {request} asked for {query} and was answered from the state after entry {index}, but a new state \
              machine that has applied the same commands answers {answer}: {ADVICE}; and query must depend on the state \
@@ -258,7 +261,8 @@ fn apply_next<S: StateMachine>(
 ) -> Option<S::Response> {
     let command = asked.get(&next.request).map(request_bytes).or_else(|| oracle.internal_command(next.request))?;
     let command = decode(command).expect("it was applied, so it can be decoded");
-    let (time, version) = (oracle.time_at(next.position.index), oracle.version_at(next.position.index));
+    let time = oracle.time_at(next.position.index);
+    let version = oracle.version_at(next.position.index);
     let ctx = ApplyContext::at_time(next.position, time).with_version(version);
     let (revision, history) = oracle.revision_at(next.position.index);
     Some(machine.apply(&mut ctx.with_revision(revision).with_history(history), command))

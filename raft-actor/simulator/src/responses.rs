@@ -54,7 +54,8 @@ impl RecentResponses {
         let Some(node) = violation.node.filter(|_| violation.invariant == "same_response_everywhere") else {
             return violation;
         };
-        let (first, second) = (self.describe_first_response(position.index), format_value(response));
+        let first = self.describe_first_response(position.index);
+        let second = format_value(response);
         let what =
             format!("{first} and n{node} responded {second} to the same entry {position}, in the same state: {ADVICE}");
         Violation { what, ..violation }

@@ -104,7 +104,8 @@ impl<S: StateMachine> Sim<S> {
     /// the commands that can be decoded as a `C`. It may refuse snapshots. Only for clusters with one group.
     pub fn install_build<C: DeserializeOwned>(&mut self, node: impl Into<NodeId>, machine: fn() -> S) {
         let decoder: CommandDecoder<S::Command> = |bytes| decode::<C>(bytes).and_then(|_| decode(bytes));
-        let (node, number) = (node.into(), self.engine.number_of_build(machine as usize));
+        let node = node.into();
+        let number = self.engine.number_of_build(machine as usize);
         let build = &mut self.engine.node_mut(node).build;
         build.machine = Some(Box::new((machine, decoder)));
         build.number = number;

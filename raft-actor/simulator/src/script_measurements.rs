@@ -10,7 +10,8 @@ use super::network::Link;
 
 impl Engine {
     pub(crate) fn set_distance(&mut self, one: impl Into<NodeId>, other: impl Into<NodeId>, one_way: Duration) {
-        let (one, other) = (one.into(), other.into());
+        let one = one.into();
+        let other = other.into();
         let one_way_us = u64::try_from(one_way.as_micros()).unwrap_or(u64::MAX / 4);
         self.distances.insert((one, other), one_way_us);
         self.distances.insert((other, one), one_way_us);

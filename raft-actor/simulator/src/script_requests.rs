@@ -105,7 +105,8 @@ impl Engine {
     }
 
     pub(crate) fn close_connections(&mut self, one: impl Into<NodeId>, other: impl Into<NodeId>) {
-        let (one, other) = (one.into(), other.into());
+        let one = one.into();
+        let other = other.into();
         self.network.reset((one, other));
         self.network.reset((other, one));
     }

@@ -81,12 +81,14 @@ impl Engine {
         let seed = self.chance.number();
         let (founders, joins) = self.start_options(id);
         let peers: Vec<_> = founders.into_iter().map(|peer| (peer, format!("sim:{peer}"))).collect();
-        let (checks, observer) = (self.checks_of(id), self.observer_of(id));
+        let checks = self.checks_of(id);
+        let observer = self.observer_of(id);
         let node = &mut self.nodes[node_index(id)];
         node.run += 1;
         node.failures_before = node.disk_failure_count();
         node.rot.on_process_start();
-        let (run, disk) = (node.run, node.disk.process());
+        let run = node.run;
+        let disk = node.disk.process();
         checks.on_start(id, run);
         let is_upgraded_later = self.setup.upgrades && node.run == 1 && !joins;
         node.old_build = None;

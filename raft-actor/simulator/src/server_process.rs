@@ -103,7 +103,8 @@ impl Process {
                 Err(error) => return reports.borrow_mut().push_back(ProcessReport::Fails(error)),
             };
             reports.borrow_mut().push_back(ProcessReport::Started(host.groups().into_keys().collect()));
-            let (end, of_the_end) = (host.stopped(), Rc::clone(&reports));
+            let end = host.stopped();
+            let of_the_end = Rc::clone(&reports);
             spawn_local(async move {
                 let reason = end.await;
                 of_the_end.borrow_mut().push_back(ProcessReport::Stopped(reason));
@@ -121,7 +122,8 @@ impl Process {
         disk: Arc<dyn Disk>,
     ) -> Self {
         let process = Self::without_tasks(disk, None);
-        let (reports, started) = (Rc::clone(&process.reports), Rc::clone(&process.host));
+        let reports = Rc::clone(&process.reports);
+        let started = Rc::clone(&process.host);
         process.tasks.spawn(async move {
             let host = match start.await {
                 Ok(host) => started.get_or_init(|| host),
@@ -148,7 +150,9 @@ impl Process {
     }
 
     fn without_tasks(disk: Arc<dyn Disk>, commands: Option<Sender<HostCommand>>) -> Self {
-        let (handles, events, reports) = (BTreeMap::new(), BTreeMap::new(), ReportQueue::default());
+        let handles = BTreeMap::new();
+        let events = BTreeMap::new();
+        let reports = ReportQueue::default();
         Self {
             handles,
             events,
@@ -218,7 +222,8 @@ async fn execute_host_command(host: &RaftHost, order: HostCommand, reports: &Rep
         HostCommand::Serve(group, machine, options) => {
             match machine.start_group(host, group, options, !host.groups().contains_key(&group)).await {
                 Ok(handle) => {
-                    let (end, of_the_end) = (handle.stopped(), Rc::clone(reports));
+                    let end = handle.stopped();
+                    let of_the_end = Rc::clone(reports);
                     spawn_local(async move {
                         let reason = end.await;
                         of_the_end.borrow_mut().push_back(ProcessReport::GroupStopped(group, reason));

@@ -44,7 +44,8 @@ fn durable_bytes(disk: &SimDisk, counts: impl Fn(&PathBuf) -> bool) -> u64 {
 impl Engine {
     /// Gives one server, a majority or all servers a disk of a few segments. They must not have run yet.
     pub(super) fn make_disks_small(&mut self) -> SmallDisks {
-        let (mut chance, count) = (SimRng::for_purpose(self.setup.seed, 50), self.nodes.len() as u64);
+        let mut chance = SimRng::for_purpose(self.setup.seed, 50);
+        let count = self.nodes.len() as u64;
         let first = chance.between(0..=self.setup.founders - 1);
         let small = *chance.pick(&[1, count / 2 + 1, count]);
         let size = |chance: &mut SimRng| chance.between(3 * SEGMENT_BYTES..=6 * SEGMENT_BYTES);

@@ -97,7 +97,8 @@ impl fmt::Debug for Trace {
 impl Trace {
     /// Creates a trace that keeps the last `kept_max` events.
     pub fn with_capacity(kept_max: usize) -> Self {
-        let (hash, group) = (StableHasher::default(), GroupId::new(0));
+        let hash = StableHasher::default();
+        let group = GroupId::new(0);
         Self { hash, events: 0, kept_max, group, kept: VecDeque::new(), out: None }
     }
 
@@ -262,7 +263,8 @@ fn format_body(body: &Body) -> String {
         }
         Body::ForwardReply(reply) => format!("ForwardReply {} x{}", reply.id, reply.outcomes.len()),
         Body::SnapshotChunk(chunk) => {
-            let (id, from) = (chunk.id, chunk.offset);
+            let id = chunk.id;
+            let from = chunk.offset;
             let to = from + chunk.bytes.len() as u64;
             format!("SnapshotChunk {} {from}..{to}/{} round={}", id.position, id.size_bytes, chunk.round.get())
         }

@@ -36,7 +36,8 @@ impl VirtualTime {
 
     /// Returns the gain of the clocks until now.
     fn clock_gain(&self) -> MutexGuard<'_, MaxClockGain> {
-        let (mut gain, now) = (self.1.lock().unwrap_or_else(PoisonError::into_inner), self.now());
+        let mut gain = self.1.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = self.now();
         let excess = gain.rates.iter().max().map_or(0, |rate| rate - CORRECT_RATE);
         gain.us += (now.saturating_sub(gain.at) * excess).div_ceil(CORRECT_RATE);
         gain.at = now;
@@ -208,7 +209,8 @@ impl NodeClock {
     /// Drops the timers of a process that has ended.
     pub(super) fn drop_timers(&self) {
         let mut state = self.state();
-        (state.synced_at, state.busy_until) = (Time::ZERO, Time::ZERO);
+        state.synced_at = Time::ZERO;
+        state.busy_until = Time::ZERO;
         let gone = std::mem::take(&mut state.sleepers);
         drop(state);
         drop(gone);

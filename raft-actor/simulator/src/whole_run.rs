@@ -30,7 +30,8 @@ pub(super) fn run(
         let outcome = outcome.and_then(|()| sim.finish());
         let report = sim.report();
         outcome.map(|()| report.clone()).map_err(|violation| {
-            let (at, trace) = (sim.now(), sim.checks.last_events());
+            let at = sim.now();
+            let trace = sim.checks.last_events();
             Box::new(Failure { seed, at, violation, faults: Vec::new(), trace, report })
         })
     };

@@ -86,7 +86,8 @@ impl Refinement {
     fn add_server(&mut self, me: ServerId, server: &Server, commit: Index) -> Result<(), BrokenRule> {
         let founding = self.cluster.terms.entry(0).or_default();
         if founding.log == Log::default() {
-            (founding.log, founding.commit) = (server.log.clone(), commit);
+            founding.log = server.log.clone();
+            founding.commit = commit;
         }
         let is_of_founding = founding.log.contains(server.log.end()) && commit <= founding.commit;
         require(is_of_founding, "log_matching", "begin with an empty log, or with that of the founders")?;

@@ -162,7 +162,8 @@ impl Cluster {
                 require(now.leader != Some(me), "election_safety", "begin to lead a term only once")?;
                 let is_elected = server.log.has_quorum(|voter| now.votes.get(voter) == Some(&me));
                 require(is_elected, "elected_by_a_majority", "lead only with a majority of stored votes (§5.2)")?;
-                (now.leader, now.log) = (Some(me), server.log.clone());
+                now.leader = Some(me);
+                now.log = server.log.clone();
             }
             Action::Append(term, ref voters) => {
                 let now = self.term_led_by(me, term)?;
@@ -204,7 +205,8 @@ impl Cluster {
                 require(self.server(me).log.contains(entry), "applied_is_durable", "apply only what you have stored")?;
             }
             Action::Snapshot(entry @ (_, index)) => {
-                let (covered, server) = (self.committed_log_with(entry)?.through(index), self.server(me));
+                let covered = self.committed_log_with(entry)?.through(index);
+                let server = self.server(me);
                 require(index >= server.snapshot, "snapshots_never_fall", "keep the newest snapshot")?;
                 if !server.log.contains(entry) {
                     server.log = covered;
@@ -218,9 +220,11 @@ impl Cluster {
             }
             Action::LoseEntries(end) => {
                 let log = self.terms.values().find(|term| term.log.contains(end)).map(|term| term.log.through(end.1));
-                let (log, server) = (log.ok_or(("log_matching", "damage creates no entries"))?, self.server(me));
+                let log = log.ok_or(("log_matching", "damage creates no entries"))?;
+                let server = self.server(me);
                 server.lost = server.lost.max(Some(server.log.end())).filter(|lost| end < *lost);
-                (server.log, server.snapshot) = (log, server.snapshot.min(end.1));
+                server.log = log;
+                server.snapshot = server.snapshot.min(end.1);
             }
             Action::Answer(ref read, index) => {
                 let led = self.term_led_by(me, read.term)?.log.has_quorum(|voter| !read.voted_later.contains(voter));

@@ -24,7 +24,8 @@ fn election(candidate: u64, voter: u64, term: u64) -> Vec<(u64, Action)> {
 fn led_by_1() -> Refinement {
     let log =
         Log { terms: vec![1], configurations: voters(&[&[1, 2, 3]]).into_iter().map(|first| (1, first)).collect() };
-    let (mut run, founder) = (Refinement::default(), Observation::FirstStart(Server { log, ..Server::default() }, 0));
+    let mut run = Refinement::default();
+    let founder = Observation::FirstStart(Server { log, ..Server::default() }, 0);
     (1..=3).for_each(|node| run.observe(node, &founder).expect("they are founders"));
     let commit =
         [(1, Append(2, None)), (1, Store((2, 2))), (2, Store((2, 2))), (1, Commit(2, 2)), (1, Append(2, None))];
@@ -114,6 +115,9 @@ fn each_property_notices_its_violation() {
     assert_eq!(broken(|all| term(all, 2).log.terms.truncate(2)).0, Some("leader_append_only"));
     assert_eq!(broken(|all| term(all, 3).log.terms[0] = 0).1, Some("log_matching"));
     assert_eq!(broken(|all| term(all, 2).commit = 3).1, Some("leader_completeness"));
-    let two_entries = broken(|all| (term(all, 3).log.terms[1], term(all, 3).commit) = (3, 2));
+    let two_entries = broken(|all| {
+        term(all, 3).log.terms[1] = 3;
+        term(all, 3).commit = 2;
+    });
     assert_eq!(two_entries.1, Some("state_machine_safety"));
 }

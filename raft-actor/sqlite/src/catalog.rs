@@ -132,7 +132,9 @@ pub(crate) fn find_broken_key_in(db: &Connection, only: Option<&str>) -> Result<
     let mut check = db.prepare(&format!("PRAGMA main.foreign_key_check{only}"))?;
     let mut rows = check.query([])?;
     let Some(row) = rows.next()? else { return Ok(None) };
-    let (table, rowid, parent): (String, Option<i64>, String) = (row.get(0)?, row.get(1)?, row.get(2)?);
+    let table: String = row.get(0)?;
+    let rowid: Option<i64> = row.get(1)?;
+    let parent: String = row.get(2)?;
     let which = rowid.map_or("a row".to_owned(), |rowid| format!("row {rowid}"));
     Ok(Some(format!("{which} of {table} refers to a row that {parent} does not have")))
 }

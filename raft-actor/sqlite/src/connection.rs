@@ -91,14 +91,16 @@ impl GuardedConnection {
     /// With `has_limits`, statements get the limits that version 0.1.2 did not have.
     pub(crate) fn new(mut db: Connection, has_limits: bool) -> Result<Self> {
         let hooks = SharedHooks::default();
-        let (of_guard, of_progress) = (hooks.clone(), hooks.clone());
+        let of_guard = hooks.clone();
+        let of_progress = hooks.clone();
         db.authorizer(Some(move |ctx: AuthContext<'_>| of_guard.lock().guard.authorize(ctx)))?;
         db.progress_handler(
             STEPS_PER_LOOK.into(),
             Some(move || {
                 let mut hooks = of_progress.lock();
                 let steps = u64::from(STEPS_PER_LOOK) * u64::from(hooks.large_values.weight());
-                let (must_end, bytes_max) = (hooks.spend(steps), hooks.large_values.on_look());
+                let must_end = hooks.spend(steps);
+                let bytes_max = hooks.large_values.on_look();
                 drop(hooks);
                 must_end
                     || bytes_max
@@ -119,7 +121,8 @@ impl GuardedConnection {
         let result = call();
         let guard = &mut self.hooks.lock().guard;
         guard.mode = Mode::Library;
-        let (facts, denial) = (std::mem::take(&mut guard.facts), guard.denial.take());
+        let facts = std::mem::take(&mut guard.facts);
+        let denial = guard.denial.take();
         match (result, denial) {
             (Ok(result), _) => Ok((result, facts)),
             // A denied function gives another code than a denied statement.
@@ -155,7 +158,8 @@ impl GuardedConnection {
     pub(crate) fn run(&self, mode: Mode, prepared: &mut rusqlite::Statement<'_>, bytes: &mut usize) -> Result<Rows> {
         let changed_before = self.db.total_changes();
         let (rows, _) = self.guarded(mode, || {
-            let (mut found, mut rows) = (prepared.raw_query(), Vec::new());
+            let mut found = prepared.raw_query();
+            let mut rows = Vec::new();
             while let Some(row) = found.next()? {
                 if mode.is_script() {
                     continue;
@@ -182,7 +186,8 @@ impl GuardedConnection {
 
     /// Prepares for the virtual tables that the database has now. Returns whether it has any.
     pub(crate) fn meet_virtual_tables(&self, is_defensive: bool) -> Result<bool> {
-        let (db, names) = (&self.db, catalog::virtual_table_names(&self.db)?);
+        let db = &self.db;
+        let names = catalog::virtual_table_names(&self.db)?;
         db.set_db_config(
             DbConfig::SQLITE_DBCONFIG_DEFENSIVE,
             is_defensive && !catalog::has_content_named_like_index(db)?,

@@ -58,7 +58,8 @@ impl DamageWatch {
 
     /// Like [`describe`](Self::describe), for work whose failure would not stop the member by itself.
     pub(crate) fn stop_if_damaged(&self, error: Error) -> io::Error {
-        let (is_damage, error) = (shows_damage(&error), self.describe(error));
+        let is_damage = shows_damage(&error);
+        let error = self.describe(error);
         if let Some(reporter) = self.reporter().as_ref().filter(|_| is_damage) {
             reporter.report(io::Error::other(error.to_string()));
         }

@@ -19,7 +19,8 @@ pub(crate) fn write_rows(db: &Connection, damage: &DamageWatch, out: &mut dyn Wr
     write("SELECT * FROM temp.pragma_user_version, temp.pragma_application_id")?;
     for name in table_names(db).map_err(failed)? {
         let table = check_pages(db, &name).and_then(|()| Table::read(db, &name)).map_err(failed)?;
-        let (columns, path) = (table.columns.join(", "), table.path());
+        let columns = table.columns.join(", ");
+        let path = table.path();
         if name.starts_with("sqlite_stat") {
             write(&format!("SELECT {columns} FROM {path} WHERE tbl != 'raft_records' ORDER BY {columns}"))?;
         } else if name == MIGRATIONS_TABLE || !is_library_table(&name) {
@@ -36,7 +37,9 @@ fn write_result(
     failed: &dyn Fn(rusqlite::Error) -> io::Error,
 ) -> io::Result<()> {
     let mut select = db.prepare(select_text).map_err(failed)?;
-    let (columns, mut rows, mut has_rows) = (select.column_count(), select.raw_query(), false);
+    let columns = select.column_count();
+    let mut rows = select.raw_query();
+    let mut has_rows = false;
     while let Some(row) = rows.next().map_err(failed)? {
         has_rows = true;
         for column in 0..columns {

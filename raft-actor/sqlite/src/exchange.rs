@@ -65,7 +65,8 @@ pub fn export(backup: impl AsRef<Path>, database: impl AsRef<Path>) -> io::Resul
 fn import_file(database: &Path, backup: &Path, cluster: &str, migrations: Option<u32>) -> io::Result<()> {
     fs::metadata(database).map_err(failed("read", database))?;
     let place = place_beside(backup)?;
-    let (whole, compact) = (place.path().join("whole"), place.path().join("compact"));
+    let whole = place.path().join("whole");
+    let compact = place.path().join("compact");
     let write_copies = || {
         let source = open_plain(database, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
         vacuum_into(&source, &whole)?;
@@ -92,8 +93,10 @@ fn export_file(backup: &Path, database: &Path) -> io::Result<()> {
         refuse_existing(Path::new(&name))?;
     }
     let place = place_beside(database)?;
-    let (whole, compact) = (place.path().join("whole"), place.path().join("compact"));
-    let (mut state, mut magic) = (BackupFile::open(backup).map_err(io::Error::other)?.state()?, [0; MAGIC.len()]);
+    let whole = place.path().join("whole");
+    let compact = place.path().join("compact");
+    let mut state = BackupFile::open(backup).map_err(io::Error::other)?.state()?;
+    let mut magic = [0; MAGIC.len()];
     if state.read_exact(&mut magic).is_err() || magic != *MAGIC {
         return Err(io::Error::other(format!(
             "{} is the backup of another state machine than SQLite",

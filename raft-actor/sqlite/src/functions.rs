@@ -148,7 +148,8 @@ pub(crate) fn install(db: &mut Connection, hooks: &SharedHooks) -> Result<()> {
             Ok(last.borrow().1.clone())
         })?;
     }
-    let (of_random, of_changes) = (hooks.clone(), hooks.clone());
+    let of_random = hooks.clone();
+    let of_changes = hooks.clone();
     // Like SQLite's own, it never returns the one number that `abs` cannot take.
     db.create_scalar_function("random", 0, VOLATILE, move |_| {
         Ok(of_random.lock().inputs.rng().next_u64().cast_signed().max(-i64::MAX))

@@ -152,10 +152,12 @@ impl Guard {
                 self.has_changed_connection |= function_name.eq_ignore_ascii_case("optimize");
             }
             AlterTable { table_name, .. } => {
-                (facts.changes_schema, facts.altered_table) = (true, Some(table_name.to_owned()))
+                facts.changes_schema = true;
+                facts.altered_table = Some(table_name.to_owned());
             }
             DropIndex { table_name, .. } => {
-                (facts.changes_schema, facts.table_of_dropped_index) = (true, Some(table_name.to_owned()))
+                facts.changes_schema = true;
+                facts.table_of_dropped_index = Some(table_name.to_owned());
             }
             Select | Transaction { .. } | Pragma { .. } => {}
             Read { table_name, column_name } => {
@@ -171,10 +173,12 @@ impl Guard {
                 }
             }
             CreateTable { table_name } | CreateTempTable { table_name } if !has_prefix(table_name, "sqlite_") => {
-                (facts.changes_schema, facts.created_table) = (true, Some(table_name.to_owned()));
+                facts.changes_schema = true;
+                facts.created_table = Some(table_name.to_owned());
             }
             DropTable { table_name } => {
-                (facts.changes_schema, facts.dropped_table) = (true, Some(table_name.to_owned()))
+                facts.changes_schema = true;
+                facts.dropped_table = Some(table_name.to_owned());
             }
             _ => facts.changes_schema = true,
         }
@@ -183,7 +187,8 @@ impl Guard {
 
     fn judge(&mut self, ctx: AuthContext<'_>) -> Verdict {
         use AuthAction::*;
-        let (mode, deny) = (self.mode, |reason: &str| Err(reason.to_owned()));
+        let mode = self.mode;
+        let deny = |reason: &str| Err(reason.to_owned());
         let is_replicated = matches!(mode, Mode::Command | Mode::Script);
         match ctx.action {
             Transaction { operation } if mode.is_script() && operation != TransactionOperation::Rollback => {
@@ -245,11 +250,13 @@ impl Guard {
             (Mode::OldCommand, ..) if DESCRIBING_PRAGMAS[..OLD_DESCRIBING_PRAGMAS].contains(&name) => Ok(Allow),
             (Mode::OldCommand, ..) => Err(format!("PRAGMA {name} needs all members to run a newer build")),
             (Mode::Script | Mode::Schema, "foreign_keys", Some(value)) => {
-                (self.has_changed_connection, self.facts.wants_keys) = (true, Some(is_on(value)));
+                self.has_changed_connection = true;
+                self.facts.wants_keys = Some(is_on(value));
                 Ok(Ignore)
             }
             (Mode::Schema, "writable_schema", Some(_)) => {
-                (self.has_changed_connection, self.facts.writes_schema) = (true, true);
+                self.has_changed_connection = true;
+                self.facts.writes_schema = true;
                 Ok(Allow)
             }
             (_, "data_version", None) if database.is_some() => Ok(Allow),
@@ -257,12 +264,13 @@ impl Guard {
             (Mode::Query, ..) if MEMBER_PRAGMAS.contains(&name) => Ok(Allow),
             (Mode::Query, ..) => Err(format!("a query cannot use PRAGMA {name}")),
             (_, _, Some(value)) if FLAG_PRAGMAS.contains(&name) => {
-                (self.has_changed_connection, self.facts.flag) =
-                    (true, Some(format!("PRAGMA {name} = {}", is_on(value))));
+                self.has_changed_connection = true;
+                self.facts.flag = Some(format!("PRAGMA {name} = {}", is_on(value)));
                 Ok(Allow)
             }
             (_, "defer_foreign_keys", Some(value)) if is_on(value) => {
-                (self.has_changed_connection, self.facts.defers_keys) = (true, true);
+                self.has_changed_connection = true;
+                self.facts.defers_keys = true;
                 Ok(Allow)
             }
             // Switching it off would forget the violations so far.

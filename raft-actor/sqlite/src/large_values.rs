@@ -65,7 +65,8 @@ impl LargeValues {
 
     /// Returns the limit with which a recursive statement begins.
     pub(crate) fn begin_statement(&mut self) -> i32 {
-        (self.look, self.statements) = (self.look + 1, self.statements + 1);
+        self.look = self.look + 1;
+        self.statements = self.statements + 1;
         self.began_at = Some(self.look);
         self.bytes_max()
     }
@@ -89,7 +90,8 @@ impl LargeValues {
     /// Returns the limits for the run after this one, which [was too small](Self::is_too_small).
     pub(crate) fn widen(mut self, steps_taken: u64, steps_max: u64) -> Self {
         // SQLite may look once more on its way out, so the value can lie before the last look.
-        let (start, is_in_span) = (self.look.saturating_sub(1), self.is_in_span());
+        let start = self.look.saturating_sub(1);
+        let is_in_span = self.is_in_span();
         match self.spans.as_mut().filter(|_| !is_in_span) {
             None => self.size_class += 1,
             Some(spans) => {
@@ -111,7 +113,8 @@ impl LargeValues {
         let steps_of = |looks: u64, class: u32| looks.saturating_mul(u64::from(STEPS_PER_LOOK) << (2 * class));
         if self.spans.is_none() && steps_of(self.look - self.statements, self.size_class + 1) > steps_max {
             let affordable = (0..=4).rfind(|class| steps_of(100 * 2, *class) <= steps_max).unwrap_or(0);
-            (self.size_class, self.spans) = (affordable.max(self.size_class + 1), Some(Vec::new()));
+            self.size_class = affordable.max(self.size_class + 1);
+            self.spans = Some(Vec::new());
         }
     }
 

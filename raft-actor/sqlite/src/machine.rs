@@ -102,7 +102,8 @@ impl Sqlite {
         })?;
         // A crash may have left copies behind.
         fs::remove_dir_all(directory.join(COPIES)).and_then(|()| fs::create_dir(directory.join(COPIES)))?;
-        let (file, damage) = (directory.join(FILE), DamageWatch::new(&directory));
+        let file = directory.join(FILE);
+        let damage = DamageWatch::new(&directory);
         keep_temporary_files_in(&directory).map_err(|error| damage.describe(error))?;
         damage.check_if_marked(&file)?;
         create_if_empty(&file, schema, &damage)?;
@@ -152,7 +153,8 @@ impl Sqlite {
         T: Serialize + DeserializeOwned + Send + 'static,
         E: Serialize + DeserializeOwned + Send + 'static,
     {
-        let (name, since) = (function.name, function.since);
+        let name = function.name;
+        let since = function.since;
         assert!(
             self.own.engine.functions.insert(name.to_owned(), since).is_none(),
             "two functions have the name {name}"
@@ -240,8 +242,8 @@ impl Sqlite {
     }
 
     fn note_pending_migration(&self) {
-        let (next, refusal) =
-            (self.applied_migrations + 1, self.settings.as_ref().and_then(|settings| settings.refusal.clone()));
+        let next = self.applied_migrations + 1;
+        let refusal = self.settings.as_ref().and_then(|settings| settings.refusal.clone());
         let waits = || format!("migration {next} waits until all members are running and list it");
         self.readers.set_pending_migration((next <= self.own.migrations.len()).then(|| refusal.unwrap_or_else(waits)));
     }
@@ -279,7 +281,8 @@ impl Sqlite {
             self.commit_transaction().map_err(Failure::Local)?;
         }
         self.writer.revision = ctx.revision();
-        let (rules, of_tests) = (RuleSet::of(ctx.revision()), Settings::default());
+        let rules = RuleSet::of(ctx.revision());
+        let of_tests = Settings::default();
         let settings = self.settings.as_ref().unwrap_or(&of_tests);
         let plan = Plan {
             moment: settings.moment(ctx.index().get(), millis(ctx.time())),
@@ -351,7 +354,8 @@ impl Sqlite {
 
     /// Writes the records of the deferred commands, and then these. Most commands replace the same ones, so only the last value is written.
     fn write_records(&self, records: Option<&Records>) -> Result<()> {
-        let (db, mut latest) = (begin_unless_open(self.writer.db())?, BTreeMap::new());
+        let db = begin_unless_open(self.writer.db())?;
+        let mut latest = BTreeMap::new();
         latest.extend(self.deferred.iter().map(|(.., records)| records).chain(records).flat_map(Records::iter));
         for (key, value) in latest {
             match value {

@@ -90,12 +90,15 @@ impl Sqlite {
         let note = (!preamble.note.is_empty()).then(|| rmp_serde::from_slice::<Note>(preamble.note)).transpose();
         let note = note.map_err(|error| unsupported(format!("the leader's note is of a newer build: {error}")))?;
         let mut next = self.settings.clone().unwrap_or_default();
-        (next.unix_ms, next.time_ms, next.seed) =
-            (millis(preamble.unix_time), millis(preamble.time), Bytes::copy_from_slice(&preamble.seed));
-        let (moment, mut reached) = (next.moment(preamble.index.get(), next.time_ms), preamble.version);
+        next.unix_ms = millis(preamble.unix_time);
+        next.time_ms = millis(preamble.time);
+        next.seed = Bytes::copy_from_slice(&preamble.seed);
+        let moment = next.moment(preamble.index.get(), next.time_ms);
+        let mut reached = preamble.version;
         let mut outcome = PreambleOutcome::default();
         next.scarce_bytes = preamble.scarce_bytes;
-        (next.revision, self.writer.revision) = (preamble.revision, preamble.revision);
+        next.revision = preamble.revision;
+        self.writer.revision = preamble.revision;
         if let Some(Note { engine, schema, flags, migrations }) = note {
             let schema =
                 schema.filter(|_| preamble.is_first && self.settings.as_ref().is_none_or(|own| own.is_provisional));
@@ -119,7 +122,8 @@ impl Sqlite {
                 reached = if next.refusal.is_some() { 0 } else { reached };
             }
             outcome.ends_replay = next.leader.is_some_and(|last| last.sqlite != engine.sqlite);
-            (next.is_provisional, next.leader) = (false, Some(engine));
+            next.is_provisional = false;
+            next.leader = Some(engine);
         }
         self.store_settings(next).map_err(|error| self.damage.describe(error))?;
         outcome.version = reached.max(self.applied_migrations as u32);
@@ -148,7 +152,8 @@ impl Sqlite {
         let first = open_plain(&file, OpenFlags::SQLITE_OPEN_READ_WRITE).map_err(io::Error::other)?;
         // Version 0.1.2 may have created this database on top of rows that no log has.
         if self.settings.is_none() {
-            let (mut own_hash, mut first_hash) = (Hash::default(), Hash::default());
+            let mut own_hash = Hash::default();
+            let mut first_hash = Hash::default();
             self.freeze().read(|own, damage| digest::write_rows(own, damage, &mut own_hash))?;
             digest::write_rows(&first, &self.damage, &mut first_hash)?;
             if own_hash.0.finish() != first_hash.0.finish() {
@@ -169,7 +174,10 @@ impl Sqlite {
 
     /// Applies those of the scripts that the database lacks, up to the first one that is refused. Returns why it was.
     fn migrate(&mut self, plan: Plan, scripts: &[String]) -> io::Result<Option<String>> {
-        let (applied, running, mut end, mut refusal) = (self.applied_migrations, Cell::new(0), scripts.len(), None);
+        let applied = self.applied_migrations;
+        let running = Cell::new(0);
+        let mut end = scripts.len();
+        let mut refusal = None;
         while end > applied {
             let run_scripts = |transaction: &mut Transaction<'_>| {
                 Settings::create_tables(transaction.db())?;
@@ -195,10 +203,8 @@ impl Sqlite {
                 Err(Failure::Local(error)) => return Err(self.damage.describe(error)),
                 // A statement can roll back the whole transaction, so the scripts before this one have to run again.
                 Err(Failure::Refused(error)) => {
-                    (end, refusal) = (
-                        running.get().saturating_sub(1),
-                        Some(format!("migration {} was refused: {error}", running.get())),
-                    )
+                    end = running.get().saturating_sub(1);
+                    refusal = Some(format!("migration {} was refused: {error}", running.get()));
                 }
             }
         }

@@ -44,7 +44,8 @@ impl Sqlite {
         self.purge = PurgeState::default();
         let plan =
             Plan { moment: Moment { unix_ms: 0, seed: [0; 32], index: 0 }, steps_max: u64::MAX, are_keys_off: false };
-        let (mut usable, rules) = (String::new(), self.writer.rules());
+        let mut usable = String::new();
+        let rules = self.writer.rules();
         self.writer.use_setup(rules, self.settings.as_ref().map_or(&[], |settings| &settings.flags));
         // Try each statement alone, because one that is refused ends its transaction.
         for sql in self.cleaning_statements()? {
@@ -77,10 +78,8 @@ impl Sqlite {
                     [&name],
                     |row| row.get(0),
                 )?;
-                let (command, name) = (
-                    if has_part("content")? && !has_content_option(&sql) { "rebuild" } else { "optimize" },
-                    quote(&name),
-                );
+                let command = if has_part("content")? && !has_content_option(&sql) { "rebuild" } else { "optimize" };
+                let name = quote(&name);
                 statements.push(format!("INSERT INTO main.{name} ({name}) VALUES ('{command}');"));
             }
         }

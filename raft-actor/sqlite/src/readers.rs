@@ -40,7 +40,9 @@ impl Readers {
     /// Closes the connections, and opens later ones with these flags.
     pub(crate) fn renew(&self, flags: &[String]) {
         let mut pool = self.lock();
-        (pool.idle, pool.generation, pool.flags) = (Vec::new(), pool.generation + 1, flags.to_vec());
+        pool.idle = Vec::new();
+        pool.generation = pool.generation + 1;
+        pool.flags = flags.to_vec();
     }
 
     pub(crate) fn set_functions(&self, functions: Functions) {
@@ -97,7 +99,8 @@ impl Readers {
     fn run(&self, statement: &Statement, caller: Option<&ReadCaller>, details: &mut ErrorDetails) -> Result<Rows> {
         let (connection, generation) = self.take()?;
         let mut hooks = connection.hooks.lock();
-        (hooks.caller, hooks.steps_left) = (caller.cloned(), Some(if caller.is_some() { u64::MAX } else { STEPS_MAX }));
+        hooks.caller = caller.cloned();
+        hooks.steps_left = Some(if caller.is_some() { u64::MAX } else { STEPS_MAX });
         drop(hooks);
         let checks_numbers = crate::old_rules::has_functions(self.lock().revision);
         let answer = match statement.as_call() {
@@ -131,7 +134,8 @@ impl Readers {
         if let Some(idle) = pool.idle.pop() {
             return Ok((idle, pool.generation));
         }
-        let (flags, generation) = (pool.flags.join(";"), pool.generation);
+        let flags = pool.flags.join(";");
+        let generation = pool.generation;
         drop(pool);
         let db = open_plain(&self.file, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
         db.execute_batch(&flags)?;

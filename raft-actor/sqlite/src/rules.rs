@@ -56,8 +56,11 @@ impl<'a> Transaction<'a> {
         full_tables: &'a BTreeSet<String>,
         functions: Option<&'a Functions>,
     ) -> Self {
-        let (changes_before, written_tables, flags) = (connection.db.total_changes(), BTreeSet::new(), Vec::new());
-        let (has_changed_schema, has_deferred_keys) = (false, false);
+        let changes_before = connection.db.total_changes();
+        let written_tables = BTreeSet::new();
+        let flags = Vec::new();
+        let has_changed_schema = false;
+        let has_deferred_keys = false;
         Self {
             connection,
             full_tables,
@@ -116,7 +119,8 @@ impl<'a> Transaction<'a> {
 
     fn run_statement(&mut self, mode: Mode, statement: &Statement) -> Result<Rows> {
         if let Some((functions, call)) = self.functions.zip(statement.as_call()) {
-            let (connection, bytes_before) = (self.connection, self.result_bytes);
+            let connection = self.connection;
+            let bytes_before = self.result_bytes;
             let rows = functions.call(connection, call, &mut |statement| self.run_for_function(statement))?;
             self.result_bytes = bytes_before + rows.rows[0][0].to_sqlite().as_bytes().map_or(0, <[u8]>::len);
             let fits = self.result_bytes <= RESULT_BYTES_MAX;
@@ -133,7 +137,8 @@ impl<'a> Transaction<'a> {
     fn run_for_function(&mut self, statement: &Statement) -> Result<Result<Rows>> {
         let (prepared, facts) = self.connection.prepare(Mode::Command, statement)?;
         statement.check_numbers(&prepared)?;
-        let (changes_schema, reads_catalog) = (facts.changes_schema, facts.reads_catalog || facts.reads_catalog_rowid);
+        let changes_schema = facts.changes_schema;
+        let reads_catalog = facts.reads_catalog || facts.reads_catalog_rowid;
         // These read the catalog by themselves, and return no rows.
         let is_definition = || {
             ["create", "alter", "drop", "analyze", "reindex"]
@@ -160,7 +165,8 @@ impl<'a> Transaction<'a> {
             return Err(refusal("the script contains a zero byte; save it as UTF-8"));
         }
         // Without a zero at the end, SQLite copies the rest of the script for each statement.
-        let (connection, script) = (self.connection, format!("{script}\0"));
+        let connection = self.connection;
+        let script = format!("{script}\0");
         let mut batch = Batch::new(&connection.db, &script);
         for number in 1.. {
             let locate = |failure: rusqlite::Error| match failure {
@@ -181,7 +187,8 @@ impl<'a> Transaction<'a> {
     }
 
     fn run(&mut self, mode: Mode, mut prepared: rusqlite::Statement<'_>, facts: StatementFacts) -> Result<Rows> {
-        let (db, hooks) = (self.db(), &self.connection.hooks);
+        let db = self.db();
+        let hooks = &self.connection.hooks;
         self.has_changed_schema |= facts.changes_schema;
         if facts.changes_schema && self.has_functions() && self.schema_before.is_none() {
             self.schema_before = Some(read_schema(db)?);
@@ -291,7 +298,8 @@ impl<'a> Transaction<'a> {
 
     /// Runs a statement. A recursive one has a [limit for its values](crate::large_values), on which the price of its steps depends.
     fn step(&mut self, mode: Mode, prepared: &mut rusqlite::Statement<'_>, facts: &StatementFacts) -> Result<Rows> {
-        let (db, hooks) = (self.db(), &self.connection.hooks);
+        let db = self.db();
+        let hooks = &self.connection.hooks;
         // A virtual table does not notice when one of its own values is too large.
         let counts_size = facts.is_recursive && !facts.uses_virtual_table;
         if counts_size {
@@ -330,7 +338,8 @@ impl<'a> Transaction<'a> {
     /// Refuses `'now'` in an index, a constraint or a generated column, as SQLite does: the index would not fit its rows a moment
     /// later. The replaced functions cannot tell where they are called, so the rows are written once more, without a clock.
     fn check_uses_of_clock(&self, is_changed: &dyn Fn(&str) -> bool) -> Result<()> {
-        let (db, hooks) = (self.db(), &self.connection.hooks);
+        let db = self.db();
+        let hooks = &self.connection.hooks;
         let names = if self.has_changed_schema {
             let is_touched = |name: &String| {
                 let name = name.to_ascii_lowercase();

@@ -110,8 +110,8 @@ fn missing_functions(db: &Connection, name: &str) -> Result<Vec<String>> {
     let (mut missing, Some(table)) = (Vec::new(), crate::errors::unless_refused(Table::read(db, name))?) else {
         return Ok(Vec::new());
     };
-    let (path, columns) =
-        (table.path(), Vec::from_iter(table.columns.iter().map(|column| format!("{column} = {column}"))));
+    let path = table.path();
+    let columns = Vec::from_iter(table.columns.iter().map(|column| format!("{column} = {column}")));
     let update = format!("UPDATE {path} SET {}", columns.join(", "));
     for write in [format!("INSERT INTO {path} DEFAULT VALUES"), update, format!("DELETE FROM {path}")] {
         match db.prepare(&write) {

@@ -49,7 +49,8 @@ impl Engine {
     /// Fails unless this build gets the same results as the leader's. Another version of SQLite may choose another plan, so that
     /// rows get other ids, or accept other SQL.
     pub(crate) fn check_fits(&self, leader: &Self) -> Result<(), String> {
-        let (own, its) = (&self.sqlite, &leader.sqlite);
+        let own = &self.sqlite;
+        let its = &leader.sqlite;
         if own == its || self.accepted.contains(its) || leader.accepted.contains(own) {
             return Ok(());
         }

@@ -58,7 +58,8 @@ impl Snapshot for Sqlite {
         let sized = db.and_then(|db| Ok((DatabaseSize::of(&db)?, db)));
         let (size, db) = sized.map_err(|error| damage.stop_if_damaged(error))?;
         let scratch = space.begin_copy(size.file_bytes + size.used_bytes, true)?;
-        let (whole, compact) = (scratch.file("whole"), scratch.file("compact"));
+        let whole = scratch.file("whole");
+        let compact = scratch.file("compact");
         let write_copies = || {
             let mut target = open_scratch(&whole)?;
             copy(&db, &mut target, &|| scratch.measure())?;

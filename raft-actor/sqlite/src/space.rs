@@ -43,7 +43,8 @@ pub(crate) struct DatabaseSize {
 impl DatabaseSize {
     pub(crate) fn of(db: &Connection) -> Result<Self> {
         let number = |pragma| db.prepare_cached(pragma)?.query_row([], |row| row.get::<_, u32>(0)).map(u64::from);
-        let (pages, free_pages) = (number("PRAGMA main.page_count")?, number("PRAGMA main.freelist_count")?);
+        let pages = number("PRAGMA main.page_count")?;
+        let free_pages = number("PRAGMA main.freelist_count")?;
         let page_bytes = number("PRAGMA main.page_size")?;
         Ok(Self { file_bytes: pages * page_bytes, used_bytes: pages.saturating_sub(free_pages) * page_bytes })
     }
@@ -214,7 +215,8 @@ impl Scratch {
 
     /// Interrupts the statements of this connection when the disk is nearly full.
     pub(crate) fn watch(self: &Arc<Self>, db: &mut Connection) -> Result<()> {
-        let (scratch, mut measured_at) = (Arc::clone(self), Instant::now());
+        let scratch = Arc::clone(self);
+        let mut measured_at = Instant::now();
         let must_end = move || {
             if measured_at.elapsed() < MEASURE_EVERY {
                 return false;

@@ -60,8 +60,10 @@ pub(crate) struct WrittenCall {
 }
 
 pub(crate) fn calls_in(sql: &str) -> Vec<WrittenCall> {
-    let (sql, mut before) = (sql.to_ascii_lowercase(), "");
-    let (mut open, mut calls) = (Vec::<WrittenCall>::new(), Vec::new());
+    let sql = sql.to_ascii_lowercase();
+    let mut before = "";
+    let mut open = Vec::<WrittenCall>::new();
+    let mut calls = Vec::new();
     for token in tokens(&sql) {
         match token {
             "(" => {

@@ -95,7 +95,8 @@ impl Statement {
     /// Gives each parameter the value with its name, or else the next value without a name.
     pub(crate) fn bind_to(&self, prepared: &mut rusqlite::Statement<'_>) -> Result<()> {
         let wrong = |message: String| error(ffi::SQLITE_ERROR, message);
-        let (mut params, mut unused) = (self.params.iter(), Vec::from_iter(self.named.keys()));
+        let mut params = self.params.iter();
+        let mut unused = Vec::from_iter(self.named.keys());
         for number in 1..=prepared.parameter_count() {
             let name = prepared.parameter_name(number).unwrap_or("?");
             let named = self.named_value(name);

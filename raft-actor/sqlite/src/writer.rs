@@ -88,7 +88,8 @@ struct OpenConnection {
 impl OpenConnection {
     fn new(file: &Path, setup: &Setup, avoids_disk: bool) -> Result<Self> {
         let mut connection = setup.rules.open(file)?;
-        let (db, hooks) = (&mut connection.db, connection.hooks.clone());
+        let db = &mut connection.db;
+        let hooks = connection.hooks.clone();
         // Commits need no fsync, because the Raft log can repeat them until `sync` is called.
         db.execute_batch(&format!(
             "PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL; PRAGMA foreign_keys = ON;
@@ -162,14 +163,15 @@ impl Writer {
     /// Makes the next transaction use this setup.
     pub(crate) fn use_setup(&mut self, rules: RuleSet, flags: &[String]) {
         if self.setup.rules != rules || self.setup.flags != flags {
-            (self.setup, self.open.is_stale) = (Setup { rules, flags: flags.to_vec() }, true);
+            self.setup = Setup { rules, flags: flags.to_vec() };
+            self.open.is_stale = true;
         }
     }
 
     /// The old connection is closed second, because the last one to close would copy and remove SQLite's log.
     pub(crate) fn reopen(&mut self, avoids_disk: bool) -> Result<()> {
-        (self.open, self.generation) =
-            (OpenConnection::new(&self.file, &self.setup, avoids_disk)?, self.generation + 1);
+        self.open = OpenConnection::new(&self.file, &self.setup, avoids_disk)?;
+        self.generation = self.generation + 1;
         Ok(())
     }
 
@@ -200,7 +202,8 @@ impl Writer {
 
     /// Returns whether a run with this error may have left the connection unlike a new one, beyond what a reset mends.
     fn may_differ(&self, error: Option<&rusqlite::Error>) -> bool {
-        let (open, hooks) = (&self.open, self.open.connection.hooks.lock());
+        let open = &self.open;
+        let hooks = self.open.connection.hooks.lock();
         let has_written = !hooks.guard.written_virtual_tables.is_empty();
         let is_harmless = |error: &rusqlite::Error| {
             self.has_functions()
@@ -239,8 +242,8 @@ impl Writer {
         work: &dyn Fn(&mut Transaction<'_>) -> Result<T>,
         details: &mut ErrorDetails,
     ) -> Result<T, Failure> {
-        let (mut run, last_rowid) =
-            (Run::default(), if self.setup.rules.keeps_connection() { self.db().last_insert_rowid() } else { 0 });
+        let mut run = Run::default();
+        let last_rowid = if self.setup.rules.keeps_connection() { self.db().last_insert_rowid() } else { 0 };
         loop {
             if self.open.is_stale || run.avoids_disk || run.counts_exactly {
                 self.reopen(run.avoids_disk).map_err(Failure::Local)?;
@@ -252,7 +255,8 @@ impl Writer {
             };
             let result = self.run_once(Plan { steps_max: steps, ..plan }, (last_rowid, run.large_values.clone()), work);
             let mut hooks = self.open.connection.hooks.lock();
-            let (has_run_away, has_changed) = (hooks.steps_left.is_none(), hooks.guard.has_changed_connection);
+            let has_run_away = hooks.steps_left.is_none();
+            let has_changed = hooks.guard.has_changed_connection;
             let mut large_values = std::mem::take(&mut hooks.large_values);
             let steps_taken = steps - hooks.steps_left.unwrap_or(0);
             *details = std::mem::take(&mut hooks.details);
@@ -293,7 +297,8 @@ impl Writer {
     /// Returns whether a further transaction could run within the open one as it would after a commit.
     pub(crate) fn can_extend(&self) -> bool {
         let is_plain = !self.open.is_stale && !self.open.may_defer_keys && !self.setup.rules.keeps_connection();
-        let (is_open, guard) = (!self.db().is_autocommit(), &self.open.connection.hooks.lock().guard);
+        let is_open = !self.db().is_autocommit();
+        let guard = &self.open.connection.hooks.lock().guard;
         is_plain && is_open && !guard.has_used_savepoint && guard.written_virtual_tables.is_empty()
     }
 
@@ -323,10 +328,12 @@ impl Writer {
         let OpenConnection { connection, may_defer_keys, deferring_tables, has_virtual_tables, full_tables, .. } =
             &mut self.open;
         let mut hooks = connection.hooks.lock();
-        (hooks.inputs, hooks.steps_left, hooks.guard.are_keys_off) =
-            (Inputs::at(plan.moment), Some(plan.steps_max), plan.are_keys_off);
+        hooks.inputs = Inputs::at(plan.moment);
+        hooks.steps_left = Some(plan.steps_max);
+        hooks.guard.are_keys_off = plan.are_keys_off;
         (hooks.tables_at_largest_rowid, hooks.rows_after_clock, hooks.details) = Default::default();
-        (hooks.guard.has_used_savepoint, hooks.large_values) = (false, large_values);
+        hooks.guard.has_used_savepoint = false;
+        hooks.large_values = large_values;
         drop(hooks);
         let db = &connection.db;
         if plan.are_keys_off {
@@ -406,8 +413,8 @@ impl Writer {
     pub(crate) fn drop_uncommitted(&self) {
         let number = |pragma, column| self.db().query_row(pragma, [], |row| row.get::<_, u32>(column)).map(u64::from);
         let committed_bytes = self.open.connection.roll_back().and_then(|()| {
-            let (frames, page_bytes) =
-                (number("PRAGMA main.wal_checkpoint(NOOP)", 1)?, number("PRAGMA main.page_size", 0)?);
+            let frames = number("PRAGMA main.wal_checkpoint(NOOP)", 1)?;
+            let page_bytes = number("PRAGMA main.page_size", 0)?;
             Ok(WAL_HEAD_BYTES + frames * (FRAME_HEAD_BYTES + page_bytes))
         });
         let cut = |bytes: u64| {

@@ -15,7 +15,8 @@ const BLANKS_MAX: u32 = 256;
 
 /// Returns the name of a wanted type among the parts of the type that `run` [enters](Search::enter).
 pub(super) fn find_type(is_wanted: fn(&str) -> bool, run: fn(&mut Search)) -> Option<&'static str> {
-    let (mut paths, mut expanded) = (vec![Vec::new()], BTreeSet::new());
+    let mut paths = vec![Vec::new()];
+    let mut expanded = BTreeSet::new();
     while let Some(path) = paths.pop() {
         let mut search = Search { path, ..Search::default() };
         // The user's code may panic at the error.
@@ -183,7 +184,8 @@ impl<'de> de::SeqAccess<'de> for Parts<'_> {
         if self.before == 0 {
             return if is_within_blank { Ok(None) } else { self.search.enter(seed).and(Err(stop())) };
         }
-        (self.before, self.search.makes_blank) = (self.before - 1, true);
+        self.before = self.before - 1;
+        self.search.makes_blank = true;
         let blank = self.search.enter(seed);
         self.search.makes_blank = is_within_blank;
         blank.map(Some)

@@ -86,7 +86,8 @@ impl BackupFile {
         let file = disk.open_to_read(path).map_err(io_error("open", path))?;
         let (header, start) = format::read(file.as_ref(), path)?;
         let part = FileSlice { file, start, progress: Box::new(progress) };
-        let (group, id) = (header.group, header.snapshot);
+        let group = header.group;
+        let id = header.snapshot;
         let (id, meta) =
             IncrementalVerifier::default().finish(&part, path, group, id).map_err(from_snapshot_error(start))?;
         let snapshot = SnapshotFile::new(id, meta, path.to_owned(), group, Box::new(part));

@@ -89,7 +89,8 @@ pub(super) fn read(file: &dyn DiskFile, path: &Path) -> Result<(BackupHeader, u6
     if crc32fast::hash(&start[..end]) != u32_at(&start, end) {
         return Err(damaged(end, "the checksum of the header does not match"));
     }
-    let (version, header) = (u32_at(&start, 8), &start[PREAMBLE_BYTES..end]);
+    let version = u32_at(&start, 8);
+    let header = &start[PREAMBLE_BYTES..end];
     let newer =
         |found, supported, written_by| BackupError::Version { path: path.to_owned(), found, supported, written_by };
     if !(VERSION_WITH_ID..=VERSION).contains(&version) {

@@ -19,7 +19,8 @@ use crate::state_machine::{Sessions, Versions};
 /// # Errors
 /// As for [`BackupWriter::create`], or if `state` cannot be read.
 pub fn write_from_state(path: &Path, cluster: &str, state: &mut dyn Read) -> Result<BackupInfo, BackupError> {
-    let (position, group) = (LogPosition::new(Term::new(1), LogIndex::new(1)), GroupId::new(1));
+    let position = LogPosition::new(Term::new(1), LogIndex::new(1));
+    let group = GroupId::new(1);
     let meta = SnapshotMeta { position, configuration: Configuration::default(), configured_at: position };
     let header = BackupHeader {
         written_by: WRITTEN_BY.to_owned(),

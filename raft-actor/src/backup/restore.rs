@@ -220,7 +220,8 @@ fn write_logs_and_snapshots(
     log.sync()?;
     log.close()?;
     for (backup, covered) in backups.iter().zip(&covered) {
-        let (group, snapshot) = (backup.info().group, backup.snapshot());
+        let group = backup.info().group;
+        let snapshot = backup.snapshot();
         let store = SnapshotStore::open(Arc::clone(disk), &directory.snapshots_path(group), group);
         let copy = |out: &mut dyn io::Write| {
             let mut body = snapshot.body();

@@ -76,7 +76,8 @@ fn backup_round_trips() {
 
 #[test]
 fn changed_byte_is_reported_with_its_offset() {
-    let (disk, whole) = (SimDisk::new(1).process(), backup(500));
+    let disk = SimDisk::new(1).process();
+    let whole = backup(500);
     for at in 0..whole.len() {
         let mut altered = whole.clone();
         altered[at] ^= 1 << (at % 8);
@@ -96,7 +97,8 @@ fn changed_byte_is_reported_with_its_offset() {
 
 #[test]
 fn backup_that_is_cut_short_or_longer_is_refused() {
-    let (disk, whole) = (SimDisk::new(1).process(), backup(500));
+    let disk = SimDisk::new(1).process();
+    let whole = backup(500);
     for length in 0..whole.len() {
         let error = open(disk.as_ref(), &whole[..length]).expect_err("its end is missing");
         assert!(matches!(error, BackupError::Damaged { .. }) || length == 0, "{length}: {error}");

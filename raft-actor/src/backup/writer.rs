@@ -117,7 +117,8 @@ impl BackupWriter {
 
     fn read_header(&mut self) -> Result<(), BackupError> {
         let (header, start) = format::read(self.file.file.as_ref(), &self.path)?;
-        (self.header, self.file.start) = (Some(header), start);
+        self.header = Some(header);
+        self.file.start = start;
         Ok(())
     }
 
@@ -132,7 +133,8 @@ impl BackupWriter {
         if self.header.is_none() {
             self.read_header()?;
         }
-        let (header, start) = (self.header.take().expect("it was just read"), self.file.start);
+        let header = self.header.take().expect("it was just read");
+        let start = self.file.start;
         let checked = std::mem::take(&mut self.checked);
         let checked = checked.finish(&self.file, &self.path, header.group, header.snapshot);
         let (id, _) = checked.map_err(from_snapshot_error(start))?;

@@ -45,7 +45,8 @@ mod tests {
     #[test]
     #[expect(clippy::disallowed_methods, reason = "any moment will do")]
     fn thread_stops_yielding_after_losing_time_slice() {
-        let (mut yielder, start) = (CpuYielder::default(), Instant::now());
+        let mut yielder = CpuYielder::default();
+        let start = Instant::now();
         assert!(yielder.try_yield_at(start, || start + LONG / 2));
         assert!(yielder.try_yield_at(start + LONG, || start + 2 * LONG));
         assert!(!yielder.try_yield_at(start + PAUSE, || unreachable!("it does not yield")));

@@ -29,7 +29,8 @@ pub(crate) struct IncomingCallers<R: RequestKind> {
 impl<R: RequestKind> IncomingCallers<R> {
     pub(crate) fn new(resume: Option<ReturnedQueryRunner<R>>) -> Self {
         // Allocate nothing until there is a request of this kind.
-        let (page, segments) = (SlotPage::new(0, resume), SlotRanges::new());
+        let page = SlotPage::new(0, resume);
+        let segments = SlotRanges::new();
         Self { page, next: 0, segments, open: false, amount: RequestCountAndBytes::default(), came_lately: 0 }
     }
 
@@ -69,7 +70,8 @@ impl<R: RequestKind> IncomingCallers<R> {
             }
             Some(_) | None => {
                 let callers = CallersOfSlots::Local(Arc::clone(&self.page) as _);
-                let (start, end) = (index, self.next);
+                let start = index;
+                let end = self.next;
                 self.segments.push(SlotRange { callers, start, end, earliest: deadline, latest: deadline });
                 self.open = true;
             }

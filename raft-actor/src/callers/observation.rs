@@ -208,8 +208,10 @@ mod tests {
     #[test]
     fn mutated_requests_are_refused_or_round_trip() {
         let seen = LastSeenAnswer { index: LogIndex::new(7), fingerprint: 9 };
-        let (read, wait) = (encode_observation(b"query", None), encode_observation(b"query", Some(seen)));
-        let (mut reads, mut waits) = (0, 0);
+        let read = encode_observation(b"query", None);
+        let wait = encode_observation(b"query", Some(seen));
+        let mut reads = 0;
+        let mut waits = 0;
         for request in crate::fuzz::mutations(&[&read[..], &wait[..]]).map(Bytes::from) {
             if let Some(query) = decode_read(&request) {
                 assert_eq!(encode_observation(&query, None), request);

@@ -104,7 +104,8 @@ impl WaitingCallers {
     /// # Panics
     /// If there are fewer than `n` callers.
     pub(crate) fn split_to(&mut self, n: usize) -> Self {
-        let (mut whole, mut missing) = (0, n);
+        let mut whole = 0;
+        let mut missing = n;
         while let Some(segment) = self.segments.get(whole).filter(|segment| missing > 0 && segment.len() <= missing) {
             missing -= segment.len();
             whole += 1;

@@ -130,7 +130,8 @@ async fn release_at_result<T>(job: Option<Arc<dyn HostedJob>>, permit: &mut Opti
 impl Deliverer {
     async fn run(&self) -> Result<(), Failed> {
         let (sender, mut overdue) = mpsc::channel(self.options.concurrency);
-        let (own_limit, mut loops) = (Semaphore::new(self.options.concurrency), Vec::new());
+        let own_limit = Semaphore::new(self.options.concurrency);
+        let mut loops = Vec::new();
         for _ in 0..self.options.concurrency {
             loops.push(self.run_loop(self.options.total.as_ref().map_or(&own_limit, |total| total), sender.clone()));
         }
@@ -161,7 +162,8 @@ impl Deliverer {
                 Either::Left(_) => return Ok(()),
                 Either::Right((ready, _)) => ready?,
             }
-            let (mut permit, mut finished) = (limit.acquire().await.ok(), None);
+            let mut permit = limit.acquire().await.ok();
+            let mut finished = None;
             let Some(_busy) = self.host.workers().begin() else { continue };
             loop {
                 permit.take_if(|_| !self.may_claim());
@@ -243,7 +245,8 @@ impl Deliverer {
     /// Returns `None` if the message has just succeeded.
     fn begin(&self, Claimed { delivery, job, attempt }: Claimed) -> Option<Running> {
         // Counting here includes the attempts whose process has died.
-        let (mut attempts, failures) = (self.lock_attempts(), delivery.attempt.saturating_sub(1));
+        let mut attempts = self.lock_attempts();
+        let failures = delivery.attempt.saturating_sub(1);
         // Without an origin, the id may stand for another message after a recovery.
         if failures > 0 && delivery.origin != 0 && attempts.successes.contains(&(delivery.id, delivery.origin)) {
             return None;
@@ -300,7 +303,8 @@ impl Deliverer {
 
     /// Renews a claim as long as the options allow, and returns when it is over.
     async fn hold_claim(&self, (id, attempt): AttemptId) {
-        let (claim, longest) = (self.options.wait_max(), self.options.renews_up_to);
+        let claim = self.options.wait_max();
+        let longest = self.options.renews_up_to;
         if longest <= claim {
             return self.outbox.sleep(claim).await;
         }
@@ -338,8 +342,8 @@ impl Deliverer {
                 None
             }
         };
-        let (Attempts { claimed, overdue, successes, .. }, has_succeeded) =
-            (&mut *self.lock_attempts(), answer == Some(Ok(())));
+        let Attempts { claimed, overdue, successes, .. } = &mut *self.lock_attempts();
+        let has_succeeded = answer == Some(Ok(()));
         for list in [claimed, overdue] {
             let over = list.extract_if(.., |(other, _)| other.0 == id && (has_succeeded || other.1 == attempt));
             over.for_each(|(_, cancel)| cancel.abort());

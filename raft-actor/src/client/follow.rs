@@ -61,13 +61,15 @@ impl Cursor {
     fn advance<E>(&mut self, observed: ObservedAnswer, page: FeedPage<E>) -> Result<Option<FeedBatch<E>>, Compacted> {
         let is_other_history = self.seen.as_ref().is_none_or(|(_, gaps)| *gaps != observed.gaps);
         let is_lost = self.position > observed.index() || (is_other_history && observed.gaps.contains(self.position));
-        let (history, has_position) = (observed.history(), self.position > LogIndex::ZERO);
+        let history = observed.history();
+        let has_position = self.position > LogIndex::ZERO;
         let is_foreign = has_position && self.history.is_some_and(|own| !own.is_unnamed() && own != history);
         // A node of a build without waiting reads does not tell its index.
         if (is_lost || is_foreign) && observed.index() > LogIndex::ZERO {
             return Err(Compacted { oldest: observed.index().next() });
         }
-        let (through, is_at_end) = (page.through(), page.through() <= self.after);
+        let through = page.through();
+        let is_at_end = page.through() <= self.after;
         let events = page.into_events()?;
         let position = self.position.max(if is_at_end { observed.index() } else { through });
         let is_news = self.seen.is_none() || position > self.position || !events.is_empty();

@@ -133,7 +133,8 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
         let response = self.apply_once(S::wrap_command(message));
         Box::pin(async {
             let response = response.await?;
-            let (index, time) = (response.index, response.time);
+            let index = response.index;
+            let time = response.time;
             let value = S::unwrap_response(response).ok_or_else(|| Self::WriteError::malformed(true))?;
             Ok(Stamped::new(value, index, time))
         })

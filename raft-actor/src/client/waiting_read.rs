@@ -28,7 +28,8 @@ pub(super) async fn wait_for<S: StateMachine, C: RaftClient<S>, T>(
     unwrap: ExtractResult<S, T>,
     mut is_done: impl FnMut(&T) -> bool,
 ) -> Result<T, C::ReadError> {
-    let (query, mut seen) = (encode_query::<S, C::ReadError>(query)?, None);
+    let query = encode_query::<S, C::ReadError>(query)?;
+    let mut seen = None;
     loop {
         let observed = client.observe(query.clone(), seen).await?;
         if seen.replace(observed.seen()).is_some_and(|before| before.fingerprint == observed.seen().fingerprint) {

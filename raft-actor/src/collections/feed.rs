@@ -144,7 +144,8 @@ impl<E: Clone + Serialize> Feed<E> {
     /// Creates a feed that keeps this many events, with at most this many [bytes](Self::push) in total. The defaults are 32 768
     /// events and 32 MiB. The limits are part of the state. The events of the latest command are kept in any case.
     pub fn with_limits(events_max: u64, bytes_max: u64) -> Self {
-        let (events, reserve) = (SmallQueue::new(), Reserve::new());
+        let events = SmallQueue::new();
+        let reserve = Reserve::new();
         Self { events_max, bytes_max, events, bytes: SizeInBuild(0), compacted: LogIndex::ZERO, aging: None, reserve }
     }
 
@@ -161,7 +162,8 @@ impl<E: Clone + Serialize> Feed<E> {
     /// Changes the limits, and forgets the events beyond them. A new build cannot do that with
     /// [`with_limits`](Self::with_limits), because snapshots contain the old ones.
     pub fn set_limits(&mut self, events_max: u64, bytes_max: u64, ctx: &ApplyContext<'_>) {
-        (self.events_max, self.bytes_max) = (events_max, bytes_max);
+        self.events_max = events_max;
+        self.bytes_max = bytes_max;
         self.push_out_oldest(ctx);
     }
 
@@ -177,7 +179,8 @@ impl<E: Clone + Serialize> Feed<E> {
     /// [alarm](crate::StateMachine::alarm) call [`forget_due`](Self::forget_due) at [`next_deadline`](Self::next_deadline).
     pub fn set_age_max(&mut self, age_max: Option<Duration>, ctx: &ApplyContext<'_>) {
         if age_max != self.age_max() {
-            let (old_through, young_since_ms) = (self.compacted, millis(ctx.time()));
+            let old_through = self.compacted;
+            let young_since_ms = millis(ctx.time());
             self.aging = age_max.map(|age| Box::new(Aging { age_max_ms: millis(age), old_through, young_since_ms }));
         }
     }
@@ -250,7 +253,8 @@ impl<E: Clone + Serialize> Feed<E> {
     fn pop_oldest_if(&mut self, is_removed: impl Fn(LogIndex) -> bool) -> Option<KeptEvent<E>> {
         self.events.front().filter(|(index, ..)| is_removed(*index))?;
         let event = self.events.pop_front()?;
-        (self.bytes.0, self.compacted) = (self.bytes.0 - event.1.0, event.0);
+        self.bytes.0 = self.bytes.0 - event.1.0;
+        self.compacted = event.0;
         Some(event)
     }
 
@@ -306,10 +310,12 @@ impl<E: Clone + Serialize> Feed<E> {
         after: LogIndex,
         mut is_wanted: impl FnMut(&E) -> bool,
     ) -> bool {
-        let (mut count, mut bytes) = (0, 0);
+        let mut count = 0;
+        let mut bytes = 0;
         let mut add = |(_, SizeInBuild(size), event): &KeptEvent<E>| {
             if is_wanted(event) {
-                (count, bytes) = (count + 1, bytes + size);
+                count = count + 1;
+                bytes = bytes + size;
             }
             if count > self.events_max || bytes > self.bytes_max {
                 ControlFlow::Break(())
@@ -363,7 +369,9 @@ impl<E: Clone> PageBuilder<E> {
             self.events.push(FeedEvent { index: *index, ends_command: true, event: event.clone() });
             self.bytes += size;
         }
-        (self.through, self.searched, self.searched_bytes) = (*index, self.searched + 1, self.searched_bytes + size);
+        self.through = *index;
+        self.searched = self.searched + 1;
+        self.searched_bytes = self.searched_bytes + size;
         ControlFlow::Continue(())
     }
 }

@@ -76,7 +76,8 @@ fn is_default<V: Default + PartialEq>(value: &V) -> bool {
 /// Returns the lowest id for a message of this command, and its stamp.
 fn begin_message(ctx: &ApplyContext<'_>) -> (u64, Stamp) {
     // Asking also lets the leader raise the revision, so that the first claim already follows the new rules.
-    let (origin, lowest_id) = (old_rules::origin_of_message(ctx), old_rules::lowest_message_id(ctx));
+    let origin = old_rules::origin_of_message(ctx);
+    let lowest_id = old_rules::lowest_message_id(ctx);
     if origin == 0 {
         return (lowest_id.get(), Stamp::default());
     }

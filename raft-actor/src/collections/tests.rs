@@ -16,7 +16,8 @@ fn at(index: u64, time_ms: u64) -> ApplyContext<'static> {
 
 /// Returns the value as a member gets it from a snapshot.
 fn snapshot_round_trip<T: Snapshot + Default>(value: &T) -> T {
-    let (mut file, mut loaded) = (Vec::new(), T::default());
+    let mut file = Vec::new();
+    let mut loaded = T::default();
     T::save(value.freeze(), &mut file).unwrap();
     T::check_saved(&mut &file[..]).unwrap();
     Snapshot::load(&mut loaded, &mut &file[..]).unwrap();
@@ -25,9 +26,12 @@ fn snapshot_round_trip<T: Snapshot + Default>(value: &T) -> T {
 
 #[test]
 fn timers_fire_once_in_order_and_never_early() {
-    let (mut rng, mut timers, mut model) = (ChaCha8Rng::seed_from_u64(1), Timers::default(), BTreeMap::new());
+    let mut rng = ChaCha8Rng::seed_from_u64(1);
+    let mut timers = Timers::default();
+    let mut model = BTreeMap::new();
     for now in 0..5_000_u64 {
-        let (key, delay) = (rng.random_range(0..200_u32), rng.random_range(0..300));
+        let key = rng.random_range(0..200_u32);
+        let delay = rng.random_range(0..300);
         match rng.random_range(0..50) {
             0 => timers = snapshot_round_trip(&timers),
             1..10 => assert_eq!(timers.cancel(&key), model.remove(&key).is_some()),
@@ -75,7 +79,9 @@ fn deadlines_round_up_and_do_not_overflow() {
 /// Consumers read at random moments. Each gets exactly the events after its index, or an error if some are forgotten.
 #[test]
 fn feed_gives_each_event_once_or_says_compacted() {
-    let (mut rng, mut feed, mut all) = (ChaCha8Rng::seed_from_u64(2), Feed::with_limits(2_000, 1 << 20), Vec::new());
+    let mut rng = ChaCha8Rng::seed_from_u64(2);
+    let mut feed = Feed::with_limits(2_000, 1 << 20);
+    let mut all = Vec::new();
     for index in 1..3_000 {
         for _ in 0..rng.random_range(0..4) {
             all.push((index, rng.random_range(0..1_000_u32)));
@@ -85,9 +91,11 @@ fn feed_gives_each_event_once_or_says_compacted() {
             continue;
         }
         feed = if index % 500 == 0 { snapshot_round_trip(&feed) } else { feed };
-        let (from, below) = (rng.random_range(0..=index), [2, 500, 1_000][rng.random_range(0..3)]);
+        let from = rng.random_range(0..=index);
+        let below = [2, 500, 1_000][rng.random_range(0..3)];
         let later = || all.iter().copied().filter(|(index, _)| *index > from);
-        let (mut cursor, mut got) = (LogIndex::new(from), Vec::new());
+        let mut cursor = LogIndex::new(from);
+        let mut got = Vec::new();
         let outcome = loop {
             let page = feed.after(cursor, |event| *event < below);
             let is_last = std::mem::replace(&mut cursor, page.through()) == page.through();
@@ -133,7 +141,8 @@ fn feed_and_pages_are_bounded_in_bytes() {
 
 #[test]
 fn reserve_serves_only_consumers_that_keep_up_with_their_own_events() {
-    let (mut feed, first) = (Feed::with_limits(10, 1 << 20), LogIndex::new(1));
+    let mut feed = Feed::with_limits(10, 1 << 20);
+    let first = LogIndex::new(1);
     feed.push(1, &at(1, 0));
     assert!(feed.after(first, |_| true).into_events().is_ok());
     (2..=100).for_each(|index| feed.push(index, &at(index, 0)));
@@ -156,7 +165,8 @@ fn events_leave_between_half_of_their_age_and_all_of_it() {
     let mut feed = Feed::default();
     feed.set_age_max(Some(Duration::from_secs(10)), &at(1, 0));
     assert_eq!(feed.next_deadline(), None);
-    let (mut cursor, mut left_at) = (LogIndex::ZERO, Vec::new());
+    let mut cursor = LogIndex::ZERO;
+    let mut left_at = Vec::new();
     for second in 100..130 {
         let ctx = at(second, second * 1_000);
         if [100, 104, 106].contains(&second) {
@@ -177,7 +187,9 @@ fn events_leave_between_half_of_their_age_and_all_of_it() {
 /// Users' snapshots and logs contain these values, so later builds must read them.
 #[test]
 fn stored_values_keep_their_form() {
-    let (mut timers, mut outbox, mut feed) = (Timers::default(), Outbox::default(), Feed::default());
+    let mut timers = Timers::default();
+    let mut outbox = Outbox::default();
+    let mut feed = Feed::default();
     timers.set('t', Duration::from_secs(1), &at(3, 20));
     assert_eq!(['a', 'b'].map(|message| outbox.push(message, &at(3, 20))), [Ok(3), Ok(4)]);
     outbox.step(OutboxStep::new(None, Some(100)), &at(3, 20));
@@ -205,8 +217,8 @@ fn feed_limit_ignores_new_fields() {
         added: T,
     }
     fn kept<T: Clone + serde::Serialize>(added: T, revision: u32) -> usize {
-        let (mut feed, sale) =
-            (Feed::with_limits(1_000, 1_000), Sale { text: "x".repeat(37), items: vec![300; 10], added });
+        let mut feed = Feed::with_limits(1_000, 1_000);
+        let sale = Sale { text: "x".repeat(37), items: vec![300; 10], added };
         (1..=50).for_each(|index| feed.push(sale.clone(), &at(index, 0).with_revision(revision)));
         (0..50).filter(|after| feed.after(LogIndex::new(*after), |_| true).into_events().is_ok()).count()
     }

@@ -66,7 +66,8 @@ fn mail(number: usize) -> Mail {
 #[track_caller]
 fn assert_any_size_loads<T: Serialize + DeserializeOwned + PartialEq + Clone + Send + 'static>(value: T) {
     for padding in [0, 200_000] {
-        let (mut state, mut saved) = (("p".repeat(padding), value.clone()), Vec::new());
+        let mut state = ("p".repeat(padding), value.clone());
+        let mut saved = Vec::new();
         write_state(&mut state, &mut saved).unwrap();
         assert!(read_state::<(String, T)>(&mut saved.as_slice()).unwrap() == state, "behind {padding} bytes");
         check::<(String, T)>(&mut saved.as_slice()).unwrap();
@@ -108,7 +109,8 @@ fn large_state_lends_text_to_values_that_serde_buffers() {
 
 /// Returns how many bytes a stream keeps while this value is read from it.
 fn kept_bytes<T: Serialize + DeserializeOwned + PartialEq + Send>(mut value: T) -> usize {
-    let (mut saved, mut loans) = (Vec::new(), Loans::default());
+    let mut saved = Vec::new();
+    let mut loans = Loans::default();
     write_state(&mut value, &mut saved).unwrap();
     let mut input = saved.as_slice();
     let tokens = Tokens::from_stream(BufReader::new(&mut input), Dialect::Plain, 0).with_loans(&mut loans);
@@ -125,7 +127,8 @@ fn stream_keeps_nothing_for_ordinary_types() {
     }
     let full = |number: usize| {
         let Mail(text) = mail(number);
-        let (bytes, list) = (Bytes::from(text.clone()), text.clone().into_bytes());
+        let bytes = Bytes::from(text.clone());
+        let list = text.clone().into_bytes();
         Ordinary::Full { boxed: text.as_str().into(), path: text.as_str().into(), text, bytes, list, letter: 'x' }
     };
     let state = BTreeMap::from_iter((0..2_000).map(|number| (mail(number).0, (Ordinary::Empty, full(number)))));

@@ -135,7 +135,8 @@ impl Write for Fingerprint {
                     }
                 }
                 ParseState::Bytes { left, hash, word } => {
-                    let (left, word) = (left - 1, word << 8 | u64::from(byte));
+                    let left = left - 1;
+                    let word = word << 8 | u64::from(byte);
                     // Add the bytes to the hash in words of eight. This is unambiguous, because `hash` started with the
                     // number of bytes.
                     let hash = if left % 8 == 0 { mix_hash(hash, word) } else { hash };

@@ -64,7 +64,8 @@ pub(super) fn is_nested_less_than<const N: usize>(mut bytes: &[u8]) -> bool {
         return true;
     }
     // For each list or map that has begun and not ended: the number of values that are still to come.
-    let (mut open, mut depth) = ([0_u64; N], 0);
+    let mut open = [0_u64; N];
+    let mut depth = 0;
     while let Some((&first, rest)) = bytes.split_first() {
         let head = ValueHeader::of(first);
         let Some((number, rest)) = rest.split_at_checked(usize::from(head.width)) else { break };
@@ -99,7 +100,8 @@ pub(super) fn is_nested_less_than<const N: usize>(mut bytes: &[u8]) -> bool {
 
 /// Returns the length of the first value in these bytes, if it is complete.
 pub(crate) fn value_length(bytes: &[u8]) -> Option<usize> {
-    let (mut rest, mut values) = (bytes, 1_u64);
+    let mut rest = bytes;
+    let mut values = 1_u64;
     while values > 0 {
         let head = ValueHeader::of(*rest.split_off_first()?);
         let number = rest.split_off(..usize::from(head.width))?;

@@ -159,7 +159,8 @@ proptest! {
 
 #[track_caller]
 fn assert_read_alike<T: DeserializeOwned + Debug>(bytes: &[u8]) {
-    let (read, released) = (T::deserialize(&mut in_memory(bytes)), rmp_serde::from_slice::<T>(bytes));
+    let read = T::deserialize(&mut in_memory(bytes));
+    let released = rmp_serde::from_slice::<T>(bytes);
     assert_eq!(format!("{read:?}"), format!("{released:?}"));
 }
 
@@ -188,7 +189,8 @@ fn extensions_and_uncounted_lists_are_written_as_by_rmp_serde() {
 
     let list = |count| Uncounted((0..count).map(|length| Extension((-40, vec![7; length].into()))).collect());
     let value = (vec![300; 9_000], Uncounted([1, 0, 300, 16].map(list).into()), "long".repeat(9_000), list(3));
-    let (released, mut streamed) = (rmp_serde::to_vec_named(&value).unwrap(), Vec::new());
+    let released = rmp_serde::to_vec_named(&value).unwrap();
+    let mut streamed = Vec::new();
     write_stream(&value, EncodingForm::Plain, SHALLOW, &mut streamed).1.unwrap();
     assert!(streamed == released && encode_to_vec(&value).unwrap() == released);
 }

@@ -68,7 +68,8 @@ pub(crate) fn hash_of_scalars(encoded: &[u8]) -> u64 {
 pub(super) fn scalars(mut bytes: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
     std::iter::from_fn(move || {
         loop {
-            let (whole, head) = (bytes, ValueHeader::of(*bytes.split_off_first()?));
+            let whole = bytes;
+            let head = ValueHeader::of(*bytes.split_off_first()?);
             let number = bytes.split_off(..usize::from(head.width))?;
             if head.content == ContentKind::Bytes {
                 let count =

@@ -33,7 +33,9 @@ pub(crate) fn hash_value(value: impl Serialize + Send) -> io::Result<u64> {
 /// Like [`hash_value`], with the hashes of the fields. Fails early once `is_needed` returns false.
 pub(crate) fn hash_state(value: impl Serialize + Send, is_needed: &(dyn Fn() -> bool + Sync)) -> io::Result<StateHash> {
     let hash = move || {
-        let (fields, types, root) = (FieldHashes::default(), Cell::new(0), type_name_of_val(&value));
+        let fields = FieldHashes::default();
+        let types = Cell::new(0);
+        let root = type_name_of_val(&value);
         let hasher =
             ValueHasher { types: Some(&types), ..ValueHasher::new(Purpose::State, is_needed).at(fields.root()) };
         // The fields of a struct say more than its name.
@@ -168,7 +170,8 @@ impl<'a> ValueHasher<'a> {
     }
 
     fn items(self, name: &str, is_ordered: bool) -> Result<ItemHasher<'a>, Error> {
-        let (sum, spot) = (xxh3_64(name.as_bytes()), self.spot);
+        let sum = xxh3_64(name.as_bytes());
+        let spot = self.spot;
         self.types.iter().for_each(|types| types.set(types.get().wrapping_add(sum ^ u64::from(is_ordered))));
         spot.add(0);
         Ok(ItemHasher {
@@ -439,7 +442,8 @@ impl ser::SerializeMap for ItemHasher<'_> {
             // This is a struct with a flattened field.
             self.is_struct |= self.count == 0;
             let name = key.serialize(self.outer.at(Spot::default()))?;
-            (self.key, self.next) = (self.outer.at(Spot::default()).nested(key, 0)?, self.inner.field(name));
+            self.key = self.outer.at(Spot::default()).nested(key, 0)?;
+            self.next = self.inner.field(name);
             return Ok(());
         }
         self.inner.add(1);

@@ -105,7 +105,8 @@ impl Read for ChunkReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         if self.read == self.piece.len() {
             let Ok(piece) = self.received.recv() else { return Ok(0) };
-            (self.piece, self.read) = (piece?, 0);
+            self.piece = piece?;
+            self.read = 0;
         }
         let count = (&self.piece[self.read..]).read(buffer)?;
         self.read += count;
@@ -142,7 +143,8 @@ fn check_with(input: &mut dyn Read, read: fn(&mut dyn Read) -> io::Result<Box<dy
     let mut seen = FingerprintReader { input, fingerprint: Fingerprint::new(), head: [0; 2], read: 0 };
     let mut state = read(&mut seen)?;
     io::copy(&mut seen, &mut io::sink())?;
-    let (expected, head) = (seen.fingerprint.end(), seen.head);
+    let expected = seen.fingerprint.end();
+    let head = seen.head;
     let mut found = reencoded_hash(&*state, head, SHALLOW);
     if found.is_none() {
         // The state may be nested too deeply for this thread.

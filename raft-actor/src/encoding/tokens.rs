@@ -272,7 +272,8 @@ impl<'de> Tokens<'de> {
             Items::Values => {}
             Items::BufferedBytes => return Ok(Token::U8(self.buffered_byte())),
             Items::Extension => {
-                (self.level.items, self.level.left) = (Items::ExtensionParts, 2);
+                self.level.items = Items::ExtensionParts;
+                self.level.left = 2;
                 return Ok(Token::List);
             }
             Items::ExtensionParts if self.level.left > 0 => return Ok(Token::I8(i8::from_be_bytes(self.array()?))),
@@ -328,7 +329,8 @@ impl<'de> Tokens<'de> {
         };
         match token {
             Err(error) if self.dialect == Dialect::Plain => {
-                (self.invalid_text, self.level.left) = (Some(error), 0);
+                self.invalid_text = Some(error);
+                self.level.left = 0;
                 Ok(content.map_or(Token::Bytes(&self.buffer), Token::BorrowedBytes))
             }
             token => token.map_err(Error::Utf8Error),

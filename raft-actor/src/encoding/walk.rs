@@ -291,7 +291,8 @@ impl<V: Visitor> Parts<'_, V> {
     }
 
     fn show_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
-        let (blanks, count) = (self.blanks, self.count);
+        let blanks = self.blanks;
+        let count = self.count;
         if count < ELEMENTS_MAX {
             self.blanks[count] = self.show(Step::Element(&blanks[..count]), value)?;
             self.count += 1;

@@ -291,7 +291,9 @@ mod tests {
 
     #[rustfmt::skip]
     fn samples() -> Vec<(Carried, &'static [u8])> {
-        let (term, index, time) = (Term::new(3), LogIndex::new(9), Duration::from_millis(5));
+        let term = Term::new(3);
+        let index = LogIndex::new(9);
+        let time = Duration::from_millis(5);
         vec![
             (Carried::Question { id: 7, question: PeerQuestion::Digest, timeout: time },
                 b"\x81\xa8Question\x83\xa2id\x07\xa8question\xa6Digest\xa7timeout\x05"),
@@ -365,7 +367,8 @@ mod tests {
 
     #[test]
     fn latest_announcement_counts_and_memory_is_bounded() {
-        let (readers, member) = (CarrierReaders::default(), NodeId::new(2));
+        let readers = CarrierReaders::default();
+        let member = NodeId::new(2);
         (1..3_000).for_each(|host| readers.record(NodeId::new(host), true, || [member].into()));
         assert!(readers.contains(member) && readers.0.len() <= READERS_MAX);
         readers.record(member, false, BTreeSet::new);

@@ -294,7 +294,8 @@ mod tests {
                 .push((Carried::Question { id: 7, question, timeout: Duration::from_secs(1) }, Body::Forward(forward)));
             assert_eq!(PeerMessage::decode(Body::Forward(write.clone())), Some(PeerMessage::Forward(write)));
         }
-        let (term, requests) = (Some(Term::new(5)), vec![Bytes::from("stop"), Bytes::from(&five_and_nine[..8])]);
+        let term = Some(Term::new(5));
+        let requests = vec![Bytes::from("stop"), Bytes::from(&five_and_nine[..8])];
         forms.push((
             Carried::CanStop { id: 7, timeout_ms: 9, term, member: NodeId::new(5) },
             Body::Forward(Forward { id: 7, timeout_ms: 9, kind: ForwardKind::Membership, term, requests }),
@@ -307,7 +308,8 @@ mod tests {
 
     #[test]
     fn messages_of_clients_have_bit_63_in_their_group() {
-        let (group, marked) = (GroupId::new(5), GroupId::new(0x8000_0000_0000_0005));
+        let group = GroupId::new(5);
+        let marked = GroupId::new(0x8000_0000_0000_0005);
         let forward =
             Forward { id: 7, timeout_ms: 9, kind: ForwardKind::Write, term: None, requests: vec!["a".into()] };
         let reply = ForwardReply { id: 7, first: 0, outcomes: vec![Ok("b".into())] };

@@ -37,7 +37,9 @@ impl EventPublisher {
 /// Returns the events that a node reports for a step of its core, which was in the state `before`.
 #[cfg(feature = "explore")]
 pub fn of_step(before: &Raft, input: &Input, at: Time, after: &Raft, effects: &[Effect]) -> Vec<super::Event> {
-    let (node, group, term) = (after.id(), raft_actor_core::GroupId::new(1), after.term());
+    let node = after.id();
+    let group = raft_actor_core::GroupId::new(1);
+    let term = after.term();
     let kinds = StateBeforeStep::capture(before, Some(input)).into_events(after, effects);
     kinds.into_iter().map(|kind| super::Event { node, group, term, at, kind }).collect()
 }

@@ -27,7 +27,8 @@ fn no_events_are_kept_without_listeners() {
     let feed = feed();
     assert!(!feed.has_listeners());
     publish_all(&feed, [applied(1)]);
-    let (mut first, second) = (feed.listen(), feed.listen());
+    let mut first = feed.listen();
+    let second = feed.listen();
     assert!(feed.has_listeners());
     publish_all(&feed, [applied(2)]);
     assert_eq!(drain_events(&mut first), [applied(2)], "from when it began to listen");
@@ -42,7 +43,8 @@ fn no_events_are_kept_without_listeners() {
 #[test]
 fn slow_listener_loses_oldest_events_with_a_count() {
     let feed = feed();
-    let (mut slow, mut quick) = (feed.listen(), feed.listen());
+    let mut slow = feed.listen();
+    let mut quick = feed.listen();
     let mut all = Vec::new();
     for index in 1..=10_000 {
         publish_all(&feed, [applied(index)]);
@@ -86,7 +88,9 @@ fn events_are_flat_json_with_name_first() {
     };
     let id = NodeId::from;
     let at = |term, index| LogPosition::new(Term::new(term), LogIndex::new(index));
-    let (index, from, to) = (LogIndex::new(7), id(1), id(2));
+    let index = LogIndex::new(7);
+    let from = id(1);
+    let to = id(2);
     let role_changed = EventKind::RoleChanged { from: Role::Candidate, role: Role::Leader, leader_id: Some(from) };
     assert_eq!(json(role_changed), json!({ "from": "candidate", "role": "leader", "leader_id": 1 }));
     let message = &Message::RequestVote(RequestVote { term: Term::new(3), last: at(2, 7), leadership_transfer: false });

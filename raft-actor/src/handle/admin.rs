@@ -296,7 +296,8 @@ impl RaftAdmin {
     /// Returns a value that opens event streams of this node, but does not keep the node running.
     pub(crate) fn event_stream_factory(&self) -> EventStreamFactory {
         let NodeChannels { requests, status, events, .. } = &*self.node;
-        let (node, channels) = (requests.clone(), Arc::downgrade(&self.node));
+        let node = requests.clone();
+        let channels = Arc::downgrade(&self.node);
         EventStreamFactory { node, status: status.clone(), events: events.clone(), channels }
     }
 
@@ -413,7 +414,8 @@ impl RaftAdmin {
     /// # }
     /// ```
     pub fn read_barrier(&self) -> impl Future<Output = Result<(), ReadError>> + Send + use<> {
-        let (listen, timeout) = (self.node.requests.clone(), self.timeout);
+        let listen = self.node.requests.clone();
+        let timeout = self.timeout;
         let passed = self.node.ask(move |answer| DirectRequest::Barrier { timeout, answer });
         async move {
             passed.await.map_err(|reason| ReadError::NodeStopped { reason })??;

@@ -52,7 +52,8 @@ struct DiskCheckState {
 
 impl DiskCheck {
     pub(crate) fn new(disk: Arc<dyn Disk>, data_dir: &Path) -> Self {
-        let (path, outcome) = (data_dir.join(FILE_NAME), watch::Sender::new(None));
+        let path = data_dir.join(FILE_NAME);
+        let outcome = watch::Sender::new(None);
         Self { shared: Arc::new(DiskCheckState { disk, path, is_running: AtomicBool::new(false), outcome }) }
     }
 

@@ -99,12 +99,14 @@ impl<S: HandlesCommand<M>, M: Message> Handler<Call<M>> for Gateway<S> {
 
     fn handle(&mut self, Call(message): Call<M>, ctx: &mut Self::Context) -> Self::Result {
         let command = catch_unwind(AssertUnwindSafe(|| S::wrap_command(message))).ok();
-        let (calls, (reply, outcome)) = (self.calls(), oneshot::channel());
+        let calls = self.calls();
+        let (reply, outcome) = oneshot::channel();
         calls.push(type_name::<M>(), command, reply);
         if !std::mem::replace(&mut calls.is_driven, true) {
             ctx.spawn(DriveCalls);
         }
-        let (failed, queue) = (Arc::clone(&self.failed), Arc::clone(&self.queue));
+        let failed = Arc::clone(&self.failed);
+        let queue = Arc::clone(&self.queue);
         Box::pin(async move {
             S::unwrap_response(outcome.await.unwrap_or(Err(WriteError::Unknown {}))?)
                 .ok_or(WriteError::BadResponse {})
@@ -207,9 +209,11 @@ impl<S: StateMachine> Gateway<S> {
 
     /// Later calls do not wait for the answer. All actors of a program share the address, so each query would stall all their calls.
     fn read_after_calls(&mut self, query: S::Query) -> ResponseFuture<Result<S::Answer, ReadError>> {
-        let (calls, (signal, ended)) = (self.calls(), oneshot::channel());
+        let calls = self.calls();
+        let (signal, ended) = oneshot::channel();
         let capacity = calls.admit(0).inspect(|_| calls.drop_after_calls(signal));
-        let (queue, timeout) = (Arc::clone(&self.queue), self.timeout);
+        let queue = Arc::clone(&self.queue);
+        let timeout = self.timeout;
         Box::pin(async move {
             let _capacity = capacity?;
             _ = ended.await;

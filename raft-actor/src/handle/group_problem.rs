@@ -76,7 +76,8 @@ impl GroupProblem {
 impl RaftAdmin {
     /// Returns the worst problem of this group, as far as this member knows.
     pub(crate) fn problem(&self) -> Option<GroupProblem> {
-        let (status, has_stopped) = (self.status(), self.node.stopped.borrow().is_some());
+        let status = self.status();
+        let has_stopped = self.node.stopped.borrow().is_some();
         GroupProblem::ALL.into_iter().find(|problem| problem.holds(&status, has_stopped))
     }
 }

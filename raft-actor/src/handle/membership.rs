@@ -202,8 +202,8 @@ mod tests {
     /// A build without the majority check makes a forced change.
     #[test]
     fn older_build_forces_change() {
-        let (wanted, former) =
-            (DesiredMembership::of_voters([1, 2]).learners([3]).address(3, "c:1"), DesiredMembership::of_voters([1]));
+        let wanted = DesiredMembership::of_voters([1, 2]).learners([3]).address(3, "c:1");
+        let former = DesiredMembership::of_voters([1]);
         for purpose in [ChangeOrigin::Operator, ChangeOrigin::Forced].map(ChangePurpose::Change) {
             let items = encode(&wanted, Some(&former), purpose);
             assert_eq!(decode_request(&items), Some((wanted.clone(), Some(former.clone()), purpose)));

@@ -85,7 +85,9 @@ impl RaftAdmin {
 
     /// Returns the outbox before and after a step.
     async fn step_outbox(&self, name: &str, step: OutboxStep<()>) -> Result<(OutboxReport, OutboxReport), OutboxError> {
-        let (before, queue, mut framed) = (self.outbox(name).await?, &self.node.queue, Vec::new());
+        let before = self.outbox(name).await?;
+        let queue = &self.node.queue;
+        let mut framed = Vec::new();
         command::write_plain_header(&mut framed);
         encode_into(&BTreeMap::from([(name, step)]), &mut framed).expect("it has only numbers and a text");
         let framed = framed.into();

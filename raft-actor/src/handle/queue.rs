@@ -150,7 +150,8 @@ impl<S: StateMachine> RequestQueue<S> {
         scratch: &mut Vec<u8>,
         lined_up: &mut Vec<CallerFuture<WriteRequests<S>>>,
     ) -> bool {
-        let (mut encoded, mut bytes) = (Vec::new(), 0);
+        let mut encoded = Vec::new();
+        let mut bytes = 0;
         while encoded.len() < ENQUEUE_BATCH_MAX
             && bytes < ENQUEUE_BYTES_MAX
             && let Some(command) = commands.next()
@@ -454,7 +455,8 @@ impl<S: StateMachine> TypeErasedQueue for RequestQueue<S> {
         };
         if let Some(waker) = waker {
             // If a thread was going to wake the node later, that thread still does so, which does no harm.
-            (inner.node, inner.gatherer) = (Some(waker.clone()), None);
+            inner.node = Some(waker.clone());
+            inner.gatherer = None;
         }
         drained
     }

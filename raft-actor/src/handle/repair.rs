@@ -100,7 +100,8 @@ impl RaftAdmin {
         from: N,
         options: RepairOptions,
     ) -> impl Future<Output = Result<Repaired, RepairError>> + Send + use<N> {
-        let (admin, time_left) = (self.with_timeout(self.timeout / 3), self.timeout - self.timeout / 3);
+        let admin = self.with_timeout(self.timeout / 3);
+        let time_left = self.timeout - self.timeout / 3;
         let repair = Repair { admin, source: from.into(), is_forced: options.force, time_left };
         Box::pin(repair.run())
     }
@@ -117,7 +118,8 @@ type Outcomes = Vec<(Option<NodeId>, Option<StepOutcome>)>;
 
 impl Repair {
     async fn run(mut self) -> Result<Repaired, RepairError> {
-        let (status, source) = (self.admin.status(), self.source);
+        let status = self.admin.status();
+        let source = self.source;
         let members = status.members();
         if !members.contains(&source) {
             return Err(RepairError::Refused { reason: format!("node {source} is no member") });
@@ -176,13 +178,14 @@ impl Repair {
         step: RepairStep,
     ) -> Result<Outcomes, RepairError> {
         let is_quick = matches!(step, RepairStep::Describe | RepairStep::Resume);
-        let (node, timeout) =
-            (&self.admin.node, if is_quick { self.time_left.min(ANSWER_TIME_MAX) } else { self.time_left });
+        let node = &self.admin.node;
+        let timeout = if is_quick { self.time_left.min(ANSWER_TIME_MAX) } else { self.time_left };
         let calls = Vec::from_iter(members.into_iter().map(|to| {
             let answer = node.ask(move |answer| DirectRequest::Repair(RepairCall { to, step, timeout, answer }));
             async move { (to, answer.await) }
         }));
-        let (mut outcomes, mut longest) = (Vec::new(), Duration::ZERO);
+        let mut outcomes = Vec::new();
+        let mut longest = Duration::ZERO;
         for (member, answer) in join_all(calls).await {
             let (outcome, took) = answer.map_err(|reason| RepairError::NodeStopped { reason })?;
             longest = longest.max(took);

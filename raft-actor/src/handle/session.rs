@@ -263,7 +263,8 @@ impl Drop for OutstandingCommand {
 
 impl RetriedCommand {
     fn new(deadline: Time, lifetime: Duration, outstanding: Option<OutstandingCommand>) -> Self {
-        let (attempts, safe_time) = (Attempts::new(Repetition::SafeWrite, Route::Connection), safe_time(lifetime));
+        let attempts = Attempts::new(Repetition::SafeWrite, Route::Connection);
+        let safe_time = safe_time(lifetime);
         Self { framed: Bytes::new(), deadline, attempt_deadline: deadline, safe_time, attempts, outstanding }
     }
 

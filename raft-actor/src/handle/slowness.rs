@@ -34,7 +34,8 @@ pub enum SlowPart {
 
 impl fmt::Display for Slowness {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (node, ms) = (self.node_id, self.delay.as_millis());
+        let node = self.node_id;
+        let ms = self.delay.as_millis();
         match self.part {
             SlowPart::Disk => write!(f, "the disk of node {node} is slow (a sync takes {ms} ms or more)"),
             SlowPart::StateMachine => {

@@ -77,7 +77,8 @@ impl ResponseError for WriteError {
 
     fn error_response(&self) -> HttpResponse<BoxBody> {
         let (_, error) = self.http_status_and_name();
-        let (maybe_applied, leader_id) = (self.maybe_applied(), self.leader());
+        let maybe_applied = self.maybe_applied();
+        let leader_id = self.leader();
         ErrorBody { error, maybe_applied, leader_id, detail: self.to_string() }.answer(self.status_code())
     }
 }
@@ -105,7 +106,8 @@ impl ResponseError for MembershipError {
             }
             Self::NodeStopped { .. } => (StatusCode::SERVICE_UNAVAILABLE, "node_stopped"),
         };
-        let (maybe_applied, leader_id) = (self.maybe_applied(), self.leader());
+        let maybe_applied = self.maybe_applied();
+        let leader_id = self.leader();
         let mut answer = ErrorBody { error, maybe_applied, leader_id, detail: self.to_string() }.answer(status);
         if let Self::NotCaughtUp { .. } = self {
             answer.extensions_mut().insert(Remedy::Join);
@@ -208,7 +210,8 @@ impl ResponseError for ReadError {
             Self::BadRequest {} => (StatusCode::BAD_REQUEST, "bad_request"),
             Self::QueryPanicked {} => (StatusCode::INTERNAL_SERVER_ERROR, "query_panicked"),
         };
-        let (maybe_applied, leader_id) = (self.maybe_applied(), self.leader());
+        let maybe_applied = self.maybe_applied();
+        let leader_id = self.leader();
         ErrorBody { error, maybe_applied, leader_id, detail: self.to_string() }.answer(status)
     }
 }

@@ -179,7 +179,8 @@ impl Handler<GroupStopped> for HostActor {
         self.inbound.groups.remove(&group);
         self.storage.do_send(ForgetLogReplyRecipients(group));
         running.snapshots.close();
-        let (mut machine, clock) = (running.machine.clone(), self.resources.clock.clone());
+        let mut machine = running.machine.clone();
+        let clock = self.resources.clock.clone();
         let dropped = async move {
             // The sender never sends anything. So `changed` only returns when the sender is dropped together with the
             // state machine.
@@ -269,8 +270,10 @@ impl HostActor {
     /// have released the transport, and stops this actor. After that, the host can be started again at once with the
     /// same data directory and address.
     fn finish_shutdown(&mut self, ctx: &mut Context<Self>) {
-        let (storage, clock) = (self.storage.clone(), self.resources.clock.clone());
-        let (groups, outbound) = (Arc::clone(&self.resources.groups), self.outbound.take());
+        let storage = self.storage.clone();
+        let clock = self.resources.clock.clone();
+        let groups = Arc::clone(&self.resources.groups);
+        let outbound = self.outbound.take();
         let parts_gone = async move {
             if !wait_for_exit(groups.wait_until_prepared(), &clock).await {
                 tracing::error!("a group that is being opened does not become ready; its state machine is left behind");
@@ -295,7 +298,8 @@ impl HostActor {
 /// Also runs after a panic. Joins the host's threads on another thread, because this may be one of them.
 impl Drop for HostActor {
     fn drop(&mut self) {
-        (self.transport, self.outbound) = (None, None);
+        self.transport = None;
+        self.outbound = None;
         // Close the snapshots before the handles learn that this host has stopped, because another host may then use
         // the data directory.
         for running in self.groups.values() {
@@ -303,7 +307,8 @@ impl Drop for HostActor {
         }
         let threads = std::mem::take(&mut self.threads);
         let has_threads = !threads.is_empty();
-        let (inbound, stopped) = (Arc::clone(&self.inbound), self.stopped.clone());
+        let inbound = Arc::clone(&self.inbound);
+        let stopped = self.stopped.clone();
         let reason = self.reason.take().unwrap_or(StopReason::Lost { part: "RaftHost" });
         let take_down = move || {
             threads.stop_and_join();

@@ -209,7 +209,8 @@ impl AdmissionGate {
         credentials: Option<&MembershipClaims>,
         answers: Option<DirectoryId>,
     ) -> (Result<(), Refusal>, GateActions) {
-        let (mut state, mut orders) = (self.state(), GateActions::default());
+        let mut state = self.state();
+        let mut orders = GateActions::default();
         let history = ClaimedLogHistory::of(other, credentials);
         let verdict = if other.cluster != self.hello.cluster {
             Err(Refusal::Cluster { ours: self.hello.cluster.clone() })
@@ -342,7 +343,8 @@ impl AdmissionGate {
     /// those that have left and returned, because they may still use their old connection.
     pub(crate) fn on_members_changed(&self, changed: &MembersChanged) -> BTreeSet<NodeId> {
         let MembersChanged { group, committed, left, members, placed, directories, .. } = changed;
-        let (own, mut state) = (self.hello.node, self.state());
+        let own = self.hello.node;
+        let mut state = self.state();
         let before = state.identity.peers.clone();
         for node in members {
             // A disk that was not forgotten yet does not count again when its node becomes a member.
@@ -414,7 +416,8 @@ impl AdmissionGate {
 
     /// Returns what this host says about its founding and its groups when it connects, without its labels.
     pub(crate) fn credentials(&self) -> MembershipClaims {
-        let (Hello { node, directory, .. }, state) = (&self.hello, self.state());
+        let Hello { node, directory, .. } = &self.hello;
+        let state = self.state();
         let names_us = |members: &GroupMembers| members.directories.get(node) == Some(directory);
         let waiting = state.groups.keys().copied().filter(|group| state.waits_for(*group));
         let joining = waiting.take(MembershipClaims::GROUPS_MAX).collect();
@@ -446,7 +449,8 @@ impl AdmissionGate {
     pub(crate) fn peer_info(&self, group: GroupId, peer: NodeId) -> Option<PeerIntroduced> {
         let state = self.state();
         let AdmittedHost { history, joining, sends_introductions, .. } = state.admitted.get(&peer)?;
-        let (directory, sends_introductions) = (history.directory, *sends_introductions);
+        let directory = history.directory;
+        let sends_introductions = *sends_introductions;
         // An earlier build does not say whether it has founded the group. So take the disk that was known first, unless it joins.
         let first_known = state.identity.peers.get(&peer).copied().unwrap_or(directory);
         let is_assumed = !sends_introductions && (first_known != directory || !joining.contains(&group));

@@ -113,7 +113,8 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
     }
 
     fn describe(&mut self) -> MachineTraits {
-        let (own, is_in_memory) = (self.0.digest(), self.0.on_disk().is_none() && self.0.durable_through().is_none());
+        let own = self.0.digest();
+        let is_in_memory = self.0.on_disk().is_none() && self.0.durable_through().is_none();
         MachineTraits {
             type_name: std::any::type_name::<S>(),
             version: self.0.version(),
@@ -165,8 +166,10 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
     }
 
     fn prepare(self: Box<Self>, limits: QueueLimits, clock: Clock, is_new: bool) -> (MachineToStart, AnyQueue) {
-        let (mut machine, (queue, node_queue)) = (self.0, RequestQueue::<S>::new(limits, clock));
-        let (version, views) = (machine.version(), Arc::clone(queue.views()));
+        let mut machine = self.0;
+        let (queue, node_queue) = RequestQueue::<S>::new(limits, clock);
+        let version = machine.version();
+        let views = Arc::clone(queue.views());
         let mut initial = if is_new { InitialState::of(&machine) } else { InitialState::default() };
         initial.needs.add(Needs::rules_of((const { S::HOOKS.needs_revision })().into()));
         if let Some(revision) = S::first_revision() {

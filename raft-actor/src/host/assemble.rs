@@ -48,7 +48,8 @@ pub(super) fn assemble(
     let founders = builder.founders();
     let transport = builder.transport.take().expect("validated before");
     let clock = builder.clock.take().unwrap_or_else(Clock::start);
-    let (seed, placement) = (builder.draw_seed(), builder.placement.clone());
+    let seed = builder.draw_seed();
+    let placement = builder.placement.clone();
     let mut gate = new_gate(&builder, &founders, transport.address(), &mut opened);
     gate.has_many_groups = lifetime == GroupLifetime::OfItsOwn;
     // Half as much again leaves time for the connection itself.
@@ -158,7 +159,9 @@ fn find_groups(
     only_group: Option<GroupId>,
     gate: &AdmissionGate,
 ) -> Result<StoredGroups, StartError> {
-    let (mut states, mut addresses, mut groups) = (LiteMap::new_vec(), BTreeMap::new(), Vec::new());
+    let mut states = LiteMap::new_vec();
+    let mut addresses = BTreeMap::new();
+    let mut groups = Vec::new();
     // If this host joins its only group, the log does not contain that group before the group's leader has sent
     // something. So add it here.
     states.extend(opened.storage.groups().into_iter().chain(only_group).map(|group| (group, GroupState::Closed)));
@@ -172,7 +175,8 @@ fn find_groups(
         }
         let has_all_members = add_members_of_snapshot(&mut recovered.log, *group, &opened.home);
         // Only an earlier run may have shown which configurations are committed. So include the members of all later ones.
-        let (committed, is_damaged) = (gate.configuration_index(*group), recovered.is_damaged() || !has_all_members);
+        let committed = gate.configuration_index(*group);
+        let is_damaged = recovered.is_damaged() || !has_all_members;
         let members = recovered.log.members_from(committed);
         let mut change = MembersChanged::new(*group, &recovered.log, committed, members, BTreeSet::new(), is_damaged);
         // The transport gets the addresses later, when it starts.

@@ -162,9 +162,11 @@ impl HostBuilder {
         N: Into<NodeId>,
         A: Into<String>,
     {
-        (self.peers, self.listed_twice) = (BTreeMap::new(), None);
+        self.peers = BTreeMap::new();
+        self.listed_twice = None;
         for (id, address) in peers {
-            let (id, address) = (id.into(), address.into());
+            let id = id.into();
+            let address = address.into();
             if self.peers.insert(id, address).is_some_and(|other| other != self.peers[&id]) {
                 self.listed_twice = Some(id);
             }

@@ -25,7 +25,8 @@ impl HostActor {
         let Some(UnstartedTransport { transport, addresses, listens_for }) = self.transport.take() else {
             return Ok(());
         };
-        let (node, address) = (self.resources.node, transport.address());
+        let node = self.resources.node;
+        let address = transport.address();
         let gate = &self.inbound.gate;
         let outbound = transport
             .start(gate.hello().clone(), Arc::clone(&self.inbound) as Arc<dyn Inbound>)
@@ -39,7 +40,8 @@ impl HostActor {
         }
         if !listens_for.is_zero() {
             tracing::info!(%node, "founds a new cluster alone, unless a member of an existing one connects within {listens_for:?}");
-            let (inbound, clock) = (Arc::downgrade(&self.inbound), self.resources.clock.clone());
+            let inbound = Arc::downgrade(&self.inbound);
+            let clock = self.resources.clock.clone();
             actix_rt::spawn(async move {
                 clock.sleep(listens_for).await;
                 if let Some(inbound) = inbound.upgrade() {

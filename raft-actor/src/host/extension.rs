@@ -57,13 +57,17 @@ impl RaftHost {
     /// # Errors
     /// [`GroupError::HostStopped`].
     pub async fn extend(&self, listener: Arc<dyn ExtensionListener>) -> Result<Arc<HostExtension>, GroupError> {
-        let (host, defaults) = (self.shared.hold.host.clone(), &self.shared.defaults);
-        let (config, seed) = (defaults.member.for_only_group(), defaults.seed);
+        let host = self.shared.hold.host.clone();
+        let defaults = &self.shared.defaults;
+        let config = defaults.member.for_only_group();
+        let seed = defaults.seed;
         let workers = Arc::new(Workers::new(config.stop_grace, config.pauses_jobs));
-        let (settings, key_limits) = (config.settings, config.key_limits);
+        let settings = config.settings;
+        let key_limits = config.key_limits;
         self.run_on_host(move |actor, _| {
-            let (inbound, relay, clock) =
-                (Arc::clone(&actor.inbound), actor.relay.clone(), actor.resources.clock.clone());
+            let inbound = Arc::clone(&actor.inbound);
+            let relay = actor.relay.clone();
+            let clock = actor.resources.clock.clone();
             let is_on_one_thread = actor.resources.is_on_one_thread;
             actor.workers_of_extension = Some(Arc::clone(&workers));
             let extension = Arc::new(HostExtension {
@@ -112,7 +116,8 @@ impl HostExtension {
 
     pub(super) fn receive(&self, sender: NodeId, group: GroupId, message: Carried, credit: FlowControlCredit) {
         if let Carried::ClientRequest(forward) = message {
-            let (relay, from) = (self.relay.clone(), self.inbound.gate.hello().node);
+            let relay = self.relay.clone();
+            let from = self.inbound.gate.hello().node;
             let readers = Arc::clone(&self.inbound.carrier_readers);
             let replies = Arc::new(move |reply| {
                 relay.send(envelope(&readers, from, sender, group, Carried::ClientReply(reply)));

@@ -76,11 +76,15 @@ struct StartedNode {
 impl HostActor {
     /// Starts a group, and returns its handle.
     pub(super) fn add_group(&mut self, host: &Addr<Self>, new: GroupToStart) -> StartedGroup {
-        let (group, session) = (new.group, SessionState::shared(new.seed, new.config.session_lifetime));
-        let (snapshots, lifetime, hold) = (new.opened.snapshots.clone(), new.lifetime, Arc::clone(&new.hold));
+        let group = new.group;
+        let session = SessionState::shared(new.seed, new.config.session_lifetime);
+        let snapshots = new.opened.snapshots.clone();
+        let lifetime = new.lifetime;
+        let hold = Arc::clone(&new.hold);
         let workers = Arc::new(Workers::new(new.config.stop_grace, new.config.pauses_jobs));
         let started = self.start_node(host, new);
-        let (node, (typed_queue, queue)) = (started.node, started.queues);
+        let node = started.node;
+        let (typed_queue, queue) = started.queues;
         self.inbound.groups.insert(group, node.clone());
         // This host may have become allowed to vote while the node was being created, so tell it that as well.
         self.inbound.update_group(group, &node);
@@ -90,14 +94,16 @@ impl HostActor {
             GroupLifetime::WithHost => (Arc::clone(&hold) as _, hold.stopped.clone(), None),
             GroupLifetime::OfItsOwn => {
                 let (stopped, has_stopped) = watch::channel(None);
-                let (node, workers) = (node.clone(), Arc::clone(&workers));
+                let node = node.clone();
+                let workers = Arc::clone(&workers);
                 let guard = GroupLifetimeGuard { node, stopped: has_stopped.clone(), group, workers, host: hold };
                 (Arc::new(guard), has_stopped, Some(stopped))
             }
         };
         // Use a weak reference. A strong one would keep the groups running for as long as there is a handle.
         let inbound = Arc::downgrade(&self.inbound);
-        let (of_joining, of_labels) = (inbound.clone(), inbound.clone());
+        let of_joining = inbound.clone();
+        let of_labels = inbound.clone();
         let joining = move || of_joining.upgrade().map(|inbound| inbound.joining(group)).unwrap_or_default();
         let descriptions = move || of_labels.upgrade().map(|inbound| inbound.descriptions()).unwrap_or_default();
         let face = NodeChannels {
@@ -144,7 +150,8 @@ impl HostActor {
         let (machine, queue) = machine.prepare(config.queue_limits, self.resources.clock.clone(), is_new);
         let queues = (queue, Arc::clone(&machine.queue.queue));
         self.liveness.add_group(&config.settings, self.resources.clock.now());
-        let (resources, gate) = (Arc::clone(&self.resources), &self.inbound.gate);
+        let resources = Arc::clone(&self.resources);
+        let gate = &self.inbound.gate;
         let clock = resources.clock.clone();
         let rules = self.prepare_introductions(group, &recovered, &config, lifetime);
         let may_found = rules.founds.is_some();
@@ -170,8 +177,8 @@ impl HostActor {
         let MemberPlace { thread, address, machines } = self.group_threads.place_member();
         let build = resources.executable.map(|executable| Build::new(executable, traits.type_name, machine.version));
         let digests = traits.has_digest.then(|| Arc::new(RecentDigests::new(config.command_comparison_time)));
-        let (halts_at_panic, is_supervised) =
-            (config.is_supervised && traits.is_in_memory, config.is_supervised && traits.can_fork);
+        let halts_at_panic = config.is_supervised && traits.is_in_memory;
+        let is_supervised = config.is_supervised && traits.can_fork;
         if config.is_supervised && !is_supervised && !config.is_directory() {
             tracing::warn!(node = %resources.node, %group,
                 "this state is on disk or has no Snapshot::fork, so its commands cannot be rehearsed, and a panic in apply ends the service");
@@ -191,9 +198,11 @@ impl HostActor {
             clock: clock.clone(),
         };
         let guard = StateGuard::new(guard, raft.applied());
-        let (divergence, unproven_before, is_unchecked) =
-            (guard.divergence(), guard.unproven_before(), guard.starts_unchecked());
-        let (has_unchecked_replay, has_new_build) = (guard.has_unchecked_replay(), guard.has_new_build());
+        let divergence = guard.divergence();
+        let unproven_before = guard.unproven_before();
+        let is_unchecked = guard.starts_unchecked();
+        let has_unchecked_replay = guard.has_unchecked_replay();
+        let has_new_build = guard.has_new_build();
         status.has_unchecked_replay = has_unchecked_replay;
         // The thread of a node writes no notes while it serves, because a write may wait for the disk.
         if let Some(notes) = notes.as_mut().filter(|_| machines.is_some()) {
@@ -201,19 +210,25 @@ impl HostActor {
         }
         status.cannot_apply.clone_from(&divergence);
         let (publisher, status) = shared_status(status);
-        let (subscriptions, events) = (Subscriptions::default(), EventPublisher::new(resources.node, group));
+        let subscriptions = Subscriptions::default();
+        let events = EventPublisher::new(resources.node, group);
         let handles =
             HandleChannels { queue: machine.queue, subscriptions: subscriptions.clone(), events: events.clone() };
         let sessions = SharedSessions::from(loaded.sessions);
-        let (latencies, waiter_limit) = (GroupLatencies::default(), WaiterLimit::new(config.waiters_max));
+        let latencies = GroupLatencies::default();
+        let waiter_limit = WaiterLimit::new(config.waiters_max);
         let (exists, machine_exists) = watch::channel(());
         snapshots.plan_space(machine.space);
         snapshots.set_log_on_same_disk(self.storage.downgrade().recipient(), Arc::clone(&resources.log.counters));
 
         let relay = (thread > 0).then(|| self.relay.clone());
-        let (node, host, storage) = (address.clone(), host.clone(), self.storage.clone());
-        let (inbound, configured) = (Arc::clone(&self.inbound), gate.configuration_index(group));
-        let (apply_times, commit_times) = (Arc::clone(&latencies.apply), Arc::clone(&latencies.commit));
+        let node = address.clone();
+        let host = host.clone();
+        let storage = self.storage.clone();
+        let inbound = Arc::clone(&self.inbound);
+        let configured = gate.configuration_index(group);
+        let apply_times = Arc::clone(&latencies.apply);
+        let commit_times = Arc::clone(&latencies.commit);
         let limit = waiter_limit.clone();
         let backlog = Arc::new(SharedBacklog::new(sessions.clone(), config.key_limits, clock.clone()));
         let of_machine = Arc::clone(&backlog);
@@ -222,7 +237,8 @@ impl HostActor {
             let observer = resources.observer.clone();
             let outbound = Rc::new(GroupOutbound { group, outbound, inbound: Arc::clone(&inbound), observer });
             let streams = stream_context(&resources, group, &node, outbound, snapshots.clone(), &config);
-            let (applied, stopped) = (node.recipient(), node.recipient());
+            let applied = node.recipient();
+            let stopped = node.recipient();
             let parts = MachineActorSetup {
                 owner,
                 covered: loaded.covered,
@@ -301,7 +317,8 @@ impl HostActor {
             })
         };
         address.do_send(StartMember(Box::new(start)));
-        let (node, machine) = (address, machine_exists);
+        let node = address;
+        let machine = machine_exists;
         StartedNode { node, thread, status, subscriptions, events, latencies, waiter_limit, backlog, queues, machine }
     }
 
@@ -313,7 +330,8 @@ impl HostActor {
         config: &MemberConfig,
         lifetime: GroupLifetime,
     ) -> IntroductionRules {
-        let (is_blank, mut rules) = (recovered.log.last() == LogPosition::ZERO, IntroductionRules::default());
+        let is_blank = recovered.log.last() == LogPosition::ZERO;
+        let mut rules = IntroductionRules::default();
         // A host's only group is founded together with its cluster, and the gate keeps other foundings out.
         rules.trusts_founding = lifetime == GroupLifetime::WithHost;
         // A crash may have kept the term of the first entry, and lost the entry.

@@ -68,7 +68,8 @@ impl GroupThreads {
     /// Starts a node on each thread. `logs` has a writer for each. Call this on the host's thread.
     pub(super) fn start_nodes(&self, logs: Vec<LogWriter>, clock: &Clock, poll_for: Duration) {
         for (thread, log) in self.threads.iter().zip(logs) {
-            let (inbox, clock) = (Arc::clone(&thread.inbox), clock.clone());
+            let inbox = Arc::clone(&thread.inbox);
+            let clock = clock.clone();
             let start = move |transport| {
                 if !poll_for.is_zero() {
                     actix_rt::spawn(busy_poll(poll_for));

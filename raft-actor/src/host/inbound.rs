@@ -149,15 +149,18 @@ impl LossReportThrottle {
     /// them.
     fn is_report_due(&mut self, peer: NodeId, now: Time) -> bool {
         let Some((at, is_owed)) = self.reported.get_mut(&peer).filter(|(_, is_owed)| *is_owed) else { return false };
-        (*at, *is_owed) = (now, false);
+        *at = now;
+        *is_owed = false;
         true
     }
 }
 
 impl HostInbound {
     pub(super) fn new(gate: AdmissionGate, clock: Clock, labels: KnownLabels, group_table: Arc<GroupTable>) -> Self {
-        let (refusing, refused) = (RefusalLogThrottles::new(), RefusalLogThrottles::new());
-        let (groups, joining_hosts) = (Registry::default(), JoiningHosts::default());
+        let refusing = RefusalLogThrottles::new();
+        let refused = RefusalLogThrottles::new();
+        let groups = Registry::default();
+        let joining_hosts = JoiningHosts::default();
         let (losses, host, extension) = Default::default();
         let conflicts = Arc::new(ClusterConflicts::new(clock.clone()));
         Self {
@@ -390,7 +393,8 @@ impl Inbound for HostInbound {
         if let Body::Pulse(pulse) = envelope.body {
             return self.send_to_host(PulseReceived { from: envelope.from, pulse });
         }
-        let (group, from) = (envelope.group, envelope.from);
+        let group = envelope.group;
+        let from = envelope.from;
         if released_forms::has_client_mark(group)
             && let Some(extension) = self.extension()
         {
@@ -473,7 +477,9 @@ mod tests {
     /// for replies.
     #[test]
     fn second_message_loss_is_reported_after_a_delay() {
-        let (mut losses, peer, at) = (LossReportThrottle::default(), NodeId::new(2), Time::from_millis);
+        let mut losses = LossReportThrottle::default();
+        let peer = NodeId::new(2);
+        let at = Time::from_millis;
         assert_eq!(losses.record_loss(peer, at(1000)), LossReportTiming::Now);
         assert_eq!(losses.record_loss(peer, at(1030)), LossReportTiming::At(at(1050)));
         assert_eq!(losses.record_loss(peer, at(1040)), LossReportTiming::WithEarlier);

@@ -85,7 +85,8 @@ impl JoiningHostsState {
         if self.waiting.get(&node).is_none_or(|known| known.directory != directory) {
             self.waiting.retain(|other, known| *other != node && known.groups.values().any(|until| now < *until));
             if self.waiting.len() < JOINS_MAX {
-                let (address, groups) = (address.to_owned(), LiteMap::new());
+                let address = address.to_owned();
+                let groups = LiteMap::new();
                 self.waiting.insert(node, PendingJoin { directory, address, groups, is_refused: false });
             }
         }
@@ -139,7 +140,8 @@ impl JoiningHosts {
         claims: &MembershipClaims,
         now: Time,
     ) -> Option<ConnectToJoiner> {
-        let (mut state, Hello { node, directory, address, .. }) = (self.state(), hello);
+        let mut state = self.state();
+        let Hello { node, directory, address, .. } = hello;
         // An earlier build does not repeat its request, so that holds until its next handshake.
         let until = if claims.carrier { now.after(WAITS_FOR_MAX) } else { Time::NEVER };
         let is_same =
@@ -159,7 +161,8 @@ impl JoiningHosts {
             && let Some(pending) = self.state().pending(hello.node, hello.directory, &hello.address, now)
         {
             pending.groups = claims.joining.iter().map(|group| (*group, now.after(WAITS_FOR_MAX))).collect();
-            (pending.address, pending.is_refused) = (hello.address.clone(), true);
+            pending.address = hello.address.clone();
+            pending.is_refused = true;
         }
     }
 
@@ -246,7 +249,8 @@ impl JoiningHosts {
     pub(super) fn of(&self, group: GroupId, now: Time) -> Vec<JoiningNode> {
         let state = self.state();
         let joining = |(node, newcomer): (&NodeId, &PendingJoin)| {
-            let (reached, place) = (state.reached.get(node), state.place(group, *node));
+            let reached = state.reached.get(node);
+            let place = state.place(group, *node);
             let is_reached = reached == Some(&newcomer.directory);
             let has_other_disk = newcomer.is_refused || matches!(place, Some(Place::Voter(_)));
             let counts = if has_other_disk { is_reached || reached.is_none() } else { place.is_none() };

@@ -55,7 +55,8 @@ impl HostActor {
     ///
     /// Only the present peers and the hosts in `added` are checked. A search of all groups for each new group would take quadratic time.
     pub(super) fn update_pulse_peers(&mut self, added: &BTreeSet<NodeId>) {
-        let (gate, present) = (&self.inbound.gate, self.liveness.peers());
+        let gate = &self.inbound.gate;
+        let present = self.liveness.peers();
         let peers = if present.is_empty() { gate.others() } else { gate.others_among(present.union(added).copied()) };
         self.liveness.set_peers(&peers, self.resources.clock.now());
     }

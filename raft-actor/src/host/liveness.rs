@@ -73,7 +73,8 @@ impl Liveness {
         if settings.quiesce_after().is_none() {
             return;
         }
-        let (interval, silence) = (settings.heartbeat(), settings.election_timeout_min());
+        let interval = settings.heartbeat();
+        let silence = settings.election_timeout_min();
         let pace = self.pace.get_or_insert(PulseTiming { interval, silence });
         *pace = PulseTiming { interval: pace.interval.min(interval), silence: pace.silence.min(silence) };
         self.at = self.at.min(now);

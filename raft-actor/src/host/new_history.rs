@@ -34,7 +34,8 @@ impl OpenedGroup {
     /// Returns whether the log ends with the configuration of a completed recovery. A leader begins its term with a
     /// no-op, so no other configuration is the first entry of such a high term.
     pub(super) fn is_just_recovered(&self, home: &StorageLocation) -> bool {
-        let (log, last) = (&self.recovered.log, self.recovered.log.last());
+        let log = &self.recovered.log;
+        let last = self.recovered.log.last();
         last == log.configured_at()
             && last.index > log.base().index
             && last.term.get() >= TERMS_APART
@@ -52,11 +53,15 @@ impl OpenedGroup {
     ) -> Result<(Self, LoadedMachineProgress), StartError> {
         let (mut loaded, committed);
         match self.state_with_discarded_entries()? {
-            Some(ahead) => (committed, loaded) = (ahead.covered.position.index, ahead),
+            Some(ahead) => {
+                committed = ahead.covered.position.index;
+                loaded = ahead;
+            }
             None => (self, loaded, committed) = self.apply_kept_log(home, reader, clock)?,
         }
         let Self { machine, owner, recovered, snapshots } = &mut self;
-        let (configuration, configured_at) = (recovered.log.configuration().clone(), recovered.log.configured_at());
+        let configuration = recovered.log.configuration().clone();
+        let configured_at = recovered.log.configured_at();
         let last = loaded.covered.position.index.max(configured_at.index);
         let above = home.index_after_recovery.unwrap_or_else(|| index_above(configured_at.term, last));
         let covered =
@@ -76,7 +81,9 @@ impl OpenedGroup {
             Err(error) => return Err(error.into()),
         }
         tracing::info!(group = %owner.group, %above, "the recovered group continues above all indexes that it has used");
-        (loaded.covered, loaded.sessions.gaps, loaded.stored) = (covered, sessions.gaps, None);
+        loaded.covered = covered;
+        loaded.sessions.gaps = sessions.gaps;
+        loaded.stored = None;
         loaded.sessions.history = sessions.history;
         loaded.persist_loaded_snapshot(machine, owner)?;
         Ok((self, loaded))
@@ -94,7 +101,8 @@ impl OpenedGroup {
             None => machine.durable_through().unwrap_or(LogIndex::ZERO),
         };
         let newest = snapshots.newest().map_or(LogIndex::ZERO, |file| file.meta().position.index);
-        let (log, configured_at) = (&recovered.log, recovered.log.configured_at());
+        let log = &recovered.log;
+        let configured_at = recovered.log.configured_at();
         // The recovery has appended the latest configuration. Entries that were applied at its index or later are not
         // in the log. Nor is an entry whose place holds one of another term: the log was kept from before a truncation.
         let is_in_log = held.as_ref().map_or(applied < configured_at.index, |held| log.contains(held.covered.position));
@@ -124,7 +132,8 @@ impl OpenedGroup {
     ) -> Result<(Self, LoadedMachineProgress, LogIndex), StartError> {
         let loaded = self.load()?;
         let Self { machine, owner, recovered, snapshots } = self;
-        let (group, last) = (owner.group, recovered.log.last().index);
+        let group = owner.group;
+        let last = recovered.log.last().index;
         // A state machine on disk may have applied uncommitted entries in an earlier attempt, so it proves nothing.
         let mut committed = snapshots.newest().map_or(LogIndex::ZERO, |file| file.meta().position.index);
         let mut next = committed.next();

@@ -138,7 +138,10 @@ fn leave_founding(identity: &mut Identity, origin: &mut DiskOrigin, directory: O
     let pending = DiskOrigin { founding: Founding::Pending, ..origin.clone() };
     // This has to be durable before the log gets an entry of another founding.
     match directory.map_or(Ok(()), |directory| directory.store_with_origin(&blank, &pending)) {
-        Ok(()) => (*identity, *origin) = (blank, pending),
+        Ok(()) => {
+            *identity = blank;
+            *origin = pending;
+        }
         Err(error) => tracing::warn!(%error, "this node can only join the cluster that it has heard before"),
     }
 }
@@ -153,7 +156,8 @@ fn check_identity(
     if let Some(member) = origin.stopped_by {
         return Err(StartError::SecondFounding { path: path.to_owned(), member });
     }
-    let (node, founders) = (identity.node, builder.founders());
+    let node = identity.node;
+    let founders = builder.founders();
     let founder_ids: BTreeSet<NodeId> = founders.keys().copied().collect();
     // Until all founders have met, all of them must be started with the same cluster name, first members and lease
     // reads. Otherwise they would create different clusters.
@@ -349,7 +353,8 @@ fn open_directory(
     directory.check_log_owner(&identity)?;
     directory.reserve_space_for_identity();
     // Only the first start may create the log. If it is missing later, it was lost.
-    let (segment_bytes, repair) = (builder.log_segment_bytes, builder.repair_log);
+    let segment_bytes = builder.log_segment_bytes;
+    let repair = builder.repair_log;
     let options = WalOptions { segment_bytes, create: !identity.has_log, repair };
     let wal = Wal::open_on(Arc::clone(&builder.disk), directory.wal_path(), options)?;
     directory.claim_log(&identity);

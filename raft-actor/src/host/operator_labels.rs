@@ -103,7 +103,8 @@ mod tests {
     #[test]
     fn labels_are_limited_and_safe_to_print() {
         assert_eq!(check(&labels(&[("zone", "b"), ("http", "http://10.0.0.7:8101"), ("rack.row", "")])), Ok(()));
-        let (name, value) = ("n".repeat(NAME_BYTES_MAX + 1), "v".repeat(VALUE_BYTES_MAX + 1));
+        let name = "n".repeat(NAME_BYTES_MAX + 1);
+        let value = "v".repeat(VALUE_BYTES_MAX + 1);
         for wrong in
             [("", "b"), ("two words", "b"), (name.as_str(), "b"), ("zone", value.as_str()), ("zone", "\u{1b}[2J")]
         {

@@ -232,7 +232,8 @@ impl RaftHost {
     ) -> Result<StartedGroup, GroupError> {
         let claim = if options.rejoin { GroupTable::claim_to_rejoin } else { GroupTable::claim_to_create };
         let claim = self.claim(group, claim).await?;
-        let (founders, config) = (self.founders(&options)?, self.resolve_config(&options)?);
+        let founders = self.founders(&options)?;
+        let config = self.resolve_config(&options)?;
         config.check_lease_reads()?;
         let lease_reads = config.lease_reads;
         let create = move |log: &mut dyn LogStorage, claim: &mut GroupClaim| {
@@ -283,7 +284,8 @@ impl RaftHost {
         if is_running {
             self.stop(group).await?;
         }
-        let (home, host) = (self.shared.home.clone(), self.shared.hold.host.clone());
+        let home = self.shared.home.clone();
+        let host = self.shared.hold.host.clone();
         let (done, is_forgotten) = oneshot::channel();
         let destroy = move |log: &mut dyn LogStorage, claim: &mut GroupClaim| {
             tombstone::destroy(log, group)?;

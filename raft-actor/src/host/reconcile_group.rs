@@ -197,7 +197,8 @@ pub(super) fn stored_state(machine: &mut AnyMachine, owner: &StateOwner) -> Resu
 /// Fails unless the log contains the last entry that the state machine has applied, because the state machine continues
 /// after that entry.
 fn check_log_holds_applied(held: SnapshotMeta, recovered: &RecoveredGroup) -> Result<SnapshotMeta, StartError> {
-    let (log, applied) = (&recovered.log, held.position);
+    let log = &recovered.log;
+    let applied = held.position;
     match log.term_at(applied.index) {
         Some(term) if term == applied.term => Ok(held),
         Some(term) => Err(StartError::MachineDiverges { applied, in_log: LogPosition::new(term, applied.index) }),

@@ -148,7 +148,8 @@ impl StoredMember {
                 )
             })
             .await?;
-        let (home, owner) = (host.shared.home.clone(), host.shared.home.owner(group));
+        let home = host.shared.home.clone();
+        let owner = host.shared.home.owner(group);
         let open = move || {
             // A member that starts meanwhile makes the state of its stop a snapshot, and only then forgets it.
             let earlier = home.earlier_states(group);
@@ -170,7 +171,8 @@ impl StoredMember {
         if let LogSnapshotRelation::LacksSnapshot { reset_to } = LogSnapshotRelation::of(&log, covered) {
             log = Log::new(reset_to, Default::default());
         }
-        let (after, traits) = (covered.map_or(LogIndex::ZERO, |meta| meta.position.index), machine.describe());
+        let after = covered.map_or(LogIndex::ZERO, |meta| meta.position.index);
+        let traits = machine.describe();
         let is_changed = executable
             .is_some_and(|executable| Build::new(executable, traits.type_name, traits.version) != earlier.build);
         let is_accepted = host.shared.defaults.member.accepts_replay_of.as_deref() == Some(&*earlier.build.to_string());
@@ -188,7 +190,8 @@ impl StoredMember {
         machine: AnyMachine,
         last: LogIndex,
     ) -> Result<Replayed, GroupError> {
-        let (stored, applying) = (Arc::clone(self), Arc::new(AtomicU64::new(0)));
+        let stored = Arc::clone(self);
+        let applying = Arc::new(AtomicU64::new(0));
         let watched = Arc::clone(&applying);
         let mut replay = pin!(host.run_blocking(true, move || stored.replay(machine, last, &applying)));
         let present = || LogIndex::new(watched.load(Ordering::Relaxed));
@@ -214,16 +217,18 @@ impl StoredMember {
         last: LogIndex,
         applying: &AtomicU64,
     ) -> Result<(AnyMachine, LogPosition), StartError> {
-        let (group, zero) = (self.owner.group, LogPosition::ZERO);
+        let group = self.owner.group;
+        let zero = LogPosition::ZERO;
         let nothing = SnapshotMeta { position: zero, configuration: Default::default(), configured_at: zero };
         let covered = self.snapshot.as_ref().map_or(nothing, |file| file.meta().clone());
         let sessions = self.snapshot.as_ref().map(|file| machine.load(&mut file.body())).transpose()?;
         // A log that begins above the snapshot has no entry that follows it.
-        let (mut reached, last) =
-            (covered.position, if self.log.contains(covered.position) { last } else { LogIndex::ZERO });
+        let mut reached = covered.position;
+        let last = if self.log.contains(covered.position) { last } else { LogIndex::ZERO };
         let loaded = LoadedMachineProgress { covered, sessions: sessions.unwrap_or_default(), stored: None };
         let setup = loaded.into_replay_setup(self.owner.clone(), SnapshotStore::in_memory(group), self.clock.clone());
-        let (mut batch, mut has_ended) = (Entries::default(), false);
+        let mut batch = Entries::default();
+        let mut has_ended = false;
         let (machine, _) = machine.replay(setup, &mut || {
             let next = reached.index.next();
             if has_ended {

@@ -54,7 +54,8 @@ impl RaftHost {
         let recovered = self.recover(group, &snapshots).await?;
         let mut opened = OpenedGroup { machine, owner: home.owner(group), recovered, snapshots };
         let (mut opened, claim, loaded) = if opened.is_just_recovered(home) {
-            let (home, reader) = (home.clone(), self.run_on_log(|log| log.reader()).await?);
+            let home = home.clone();
+            let reader = self.run_on_log(|log| log.reader()).await?;
             let clock = self.run_on_host(|host, _| host.resources.clock.clone()).await?;
             let begin = move || opened.begin_new_history(&home, &*reader, clock).map(|begun| (begun, claim));
             let ((mut opened, loaded), claim) = self.run_blocking(may_block, begin).await??;
@@ -80,7 +81,8 @@ impl RaftHost {
         check_preamble_fits(&mut opened.machine, config.queue_limits.effective_command_bytes_max())?;
         // A recovery drops a fatal entry only on a host that has no other group than this one.
         let (opened, claim, apply_limit) = if group == GROUP && !home.is_memory() {
-            let (home, applied) = (home.clone(), loaded.covered.position);
+            let home = home.clone();
+            let applied = loaded.covered.position;
             let open = move || home.apply_limit(&opened.recovered, applied).map(|limit| (opened, claim, limit));
             self.run_blocking(true, open).await?.map_err(StartError::from)?
         } else {
@@ -116,7 +118,8 @@ impl RaftHost {
     }
 
     async fn recover(&self, group: GroupId, snapshots: &SnapshotStore) -> Result<RecoveredGroup, GroupError> {
-        let (home, snapshots) = (self.shared.home.clone(), snapshots.clone());
+        let home = self.shared.home.clone();
+        let snapshots = snapshots.clone();
         Ok(self.run_on_log(move |log| recover(log, group, &home, &snapshots)).await??)
     }
 
@@ -131,7 +134,8 @@ impl RaftHost {
         }
         // The work may use the host's data directory. So `preparing` makes a shutdown of the host wait until the work
         // has ended. If the caller gives up, `hold` keeps the host running until the result is dropped as well.
-        let (preparing, hold) = (self.shared.groups.preparation_guard(), Arc::clone(&self.shared.hold));
+        let preparing = self.shared.groups.preparation_guard();
+        let hold = Arc::clone(&self.shared.hold);
         let work = move || {
             let result = work();
             drop(preparing);

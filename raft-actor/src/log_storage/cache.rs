@@ -89,12 +89,16 @@ impl LogCache {
     /// is not in the processor's caches.
     fn find_chunk(&self, from: LogIndex) -> usize {
         let ends_before = |at: usize| self.pieces[at].last < from;
-        let (mut end, mut step) = (self.pieces.len(), 1);
+        let mut end = self.pieces.len();
+        let mut step = 1;
         let mut start = loop {
             match end.checked_sub(step) {
                 None => break 0,
                 Some(at) if ends_before(at) => break at + 1,
-                Some(at) => (end, step) = (at, step * 2),
+                Some(at) => {
+                    end = at;
+                    step = step * 2;
+                }
             }
         };
         while start < end {

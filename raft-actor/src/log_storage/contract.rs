@@ -341,7 +341,8 @@ fn random_writes_agree_with_the_model<L: LogStorage>(subject: &mut LogUnderTest<
 pub(crate) fn random_write(model: &ExpectedLog, below: &mut dyn FnMut(u64) -> u64) -> GroupWrite {
     let group = below(3).into();
     let (base, last) = model.bounds(group);
-    let (base_index, last_index) = (base.index.get(), last.index.get());
+    let base_index = base.index.get();
+    let last_index = last.index.get();
     let term = last.term.get() + below(2);
     let log = match below(10) {
         0 => None,

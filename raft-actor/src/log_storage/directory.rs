@@ -145,7 +145,8 @@ impl DataDirectory {
         let content = identity::encode(&identity, origin);
         disk::replace(self.disk.as_ref(), &self.path, IDENTITY_FILE, &content)
             .map_err(io_error("write the identity into", &self.path))?;
-        (self.identity, self.origin) = (Some(identity), origin.clone());
+        self.identity = Some(identity);
+        self.origin = origin.clone();
         if self.has_reserve {
             self.reserve_space_for_identity();
         }

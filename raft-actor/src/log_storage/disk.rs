@@ -255,8 +255,10 @@ const COPY_BYTES: usize = 1 << 20;
 
 /// Copies a file, and syncs the copy.
 pub(crate) fn copy(disk: &(impl Disk + ?Sized), from: &Path, to: &Path) -> io::Result<()> {
-    let (source, target) = (disk.open(from)?, disk.create(to)?);
-    let (mut buffer, mut sync) = (vec![0; COPY_BYTES], GradualSync::default());
+    let source = disk.open(from)?;
+    let target = disk.create(to)?;
+    let mut buffer = vec![0; COPY_BYTES];
+    let mut sync = GradualSync::default();
     let mut offset = 0;
     loop {
         let count = source.read_at(&mut buffer, offset)?;

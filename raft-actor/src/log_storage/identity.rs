@@ -164,7 +164,8 @@ mod tests {
         let founding = Founding::Directories(BTreeSet::from([identity.directory]));
         let bound = BTreeMap::from([(GroupId::new(1), identity.peers.clone())]);
         let sample = encode(&identity, &DiskOrigin { founding, bound, ..DiskOrigin::default() });
-        let (path, mut accepted) = (Path::new("identity"), 0);
+        let path = Path::new("identity");
+        let mut accepted = 0;
         for content in mutations(&[&sample[HEADER_BYTES..sample.len() - 4]]) {
             let Ok(read) = decode(path, &sealed_header(&sample, &content)) else { continue };
             assert_eq!(decode(path, &encode(&read.0, &read.1)).unwrap(), read);

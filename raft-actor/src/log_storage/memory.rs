@@ -146,7 +146,8 @@ impl GroupLog {
             }
             LogWrite::Reset { to } => {
                 dropped.extend(self.pieces.drain(..));
-                (self.base, self.last) = (*to, to.index);
+                self.base = *to;
+                self.last = to.index;
                 // Only the snapshot that replaces these entries contains the configuration.
                 *self.base_configuration = Configuration::default();
             }

@@ -174,7 +174,8 @@ impl SpaceReclaimer {
                 LogReclaimState::Succeeded => self.failures.remove(id),
                 LogReclaimState::Failed => {
                     let earlier = self.failures.get(id).map_or(0, |failure| failure.earlier.saturating_add(1));
-                    let (had_reserve, free_bytes) = (*had_reserve, disk.free_bytes);
+                    let had_reserve = *had_reserve;
+                    let free_bytes = disk.free_bytes;
                     self.failures
                         .insert(*id, FailedReclaimAttempt { earlier, at: now, had_reserve, free_bytes, log_bytes })
                 }

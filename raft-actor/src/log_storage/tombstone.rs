@@ -11,7 +11,8 @@ use super::{GroupId, GroupWrite, HardState, LogError, LogPosition, LogStorage, L
 
 /// Returns the hard state with which a new member begins. `None` if `stored` is no tombstone, or a final one.
 pub(super) fn next_member(stored: HardState) -> Option<HardState> {
-    let (term, mark) = (Term::new(stored.vote?.get()), stored.damage?);
+    let term = Term::new(stored.vote?.get());
+    let mark = stored.damage?;
     (stored.term == TOMBSTONE.term && !mark.is_fault()).then_some(HardState { term, vote: None, damage: Some(mark) })
 }
 

@@ -122,7 +122,8 @@ impl ApplyProgress {
         self.held = false;
         self.halted = false;
         // A state machine that had stopped was given later entries, and has applied none of them.
-        (self.sent, self.unproven.1) = (through, LogIndex::ZERO);
+        self.sent = through;
+        self.unproven.1 = LogIndex::ZERO;
         self.target = self.target.max(through);
     }
 
@@ -175,7 +176,8 @@ pub(super) struct MachineFeed {
 
 impl MachineFeed {
     pub(super) fn new(setup: &MemberSetup) -> Self {
-        let (streams, machine) = (&setup.links.streams, &setup.machine);
+        let streams = &setup.links.streams;
+        let machine = &setup.machine;
         Self {
             progress: ApplyProgress {
                 unproven: (setup.raft.applied(), setup.unproven_before),
@@ -232,7 +234,9 @@ impl MachineFeed {
 
     fn read_from_disk(&mut self, cx: &PartContext<'_>, batch: NextBatch) {
         self.progress.reading = true;
-        let (reader, group, member) = (Arc::clone(&self.reader), cx.group(), cx.address().clone());
+        let reader = Arc::clone(&self.reader);
+        let group = cx.group();
+        let member = cx.address().clone();
         let read = start_blocking(move || reader.read(group, batch.from, batch.through, APPLY_BATCH_BYTES_MAX));
         actix_rt::spawn(async move {
             member.do_send(EntriesRead { batch, read: read.await.unwrap_or(Err(LogError::Stopped)) })

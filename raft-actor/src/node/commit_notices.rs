@@ -42,7 +42,8 @@ pub(super) struct CommitNoticeSchedule {
 
 impl CommitNoticeSchedule {
     pub(super) fn new() -> Self {
-        let (commit, send_at) = ((LogIndex::ZERO, Time::ZERO), Time::NEVER);
+        let commit = (LogIndex::ZERO, Time::ZERO);
+        let send_at = Time::NEVER;
         Self { commit, send_at, urgent_until: Time::ZERO, burst: 0, has_sent: false, is_withheld: false }
     }
 
@@ -51,7 +52,8 @@ impl CommitNoticeSchedule {
     }
 
     pub(super) fn on_role_change(&mut self) {
-        (self.send_at, self.has_sent) = (Time::NEVER, false);
+        self.send_at = Time::NEVER;
+        self.has_sent = false;
     }
 
     /// `is_behind`: whether the node is behind with the requests of many groups.
@@ -59,7 +61,8 @@ impl CommitNoticeSchedule {
         if !cx.is_leader() {
             return;
         }
-        let (commit, now) = (cx.raft.commit(), cx.now);
+        let commit = cx.raft.commit();
+        let now = cx.now;
         if commit > self.commit.0 {
             self.burst = if now.since(self.commit.1) < BUSY_FOR { self.burst + 1 } else { 0 };
             let exempt = if now < self.urgent_until { URGENT_COMMITS } else { 0 };
@@ -83,7 +86,8 @@ impl CommitNoticeSchedule {
 
     pub(super) fn record_follower_waiters(&mut self, cx: &PartContext<'_>, from: NodeId) {
         send_notice(cx, |peer, status| peer == from && status.matched < cx.raft.commit());
-        (self.urgent_until, self.burst) = (cx.now.after(3 * ASK_INTERVAL), 0);
+        self.urgent_until = cx.now.after(3 * ASK_INTERVAL);
+        self.burst = 0;
         if std::mem::take(&mut self.is_withheld) && cx.is_leader() {
             self.send_at = cx.now;
         }
@@ -107,7 +111,8 @@ impl NoticeRequests {
         if (cx.now >= self.ask_at || needs_more)
             && let Some(leader) = cx.raft.leader().filter(|_| !cx.is_leader() && !cx.raft.is_quiescent())
         {
-            (self.ask_at, self.asked) = (cx.now.after(ASK_INTERVAL), (commit, arrived));
+            self.ask_at = cx.now.after(ASK_INTERVAL);
+            self.asked = (commit, arrived);
             cx.send(leader, Carried::HasWaiters);
         }
     }

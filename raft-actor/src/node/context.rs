@@ -216,8 +216,8 @@ impl<'a> PartContext<'a> {
     /// Like [`send`](Self::send), for a message that needs no encoding. An urgent one passes the data that waits for the link.
     #[inline]
     pub(super) fn send_body(&self, to: NodeId, is_urgent: bool, body: Body) -> bool {
-        let (outbound, envelope) =
-            (&self.links.streams.outbound, Envelope { from: self.node(), to, group: self.group(), body });
+        let outbound = &self.links.streams.outbound;
+        let envelope = Envelope { from: self.node(), to, group: self.group(), body };
         if is_urgent { outbound.send_urgent(envelope) } else { outbound.send(envelope) }
     }
 }

@@ -177,9 +177,12 @@ mod tests {
 
     #[test]
     fn node_is_woken_once_for_a_batch() {
-        let (inbox, node) = (Arc::<Inbox>::default(), Arc::<CountingWaker>::default());
-        let (member, waker) = (inbox.new_address(), Waker::from(Arc::clone(&node)));
-        let (mut mail, mut with_requests) = (Vec::new(), VecDeque::new());
+        let inbox = Arc::<Inbox>::default();
+        let node = Arc::<CountingWaker>::default();
+        let member = inbox.new_address();
+        let waker = Waker::from(Arc::clone(&node));
+        let mut mail = Vec::new();
+        let mut with_requests = VecDeque::new();
         assert!(inbox.take(&mut mail, &mut with_requests, &waker));
         (1..=3).for_each(|host| member.do_send(HostSilent(NodeId::new(host))));
         member.requests_waker().wake();
@@ -190,7 +193,8 @@ mod tests {
     #[test]
     fn next_member_in_a_slot_has_another_key() {
         let inbox = Arc::<Inbox>::default();
-        let (first, second) = (inbox.new_address(), inbox.new_address());
+        let first = inbox.new_address();
+        let second = inbox.new_address();
         first.close();
         let third = inbox.new_address();
         assert_eq!([&first, &second, &third].map(|member| member.key().slot), [0, 1, 0]);

@@ -264,14 +264,16 @@ impl RaftNode {
             self.deadlines[slot] = Time::NEVER;
             // The host may open the group again as soon as it learns of the stop. So the log has to get the writes first.
             self.turn.log.flush();
-            (self.turn.queue, self.turn.effects) = (WorkQueue::default(), Effects::new());
+            self.turn.queue = WorkQueue::default();
+            self.turn.effects = Effects::new();
             drop(member);
         }
     }
 
     /// The first half of a member's turn. Returns `None` if the member cannot start.
     fn do_tasks(&mut self, slot: usize, tasks: &[(usize, Task)]) -> Option<()> {
-        let (place, turn) = (&mut self.members[slot], &mut self.turn);
+        let place = &mut self.members[slot];
+        let turn = &mut self.turn;
         for (_, task) in tasks {
             match (*task, &mut *place) {
                 (Task::Message(at), place) => {

@@ -141,7 +141,8 @@ impl Repairs {
         step: RepairStep,
     ) -> StepOutcome {
         let problem = cx.condition.cannot_apply.as_ref();
-        let (cause, halt) = (problem.map(|entry| entry.cause), problem.filter(|_| cx.condition.is_halted()));
+        let cause = problem.map(|entry| entry.cause);
+        let halt = problem.filter(|_| cx.condition.is_halted());
         match step {
             RepairStep::Describe => StepOutcome::Described(MemberForRepair {
                 is_held_back: self.is_held_back,
@@ -273,7 +274,9 @@ impl Repairs {
     fn ask_for_state(&mut self, cx: &PartContext<'_>, apply: &ApplyProgress) {
         let Some(awaited) = self.awaited.as_mut().filter(|awaited| awaited.ask_at <= cx.now) else { return };
         let pause = if awaited.attempts < QUICK_ATTEMPTS { ASK_EVERY } else { 10 * ASK_EVERY };
-        (awaited.ask_at, awaited.attempts, awaited.reception) = (cx.now.after(pause), awaited.attempts + 1, None);
+        awaited.ask_at = cx.now.after(pause);
+        awaited.attempts = awaited.attempts + 1;
+        awaited.reception = None;
         let others = Vec::from_iter(cx.raft.log().configuration().members().into_iter().filter(|id| *id != cx.node()));
         if let Some(&member) = others.get(awaited.attempts % others.len().max(1)).filter(|_| self.loading.is_none()) {
             send(
@@ -343,7 +346,8 @@ impl Repairs {
 
     /// The state machine has loaded a snapshot. Returns what it covers, if it is that of a repair.
     pub(super) fn on_restored(&mut self) -> Option<SnapshotMeta> {
-        (self.awaited, self.source) = (None, None);
+        self.awaited = None;
+        self.source = None;
         self.loading.take()
     }
 }

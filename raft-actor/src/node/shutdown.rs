@@ -72,7 +72,8 @@ impl Shutdown {
     /// Begins to shut down. The node stops by itself when all callers are answered, or when the time for that is over.
     fn begin(&mut self, cx: &mut PartContext<'_>, queue: &ClientQueue, log_time: &mut LogTime) {
         queue.close(Failure::ShuttingDown);
-        let (until, has_led) = (cx.now.after(cx.raft.settings().election_timeout_min()), cx.is_leader());
+        let until = cx.now.after(cx.raft.settings().election_timeout_min());
+        let has_led = cx.is_leader();
         let transfer = has_led.then(|| ProposalId(cx.next_id()));
         let apply_until = cx.now.after(cx.raft.settings().heartbeat() * APPLY_HEARTBEATS);
         self.0 = Some(ShutdownProgress { until, transfer, has_led, done_at: None, check_at: Time::NEVER, apply_until });
@@ -86,8 +87,10 @@ impl Shutdown {
     /// Stops the node if its shutdown is complete or has timed out. `is_answered`: whether no caller waits any more.
     pub(super) fn stop_if_complete(&mut self, cx: &mut PartContext<'_>, log_time: &LogTime, is_answered: bool) {
         let Some(shutdown) = &mut self.0 else { return };
-        let (now, heartbeat) = (cx.now, cx.raft.settings().heartbeat());
-        let (last, apply_until) = (cx.raft.log().last().index, shutdown.apply_until);
+        let now = cx.now;
+        let heartbeat = cx.raft.settings().heartbeat();
+        let last = cx.raft.log().last().index;
+        let apply_until = shutdown.apply_until;
         let will_apply = cx.raft.applied() < last && now < apply_until && !cx.condition.is_halted();
         if is_answered && !will_apply && shutdown.transfer.is_none() && !log_time.awaits_record(cx) {
             shutdown.done_at.get_or_insert(if shutdown.has_led { now.after(heartbeat) } else { now });

@@ -177,20 +177,23 @@ impl StateChecks {
     pub(in crate::node) fn on_answer(&mut self, member: NodeId, id: u64, digest: MemberDigest, now: Time) {
         let Some(check) = self.running.iter_mut().find(|check| check.index == index_in(id)) else { return };
         if let Some(known @ MemberDigest::Pending) = check.digests.get_mut(&member) {
-            (*known, check.heard_at) = (digest, now);
+            *known = digest;
+            check.heard_at = now;
         }
     }
 
     /// Asks the members whose digests are missing, if that is due. Returns whether the check has ended.
     fn collect(&mut self, cx: &PartContext<'_>, check: &mut RunningCheck) -> bool {
-        let (age, question) = (cx.now.since(check.began), PeerQuestion::Digest);
+        let age = cx.now.since(check.began);
+        let question = PeerQuestion::Digest;
         if check.ask_at <= cx.now {
-            let (id, timeout) =
-                (question.id(index_in(check.index.get()).get()), (age / 4).clamp(ASK_AFTER[0], ASK_AFTER[1]));
+            let id = question.id(index_in(check.index.get()).get());
+            let timeout = (age / 4).clamp(ASK_AFTER[0], ASK_AFTER[1]);
             check.ask_at = cx.now.after(timeout);
             for (&member, digest) in check.digests.iter_mut().filter(|(_, digest)| **digest == MemberDigest::Pending) {
                 if member == cx.node() {
-                    (*digest, check.heard_at) = (self.own_digest(cx, id), cx.now);
+                    *digest = self.own_digest(cx, id);
+                    check.heard_at = cx.now;
                     self.permit.take_if(|_| *digest != MemberDigest::Pending);
                     self.due_at = self.due_at.max(cx.now.after(age * PAUSE_FACTOR));
                 } else {
@@ -217,7 +220,8 @@ impl StateChecks {
         if check.is_judged || check.digests.get(&cx.node()).and_then(|own| own.ready()).is_none() {
             return;
         }
-        let (result, configuration) = (self.result(cx, check), cx.raft.log().configuration());
+        let result = self.result(cx, check);
+        let configuration = cx.raft.log().configuration();
         let Some(verdict) = result.verdict_on(cx.node(), &check.digests, configuration, has_ended) else { return };
         check.is_judged = true;
         self.guard.do_send(GuardOrder::Judged(check.index, verdict));
@@ -321,7 +325,8 @@ impl Part for StateChecks {
     }
 
     fn on_role_change(&mut self, change: &RoleChange) {
-        (self.due_at, self.agreed_at_commits) = (change.now.after(self.first_delay), None);
+        self.due_at = change.now.after(self.first_delay);
+        self.agreed_at_commits = None;
     }
 
     fn on_stop(&mut self, _: &StopReason) {

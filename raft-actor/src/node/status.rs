@@ -80,11 +80,14 @@ impl StatusPublisher {
 
     /// Builds the status again at the end of this turn, and wakes the watchers at once.
     pub(super) fn mark_urgent(&mut self) {
-        (self.has_changed, self.built_for, self.notify_at) = (true, None, Time::ZERO);
+        self.has_changed = true;
+        self.built_for = None;
+        self.notify_at = Time::ZERO;
     }
 
     pub(super) fn set_versions(&mut self, in_use: Versions) {
-        (self.versions.0, self.revision) = (in_use.commands, in_use.revision);
+        self.versions.0 = in_use.commands;
+        self.revision = in_use.revision;
         self.mark_urgent();
     }
 
@@ -109,14 +112,16 @@ impl StatusPublisher {
 
     pub(super) fn set_failing_handlers(&mut self, panics: u64, timer: Option<&str>) {
         if (self.handler_panics, self.failing_timer.as_deref()) != (panics, timer) {
-            (self.handler_panics, self.failing_timer) = (panics, timer.map(Box::from));
+            self.handler_panics = panics;
+            self.failing_timer = timer.map(Box::from);
             self.mark_urgent();
         }
     }
 
     pub(super) fn set_uncounted(&mut self, uncounted: Vec<UncountedMember>, awaited_founders: Vec<NodeId>) {
         if *self.uncounted != uncounted || *self.awaited_founders != awaited_founders {
-            (self.uncounted, self.awaited_founders) = (uncounted.into(), awaited_founders.into());
+            self.uncounted = uncounted.into();
+            self.awaited_founders = awaited_founders.into();
             self.mark_urgent();
         }
     }
@@ -135,7 +140,8 @@ impl StatusPublisher {
         &RoleChange { role, term, leader, .. }: &RoleChange,
     ) {
         self.mark_urgent();
-        let (id, group) = (cx.node(), cx.group());
+        let id = cx.node();
+        let group = cx.group();
         // Without a leader, the field is left out.
         tracing::info!(node = %id, %group, %term, ?role, leader = leader.map(NodeId::get), "role");
         if let Some(led) = std::mem::replace(&mut self.led_term, (role == Role::Leader).then_some(term)) {
@@ -155,7 +161,8 @@ impl StatusPublisher {
 
     /// Logs why this member no longer leads. `is_own_decision`: whether no later term has ended its leadership.
     fn log_step_down(&self, cx: &PartContext<'_>, is_own_decision: bool) {
-        let (node, group) = (cx.node(), cx.group());
+        let node = cx.node();
+        let group = cx.group();
         let reason = if !is_own_decision {
             return tracing::info!(%node, %group, "this leader steps down, because another member has begun a later term");
         } else if cx.raft.role() == Role::Learner {
@@ -185,7 +192,8 @@ impl StatusPublisher {
              them again; until that is done, node {} neither votes nor counts. Check its disk, and that nothing puts back \
              older copies of its data directory",
             loss.member, loss.acknowledged, loss.holds, loss.member);
-        let (acknowledged_index, holds_index) = (loss.acknowledged, loss.holds);
+        let acknowledged_index = loss.acknowledged;
+        let holds_index = loss.holds;
         let lost = EventKind::EntriesLost { peer: loss.member, acknowledged_index, holds_index };
         events.publish(cx.raft.term(), cx.now, vec![lost]);
     }
@@ -196,7 +204,8 @@ impl StatusPublisher {
             self.publish(cx);
         }
         if self.must_notify && cx.now >= self.notify_at {
-            (self.must_notify, self.notify_at) = (false, cx.now.after(NOTIFY_EVERY));
+            self.must_notify = false;
+            self.notify_at = cx.now.after(NOTIFY_EVERY);
             self.writer.notify_watchers();
         }
         if self.must_notify { self.notify_at } else { Time::NEVER }
@@ -222,8 +231,8 @@ impl StatusPublisher {
         status.has_unchecked_replay = self.has_unchecked_replay;
         status.slow.clone_from(&self.slow);
         status.diverged = self.diverged.to_vec();
-        (status.handler_panics, status.failing_timer) =
-            (self.handler_panics, self.failing_timer.as_deref().map(String::from));
+        status.handler_panics = self.handler_panics;
+        status.failing_timer = self.failing_timer.as_deref().map(String::from);
         status.uncounted = self.uncounted.to_vec();
         status.awaited_founders = self.awaited_founders.to_vec();
         Arc::new(status)

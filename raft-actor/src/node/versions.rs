@@ -234,7 +234,8 @@ impl CommandVersions {
 
     /// Logs for which of the `others` the next migration waits, whenever that changes.
     fn report_held_migration(&mut self, others: impl Iterator<Item = NodeId>) {
-        let ((node, group), present) = (self.member, self.in_use.highest(self.appended).commands);
+        let (node, group) = self.member;
+        let present = self.in_use.highest(self.appended).commands;
         if !self.has_preambles || self.own.commands <= present || self.delays_first_command() {
             return;
         }
@@ -254,14 +255,17 @@ impl CommandVersions {
     /// leader.
     fn leader_changed(&mut self) {
         self.others.clear();
-        (self.appended, self.proposed_at) = (Versions::default(), LogIndex::ZERO);
-        (self.has_reported_hold, self.awaited) = (false, Vec::new());
+        self.appended = Versions::default();
+        self.proposed_at = LogIndex::ZERO;
+        self.has_reported_hold = false;
+        self.awaited = Vec::new();
         self.must_check = true;
     }
 
     /// The state machine has applied entries, after which the group uses `in_use`.
     fn applied(&mut self, in_use: Versions) {
-        let ((node, group), Versions { commands: version, revision }) = (self.member, in_use);
+        let (node, group) = self.member;
+        let Versions { commands: version, revision } = in_use;
         if version > self.in_use.commands {
             tracing::info!(%node, %group, version,
                 "all members understand version {version} of the commands, and the group uses it from now on");
@@ -378,7 +382,8 @@ impl CommandVersions {
 
     /// The group that this one follows uses these versions.
     pub(super) fn follow(&mut self, versions: Versions) {
-        (self.followed, self.must_check) = (self.followed.map(|before| before.highest(versions)), true);
+        self.followed = self.followed.map(|before| before.highest(versions));
+        self.must_check = true;
     }
 
     /// Raises the revision as far as the members allow that have answered. Returns whether the group uses that revision already.
@@ -389,7 +394,8 @@ impl CommandVersions {
         });
         // A silent member may have an older build, so ask no more of it than necessary. Each build with preambles knows keys.
         let necessary = self.wanted().revision.min(self.needs.revision().max(revision::IDEMPOTENCY_KEYS));
-        let (revision, present) = (answers.fold(necessary, u32::min), self.in_use.highest(self.appended));
+        let revision = answers.fold(necessary, u32::min);
+        let present = self.in_use.highest(self.appended);
         if revision > present.revision && cx.is_leader() && proposals::may_propose_own(cx) {
             self.propose(cx, Versions { revision, ..present });
         }
@@ -425,7 +431,8 @@ impl CommandVersions {
             self.appended = version;
         } else {
             // The leader has too many entries that are not committed yet. Try again soon.
-            (self.must_check, self.proposed_at) = (true, LogIndex::ZERO);
+            self.must_check = true;
+            self.proposed_at = LogIndex::ZERO;
         }
     }
 

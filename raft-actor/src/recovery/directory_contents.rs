@@ -31,7 +31,8 @@ use crate::state_machine::{ApplyNote, ApplyRecord, SnapshotError};
 /// [`RecoveryError::NoData`] if this is no data directory. [`LogError::Version`] if a newer build wrote it. Errors of
 /// the operating system.
 pub fn inspect(path: impl AsRef<Path>) -> Result<Inspection, RecoveryError> {
-    let (path, disk) = (path.as_ref(), ReadOnlyDisk);
+    let path = path.as_ref();
+    let disk = ReadOnlyDisk;
     DirectoryContents::check_has_node_data(&disk, path)?;
     match lock(&disk, path)? {
         Some(_lock) => Ok(DirectoryContents::read(&disk, path)?.inspection()),

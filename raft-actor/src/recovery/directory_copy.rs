@@ -45,7 +45,8 @@ pub(super) fn copy_directory<'a>(
     of_application: &[&str],
 ) -> Result<PathBuf, LogError> {
     let (_, target) = find(disk, path)?;
-    let (wal, wal_copy) = (path.join(WAL_DIRECTORY), target.join(WAL_DIRECTORY));
+    let wal = path.join(WAL_DIRECTORY);
+    let wal_copy = target.join(WAL_DIRECTORY);
     disk.create_directory(&wal_copy).map_err(io_error("create the directory", &wal_copy))?;
     for name in disk.list(&wal).map_err(io_error("list", &wal))? {
         // Skip the lock file and the spare segments that are prepared for later use, because they hold no data.

@@ -88,7 +88,8 @@ impl SealedFile for Evidence {
 /// # Errors
 /// If the directory is in use or cannot be written to, or if it is damaged.
 pub fn write_evidence(path: impl AsRef<Path>, entry: LogIndex) -> Result<PathBuf, RecoveryError> {
-    let (path, disk): (_, Arc<dyn Disk>) = (path.as_ref(), Arc::new(HostDisk::default()));
+    let path = path.as_ref();
+    let disk: Arc<dyn Disk> = Arc::new(HostDisk::default());
     let (_lock, identity) = super::recover::open(&disk, path)?;
     let survey = DirectoryContents::read(disk.as_ref(), path)?;
     let name = evidence_file(identity.node);
@@ -107,7 +108,8 @@ impl Evidence {
         let Identity { node, directory, incarnation, .. } = *identity;
         let live = || survey.log.groups.iter().filter(|(_, log)| !log.is_destroyed());
         let groups = live().map(|(group, log)| Progress::of(survey, *group, log)).collect();
-        let (cluster, later_members) = (identity.cluster.clone(), Vec::new());
+        let cluster = identity.cluster.clone();
+        let later_members = Vec::new();
         // This record proves nothing, because its member may have applied any entry.
         let limit = LogPosition::new(Term::new(u64::MAX), LogIndex::new(u64::MAX));
         let record = ApplyRecord { directory, applied: LogIndex::ZERO, limit, stop: None };

@@ -33,7 +33,8 @@ use crate::state_machine::covers;
 /// Returns the first entry that the member has not applied, if its state machine has failed there or in a batch that
 /// begins there.
 pub(super) fn first_unapplied(own: &Evidence) -> Result<LogIndex, CutRefusal> {
-    let (node, applied) = (own.node, own.record.applied);
+    let node = own.node;
+    let applied = own.record.applied;
     match &own.record.stop {
         None => Err(CutRefusal::NotStopped { node }),
         Some(stop) if stop.index <= applied => Err(CutRefusal::Applied { node, index: stop.index }),

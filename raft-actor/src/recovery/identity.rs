@@ -13,7 +13,8 @@ use crate::transport::{ClusterIncarnationId, DirectoryId};
 /// `seed` must be a new random number each time.
 pub(crate) fn new_cluster_identity(node: NodeId, cluster: &str, seed: u64) -> Identity {
     let mut random = ChaCha8Rng::seed_from_u64(seed);
-    let (directory, mut incarnation) = (DirectoryId(random.random()), ClusterIncarnationId(random.random()));
+    let directory = DirectoryId(random.random());
+    let mut incarnation = ClusterIncarnationId(random.random());
     if is_founding(incarnation, cluster) {
         incarnation.0 ^= 1 << 63;
     }

@@ -136,7 +136,8 @@ impl<'a> RecoveryPlan<'a> {
             }
         }
         if groups.values().all(|group| group.choice.last() == LogPosition::ZERO) {
-            let (node, is_intact) = (identity.node, groups.is_empty() && survey.log.damage.is_empty());
+            let node = identity.node;
+            let is_intact = groups.is_empty() && survey.log.damage.is_empty();
             return Err(if is_intact { RecoveryError::Empty { node } } else { RecoveryError::NothingLeft { node } });
         }
         let alone = groups.values().filter(|group| group.is_alone);
@@ -170,7 +171,8 @@ impl<'a> RecoveryPlan<'a> {
             }
         };
         self.dropped = Some((index, last));
-        (group.choice.through, group.has_given_up) = (index.prev(), true);
+        group.choice.through = index.prev();
+        group.has_given_up = true;
         Ok(())
     }
 
@@ -211,7 +213,8 @@ impl<'a> RecoveryPlan<'a> {
                 let base = if remains.is_destroyed() { TOMBSTONE } else { remains.base };
                 let through = base.index;
                 let damage = remains.hard_state.damage.filter(|damage| !damage.is_fault());
-                let (hard_state, source) = (HardState { damage, ..remains.hard_state }, (log, remains));
+                let hard_state = HardState { damage, ..remains.hard_state };
+                let source = (log, remains);
                 return (*id, KeptGroup { hard_state, base, source, through, added: None });
             };
             let KeptRange { source, base, through } = group.choice;

@@ -115,7 +115,8 @@ pub fn recover_past_fatal_entry(
     evidence: &[PathBuf],
     names: &[&str],
 ) -> Result<RecoveryReport, RecoveryError> {
-    let (disk, others): (Arc<dyn Disk>, _) = (Arc::new(HostDisk::default()), Evidence::read_all(evidence)?);
+    let disk: Arc<dyn Disk> = Arc::new(HostDisk::default());
+    let others = Evidence::read_all(evidence)?;
     recover_at(&disk, path.as_ref(), rand::random(), Some(SystemTime::now()), names, Some(Cut::Proven(&others)))
 }
 

@@ -124,7 +124,8 @@ impl LogSource {
     fn scan_group(&self, from: LogIndex) -> Result<WindowReader, RecoveryError> {
         let reader = self.scan(from)?;
         if !reader.window.groups.contains(&self.group) {
-            let (path, groups) = (self.path.clone(), reader.window.groups);
+            let path = self.path.clone();
+            let groups = reader.window.groups;
             return Err(RecoveryError::NoGroup { path, group: self.group, groups });
         }
         Ok(reader)
@@ -145,7 +146,8 @@ impl StoredLog {
     /// [`RecoveryError::NoData`] if this is no data directory, and [`RecoveryError::NoGroup`] if it lacks the group.
     /// [`LogError::Version`] if a newer build wrote it. Errors of the operating system.
     pub fn open(path: impl AsRef<Path>, group: GroupId, from: LogIndex) -> Result<Self, RecoveryError> {
-        let (disk, path) = (Arc::new(ReadOnlyDisk), path.as_ref().to_owned());
+        let disk = Arc::new(ReadOnlyDisk);
+        let path = path.as_ref().to_owned();
         Self::open_source(LogSource { disk, path, group, window_entries_max: WINDOW_ENTRIES_MAX }, from)
     }
 
@@ -154,7 +156,8 @@ impl StoredLog {
     /// # Errors
     /// As for [`open`](Self::open).
     pub fn groups(path: impl AsRef<Path>) -> Result<BTreeSet<GroupId>, RecoveryError> {
-        let (disk, path) = (Arc::new(ReadOnlyDisk), path.as_ref().to_owned());
+        let disk = Arc::new(ReadOnlyDisk);
+        let path = path.as_ref().to_owned();
         let source = LogSource { disk, path, group: evidence::GROUP, window_entries_max: 0 };
         Ok(source.scan(LogIndex::ZERO)?.window.groups)
     }
@@ -163,7 +166,8 @@ impl StoredLog {
         let reader = source.scan_group(from)?;
         let LogWindow { base, last, committed, .. } = reader.window;
         let committed = committed.max(base).max(source.applied().unwrap_or_default()).min(last);
-        let (first, has_unreported_holes) = (base.next(), reader.has_holes());
+        let first = base.next();
+        let has_unreported_holes = reader.has_holes();
         Ok(Self { source, reader, first, last, committed, next: from.max(first), doubted: None, has_unreported_holes })
     }
 
@@ -185,7 +189,8 @@ impl StoredLog {
 
     /// Moves past at least one entry, or scans the log again. Returns the command of that entry, if it has one.
     fn advance(&mut self) -> Result<Option<StoredCommand>, RecoveryError> {
-        let (index, window) = (self.next, &self.reader.window);
+        let index = self.next;
+        let window = &self.reader.window;
         if index <= window.base {
             self.next = window.base.next();
             return Err(RecoveryError::EntriesCompacted { first: index, last: window.base.min(self.last) });
@@ -229,13 +234,15 @@ impl Iterator for StoredLog {
 
     fn next(&mut self) -> Option<Self::Item> {
         while self.next <= self.last {
-            let (index, outcome) = (self.next, self.advance());
+            let index = self.next;
+            let outcome = self.advance();
             let is_damaged = matches!(outcome, Err(RecoveryError::EntriesUnreadable { .. }));
             if self.next > index && !is_damaged && self.doubted == Some(index) {
                 self.doubted = None;
             }
             if outcome.is_err() && self.next == index {
-                (self.next, self.has_unreported_holes) = (self.last.next(), false);
+                self.next = self.last.next();
+                self.has_unreported_holes = false;
             }
             if let Some(item) = outcome.transpose() {
                 return Some(item);

@@ -62,7 +62,8 @@ impl<'a> Case<'a> {
         others: &[Evidence],
         UnprovenEntry { index, group, lost }: &UnprovenEntry,
     ) -> Result<Self, CutRefusal> {
-        let (node, index) = (own.node, *index);
+        let node = own.node;
+        let index = *index;
         let group = match group {
             Some(group) => *group,
             None if own.has_several_groups() => group_that_has_begun(index, others.iter().chain([own]))?,
@@ -94,7 +95,8 @@ impl<'a> Case<'a> {
         }
 
         let configuration = GroupRecoveryOutcome::of(survey, group, log).configuration;
-        let (mut shown, mut nodes) = (BTreeSet::new(), BTreeSet::new());
+        let mut shown = BTreeSet::new();
+        let mut nodes = BTreeSet::new();
         for (member, directory) in disks(configuration.members(), &configuration, identity) {
             let mut given = all().filter(|its| its.node == member).peekable();
             let has_given = given.peek().is_some();
@@ -148,7 +150,8 @@ impl<'a> Case<'a> {
 
     /// Checks rule 4, and returns the committed position of the entry, and the new term.
     pub(super) fn position_and_next_term(&self) -> Result<(LogPosition, Term), CutRefusal> {
-        let (index, all) = (self.index, || self.members.iter().map(|(_, its)| its));
+        let index = self.index;
+        let all = || self.members.iter().map(|(_, its)| its);
         let position = self.unfinished().find(|entry| entry.index == index);
         let position = position.ok_or(CutRefusal::GroupUnknown { index, groups: BTreeSet::new() })?;
         if all().any(|its| its.configured_at > index) {

@@ -53,7 +53,8 @@ pub fn plan_without_proof(
     entry: &UnprovenEntry,
     evidence: &[PathBuf],
 ) -> Result<DroppedEntries, RecoveryError> {
-    let (path, others) = (path.as_ref(), Evidence::read_all(evidence)?);
+    let path = path.as_ref();
+    let others = Evidence::read_all(evidence)?;
     let (_lock, identity, origin) = open_to_read(path)?;
     let survey = DirectoryContents::read(&ReadOnlyDisk, path)?;
     if Evidence::of(&survey, &identity)?.has_several_groups() {
@@ -80,7 +81,8 @@ pub fn drop_without_proof(
     evidence: &[PathBuf],
     names: &[&str],
 ) -> Result<DroppedEntries, RecoveryError> {
-    let (disk, others): (Arc<dyn Disk>, _) = (Arc::new(HostDisk::default()), Evidence::read_all(evidence)?);
+    let disk: Arc<dyn Disk> = Arc::new(HostDisk::default());
+    let others = Evidence::read_all(evidence)?;
     drop_at(&disk, path.as_ref(), (rand::random(), Some(SystemTime::now())), names, (entry, &others))
 }
 
@@ -103,15 +105,18 @@ pub(super) fn drop_at(
     // The other groups go on with their terms and votes, so remove a torn write exactly as a start does.
     let options = WalOptions { create: false, repair: false, ..WalOptions::default() };
     Wal::open_on(Arc::clone(disk), directory.wal_path(), options)?.close()?;
-    let (log, mut kept) = (DirectoryContents::read(disk.as_ref(), path)?.log, LiteMap::new());
+    let log = DirectoryContents::read(disk.as_ref(), path)?.log;
+    let mut kept = LiteMap::new();
     for (id, group) in &log.groups {
         let (base, through) =
             if group.is_destroyed() { (TOMBSTONE, TOMBSTONE.index) } else { (group.base, group.last_index()) };
         let mut next = KeptGroup { hard_state: group.hard_state, base, source: (&log, group), through, added: None };
         if *id == dropped.group {
-            (next.hard_state.term, next.hard_state.vote) = (term, Some(identity.node));
+            next.hard_state.term = term;
+            next.hard_state.vote = Some(identity.node);
             if let Some(marked) = &marked {
-                (next.through, next.added) = (entry.index.prev(), Some(Payload::Command(marked.clone())));
+                next.through = entry.index.prev();
+                next.added = Some(Payload::Command(marked.clone()));
             }
         }
         kept.insert(*id, next);
@@ -144,7 +149,8 @@ fn plan_mark(
     let case = Case::new((survey, identity), &Evidence::of(survey, identity)?, others, entry)?;
     let (position @ LogPosition { index, .. }, term) = case.position_and_next_term()?;
     let other_members = &(&case.configuration.members() - &entry.lost) - &[identity.node].into();
-    let (dropped, marked) = (Some((index, case.last_lost())), Cell::new(None));
+    let dropped = Some((index, case.last_lost()));
+    let marked = Cell::new(None);
     let mark = |_, stored: &[u8]| {
         let framed = mark::split(stored).map_or(stored, |(_, framed)| framed);
         marked.set(Some(mark::entry(&[], framed)));

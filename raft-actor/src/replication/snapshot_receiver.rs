@@ -166,7 +166,8 @@ impl SnapshotReceiver {
     fn open(&mut self, ctx: &mut Context<Self>) {
         let Some(current) = &mut self.current else { return };
         current.stage = ReceiveStage::Opening;
-        let (store, id) = (self.context.snapshots.clone(), current.id);
+        let store = self.context.snapshots.clone();
+        let id = current.id;
         self.run_blocking(ctx, move || find_local_copy(&store, id), Self::on_file_opened);
     }
 
@@ -248,7 +249,9 @@ impl SnapshotReceiver {
                 current.stage = ReceiveStage::Delivered;
                 tracing::info!(node = %self.context.node, from = %current.from, position = %current.id.position,
                     bytes = current.id.size_bytes, "received a snapshot");
-                let (from, term, round) = (current.from, current.term, current.round);
+                let from = current.from;
+                let term = current.term;
+                let round = current.round;
                 self.node.do_send(SnapshotReceived { from, term, round, snapshot });
                 self.report_progress(SnapshotOutcome::Whole);
             }
@@ -285,7 +288,9 @@ impl Handler<ChunkArrived> for SnapshotReceiver {
         };
         // The same file may come from another leader, or from the same leader in a later round. Reply to the latest.
         if (current.term, current.round) < (chunk.term, chunk.round) {
-            (current.from, current.term, current.round) = (from, chunk.term, chunk.round);
+            current.from = from;
+            current.term = chunk.term;
+            current.round = chunk.round;
         }
         match &current.stage {
             // Chunks that arrive now are dropped and sent again, because the offset to continue from is not known yet.

@@ -81,7 +81,8 @@ impl SnapshotSender {
     fn send(&self, offset: u64, bytes: Bytes) -> bool {
         let SendSnapshotOrder { peer, term, round, position: _ } = self.order;
         let chunk = SnapshotChunk { term, round, id: self.file.id(), offset, bytes };
-        let (from, group) = (self.context.node, self.context.group);
+        let from = self.context.node;
+        let group = self.context.group;
         self.context.outbound.send(Envelope { from, to: peer, group, body: Body::SnapshotChunk(chunk) })
     }
 
@@ -107,7 +108,8 @@ impl SnapshotSender {
             return;
         }
         let Some(mut verifier) = self.verifier.take() else { return };
-        let (file, offset) = (self.file.clone(), sendable.start);
+        let file = self.file.clone();
+        let offset = sendable.start;
         let length = usize::try_from(sendable.end - sendable.start).unwrap_or(usize::MAX);
         let read = run_blocking(self.context.reader_is_fast, move || {
             (file.verify_through(&mut verifier, sendable.end).and_then(|()| file.read_at(offset, length)), verifier)
@@ -149,7 +151,8 @@ impl SnapshotSender {
     }
 
     fn start_timer(&self, ctx: &mut Context<Self>) {
-        let (clock, pause) = (self.context.clock.clone(), self.context.snapshot_limits.ask_after);
+        let clock = self.context.clock.clone();
+        let pause = self.context.snapshot_limits.ask_after;
         let slept = async move { clock.sleep(pause).await };
         ctx.spawn(slept.into_actor(self).map(|(), sender, ctx| sender.on_timer(ctx)));
     }

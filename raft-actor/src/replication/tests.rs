@@ -20,7 +20,9 @@ fn entries(term: u64, indexes: std::ops::RangeInclusive<u64>) -> Entries {
 }
 
 fn order(prev: LogPosition, through: LogPosition, round: u64) -> Replicate {
-    let (peer, term, commit) = (FOLLOWER, Term::new(3), LogIndex::ZERO);
+    let peer = FOLLOWER;
+    let term = Term::new(3);
+    let commit = LogIndex::ZERO;
     Replicate(SendEntriesOrder { peer, term, prev, through, commit, round: Round::new(round) })
 }
 
@@ -41,7 +43,8 @@ impl StreamOutcome {
     fn of(event: Event) -> Self {
         match event {
             Event::Said(Envelope { body: Body::Raft(RaftMessage::AppendEntries(append)), .. }) => {
-                let (first, last) = (append.entries.first_position(), append.entries.last_position());
+                let first = append.entries.first_position();
+                let last = append.entries.last_position();
                 Self::Sent { round: append.round.get(), first, last }
             }
             Event::Unreachable => Self::Unreachable,

@@ -271,8 +271,11 @@ pub(crate) trait InlineMachine {
 impl StateMachineActor {
     /// Creates the actor. `views`: where it publishes views of the state for callers on other threads.
     pub(crate) fn new<S: StateMachine>(machine: S, views: Arc<Views<S>>, parts: MachineActorSetup) -> Self {
-        let (feedback, clock, saves_here) = (parts.feedback.clone(), parts.clock.clone(), parts.saves_here);
-        let (budget, takes_only_messages) = (Arc::clone(&parts.budget), parts.halts_at_panic);
+        let feedback = parts.feedback.clone();
+        let clock = parts.clock.clone();
+        let saves_here = parts.saves_here;
+        let budget = Arc::clone(&parts.budget);
+        let takes_only_messages = parts.halts_at_panic;
         let rehearser = Rehearser::new(parts.failing_handlers.clone());
         let mut owned = Box::new(MachineRunner::new(machine, views, parts));
         owned.publish_view();

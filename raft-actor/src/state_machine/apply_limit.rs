@@ -141,7 +141,8 @@ impl ApplyLimit {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(io_error("remove", &file)(error)),
             Ok(()) | Err(_) => self.disk.sync_directory(&self.path).map_err(io_error("sync", &self.path))?,
         }
-        (self.may_be_stored, self.record.stop) = (false, None);
+        self.may_be_stored = false;
+        self.record.stop = None;
         Ok(())
     }
 
@@ -163,7 +164,8 @@ impl ApplyLimit {
             return;
         }
         let stored = self.record.store(self.disk.as_ref(), &self.path, APPLY_RECORD_FILE);
-        (self.may_be_stored, self.is_current) = (true, stored.is_ok());
+        self.may_be_stored = true;
+        self.is_current = stored.is_ok();
         if let Err(error) = stored {
             tracing::warn!(%error, "this member cannot record how far it has applied its log");
         }

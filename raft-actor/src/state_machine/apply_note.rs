@@ -61,7 +61,8 @@ impl ApplyNote {
     }
 
     pub(crate) fn encode(&self, directory: DirectoryId) -> [u8; NOTE_BYTES] {
-        let (mut bytes, LogPosition { term, index }) = ([0; NOTE_BYTES], self.unfinished.unwrap_or(LogPosition::ZERO));
+        let mut bytes = [0; NOTE_BYTES];
+        let LogPosition { term, index } = self.unfinished.unwrap_or(LogPosition::ZERO);
         let (content, crc) = bytes.split_at_mut(NOTE_BYTES - 4);
         let mut rest = &mut *content;
         rest.put_slice(MAGIC);
@@ -113,7 +114,8 @@ impl HandlerNotes {
         let mut bytes = [0; 6 + NAME_BYTES_MAX];
         file.read_at(&mut bytes, HANDLER_AT).ok()?;
         let mut rest = &bytes[..];
-        let (length, crc) = (rest.get_u16_le(), rest.get_u32_le());
+        let length = rest.get_u16_le();
+        let crc = rest.get_u32_le();
         let name = rest.get(..length.into()).filter(|name| !name.is_empty() && crc32fast::hash(name) == crc)?;
         drop(file.write_at(&[0; 2], HANDLER_AT));
         String::from_utf8(name.to_vec()).ok()
@@ -212,7 +214,8 @@ impl NoteWriter {
 
     /// An unfinished entry of an earlier run stays in the note until this run has passed it.
     fn advance(&mut self, applied: LogIndex) {
-        (self.note.applied, self.note.reached) = (self.note.applied.max(applied), applied);
+        self.note.applied = self.note.applied.max(applied);
+        self.note.reached = applied;
         self.note.unfinished.take_if(|entry| entry.index <= applied);
     }
 

@@ -58,7 +58,8 @@ impl HostBudget {
 
     /// Returns whether the caller may write this many [apply notes](super::apply_note) now.
     pub(super) fn spend_on_notes(&self, now: Time, notes: u64) -> bool {
-        let (now_us, cost_us) = (now.as_micros(), notes.saturating_mul(Self::NOTE_SPACING_US));
+        let now_us = now.as_micros();
+        let cost_us = notes.saturating_mul(Self::NOTE_SPACING_US);
         let limit_us = now_us + Self::NOTES_SAVED_MAX * Self::NOTE_SPACING_US;
         let spend = |spent_us: u64| Some(spent_us.max(now_us).saturating_add(cost_us)).filter(|us| *us <= limit_us);
         self.notes_spent_us.fetch_update(Ordering::Relaxed, Ordering::Relaxed, spend).is_ok()
@@ -94,7 +95,8 @@ pub(super) fn start_in_background(work: Box<dyn FnOnce() + Send>) {
 /// thread can be started, runs it on this one.
 pub(super) fn run_at_low_priority<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     // The user's code finds the same subscriber and runtime there as on this thread.
-    let (dispatch, runtime) = (tracing::dispatcher::get_default(Clone::clone), Handle::try_current().ok());
+    let dispatch = tracing::dispatcher::get_default(Clone::clone);
+    let runtime = Handle::try_current().ok();
     let mut work = Some(work);
     let mut run = || work.take().map(|work| work());
     let result = scope(|scope| {

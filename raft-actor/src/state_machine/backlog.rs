@@ -67,7 +67,8 @@ impl Backlog {
     /// Leaves out the keys that have ended before this log time.
     fn add_keys_at(&mut self, table: &KeyTable, limits: KeyLimits, time_ms: u64) {
         let (count, lasting_bytes, large_bytes) = table.usage_at(time_ms);
-        (self.keys, self.key_bytes) = (self.keys + count, self.key_bytes + lasting_bytes + large_bytes);
+        self.keys = self.keys + count;
+        self.key_bytes = self.key_bytes + lasting_bytes + large_bytes;
         self.key_fill_percent = self.key_fill_percent.max(100 * lasting_bytes / limits.bytes_max.max(1));
     }
 

@@ -44,7 +44,8 @@ impl BlockingRuntime {
     /// # Errors
     /// If the operating system refuses a thread or a file descriptor.
     pub fn new() -> io::Result<Self> {
-        let ((running, ended), (started, handle)) = (oneshot::channel(), std::sync::mpsc::sync_channel(1));
+        let (running, ended) = oneshot::channel();
+        let (started, handle) = std::sync::mpsc::sync_channel(1);
         let run = move || match Builder::new_current_thread().enable_all().build() {
             Ok(runtime) => started.send(Ok(runtime.handle().clone())).map(|()| drop(runtime.block_on(ended))),
             Err(error) => started.send(Err(error)),

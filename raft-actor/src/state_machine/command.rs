@@ -317,7 +317,8 @@ pub(crate) fn parse(framed: &[u8]) -> Option<FramedCommand<'_>> {
         SESSION if framed.len() >= SESSION_HEAD_BYTES => {
             let stamp = LeaderStamp { time_ms: rest.get_u64_le(), lifetime_ms: rest.get_u32_le() };
             let flags = rest.get_u8();
-            let (sequence, acknowledged) = (rest.get_u64_le(), rest.get_u64_le());
+            let sequence = rest.get_u64_le();
+            let acknowledged = rest.get_u64_le();
             let length = usize::from(rest.get_u8());
             let (name, command) = rest.split_at_checked(length)?;
             let client = std::str::from_utf8(name).ok().filter(|name| is_valid_client_name(name))?;
@@ -438,7 +439,8 @@ mod tests {
     /// So builds that know no initial state take only the time from it.
     #[test]
     fn initial_state_entry_is_a_tick() {
-        let (framed, tick) = (initial_state_entry(b"state"), tick(LeaderStamp::default()));
+        let framed = initial_state_entry(b"state");
+        let tick = tick(LeaderStamp::default());
         assert_eq!(parse(&framed), parse(&tick));
         assert_eq!(
             [&framed[..], &tick, &self::framed()].map(|framed| initial_state_in_entry(framed)),

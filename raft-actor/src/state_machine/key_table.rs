@@ -149,7 +149,8 @@ impl KeyTable {
     }
 
     fn read<'a>(&'a self, record: Record<'a>) -> FirstUse<'a> {
-        let (ends_ms, mut rest) = (record.ends_ms(), &record.0[HEAD_BYTES..]);
+        let ends_ms = record.ends_ms();
+        let mut rest = &record.0[HEAD_BYTES..];
         let [response, command, hash] = [0, 1, 2].map(|part| match record.length(part) {
             LARGE => self.large.get(&(ends_ms, record.key(), part)).map_or(&[][..], |bytes| bytes),
             length => rest.split_off(..length.into()).unwrap_or_default(),
@@ -242,10 +243,13 @@ impl KeyTable {
 
     /// Returns the number, the lasting bytes and the other bytes of the keys that have not ended before this time.
     pub(crate) fn usage_at(&self, time_ms: u64) -> (u64, u64, u64) {
-        let (mut count, mut lasting_bytes, mut large_bytes) = (self.count, self.lasting_bytes, self.large_bytes);
+        let mut count = self.count;
+        let mut lasting_bytes = self.lasting_bytes;
+        let mut large_bytes = self.large_bytes;
         if self.earliest_end_ms().is_some_and(|ends_ms| ends_ms < time_ms) {
             for record in self.ended_records(time_ms) {
-                (count, lasting_bytes) = (count - 1, lasting_bytes - record.size());
+                count = count - 1;
+                lasting_bytes = lasting_bytes - record.size();
             }
             for (_, part) in self.large.iter().take_while(|((ends_ms, ..), _)| *ends_ms < time_ms) {
                 large_bytes -= part.len() as u64 + LARGE_OVERHEAD_BYTES;
@@ -257,7 +261,8 @@ impl KeyTable {
     /// Returns about this many bytes of the keys from `first` on, and the key after them. Each key is followed by its end (u64), and by its
     /// hash, command and response, each behind its length in MessagePack.
     pub fn export(&self, first: [u8; 16], bytes: usize) -> (Bytes, Option<[u8; 16]>) {
-        let (mut out, mut keys) = (Vec::new(), self.iter_from(first));
+        let mut out = Vec::new();
+        let mut keys = self.iter_from(first);
         while out.len() < bytes
             && let Some((key, FirstUse { ends_ms, hash, command, response })) = keys.next()
         {
@@ -275,7 +280,8 @@ impl KeyTable {
     #[must_use]
     pub fn import(&mut self, mut exported: &[u8]) -> Option<()> {
         while !exported.is_empty() {
-            let (key, ends_ms) = (exported.split_off(..16)?.try_into().ok()?, exported.try_get_u64_le().ok()?);
+            let key = exported.split_off(..16)?.try_into().ok()?;
+            let ends_ms = exported.try_get_u64_le().ok()?;
             let [hash, command, response] = [(); 3].map(|()| {
                 rmp::decode::read_int(&mut exported).ok().and_then(|length: usize| exported.split_off(..length))
             });

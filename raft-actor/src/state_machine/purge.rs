@@ -88,7 +88,8 @@ mod tests {
 
     #[test]
     fn purge_entry_has_its_documented_bytes_and_is_no_command() {
-        let (through, framed) = (LogIndex::new(258), [5, 2, 1, 0, 0, 0, 0, 0, 0]);
+        let through = LogIndex::new(258);
+        let framed = [5, 2, 1, 0, 0, 0, 0, 0, 0];
         assert_eq!((entry(through), index_in_entry(&framed)), (framed.to_vec(), Some(through)));
         assert_eq!((command::parse(&framed), index_in_entry(&framed[..8])), (None, None));
     }

@@ -326,8 +326,10 @@ impl<S: StateMachine> MachineRunner<S> {
         self.variants.record(&command);
         self.first_uncommitted.get_or_insert(position.index);
         let mut ctx = ApplyContext::new(position, Duration::from_millis(self.time_ms), self.version.commands);
-        (ctx.revision, ctx.nesting.variants) = (self.version.revision, Some(&mut self.variants));
-        (ctx.nesting.handlers, ctx.history) = (self.handlers.as_deref_mut(), self.history);
+        ctx.revision = self.version.revision;
+        ctx.nesting.variants = Some(&mut self.variants);
+        ctx.nesting.handlers = self.handlers.as_deref_mut();
+        ctx.history = self.history;
         self.is_unchecked = true;
         let span = self.watch.enter_span(self.owner.group, position.index);
         let response = self.machine.apply(&mut ctx, command);
@@ -457,7 +459,8 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
         if self.is_unproven() {
             return Time::NEVER;
         }
-        let (ctx, has_topics) = (self.query_context(), self.machine.changed_topics().is_some());
+        let ctx = self.query_context();
+        let has_topics = self.machine.changed_topics().is_some();
         let observe = |query: &[u8], seen| run_encoded_query(&self.machine, (&ctx, &self.gaps), query, seen);
         self.waiters.check(ctx.index(), &self.clock, &observe, &|query| {
             if has_topics { topic_of(&self.machine, query) } else { None }
@@ -517,7 +520,8 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
         match outcome {
             Ok(position) if !self.advance_limit(position) => {}
             Ok(position) => {
-                (self.halted, self.undecodable) = (None, None);
+                self.halted = None;
+                self.undecodable = None;
                 self.on_state_replaced();
                 self.follow_loaded_sessions();
                 self.waiters.state_replaced();

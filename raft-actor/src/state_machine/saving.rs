@@ -50,7 +50,8 @@ impl<S: StateMachine> MachineRunner<S> {
         let is_sound = awaits_repair(self) && !self.is_unproven();
         let frozen = if is_sound { freeze(&self.machine) } else { self.freeze_unless_halted() }?;
         let snapshots = in_memory.unwrap_or_else(|| self.snapshots.clone());
-        let (meta, sessions) = (self.covered.clone(), self.sessions.frozen());
+        let meta = self.covered.clone();
+        let sessions = self.sessions.frozen();
         let save = Box::new(move || save::<S>(&snapshots, meta, &sessions, frozen));
         Ok(if self.saves_here { save_inline(save, self.clock.clone()) } else { save_in_background(save) })
     }
@@ -208,7 +209,8 @@ fn load_past<S: StateMachine>(
 
 /// Loads a state, and returns whether the state machine saves the same again.
 fn load_without_loss<S: Snapshot>(machine: &mut S, body: &mut dyn io::Read) -> io::Result<bool> {
-    let (mut read, mut written) = (TallyingReader(body, Tally::default()), Tally::default());
+    let mut read = TallyingReader(body, Tally::default());
+    let mut written = Tally::default();
     machine.load(&mut read)?;
     io::copy(&mut read, &mut io::sink())?;
     S::save(machine.freeze(), &mut written)?;

@@ -429,7 +429,9 @@ impl Sessions {
     /// Restores the sessions from stored records, in any order. Returns `None` if an answer belongs to no client, or if
     /// the type of a value does not fit its key.
     pub(crate) fn from_records(time_ms: u64, stored: BTreeMap<SessionKey, SessionValue>) -> Option<Self> {
-        let (mut clients, mut evicted, mut keys) = (BTreeMap::new(), BTreeMap::new(), KeyTable::default());
+        let mut clients = BTreeMap::new();
+        let mut evicted = BTreeMap::new();
+        let mut keys = KeyTable::default();
         // All clients come before the answers, because their keys sort first.
         for (key, value) in stored {
             match (key, value) {
@@ -468,7 +470,9 @@ impl Sessions {
     pub(crate) fn frozen(&self) -> Self {
         let Self { time_ms, version, revision, bytes, answer_count, .. } = *self;
         let variants = self.variants.clone();
-        let (ends, changed, evicted) = (BTreeSet::new(), None, self.evicted.frozen());
+        let ends = BTreeSet::new();
+        let changed = None;
+        let evicted = self.evicted.frozen();
         Self {
             time_ms,
             version,
@@ -489,9 +493,15 @@ impl Sessions {
     /// Writes the sessions to a snapshot, before the state machine's part: their length (u64, little-endian), then
     /// MessagePack.
     pub(crate) fn save(&self, out: &mut dyn Write) -> io::Result<()> {
-        let (time_ms, version, evicted) = (self.time_ms, self.version, self.evicted.all());
-        let (revision, variants, history) = (self.revision, &self.variants, self.history);
-        let (clients, gaps, keys) = (&self.clients, &self.gaps, &self.keys);
+        let time_ms = self.time_ms;
+        let version = self.version;
+        let evicted = self.evicted.all();
+        let revision = self.revision;
+        let variants = &self.variants;
+        let history = self.history;
+        let clients = &self.clients;
+        let gaps = &self.gaps;
+        let keys = &self.keys;
         let saving = SessionsToSave { time_ms, version, revision, variants, clients, evicted, gaps, history, keys };
         let saved = encode_to_vec(&saving);
         let saved = saved.map_err(io::Error::other)?;

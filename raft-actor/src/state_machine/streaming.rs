@@ -35,7 +35,8 @@ impl<S: StateMachine> MachineRunner<S> {
         let check = S::checks_snapshots().then_some(check::<S> as CheckState);
         // A frozen state may keep a database open that the next state machine needs.
         let guard = Box::new((guard, self.existence_guard()));
-        let (group, meta) = (self.snapshots.group(), self.covered.clone());
+        let group = self.snapshots.group();
+        let meta = self.covered.clone();
         let bytes: Box<dyn io::Read + Send> = if self.saves_here {
             Box::new(io::Cursor::new(write_to_memory((group, &meta, format), write, check)?))
         } else {
@@ -51,7 +52,8 @@ fn write_to_memory(
     write: WriteState<'_>,
     check: Option<CheckState>,
 ) -> Result<Vec<u8>, SnapshotError> {
-    let (mut state, mut file) = (Vec::new(), Vec::new());
+    let mut state = Vec::new();
+    let mut file = Vec::new();
     catch_unwind(AssertUnwindSafe(|| write(&mut state)))
         .map_err(|panic| panicked("save", &*panic))?
         .and_then(|()| write_snapshot(&mut file, header, &mut |out| out.write_all(&state)))

@@ -311,7 +311,8 @@ async fn machine_sees_only_commands_of_mixed_entries() {
     let bench = start(FailingList::default());
     let callers = ["c", "d", "f"].map(|word| bench.queue.write(item(word), SECOND));
     let batch = bench.clients.writes();
-    let (mut first, mut commands) = (batch.waiting, batch.commands.each().map(Payload::Command));
+    let mut first = batch.waiting;
+    let mut commands = batch.commands.each().map(Payload::Command);
     let mut next = || commands.next().expect("three");
     let two = {
         let mut two = first.split_to(2);

@@ -77,7 +77,8 @@ impl LocalNetwork {
 
     /// Undoes [`cut`](Self::cut).
     pub fn heal(&self, from: impl Into<NodeId>, to: impl Into<NodeId>) {
-        let (from, to) = (from.into(), to.into());
+        let from = from.into();
+        let to = to.into();
         self.links().cut.remove(&(from, to));
         if let (Some(sender), Some(receiver)) = (self.shared.stations.get(&from), self.shared.stations.get(&to)) {
             self.handshake(&sender, &receiver);

@@ -42,7 +42,8 @@ pub(super) async fn backup(http: HttpRequest, target: Target) -> actix_web::Resu
     }
     let FreshnessQuery { consistency, timeout_ms } = FreshnessQuery::of(&http)?;
     let patience = super::timeout(timeout_ms.unwrap_or(TIMEOUT_MS_DEFAULT))?;
-    let (node, is_stale) = (node.with_timeout(patience), matches!(consistency, Some(Freshness::Stale)));
+    let node = node.with_timeout(patience);
+    let is_stale = matches!(consistency, Some(Freshness::Stale));
     let may_stream =
         http.headers().get(FORMAT_HEADER).and_then(|newest| newest.to_str().ok()?.parse::<u32>().ok()) >= Some(2);
     let backup = async {

@@ -94,7 +94,8 @@ impl RateLimit {
     fn roll_window(&mut self) {
         let now = Instant::now();
         if now >= self.window_ends {
-            (self.left, self.window_ends) = (self.per_window, now + WINDOW);
+            self.left = self.per_window;
+            self.window_ends = now + WINDOW;
         }
     }
 }

@@ -49,7 +49,8 @@ pub(super) async fn membership(
     let node = target.chosen_group()?;
     let timeout = request_timeout(&http, TIMEOUT_MS_DEFAULT)?;
     let MembershipChange { former, wanted, is_forced } = MembershipChange::read(body, timeout).await?;
-    let (voters, learners) = (wanted.voters.clone(), wanted.learners.clone());
+    let voters = wanted.voters.clone();
+    let learners = wanted.learners.clone();
     let in_time = node.with_timeout(timeout);
     let at = match former {
         former if is_forced => in_time.force_membership(former, wanted).await,
@@ -69,7 +70,8 @@ pub(super) async fn can_stop(http: HttpRequest, target: Target) -> actix_web::Re
         timeout_ms: Option<u64>,
     }
     let parameters: MembershipQuery = BadRequest::parse_query(&http, "id=NUMBER, timeout_ms=MILLISECONDS")?;
-    let (id, timeout) = (NodeId::from(parameters.id), timeout(parameters.timeout_ms.unwrap_or(TIMEOUT_MS_DEFAULT))?);
+    let id = NodeId::from(parameters.id);
+    let timeout = timeout(parameters.timeout_ms.unwrap_or(TIMEOUT_MS_DEFAULT))?;
     let host = match target {
         Target::Group(node) => {
             node.with_timeout(timeout).can_stop(id).await.map_err(explained(&node))?;
@@ -77,7 +79,8 @@ pub(super) async fn can_stop(http: HttpRequest, target: Target) -> actix_web::Re
         }
         Target::Host(host) => host,
     };
-    let (mut groups, mut shared) = (host.admins(), Vec::new());
+    let mut groups = host.admins();
+    let mut shared = Vec::new();
     groups.retain(|node| {
         node.problem() != Some(GroupProblem::NotMember)
             && (id != host.node() || node.problem() != Some(GroupProblem::Stopped))

@@ -52,7 +52,8 @@ where
 
 /// Adds to an error which of a host's groups it is about.
 pub(super) fn naming_group(node: &RaftAdmin, response: HttpResponse) -> HttpResponse {
-    let (status, body) = (response.status(), response.into_body().try_into_bytes().unwrap_or_default());
+    let status = response.status();
+    let body = response.into_body().try_into_bytes().unwrap_or_default();
     let mut body: Value = serde_json::from_slice(&body).unwrap_or_default();
     body["detail"] = format!("group {}: {}", node.group(), body["detail"].as_str().unwrap_or_default()).into();
     body["group"] = node.group().get().into();
@@ -97,7 +98,8 @@ pub(super) fn not_ready_reason(node: &RaftAdmin) -> Option<String> {
         return Some(format!("there is no leader, and {reason}"));
     }
     (status.voters.is_empty() && status.learners.is_empty()).then(|| {
-        let (id, group) = (status.node_id, node.node.group.map(|group| format!(" --group {group}")).unwrap_or_default());
+        let id = status.node_id;
+        let group = node.node.group.map(|group| format!(" --group {group}")).unwrap_or_default();
         // An application that embeds its node founds the cluster by itself.
         let found = if node.node.program_name.is_some() { "raftctl init" } else { "start one node with HostBuilder::found" };
         format!(

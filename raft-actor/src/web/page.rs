@@ -239,7 +239,8 @@ fn policy_source(url: &str) -> Option<String> {
 /// Returns the origin of a URL as browsers write it: without a path, and without the usual port.
 fn origin_of(url: &str) -> Option<String> {
     let url: Uri = url.parse().ok()?;
-    let (scheme, host) = (url.scheme_str()?, url.host()?.to_lowercase());
+    let scheme = url.scheme_str()?;
+    let host = url.host()?.to_lowercase();
     let usual = if scheme == "https" { 443 } else { 80 };
     let port = url.port_u16().filter(|port| *port != usual).map(|port| format!(":{port}")).unwrap_or_default();
     Some(format!("{scheme}://{host}{port}"))
@@ -289,7 +290,8 @@ mod tests {
         let first = call_service(&app, TestRequest::get().uri("/cluster").to_request()).await;
         let header =
             |name| first.headers().get(name).and_then(|value| value.to_str().ok()).expect("a header").to_owned();
-        let (tag, policy) = (header("etag"), header("content-security-policy"));
+        let tag = header("etag");
+        let policy = header("content-security-policy");
         assert!(policy.starts_with("default-src 'none'; script-src 'sha256-"), "{policy}");
         assert!(policy.contains("; connect-src 'self' http://a:8101 http://b; "), "{policy}");
         assert!(!policy.contains("unsafe-inline") && !policy.contains('*'), "{policy}");

@@ -14,7 +14,8 @@ const BODY_BYTES_MAX: usize = 1024;
 
 /// `POST /raft/repair` `{"from":2}`: 200 once all members have the state of that one. Any node accepts the request.
 pub(super) async fn repair(http: HttpRequest, target: Target, body: web::Payload) -> actix_web::Result<HttpResponse> {
-    let (node, timeout) = (target.chosen_group()?, request_timeout(&http, TIMEOUT_MS_DEFAULT)?);
+    let node = target.chosen_group()?;
+    let timeout = request_timeout(&http, TIMEOUT_MS_DEFAULT)?;
     let bad = |detail| BadRequest::Parameter { detail: format!(r#"the body must be like {{"from":2}}: {detail}"#) };
     let RepairRequest { from, force } = read_json(body, BODY_BYTES_MAX, timeout, bad).await?;
     let error = match node.with_timeout(timeout).repair(from, RepairOptions::default().force(force)).await {

@@ -24,7 +24,8 @@ async fn start(
 /// restart are not on its disk, so the others have to confirm it again.
 #[tokio::test]
 async fn founder_restarted_before_confirmation_gets_vote() {
-    let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+    let network = LocalNetwork::default();
+    let place = tempfile::tempdir().expect("a directory");
     let start = |node| start(&network, place.path(), node, 1..=3);
     let first = start(1).await.expect("starts");
     let second = start(2).await.expect("starts");
@@ -42,7 +43,8 @@ async fn founder_restarted_before_confirmation_gets_vote() {
 /// With other peers, the first entry of this host's log would differ from that of the other founders.
 #[tokio::test]
 async fn unconfirmed_founder_refuses_changed_peers() {
-    let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+    let network = LocalNetwork::default();
+    let place = tempfile::tempdir().expect("a directory");
     let host = start(&network, place.path(), 1, 1..=3).await.expect("starts");
     host.shutdown().await;
     let error = start(&network, place.path(), 1, 1..=2).await.expect_err("it was told of three");

@@ -42,7 +42,9 @@ impl Heartbeats {
 #[test]
 fn busy_thread_serves_groups_in_turn_and_saves_heartbeats() {
     in_virtual_time(async {
-        let (network, clock, mut hosts) = (LocalNetwork::default(), Clock::start(), Vec::new());
+        let network = LocalNetwork::default();
+        let clock = Clock::start();
+        let mut hosts = Vec::new();
         let heartbeats = Arc::new(Heartbeats(clock.clone(), Mutex::default()));
         for (id, election_timeout_ms_min) in [(1, 1_000), (2, 600_000)] {
             let settings = Settings { election_timeout_ms_min, ..Settings::default() };
@@ -60,9 +62,11 @@ fn busy_thread_serves_groups_in_turn_and_saves_heartbeats() {
         heartbeats.1.lock().expect("no panic").clear();
 
         // Each write takes half a millisecond, so a group waits for its turn for one and a half heartbeat intervals.
-        let (end, written) = (clock.now().after(Duration::from_secs(3)), Rc::new(Cell::new(0_u32)));
+        let end = clock.now().after(Duration::from_secs(3));
+        let written = Rc::new(Cell::new(0_u32));
         let clients = leaders[1..].iter().cloned().map(|leader| {
-            let (clock, written) = (clock.clone(), Rc::clone(&written));
+            let clock = clock.clone();
+            let written = Rc::clone(&written);
             actix_rt::spawn(async move {
                 let mut sum = 0;
                 while clock.now() < end {

@@ -198,7 +198,8 @@ fn existing_group_rises_as_far_as_it_needs_and_keeps_its_log() {
     in_virtual_time(async {
         let with_timers = start_existing(ByHand(Timers::default())).await;
         assert_eq!(with_timers.write(()).await.unwrap(), 1);
-        let (without, with_feed) = (start_existing(ByHand(0_u8)).await, start_existing(ByHand(Feed::default())).await);
+        let without = start_existing(ByHand(0_u8)).await;
+        let with_feed = start_existing(ByHand(Feed::default())).await;
         let with_outbox = start_existing(ByHand(Outbox::<u8>::default())).await;
         for revisions in [[0, 0, 1], [0, 5, 5], [0, 5, 5]] {
             assert_eq!(
@@ -215,7 +216,8 @@ fn existing_group_rises_as_far_as_it_needs_and_keeps_its_log() {
 #[test]
 fn revision_rises_on_demand_when_no_member_holds_it_back() {
     in_virtual_time(async {
-        let (network, disks) = (LocalNetwork::default(), [1, 2, 3].map(SimDisk::new));
+        let network = LocalNetwork::default();
+        let disks = [1, 2, 3].map(SimDisk::new);
         let start_member = async |id: u64, version_max| {
             let host = RaftHost::builder().node(id).transport(network.transport(id)).peers(local_peers(1..=3));
             start(on_disk(host, &disks[id as usize - 1]).commands_version_max(version_max), ByHand(Timers::default()))
@@ -328,7 +330,8 @@ fn snapshot_with_unknown_command_is_loaded_only_by_a_build_that_has_removed_it()
 #[test]
 fn member_that_has_stopped_applying_is_not_revived_by_a_snapshot() {
     in_virtual_time(async {
-        let (network, disks) = (LocalNetwork::default(), [1, 2, 3].map(SimDisk::new));
+        let network = LocalNetwork::default();
+        let disks = [1, 2, 3].map(SimDisk::new);
         let host = |id: u64| {
             let host = RaftHost::builder().node(id).transport(network.transport(id)).peers(local_peers(1..=3));
             let settings = raft_actor::Settings { log_tail_entries: 0, log_tail_bytes_max: 0, ..Default::default() };

@@ -28,8 +28,10 @@ async fn write_emits_events_on_leader_and_follower() {
         cluster.running().find(|node| node.status().node_id != leader.status().node_id).expect("there are two");
     // A follower that lags would get the next write together with earlier entries.
     follower.read(()).await.expect("a majority runs");
-    let (at_leader, at_follower) = (&mut leader.events(), &mut follower.events());
-    let (leader_id, follower_id) = (leader.status().node_id, follower.status().node_id);
+    let at_leader = &mut leader.events();
+    let at_follower = &mut follower.events();
+    let leader_id = leader.status().node_id;
+    let follower_id = follower.status().node_id;
     leader.write(1).await.expect("a majority runs");
 
     // The leader may put a timestamp before the command.

@@ -112,7 +112,8 @@ async fn index_that_the_cluster_never_had_is_compacted() {
 async fn lose_a_note(network: &LocalNetwork, place: &Path, cluster: NewCluster) -> (LogIndex, (LogIndex, u64)) {
     let old = start(single_host(network).data_dir(place.join("old"))).await;
     let (kept, _) = write(&old, 1).await;
-    let (mut backup, file) = (old.admin().backup().await.expect("saved"), place.join("backup"));
+    let mut backup = old.admin().backup().await.expect("saved");
+    let file = place.join("backup");
     std::io::copy(&mut backup, &mut std::fs::File::create(&file).expect("a file")).expect("written");
     drop(backup);
     for _ in 0..10 {
@@ -126,7 +127,8 @@ async fn lose_a_note(network: &LocalNetwork, place: &Path, cluster: NewCluster) 
 
 #[tokio::test]
 async fn restore_that_keeps_indexes_uses_no_id_again() {
-    let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+    let network = LocalNetwork::default();
+    let place = tempfile::tempdir().expect("a directory");
     let (_, (lost, lost_id)) = lose_a_note(&network, place.path(), NewCluster::of(1).keep_indexes()).await;
     let raft = start(host_on_disk(&network, place.path(), 1).peers(local_peers([1]))).await;
     let (new, new_id) = write(&raft, 3).await;
@@ -147,7 +149,8 @@ async fn listed_feed_forgets_old_events_without_a_write() {
 
 #[tokio::test]
 async fn restore_refuses_the_positions_that_it_cuts_off() {
-    let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+    let network = LocalNetwork::default();
+    let place = tempfile::tempdir().expect("a directory");
     let (kept, (lost, lost_id)) = lose_a_note(&network, place.path(), NewCluster::of(1)).await;
     let first = start(host_on_disk(&network, place.path(), 1).peers(local_peers([1]))).await;
     let (new, new_id) = write(&first, 3).await;
@@ -164,7 +167,8 @@ async fn restore_refuses_the_positions_that_it_cuts_off() {
 /// The node that is recovered has led, and was cut off with a write that the others have replaced.
 #[tokio::test]
 async fn recovery_refuses_the_positions_that_it_cannot_vouch_for() {
-    let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+    let network = LocalNetwork::default();
+    let place = tempfile::tempdir().expect("a directory");
     let host = |id| host_on_disk(&network, place.path(), id).peers(local_peers(1..=3));
     let (one, two, three) = tokio::join!(start(host(1)), start(host(2)), start(host(3)));
     let (kept, _) = write(&one, 1).await;
@@ -217,7 +221,8 @@ async fn burst_of_unwanted_events_compacts_no_connected_consumer() {
 #[tokio::test]
 async fn position_of_another_cluster_is_compacted() {
     let new_cluster = || start(single_host(&LocalNetwork::default()).in_memory());
-    let (own, other) = (new_cluster().await, new_cluster().await);
+    let own = new_cluster().await;
+    let other = new_cluster().await;
     write(&own, 1).await;
     let stored = own.follow_batches(LogIndex::ZERO, After).try_next().await.expect("served").expect("a batch");
     write(&own, 2).await;
@@ -265,7 +270,8 @@ impl<S: StateMachine, C: RaftClient<S>> RaftClient<S> for Redirected<C> {
 #[tokio::test]
 async fn consumer_without_a_history_keeps_to_the_first_one() {
     let new_cluster = || start(single_host(&LocalNetwork::default()).in_memory());
-    let (own, other) = (new_cluster().await, new_cluster().await);
+    let own = new_cluster().await;
+    let other = new_cluster().await;
     let (index, _) = write(&own, 1).await;
     while write(&other, 7).await.0 <= index.plus(20) {}
     let client = Redirected([own.clone(), other.clone()]);

@@ -46,7 +46,8 @@ async fn run_groups(host: &RaftHost, groups: u64) -> Vec<RaftHandle<ThreadReport
 /// Host 3 misses entries that are purged, so snapshots travel between the threads, too.
 #[actix_rt::test]
 async fn groups_keep_their_data_with_any_number_of_threads() {
-    let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+    let network = LocalNetwork::default();
+    let place = tempfile::tempdir().expect("a directory");
     let start = async |id, threads| {
         let host = host_on_disk(&network, place.path(), id).peers(local_peers(1..=3));
         let host = host.placement(Placement::own_threads().apply_inline().group_threads(threads));
@@ -57,7 +58,9 @@ async fn groups_keep_their_data_with_any_number_of_threads() {
         let writes = members.iter().flat_map(|member| (0..30).map(|_| async { member.session().write(()).await }));
         try_join_all(writes).await.expect("a majority runs");
     };
-    let (first, _second, third) = (start(1, 2).await, start(2, 1).await, start(3, 2).await);
+    let first = start(1, 2).await;
+    let _second = start(2, 1).await;
+    let third = start(3, 2).await;
     write_to_all(&third.0).await;
     third.1.shutdown().await;
     write_to_all(&first.0).await;

@@ -135,8 +135,8 @@ async fn groups_are_created_and_destroyed_at_run_time() {
 #[actix_rt::test]
 async fn groups_and_their_data_survive_restart() {
     let mut hosts = MultiGroupCluster::start().await;
-    let (counters, words) =
-        (hosts.create_on_all_hosts::<Counter>(7).await, hosts.create_on_all_hosts::<LastWordMachine>(9).await);
+    let counters = hosts.create_on_all_hosts::<Counter>(7).await;
+    let words = hosts.create_on_all_hosts::<LastWordMachine>(9).await;
     for round in 1..=20 {
         counters[0].write(1).await.expect("a majority is there");
         words[0].write(format!("word {round}")).await.expect("a majority is there");
@@ -160,8 +160,8 @@ async fn groups_and_their_data_survive_restart() {
 #[actix_rt::test]
 async fn group_stops_and_reopens_on_running_host() {
     let hosts = MultiGroupCluster::start().await;
-    let (counters, words) =
-        (hosts.create_on_all_hosts::<Counter>(7).await, hosts.create_on_all_hosts::<LastWordMachine>(9).await);
+    let counters = hosts.create_on_all_hosts::<Counter>(7).await;
+    let words = hosts.create_on_all_hosts::<LastWordMachine>(9).await;
     counters[0].write(5).await.expect("a majority is there");
     let mut members = counters;
     for round in 1..=5 {
@@ -201,8 +201,8 @@ async fn destroyed_group_stays_destroyed() {
 async fn host_leaves_and_joins_groups_independently() {
     let mut hosts = MultiGroupCluster::start().await;
     hosts.restart(4).await;
-    let (counters, words) =
-        (hosts.create_on_all_hosts::<Counter>(7).await, hosts.create_on_all_hosts::<LastWordMachine>(9).await);
+    let counters = hosts.create_on_all_hosts::<Counter>(7).await;
+    let words = hosts.create_on_all_hosts::<LastWordMachine>(9).await;
     counters[0].write(5).await.expect("a majority is there");
     let joined = hosts.host(4).create_group(7, Counter::default(), GroupOptions::default().join()).await;
     let joined = joined.expect("a new group");
@@ -388,8 +388,8 @@ impl StateMachine for SlowMachine {
 #[actix_rt::test]
 async fn slow_state_machine_causes_no_election_in_other_group() {
     let hosts = MultiGroupCluster::in_memory().await;
-    let (slow, counters) =
-        (hosts.create_on_all_hosts::<SlowMachine>(7).await, hosts.create_on_all_hosts::<Counter>(9).await);
+    let slow = hosts.create_on_all_hosts::<SlowMachine>(7).await;
+    let counters = hosts.create_on_all_hosts::<Counter>(9).await;
     slow[0].write(0).await.expect("a majority is there");
     counters[0].write(1).await.expect("a majority is there");
     let terms = |members: &[RaftHandle<Counter>]| members.iter().map(|raft| raft.status().term).collect::<Vec<_>>();

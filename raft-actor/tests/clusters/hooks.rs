@@ -120,7 +120,9 @@ replicated_actor!(Mailer { outboxes { mails: u64 } });
 
 #[test]
 fn wrapper_reaches_the_methods_of_a_replicated_actor() {
-    let (hooks, mut mailer, mut heir) = (Wrapper::<Mailer>::HOOKS, Wrapper(Mailer::default()), Wrapper::default());
+    let hooks = Wrapper::<Mailer>::HOOKS;
+    let mut mailer = Wrapper(Mailer::default());
+    let mut heir = Wrapper::default();
     mailer.0.mails.push(7, &ApplyContext::for_test(1, Duration::ZERO)).unwrap();
     assert!((hooks.needs_revision)());
     assert!((hooks.is_taken_on_low_disk)(&decode_command(b"\xa6$alarm").unwrap()));

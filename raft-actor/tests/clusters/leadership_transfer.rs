@@ -48,7 +48,8 @@ async fn leadership_rotates_under_load_without_failures() {
     let load = BackgroundWriters::start((1..=3).map(|id| cluster.node(id).clone()));
     for round in 0..9_u64 {
         // The node that receives the request changes, and each node becomes the leader in turn.
-        let (asked, to) = (round % 2 + 1, NodeId::from(round % 3 + 1));
+        let asked = round % 2 + 1;
+        let to = NodeId::from(round % 3 + 1);
         let new = cluster.node(asked).transfer_leadership(to).await.unwrap();
         assert_eq!(new.leader, to);
         cluster.node(to.get()).watch().leading().await.unwrap();

@@ -196,7 +196,8 @@ async fn subscribed_actor_learns_of_every_leader() {
 #[test]
 fn second_runtime_on_polling_thread_gets_responses() {
     let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-    let (first, second) = (runtime(), runtime());
+    let first = runtime();
+    let second = runtime();
     let here = tokio::task::LocalSet::new();
     here.spawn_local(raft_actor::busy_poll(Duration::from_secs(3_600)));
     let cluster = here.block_on(&first, async {

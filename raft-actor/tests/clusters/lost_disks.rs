@@ -20,7 +20,8 @@ async fn create_counter_group(host: &RaftHost, group: u64, options: GroupOptions
 
 #[tokio::test]
 async fn wiped_single_founder_stops_permanently() {
-    let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+    let network = LocalNetwork::default();
+    let place = tempfile::tempdir().expect("a directory");
     let founder = || host_on_disk(&network, place.path(), 1).peers(local_peers([1]));
     let first = start_counter(founder()).await;
     let _second = start_counter(host_on_disk(&network, place.path(), 2).join()).await;
@@ -40,7 +41,8 @@ async fn wiped_single_founder_stops_permanently() {
 
 #[tokio::test]
 async fn joining_host_bootstraps_once_and_keeps_data() {
-    let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+    let network = LocalNetwork::default();
+    let place = tempfile::tempdir().expect("a directory");
     let joining = || host_on_disk(&network, place.path(), 1).join();
     start_counter(joining()).await.shutdown().await;
     for (host, sum) in [(joining().found(), 1), (joining(), 2), (joining().found(), 3)] {
@@ -53,9 +55,12 @@ async fn joining_host_bootstraps_once_and_keeps_data() {
 /// Group 1 has hosts 1 to 5, and group 2 has hosts 3 to 5. Only host 3 and the lost disk have the write.
 #[tokio::test]
 async fn new_disk_votes_only_in_group_that_added_it() {
-    let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+    let network = LocalNetwork::default();
+    let place = tempfile::tempdir().expect("a directory");
     let builder = |id| host_on_disk(&network, place.path(), id).peers(local_peers(1..=5));
-    let (mut hosts, mut one, mut two) = (Vec::new(), Vec::new(), Vec::new());
+    let mut hosts = Vec::new();
+    let mut one = Vec::new();
+    let mut two = Vec::new();
     for id in 1..=5 {
         let host = builder(id).start_host().await.expect("starts");
         one.push(create_counter_group(&host, 1, GroupOptions::default()).await);
@@ -91,7 +96,8 @@ async fn new_disk_votes_only_in_group_that_added_it() {
 
 #[tokio::test]
 async fn node_stops_when_its_directory_is_deleted() {
-    let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+    let network = LocalNetwork::default();
+    let place = tempfile::tempdir().expect("a directory");
     let busy = start_counter(host_on_disk(&network, place.path(), 1).found()).await;
     let idle = start_counter(host_on_disk(&network, place.path(), 2).found()).await;
     assert_eq!((busy.write(1).await.expect("it leads"), idle.write(1).await.expect("it leads")), (1, 1));
@@ -107,12 +113,15 @@ async fn node_stops_when_its_directory_is_deleted() {
 
 #[tokio::test]
 async fn stale_single_node_copy_stops_permanently() {
-    let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+    let network = LocalNetwork::default();
+    let place = tempfile::tempdir().expect("a directory");
     let joining = |id| host_on_disk(&network, place.path(), id).join();
     start_counter(joining(1).found()).await.shutdown().await;
-    let (directory, copy) = (place.path().join("1"), place.path().join("copy"));
+    let directory = place.path().join("1");
+    let copy = place.path().join("copy");
     assert!(std::process::Command::new("cp").arg("-R").args([&directory, &copy]).status().expect("runs").success());
-    let (first, second) = (start_counter(joining(1)).await, start_counter(joining(2)).await);
+    let first = start_counter(joining(1)).await;
+    let second = start_counter(joining(2)).await;
     first.change_membership(DesiredMembership::of_voters([1, 2]).address(2, "local:2")).await.expect("grows");
     second.write(1).await.expect("both run");
     first.shutdown().await;
@@ -126,8 +135,11 @@ async fn stale_single_node_copy_stops_permanently() {
 
 #[tokio::test]
 async fn new_disk_that_founds_a_group_again_gets_no_entries() {
-    let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
-    let (mut hosts, mut one, mut two) = (Vec::new(), Vec::new(), Vec::new());
+    let network = LocalNetwork::default();
+    let place = tempfile::tempdir().expect("a directory");
+    let mut hosts = Vec::new();
+    let mut one = Vec::new();
+    let mut two = Vec::new();
     let start_host = async |builder: HostBuilder| builder.peers(local_peers(1..=3)).start_host().await.expect("starts");
     for id in 1..=3 {
         let host = start_host(host_on_disk(&network, place.path(), id)).await;
@@ -150,7 +162,8 @@ async fn new_disk_that_founds_a_group_again_gets_no_entries() {
 /// After a snapshot was installed, only the snapshot names the members.
 #[tokio::test]
 async fn host_with_installed_snapshot_remembers_disks_after_restart() {
-    let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+    let network = LocalNetwork::default();
+    let place = tempfile::tempdir().expect("a directory");
     let no_tail = raft_actor::Settings { log_tail_entries: 0, log_tail_bytes_max: 0, ..Default::default() };
     let founder = |id| host_on_disk(&network, place.path(), id).peers(local_peers(1..=3)).settings(no_tail.clone());
     let mut nodes = Vec::new();
@@ -183,10 +196,12 @@ async fn host_with_installed_snapshot_remembers_disks_after_restart() {
 
 #[tokio::test]
 async fn node_stops_when_a_copy_takes_the_place_of_its_log() {
-    let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+    let network = LocalNetwork::default();
+    let place = tempfile::tempdir().expect("a directory");
     let raft = start_counter(host_on_disk(&network, place.path(), 1).log_segment_bytes(1 << 20).found()).await;
     assert_eq!(raft.write(1).await.expect("it leads"), 1);
-    let (segment, copy) = (place.path().join("1/wal/segment-0000000001.wal"), place.path().join("copy"));
+    let segment = place.path().join("1/wal/segment-0000000001.wal");
+    let copy = place.path().join("copy");
     std::fs::copy(&segment, &copy).and_then(|_| std::fs::rename(&copy, &segment)).expect("replaces the file");
     assert!(raft.write(1).await.is_err(), "a restart would lose this write");
     let reason = raft.stopped().await;
@@ -197,12 +212,14 @@ async fn node_stops_when_a_copy_takes_the_place_of_its_log() {
 #[tokio::test]
 async fn directory_that_has_only_heard_heartbeats_enters_another_founding() {
     for founds_itself in [true, false] {
-        let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+        let network = LocalNetwork::default();
+        let place = tempfile::tempdir().expect("a directory");
         let joining = |id| host_on_disk(&network, place.path(), id).join();
         let wipe = |id: &str| std::fs::remove_dir_all(place.path().join(id)).expect("removes");
         let all = || DesiredMembership::of_voters([1, 2, 3]).address(2, "local:2").address(3, "local:3");
         let first = start_counter(joining(1).found()).await;
-        let (second, third) = (start_counter(joining(2)).await, start_counter(joining(3)).await);
+        let second = start_counter(joining(2)).await;
+        let third = start_counter(joining(3)).await;
         first.change_membership(all()).await.expect("grows");
         second.shutdown().await;
         wipe("2");
@@ -214,7 +231,8 @@ async fn directory_that_has_only_heard_heartbeats_enters_another_founding() {
         wipe("3");
 
         let (founder, other) = if founds_itself { (2, 3) } else { (3, 2) };
-        let (founder, _other) = (start_counter(joining(founder).found()).await, start_counter(joining(other)).await);
+        let founder = start_counter(joining(founder).found()).await;
+        let _other = start_counter(joining(other)).await;
         let both = DesiredMembership::of_voters([2, 3]).address(other, format!("local:{other}"));
         founder.change_membership(both).await.expect("both belong to the new cluster");
         assert_eq!(founder.write(7).await.expect("both run"), 7);
@@ -224,7 +242,8 @@ async fn directory_that_has_only_heard_heartbeats_enters_another_founding() {
 /// Group 1 has hosts 1 to 3, and group 2 has hosts 1, 4 and 5.
 #[tokio::test]
 async fn replaced_host_takes_part_in_a_new_group() {
-    let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+    let network = LocalNetwork::default();
+    let place = tempfile::tempdir().expect("a directory");
     let joining = |id| host_on_disk(&network, place.path(), id).log_segment_bytes(1 << 20).join();
     let of = |ids: &[u64]| {
         ids.iter()

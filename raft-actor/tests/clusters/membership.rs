@@ -40,7 +40,8 @@ async fn change_members(raft: &RaftHandle<Counter>, wanted: DesiredMembership) -
 
 /// Waits until a node's own log contains this membership, committed.
 async fn wait_for_membership(raft: &RaftHandle<Counter>, voters: &[u64], learners: &[u64]) -> Arc<Status> {
-    let (voters, learners) = (ids(voters), ids(learners));
+    let voters = ids(voters);
+    let learners = ids(learners);
     let is_so = |status: &Status| status.voters == voters && status.learners == learners;
     raft.watch().wait_for(is_so).await.expect("it runs")
 }
@@ -82,8 +83,8 @@ async fn membership_change_is_idempotent_at_any_node() {
     let leader = cluster.leader().await.status().node_id;
     let follower = cluster.ids().into_iter().find(|id| *id != leader && id.get() < 4).expect("there are three");
     let wanted = membership(&[1, 2, 3, 4], &[]);
-    let (follower, leader) =
-        (admin_with_long_timeout(cluster.node(follower)), admin_with_long_timeout(cluster.node(leader)));
+    let follower = admin_with_long_timeout(cluster.node(follower));
+    let leader = admin_with_long_timeout(cluster.node(leader));
     let at_once = [&follower, &leader, &follower].map(|node| node.change_membership(wanted.clone()));
     let [first, second, third] = at_once;
     let first = first.await.expect("the follower passes it on");
@@ -158,7 +159,8 @@ async fn replacing_all_members_under_load_loses_nothing() {
     for id in 4..=6 {
         cluster.join(id).await.expect("starts");
     }
-    let (stop, written) = (Arc::<AtomicBool>::default(), watch::Sender::new(0));
+    let stop = Arc::<AtomicBool>::default();
+    let written = watch::Sender::new(0);
     let nodes: Vec<_> = cluster.running().cloned().collect();
     let clients: Vec<_> = (0..4)
         .map(|client| {
@@ -177,7 +179,8 @@ async fn replacing_all_members_under_load_loses_nothing() {
     }
     wait_for_writes(&written, 20).await;
     stop.store(true, Ordering::SeqCst);
-    let (mut acknowledged, mut unknown) = (0, 0);
+    let mut acknowledged = 0;
+    let mut unknown = 0;
     for client in clients {
         let client = client.await.expect("no client fails");
         acknowledged += client.acknowledged;

@@ -76,7 +76,8 @@ struct Node {
 fn with_nodes(old: &[u64], test: impl AsyncFnOnce(&[Node])) {
     let paused = || tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     actix_rt::System::with_tokio_rt(|| paused().expect("a runtime")).block_on(async {
-        let (network, mut nodes) = (LocalNetwork::default(), Vec::new());
+        let network = LocalNetwork::default();
+        let mut nodes = Vec::new();
         for id in 1..=3_u64 {
             let inbound = Arc::default();
             let transport = TestTransport {

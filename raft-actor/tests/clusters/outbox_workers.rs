@@ -193,7 +193,8 @@ impl Handler<Delivery<Job>> for BlockingWorker {
 #[test]
 fn worker_that_always_outlasts_its_claim_finishes_a_backlog() {
     in_virtual_time(async {
-        let ((raft, _), begun) = (node_with(&[Job::SucceedSlowly; 60]).await, Rc::default());
+        let (raft, _) = node_with(&[Job::SucceedSlowly; 60]).await;
+        let begun = Rc::default();
         actix::spawn(raft.deliver(BlockingWorker(Rc::clone(&begun)).start().recipient()));
         await_status(&raft, |status| status.pending == 0).await;
         assert!(begun.borrow().len() < 90, "most repetitions in its mailbox are cancelled: {begun:?}");
@@ -203,7 +204,8 @@ fn worker_that_always_outlasts_its_claim_finishes_a_backlog() {
 #[test]
 fn attempts_that_hang_use_bounded_memory() {
     in_virtual_time(async {
-        let ((raft, _), alive) = (node_with(&[Job::Hang; 100]).await, Arc::new(()));
+        let (raft, _) = node_with(&[Job::Hang; 100]).await;
+        let alive = Arc::new(());
         let weak = Arc::downgrade(&alive);
         actix::spawn(raft.deliver_to(DeliveryOptions::default(), move |delivery| {
             let alive = weak.upgrade();
@@ -323,7 +325,8 @@ fn named_delay_holds_for_the_next_attempt_only() {
 #[test]
 fn success_ends_the_other_attempts_of_its_worker() {
     in_virtual_time(async {
-        let ((raft, _), alive) = (node_with(&[Job::Hang]).await, Arc::new(()));
+        let (raft, _) = node_with(&[Job::Hang]).await;
+        let alive = Arc::new(());
         let weak = Arc::downgrade(&alive);
         let attempts = spawn_worker(&raft, DeliveryOptions::default(), move |delivery| {
             let alive = weak.upgrade();
@@ -337,8 +340,10 @@ fn success_ends_the_other_attempts_of_its_worker() {
 #[test]
 fn late_success_ends_the_attempt_of_another_worker() {
     in_virtual_time(async {
-        let ((raft, _), alive) = (node_with(&[Job::SucceedSlowly]).await, Arc::new(()));
-        let (slow, weak) = (spawn_worker(&raft, DeliveryOptions::default(), work), Arc::downgrade(&alive));
+        let (raft, _) = node_with(&[Job::SucceedSlowly]).await;
+        let alive = Arc::new(());
+        let slow = spawn_worker(&raft, DeliveryOptions::default(), work);
+        let weak = Arc::downgrade(&alive);
         assert_eq!(attempts_after(SLOW / 6, &slow).await, [1]);
         let hanging = spawn_worker(&raft, DeliveryOptions::default().claim_for(10 * SLOW), move |_| {
             let alive = weak.upgrade();
@@ -353,9 +358,11 @@ fn late_success_ends_the_attempt_of_another_worker() {
 #[test]
 fn success_of_another_worker_ends_a_renewed_attempt() {
     in_virtual_time(async {
-        let (network, alive) = (LocalNetwork::default(), Arc::new(()));
+        let network = LocalNetwork::default();
+        let alive = Arc::new(());
         let starts = [1, 2, 3].map(|id| host_on_this_thread(&network, id, 3).start(Jobs::default()));
-        let (nodes, weak) = (try_join_all(starts).await.expect("they start"), Arc::downgrade(&alive));
+        let nodes = try_join_all(starts).await.expect("they start");
+        let weak = Arc::downgrade(&alive);
         nodes[0].with_timeout(SLOW).call(Job::Succeed).await.expect("served");
         let renewed = spawn_worker(&nodes[0], DeliveryOptions::default().renew_up_to(100 * SLOW), move |_| {
             let alive = weak.upgrade();
@@ -408,7 +415,8 @@ impl RaftClient<Jobs> for LosesFirstReport {
 #[test]
 fn lost_success_is_reported_again_without_repeating_the_job() {
     in_virtual_time(async {
-        let ((raft, _), commands) = (node_with(&[Job::Succeed]).await, Arc::default());
+        let (raft, _) = node_with(&[Job::Succeed]).await;
+        let commands = Arc::default();
         let client = LosesFirstReport(raft.clone(), Arc::clone(&commands), raft.delivery_host());
         let attempts = spawn_worker(&client, DeliveryOptions::default(), work);
         let status = await_status(&raft, |status| status.pending == 0).await;
@@ -453,13 +461,15 @@ fn operator_pauses_drops_resumes_and_sees_the_age() {
 #[test]
 fn drop_spares_a_message_with_another_origin() {
     in_virtual_time(async {
-        let ((raft, ids), (sender, origins)) = (node_with(&[Job::Hang]).await, mpsc::channel());
+        let (raft, ids) = node_with(&[Job::Hang]).await;
+        let (sender, origins) = mpsc::channel();
         let attempts = spawn_worker(&raft, DeliveryOptions::default(), move |delivery| {
             sender.send(delivery.origin).expect("the test listens");
             work(delivery)
         });
         assert_eq!(attempts_after(SLOW / 6, &attempts).await, [1]);
-        let (admin, origin) = (raft.admin(), origins.try_recv().expect("delivered"));
+        let admin = raft.admin();
+        let origin = origins.try_recv().expect("delivered");
         let foreign = admin.drop_outbox_message("jobs", ids[0], Some(origin + 1)).await;
         assert!(matches!(foreign, Err(OutboxError::UnknownMessage { .. })), "{foreign:?}");
         admin.drop_outbox_message("jobs", ids[0], Some(origin)).await.expect("it is pending");
@@ -483,7 +493,8 @@ fn stopping_node_counts_as_absent_and_refuses_to_lead() {
     for role in [Role::Leader, Role::Follower] {
         in_virtual_time(async {
             let (nodes, _attempts) = nodes_with_busy(role).await;
-            let ([stopping, other], admin) = ([0, 1].map(|at| nodes[at].status().node_id), nodes[1].admin());
+            let [stopping, other] = [0, 1].map(|at| nodes[at].status().node_id);
+            let admin = nodes[1].admin();
             admin.can_stop(other).await.expect("all run");
             let stop = actix::spawn(nodes[0].shutdown());
             Clock::start().sleep(SLOW / 10).await;
@@ -542,7 +553,8 @@ impl HostedJob for KeepsResults {
 #[test]
 fn result_is_forgotten_when_its_job_ends_elsewhere() {
     in_virtual_time(async {
-        let ((raft, ids), host) = (node_with(&[Job::Hang]).await, KeepsResults::default());
+        let (raft, ids) = node_with(&[Job::Hang]).await;
+        let host = KeepsResults::default();
         let client = LosesFirstReport(raft.clone(), Arc::default(), Arc::new(host.clone()));
         let attempts = spawn_worker(&client, DeliveryOptions::default().renew_up_to(10 * SLOW), work);
         assert_eq!((attempts_after(SLOW, &attempts).await, host.1.load(Ordering::Relaxed)), (vec![1], 0));

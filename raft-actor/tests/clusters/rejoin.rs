@@ -36,7 +36,8 @@ async fn rejoin(host: &RaftHost) -> RaftHandle<Counter> {
 
 /// Starts three hosts with a group that host 1 leads. `disk` is that of host 3.
 async fn cluster(network: &LocalNetwork, disk: Option<&SimDisk>) -> (Vec<RaftHost>, Vec<RaftHandle<Counter>>) {
-    let (mut hosts, mut members) = (Vec::new(), Vec::new());
+    let mut hosts = Vec::new();
+    let mut members = Vec::new();
     for id in 1..=3 {
         let host = start(network, id, 3, disk.filter(|_| id == 3)).await;
         members.push(create(&host, GroupOptions::default()).await.expect("a new group"));
@@ -64,7 +65,9 @@ fn voters(count: u64) -> DesiredMembership {
 fn removed_host_returns_quickly_and_quietly() {
     for disk in [None, Some(SimDisk::new(1).with_instant_syncs())] {
         in_virtual_time(async {
-            let (network, clock, warnings) = (LocalNetwork::default(), Clock::start(), Warnings::default());
+            let network = LocalNetwork::default();
+            let clock = Clock::start();
+            let warnings = Warnings::default();
             let (hosts, mut members) = cluster(&network, disk.as_ref()).await;
             let _collecting = tracing::subscriber::set_default(warnings.clone());
             let term = members[0].status().term;
@@ -100,7 +103,8 @@ fn removed_host_returns_quickly_and_quietly() {
 #[test]
 fn returned_voter_elects_no_leader_that_lacks_a_write() {
     in_virtual_time(async {
-        let (network, disk) = (LocalNetwork::default(), SimDisk::new(1).with_instant_syncs());
+        let network = LocalNetwork::default();
+        let disk = SimDisk::new(1).with_instant_syncs();
         let (hosts, members) = cluster(&network, Some(&disk)).await;
         network.isolate(2);
         members[0].write(5).await.expect("two of three are there");
@@ -127,7 +131,8 @@ fn returned_voter_elects_no_leader_that_lacks_a_write() {
 fn crash_at_any_point_leaves_old_member_tombstone_or_new_member() {
     in_virtual_time(async {
         for run in 0_u32.. {
-            let (network, disk) = (LocalNetwork::default(), SimDisk::new(run.into()).with_instant_syncs());
+            let network = LocalNetwork::default();
+            let disk = SimDisk::new(run.into()).with_instant_syncs();
             let host = start(&network, 1, 1, Some(&disk)).await;
             let old = create(&host, GroupOptions::default()).await.expect("a new group");
             old.write(5).await.expect("it is alone");

@@ -56,7 +56,8 @@ async fn write(to: &Path) -> Outcome {
 
 #[actix_rt::test]
 async fn stored_history_keys_and_pending_messages_open() -> Outcome {
-    let (fixture, copy) = (Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/history"), tempfile::tempdir()?);
+    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/history");
+    let copy = tempfile::tempdir()?;
     if std::env::var_os("WRITE_HISTORY").is_some() {
         write(&fixture).await?;
     }

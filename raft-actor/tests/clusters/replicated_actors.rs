@@ -157,7 +157,8 @@ async fn timer_wakes_only_its_own_quiescent_group() {
 #[tokio::test]
 async fn slow_consumer_is_told_of_compaction() {
     let cluster = durable_cluster().await;
-    let (raft, mut indexes) = (handle_with_long_timeout(&cluster, 1), Vec::new());
+    let raft = handle_with_long_timeout(&cluster, 1);
+    let mut indexes = Vec::new();
     let mut slow = raft.follow(LogIndex::ZERO, Rings);
     for bell in 0..6 {
         indexes.push(raft.call_stamped(Ring(bell)).await.expect("served").index);
@@ -189,7 +190,8 @@ impl Handler<Delivery<u64>> for FlakyDeliverer {
 #[actix_rt::test]
 async fn failed_delivery_returns_after_doubling_delays() {
     let cluster = durable_cluster().await;
-    let (raft, (seen, mut deliveries)) = (handle_with_long_timeout(&cluster, 2), mpsc::unbounded_channel());
+    let raft = handle_with_long_timeout(&cluster, 2);
+    let (seen, mut deliveries) = mpsc::unbounded_channel();
     let delivering = actix::spawn(raft.deliver(FlakyDeliverer(seen).start().recipient()));
     let pushed = raft.addr().send(Call(Ring(1))).await.expect("the gateway runs");
     pushed.expect("served");
@@ -211,7 +213,8 @@ async fn former_leader_does_not_forward_its_own_work() {
     // holds for a node that has lost the term since.
     let (raft, id, term) = eventually_async("a leader commits a command in its own term", async || {
         let raft = cluster.leader().await.with_timeout(LONG_TIMEOUT);
-        let (id, term) = (raft.status().node_id, raft.status().term);
+        let id = raft.status().node_id;
+        let term = raft.status().term;
         raft.call_as_leader(term, Set(1, 3_600_000)).await.ok().map(|_| (raft, id, term))
     })
     .await;

@@ -7,7 +7,8 @@ use raft_actor::{NodeThread, Placement};
 use crate::support::single_host;
 
 async fn restart_repeatedly(placement: Placement) {
-    let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+    let network = LocalNetwork::default();
+    let place = tempfile::tempdir().expect("a directory");
     for run in 1..=20 {
         let builder = single_host(&network).data_dir(place.path()).log_segment_bytes(64 << 10);
         let host = builder.placement(placement.clone()).start(Counter::default()).await;

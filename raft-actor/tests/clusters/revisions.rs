@@ -218,7 +218,8 @@ fn absent_or_invalid_key_raises_no_revision() {
 #[actix_rt::test]
 async fn restored_group_keeps_the_revision_of_its_backup() {
     let place = tempfile::tempdir().unwrap();
-    let (file, data) = (place.path().join("backup"), place.path().join("data"));
+    let file = place.path().join("backup");
+    let data = place.path().join("data");
     let old = start(single_host(&LocalNetwork::default()).in_memory().commands_version_max(0)).await;
     old.write(1).await.unwrap();
     std::io::copy(&mut old.admin().backup().await.unwrap(), &mut std::fs::File::create(&file).unwrap()).unwrap();

@@ -133,7 +133,8 @@ async fn node_that_decodes_all_commands_leads() {
 #[actix_rt::test]
 async fn only_node_that_can_lead_must_not_be_stopped() {
     let servers = Servers::new();
-    let (first, second) = (servers.start::<OldCommand>(1).await, servers.start::<OldCommand>(2).await);
+    let first = servers.start::<OldCommand>(1).await;
+    let second = servers.start::<OldCommand>(2).await;
     let third = servers.start::<NewCommand>(3).await;
     transfer_leadership_to(&third, 3).await;
     third.write(NewCommand::Double).await.expect("its build knows it");

@@ -49,7 +49,8 @@ async fn duplicate_gets_first_response_at_every_node() {
 
 #[tokio::test]
 async fn session_outlives_a_restart_from_a_snapshot() {
-    let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+    let network = LocalNetwork::default();
+    let place = tempfile::tempdir().expect("a directory");
     let start =
         || single_host(&network).data_dir(place.path()).snapshot_every(20).log_tail(0).start(Counter::default());
     let host = start().await.expect("starts");
@@ -71,7 +72,8 @@ async fn idle_session_expires_with_an_error() {
     // How long the cluster remembers a session without commands. The first command of a session must succeed within
     // half of this time.
     const LIFETIME: Duration = Duration::from_secs(1);
-    let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+    let network = LocalNetwork::default();
+    let place = tempfile::tempdir().expect("a directory");
     let builder = single_host(&network).data_dir(place.path()).session_lifetime(LIFETIME);
     let host = builder.start(Counter::default()).await.expect("starts");
     let idle = host.session();
@@ -97,7 +99,8 @@ async fn idle_session_expires_with_an_error() {
 #[test]
 fn granted_lifetime_never_shrinks() {
     in_virtual_time(async {
-        let (network, short) = (LocalNetwork::default(), Duration::from_secs(30));
+        let network = LocalNetwork::default();
+        let short = Duration::from_secs(30);
         let start =
             |id, lifetime| host_on_this_thread(&network, id, 2).session_lifetime(lifetime).start(Counter::default());
         let (leader, follower) = tokio::try_join!(start(1, short), start(2, 10 * short)).expect("they start");

@@ -118,7 +118,8 @@ async fn let_others_run(thread: &NodeThread) {
 /// to the batch would look like an incomplete write, although its entries were acknowledged.
 #[actix_rt::test]
 async fn busy_log_is_closed_at_shutdown() {
-    let (thread, place) = (NodeThread::spawn("shared").expect("a thread"), tempfile::tempdir().expect("a directory"));
+    let thread = NodeThread::spawn("shared").expect("a thread");
+    let place = tempfile::tempdir().expect("a directory");
     let (host, gate) = start_gated_host(&thread, &place).await;
     let counter = host.create_group(7, Counter::default(), GroupOptions::default()).await.expect("a new group");
     assert_eq!(counter.write(5).await.expect("it decides alone"), 5);
@@ -136,7 +137,8 @@ async fn busy_log_is_closed_at_shutdown() {
 #[actix_rt::test]
 async fn old_writes_do_not_affect_reopened_group() {
     const WRITES: u64 = 40;
-    let (thread, place) = (NodeThread::spawn("shared").expect("a thread"), tempfile::tempdir().expect("a directory"));
+    let thread = NodeThread::spawn("shared").expect("a thread");
+    let place = tempfile::tempdir().expect("a directory");
     let (host, gate) = start_gated_host(&thread, &place).await;
     let mut counter = host.create_group(7, Counter::default(), GroupOptions::default()).await.expect("a new group");
     let mut acknowledged = 0;
@@ -144,7 +146,8 @@ async fn old_writes_do_not_affect_reopened_group() {
         let before = counter.write(1).await.expect("it decides alone");
         assert!(acknowledged < before, "{acknowledged} were acknowledged, {before} are there");
         gate.shut();
-        let (writer, stopped) = (counter.clone(), counter.stopped());
+        let writer = counter.clone();
+        let stopped = counter.stopped();
         let writing = actix_rt::spawn(async move { join_all((0..WRITES).map(|_| writer.write(1))).await });
         gate.wait_until_blocked();
         let_others_run(&thread).await;

@@ -53,7 +53,8 @@ impl LogReader for SlowReader {
 
 #[tokio::test]
 async fn entries_are_not_taken_for_lost_while_they_are_read() -> Result<(), Box<dyn std::error::Error>> {
-    let (network, settings) = (LocalNetwork::default(), Settings { heartbeat_ms: 20, ..Settings::default() });
+    let network = LocalNetwork::default();
+    let settings = Settings { heartbeat_ms: 20, ..Settings::default() };
     let leader = single_host(&network).settings(settings).log_storage(SlowLog(MemoryLog::new())).log_cache_bytes(0);
     let leader = leader.start(Counter::default()).await?.with_timeout(LONG_TIMEOUT);
     for _ in 0..10 {

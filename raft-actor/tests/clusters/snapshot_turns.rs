@@ -27,7 +27,8 @@ impl TimeSource for SlowSaves {
     }
 
     fn wake_at(&self, time: Time, waker: &Waker) {
-        let (clock, waker) = (self.0.clone(), waker.clone());
+        let clock = self.0.clone();
+        let waker = waker.clone();
         actix_rt::spawn(async move {
             clock.sleep_until(time).await;
             waker.wake();
@@ -73,7 +74,9 @@ impl Snapshot for Counted {
 /// middle of each of the next three [`SAVE_TIME`]s. All members must have a snapshot afterwards.
 fn check_turns(from_bytes: u64, expected: [u64; 3], meanwhile: impl AsyncFnOnce(&[RaftHandle<Counted>])) {
     in_virtual_time(async {
-        let (network, clock, mut nodes) = (LocalNetwork::default(), Clock::start(), Vec::new());
+        let network = LocalNetwork::default();
+        let clock = Clock::start();
+        let mut nodes = Vec::new();
         let begun = Arc::<AtomicU64>::default();
         for id in 1..=3 {
             let host = host_on_this_thread(&network, id, 3).clock(Clock::of(Arc::new(SlowSaves(clock.clone()))));

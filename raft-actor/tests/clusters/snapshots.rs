@@ -165,7 +165,8 @@ async fn snapshots_keep_disk_usage_bounded() {
         let (bytes, files) = directory_size(&place.path().join("1/wal"));
         assert!(bytes <= 24 << 20, "{bytes} bytes in {files} files after {part} parts");
         let directory = place.path().join("1/snapshots/1");
-        let (bytes, snapshots) = (directory_size(&directory).0, snapshots_in(&directory).count());
+        let bytes = directory_size(&directory).0;
+        let snapshots = snapshots_in(&directory).count();
         assert!(bytes < 4096 && snapshots <= 2, "{bytes} bytes, with {snapshots} snapshots");
     }
     assert!(node.status().snapshot_index > LogIndex::new(5_000));
@@ -417,7 +418,8 @@ async fn cluster_with_loading_node(
     loads: &Arc<SnapshotLoadGate>,
     exists: &Arc<()>,
 ) -> (LocalCluster<SlowLoader>, LogIndex) {
-    let (loads_too, exists) = (Arc::clone(loads), Arc::clone(exists));
+    let loads_too = Arc::clone(loads);
+    let exists = Arc::clone(exists);
     let machine = move || SlowLoader { lines: 0, _exists: Arc::clone(&exists), loads: Arc::clone(&loads_too) };
     let builder = LocalCluster::<SlowLoader>::builder(1).apply_inline().log_tail(0);
     let mut cluster = builder.start(machine).await.expect("starts");

@@ -57,7 +57,8 @@ impl StateMachine for Sum {
 }
 
 async fn start(interval: Duration, version_of_3: u32, gate: &Arc<RwLock<()>>) -> LocalCluster<Sum> {
-    let (starts, gate) = (AtomicU64::new(1), Arc::clone(gate));
+    let starts = AtomicU64::new(1);
+    let gate = Arc::clone(gate);
     let machine = move || {
         let node = starts.fetch_add(1, Ordering::Relaxed);
         Sum { value: 0, node, version: if node == 3 { version_of_3 } else { 0 }, gate: Arc::clone(&gate) }
@@ -95,7 +96,8 @@ async fn other_builds_and_stopped_members_are_not_compared() {
 async fn writes_go_on_while_digests_are_computed() {
     let gate = Arc::default();
     let cluster = start(Duration::ZERO, 0, &gate).await;
-    let (raft, closed) = (cluster.node(2).with_timeout(PATIENCE), gate.write());
+    let raft = cluster.node(2).with_timeout(PATIENCE);
+    let closed = gate.write();
     let check = actix_rt::spawn(raft.admin().check_state());
     for add in 1..50 {
         raft.session().write(add).await.expect("served");

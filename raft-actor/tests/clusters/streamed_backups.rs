@@ -48,13 +48,15 @@ async fn node_with_large_state<S: StateMachine<Command = usize> + Default>() -> 
 #[actix_rt::test]
 async fn stream_has_the_state_of_its_beginning_and_takes_no_snapshot() {
     let cluster = node_with_large_state::<Texts<false, true>>().await;
-    let (node, place) = (cluster.node(1), tempfile::tempdir().expect("a directory"));
+    let node = cluster.node(1);
+    let place = tempfile::tempdir().expect("a directory");
     let mut stream = node.admin().stream_backup().await.expect("it is the only one");
     node.write(1).await.expect("the node serves meanwhile");
     let error = node.admin().stream_backup().await.expect_err("the first is not read yet");
     assert!(matches!(error, TakeBackupError::InProgress { .. }), "{error}");
 
-    let (file, data) = (place.path().join("backup"), place.path().join("data"));
+    let file = place.path().join("backup");
+    let data = place.path().join("data");
     let mut writer = BackupWriter::create(&file).expect("the name is free");
     let bytes = io::copy(&mut stream, &mut writer).expect("the node runs");
     assert_eq!(writer.finish().expect("it is complete").size_bytes, bytes);
@@ -71,7 +73,8 @@ async fn stream_has_the_state_of_its_beginning_and_takes_no_snapshot() {
 #[actix_rt::test]
 async fn state_that_loses_data_gets_no_complete_backup() {
     let cluster = node_with_large_state::<Texts<true, true>>().await;
-    let (mut bytes, mut end) = (Vec::new(), BackupEndCheck::default());
+    let mut bytes = Vec::new();
+    let mut end = BackupEndCheck::default();
     let mut stream = cluster.node(1).admin().stream_backup().await.expect("it begins");
     let error = stream.read_to_end(&mut bytes).expect_err("the count is lost");
     assert!(error.to_string().contains("read back as another state"), "{error}");

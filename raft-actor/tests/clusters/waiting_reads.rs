@@ -54,7 +54,8 @@ async fn waiter_on_isolated_node_fails() {
 async fn shutdown_ends_waiters_and_streams() {
     let cluster = LocalCluster::<Counter>::start(3).await.expect("starts");
     let raft = cluster.node(1).with_timeout(LONG_TIMEOUT);
-    let (waiter, statuses) = (spawn_waiter(&raft, 1).await, raft.watch().into_stream());
+    let waiter = spawn_waiter(&raft, 1).await;
+    let statuses = raft.watch().into_stream();
     cluster.shutdown().await;
     let error = waiter.await.expect("no panic").expect_err("nothing was written");
     assert!(matches!(error, ReadError::ShuttingDown { .. } | ReadError::NodeStopped { .. }), "{error}");
@@ -82,11 +83,15 @@ async fn waiter_beyond_limit_is_refused_until_one_leaves() {
 #[test]
 fn busy_thread_tells_only_followers_with_waiters_at_once() {
     in_virtual_time(async {
-        let (network, clock, mut hosts) = (LocalNetwork::default(), Clock::start(), Vec::new());
+        let network = LocalNetwork::default();
+        let clock = Clock::start();
+        let mut hosts = Vec::new();
         for id in 1..=2 {
             hosts.push(host_on_this_thread(&network, id, 2).start_host().await.expect("starts"));
         }
-        let (mut leaders, mut followers, mut waiters) = (Vec::new(), Vec::new(), Vec::new());
+        let mut leaders = Vec::new();
+        let mut followers = Vec::new();
+        let mut waiters = Vec::new();
         for group in 0..100 {
             let create = |host| RaftHost::create_group(host, group + 1, Counter::default(), GroupOptions::default());
             let mut members = try_join_all(hosts.iter().map(create)).await.expect("a new group");

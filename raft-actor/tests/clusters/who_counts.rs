@@ -221,7 +221,8 @@ fn replaced_disk_and_late_member_do_not_found_a_group_again() {
 #[test]
 fn forty_groups_add_a_new_disk_by_themselves() {
     in_virtual_time(async {
-        let (mut hosts, options) = (Hosts::start(3).await, founders(1..=3).add_nodes(true));
+        let mut hosts = Hosts::start(3).await;
+        let options = founders(1..=3).add_nodes(true);
         let mut groups = Vec::new();
         for group in 2..42 {
             groups.push(hosts.create_on(1..=3, group, options.clone()).await);
@@ -412,7 +413,8 @@ fn heartbeat_of_an_earlier_group_does_not_block_a_founding_for_ever() {
 #[test]
 fn founders_keep_their_own_addresses_of_each_other() {
     in_virtual_time(async {
-        let (hosts, mut group) = (Hosts::start(3).await, Vec::new());
+        let hosts = Hosts::start(3).await;
+        let mut group = Vec::new();
         let tunnels = |from| [1, 2, 3].map(|to| (NodeId::new(to), format!("tunnel from {from} to {to}")));
         for id in 1..=3 {
             group.push(hosts.create(id, 7, GroupOptions::default().members(tunnels(id))).await);
@@ -434,7 +436,8 @@ fn group_that_has_outlived_all_its_founders_is_not_founded_again() {
         group[1].change_membership(voters(&[1])).await.expect("both run");
         hosts.first_group[0].change_membership(voters(&[1, 2])).await.expect("all run");
         hosts.replace_disk(3).await;
-        let (_first, again) = (hosts.create(3, 1, founders(1..=3)).await, hosts.create(3, 7, founders([3])).await);
+        let _first = hosts.create(3, 1, founders(1..=3)).await;
+        let again = hosts.create(3, 7, founders([3])).await;
         assert!(again.read(()).await.is_err());
         hosts.first_group[0].change_membership(voters(&[1, 2, 3])).await.expect("all run");
         assert!(again.read(()).await.is_err());
@@ -455,7 +458,8 @@ fn leftover_majority_does_not_capture_a_member_that_rejoins() {
         let old = hosts.create_on(1..=3, 7, founders(1..=3)).await;
         old[0].write(100).await.expect("all run");
         hosts.all[0].destroy_group(7).await.expect("is destroyed");
-        let (new, back) = (hosts.create(4, 7, founders([4])).await, hosts.create(1, 7, founders([4]).rejoin()).await);
+        let new = hosts.create(4, 7, founders([4])).await;
+        let back = hosts.create(1, 7, founders([4]).rejoin()).await;
         assert!(back.read(()).await.is_err());
         new.change_membership(voters(&[1, 4])).await.expect("both run");
         assert_eq!(back.read(()).await.expect("both run"), 0);

@@ -77,7 +77,8 @@ async fn order_is_that_of_sending_and_not_of_awaiting() {
 
 #[actix_rt::test]
 async fn failures_are_reported_and_stop_no_later_call() {
-    let (warnings, limits) = (Warnings::default(), QueueLimits { command_bytes_max: 500, ..QueueLimits::default() });
+    let warnings = Warnings::default();
+    let limits = QueueLimits { command_bytes_max: 500, ..QueueLimits::default() };
     let _subscribed = tracing::subscriber::set_default(warnings.clone());
     let host =
         RaftHost::builder().node(1).in_memory().transport(LocalNetwork::default().transport(1)).peers([(1, "local:1")]);
@@ -88,7 +89,8 @@ async fn failures_are_reported_and_stop_no_later_call() {
         .start(Chat::default())
         .await
         .unwrap();
-    let (chat, large) = (raft.addr(), "x".repeat(500));
+    let chat = raft.addr();
+    let large = "x".repeat(500);
     for line in ["0", "1", "panic", "2", &large, "3"] {
         chat.do_send(Call(Say(line.into())));
     }

@@ -261,7 +261,8 @@ impl StateMachine for Blocking {
 
 #[actix_rt::test]
 async fn call_that_has_timed_out_in_its_rehearsal_does_not_reach_the_next_leader() {
-    let (network, peers) = (LocalNetwork::default(), [(1, "local:1"), (2, "local:2")]);
+    let network = LocalNetwork::default();
+    let peers = [(1, "local:1"), (2, "local:2")];
     let node =
         |id: u64| RaftHost::builder().node(id).in_memory().transport(network.transport(id)).peers(peers).supervised();
     // The leader must not change by itself while the caller waits.

@@ -74,7 +74,8 @@ async fn assert_note_and_stop<S: StateMachine<Query = (), Answer = Vec<Option<St
 
 #[actix_rt::test]
 async fn renamed_field_of_a_command_keeps_its_values_and_is_named() {
-    let (data, warnings) = (stopped_with_milk().await, Warnings::default());
+    let data = stopped_with_milk().await;
+    let warnings = Warnings::default();
     let _collecting = tracing::subscriber::set_default(warnings.clone());
     assert_note_and_stop(data.start::<new::Notes>().await, Some("milk")).await;
     let lines = warnings.0.lock().unwrap().clone();
@@ -84,7 +85,8 @@ async fn renamed_field_of_a_command_keeps_its_values_and_is_named() {
 
 #[actix_rt::test]
 async fn build_that_reads_a_skipped_field_again_gets_its_values_back() {
-    let (data, warnings) = (stopped_with_milk().await, Warnings::default());
+    let data = stopped_with_milk().await;
+    let warnings = Warnings::default();
     let _collecting = tracing::subscriber::set_default(warnings.clone());
     assert_note_and_stop(data.start::<both_renamed::Notes>().await, None).await;
     assert!(warnings.0.lock().unwrap().iter().any(|line| line.contains("had values in a field that this build lacks")));

@@ -46,8 +46,11 @@ pub async fn run(bench: HttpBench) -> Result<(), Box<dyn std::error::Error>> {
     let HttpBench { clients, payload, seconds, repeat, json } = bench;
     let work =
         format!("raft-bench --threads processes --store wal --transport tcp --payload {payload} --seconds {seconds}");
-    let (options, clients) = (RaftBench::try_parse_from(work.split(' '))?, usize::from(clients));
-    let (mut report, mut replicated, mut bare) = (Report::new(json), Vec::new(), Vec::new());
+    let options = RaftBench::try_parse_from(work.split(' '))?;
+    let clients = usize::from(clients);
+    let mut report = Report::new(json);
+    let mut replicated = Vec::new();
+    let mut bare = Vec::new();
     for run in 1..=repeat {
         report.show_progress(&format!("{clients} clients, run {run} of {repeat}"));
         replicated.push(measure_processes(&options, clients, ClientProtocol::Http).await?);
@@ -59,7 +62,8 @@ pub async fn run(bench: HttpBench) -> Result<(), Box<dyn std::error::Error>> {
 }
 
 async fn measure_bare_handler(options: &RaftBench, clients: usize) -> Result<Row, BenchError> {
-    let (memory, listener) = (MemoryUsage::watch(), TcpListener::bind("127.0.0.1:0")?);
+    let memory = MemoryUsage::watch();
+    let listener = TcpListener::bind("127.0.0.1:0")?;
     let client = HttpClient::new(&listener.local_addr()?.to_string());
     let server = start_server(listener)?;
     let result = load::run(&[client], options, clients, &ResourceMeter::default()).await;

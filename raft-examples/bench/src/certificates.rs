@@ -22,14 +22,16 @@ pub(super) fn create(dir: &Path, cluster: &str, nodes: u64) -> io::Result<()> {
     let issue_all = || -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
         // `raftctl cert` uses the same curve.
         let new_key = || KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256);
-        let (mut ca, ca_key) = (CertificateParams::default(), new_key()?);
+        let mut ca = CertificateParams::default();
+        let ca_key = new_key()?;
         ca.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         std::fs::create_dir_all(dir)?;
         std::fs::write(dir.join("ca.pem"), ca.self_signed(&ca_key)?.pem())?;
         let issuer = Issuer::new(ca, ca_key);
         let nodes = (1..=nodes).map(|id| (format!("node-{id}"), CertificateName::node(cluster, id)));
         for (file, name) in nodes.chain([(format!("client-{CLIENT}"), CertificateName::client(cluster, CLIENT))]) {
-            let (mut params, key) = (CertificateParams::default(), new_key()?);
+            let mut params = CertificateParams::default();
+            let key = new_key()?;
             params.distinguished_name.push(DnType::CommonName, &file);
             params.subject_alt_names.push(SanType::URI(name.to_string().try_into()?));
             std::fs::write(dir.join(format!("{file}.pem")), params.signed_by(&key, &issuer)?.pem())?;

@@ -116,7 +116,8 @@ fn time_quorum_appends(directory: &Path, nodes: u64, appends: u64) -> io::Result
     let mut writers = Vec::new();
     for _ in 0..nodes {
         let (order, orders) = mpsc::channel();
-        let (mut appender, done) = (Appender::new(directory, RECORD_BYTES)?, done.clone());
+        let mut appender = Appender::new(directory, RECORD_BYTES)?;
+        let done = done.clone();
         thread::spawn(move || {
             for append in orders {
                 let result = appender.append().map(|()| append);
@@ -164,7 +165,8 @@ mod tests {
 
     #[test]
     fn noisy_neighbour_does_not_skew_disk_benchmark() {
-        let (quiet, noisy) = (Duration::from_micros(100), Duration::from_millis(4));
+        let quiet = Duration::from_micros(100);
+        let noisy = Duration::from_millis(4);
         let mut times = vec![noisy; 4 * BLOCK];
         times[BLOCK..3 * BLOCK].fill(quiet);
         assert!((quiet_median_us(&mut times) - 100.0).abs() < 1e-9);

@@ -57,7 +57,8 @@ pub(super) async fn run(
 ) -> Result<(), BenchError> {
     report.show_progress(&format!("creating {groups} groups"));
     let mut hosts: PlainGroups = PlainGroups::start(options, threads).await?;
-    let (before, begun) = (resource_usage::resident_bytes(), Instant::now());
+    let before = resource_usage::resident_bytes();
+    let begun = Instant::now();
     hosts.create(groups, options).await?;
     hosts.await_leaders().await?;
     let created_s = begun.elapsed().as_secs_f64();
@@ -65,7 +66,8 @@ pub(super) async fn run(
     tokio::time::sleep(QUIESCE_TIMEOUT).await;
     let members = groups * options.nodes();
     let bytes_per_group_and_node = resource_usage::resident_bytes().saturating_sub(before) / members;
-    let (cpu, watched) = (resource_usage::cpu_seconds(), Instant::now());
+    let cpu = resource_usage::cpu_seconds();
+    let watched = Instant::now();
     tokio::time::sleep(IDLE).await;
     let idle_cpu = (resource_usage::cpu_seconds() - cpu) / watched.elapsed().as_secs_f64();
     report.print_idle(&IdleRow {
@@ -111,7 +113,8 @@ impl<S: StateMachine + Snapshot + Default> PlainGroups<S> {
         let leaders = self.await_leaders().await?;
         let log = leaders[0].log_counts();
         let log_of = leaders[0].clone();
-        let (leaders, before) = (targets(leaders), self.leader_contacts());
+        let leaders = targets(leaders);
+        let before = self.leader_contacts();
         let result = match options.threads() {
             ThreadLayout::One => self.run_clients_beside_leaders(&leaders, options, clients).await?,
             _ => load::run(&leaders, options, clients, &ResourceMeter::default()).await?,

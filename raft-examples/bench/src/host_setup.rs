@@ -68,7 +68,8 @@ impl HostSetup {
         store: LogStorageKind,
         data_dir: Option<PathBuf>,
     ) -> io::Result<(Self, Vec<HostBuilder>)> {
-        let (transport, threads) = (Transport::Tcp, Some(ThreadLayout::Separate));
+        let transport = Transport::Tcp;
+        let threads = Some(ThreadLayout::Separate);
         let options = RaftBench { store, transport, threads, data_dir, ..RaftBench::parse_from(["raft-bench"]) };
         Self::new(&options, Settings::default(), 1)
     }

@@ -73,9 +73,11 @@ async fn measure(options: &StateBench, keys: u32) -> Result<Value, Box<dyn Error
     for id in 1..=3 {
         run_to_end(cluster.raftctl(id, &["snapshot"])).await?;
     }
-    let (leader, meter) = (cluster.leader().await?, cluster.resource_meter());
+    let leader = cluster.leader().await?;
+    let meter = cluster.resource_meter();
     let resting_bytes = meter.node_resident_bytes().unwrap_or(0);
-    let (backup, copy) = (cluster.directory().join("backup"), cluster.directory().join("copy"));
+    let backup = cluster.directory().join("backup");
+    let copy = cluster.directory().join("copy");
 
     let mut steps = Map::new();
     put(&kv).await?;
@@ -98,7 +100,8 @@ async fn measure(options: &StateBench, keys: u32) -> Result<Value, Box<dyn Error
 }
 
 async fn fill(kv: &RemoteClient<Kv>, keys: u32, payload: usize) -> io::Result<()> {
-    let (value, batch) = (&"Z".repeat(payload), (BATCH_BYTES / (payload + 128)).max(1));
+    let value = &"Z".repeat(payload);
+    let batch = (BATCH_BYTES / (payload + 128)).max(1);
     let write_batch = |first: u32| async move {
         let puts = (first..keys).take(batch).map(|key| Put { key: format!("key-{key:09}"), value: value.clone() });
         kv.write_many(puts).await.into_iter().try_for_each(|outcome| outcome.map(drop).map_err(io::Error::other))
@@ -112,7 +115,8 @@ async fn put(kv: &RemoteClient<Kv>) -> io::Result<()> {
 
 /// Returns how long `work` takes, and the longest write meanwhile.
 async fn time(kv: &RemoteClient<Kv>, work: impl Future<Output = io::Result<()>>) -> io::Result<Value> {
-    let (begun, mut longest) = (Instant::now(), Duration::ZERO);
+    let begun = Instant::now();
+    let mut longest = Duration::ZERO;
     let mut work = pin!(async { work.await.map(|()| begun.elapsed()) });
     let took = loop {
         let probe = pin!(async {
@@ -139,7 +143,9 @@ async fn run_to_end(mut command: Command) -> io::Result<()> {
 
 /// Copies with reads and writes, because some file systems would otherwise only share the blocks.
 fn copy_and_sync(from: &Path, to: &Path) -> io::Result<()> {
-    let (mut from, mut to, mut piece) = (File::open(from)?, File::create(to)?, vec![0; 1 << 20]);
+    let mut from = File::open(from)?;
+    let mut to = File::create(to)?;
+    let mut piece = vec![0; 1 << 20];
     loop {
         match from.read(&mut piece)? {
             0 => return to.sync_all(),
@@ -159,8 +165,8 @@ fn describe(row: &Value) -> String {
         megabytes("peak_rss_bytes")
     );
     for step in ["copy", "snapshot", "backup", "new_member"] {
-        let (seconds, longest) =
-            (number(&row["steps"][step]["seconds"]), number(&row["steps"][step]["longest_write_ms"]));
+        let seconds = number(&row["steps"][step]["seconds"]);
+        let longest = number(&row["steps"][step]["longest_write_ms"]);
         let copies = seconds / number(&row["steps"]["copy"]["seconds"]);
         text += &format!("\n  {step:<10} {seconds:7.2} s {copies:5.1} x copy, longest write {longest:6.1} ms");
     }

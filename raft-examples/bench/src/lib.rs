@@ -238,7 +238,8 @@ pub async fn run_with_group_threads(mut options: RaftBench, group_threads: usize
             return Err(BenchError::NotWithProcesses);
         }
         // Nodes that are processes always have their logs on disk and are connected with TCP.
-        (options.store, options.transport) = (LogStorageKind::Wal, Transport::Tcp);
+        options.store = LogStorageKind::Wal;
+        options.transport = Transport::Tcp;
     } else if options.peer == Some(ComparedSystem::Etcd) || !options.through.is_empty() {
         return Err(BenchError::OnlyWithProcesses);
     }
@@ -334,7 +335,8 @@ async fn measure(options: &RaftBench, clients: usize, through: ClientProtocol) -
     let memory = memory.read_peak();
     let heartbeats =
         HeartbeatGaps::between(&before, &cluster.leader_contacts(), options.timing(SLOW_TIMING).election_timeout_ms);
-    let (log_before, log) = (log, cluster.handle(leader).log_counts());
+    let log_before = log;
+    let log = cluster.handle(leader).log_counts();
     let directory = cluster.shutdown().await;
     // Measure the disk before the directory is removed, because removing large files keeps the disk busy.
     let disk = match options.store {
@@ -350,7 +352,8 @@ async fn measure(options: &RaftBench, clients: usize, through: ClientProtocol) -
 async fn measure_processes(options: &RaftBench, clients: usize, through: ClientProtocol) -> Result<Row, BenchError> {
     let memory = MemoryUsage::watch();
     let processes = ProcessCluster::start(options, SLOW_TIMING).await?;
-    let (meter, before) = (processes.resource_meter(), processes.leader_contacts());
+    let meter = processes.resource_meter();
+    let before = processes.leader_contacts();
     let result = match through {
         ClientProtocol::Http => load::run(&[processes.http_client().await?], options, clients, &meter).await?,
         ClientProtocol::Client => load::run(&[processes.client().await?], options, clients, &meter).await?,

@@ -129,7 +129,9 @@ pub(super) async fn run<T: Target>(
     let busy_poll = spawn_local(raft_actor::busy_poll(options.busy_poll()));
     let (cpu_known, cpu_at_begin) = oneshot::channel();
     let watcher = spawn_local({
-        let (meter, notes, every) = (meter.clone(), Rc::clone(&notes), options.every);
+        let meter = meter.clone();
+        let notes = Rc::clone(&notes);
+        let every = options.every;
         async move {
             tokio::time::sleep_until(begin.into()).await;
             // Sending cannot fail, because the receiver exists until the run ends.
@@ -213,7 +215,8 @@ impl<T: Target> Client<T> {
     /// A request that is due after the warm-up counts, even if its answer comes after the end of the run. So the
     /// results contain the full latency of the last requests.
     async fn send(&self, is_read: bool, due: Instant) -> Instant {
-        let (target, counts) = (&self.target, due >= self.begin);
+        let target = &self.target;
+        let counts = due >= self.begin;
         self.notes.borrow_mut().begun += if counts { self.batch as u64 } else { 0 };
         let outcome = if is_read {
             target.read(self.read_kind).await

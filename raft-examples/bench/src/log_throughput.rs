@@ -88,7 +88,8 @@ fn measure_append(directory: &Path, options: &StorageBench, batch: u64) -> Resul
     let mut log = Wal::open(directory.join("wal"), WalOptions::default())?;
     let mut source = EntryGenerator::new(options.payload);
     let mut bare = Appender::new(directory, source.record_bytes(batch))?;
-    let (mut logged, mut appended) = (Timings::empty(), Timings::empty());
+    let mut logged = Timings::empty();
+    let mut appended = Timings::empty();
     let mut batches = 0;
     let begun = Instant::now();
     while begun.elapsed() < Duration::from_secs(options.seconds) {
@@ -127,10 +128,12 @@ fn measure_open(directory: &Path, options: &StorageBench) -> Result<OpenRow, Ben
     // Dropping the log without closing it is like a crash.
     drop(log);
     let memory = MemoryUsage::watch();
-    let (begun, cpu) = (Instant::now(), resource_usage::thread_cpu_seconds());
+    let begun = Instant::now();
+    let cpu = resource_usage::thread_cpu_seconds();
     let mut log = Wal::open(directory, WalOptions { create: false, ..WalOptions::default() })?;
     let recovered = log.recover(GROUP)?;
-    let (open_s, cpu_s) = (begun.elapsed().as_secs_f64(), resource_usage::thread_cpu_seconds() - cpu);
+    let open_s = begun.elapsed().as_secs_f64();
+    let cpu_s = resource_usage::thread_cpu_seconds() - cpu;
     let memory = memory.read_peak();
     assert_eq!(recovered.log.last().index.get(), options.entries, "all that was synced is found again");
     let files = std::fs::read_dir(directory)?.map(|file| Ok(file?.metadata()?.len()));
@@ -192,7 +195,8 @@ impl Timings {
         items: impl IntoIterator<Item = T>,
         mut work: impl FnMut(T) -> Result<(), E>,
     ) -> Result<(), E> {
-        let (begun, cpu) = (Instant::now(), resource_usage::thread_cpu_seconds());
+        let begun = Instant::now();
+        let cpu = resource_usage::thread_cpu_seconds();
         let mut last = begun;
         for item in items {
             work(item)?;

@@ -347,7 +347,9 @@ impl RaftBench {
         for nodes in &self.nodes {
             for payload in &self.payload {
                 for reads in &self.reads {
-                    let (nodes, payload, reads) = (vec![*nodes], vec![*payload], vec![*reads]);
+                    let nodes = vec![*nodes];
+                    let payload = vec![*payload];
+                    let reads = vec![*reads];
                     all.push(Self { nodes, payload, reads, ..self.clone() });
                 }
             }

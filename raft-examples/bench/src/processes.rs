@@ -58,7 +58,8 @@ impl Processes {
         // Keep the ports open until all have been chosen, so that all are different.
         let mut held = Vec::new();
         for _ in 0..nodes {
-            let (raft, http) = (TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?);
+            let raft = TcpListener::bind("127.0.0.1:0")?;
+            let http = TcpListener::bind("127.0.0.1:0")?;
             let addresses = Addresses { raft: raft.local_addr()?.to_string(), http: http.local_addr()?.to_string() };
             self.addresses.insert(self.addresses.len() as u64 + 1, addresses);
             held.extend([raft, http]);

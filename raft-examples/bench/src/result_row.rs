@@ -225,7 +225,8 @@ impl Row {
     /// Returns the run with the median throughput, with the lowest and highest throughput of all runs.
     pub(super) fn median_of(mut runs: Vec<Self>) -> Self {
         runs.sort_by(|a, b| a.ops_per_s.total_cmp(&b.ops_per_s));
-        let (min, max) = (runs[0].ops_per_s, runs[runs.len() - 1].ops_per_s);
+        let min = runs[0].ops_per_s;
+        let max = runs[runs.len() - 1].ops_per_s;
         let n = runs.len();
         let heartbeats = runs.iter().filter_map(|run| run.heartbeats).reduce(HeartbeatGaps::merge);
         let median = runs.swap_remove(n / 2);

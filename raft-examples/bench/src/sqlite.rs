@@ -67,7 +67,8 @@ struct Run(Vec<Duration>, Duration);
 
 impl Run {
     fn of(of_clients: Vec<Vec<Duration>>, began: Instant) -> Self {
-        let (took, mut latencies) = (began.elapsed(), of_clients.concat());
+        let took = began.elapsed();
+        let mut latencies = of_clients.concat();
         latencies.sort();
         Self(latencies, took)
     }
@@ -90,7 +91,9 @@ impl SqliteBench {
             let max = runs.iter().map(|run| run.micros_at(1.0)).max().unwrap_or(0);
             runs.sort_by(|a, b| a.ops_per_s().total_cmp(&b.ops_per_s()));
             let run = runs[runs.len() / 2];
-            let (ops, p50, p99) = (run.ops_per_s(), run.micros_at(0.5), run.micros_at(0.99));
+            let ops = run.ops_per_s();
+            let p50 = run.micros_at(0.5);
+            let p99 = run.micros_at(0.99);
             let row = json!({ "system": system, "workload": workload, "clients": clients, "ops_per_s": ops, "p50_us": p50, "p99_us": p99, "max_us": max });
             let text = format!(
                 "{system:>12}, {clients} clients: {ops:.0} writes/s, p50 {p50} us, p99 {p99} us, slowest of all runs {max} us"
@@ -99,7 +102,9 @@ impl SqliteBench {
         }
         let mut ratios = Vec::from_iter(pairs.iter().map(|[first, second]| second.ops_per_s() / first.ops_per_s()));
         ratios.sort_by(f64::total_cmp);
-        let (min, median, max) = (ratios[0], ratios[ratios.len() / 2], ratios[ratios.len() - 1]);
+        let min = ratios[0];
+        let median = ratios[ratios.len() / 2];
+        let max = ratios[ratios.len() - 1];
         let row = json!({ "system": "ratio", "workload": workload, "of": names[1], "to": names[0], "clients": clients, "min": min, "median": median, "max": max });
         let text = format!("{:>12}, {clients} clients: {median:.2} ({min:.2} to {max:.2})", "ratio");
         println!("{}", if self.json { row.to_string() } else { text });
@@ -123,7 +128,8 @@ pub async fn run(options: SqliteBench) -> Outcome<()> {
 async fn measure(options: &SqliteBench, workload: Workload) -> Outcome<()> {
     let schema = workload.schema();
     let (setup, founders) = HostSetup::three_over_tcp(LogStorageKind::Wal, options.data_dir.clone())?;
-    let (place, lasts) = (setup.directory.path(), Duration::from_millis(options.run_ms));
+    let place = setup.directory.path();
+    let lasts = Duration::from_millis(options.run_ms);
     let plain = Mutex::new(Connection::open(place.join("plain.db"))?);
     plain.lock().unwrap_or_else(PoisonError::into_inner).execute_batch(&format!(
         "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA foreign_keys = ON; BEGIN; {schema} COMMIT"
@@ -154,7 +160,8 @@ async fn measure_scan(options: &SqliteBench, nodes: &[RaftHandle<Sqlite>], lasts
     try_join_all(nodes.iter().map(RaftHandle::snapshot)).await?;
     let mut pairs = Vec::new();
     for _ in 0..options.repeat {
-        let (alone, began) = (write_replicated(nodes, Workload::Insert, 1, lasts).await?, Instant::now());
+        let alone = write_replicated(nodes, Workload::Insert, 1, lasts).await?;
+        let began = Instant::now();
         let scan = async {
             while began.elapsed() < lasts {
                 leader(nodes).read(Statement::new(SCAN)).await??;
@@ -189,7 +196,9 @@ async fn write_replicated(
     clients: u16,
     lasts: Duration,
 ) -> Outcome<Run> {
-    let (leader, write, began) = (leader(nodes), workload.statement(), Instant::now());
+    let leader = leader(nodes);
+    let write = workload.statement();
+    let began = Instant::now();
     let client = async || {
         let mut latencies = Vec::new();
         while latencies.is_empty() || began.elapsed() < lasts {

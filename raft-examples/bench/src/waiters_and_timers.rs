@@ -141,7 +141,8 @@ impl Nodes {
 
     /// Returns once all the waiters have their first answer. Dropping the result ends them.
     async fn add_waiters(&self, count: u64) -> JoinSet<()> {
-        let (mut waiters, (alive, mut all_answered)) = (JoinSet::new(), tokio::sync::mpsc::channel::<()>(1));
+        let mut waiters = JoinSet::new();
+        let (alive, mut all_answered) = tokio::sync::mpsc::channel::<()>(1);
         for ((node, _), number) in self.0.iter().cycle().zip(0..count) {
             let mut unanswered = Some(alive.clone());
             let waiter = node.wait_for(u64::MAX - number, move |is_reached| {
@@ -161,10 +162,12 @@ async fn requests_per_second(
     options: &ActorsBench,
     request: impl AsyncFn() -> Result<u64, Box<dyn Error>> + Clone + 'static,
 ) -> Result<f64, Box<dyn Error>> {
-    let (began, count) = (Instant::now(), std::rc::Rc::new(Cell::new(0_u32)));
+    let began = Instant::now();
+    let count = std::rc::Rc::new(Cell::new(0_u32));
     let ends = began + Duration::from_millis(options.run_ms);
     let client = |_| {
-        let (request, count) = (request.clone(), count.clone());
+        let request = request.clone();
+        let count = count.clone();
         spawn_local(async move {
             while Instant::now() < ends {
                 request().await?;
@@ -181,9 +184,11 @@ async fn measure_ordered_calls(options: &ActorsBench) -> Result<(), Box<dyn Erro
     let nodes = Nodes::start().await?;
     for ((node, _), role) in nodes.0.iter().zip(["leader", "follower"]) {
         for &clients in &options.clients {
-            let (mut rates, mut ratios) = (Vec::new(), Vec::new());
+            let mut rates = Vec::new();
+            let mut ratios = Vec::new();
             for _ in 0..options.repeat {
-                let (raft, addr) = (node.clone(), node.addr());
+                let raft = node.clone();
+                let addr = node.addr();
                 let unordered =
                     requests_per_second(clients, options, async move || Ok(raft.call(Count).await?)).await?;
                 let ordered =
@@ -191,8 +196,11 @@ async fn measure_ordered_calls(options: &ActorsBench) -> Result<(), Box<dyn Erro
                 rates.push(ordered);
                 ratios.push(ordered / unordered);
             }
-            let (rate, ratios) = (sorted(rates)[ratios.len() / 2].round(), sorted(ratios));
-            let (min, median, max) = (ratios[0], ratios[ratios.len() / 2], ratios[ratios.len() - 1]);
+            let rate = sorted(rates)[ratios.len() / 2].round();
+            let ratios = sorted(ratios);
+            let min = ratios[0];
+            let median = ratios[ratios.len() / 2];
+            let max = ratios[ratios.len() - 1];
             let row = json!({
                 "measured": "ordered", "at": role, "clients": clients, "ops_per_s": rate, "min": min, "median": median, "max": max,
             });
@@ -218,13 +226,15 @@ pub async fn run(options: ActorsBench) -> Result<(), Box<dyn Error>> {
     if options.ordered {
         return measure_ordered_calls(&options).await;
     }
-    let (plain, with_timers) = (Nodes::start().await?, Nodes::start().await?);
+    let plain = Nodes::start().await?;
+    let with_timers = Nodes::start().await?;
     measure_wake_ups(&plain, SAMPLES_PER_REPEAT * options.repeat, options.json).await?;
     for first in (0..options.timers).step_by(TIMERS_PER_COMMAND as usize) {
         with_timers.leader().write(Command::SetTimers(first..options.timers.min(first + TIMERS_PER_COMMAND))).await?;
     }
     for &clients in &options.clients {
-        let (mut of_waiters, mut of_timers) = (Vec::new(), Vec::new());
+        let mut of_waiters = Vec::new();
+        let mut of_timers = Vec::new();
         for _ in 0..options.repeat {
             let with = with_timers.writes_per_second(clients, &options).await?;
             let without = plain.writes_per_second(clients, &options).await?;
@@ -241,7 +251,9 @@ pub async fn run(options: ActorsBench) -> Result<(), Box<dyn Error>> {
         for (what, count, ratios) in
             [("waiters", options.waiters, sorted(of_waiters)), ("timers", options.timers, sorted(of_timers))]
         {
-            let (min, median, max) = (ratios[0], ratios[ratios.len() / 2], ratios[ratios.len() - 1]);
+            let min = ratios[0];
+            let median = ratios[ratios.len() / 2];
+            let max = ratios[ratios.len() - 1];
             let row = json!({ "measured": what, "count": count, "clients": clients, "min": min, "median": median, "max": max });
             let text = format!(
                 "{clients} clients, {count} {what}: {median:.2} of the writes without them ({min:.2} to {max:.2})"
@@ -254,7 +266,8 @@ pub async fn run(options: ActorsBench) -> Result<(), Box<dyn Error>> {
 
 /// A round trip is measured as a linearizable read at the leader, which asks its followers once.
 async fn measure_wake_ups(nodes: &Nodes, count: u64, as_json: bool) -> Result<(), Box<dyn Error>> {
-    let (mut round_trips, mut wake_ups) = (Vec::new(), Vec::new());
+    let mut round_trips = Vec::new();
+    let mut wake_ups = Vec::new();
     for signal in 1..=count {
         let waiter = nodes.0[1].0.wait_for(signal, |is_reached| *is_reached);
         let waiter = spawn_local(async { waiter.await.map(|_| Instant::now()) });

@@ -31,7 +31,8 @@ pub(super) fn escaped_pieces(before: String, text: Arc<str>, after: &'static str
     let mut next = Some((before.into_bytes(), 0));
     std::iter::from_fn(move || {
         let (mut piece, start) = next.take()?;
-        let (end, quote) = (text.floor_char_boundary(start + SLICE_BYTES), piece.len());
+        let end = text.floor_char_boundary(start + SLICE_BYTES);
+        let quote = piece.len();
         serde_json::to_writer(&mut piece, &text[start..end]).expect("a list in memory takes JSON");
         piece.pop();
         piece.remove(quote);

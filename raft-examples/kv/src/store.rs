@@ -384,7 +384,8 @@ impl Store {
     fn list(&self, prefix: &str, after: Option<&str>, limit: usize, ctx: &QueryContext) -> Listing {
         let from = after.filter(|after| *after >= prefix).map_or(Bound::Included(prefix), Bound::Excluded);
         let rest = self.values.range::<_, str>((from, Bound::Unbounded)).take_while(|(key, _)| key.starts_with(prefix));
-        let (mut items, mut bytes) = (Vec::new(), 0);
+        let mut items = Vec::new();
+        let mut bytes = 0;
         for (key, value) in rest {
             if items.len() < limit {
                 bytes += super::json_text::item_len(key, value);

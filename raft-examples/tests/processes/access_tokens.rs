@@ -26,7 +26,8 @@ fn node_configured_by_file_requires_token() {
         std::fs::write(file(role), &made.stdout).expect("a temporary directory");
         String::from_utf8(made.stdout).expect("text").trim().to_owned()
     };
-    let (reader, _administrator) = (token_of("read"), token_of("administer"));
+    let reader = token_of("read");
+    let _administrator = token_of("administer");
     let [http, raft, _] = cluster.ports.bases();
     let config =
         json!({ "nodes": 1, "http-base": http, "raft-base": raft, "data-dir": file("data"), "tokens": tokens });
@@ -43,8 +44,8 @@ fn node_configured_by_file_requires_token() {
     let bearer = format!("Bearer {reader}");
     let read = |method: &str| node.send_with(method, "/kv/x", b"", &[("Authorization", &bearer)]).expect("an answer");
     assert_eq!((read("GET").status, read("PUT").status), (404, 403));
-    let (snapshot, level) =
-        (["--node", node.base(), "snapshot"], ["--node", node.base(), "log-level", "debug", "--for=1h"]);
+    let snapshot = ["--node", node.base(), "snapshot"];
+    let level = ["--node", node.base(), "log-level", "debug", "--for=1h"];
     for (args, token, says) in [
         (&snapshot as &[&str], None, "RAFT_TOKEN"),
         (&snapshot, Some("read"), "ada may only read"),
@@ -72,7 +73,8 @@ fn client_certificate_replaces_token_over_https() {
     let dir = cluster.dir.clone();
     let file = |name: &str| dir.join(name).display().to_string();
     for args in ["ca", "node 1 --cluster demo", "client ada --cluster demo"] {
-        let (args, place) = (args.split(' ').collect::<Vec<_>>(), file(""));
+        let args = args.split(' ').collect::<Vec<_>>();
+        let place = file("");
         let made = raftctl(&[&["cert"], &args[..], &["--dir", &place]].concat(), None);
         assert!(made.status.success(), "{made:?}");
     }
@@ -83,7 +85,9 @@ fn client_certificate_replaces_token_over_https() {
 
     let node = format!("https://{}", cluster.ports.http(0));
     let ask = |more: &[&str]| raftctl(&[&["--node", &node, "snapshot"], more].concat(), None);
-    let (ca, certificate, key) = (file("ca.pem"), file("client-ada.pem"), file("client-ada.key"));
+    let ca = file("ca.pem");
+    let certificate = file("client-ada.pem");
+    let key = file("client-ada.key");
     cluster.expect("Ada may take a snapshot", |_| {
         ask(&["--ca", &ca, "--cert", &certificate, "--key", &key]).status.success().then_some(())
     });

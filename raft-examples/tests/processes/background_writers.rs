@@ -47,7 +47,8 @@ impl Writers {
 
     /// Waits until every client has written at least 5 more times, and all together at least 20.
     pub(crate) fn await_progress(&self) {
-        let (before, more) = (lock(&self.state).written.clone(), 20_usize.div_ceil(self.threads.len()).max(5));
+        let before = lock(&self.state).written.clone();
+        let more = 20_usize.div_ceil(self.threads.len()).max(5);
         eventually("every writer's writes go on", || {
             assert!(self.threads.iter().all(|thread| !thread.is_finished()), "a write failed");
             lock(&self.state).written.iter().zip(&before).all(|(now, before)| *now >= before + more).then_some(())

@@ -17,8 +17,10 @@ fn backup_under_load_restores_a_new_cluster() {
     let mut cluster = kv::start(3);
     cluster.await_leader();
     let place = cluster.dir.clone();
-    let (file, new) = (place.join("one.backup"), place.join("new-1"));
-    let (file, new) = (file.to_str().expect("text"), new.to_str().expect("text"));
+    let file = place.join("one.backup");
+    let new = place.join("new-1");
+    let file = file.to_str().expect("text");
+    let new = new.to_str().expect("text");
     let node = cluster.clients[1].clone();
 
     for number in 0..20 {
@@ -92,7 +94,8 @@ fn run_in_shell(place: &Path, line: &str) -> String {
 fn piped_backup_verifies_and_restores() {
     let cluster = kv::start(1);
     cluster.write_until_accepted("x", "1");
-    let (place, node) = (&cluster.dir, cluster.clients[0].base());
+    let place = &cluster.dir;
+    let node = cluster.clients[0].base();
     let described = run_in_shell(place, &format!("$0 --node {node} backup - | tee one | $0 inspect -"));
     assert!(described.contains("of cluster \"test\"") && described.contains("Nothing is damaged"), "{described}");
     let object = |line: &str| serde_json::from_str::<Value>(&run_in_shell(place, line)).expect("an object");
@@ -114,7 +117,8 @@ fn failed_backup_is_reported_and_leaves_no_file() {
     let mut cluster = kv::start(3);
     cluster.await_leader();
     cluster.nodes[1..].iter_mut().for_each(Process::kill);
-    let (file, partial) = (cluster.path("one"), cluster.path("one.partial"));
+    let file = cluster.path("one");
+    let partial = cluster.path("one.partial");
     let args = ["--node", cluster.clients[0].base(), "backup", file.to_str().expect("text")];
     let said = run_expecting_failure(&[&args[..], &["--timeout", "500ms"]].concat());
     assert!(said.contains("a leader has to confirm") && !said.contains("stale"), "{said}");

@@ -36,7 +36,8 @@ impl Socket {
         let upgrade = "Connection: upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n\
                        Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==";
         write!(stream, "GET {path} HTTP/1.1\r\nHost: node\r\n{upgrade}\r\n\r\n")?;
-        let (mut stream, mut head) = (BufReader::new(stream), String::new());
+        let mut stream = BufReader::new(stream);
+        let mut head = String::new();
         while stream.read_line(&mut head)? > 2 {}
         assert!(head.starts_with("HTTP/1.1 101"), "{head}");
         Ok(Self(stream))
@@ -119,7 +120,8 @@ fn lines_arrive_once_and_in_order_after_the_leader_is_killed() {
 fn operators_reach_all_nodes_below_the_scope() {
     let mut cluster = start();
     let leader = cluster.await_leader();
-    let (node, address) = (cluster.clients[leader].clone(), cluster.ports.http(leader));
+    let node = cluster.clients[leader].clone();
+    let address = cluster.ports.http(leader);
     let urls =
         json!({ "1": cluster.clients[0].base(), "2": cluster.clients[1].base(), "3": cluster.clients[2].base() });
     eventually("the members announce their scope", || (node.status().ok()?["http"] == urls).then_some(()));

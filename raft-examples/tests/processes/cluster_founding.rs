@@ -73,7 +73,8 @@ fn removed_node_reports_removal_after_restart() {
 fn separately_restored_nodes_are_not_ready() {
     let mut cluster = kv::start(3);
     cluster.write_until_accepted("x", "1");
-    let (file, node) = (cluster.path("backup").display().to_string(), cluster.clients[0].clone());
+    let file = cluster.path("backup").display().to_string();
+    let node = cluster.clients[0].clone();
     expect_success_on(&node, &["backup", &file]);
     cluster.nodes.iter_mut().for_each(Process::kill);
     for at in 0..3 {

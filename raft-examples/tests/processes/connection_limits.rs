@@ -34,7 +34,8 @@ fn node_out_of_descriptors_refuses_new_clients() {
     let leader = cluster.clients[at].clone();
     assert_eq!(leader.put("x", "before", WRITE_TIMEOUT_MS).expect("it leads").status, 200);
     // The pool of this client drops a connection that is idle for 15 seconds, and it would then be a newcomer.
-    let (regular, (stop, stopped)) = (leader.clone(), mpsc::channel::<()>());
+    let regular = leader.clone();
+    let (stop, stopped) = mpsc::channel::<()>();
     let regular = std::thread::spawn(move || {
         loop {
             let is_last = stopped.recv_timeout(Duration::from_millis(200)) != Err(RecvTimeoutError::Timeout);
@@ -100,7 +101,8 @@ fn bytes_waiting_for(client: &TcpStream) -> Option<u64> {
     /// The timer that runs while the receiver's window is closed.
     const ZERO_WINDOW_PROBE: &str = "04:";
     let port = |address: std::io::Result<std::net::SocketAddr>| format!(":{:04X}", address.expect("a socket").port());
-    let (node, client) = (port(client.peer_addr()), port(client.local_addr()));
+    let node = port(client.peer_addr());
+    let client = port(client.local_addr());
     std::fs::read_to_string("/proc/net/tcp").expect("Linux lists its sockets").lines().find_map(|line| {
         let [_, local, remote, _, queues, timer, ..] = line.split_whitespace().collect::<Vec<_>>()[..] else {
             return None;

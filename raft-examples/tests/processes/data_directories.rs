@@ -25,7 +25,9 @@ fn wiped_directory_under_known_id_gets_no_vote() {
     let mut cluster = kv::start(3);
     cluster.write_until_accepted("x", "3");
     cluster.await_leader();
-    let (keeper, wiped, other) = (0, 1, 2);
+    let keeper = 0;
+    let wiped = 1;
+    let other = 2;
     cluster.destroy(wiped);
     // Stop one of the other two nodes. The one that is left would have a majority with the vote of the wiped node, but
     // the wiped node must not vote.
@@ -50,11 +52,12 @@ fn wiped_directory_under_known_id_gets_no_vote() {
 fn add_gives_the_vote_to_a_new_disk_while_the_old_process_hangs() {
     let mut cluster = kv::start(3);
     let leader = cluster.await_leader();
-    let (hung, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let hung = (leader + 1) % 3;
+    let other = (leader + 2) % 3;
     cluster.write_until_accepted("x", "3");
     cluster.nodes[hung].pause();
-    let (node, new_address) =
-        (cluster.clients[other].base().to_owned(), format!("{}={}", hung + 1, cluster.ports.raft(3)));
+    let node = cluster.clients[other].base().to_owned();
+    let new_address = format!("{}={}", hung + 1, cluster.ports.raft(3));
     let new = cluster.add(&format!("--join {}", cluster.ports.raft(leader)));
     new.set("--id", hung + 1).set("--election-timeout-ms", 1_000).set("--heartbeat-ms", 100).restart();
     eventually("the members show that the new disk has no vote", || {
@@ -79,7 +82,8 @@ fn second_process_on_the_same_directory_is_refused() {
 #[test]
 fn port_in_use_is_reported_before_any_write() {
     let cluster = kv::start(1);
-    let (raft, http) = (cluster.ports.raft(1), cluster.ports.http(1));
+    let raft = cluster.ports.raft(1);
+    let http = cluster.ports.http(1);
     for (free, option) in [(("--http", &*http), "--listen"), (("--listen", &*raft), "--http")] {
         let printed = start_error(&cluster, &[("--data-dir", "fresh"), free]);
         assert!(printed.contains("in use") && printed.contains(option), "{printed}");
@@ -102,7 +106,9 @@ fn file_in_place_of_the_directory_is_refused() {
     let cluster = kv::start(1);
     let file = cluster.path("file");
     fs::write(&file, "not a directory").expect("the temporary directory");
-    let (file, raft, http) = (file.display().to_string(), cluster.ports.raft(1), cluster.ports.http(1));
+    let file = file.display().to_string();
+    let raft = cluster.ports.raft(1);
+    let http = cluster.ports.http(1);
     let printed = start_error(&cluster, &[("--data-dir", &file), ("--listen", &raft), ("--http", &http)]);
     assert!(printed.contains(&file), "{printed}");
 }

@@ -8,7 +8,8 @@ use crate::kv;
 #[test]
 fn dev_serves_through_every_node_and_keeps_its_data() {
     let mut dev = kv::start_dev(3);
-    let (process, nodes) = (&mut dev.nodes[0], &dev.clients);
+    let process = &mut dev.nodes[0];
+    let nodes = &dev.clients;
     let put = eventually("a write is accepted", || nodes[0].put("x", "3", 5000).ok().filter(|put| put.status == 200));
     assert!(put.json()["index"].is_u64() && put.json()["previous"].is_null(), "{put:?}");
     assert_eq!(nodes[2].get("x", 5000).expect("an answer").text, "3");
@@ -36,7 +37,8 @@ fn dev_refuses_changed_node_count_on_same_data() {
 #[test]
 fn program_refuses_the_directory_of_another_one_unless_it_was_renamed() {
     let mut dev = kv::start_dev(1);
-    let (process, nodes) = (&mut dev.nodes[0], &dev.clients);
+    let process = &mut dev.nodes[0];
+    let nodes = &dev.clients;
     assert_eq!(nodes[0].put("x", "3", 20_000).expect("an answer").status, 200);
     assert!(process.terminate().success());
     let mut other = Process::new(Program::server(example_path("bank")), process.args.clone(), &dev.dir, "bank");

@@ -238,7 +238,8 @@ impl Site {
 
     /// Recovers node `at`, and lets the others join it.
     fn recover(&mut self, at: usize) {
-        let (data_dir, files) = (self.data_dir(at), self.gather_evidence(at));
+        let data_dir = self.data_dir(at);
+        let files = self.gather_evidence(at);
         let command = ["recover", "--data-dir", &data_dir, "--fatal-entry", "--evidence", &files[0]];
         assert!(run_expecting_failure(&command).contains("evidence of these nodes is missing"));
         let intended = run_expecting_success(&[&command[..], &[&files[1]]].concat());
@@ -303,7 +304,8 @@ fn failed_commit_is_not_acknowledged_and_is_dropped() {
 fn end_leader_in_front_of_the_entry(end: impl FnOnce(&mut Site, usize)) -> (Site, [usize; 3]) {
     let mut site = Site::found("panic", kv::STEADY_TIMEOUT_MS);
     let leader = eventually("a node leads", || site.cluster.leader());
-    let (second, third) = ((leader + 1) % 3, (leader + 2) % 3);
+    let second = (leader + 1) % 3;
+    let third = (leader + 2) % 3;
     [second, third].into_iter().for_each(|at| site.cluster.nodes[at].kill());
     let client = site.cluster.ports.client(leader);
     let last = || client.status().ok().and_then(|status| status["last_log_index"].as_u64());
@@ -375,7 +377,8 @@ fn entry_that_an_earlier_run_has_applied_is_not_dropped() {
 fn drop_without_proof(fault: &'static str) {
     let mut site = Site::found(fault, kv::STEADY_TIMEOUT_MS);
     let at = eventually("a node leads", || site.cluster.leader());
-    let (client, data_dir) = (site.cluster.ports.client(at), site.data_dir(at));
+    let client = site.cluster.ports.client(at);
+    let data_dir = site.data_dir(at);
     let index = std::thread::scope(|scope| {
         scope.spawn(|| assert!(!client.send("POST", "/words", FATAL.as_bytes()).is_ok_and(|a| a.status == 200)));
         let unfinished = || {
@@ -397,7 +400,8 @@ fn drop_without_proof(fault: &'static str) {
     site.cluster.nodes[at].kill();
     assert!(site.refusal(at).contains(&format!("--without-proof {index}")), "{}", site.refusal(at));
 
-    let (fatal, acknowledged) = (index.to_string(), (index - 1).to_string());
+    let fatal = index.to_string();
+    let acknowledged = (index - 1).to_string();
     let mut command = vec!["recover", "--data-dir", &data_dir, "--fatal-entry", "--without-proof", &fatal];
     assert!(run_expecting_failure(&command).contains(&format!("--evidence-for {index}")));
     let files = Vec::from_iter((0..3).filter(|other| *other != at).map(|other| {

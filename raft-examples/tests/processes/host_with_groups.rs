@@ -43,7 +43,8 @@ async fn start() -> (Vec<Client>, Vec<RaftHandle<Faulty>>) {
     let listeners = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port"));
     let urls = listeners.each_ref().map(|listener| format!("http://{}", listener.local_addr().expect("an address")));
     let options = (1..).zip(&urls).fold(PageOptions::default(), |options, (id, url)| options.node(id, url));
-    let (network, mut members) = (LocalNetwork::default(), Vec::new());
+    let network = LocalNetwork::default();
+    let mut members = Vec::new();
     for ((id, listener), url) in (1..).zip(listeners).zip(&urls) {
         let host = RaftHost::builder().node(id).in_memory().transport(network.transport(id)).http_url(url);
         let host = host.peers((1..=3).map(|peer| (peer, format!("local:{peer}")))).start_host().await.expect("starts");
@@ -79,7 +80,8 @@ fn backup_of_one_group_deletes_no_backup_of_another() {
 fn tools_speak_for_the_whole_host() {
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let (hosts, members) = runtime.block_on(start());
-    let (first, get) = (&hosts[0], |at: usize, path: &str| send(&hosts[at], "GET", path, ""));
+    let first = &hosts[0];
+    let get = |at: usize, path: &str| send(&hosts[at], "GET", path, "");
     eventually("all groups serve", || (0..3).all(|at| get(at, "/health/ready").status == 200).then_some(()));
     assert_eq!(json_output(first, &["can-stop", "2"]), [json!({ "id": 2, "can_stop": true, "groups": GROUPS })]);
     assert_eq!(json_output(first, &["check"]).len(), json_output(first, &["groups"]).len());

@@ -109,7 +109,8 @@ async fn no_job_is_lost_while_leaders_are_killed() {
 
 /// Starts `orders` beside a provider that accepts each payment after a second. Also returns the amount of each call.
 fn start_orders(hosts: usize) -> (Site, mpsc::Receiver<u64>) {
-    let (provider, (record, calls)) = (TcpListener::bind("127.0.0.1:0").expect("a port"), mpsc::sync_channel(1_000));
+    let provider = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let (record, calls) = mpsc::sync_channel(1_000);
     let mut site = Site::of("orders", &[&format!("--payments=http://{}/pay", provider.local_addr().expect("bound"))]);
     thread::spawn(move || {
         for mut stream in provider.incoming().flatten() {
@@ -176,7 +177,8 @@ fn paused_payments_wait_through_a_restart_until_they_are_resumed() {
 fn orders_are_listed_in_pages() {
     let (site, _calls) = start_orders(1);
     place(&site.http, 1, 0..7);
-    let (mut next, mut ids) = (Some("/orders?limit=3".to_owned()), BTreeSet::new());
+    let mut next = Some("/orders?limit=3".to_owned());
+    let mut ids = BTreeSet::new();
     for length in [3, 3, 1] {
         let page = site.http.get(1, &next.expect("it goes on")).json();
         let orders = Vec::<String>::deserialize(&page["orders"]).expect("ids");

@@ -47,7 +47,8 @@ fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 #[test]
 fn log_shows_each_kind_of_write_beside_a_node_and_changes_nothing() {
     let mut cluster = kv::start(1);
-    let (node, data_dir) = (cluster.clients[0].clone(), cluster.data_dir(0));
+    let node = cluster.clients[0].clone();
+    let data_dir = cluster.data_dir(0);
     // A first key may raise the revision, and the snapshot that follows would replace the writes before it.
     node.served("PUT", "/kv/first", "", &[("Idempotency-Key", "first")]);
     node.served("POST", "/raft/snapshot", "", &[]);
@@ -98,7 +99,8 @@ fn log_shows_the_calls_of_entities() {
     let bank = example_path("bank");
     let cluster = ProcessCluster::new(Program::server(&bank), 1_000).with_founders(1, "--shards 2").started();
     cluster.clients[0].served("POST", "/accounts/ada/deposit", r#"{"amount":5}"#, &[("Idempotency-Key", "k")]);
-    let (data_dir, group) = (cluster.data_dir(0), raft_actor_entities::shard_of("ada", 2) + 2);
+    let data_dir = cluster.data_dir(0);
+    let group = raft_actor_entities::shard_of("ada", 2) + 2;
     let call = json!({ "type": "account", "key": "ada", "command": { "deposit": { "amount": 5 } } });
     for options in [String::new(), format!("--group {group} --from 2")] {
         let found = commands(&bank, &data_dir, &options);

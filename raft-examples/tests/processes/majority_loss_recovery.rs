@@ -12,7 +12,8 @@ fn single_survivor_recovers_and_regrows_cluster() {
     let mut cluster = kv::start(3);
     cluster.write_until_accepted("x", "before");
     cluster.await_leader();
-    let (survivor, old) = (0, 1);
+    let survivor = 0;
+    let old = 1;
     let node = cluster.clients[survivor].clone();
     eventually("the survivor has the write", || {
         node.get_stale("x").is_ok_and(|answer| answer.text == "before").then_some(())

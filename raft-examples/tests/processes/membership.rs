@@ -43,11 +43,13 @@ fn cluster_adds_pending_nodes_if_allowed() {
 fn moved_members_address_is_recorded_in_log() {
     let mut cluster = kv::start(3);
     let at = (cluster.await_leader() + 1) % 3;
-    let (old, new) = (cluster.ports.raft(at), cluster.ports.raft(3));
+    let old = cluster.ports.raft(at);
+    let new = cluster.ports.raft(3);
     let args = cluster.args(at).iter().map(|arg| arg.replace(&old, &new)).collect();
     cluster.nodes[at].terminate();
     cluster.nodes[at].restart_with(args);
-    let (id, new) = ((at + 1).to_string(), json!(new));
+    let id = (at + 1).to_string();
+    let new = json!(new);
     eventually("all logs have the new address", || {
         let has_it = |client: &Client| client.status().is_ok_and(|status| status["addresses"][&id] == new);
         cluster.clients.iter().all(has_it).then_some(())
@@ -78,7 +80,8 @@ fn replacing_all_members_fails_no_write() {
         assert_eq!((&status["voters"], &status["learners"]), (&json!([4, 5, 6]), &json!([])), "{status}");
         // These nodes take no snapshots of their own, because they run without --snapshot-every. So each of their
         // snapshots was sent by the leader.
-        let (snapshot, first) = (status["snapshot_index"].as_u64(), status["first_log_index"].as_u64());
+        let snapshot = status["snapshot_index"].as_u64();
+        let first = status["first_log_index"].as_u64();
         assert!(snapshot > Some(0) && first > Some(1), "it got the log and no snapshot: {status}");
     }
     load.stop_and_verify(new);

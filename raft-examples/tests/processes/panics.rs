@@ -179,7 +179,8 @@ fn transfer(node: &Client, from: usize, to: usize, is_unlucky: bool) -> Outcome 
 fn audit(node: &Client) -> Vec<i64> {
     let read_all = || Vec::from_iter((0..ACCOUNTS).map(|account| balance(node, account)));
     let balances = eventually("no message waits", || {
-        let (before, messages) = (read_all(), node.served("GET", "/raft/messages", "", &[]).json());
+        let before = read_all();
+        let messages = node.served("GET", "/raft/messages", "", &[]).json();
         let is_idle = messages["shards"].as_array()?.iter().all(|shard| shard["groups"] == json!([]));
         (is_idle && read_all() == before).then_some(before)
     });
@@ -198,7 +199,8 @@ impl Drop for StopOnDrop<'_> {
 /// Kills each host and starts it with this build, while one transfer in a hundred is unlucky. Goes on until such a transfer has had the
 /// outcome `wanted`. Returns the least and the most that each balance has gained.
 fn restart_under_load(cluster: &mut ProcessCluster, build: &str, wanted: Outcome) -> Vec<(i64, i64)> {
-    let (clients, is_stopped) = (cluster.clients.clone(), AtomicBool::new(false));
+    let clients = cluster.clients.clone();
+    let is_stopped = AtomicBool::new(false);
     let [sent, done, as_wanted] = [(); 3].map(|()| AtomicU64::new(0));
     let customer = || {
         let mut transfers = Vec::new();
@@ -215,7 +217,8 @@ fn restart_under_load(cluster: &mut ProcessCluster, build: &str, wanted: Outcome
         transfers
     };
     let transfers: Vec<_> = thread::scope(|scope| {
-        let (customers, stop) = ([(); 4].map(|()| scope.spawn(customer)), StopOnDrop(&is_stopped));
+        let customers = [(); 4].map(|()| scope.spawn(customer));
+        let stop = StopOnDrop(&is_stopped);
         for (at, client) in clients.iter().enumerate() {
             cluster.nodes[at].kill();
             restart(cluster, at, build);
@@ -229,7 +232,8 @@ fn restart_under_load(cluster: &mut ProcessCluster, build: &str, wanted: Outcome
     });
     let mut gains = vec![(0, 0); ACCOUNTS];
     for (from, to, outcome) in transfers {
-        let (surely, perhaps) = (outcome == Outcome::Done, matches!(outcome, Outcome::Done | Outcome::Unknown));
+        let surely = outcome == Outcome::Done;
+        let perhaps = matches!(outcome, Outcome::Done | Outcome::Unknown);
         gains[from] = (gains[from].0 - i64::from(perhaps), gains[from].1 - i64::from(surely));
         gains[to] = (gains[to].0 + i64::from(surely), gains[to].1 + i64::from(perhaps));
     }
@@ -243,7 +247,8 @@ fn sum_of_the_bank_is_exact_before_and_after_the_correction() {
     }
     crate::bank::wait_for_turn();
     let mut cluster = start("panics::sum_of_the_bank_is_exact_before_and_after_the_correction", 5, "panic");
-    let (node, mut allowed) = (cluster.clients[0].clone(), vec![(0, 0); ACCOUNTS]);
+    let node = cluster.clients[0].clone();
+    let mut allowed = vec![(0, 0); ACCOUNTS];
     audit(&node);
     for (build, wanted) in [("panic", Outcome::Panicked), ("corrected", Outcome::Done)] {
         let gains = restart_under_load(&mut cluster, build, wanted);

@@ -119,7 +119,8 @@ fn raftctl_changes_members_and_leader() {
 fn members_are_listed_without_a_leader() {
     let mut cluster = kv::start(3);
     let leader = cluster.await_leader();
-    let (first, address) = (cluster.clients[leader].clone(), cluster.ports.raft(leader));
+    let first = cluster.clients[leader].clone();
+    let address = cluster.ports.raft(leader);
     let again = expect_success_on(&first, &["add", &format!("{}={address}", leader + 1)]);
     assert!(again.contains("nothing was changed") && again.contains("voter"), "{again}");
     let other = (leader + 1) % 3;
@@ -197,8 +198,10 @@ fn errors_come_with_advice() {
 fn needed_voter_is_stopped_or_removed_only_by_force() {
     let mut cluster = kv::start(3);
     let leader = cluster.await_leader();
-    let (healthy, silent) = ((leader + 1) % 3, (leader + 2) % 3);
-    let (asked, id) = (cluster.clients[healthy].clone(), (healthy + 1).to_string());
+    let healthy = (leader + 1) % 3;
+    let silent = (leader + 2) % 3;
+    let asked = cluster.clients[healthy].clone();
+    let id = (healthy + 1).to_string();
     assert_eq!(json_output(&asked, &["can-stop", &id]), [json!({ "id": healthy + 1, "can_stop": true })]);
     assert!(expect_failure_on(&asked, &["can-stop", "9"]).contains("node 9 is no member"));
 

@@ -90,9 +90,11 @@ fn read_request(stream: &TcpStream) -> io::Result<String> {
 /// Runs `raftctl` in `dir` against a server with these answers. Returns its exit code, its output and its errors.
 fn run(dir: &Path, words: &str, mut answer: impl FnMut(&str) -> Exchange + Send) -> (i32, String, String) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let (address, has_ended) = (listener.local_addr().expect("an address").to_string(), &AtomicBool::new(false));
+    let address = listener.local_addr().expect("an address").to_string();
+    let has_ended = &AtomicBool::new(false);
     // The recorded URLs of other nodes lead to this server too, and not to whatever has their ports now.
-    let (recorded_url, own_url) = ("http://127.0.0.1:", &format!("http://{address}/"));
+    let recorded_url = "http://127.0.0.1:";
+    let own_url = &format!("http://{address}/");
     let output = std::thread::scope(|scope| {
         scope.spawn(move || {
             for mut stream in listener.incoming().flatten().take_while(|_| !has_ended.load(Ordering::SeqCst)) {
@@ -178,7 +180,8 @@ fn fields_and_codes_of_a_newer_node_are_passed_on() {
 
 #[test]
 fn no_command_takes_foreign_json_for_success() {
-    let (dir, bank) = (tempfile::tempdir().expect("a temporary directory"), steps("b9f0d041-bank"));
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let bank = steps("b9f0d041-bank");
     let backup = bank.iter().find(|step| step.command.starts_with("backup")).expect("a backup");
     assert_eq!(run(dir.path(), &backup.command, backup.playback()).0, 0, "restore needs the file");
     let more = ["watch", "record events", "backup -", "jobs drop 1-1", "jobs pause a", "jobs resume a"];

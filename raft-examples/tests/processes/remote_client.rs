@@ -61,9 +61,11 @@ fn run_counting_clients(addresses: Vec<String>, stop: &Arc<AtomicBool>, counted:
 fn remote_client_counts_exactly_across_leader_kills() {
     let mut cluster = kv::start(3);
     let addresses = (0..3).map(|at| cluster.ports.raft(at)).collect();
-    let (stop, counted) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
+    let stop = Arc::new(AtomicBool::new(false));
+    let counted = Arc::new(AtomicU64::new(0));
     let client = {
-        let (stop, counted) = (Arc::clone(&stop), Arc::clone(&counted));
+        let stop = Arc::clone(&stop);
+        let counted = Arc::clone(&counted);
         std::thread::spawn(move || run_counting_clients(addresses, &stop, &counted))
     };
     let progress = || {

@@ -10,7 +10,8 @@ use crate::kv;
 /// socket is closed. The write then goes to the next node with the same number, so that it cannot be applied twice. Any
 /// other outcome fails the test: no response in time, no leader, or an unknown outcome.
 pub(crate) fn write_until_accepted(clients: &[Client], writer: usize, turn: usize, key: &str) {
-    let (name, sequence) = (format!("writer-{writer}"), (turn + 1).to_string());
+    let name = format!("writer-{writer}");
+    let sequence = (turn + 1).to_string();
     let numbers = [("Raft-Client-Id", name.as_str()), ("Raft-Sequence", sequence.as_str())];
     eventually("some node takes the write", || {
         for at in (0..clients.len()).map(|next| (writer + turn + next) % clients.len()) {

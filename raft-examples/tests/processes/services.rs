@@ -30,7 +30,8 @@ fn raft_kv_can_be_operated() {
 
 #[test]
 fn auction_service_can_be_operated() {
-    let (write, read) = (["POST", "/auctions/{}/bids"], "/auctions/{}");
+    let write = ["POST", "/auctions/{}/bids"];
+    let read = "/auctions/{}";
     operate(Service { program: example_path("auction_service"), write, read, has_own_port: false });
 }
 
@@ -234,8 +235,8 @@ impl Site {
     fn write_under_key(&self, at: usize) {
         let node = self.app_client(at);
         let bearer = format!("Bearer {}", fs::read_to_string(self.cluster.path("write")).expect("a file"));
-        let ([method, path], headers) =
-            (self.service.write, [("Authorization", bearer.trim()), ("Idempotency-Key", "order-17")]);
+        let [method, path] = self.service.write;
+        let headers = [("Authorization", bearer.trim()), ("Idempotency-Key", "order-17")];
         let send = |body| node.served(method, &path.replace("{}", "keyed"), body, &headers);
         if self.keyed_answer.get().is_some() {
             assert_eq!(send("6").status, 422);

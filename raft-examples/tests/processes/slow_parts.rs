@@ -12,7 +12,8 @@ use crate::kv;
 fn write_in_one_term(cluster: &mut ProcessCluster, value: &str) -> Option<Vec<String>> {
     let leader = cluster.await_leader();
     let client: &Client = &cluster.clients[leader].impatient(Duration::from_secs(30));
-    let (term, mut named) = (client.status().ok()?["term"].clone(), Vec::new());
+    let term = client.status().ok()?["term"].clone();
+    let mut named = Vec::new();
     let answer = std::thread::scope(|scope| {
         let write = scope.spawn(|| client.put("key", value, 20_000));
         eventually("the write ends", || {
@@ -40,7 +41,8 @@ fn large_value_passes_a_slow_link_without_an_election() {
 #[test]
 fn slow_disks_elect_a_leader_that_stays() {
     let mut cluster = kv::start(3);
-    let (library, flag) = (cluster.path("slow_sync.so"), cluster.path("is-slow"));
+    let library = cluster.path("slow_sync.so");
+    let flag = cluster.path("is-slow");
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/processes/slow_sync.c");
     let mut compiler = spawn(std::process::Command::new("cc").args(["-shared", "-fPIC", source, "-o"]).arg(&library));
     assert!(compiler.wait().expect("the compiler runs").success());

@@ -81,7 +81,8 @@ fn watch_of_another_history_is_gone() {
 #[test]
 fn watch_of_forgotten_changes_is_gone() {
     let cluster = kv::start(1);
-    let (node, value) = (&cluster.clients[0], "x".repeat(1 << 20));
+    let node = &cluster.clients[0];
+    let value = "x".repeat(1 << 20);
     let indexes: Vec<Value> = (0..33).map(|_| send(node, "PUT", "/kv/large", &value).json()["index"].clone()).collect();
     let gone = send(node, "GET", "/watch?after=0", "");
     assert_eq!((gone.status, &gone.json()["error"]), (410, &json!("compacted")));
@@ -164,20 +165,26 @@ fn held_back_version_refuses_ttl_and_watch() {
 #[test]
 fn watch_and_ttl_hold_while_leaders_are_killed() {
     const TTL: Duration = Duration::from_millis(700);
-    let (mut cluster, kills) = (kv::start(3), 1 + scaled(8));
-    let (nodes, keys, (seen, changes)) = (cluster.clients.clone(), 30 * kills, mpsc::channel());
+    let mut cluster = kv::start(3);
+    let kills = 1 + scaled(8);
+    let nodes = cluster.clients.clone();
+    let keys = 30 * kills;
+    let (seen, changes) = mpsc::channel();
     let watcher = thread::spawn(move || {
-        let (mut after, mut count) = (0, 0);
+        let mut after = 0;
+        let mut count = 0;
         for node in nodes.iter().cycle() {
             for change in watch(node, &format!("after={after}")) {
-                (after, count) = (change["index"].as_u64().expect("an index"), count + 1);
+                after = change["index"].as_u64().expect("an index");
+                count = count + 1;
                 if seen.send((change, Instant::now())).is_err() || count == 2 * keys {
                     return;
                 }
             }
         }
     });
-    let (mut written, mut killed) = (BTreeMap::new(), 0);
+    let mut written = BTreeMap::new();
+    let mut killed = 0;
     for key in 1..=keys {
         if key % 30 == 10 {
             killed = cluster.await_leader();
@@ -185,9 +192,10 @@ fn watch_and_ttl_hold_while_leaders_are_killed() {
         } else if key % 30 == 20 {
             cluster.nodes[killed].restart();
         }
-        let (sent, sequence) = (Instant::now(), key.to_string());
-        let (path, session) =
-            (format!("/kv/{key}?ttl={}ms", TTL.as_millis()), [("Raft-Client-Id", "a"), ("Raft-Sequence", &sequence)]);
+        let sent = Instant::now();
+        let sequence = key.to_string();
+        let path = format!("/kv/{key}?ttl={}ms", TTL.as_millis());
+        let session = [("Raft-Client-Id", "a"), ("Raft-Sequence", &sequence)];
         let put = |node: &Client| node.send_with("PUT", &path, b"v", &session).ok().filter(|put| put.status == 200);
         let index =
             eventually("the write is accepted", || cluster.clients.iter().find_map(put)).json()["index"].clone();

@@ -102,8 +102,8 @@ fn stream_begins_with_the_whole_status() {
     let node = &cluster.clients[0];
     let text = PendingResponse::get(node, "/raft/events").read_response("}\n\n");
     let line = text.lines().find_map(|line| line.strip_prefix("data: ")).expect("an event");
-    let (first, mut status): (Value, _) =
-        (serde_json::from_str(line).expect("JSON"), node.status().expect("an answer"));
+    let first: Value = serde_json::from_str(line).expect("JSON");
+    let mut status = node.status().expect("an answer");
     status["event"] = json!("status");
     let fields = |status: &Value| status.as_object().expect("an object").keys().cloned().collect::<BTreeSet<_>>();
     assert_eq!(fields(&first), fields(&status));

@@ -97,9 +97,13 @@ impl AddressBook {
         let others = members.iter().take(ADDRESSES_MAX).map(|(member, address)| (*member, address.as_str()));
         for (member, named) in others.chain([(node, address)]) {
             let Some(entry) = self.entry(named) else { continue };
-            (entry.node, entry.named_by, entry.is_listed, entry.is_withdrawn) = (Some(member), Some(node), true, false);
+            entry.node = Some(member);
+            entry.named_by = Some(node);
+            entry.is_listed = true;
+            entry.is_withdrawn = false;
             if named == address {
-                (entry.has_answered, entry.failure) = (true, None);
+                entry.has_answered = true;
+                entry.failure = None;
             }
         }
     }
@@ -121,7 +125,8 @@ impl AddressBook {
 
     pub(super) fn record_failure(&mut self, address: &str, at: Instant, error: AttemptError) {
         if let Some(entry) = self.entries.iter_mut().find(|entry| entry.address == address) {
-            (entry.has_answered, entry.failure) = (false, Some((at, error)));
+            entry.has_answered = false;
+            entry.failure = Some((at, error));
         }
     }
 
@@ -195,7 +200,9 @@ mod tests {
 
     #[test]
     fn node_is_sought_where_it_has_answered_until_that_fails() {
-        let (mut book, node, now) = (AddressBook::new(Vec::new()), NodeId::new(2), Instant::now());
+        let mut book = AddressBook::new(Vec::new());
+        let node = NodeId::new(2);
+        let now = Instant::now();
         book.record_members("proxy", node, &BTreeMap::new());
         tell(&mut book, 1, [2]);
         assert_eq!(book.address_of(node, now), Some("proxy"));
@@ -207,7 +214,8 @@ mod tests {
 
     #[test]
     fn only_a_former_member_that_has_just_failed_need_not_be_asked() {
-        let (mut book, now) = (AddressBook::new(Vec::new()), Instant::now());
+        let mut book = AddressBook::new(Vec::new());
+        let now = Instant::now();
         let is_first = |node| node == NodeId::new(1);
         tell(&mut book, 1, [2]);
         book.record_failure("2", now, SILENT);

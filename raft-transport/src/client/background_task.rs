@@ -33,7 +33,9 @@ pub(super) struct SharedClientState {
 
 impl SharedClientState {
     pub(super) fn new(pool: Arc<ConnectionPool>, options: ClientOptions) -> Self {
-        let (news, alarm, attempts) = (Notify::new(), Notify::new(), watch::Sender::new(false));
+        let news = Notify::new();
+        let alarm = Notify::new();
+        let attempts = watch::Sender::new(false);
         let options = Arc::new(options);
         let requests = Mutex::new(PendingRequests::new(Arc::clone(&options), Arc::clone(&pool)));
         Self { requests, news, alarm, attempts, options, pool }

@@ -60,7 +60,8 @@ pub(super) struct ReplyRouteGuard<'a>(&'a Inbox, &'a Arc<SharedClientState>);
 
 impl Inbox {
     pub(super) fn new(environment: Arc<dyn Environment>, address: &str, book: Arc<Mutex<AddressBook>>) -> Arc<Self> {
-        let (routes, heard_at) = (BTreeMap::new(), environment.now());
+        let routes = BTreeMap::new();
+        let heard_at = environment.now();
         let state = Mutex::new(InboxState { routes, heard_at, transferring: Duration::ZERO, error: None });
         Arc::new(Self { environment, address: address.to_owned(), book, state, broken: Notify::new() })
     }
@@ -101,7 +102,8 @@ impl Inbox {
 impl Connection {
     pub(super) fn start(OpenedLink { node, members, link, transfer }: OpenedLink, inbox: Arc<Inbox>) -> Arc<Self> {
         lock(&inbox.book).record_members(&inbox.address, node, &members);
-        let (closed, told) = (Arc::clone(&link), Arc::clone(&inbox));
+        let closed = Arc::clone(&link);
+        let told = Arc::clone(&inbox);
         let task = inbox.environment.spawn(async move {
             told.on_broken(transfer.await);
             closed.close();
@@ -169,7 +171,8 @@ impl Drop for Connection {
 
 impl Drop for ReplyRouteGuard<'_> {
     fn drop(&mut self) {
-        let (mut state, group) = (lock(&self.0.state), self.1.options.group);
+        let mut state = lock(&self.0.state);
+        let group = self.1.options.group;
         // A new client of the same group may already have taken the route.
         if state.routes.get(&group).is_some_and(|client| client.as_ptr() == Arc::as_ptr(self.1)) {
             state.routes.remove(&group);
@@ -225,8 +228,10 @@ mod tests {
 
     #[test]
     fn connection_that_takes_no_message_is_broken() {
-        let (node, book) = (NodeId::new(1), Arc::new(Mutex::new(AddressBook::new(Vec::new()))));
-        let (link, transfer) = (Arc::new(Stuck), std::future::pending().boxed());
+        let node = NodeId::new(1);
+        let book = Arc::new(Mutex::new(AddressBook::new(Vec::new())));
+        let link = Arc::new(Stuck);
+        let transfer = std::future::pending().boxed();
         let opened = OpenedLink { node, members: BTreeMap::new(), link, transfer };
         let connection = Connection::start(opened, Inbox::new(Arc::new(Stuck), "a", book));
         assert!(connection.wait_until_broken().now_or_never().is_none());

@@ -39,7 +39,8 @@ impl ConnectionPool {
 
     /// Returns the connection to the node at `address`, and opens it if there is none.
     pub(super) async fn connect(&self, address: &str) -> Result<Arc<Connection>, AttemptError> {
-        let (asked_at, last) = (self.environment.now(), self.last_attempt(address));
+        let asked_at = self.environment.now();
+        let last = self.last_attempt(address);
         let mut last = last.lock().await;
         if let Some(connection) = last.connection.upgrade().filter(|connection| connection.error().is_none()) {
             return Ok(connection);

@@ -131,7 +131,8 @@ fn write(core: Arc<GroupClient>, framed: Bytes, timeout: Duration) -> BoxFuture<
         core.shared.notify();
         RemoteAnswer::<Bytes>::new(Arc::clone(core), None, true, pushed.map(|()| outcome)).undecoded()
     };
-    let (mut attempt, mut delays) = (send(&core), UPGRADE_DELAYS_MS.iter());
+    let mut attempt = send(&core);
+    let mut delays = UPGRADE_DELAYS_MS.iter();
     Box::pin(async move {
         loop {
             match attempt.await {

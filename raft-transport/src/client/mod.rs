@@ -140,7 +140,8 @@ impl GroupClient {
 
     /// Returns the client of the group that `options` names, and starts it unless it runs.
     fn get_or_start(pool: &Arc<ConnectionPool>, options: ClientOptions) -> Arc<Self> {
-        let (mut groups, group) = (lock(&pool.groups), options.group);
+        let mut groups = lock(&pool.groups);
+        let group = options.group;
         groups.get(&group).and_then(Weak::upgrade).unwrap_or_else(|| {
             let shared = Arc::new(SharedClientState::new(Arc::clone(pool), options));
             let _task = pool.environment.spawn(background_task::run(Arc::clone(&shared)));

@@ -218,8 +218,11 @@ impl PendingRequests {
 
     /// Sends requests of one kind, as many as fit into one message.
     fn send_batch(&mut self, at: usize, now: Instant) {
-        let (mut requests, mut framed, mut bytes) = (Vec::new(), Vec::new(), 0);
-        let (mut latest, time) = (now, self.epoch.time(now));
+        let mut requests = Vec::new();
+        let mut framed = Vec::new();
+        let mut bytes = 0;
+        let mut latest = now;
+        let time = self.epoch.time(now);
         while let Some(request) = self.queues[at].front()
             && requests.len() < MESSAGE_REQUESTS_MAX
             && (requests.is_empty() || bytes + request.bytes.len() <= MESSAGE_BYTES_MAX)
@@ -257,7 +260,8 @@ impl PendingRequests {
                 }
             }
             Err(PushError::Unsendable(_)) => {
-                let (bytes, bytes_max) = (bytes as u64, self.options.frame_bytes_max.into());
+                let bytes = bytes as u64;
+                let bytes_max = self.options.frame_bytes_max.into();
                 for mut request in requests.into_iter().flatten() {
                     request.attempts.take_back();
                     self.complete_request(request, Err(RemoteError::TooLarge { bytes, bytes_max }), now);
@@ -270,7 +274,8 @@ impl PendingRequests {
     fn send_forward(&mut self, kind: ForwardKind, requests: Vec<Bytes>, timeout: Duration) -> Result<u64, PushError> {
         let line = self.line.as_ref().ok_or(PushError::Closed)?;
         self.next_flight += 1;
-        let (id, timeout_ms) = (self.next_flight, u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX));
+        let id = self.next_flight;
+        let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
         let body = Body::Forward(Forward { id, timeout_ms, kind, term: None, requests });
         line.connection
             .send(&Envelope { from: CLIENT_NODE_ID, to: line.connection.node, group: self.options.group, body })

@@ -107,7 +107,8 @@ impl Link for SharedWriter {
 
 /// Reads messages, and passes them to the inbox.
 async fn read_replies(inbox: &Inbox, mut reader: ReadHalf, frame_bytes_max: u32) -> io::Result<Infallible> {
-    let (mut frames, mut buffer) = (FrameDecoder::new(frame_bytes_max), BytesMut::new());
+    let mut frames = FrameDecoder::new(frame_bytes_max);
+    let mut buffer = BytesMut::new();
     loop {
         let Some(frame) = frames.decode(&mut buffer)? else {
             let continued_at = (!buffer.is_empty()).then(Instant::now);

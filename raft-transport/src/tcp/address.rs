@@ -188,7 +188,8 @@ mod tests {
             ("[::1]:7101", "[0:0:0:0:0:0:0:1]:7101"),
             ("[::1]:7101", "::1:7101"),
         ] {
-            let (one, other) = (parsed(one).expect("an address"), parsed(other).expect("an address"));
+            let one = parsed(one).expect("an address");
+            let other = parsed(other).expect("an address");
             assert_eq!(one, other);
             assert_eq!(parsed(&one.to_string()), Ok(other));
         }

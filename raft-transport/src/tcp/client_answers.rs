@@ -109,7 +109,8 @@ impl ClientAnswers {
     /// Returns the request for the host. Its answers go to this client.
     pub(super) fn accept(self: &Arc<Self>, group: GroupId, forward: Forward) -> ClientRequest {
         let is_read = matches!(forward.kind, ForwardKind::Read | ForwardKind::LeaseRead | ForwardKind::ReadLocal);
-        let (answers, kept) = (Arc::clone(self), is_read.then(|| self.keep(group, &forward)).flatten());
+        let answers = Arc::clone(self);
+        let kept = is_read.then(|| self.keep(group, &forward)).flatten();
         let replies = move |reply| match &kept {
             Some(reads) => answers.send_or_postpone(reads, reply, false),
             None => answers.send_or_refuse(group, reply),
@@ -122,13 +123,15 @@ impl ClientAnswers {
         let bytes = forward.requests.iter().map(|query| query.len() + READ_OVERHEAD_BYTES).sum();
         (self.kept_bytes.load(Ordering::Relaxed) <= self.bytes_max).then(|| {
             self.kept_bytes.fetch_add(bytes, Ordering::Relaxed);
-            let (forward, total) = (forward.clone(), Arc::clone(&self.kept_bytes));
+            let forward = forward.clone();
+            let total = Arc::clone(&self.kept_bytes);
             Arc::new(KeptReads { group, forward, arrived_at: Instant::now(), bytes, total })
         })
     }
 
     fn send_or_postpone(&self, reads: &Arc<KeptReads>, reply: ForwardReply, was_postponed: bool) {
-        let (bytes, mut backlog) = (size_of_outcomes(&reply), self.lock());
+        let bytes = size_of_outcomes(&reply);
+        let mut backlog = self.lock();
         let has_room = if bytes <= TINY_BYTES || reply.id != reads.forward.id {
             true
         } else if was_postponed {
@@ -156,7 +159,8 @@ impl ClientAnswers {
 
     /// Sends a reply that cannot be computed again. Without room, its answers are replaced with errors.
     pub(super) fn send_or_refuse(&self, group: GroupId, mut reply: ForwardReply) {
-        let (bytes, mut backlog) = (size_of_outcomes(&reply), self.lock());
+        let bytes = size_of_outcomes(&reply);
+        let mut backlog = self.lock();
         let own_max = self.bytes_max.saturating_mul(RESPONSES_FACTOR);
         if bytes > TINY_BYTES && !self.is_within(self.pipe.bytes(), bytes, own_max, SHARED_FACTOR * RESPONSES_FACTOR) {
             let answers = reply.outcomes.iter_mut().filter(|outcome| outcome.is_ok());
@@ -181,7 +185,9 @@ impl ClientAnswers {
 
     fn send(&self, backlog: &mut Backlog, group: GroupId, reply: ForwardReply) {
         let envelope = |reply| Envelope { from: self.node, to: CLIENT_NODE_ID, group, body: Body::ForwardReply(reply) };
-        let (id, first, count) = (reply.id, reply.first, reply.outcomes.len());
+        let id = reply.id;
+        let first = reply.first;
+        let count = reply.outcomes.len();
         // One batch of entries often answers many messages of a client. Collect the answers for one write to the socket,
         // unless that would wake another thread.
         let write = if thread::current().id() == self.home { SharedWriter::push_deferred } else { SharedWriter::push };
@@ -245,7 +251,8 @@ impl ClientAnswers {
                 .await;
             self.reserved_bytes.fetch_add(bytes, Ordering::Relaxed);
             let reservation = Reservation(Arc::clone(self), AtomicUsize::new(bytes));
-            let (group, first) = (reads.group, u32::try_from(range.start).unwrap_or(u32::MAX));
+            let group = reads.group;
+            let first = u32::try_from(range.start).unwrap_or(u32::MAX);
             let Forward { id, timeout_ms, kind, term, ref requests } = reads.forward;
             let requests = requests.get(range).unwrap_or_default().to_vec();
             // The timeout of a waiting read says only how long the node holds it.

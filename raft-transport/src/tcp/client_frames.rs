@@ -236,8 +236,8 @@ mod tests {
     #[tokio::test]
     async fn slow_client_is_disconnected_when_others_wait() {
         let budget = ClientFrameBudget::new(FRAME, Duration::ZERO);
-        let ((mut slow, mut from_slow), (mut quick, mut from_quick)) =
-            (connected_reader(&budget), connected_reader(&budget));
+        let (mut slow, mut from_slow) = connected_reader(&budget);
+        let (mut quick, mut from_quick) = connected_reader(&budget);
         send(&mut slow, FRAME - 1).await;
         send(&mut quick, FRAME).await;
         let slow_one = async { from_slow.next().await.map(|_| ()) };

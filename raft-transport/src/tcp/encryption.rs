@@ -128,7 +128,8 @@ mod tests {
 
     #[test]
     fn each_kind_of_warning_is_logged_once_a_minute() {
-        let (mut warnings, start) = (WarningThrottle::default(), Instant::now());
+        let mut warnings = WarningThrottle::default();
+        let start = Instant::now();
         let mut logged = |kind, from: u64, to: u64| {
             (from..to).filter(|second| warnings.is_due(kind, start + Duration::from_secs(*second))).count()
         };

@@ -75,7 +75,8 @@ mod tests {
 
     #[test]
     fn frame_buffer_grows_with_received_bytes_only() {
-        let (announced, mut frames) = (32 << 20, FrameDecoder::new(32 << 20));
+        let announced = 32 << 20;
+        let mut frames = FrameDecoder::new(32 << 20);
         let mut buffer = BytesMut::from(&u32::to_be_bytes(announced)[..]);
         loop {
             let arrived = buffer.len();

@@ -171,7 +171,9 @@ pub(super) fn is_tls(first: u8) -> bool {
 
 impl Greeting {
     pub(super) fn new(hello: Hello, to: NodeId, lane: ConnectionKind) -> Self {
-        let (magic, port, credentials) = (MAGIC.to_owned(), None, MembershipClaims::default());
+        let magic = MAGIC.to_owned();
+        let port = None;
+        let credentials = MembershipClaims::default();
         let receipts = lane != ConnectionKind::Urgent;
         Self { magic, version_min: VERSION_MIN, version_max: VERSION, lane, to, hello, port, credentials, receipts }
     }

@@ -39,7 +39,8 @@ pub(super) struct LinkWindow {
 
 impl LinkWindow {
     pub(super) fn new(delay_max: Duration, now: Instant) -> Self {
-        let (round_trip, inflight) = (Duration::ZERO, VecDeque::new());
+        let round_trip = Duration::ZERO;
+        let inflight = VecDeque::new();
         Self { delay_max, blocks: BLOCKS_MIN, round_trip, inflight, rest_bytes: 0, last_receipt: now }
     }
 
@@ -73,7 +74,8 @@ impl LinkWindow {
         self.round_trip = if was_alone { took } else { self.round_trip.min(took) };
         // All short links have the same target, so that none of them pushes another one out of a queue that they share.
         let target = self.delay_max.max(self.round_trip + self.round_trip.min(self.delay_max));
-        let (work, took_us) = (inflight as u128 * target.as_micros(), took.as_micros().max(1));
+        let work = inflight as u128 * target.as_micros();
+        let took_us = took.as_micros().max(1);
         let blocks = |count| usize::try_from(count).unwrap_or(BLOCKS_MAX).clamp(BLOCKS_MIN, BLOCKS_MAX);
         self.blocks = if took <= target {
             // The window at most doubles in a round trip, because many links let a short burst pass at full speed.
@@ -92,11 +94,15 @@ mod tests {
     /// Lets connections begin three seconds apart, and write all they may into one queue for a minute. The distance appears
     /// after a second. Returns the share of the link that they use in percent, and the longest wait in the queue in ms.
     fn share_a_link(connections: u64, bytes_per_ms: u64, distance_ms: u64) -> (u64, u64) {
-        let (start, own_queue) = (Instant::now(), OwnQueueSeenAt::default());
+        let start = Instant::now();
+        let own_queue = OwnQueueSeenAt::default();
         let mut windows: Vec<_> =
             (0..connections).map(|_| LinkWindow::new(Duration::from_millis(200), start)).collect();
         let block_us = 1_000 * BLOCK_BYTES as u64 / bytes_per_ms;
-        let (mut receipts, mut free_at, mut busy_us, mut wait_max) = (VecDeque::<(u64, usize)>::new(), 0, 0, 0);
+        let mut receipts = VecDeque::<(u64, usize)>::new();
+        let mut free_at = 0;
+        let mut busy_us = 0;
+        let mut wait_max = 0;
         for now_us in (0..60_000_000).step_by(1_000) {
             let now = start + Duration::from_micros(now_us);
             while let Some(&(_, at)) = receipts.front().filter(|(due, _)| *due <= now_us) {

@@ -138,7 +138,8 @@ impl Tcp {
         let local = listener.local_addr()?;
         let counters = Arc::new(TcpCounters::new());
         let listener = BoundListener::new(listener);
-        let (options, dialer) = (TcpOptions::default(), Dialer::of_system());
+        let options = TcpOptions::default();
+        let dialer = Dialer::of_system();
         let seeds = Vec::new();
         Ok(Self { listener, local, advertised: None, seeds, options, counters, dialer, tls: None })
     }
@@ -275,7 +276,8 @@ impl Transport for Tcp {
     }
 
     fn metrics(&self) -> Option<MetricSource> {
-        let (counters, tls) = (self.counters(), self.tls.clone());
+        let counters = self.counters();
+        let tls = self.tls.clone();
         Some(Arc::new(move |metrics| metrics::add_metrics(&counters, tls.as_ref(), metrics)))
     }
 

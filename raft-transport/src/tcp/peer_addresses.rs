@@ -103,7 +103,8 @@ impl PeerAddresses {
         // If a name led to this IP address before, keep the name, because it stays valid when the IP address changes.
         let is_known = place.is_ip_literal() && self.last_answered_at(place);
         let reached = if is_known { self.reached.take() } else { None }.unwrap_or_else(|| place.clone());
-        (self.unreachable_since, self.warn_interval) = (None, Duration::ZERO);
+        self.unreachable_since = None;
+        self.warn_interval = Duration::ZERO;
         if let Some((address, worth)) = &mut self.announced
             && !reached.was_given_as(address)
         {
@@ -266,7 +267,8 @@ mod tests {
     /// The address that a peer announces counts if the peer has moved, and must not bypass a proxy.
     #[test]
     fn announced_address_counts_only_after_a_move() {
-        let (mut peer, proxy) = (PeerAddresses::default(), "127.0.0.1:1");
+        let mut peer = PeerAddresses::default();
+        let proxy = "127.0.0.1:1";
         peer.add_configured(proxy);
         assert_eq!(peer.record_announced("itself:1".to_owned(), true), AnnouncedAddressChange::First);
         assert_eq!((peer.preferred(), peer.last_resort()), (vec![proxy.to_owned()], Some("itself:1".to_owned())));
@@ -348,7 +350,8 @@ mod tests {
 
     #[test]
     fn unreachable_peer_warning_is_rate_limited() {
-        let (mut peer, start) = (PeerAddresses::default(), Instant::now());
+        let mut peer = PeerAddresses::default();
+        let start = Instant::now();
         let mut warnings = |from: u64, to: u64| -> Vec<u64> {
             (from..to).filter(|second| peer.record_unreachable(start + Duration::from_secs(*second))).collect()
         };
@@ -359,7 +362,8 @@ mod tests {
     #[test]
     fn mutated_announcements_yield_usable_addresses() {
         let samples = ["10.0.0.1:7101", "db-1.local:7101", "0.0.0.0:7101", "[::]:7101"];
-        let (mut kept, mut replaced) = (0, 0);
+        let mut kept = 0;
+        let mut replaced = 0;
         for bytes in crate::fuzz::mutations(&samples.map(str::as_bytes)) {
             let text = String::from_utf8_lossy(&bytes);
             let (address, is_certain) = announced(&text, Some(7102), IpAddr::from([10_u8, 0, 0, 2])).unwrap();

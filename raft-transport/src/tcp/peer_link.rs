@@ -46,8 +46,11 @@ impl PeerLink {
         lane: ConnectionKind,
         options: &TcpOptions,
     ) -> Self {
-        let (queue, limits) = (RefCell::new(SendQueue::default()), SendQueueLimits::from_options(options, lane));
-        let (is_connected, filled, retry) = (Cell::new(false), Notify::new(), Notify::new());
+        let queue = RefCell::new(SendQueue::default());
+        let limits = SendQueueLimits::from_options(options, lane);
+        let is_connected = Cell::new(false);
+        let filled = Notify::new();
+        let retry = Notify::new();
         let urgent = (lane == ConnectionKind::Raft)
             .then(|| Box::new(Self::new(peer, Rc::clone(&peer_addresses), ConnectionKind::Urgent, options)));
         Self { peer, peer_addresses, lane, limits, queue, is_connected, filled, retry, urgent }
@@ -167,7 +170,8 @@ pub(super) async fn run(link: Rc<PeerLink>, shared: Rc<TransportState>) {
     loop {
         match connect(&link, &shared, &mut was_there).await {
             Ok((stream, welcome, place)) => {
-                (last_refusal, was_there) = (None, true);
+                last_refusal = None;
+                was_there = true;
                 let since = Instant::now();
                 serve_connection(&link, &shared, stream, &welcome, &place).await;
                 // A connection that closes soon after it was opened is not a success, so it does not reset the
@@ -288,7 +292,8 @@ async fn greet(
 ) -> Result<(Stream, Welcome), ConnectError> {
     let limit = shared.options.handshake_timeout;
     let mut greeting = Greeting::new(shared.hello.clone(), link.peer, link.lane);
-    (greeting.port, greeting.credentials) = (shared.port, shared.inbound.credentials());
+    greeting.port = shared.port;
+    greeting.credentials = shared.inbound.credentials();
     let greeted = timeout(limit, handshake::greet(&mut stream, &greeting));
     let welcome = greeted.await.map_err(|_| ConnectError::Unanswered(limit))??;
     if let Stream::Tls(stream) = &stream {

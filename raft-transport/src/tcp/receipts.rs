@@ -92,7 +92,8 @@ impl<'a> ConfirmingReader<'a> {
 impl AsyncRead for ConfirmingReader<'_> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let Self { stream, unconfirmed_bytes } = self.get_mut();
-        let (mut stream, before) = (Pin::new(&mut **stream), buffer.filled().len());
+        let mut stream = Pin::new(&mut **stream);
+        let before = buffer.filled().len();
         let read = stream.as_mut().poll_read(cx, buffer);
         let Some(unconfirmed) = unconfirmed_bytes else { return read };
         *unconfirmed = unconfirmed.saturating_add(buffer.filled().len() - before);

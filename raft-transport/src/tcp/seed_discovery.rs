@@ -30,7 +30,8 @@ const WARN_INTERVAL: Duration = Duration::from_secs(30);
 /// it [misses a peer](TransportState::search), because members may change or move.
 pub(super) async fn find_members(shared: Rc<TransportState>, seeds: Vec<String>) {
     let mut wait = Backoff::new(RETRY_DELAY, RETRY_DELAY_MAX);
-    let (mut warned_at, mut has_found) = (None::<Instant>, false);
+    let mut warned_at = None::<Instant>;
+    let mut has_found = false;
     loop {
         let is_waiting = !shared.inbound.credentials().joining.is_empty();
         let mut places = shared.outgoing.borrow().connected_addresses();
@@ -38,7 +39,8 @@ pub(super) async fn find_members(shared: Rc<TransportState>, seeds: Vec<String>)
         // Ask all of them, because the first one to answer may know nothing, or belong to another cluster.
         let asked = places.iter().map(async |place| (place.as_str(), query_seed(&shared, place).await));
         let mut asked: FuturesUnordered<_> = asked.collect();
-        let (mut failures, takes_all) = (ConnectFailures::default(), is_waiting || !has_found);
+        let mut failures = ConnectFailures::default();
+        let takes_all = is_waiting || !has_found;
         while let Some((address, answer)) = asked.next().await {
             match answer {
                 Ok(welcome) => {

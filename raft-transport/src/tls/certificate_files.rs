@@ -109,7 +109,8 @@ impl TlsFiles {
         if (loaded.ca_expires_at..before.ca_expires_at).contains(&SystemTime::now()) {
             return Err(loaded.unusable(format!("its CA in {} has expired", self.ca.display())));
         }
-        let (own, between) = (&loaded.certified.cert[0], &loaded.certified.cert[1..]);
+        let own = &loaded.certified.cert[0];
+        let between = &loaded.certified.cert[1..];
         // All holders may get a new CA at the same time, so this is no reason to refuse it.
         if Validity::of_chain(|at| before.clients.verify_client_cert(own, between, at).map(drop)).is_err() {
             tracing::warn!("the new certificate has a new CA; others refuse it until they have {}", self.ca.display());
@@ -133,15 +134,19 @@ impl LoadedTls {
             TlsProblem::ForeignCa => TlsError::OtherCa { certificate: certificate.path().into(), ca: ca.path().into() },
             _ => certificate.unusable(describe_error(&error)),
         };
-        let (provider, cas, mut roots) = (Arc::new(crypto_provider()), ca.certificates()?, RootCertStore::empty());
+        let provider = Arc::new(crypto_provider());
+        let cas = ca.certificates()?;
+        let mut roots = RootCertStore::empty();
         for trusted in &cas {
             roots.add(trusted.clone()).map_err(|_| ca.malformed("certificate"))?;
         }
         if ca.text().contains("PRIVATE KEY-----") && ca.path() != key.path() {
             tracing::warn!("{} contains a private key, and should have certificates only", ca.path().display());
         }
-        let (roots, certified) = (Arc::new(roots), Arc::new(certificate.with_key(key)?));
-        let (own, between) = (&certified.cert[0], &certified.cert[1..]);
+        let roots = Arc::new(roots);
+        let certified = Arc::new(certificate.with_key(key)?);
+        let own = &certified.cert[0];
+        let between = &certified.cert[1..];
 
         let clients = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider)).build();
         let clients = clients.map_err(|_| ca.malformed("certificate"))?;

@@ -113,7 +113,8 @@ fn percent_encode(text: &str) -> String {
 }
 
 fn percent_decode(text: &str) -> Result<String, NameError> {
-    let (mut decoded, mut bytes) = (Vec::new(), text.bytes());
+    let mut decoded = Vec::new();
+    let mut bytes = text.bytes();
     while let Some(byte) = bytes.next() {
         let mut digit = || bytes.next().and_then(|digit| char::from(digit).to_digit(16)).ok_or(NameError);
         decoded.push(if byte == b'%' { u8::try_from(digit()? << 4 | digit()?).map_err(|_| NameError)? } else { byte });
@@ -140,7 +141,8 @@ mod tests {
     #[test]
     fn name_is_valid_only_for_its_node_and_cluster() {
         let name = |uri: &str| uri.parse::<CertificateName>().unwrap();
-        let (third, any) = (name("raft:demo/node/3"), name("raft:node/3"));
+        let third = name("raft:demo/node/3");
+        let any = name("raft:node/3");
         assert!(third.is_node("demo", 3.into()) && any.is_node("demo", 3.into()) && any.is_node("other", 3.into()));
         assert!(!third.is_node("demo", 2.into()) && !third.is_node("Demo", 3.into()) && !any.is_node("demo", 2.into()));
         let client = name("raft:demo/client/3");

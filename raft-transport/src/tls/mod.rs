@@ -201,7 +201,8 @@ impl Tls {
                 // The other side may send more. If the connection were closed before that was read, the operating system
                 // could discard the alert that says what is wrong.
                 let _ = stream.shutdown().await;
-                let (mut rest, mut nowhere) = (stream.take(LINGER_BYTES_MAX), tokio::io::sink());
+                let mut rest = stream.take(LINGER_BYTES_MAX);
+                let mut nowhere = tokio::io::sink();
                 let _ = timeout(LINGER_MAX, tokio::io::copy(&mut rest, &mut nowhere)).await;
                 Err(TlsProblem::from_io_error(&error))
             }

@@ -88,13 +88,15 @@ impl Tls {
 
 /// Loads changed files, and logs what the operator has to know.
 pub(super) async fn keep_current(holder: impl Renewable) -> Infallible {
-    let (mut watch, mut ca_watch) = (CertificateWarningThrottle::default(), CertificateWarningThrottle::default());
+    let mut watch = CertificateWarningThrottle::default();
+    let mut ca_watch = CertificateWarningThrottle::default();
     let (file, validity) = holder.certificate();
     if validity.begins_at > SystemTime::now() {
         tracing::warn!("the certificate in {} is not valid yet, so others refuse it. Check the clocks", file.display());
     }
     loop {
-        let ((file, Validity { expires_at, .. }), now) = (holder.certificate(), SystemTime::now());
+        let (file, Validity { expires_at, .. }) = holder.certificate();
+        let now = SystemTime::now();
         let file = file.display().to_string();
         if watch.should_warn_of_expiry(expires_at, now) {
             tracing::warn!(
@@ -106,7 +108,8 @@ pub(super) async fn keep_current(holder: impl Renewable) -> Infallible {
         if let Some((file, expires_at)) = holder.ca()
             && ca_watch.should_warn_of_expiry(expires_at, now)
         {
-            let (file, end) = (file.display(), describe_expiry(expires_at, now));
+            let file = file.display();
+            let end = describe_expiry(expires_at, now);
             tracing::warn!(
                 "the CA in {file} {end}. Change to a new one: docs/operate/SECURITY.md#replacing-certificates"
             );
@@ -139,7 +142,8 @@ mod tests {
 
     #[test]
     fn expiry_warning_is_daily_for_last_two_weeks() {
-        let (mut watch, end) = (CertificateWarningThrottle::default(), SystemTime::UNIX_EPOCH + 100 * WARN_BEFORE);
+        let mut watch = CertificateWarningThrottle::default();
+        let end = SystemTime::UNIX_EPOCH + 100 * WARN_BEFORE;
         let mut warnings = |from: u32, to: u32| {
             (from..to)
                 .filter(|check| {

@@ -97,7 +97,8 @@ pub(super) fn server_config(clients: Arc<dyn ClientCertVerifier>, own: Arc<dyn R
         .with_client_cert_verifier(clients)
         .with_cert_resolver(own);
     // A resumed session would present no certificate.
-    (config.send_tls13_tickets, config.session_storage) = (0, Arc::new(NoServerSessionStorage {}));
+    config.send_tls13_tickets = 0;
+    config.session_storage = Arc::new(NoServerSessionStorage {});
     config
 }
 
@@ -105,7 +106,8 @@ pub(super) fn server_config(clients: Arc<dyn ClientCertVerifier>, own: Arc<dyn R
 pub(super) fn warn_of_lost_hosts(file: &Path, old: &CertifiedKey, new: &CertifiedKey) {
     let lost: Vec<String> = lost_hosts(old, new).take(LOGGED_HOSTS_MAX).collect();
     if !lost.is_empty() {
-        let (file, lost) = (file.display(), lost.join(", "));
+        let file = file.display();
+        let lost = lost.join(", ");
         tracing::warn!(
             "the new certificate in {file} does not name {lost}: HTTPS clients that use such a name refuse it"
         );

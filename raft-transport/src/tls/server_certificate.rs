@@ -41,7 +41,8 @@ impl ServerCertificate {
     /// # Errors
     /// If a file cannot be read, the two do not belong together, or the certificate is not for servers.
     pub fn from_files(certificate: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Result<Self, TlsError> {
-        let (certificate, key) = (certificate.into(), key.into());
+        let certificate = certificate.into();
+        let key = key.into();
         let loaded = Arc::new(Mutex::new(LoadedCertificate::read(&certificate, &key)?));
         Ok(Self { certificate, key, host: None, loaded, reloading: Arc::default() })
     }

@@ -80,7 +80,8 @@ async fn refusal_for_lack_of_space_names_the_disks() {
     disk.set_quota(Some(8 << 20));
     let start = |host: HostBuilder| counter(host.disk(disk.process()).data_dir("/data").log_segment_bytes(64 << 10));
     let hosts = cluster_of(1).found(start).await;
-    let (raft, client) = (hosts.host(1), client_of(&hosts).await);
+    let raft = hosts.host(1);
+    let client = client_of(&hosts).await;
     assert_eq!(client.with_timeout(LONG).write(1).await.unwrap(), 1);
     disk.set_quota(Some(disk.bytes()));
     raft.watch().wait_for(|status| status.disk_room != DiskSpace::Enough).await.unwrap();
@@ -111,7 +112,8 @@ impl StateMachine for TooOld {
 #[tokio::test]
 async fn client_learns_that_no_member_can_apply_the_log() {
     let hosts = cluster_of(1).found(|host: HostBuilder| host.start(TooOld)).await;
-    let (raft, client) = (hosts.host(1), client_of(&hosts).await);
+    let raft = hosts.host(1);
+    let client = client_of(&hosts).await;
     raft.with_timeout(LONG).write(1).await.unwrap_err();
     raft.watch().wait_for(|status| status.cannot_apply.is_some() && status.leader_id.is_none()).await.unwrap();
     assert_eq!(trouble_of(&client).await, WaitingFor::CannotApply);

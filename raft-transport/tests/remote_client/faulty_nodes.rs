@@ -59,7 +59,8 @@ async fn lost_response_without_session_is_not_retried() {
 
 #[tokio::test]
 async fn client_follows_leader_hint() {
-    let (follower, leader) = (FakeNode::new(1), FakeNode::new(2));
+    let follower = FakeNode::new(1);
+    let leader = FakeNode::new(2);
     let address = follower.address();
     let nodes = thread::spawn(move || {
         let mut line = follower.admit_with_members(&[&leader]);
@@ -78,7 +79,8 @@ async fn client_follows_leader_hint() {
 
 #[tokio::test]
 async fn client_leaves_hung_leader_for_another_node() {
-    let (hanging, other) = (FakeNode::new(1), FakeNode::new(2));
+    let hanging = FakeNode::new(1);
+    let other = FakeNode::new(2);
     let addresses = [hanging.address(), other.address()];
     let nodes = thread::spawn(move || {
         let mut line = hanging.admit();
@@ -95,7 +97,8 @@ async fn client_leaves_hung_leader_for_another_node() {
 
 #[tokio::test]
 async fn redirect_loop_backs_off() {
-    let (a, b) = (FakeNode::new(1), FakeNode::new(2));
+    let a = FakeNode::new(1);
+    let b = FakeNode::new(2);
     let addresses = [a.address(), b.address()];
     let nodes = thread::spawn(move || {
         let nodes = [(&a, &b, 2), (&b, &a, 1)];
@@ -198,7 +201,8 @@ async fn client_refuses_requests_over_capacity() {
         line
     });
     let client = connect([address], ClientOptions { requests_max: 2, ..options() }).await;
-    let (first, second) = (client.write(1), client.write(1));
+    let first = client.write(1);
+    let second = client.write(1);
     let too_many = client.write(1).await.unwrap_err();
     assert!(matches!(too_many, RemoteError::Overloaded { .. }), "{too_many}");
     assert_eq!((first.await.unwrap(), second.await.unwrap()), (1, 2));

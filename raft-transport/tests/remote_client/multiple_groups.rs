@@ -32,7 +32,8 @@ async fn connect(hosts: &TcpCluster<RaftHost>, group: u64, timeout: Duration) ->
 async fn client_reaches_only_its_named_group() {
     let (hosts, _members) = start_with_groups([7, 9]).await;
     let patience = Duration::from_secs(60);
-    let (seven, nine) = (connect(&hosts, 7, patience).await, connect(&hosts, 9, patience).await);
+    let seven = connect(&hosts, 7, patience).await;
+    let nine = connect(&hosts, 9, patience).await;
     assert_eq!(seven.write(5).await.unwrap(), 5);
     assert_eq!(nine.write(1).await.unwrap(), 1);
     assert_eq!(seven.read(()).await.unwrap(), 5);

@@ -61,7 +61,9 @@ impl Writers {
         let (stop, stopped) = watch::channel(false);
         let (progress, written) = watch::channel(0);
         let tasks = (0..count).map(|_| {
-            let (client, stopped, progress) = (client.clone(), stopped.clone(), progress.clone());
+            let client = client.clone();
+            let stopped = stopped.clone();
+            let progress = progress.clone();
             tokio::spawn(async move {
                 let mut count = 0;
                 while !*stopped.borrow() {
@@ -150,7 +152,8 @@ async fn client_of_another_cluster_is_refused_at_once() {
 #[tokio::test]
 async fn clients_and_handles_share_idempotency_keys() {
     let hosts = cluster_of(1).found(async |host| counter(host.key_bytes_max(2 * 46)).await).await;
-    let (one, other) = (client_of(&hosts).await.with_timeout(WAIT_MAX), client_of(&hosts).await.with_timeout(WAIT_MAX));
+    let one = client_of(&hosts).await.with_timeout(WAIT_MAX);
+    let other = client_of(&hosts).await.with_timeout(WAIT_MAX);
     for sum in [1, 2] {
         assert_eq!(one.once(None::<&str>).apply_once(1).await.unwrap(), sum);
     }

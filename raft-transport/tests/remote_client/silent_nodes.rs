@@ -13,7 +13,8 @@ use super::fake_node::{FakeNode, spawn_scripted_node};
 /// The only request has expired long before the client's patience ends.
 #[tokio::test]
 async fn silence_outlasts_the_requests() {
-    let (hanging, other) = (FakeNode::new(1), FakeNode::new(2));
+    let hanging = FakeNode::new(1);
+    let other = FakeNode::new(2);
     let addresses = [hanging.address(), other.address()];
     let nodes = thread::spawn(move || {
         let mut line = hanging.admit();
@@ -44,11 +45,13 @@ async fn silent_connection_is_closed_although_an_idle_group_holds_it() {
 
 #[tokio::test]
 async fn local_reads_do_not_keep_a_client_at_a_node_without_a_leader() {
-    let (removed, leader) = (FakeNode::new(1), FakeNode::new(2));
+    let removed = FakeNode::new(1);
+    let leader = FakeNode::new(2);
     let addresses = [removed.address(), leader.address()];
     let nodes = thread::spawn(move || {
         let mut line = removed.admit();
-        let (write, read) = (line.next_request(), line.next_request());
+        let write = line.next_request();
+        let read = line.next_request();
         line.answer_all(&write, Err(ForwardError::NotLeader { leader: None }));
         line.answer_all(&read, Ok(0));
         line.wait_closed();
@@ -56,10 +59,12 @@ async fn local_reads_do_not_keep_a_client_at_a_node_without_a_leader() {
         assert_eq!(line.answer_next(Ok(5)).requests, write.requests);
         line
     });
-    let (long, retry_delay_min) = (Duration::from_secs(60), Duration::from_millis(500));
+    let long = Duration::from_secs(60);
+    let retry_delay_min = Duration::from_millis(500);
     let options = ClientOptions { timeout: long, patience: long, retry_delay_min, ..ClientOptions::default() };
     let client = RemoteClient::<Counter>::connect_with("sum", addresses, options).await.unwrap();
-    let (written, _read) = (client.write(5), client.read_local(()));
+    let written = client.write(5);
+    let _read = client.read_local(());
     assert_eq!(written.await.unwrap(), 5);
     nodes.join().unwrap();
 }

@@ -8,7 +8,8 @@ use raft_transport::RemoteClient;
 /// Returns the cluster `sum`, whose hosts do not run yet.
 pub(crate) fn cluster_of<H>(founders: u64) -> TcpCluster<H> {
     let mut hosts = TcpCluster::new("sum", founders);
-    (hosts.settings.election_timeout_ms_min, hosts.settings.heartbeat_ms) = (500, 50);
+    hosts.settings.election_timeout_ms_min = 500;
+    hosts.settings.heartbeat_ms = 50;
     hosts
 }
 

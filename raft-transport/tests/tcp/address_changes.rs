@@ -16,7 +16,9 @@ fn unused_address() -> String {
 /// them.
 #[test]
 fn peer_is_found_if_any_of_its_addresses_is_right() {
-    let (a, b, stranger) = (Node::start(1), Node::start(2), Node::start(3));
+    let a = Node::start(1);
+    let b = Node::start(2);
+    let stranger = Node::start(3);
     let addresses = [b.address.clone(), unused_address(), stranger.address.clone()];
     for first in 0..addresses.len() {
         for place in 0..addresses.len() {
@@ -44,7 +46,8 @@ fn moved_member_is_followed_despite_old_address() {
 /// works.
 #[test]
 fn member_has_moved_only_if_old_address_fails() {
-    let (a, b) = (Node::start(1), Node::start(2));
+    let a = Node::start(1);
+    let b = Node::start(2);
     let old = b.address.clone();
     a.connect(&b);
     let second = unused_address();
@@ -80,7 +83,8 @@ fn host_finds_all_members_via_any_one_address() {
 /// When a machine is gone, nothing reports that its connections are broken.
 #[test]
 fn dial_to_old_address_does_not_delay_new_one() {
-    let (a, old) = (Node::start(1), TcpListener::bind("127.0.0.1:0").unwrap());
+    let a = Node::start(1);
+    let old = TcpListener::bind("127.0.0.1:0").unwrap();
     let says_it_is_at = |address: &str| {
         let mut greeting = greeting(7, a.id);
         address.clone_into(&mut greeting.hello.address);

@@ -68,7 +68,8 @@ fn read_reply(raw: &mut RawSocket) -> (u64, usize) {
 
 #[test]
 fn client_gets_member_addresses_and_replies() {
-    let (host, peer) = (Node::start(1), Node::start(2));
+    let host = Node::start(1);
+    let peer = Node::start(2);
     host.connect(&peer);
     let (mut client, welcome) = connect_client(&host);
     assert_eq!((welcome.version, welcome.hello.node), (1, host.id));
@@ -83,7 +84,8 @@ fn client_gets_member_addresses_and_replies() {
 
 #[test]
 fn connected_client_is_told_when_the_members_change() {
-    let (host, peer) = (Node::start(1), Node::start(2));
+    let host = Node::start(1);
+    let peer = Node::start(2);
     let (mut client, _) = connect_client(&host);
     let mut next_notice = || match codec::decode(&client.read_frame()).unwrap().body {
         Body::ForwardReply(reply) => ClientNotice::from_reply(&reply).unwrap(),

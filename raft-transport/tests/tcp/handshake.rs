@@ -34,7 +34,8 @@ fn other_cluster_or_old_incarnation_is_refused() {
 
 #[test]
 fn dialing_wrong_node_reports_its_node_id() {
-    let (a, b) = (Node::start(1), Node::start(2));
+    let a = Node::start(1);
+    let b = Node::start(2);
     a.set_address(node(3), &b.address);
     assert_eq!(a.wait_refused_by(node(3)), Refusal::Target { ours: b.id });
     // Now the host looks for node 4 at its own address.

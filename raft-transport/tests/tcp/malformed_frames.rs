@@ -25,7 +25,8 @@ fn append_entries_message(to: &Node, term: u64, index: u64) -> Envelope {
         let command = Payload::Command(bytes::Bytes::from_static(b"command"));
         Entries::from(vec![Entry { position: at(1), payload: command }])
     };
-    let (commit, round) = (LogIndex::new(u64::MAX), Round::new(u64::MAX));
+    let commit = LogIndex::new(u64::MAX);
+    let round = Round::new(u64::MAX);
     let append = AppendEntries { term: prev.term, prev, entries, commit, round, rest: false, repair: None };
     let message = Message::AppendEntries(append);
     Envelope { body: Body::Raft(message), ..self::message(node(9), to.id, 0) }
@@ -178,7 +179,8 @@ fn extreme_numbers_are_passed_to_the_core() {
 #[test]
 fn misaddressed_message_closes_the_connection() {
     let pair = HostAndPeer::start(options());
-    let (us, friend) = (pair.target.id, pair.friend.id);
+    let us = pair.target.id;
+    let friend = pair.friend.id;
     let misaddressed = [message(friend, us, 1), message(us, us, 1), message(node(9), friend, 1)];
     for (closed, envelope) in (1..).zip(misaddressed) {
         let mut raw = RawSocket::connect_admitted(9, &pair.target);

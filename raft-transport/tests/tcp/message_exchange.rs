@@ -26,7 +26,8 @@ fn two_hosts_exchange_messages_in_order() {
 
 #[test]
 fn host_replies_to_unconfigured_peer() {
-    let (leader, joining) = (Node::start(1), Node::start(2));
+    let leader = Node::start(1);
+    let joining = Node::start(2);
     leader.connect(&joining);
     leader.send(message(leader.id, joining.id, 1));
     joining.next_delivered();
@@ -37,7 +38,8 @@ fn host_replies_to_unconfigured_peer() {
 
 #[test]
 fn forgotten_peer_is_answered_after_reconnect() {
-    let (leader, removed) = (Node::start(1), Node::start(2));
+    let leader = Node::start(1);
+    let removed = Node::start(2);
     leader.connect(&removed);
     removed.connect(&leader);
     leader.forget(removed.id);
@@ -112,8 +114,9 @@ fn incoming_connection_skips_reconnect_backoff() {
 
 #[test]
 fn peer_announcing_its_move_is_followed() {
-    let (a, old, new) =
-        (Node::start(1), TcpListener::bind("127.0.0.1:0").unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let a = Node::start(1);
+    let old = TcpListener::bind("127.0.0.1:0").unwrap();
+    let new = TcpListener::bind("127.0.0.1:0").unwrap();
     for listener in [&old, &new] {
         let mut greeting = greeting(7, a.id);
         greeting.hello.address = listener.local_addr().unwrap().to_string();

@@ -18,7 +18,9 @@ fn snapshot_id() -> SnapshotId {
 
 /// Returns a part of a snapshot. `offset` is its position, and identifies it.
 fn chunk(from: &Node, to: raft_actor::NodeId, offset: u64) -> Envelope {
-    let (term, round, bytes) = (Term::new(1), Round::new(1), vec![7; CHUNK_BYTES].into());
+    let term = Term::new(1);
+    let round = Round::new(1);
+    let bytes = vec![7; CHUNK_BYTES].into();
     let body = Body::SnapshotChunk(SnapshotChunk { term, round, id: snapshot_id(), offset, bytes });
     Envelope { from: from.id, to, group: GroupId::from(1), body }
 }

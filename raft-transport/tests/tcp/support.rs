@@ -160,7 +160,9 @@ impl Node {
     }
 
     pub(crate) fn start_on(tcp: Tcp, mut hello: Hello) -> Self {
-        let (id, address, counters) = (hello.node, tcp.address(), tcp.counters());
+        let id = hello.node;
+        let address = tcp.address();
+        let counters = tcp.counters();
         hello.address.clone_from(&address);
         let (commands, mut inbox) = tokio::sync::mpsc::unbounded_channel();
         let (events_in, events) = channel();
@@ -335,7 +337,8 @@ pub(crate) fn connected_pair() -> (Node, Node) {
 
 /// Like [`connected_pair`], with these options for node 1.
 pub(crate) fn connected_pair_with(options: TcpOptions) -> (Node, Node) {
-    let (a, b) = (Node::start_with(hello(1), options), Node::start(2));
+    let a = Node::start_with(hello(1), options);
+    let b = Node::start(2);
     a.connect(&b);
     (a, b)
 }
@@ -408,7 +411,8 @@ pub(crate) struct Refused {
 
 /// Returns the introduction of node `from` to node `to`.
 pub(crate) fn greeting(from: u64, to: NodeId) -> Greeting {
-    let (magic, lane) = ("raft-actor".to_owned(), "Raft".to_owned());
+    let magic = "raft-actor".to_owned();
+    let lane = "Raft".to_owned();
     Greeting { magic, version_min: 1, version_max: 1, lane, to: to.get(), hello: hello(from) }
 }
 

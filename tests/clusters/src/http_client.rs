@@ -165,7 +165,8 @@ impl PendingResponse {
 
     /// Reads from an endless response, such as a stream of events, until it contains `part`.
     pub fn read_response(&mut self, part: &str) -> String {
-        let (mut answer, mut buffer) = (Vec::new(), [0; 4096]);
+        let mut answer = Vec::new();
+        let mut buffer = [0; 4096];
         loop {
             let text = String::from_utf8_lossy(&answer);
             if text.contains(part) {

@@ -31,8 +31,10 @@ fn words(line: &str) -> Vec<String> {
 impl ProcessCluster {
     /// Returns a cluster without nodes, in a temporary directory.
     pub fn new(program: Program, election_timeout_ms: u64) -> Self {
-        let (ports, _temporary) = (PortBlock::reserve(), TempDir::new().expect("a temporary directory"));
-        let (dir, (nodes, clients, founder_args)) = (_temporary.path().to_owned(), Default::default());
+        let ports = PortBlock::reserve();
+        let _temporary = TempDir::new().expect("a temporary directory");
+        let dir = _temporary.path().to_owned();
+        let (nodes, clients, founder_args) = Default::default();
         Self { nodes, clients, ports, dir, program, election_timeout_ms, founder_args, _temporary }
     }
 
@@ -48,7 +50,8 @@ impl ProcessCluster {
 
     /// Adds one process that runs all nodes with the command `dev`.
     pub fn with_dev(mut self, size: usize) -> Self {
-        let ([http, raft, _], data) = (self.ports.bases(), self.path("data").display().to_string());
+        let [http, raft, _] = self.ports.bases();
+        let data = self.path("data").display().to_string();
         let line = format!("dev --nodes {size} --http-base {http} --raft-base {raft} {} --data-dir", self.timing());
         self.add_command(&line).args.push(data);
         self.clients = (0..size).map(|at| self.ports.client(at)).collect();
@@ -90,14 +93,18 @@ impl ProcessCluster {
 
     /// Starts more nodes that know the address of the first one, and wait to be added. Returns their Raft addresses.
     pub fn start_joining_nodes(&mut self, count: usize) -> Vec<String> {
-        let (first, join) = (self.nodes.len(), format!("--join {}", self.ports.raft(0)));
+        let first = self.nodes.len();
+        let join = format!("--join {}", self.ports.raft(0));
         (0..count).for_each(|_| self.add(&join).restart());
         (first..first + count).map(|at| self.ports.raft(at)).collect()
     }
 
     /// Returns the command line of a node without peers, with these further options.
     pub fn node_args(&self, at: usize, options: &str) -> Vec<String> {
-        let (id, raft, http, timing) = (at + 1, self.ports.raft(at), self.ports.http(at), self.timing());
+        let id = at + 1;
+        let raft = self.ports.raft(at);
+        let http = self.ports.http(at);
+        let timing = self.timing();
         words(&format!(
             "node --cluster test --id {id} --listen {raft} --http {http} {timing} --data-dir data-{id} {options}"
         ))

@@ -40,7 +40,8 @@ fn position(id: u64) -> usize {
 impl<H> TcpCluster<H> {
     /// Returns a cluster whose hosts do not run yet.
     pub fn new(name: &'static str, founders: u64) -> Self {
-        let (ports, dir) = (PortBlock::reserve(), TempDir::new().expect("a temporary directory"));
+        let ports = PortBlock::reserve();
+        let dir = TempDir::new().expect("a temporary directory");
         let (running, counters, settings, options, local_network) = Default::default();
         Self { running, counters, settings, options, local_network, ports, dir, name, founders }
     }

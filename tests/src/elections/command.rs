@@ -45,8 +45,11 @@ pub fn measure(line: &Experiment, network: &NetworkDelays, seed: u64, trials: u3
 }
 
 fn print_summary(options: &Options, line: &Experiment, summary: &Summary, out: &mut dyn Write) -> io::Result<()> {
-    let (median, mean, max) = (summary.percentile(50), summary.mean(), summary.percentile(100));
-    let (p90, p99) = (summary.percentile(90), summary.percentile(99));
+    let median = summary.percentile(50);
+    let mean = summary.mean();
+    let max = summary.percentile(100);
+    let p90 = summary.percentile(90);
+    let p99 = summary.percentile(99);
     if options.json {
         let (min_ms, max_ms) = line.timeouts_ms;
         let row = json!({

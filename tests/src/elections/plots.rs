@@ -14,7 +14,8 @@ pub(super) fn draw(title: &'static str, range_ms: Range<f64>, lines: &[(String, 
             if summary.elected() == 0 { format!("{label}: no leader in {} s", CAP.as_secs()) } else { label.clone() };
         Curve { label, line: curve(summary, &range_ms), dots: Vec::new() }
     });
-    let (x, y) = ("milliseconds without a leader", "percent of trials");
+    let x = "milliseconds without a leader";
+    let y = "percent of trials";
     Figure { title, x, y, curves: curves.collect(), distribution_over: Some(range_ms) }.draw()
 }
 

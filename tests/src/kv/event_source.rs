@@ -42,7 +42,9 @@ impl Iterator for EventSource {
 
     /// A block counts only when its empty line has arrived. Blocks with an `event` line are no changes.
     fn next(&mut self) -> Option<Value> {
-        let (mut id, mut data, mut is_named) = (None, None, false);
+        let mut id = None;
+        let mut data = None;
+        let mut is_named = false;
         loop {
             let line = self.lines.as_mut()?.next()?.ok()?;
             match line.split_once(':').map(|(field, value)| (field, value.trim_start().to_owned())) {

@@ -271,7 +271,8 @@ impl Worker {
                 ("POST", "/cas", serde_json::json!({ "expect": expect, "value": value.to_string() }).to_string())
             }
         };
-        let (client, sequence) = (format!("client-{}", self.number), self.sequence.to_string());
+        let client = format!("client-{}", self.number);
+        let sequence = self.sequence.to_string();
         let numbers = [("Raft-Client-Id", client.as_str()), ("Raft-Sequence", sequence.as_str())];
         let headers: &[_] = if self.shared.plan.retries && action != Action::Get { &numbers } else { &[] };
         let path = format!("/kv/{}{route}?timeout_ms={}", key_name(key), self.shared.plan.timeout_ms);

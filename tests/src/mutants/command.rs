@@ -132,7 +132,10 @@ fn selected_mutations(options: &Options) -> Result<Vec<Mutation>, Error> {
 /// Returns a complaint for each mutation that does not compile. Mutations of different lines are checked together, and
 /// a batch that fails is checked again in halves.
 fn compile_errors(all: &[&Mutation], beside: &[Mutation], copy: &mut WorkspaceCopy) -> Result<Vec<String>, Error> {
-    let (mut texts, mut batch, mut later, mut broken) = (BTreeMap::new(), Vec::new(), Vec::new(), Vec::new());
+    let mut texts = BTreeMap::new();
+    let mut batch = Vec::new();
+    let mut later = Vec::new();
+    let mut broken = Vec::new();
     for mutation in beside {
         mutation.apply(|file| copy.original(file), &mut texts)?;
     }

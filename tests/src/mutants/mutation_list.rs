@@ -200,7 +200,8 @@ impl Replacement {
         };
         let places: Vec<usize> = (0..lines.len()).filter(is_here).collect();
         let [place] = places[..] else {
-            let (file, original) = (self.file.clone(), self.original.join("\n"));
+            let file = self.file.clone();
+            let original = self.original.join("\n");
             return Err(StaleMutation::NotOnce { file, original, found: places.len() });
         };
         Ok(place..place + count)

@@ -27,7 +27,8 @@ pub(super) const HEAD: &str = "| mutation | caught by | seeds | seconds |\n|---|
 
 impl fmt::Display for MutationResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (name, seconds) = (&self.mutation.name, self.took.as_secs());
+        let name = &self.mutation.name;
+        let seconds = self.took.as_secs();
         match &self.outcome {
             Outcome::Caught { by, what: _, seeds } => write!(f, "| `{name}` | `{by}` | {seeds} | {seconds} |"),
             Outcome::Survived { seeds } => write!(f, "| `{name}` | **nothing** | over {seeds} | {seconds} |"),
@@ -54,7 +55,9 @@ impl MutationResult {
     /// Returns the result as JSON.
     pub(super) fn to_json(&self) -> Value {
         let Self { mutation, outcome, took } = self;
-        let (name, breaks, seconds) = (&mutation.name, &mutation.breaks, took.as_secs_f64());
+        let name = &mutation.name;
+        let breaks = &mutation.breaks;
+        let seconds = took.as_secs_f64();
         match outcome {
             Outcome::Caught { by, what, seeds } => json!({
                 "mutation": name, "breaks": breaks, "outcome": "caught", "by": by, "what": what, "seeds": seeds,

@@ -28,7 +28,8 @@ pub(super) fn add_behind_switches<'a>(
         let text = texts.remove(file).map_or_else(|| read(file), Ok).map_err(unreadable)?;
         Ok(texts.entry(file.to_owned()).or_insert(text).clone())
     };
-    let (mut bodies, mut added) = (ChangedBodies::new(), BTreeSet::new());
+    let mut bodies = ChangedBodies::new();
+    let mut added = BTreeSet::new();
     for mutation in mutations {
         let mut with_it = bodies.clone();
         let mut fits = true;
@@ -91,7 +92,8 @@ fn with_switch(lines: &[&str], body: Range<usize>, copies: &BTreeMap<&str, Strin
     };
     let arms: String = copies.iter().map(|(name, copy)| arm(format!("{name:?}"), copy)).collect();
     let unchanged = arm("_".to_owned(), &lines[body.clone()].join("\n"));
-    let (before, after) = (lines[..body.start].join("\n"), lines[body.end..].join("\n"));
+    let before = lines[..body.start].join("\n");
+    let after = lines[body.end..].join("\n");
     format!("{before}\nmatch crate::chosen_mutation() {{\n{arms}{unchanged}}}\n{after}\n")
 }
 
@@ -103,7 +105,8 @@ mod tests {
     #[test]
     fn only_changes_within_functions_get_a_switch() {
         let list = "== adds\n@@ a/src/lib.rs\n-a - B\n+a + B\n== doubles\n@@ a/src/lib.rs\n-const B: u8 = 1;\n+const B: u8 = 2;";
-        let (list, mut texts) = (parse("list", list).expect("it is well formed"), BTreeMap::new());
+        let list = parse("list", list).expect("it is well formed");
+        let mut texts = BTreeMap::new();
         let read = |_: &str| Ok("pub fn f(a: u8) -> u8 {\n    a - B\n}\nconst B: u8 = 1;\n".to_owned());
         assert_eq!(add_behind_switches(&list, read, &mut texts).expect("both apply"), ["adds"].into());
         let words = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");

@@ -74,10 +74,12 @@ impl WorkspaceCopy {
         fs::create_dir_all(&place).map_err(file_error("create", &place))?;
         // Cargo runs in another directory, in which a relative path would be wrong.
         let place = place.canonicalize().map_err(file_error("find", &place))?;
-        let (source, target) = (place.join("source"), place.join("target"));
+        let source = place.join("source");
+        let target = place.join("target");
         let tracked = tracked_files(workspace)?;
         for name in &tracked {
-            let (from, to) = (workspace.join(name), source.join(name));
+            let from = workspace.join(name);
+            let to = source.join(name);
             let content = fs::read(&from).map_err(file_error("read", &from))?;
             write_if_changed(&to, &content)?;
         }

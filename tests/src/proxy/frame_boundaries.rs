@@ -28,7 +28,8 @@ impl FrameTracker {
             if let (None, Some(length)) = (cut, self.length()) {
                 // Without a cut, only the last byte of the frame matters.
                 let skipped = (chunk.len() - at).min((length - self.seen - 1) as usize);
-                (at, self.seen) = (at + skipped, self.seen + skipped as u64);
+                at = at + skipped;
+                self.seen = self.seen + skipped as u64;
             }
         }
         None
@@ -72,7 +73,9 @@ mod tests {
         for (cut, expected) in [((0, 1), 1), ((0, 4), 4), ((0, 100), 4), ((1, 3), 8), ((1, 5), 10), ((2, 6), 17)] {
             let (frames, bytes) = cut;
             for piece in 1..=STREAM.len() {
-                let (mut follower, mut before, mut found) = (FrameTracker::default(), 0, None);
+                let mut follower = FrameTracker::default();
+                let mut before = 0;
+                let mut found = None;
                 for chunk in STREAM.chunks(piece) {
                     found = follower.advance(chunk, Some(CutPoint { frames, bytes }), 0).map(|at| before + at);
                     if found.is_some() {

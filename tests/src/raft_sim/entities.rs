@@ -32,8 +32,8 @@ use trouble::Trouble;
 /// If a check fails.
 pub fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
     let mut chance = SimRng::new(run.seed ^ u64::from_be_bytes(*b"shards  "));
-    let (shards, queue_bytes_max) =
-        (*chance.pick(&[1, 2, 3, 3, 4, 4, 6]), *chance.pick(&[100, 400, 1_000, 3_000, 4 << 20, 4 << 20]));
+    let shards = *chance.pick(&[1, 2, 3, 3, 4, 4, 6]);
+    let queue_bytes_max = *chance.pick(&[100, 400, 1_000, 3_000, 4 << 20, 4 << 20]);
     let options = EntityOptions::new(shards)
         .replicas(*chance.pick(&[3, 3, 3, 3, 3, 3, 3, 5]))
         .queue_bytes_max(queue_bytes_max)
@@ -80,8 +80,10 @@ pub fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
             others.push(run_planned(run, &mut chance, customers.of_planned_successor(), traced)?);
         }
         for more in others {
-            (report.events, report.steps) = (report.events + more.events, report.steps + more.steps);
-            (report.lasted, report.hash) = (report.lasted + more.lasted, report.hash ^ more.hash);
+            report.events = report.events + more.events;
+            report.steps = report.steps + more.steps;
+            report.lasted = report.lasted + more.lasted;
+            report.hash = report.hash ^ more.hash;
             report.situations.add(&more.situations);
         }
     }

@@ -147,7 +147,8 @@ pub(super) fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>>
         .faults(faults)
         .fault_duration(STEP * STEPS)
         .snapshot_message_bytes_max(4_000);
-    let (faults, old_knows_keys) = (cluster.planned(run.seed), chance.happens(500_000));
+    let faults = cluster.planned(run.seed);
+    let old_knows_keys = chance.happens(500_000);
     if traced { cluster.traced() } else { cluster }.run_program(run.seed, |world| {
         let mut script = Script { world, chance, site: SharedSite::default() };
         let site = Rc::clone(&script.site);
@@ -173,11 +174,14 @@ struct Script<'a> {
 
 impl Script<'_> {
     fn serve_and_upgrade(&mut self, old_knows_keys: bool) -> Result<(), Violation> {
-        let (mut old, upgrade_every) = (self.world.ids(), if old_knows_keys { 18 } else { 9 });
+        let mut old = self.world.ids();
+        let upgrade_every = if old_knows_keys { 18 } else { 9 };
         for step in 1..=u64::from(STEPS) {
             let key = self.chance.between(step / 8..=step / 3);
-            let (payment, items) = (Payment { key, is_large: self.chance.happens(200_000) }, Items(step));
-            let (node, site) = (*self.chance.pick(&self.world.ids()), Rc::clone(&self.site));
+            let payment = Payment { key, is_large: self.chance.happens(200_000) };
+            let items = Items(step);
+            let node = *self.chance.pick(&self.world.ids());
+            let site = Rc::clone(&self.site);
             self.spawn(node, async move |till| {
                 let outcome = till.pay(payment, items).await;
                 site.borrow_mut().outcomes.push((payment, outcome));

@@ -128,7 +128,8 @@ impl MemberReplacementTest<'_> {
 
     /// A voter dies for good, and a spare waits. Sometimes a server that answers but never catches up was there first.
     fn lose_voter(&mut self) -> CheckResult {
-        let (dead, spares) = (self.any_voter(), self.spare_servers());
+        let dead = self.any_voter();
+        let spares = self.spare_servers();
         let [stuck, spare, ..] = spares[..] else { return Ok(()) };
         let has_stuck = self.chance.happens(500_000) && self.voters.len() < VOTERS_MAX - 1;
         if has_stuck {
@@ -178,7 +179,8 @@ impl MemberReplacementTest<'_> {
         let dead = running.split_off(running.len() / 2 + 1);
         dead.iter().for_each(|id| self.sim.crash_in_silence(*id));
         self.sim.run_for(Duration::from_millis(*self.chance.pick(&[0, 0, 100, 2_500])))?;
-        let (asked, removed) = (*self.chance.pick(&running), *self.chance.pick(&running));
+        let asked = *self.chance.pick(&running);
+        let removed = *self.chance.pick(&running);
         let voters = self.voters.iter().copied().filter(|id| *id != removed);
         self.sim.change_membership(asked, DesiredMembership::of_voters(voters).learners(self.learners.clone()));
         self.counts.risky_requests += 1;
@@ -244,7 +246,8 @@ impl MemberReplacementTest<'_> {
 
     /// Checks that the members become those that the cluster should have, and that all of them get the log.
     fn check_members_converge(&mut self, after: &str) -> CheckResult {
-        let (voters, learners) = (self.voters.clone(), self.learners.clone());
+        let voters = self.voters.clone();
+        let learners = self.learners.clone();
         let is_settled = |sim: &mut Sim<Counter>| {
             let Some(leader) = sim.leader().and_then(|leader| sim.status(leader)) else { return false };
             let is_as_wanted = |id: &NodeId| {
@@ -270,7 +273,8 @@ impl MemberReplacementTest<'_> {
         }
         let leader = self.sim.leader().and_then(|leader| self.sim.status(leader));
         let found = leader.as_ref().map(|leader| (&leader.voters, &leader.learners, &leader.changing_to));
-        let (voters, learners) = (&self.voters, &self.learners);
+        let voters = &self.voters;
+        let learners = &self.learners;
         let what =
             format!("{after}; voters should be {voters:?} and learners {learners:?}, but the leader has {found:?}");
         Err(Violation { invariant: "automatic_change_ends", node: None, what })

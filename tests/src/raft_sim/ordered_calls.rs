@@ -67,7 +67,8 @@ struct Counts {
 /// # Errors
 /// If a check fails.
 pub fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
-    let (counts, seed) = (Arc::new(Counts::default()), run.seed);
+    let counts = Arc::new(Counts::default());
+    let seed = run.seed;
     let shared = Arc::clone(&counts);
     // Each server sends, so the work grows with the square of their number. More groups and tiny chunks would only add time.
     let cluster =
@@ -84,9 +85,12 @@ pub fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
 
 async fn send_lines(raft: SimClient<Chat>, counts: Arc<Counts>, seed: u64) -> Result<(), String> {
     let sender = counts.senders.fetch_add(1, Ordering::Relaxed) + 1;
-    let (calls, queries) = (raft.call_recipient::<Line>(), raft.ask_recipient::<LastOf>());
+    let calls = raft.call_recipient::<Line>();
+    let queries = raft.ask_recipient::<LastOf>();
     // `possible`: the lines that can be the last applied one, according to the outcomes.
-    let (mut chance, mut number, mut possible) = (SimRng::new(seed ^ (sender << 32)), 0, vec![0]);
+    let mut chance = SimRng::new(seed ^ (sender << 32));
+    let mut number = 0;
+    let mut possible = vec![0];
     let mut takes_backlog = true;
     loop {
         let requests = counts.requests.load(Ordering::Relaxed);
@@ -104,7 +108,8 @@ async fn send_lines(raft: SimClient<Chat>, counts: Arc<Counts>, seed: u64) -> Re
         for (number, outcome) in sent {
             match outcome.await {
                 Ok(Ok((previous, is_ordered))) if possible.contains(&previous) => {
-                    (possible, takes_backlog) = (vec![number], is_ordered)
+                    possible = vec![number];
+                    takes_backlog = is_ordered;
                 }
                 Ok(Ok((previous, _))) => {
                     return Err(format!("call {number} follows call {previous}, and none of {possible:?}"));

@@ -48,7 +48,8 @@ impl Seen {
     }
 
     fn on_ledger(&mut self, node: NodeId, Ledger { paid, fired, .. }: &Ledger) {
-        let (known, what) = (self.paid.clone(), || format!("n{node} has paid {paid:?}, and fired {fired:?}"));
+        let known = self.paid.clone();
+        let what = || format!("n{node} has paid {paid:?}, and fired {fired:?}");
         self.require(paid.starts_with(&known) || known.starts_with(paid), "members_agree", || {
             format!("{} after {known:?}", what())
         });
@@ -92,7 +93,8 @@ pub fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
         ..Settings::default()
     };
     let cluster = SimCluster::<NoMachine>::of(run.nodes).settings(settings).work_takes_no_time(run.no_time);
-    let (faults, has_entities) = (run.planned(), run.entities);
+    let faults = run.planned();
+    let has_entities = run.entities;
     if traced { cluster.traced() } else { cluster }.run_program(run.seed, |world| {
         let mut operator = Operator::install(world, chance, has_entities);
         operator.pay_until(Outcome::Paid)?;
@@ -108,7 +110,8 @@ impl<'a> Operator<'a> {
         let seen = Rc::new(RefCell::new(Seen::default()));
         let of_program = Rc::clone(&seen);
         let program = move |node, builder: HostBuilder| -> futures_util::future::LocalBoxFuture<'static, _> {
-            let (seen, is_corrected) = (Rc::clone(&of_program), of_program.borrow().corrected.contains(&node));
+            let seen = Rc::clone(&of_program);
+            let is_corrected = of_program.borrow().corrected.contains(&node);
             Box::pin(async move {
                 let process = Rc::new(
                     purses::start(
@@ -142,7 +145,9 @@ impl<'a> Operator<'a> {
 
     fn pay(&mut self) {
         self.payments += 1;
-        let (node, id, has_key) = (self.any_node(), self.payments, self.chance.happens(300_000));
+        let node = self.any_node();
+        let id = self.payments;
+        let has_key = self.chance.happens(300_000);
         self.spawn(node, async move |process, seen| {
             let outcome = process.client.pay(id, has_key).await;
             seen.borrow_mut().on_outcome(id, outcome);
@@ -169,11 +174,12 @@ impl<'a> Operator<'a> {
 
     fn work_amid_faults(&mut self, duration: Duration, loses_disks: bool) -> Result<(), Violation> {
         let ticks = (duration.as_millis() / TICK.as_millis()) as u64;
-        let (upgrades_from, rollback_parts) =
-            (self.chance.between(0..=ticks), *self.chance.pick(&[0, 200_000, 500_000]));
+        let upgrades_from = self.chance.between(0..=ticks);
+        let rollback_parts = *self.chance.pick(&[0, 200_000, 500_000]);
         for tick in 0..ticks {
             (0..self.chance.between(0..=3)).for_each(|_| self.pay());
-            let (node, other) = (self.any_node(), self.any_node());
+            let node = self.any_node();
+            let other = self.any_node();
             self.spawn(node, async move |process, seen| {
                 process.client.ledger(true).await.iter().for_each(|ledger| seen.borrow_mut().on_ledger(node, ledger));
             });
@@ -212,7 +218,8 @@ impl<'a> Operator<'a> {
                 continue;
             }
             self.replaced.insert(node, now + Duration::from_millis(700));
-            let (asked, is_old_disk) = (self.any_node(), latest.is_voter(node) && !first.complete.contains(&node));
+            let asked = self.any_node();
+            let is_old_disk = latest.is_voter(node) && !first.complete.contains(&node);
             self.spawn(asked, async move |process, _| process.add_again(node, is_old_disk).await);
         }
     }
@@ -239,7 +246,8 @@ impl<'a> Operator<'a> {
         (0..60).try_for_each(|_| self.pause())?;
         let finished = Rc::new(RefCell::new(BTreeSet::new()));
         self.wait_for("waiting_work_runs", |operator| {
-            let (node, finished_here) = (operator.any_node(), Rc::clone(&finished));
+            let node = operator.any_node();
+            let finished_here = Rc::clone(&finished);
             operator.spawn(node, async move |process, seen| {
                 let Some(ledger) = process.client.ledger(false).await else { return };
                 seen.borrow_mut().on_ledger(node, &ledger);

@@ -26,7 +26,8 @@ pub(super) struct Reminders {
 
 impl Default for Reminders {
     fn default() -> Self {
-        let (jobs, events) = (Outbox::with_capacity(40), Feed::with_limits(60, 1 << 20));
+        let jobs = Outbox::with_capacity(40);
+        let events = Feed::with_limits(60, 1 << 20);
         Self { timers: Timers::default(), deadlines: BTreeMap::new(), counts: BTreeMap::new(), jobs, events }
     }
 }
@@ -142,9 +143,11 @@ async fn expect_no_divergence(raft: SimClient<Reminders>) -> Result<(), String> 
 
 /// Waits for every second ring of a key.
 async fn wait_for_rings(raft: SimClient<Reminders>) -> Result<(), String> {
-    let (key, mut seen) = (raft.node().get(), 0);
+    let key = raft.node().get();
+    let mut seen = 0;
     loop {
-        let (wanted, mut went_back) = (seen + 2, false);
+        let wanted = seen + 2;
+        let mut went_back = false;
         let is_done = |count: &u64| {
             went_back |= *count < std::mem::replace(&mut seen, *count);
             went_back || *count >= wanted

@@ -108,7 +108,9 @@ impl RunConfig {
         if !chance.happens(ALL_KINDS_PARTS) {
             faults = Faults::of(faults.kinds().filter(|_| chance.happens(EACH_KIND_PARTS)));
         }
-        let (on_disk, groups, lasting) = (false, group_count_for(seed), Duration::from_secs(60));
+        let on_disk = false;
+        let groups = group_count_for(seed);
+        let lasting = Duration::from_secs(60);
         if SimRng::new(seed ^ u64::from_be_bytes(*b"recovery")).happens(RECOVERY_PARTS) {
             faults = faults.then_recovery();
         }

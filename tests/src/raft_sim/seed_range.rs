@@ -27,7 +27,8 @@ pub fn run_all(
     thread::scope(|scope| {
         for _ in 0..jobs {
             let done = done.clone();
-            let (next, make) = (&next, &make);
+            let next = &next;
+            let make = &make;
             scope.spawn(move || {
                 while let Some(seed) = next() {
                     done.send(make(seed)).expect("the receiver exists until all runs are done");

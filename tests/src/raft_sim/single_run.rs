@@ -132,7 +132,8 @@ pub fn attempt_recorded<S: Machine>(run: &RunConfig, traced: bool, recording: Op
             attempt(Some(report), Some(Box::new(failed)))
         }
         Err(panic) => {
-            let (at, trace) = (Duration::ZERO, Vec::new());
+            let at = Duration::ZERO;
+            let trace = Vec::new();
             let failed = RunFailure { invariant: "panic".to_owned(), what: panic_message(&*panic), at, trace };
             attempt(None, Some(Box::new(failed)))
         }

@@ -75,7 +75,8 @@ pub fn run(seed: u64, traced: bool) -> Result<Report, Box<Failure>> {
     let mut chance = SimRng::new(seed ^ u64::from_be_bytes(*b"slowness"));
     let settings = Settings { rest_after_ms: *chance.pick(&[0, 2_000]), ..Settings::default() };
     let of = |nodes| SimCluster::of(nodes).settings(settings.clone());
-    let (three, any) = (of(3), of(*chance.pick(&[3, 3, 5])).lease_reads(*chance.pick(&[None, Some(10)])));
+    let three = of(3);
+    let any = of(*chance.pick(&[3, 3, 5])).lease_reads(*chance.pick(&[None, Some(10)]));
     let short_log = Settings { snapshot_bytes: 40_000, log_tail_entries: 0, log_tail_bytes_max: 20_000, ..settings };
     let (cluster, script): (_, Script) = match seed % SCENES {
         0 => (three.groups(2), links::large_writes),

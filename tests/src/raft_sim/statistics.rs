@@ -125,7 +125,8 @@ impl RunStatistics {
     /// # Errors
     /// If writing to `out` fails.
     pub fn show(&self, effort: &RunTime, out: &mut dyn Write) -> io::Result<()> {
-        let (virtual_seconds, seconds) = (self.lasted.as_secs_f64(), effort.took.as_secs_f64());
+        let virtual_seconds = self.lasted.as_secs_f64();
+        let seconds = effort.took.as_secs_f64();
         let seeds = if self.seeds == 1 { "1 seed".to_owned() } else { format!("{} seeds", self.seeds) };
         writeln!(out, "{seeds}, {virtual_seconds:.0} virtual seconds in {seconds:.1} s")?;
         writeln!(out, "  events     {}, {} per second and core", self.events, self.seeds_per_core(effort))?;

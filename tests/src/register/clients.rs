@@ -45,7 +45,8 @@ impl RegisterClients {
     /// Creates the clients, and the counters of their checks.
     pub fn new() -> (Self, Arc<CheckCounts>) {
         let counts = Arc::new(CheckCounts::default());
-        let (histories, told) = (BTreeMap::new(), Arc::clone(&counts));
+        let histories = BTreeMap::new();
+        let told = Arc::clone(&counts);
         (Self { histories, counts, now_us: 0, made_for: Vec::new(), believed: Vec::new() }, told)
     }
 

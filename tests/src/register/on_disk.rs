@@ -72,7 +72,9 @@ struct JournalFrame {
 impl DiskRegister {
     /// Opens the state on a disk. An error is not returned here, but later by `records`.
     pub fn open(disk: Arc<dyn Disk>) -> Self {
-        let (register, records, batch) = (Register::default(), BTreeMap::new(), JournalFrame::default());
+        let register = Register::default();
+        let records = BTreeMap::new();
+        let batch = JournalFrame::default();
         let mut opened =
             Self { register, last: 0, records, batch, journal: Err(ErrorKind::NotFound.into()), deferring: None };
         opened.journal = Journal::open(disk, |frame| opened.apply_frame(frame));
@@ -161,7 +163,8 @@ impl Journal {
         bytes.extend_from_slice(&crc.to_le_bytes());
         bytes.extend_from_slice(&content);
         self.file.write_at(&bytes, self.end)?;
-        (self.end, self.crc) = (self.end + bytes.len() as u64, crc);
+        self.end = self.end + bytes.len() as u64;
+        self.crc = crc;
         Ok(())
     }
 
@@ -197,7 +200,8 @@ fn crc_after(before: u32, content: &[u8]) -> u32 {
 fn next_frame(bytes: &[u8], before: u32) -> Option<(JournalFrame, u32, &[u8])> {
     let (head, rest) = bytes.split_at_checked(FRAME_HEAD_BYTES)?;
     let number = |at: usize| Some(u32::from_le_bytes(head[at..at + 4].try_into().ok()?));
-    let (length, crc) = (usize::try_from(number(0)?).ok()?, number(4)?);
+    let length = usize::try_from(number(0)?).ok()?;
+    let crc = number(4)?;
     let (content, behind) = rest.split_at_checked(length).filter(|_| length > 0)?;
     if crc_after(before, content) != crc {
         return None;

@@ -29,7 +29,8 @@ pub(super) fn print_and_chart(groups: &GroupsOptions, options: &Options, out: &m
             out,
             "{hosts} hosts, {groups} groups of {members} members, {writes_per_s} writes/s in each busy group"
         )?;
-        let (on_host, mb) = (all.members_on_host(), all.bytes_on_host() / MB);
+        let on_host = all.members_on_host();
+        let mb = all.bytes_on_host() / MB;
         writeln!(out, "each host: {on_host:.0} members of groups, {mb:.0} MB without their state machines\n")?;
         writeln!(out, "{:>12}{:>22}{:>22}", "busy groups", "messages/s of a host", "syncs/s of a host")?;
     }
@@ -74,7 +75,8 @@ pub(super) fn print_and_chart(groups: &GroupsOptions, options: &Options, out: &m
 
 fn print_fleet_costs(fleet: &FleetWorkload, options: &Options, out: &mut dyn Write) -> io::Result<()> {
     let hosts = fleet.hosts as f64;
-    let (messages, syncs) = (fleet.messages_per_s() / hosts, fleet.syncs_per_s() / hosts);
+    let messages = fleet.messages_per_s() / hosts;
+    let syncs = fleet.syncs_per_s() / hosts;
     if !options.json {
         return writeln!(out, "{:>12}{messages:>22.0}{syncs:>22.0}", fleet.busy);
     }

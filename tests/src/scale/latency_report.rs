@@ -34,7 +34,8 @@ pub(super) fn print_and_chart(regions: &RegionsOptions, options: &Options, out: 
         [] => EXAMPLES.map(str::to_owned).to_vec(),
         given => given.to_vec(),
     };
-    let (mut writes, mut lease_reads) = (Vec::new(), Vec::new());
+    let mut writes = Vec::new();
+    let mut lease_reads = Vec::new();
     for members in members {
         let mut members = places(members.as_str()).map_err(invalid)?;
         members.sort_unstable();
@@ -100,7 +101,8 @@ impl LatencyTable<'_> {
         writeln!(out, "{} members: {}", self.deployment.members.len(), self.member_names().join(", "))?;
         writeln!(out, "\n{:<14}{:>12}{:>14}{:>16}", "leader in", "majority", "mean write", "longest write")?;
         for at in self.leader_placements() {
-            let (majority, mean) = (at.majority_ms(), at.mean_write_ms(self.clients));
+            let majority = at.majority_ms();
+            let mean = at.mean_write_ms(self.clients);
             let longest = at.longest_write_ms(self.clients);
             writeln!(out, "{:<14}{majority:>9.0} ms{mean:>11.0} ms{longest:>13.0} ms", self.place_name(at.leader))?;
         }
@@ -154,7 +156,8 @@ impl LatencyTable<'_> {
     fn curve(&self) -> Curve {
         let deployment = self.deployment;
         let to_leader = |client: &usize| deployment.trips.between(*client, deployment.leader);
-        let (end, majority) = (self.clients.iter().map(to_leader).fold(0.0, f64::max), deployment.majority_ms());
+        let end = self.clients.iter().map(to_leader).fold(0.0, f64::max);
+        let majority = deployment.majority_ms();
         Curve {
             label: format!("writes and reads, members in {}", self.member_names().join(", ")),
             line: vec![(0.0, majority), (end, end + majority)],

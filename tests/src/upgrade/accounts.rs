@@ -72,7 +72,8 @@ impl Account {
 
     /// Checks the balances through one node, after the last write.
     pub(super) fn audit(&self, node: &Client) -> Result<(), String> {
-        let (name, mut found) = (self.number.to_string(), None);
+        let name = self.number.to_string();
+        let mut found = None;
         let settled = poll(|| {
             let own = balance(node, &name)?;
             found = Some((own, self.is_entity.then(|| balance(node, &self.payee())).flatten()));

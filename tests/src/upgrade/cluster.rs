@@ -81,7 +81,8 @@ impl Cluster {
 
     /// Starts a node with this build.
     pub(super) fn start(&mut self, at: usize, build: &Build) -> Result<(), ClusterError> {
-        let (process, path) = (&mut self.processes.nodes[at], &build.program);
+        let process = &mut self.processes.nodes[at];
+        let path = &build.program;
         let is_current_server = build.name == Build::WORKSPACE && self.program != options::Program::Groups;
         process.program = if is_current_server { Program::server(path) } else { Program::plain(path) };
         self.builds[at] = build.name.clone();
@@ -127,7 +128,8 @@ impl Cluster {
     /// Returns an error if a node has ended by itself.
     fn check_none_exited(&mut self) -> Option<ClusterError> {
         let at = self.processes.nodes.iter_mut().position(|node| node.has_exited().is_some())?;
-        let (build, output) = (self.builds[at].clone(), self.processes.nodes[at].last_lines());
+        let build = self.builds[at].clone();
+        let output = self.processes.nodes[at].last_lines();
         Some(ClusterError::Ended { node: at + 1, build, output })
     }
 

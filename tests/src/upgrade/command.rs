@@ -81,7 +81,9 @@ pub fn main(options: &Options, out: &mut dyn Write) -> Result<ExitCode, Error> {
         return many_groups::run(&mut cluster, (&from, &to), options, out);
     }
     cluster.wait_for("a leader is elected", Cluster::leader)?;
-    let (nodes, clients, pause) = (cluster.processes.clients.clone(), options.clients.into(), Duration::from_millis(1));
+    let nodes = cluster.processes.clients.clone();
+    let clients = options.clients.into();
+    let pause = Duration::from_millis(1);
     let plan = LoadPlan { clients, keys: 8, reads_percent: 25, pause, timeout_ms: 5_000, retries: true, seed: 0 };
     let load = Load::start(&nodes, plan);
     await_writes(&mut cluster, &load)?;
@@ -133,7 +135,8 @@ fn replace_all(
     options: &Options,
     out: &mut dyn Write,
 ) -> Result<Vec<UpgradeStep>, Error> {
-    let (mut left, mut steps): (Vec<usize>, _) = ((0..NODES).collect(), Vec::new());
+    let mut left: Vec<usize> = (0..NODES).collect();
+    let mut steps = Vec::new();
     while !left.is_empty() {
         let (leader, _) = cluster.wait_for("there is a leader", Cluster::leader)?;
         let next = left.iter().position(|node| (*node == leader) == leader_first).unwrap_or(0);
@@ -169,7 +172,8 @@ fn upgrade_node(
     cluster.wait_for("the node has caught up", |cluster| cluster.has_caught_up(node).then_some(()))?;
     let returning = begun.elapsed();
     await_writes(cluster, load)?;
-    let (from, to) = (before.name.clone(), after.name.clone());
+    let from = before.name.clone();
+    let to = after.name.clone();
     Ok(UpgradeStep { node: node + 1, from, to, led, stopping, returning, interval: load.take_interval() })
 }
 
@@ -186,7 +190,8 @@ fn describe_slow_step(step: &UpgradeStep) -> String {
 
 fn print_step(options: &Options, step: &UpgradeStep, out: &mut dyn Write) -> io::Result<()> {
     let UpgradeStep { node, from, to, led, stopping, returning, interval } = step;
-    let (write, read) = (&interval.longest_write, &interval.longest_read);
+    let write = &interval.longest_write;
+    let read = &interval.longest_read;
     if options.json {
         let row = json!({
             "node": node, "from": from, "to": to, "led": led,

@@ -24,7 +24,8 @@ pub(super) fn run(
     options: &Options,
     out: &mut dyn Write,
 ) -> Result<ExitCode, Error> {
-    let (nodes, stop) = (cluster.processes.clients.clone(), AtomicBool::new(false));
+    let nodes = cluster.processes.clients.clone();
+    let stop = AtomicBool::new(false);
     for node in 0..NODES {
         await_success(cluster, node, "GET", "/health/ready", "")?;
     }
@@ -76,11 +77,14 @@ impl Trial<'_> {
             self.stop(node, self.options.kill)?;
             self.cluster.start(node, to)?;
             await_success(self.cluster, node, "GET", "/health/ready", "")?;
-            let (id, from, to) = (node + 1, &from.name, &to.name);
+            let id = node + 1;
+            let from = &from.name;
+            let to = &to.name;
             self.print(&format!("node {id} {from} -> {to}"), &json!({ "node": id, "from": from, "to": to }))?;
             if let Some((node, build)) = lost_disk.filter(|_| self.options.replace_disks) {
                 self.replace_disk(node, build)?;
-                let (id, name) = (node + 1, &build.name);
+                let id = node + 1;
+                let name = &build.name;
                 self.print(&format!("node {id} ({name}) has a new disk"), &json!({ "node": id, "new_disk": name }))?;
             }
         }
@@ -101,7 +105,8 @@ impl Trial<'_> {
         self.cluster.delete_data(node)?;
         self.cluster.start(node, build)?;
         await_success(self.cluster, node, "GET", "/health/live", "")?;
-        let (id, through) = (node + 1, 1);
+        let id = node + 1;
+        let through = 1;
         let add = json!({ "voters": [1, 2, 3], "peers": { id.to_string(): self.cluster.processes.ports.raft(node) } });
         if self.options.program == Program::Bank {
             self.cluster.wait_for("node 2 sees the new disk", |cluster| {
@@ -137,7 +142,8 @@ impl Trial<'_> {
 
 /// Repeats an operator's request until the node answers 200.
 fn await_success(cluster: &mut Cluster, node: usize, method: &str, path: &str, body: &str) -> Result<(), ClusterError> {
-    let (what, mut last) = (format!("node {} accepts {method} {path} {body}", node + 1), String::new());
+    let what = format!("node {} accepts {method} {path} {body}", node + 1);
+    let mut last = String::new();
     let outcome = cluster.wait_for(&what, |cluster| {
         let answer = cluster.processes.clients[node].send(method, path, body.as_bytes()).ok()?;
         last = answer.text;

@@ -39,7 +39,8 @@ pub(super) struct WatchRecord {
 impl Watcher {
     /// Begins a watch at the index of a listing.
     pub(super) fn start(nodes: &[Client], after: u64) -> Self {
-        let (nodes, is_late) = (nodes.to_vec(), Arc::new(AtomicBool::new(false)));
+        let nodes = nodes.to_vec();
+        let is_late = Arc::new(AtomicBool::new(false));
         Self { is_late: Arc::clone(&is_late), thread: thread::spawn(move || watch(&nodes, after, &is_late)) }
     }
 
@@ -63,7 +64,8 @@ fn watch(nodes: &[Client], after: u64, is_late: &AtomicBool) -> WatchRecord {
             // The node is down, or cannot serve yet.
             None | Some(408 | 503) => {}
             Some(status) => {
-                let (node, id) = (node.base(), &source.last_event_id);
+                let node = node.base();
+                let id = &source.last_event_id;
                 let error = format!("{node} refused the watch with {status}; its last id was {id:?}");
                 return WatchRecord { error: Some(error), ..record };
             }
@@ -89,7 +91,8 @@ impl WatchRecord {
         let differs = (0..written.len().max(self.changes.len())).find(|at| written_at(*at) != self.changes.get(*at));
         let describe = |change: Option<&Value>| change.map_or_else(|| "nothing".to_owned(), Value::to_string);
         self.error.clone().or(differs.map(|at| {
-            let (found, expected) = (describe(self.changes.get(at)), describe(written_at(at)));
+            let found = describe(self.changes.get(at));
+            let expected = describe(written_at(at));
             format!("after {at} changes, the watch got {found}, but the clients wrote {expected}")
         }))
     }
@@ -120,7 +123,8 @@ mod tests {
             let id = history.called(index, 0, action, 1);
             history.returned(id, 2, Outcome::Done(Answer::Changed { index: Some(index), previous }));
         }
-        let (put, delete) = (&json!([5, "load-0", "2"]), &json!([7, "load-0", null]));
+        let put = &json!([5, "load-0", "2"]);
+        let delete = &json!([7, "load-0", null]);
         let error = |changes: &[&Value]| {
             let changes = changes.iter().copied().cloned().collect();
             WatchRecord { after: 3, changes, ..WatchRecord::default() }.first_error(history.operations())

@@ -59,7 +59,8 @@ fn mutate(bytes: &mut Vec<u8>, samples: &[&[u8]], rng: &mut ChaCha8Rng) {
 
 /// Returns one of [`NUMBERS`]: little-endian, big-endian, as MessagePack or as decimal text.
 fn boundary_number(rng: &mut ChaCha8Rng) -> Vec<u8> {
-    let (number, width) = (pick(&NUMBERS, rng), pick(&[1_usize, 2, 4, 8], rng));
+    let number = pick(&NUMBERS, rng);
+    let width = pick(&[1_usize, 2, 4, 8], rng);
     match rng.random_range(0..4_u8) {
         0 => number.to_le_bytes()[..width].to_vec(),
         1 => number.to_be_bytes()[8 - width..].to_vec(),

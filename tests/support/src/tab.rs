@@ -196,7 +196,8 @@ impl Tab {
 
     /// Clicks on the first element that matches `selector` and has this text.
     pub fn click_text(&mut self, selector: &str, text: &str) {
-        let (selector, label) = (json!(selector), json!(text));
+        let selector = json!(selector);
+        let label = json!(text);
         let marked: bool = self.get(&format!(
             "(() => {{ for (const old of document.querySelectorAll('[data-clicked]')) delete old.dataset.clicked; \
              const found = [...document.querySelectorAll({selector})].find( \

@@ -26,7 +26,8 @@ fn every_page_has_a_module() {
 
 #[test]
 fn front_page_replaces_every_link_of_the_table_of_calls() {
-    let (page, front_page) = (read("docs/guide/CALLS.md"), read("raft-actor/src/lib.rs"));
+    let page = read("docs/guide/CALLS.md");
+    let front_page = read("raft-actor/src/lib.rs");
     assert!(!page.contains("]("), "the front page cannot replace an inline link");
     let lines = page.lines().filter_map(link_definition).map(|(label, _)| format!("//! [{label}]: "));
     assert_none(lines.filter(|line| !front_page.contains(line)).collect(), "define these in raft-actor/src/lib.rs");

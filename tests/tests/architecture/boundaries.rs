@@ -40,7 +40,8 @@ fn names(code: &str) -> impl Iterator<Item = &str> {
 
 /// Returns all paths of several names. `a::{b, c}` gives `a::b` and `a::c`.
 fn paths(code: &str) -> Vec<String> {
-    let (mut found, mut prefixes) = (Vec::new(), Vec::<String>::new());
+    let mut found = Vec::new();
+    let mut prefixes = Vec::<String>::new();
     for piece in code.split_inclusive(|letter| !is_of_name(letter) && letter != ':') {
         let rest = piece.trim_end_matches(|letter| !is_of_name(letter));
         let path = format!("{}{rest}", prefixes.last().map_or("", String::as_str));
@@ -224,7 +225,8 @@ fn scanner_finds_nested_paths_and_hidden_items() {
 fn attributes_refuse_the_names_of_all_methods_of_clients() {
     let macros: String = code_in("raft-actor/macros/src").into_values().collect();
     let list = |name| macros.split_once(name).and_then(|(_, rest)| rest.split(';').next()).expect("the list exists");
-    let (of_clients, of_entities) = (list("const CLIENT_METHODS"), list("const TAKEN"));
+    let of_clients = list("const CLIENT_METHODS");
+    let of_entities = list("const TAKEN");
     let code: String = ["raft-actor/src", "raft-actor/entities/src", "raft-transport/src"]
         .into_iter()
         .flat_map(code_in)

@@ -64,7 +64,8 @@ fn links_and_anchors_resolve() {
 /// Comments, error messages and alerts name pages by their path or by their file name alone.
 #[test]
 fn pages_named_in_code_exist() {
-    let (pages, mut broken) = (pages(), Vec::new());
+    let pages = pages();
+    let mut broken = Vec::new();
     for source in [sources(""), files("raft-actor", ".js"), files("docs/deploy", "")].into_iter().flatten() {
         for word in source.text.split(|c: char| !c.is_ascii_alphanumeric() && !"_-./#".contains(c)) {
             let (path, anchor) = word.trim_end_matches('.').split_once('#').unwrap_or((word.trim_end_matches('.'), ""));
@@ -216,7 +217,8 @@ fn dashboard_and_alert_metrics_are_documented() {
 
 #[test]
 fn every_alert_names_its_paragraph() {
-    let (page, rules) = (read("docs/reference/METRICS.md"), read("docs/deploy/alerts.yml"));
+    let page = read("docs/reference/METRICS.md");
+    let rules = read("docs/deploy/alerts.yml");
     let field = |line: &'static str| rules.lines().filter_map(move |text| text.trim().strip_prefix(line));
     let alerts: Vec<_> = field("- alert: ").zip(field("what_to_do: docs/reference/METRICS.md#")).collect();
     assert_eq!(alerts.len(), field("- alert: ").count(), "an alert does not say what to do");

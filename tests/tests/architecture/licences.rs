@@ -27,7 +27,8 @@ fn is_satisfied(expression: &str, accepted: &[&str]) -> Option<bool> {
 
 /// Takes words from the end of `words`, up to a closing bracket.
 fn evaluate(words: &mut Vec<&str>, accepted: &[&str]) -> Option<bool> {
-    let (mut earlier_choice, mut this_choice) = (false, true);
+    let mut earlier_choice = false;
+    let mut this_choice = true;
     loop {
         this_choice &= match words.pop()? {
             "(" => evaluate(words, accepted).filter(|_| words.pop() == Some(")"))?,
@@ -39,7 +40,10 @@ fn evaluate(words: &mut Vec<&str>, accepted: &[&str]) -> Option<bool> {
         };
         match words.pop_if(|word| ["AND", "OR"].contains(word)) {
             Some("AND") => {}
-            Some(_) => (earlier_choice, this_choice) = (earlier_choice || this_choice, true),
+            Some(_) => {
+                earlier_choice = earlier_choice || this_choice;
+                this_choice = true;
+            }
             None => return Some(earlier_choice || this_choice),
         }
     }
@@ -55,12 +59,14 @@ fn list(json: &Json) -> impl Iterator<Item = &Json> {
 /// Follows the normal and the build dependencies of the published packages in the output of `cargo metadata`.
 fn dependencies(metadata: &Json) -> Dependencies<'_> {
     let by_id = |items| list(items).map(|item| (item["id"].as_str(), item)).collect::<BTreeMap<_, _>>();
-    let (packages, nodes) = (by_id(&metadata["packages"]), by_id(&metadata["resolve"]["nodes"]));
+    let packages = by_id(&metadata["packages"]);
+    let nodes = by_id(&metadata["resolve"]["nodes"]);
     let name = |id| packages[&id]["name"].as_str().expect("a name");
     let mut found = Dependencies::new();
     let members = list(&metadata["workspace_members"]).map(Json::as_str);
     for member in members.filter(|id| packages[id]["publish"].as_array().is_none_or(|to| !to.is_empty())) {
-        let (mut seen, mut left) = (BTreeSet::from([member]), vec![member]);
+        let mut seen = BTreeSet::from([member]);
+        let mut left = vec![member];
         while let Some(id) = left.pop() {
             let licence = packages[&id]["license"].as_str().unwrap_or("no SPDX expression");
             found.entry((name(id), licence)).or_default().insert(name(member));
@@ -74,8 +80,8 @@ fn dependencies(metadata: &Json) -> Dependencies<'_> {
 /// Returns what is wrong with these dependencies, given the text of the page.
 fn violations(dependencies: &Dependencies<'_>, page: &str) -> Vec<String> {
     let named_notices = NOTICE_ONLY.into_iter().filter(|licence| page.contains(licence));
-    let (allowed, named) =
-        ([&OWN[..], &NOTICE_ONLY].concat(), OWN.into_iter().chain(named_notices).collect::<Vec<_>>());
+    let allowed = [&OWN[..], &NOTICE_ONLY].concat();
+    let named = OWN.into_iter().chain(named_notices).collect::<Vec<_>>();
     let is_named = |package: &str| page.contains(&format!("`{package}`"));
     let violations = dependencies.iter().filter_map(|(&(package, licence), users)| {
         let (is_allowed, is_on_page) = if EXCEPTIONS.contains(&(package, licence)) {

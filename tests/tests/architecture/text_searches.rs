@@ -32,7 +32,8 @@ fn searches(code: &str) -> Vec<&str> {
     let mut found = Vec::new();
     for call in SEARCHES.split_whitespace().map(|name| format!(".{name}(")) {
         for (at, _) in code.match_indices(&call) {
-            let (receiver, argument) = (code[..at].trim_end(), code[at + call.len()..].trim_start());
+            let receiver = code[..at].trim_end();
+            let argument = code[at + call.len()..].trim_start();
             let literal = argument.strip_prefix('"').and_then(|rest| rest.split('"').next()).unwrap_or_default();
             let is_phrase = literal.trim().contains(' ') && literal.split(' ').any(is_word);
             let is_character = argument.trim_start_matches('[').starts_with(['\'', '|']);

@@ -95,7 +95,8 @@ async fn backup_under_load_is_consistent_and_current() {
     let (end, ended) = tokio::sync::watch::channel(false);
     let clients: Vec<_> = (0..12)
         .map(|client| {
-            let (told, ended) = (Rc::clone(&told), ended.clone());
+            let told = Rc::clone(&told);
+            let ended = ended.clone();
             let node = cluster.node(client as u64 % 3 + 1).with_timeout(WAIT_MAX);
             actix_rt::spawn(async move {
                 for turn in 0.. {
@@ -148,7 +149,8 @@ async fn concurrent_backup_is_refused_at_once() {
 /// If nothing is written, the newest snapshot may be old, and its file may have been damaged since.
 #[actix_rt::test]
 async fn damaged_snapshot_is_retaken_for_backup() {
-    let (disk, mut client) = (SimDisk::new(1), SessionClient::default());
+    let disk = SimDisk::new(1);
+    let mut client = SessionClient::default();
     let raft = start(&disk).await.expect("starts");
     client.write_many(&raft, 5).await;
     raft.snapshot().await.expect("it works");
@@ -225,7 +227,9 @@ async fn backup_of_another_application_is_refused() {
 /// The sessions of clients are part of the backup, so each repeated write gets its first response.
 #[actix_rt::test]
 async fn disk_machine_is_restored_with_its_sessions() {
-    let (old, new, mut client) = (SimDisk::new(1), SimDisk::new(2), SessionClient::default());
+    let old = SimDisk::new(1);
+    let new = SimDisk::new(2);
+    let mut client = SessionClient::default();
     let raft = start(&old).await.expect("starts");
     client.write_many(&raft, 30).await;
     let process = new.process();
@@ -252,8 +256,10 @@ async fn disk_machine_is_restored_with_its_sessions() {
 /// The same backup twice, a newer one, and the older one again, each a second after the last restore.
 #[actix_rt::test]
 async fn restore_never_lowers_indexes_or_terms() {
-    let (older, newer) = (SimDisk::new(1).process(), SimDisk::new(2).process());
-    let (first, mut client) = (SimDisk::new(3), SessionClient::default());
+    let older = SimDisk::new(1).process();
+    let newer = SimDisk::new(2).process();
+    let first = SimDisk::new(3);
+    let mut client = SessionClient::default();
     let raft = start(&first).await.expect("starts");
     client.write(&raft).await.expect("it works");
     back_up(&raft.admin(), older.as_ref()).await;
@@ -279,7 +285,8 @@ async fn restore_never_lowers_indexes_or_terms() {
             kill(&disk, raft).await;
         }
     }
-    let (disk, late) = (SimDisk::new(9), NewCluster::of(1).at(in_2030(0)));
+    let disk = SimDisk::new(9);
+    let late = NewCluster::of(1).at(in_2030(0));
     let error = restore(&newer, &disk, late.clone()).expect_err("the clock is behind");
     assert!(matches!(error, BackupError::ClockBehind { .. }), "{error}");
     let above = highest.last_log_index.plus(1_000);

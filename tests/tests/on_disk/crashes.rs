@@ -30,7 +30,8 @@ async fn run_host(disk: &SimDisk, client: &mut SessionClient) -> bool {
 /// Runs three processes on one disk, one after the other. The first one meets no fault. `strikes` causes a fault in the
 /// second one. The third one checks that nothing is lost. Returns whether the second one ended without a fault.
 async fn assert_survives(seed: u64, keep: Option<KeepUnsynced>, strikes: impl Fn(&SimDisk)) -> bool {
-    let (disk, mut client) = (SimDisk::new(seed), SessionClient::default());
+    let disk = SimDisk::new(seed);
+    let mut client = SessionClient::default();
     assert!(run_host(&disk, &mut client).await, "there is no fault yet");
     strikes(&disk);
     let is_unhurt = run_host(&disk, &mut client).await;

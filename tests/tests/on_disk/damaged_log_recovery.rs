@@ -34,7 +34,8 @@ pub(crate) fn damage_entry(disk: &SimDisk, text: &[u8], skipped: usize) -> PathB
 
 #[actix_rt::test]
 async fn disk_machine_keeps_entries_lost_from_log() {
-    let (disk, mut client) = (SimDisk::new(1), SessionClient::default());
+    let disk = SimDisk::new(1);
+    let mut client = SessionClient::default();
     let raft = start(&disk).await.expect("starts");
     raft.read(Get(0)).await.expect("it leads");
     client.write_many(&raft, 20).await;
@@ -66,7 +67,8 @@ async fn disk_machine_keeps_entries_lost_from_log() {
 #[actix_rt::test]
 async fn log_continues_after_recovered_state() {
     for writes in 1..4 {
-        let (disk, mut client) = (SimDisk::new(1), SessionClient::default());
+        let disk = SimDisk::new(1);
+        let mut client = SessionClient::default();
         let raft = start(&disk).await.expect("starts");
         raft.read(Get(0)).await.expect("it leads");
         client.write_many(&raft, writes).await;

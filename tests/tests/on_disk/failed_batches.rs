@@ -58,7 +58,8 @@ impl OnDisk for Letters {
             return Err(io::Error::other("X cannot be committed"));
         }
         self.commit_or_defer(records)?;
-        (*self.stored.lock().expect("not poisoned"), self.deferred) = (self.open.clone(), None);
+        *self.stored.lock().expect("not poisoned") = self.open.clone();
+        self.deferred = None;
         Ok(())
     }
 
@@ -112,7 +113,8 @@ async fn start(data: &Path, stored: &Arc<Mutex<Content>>, defers: bool) -> RaftH
 
 /// Writes a batch that fails, and drops its fatal entry. Returns the letters that were acknowledged, and those that remain.
 async fn fail_and_recover(batch: &str, defers: bool, restarts: bool) -> (String, String) {
-    let (data, stored) = (tempfile::tempdir().expect("a directory"), Arc::default());
+    let data = tempfile::tempdir().expect("a directory");
+    let stored = Arc::default();
     let raft = start(data.path(), &stored, defers).await;
     raft.read(()).await.expect("it leads");
     let outcomes = raft.write_many(batch.chars()).await;

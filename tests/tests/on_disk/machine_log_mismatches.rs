@@ -49,7 +49,8 @@ async fn start_error(disk: &SimDisk) -> StartError {
 
 #[actix_rt::test]
 async fn machine_ahead_of_log_is_refused_with_advice() {
-    let (disk, mut client) = (SimDisk::new(1), SessionClient::default());
+    let disk = SimDisk::new(1);
+    let mut client = SessionClient::default();
     run_host(&disk, &mut client, 3).await;
     let backup = disk.fork();
     run_host(&disk, &mut client, 3).await;
@@ -61,7 +62,8 @@ async fn machine_ahead_of_log_is_refused_with_advice() {
 
 #[actix_rt::test]
 async fn machine_behind_log_loads_snapshot() {
-    let (disk, mut client) = (SimDisk::new(1), SessionClient::default());
+    let disk = SimDisk::new(1);
+    let mut client = SessionClient::default();
     run_host(&disk, &mut client, 3).await;
     let backup = read_machine_file(&disk);
     run_host(&disk, &mut client, 40).await;
@@ -80,7 +82,8 @@ async fn machine_behind_log_loads_snapshot() {
 
 #[actix_rt::test]
 async fn machine_behind_log_without_snapshot_is_refused() {
-    let (disk, mut client) = (SimDisk::new(1), SessionClient::default());
+    let disk = SimDisk::new(1);
+    let mut client = SessionClient::default();
     run_host(&disk, &mut client, 3).await;
     let backup = read_machine_file(&disk);
     run_host(&disk, &mut client, 40).await;
@@ -99,10 +102,12 @@ async fn machine_behind_log_without_snapshot_is_refused() {
 
 #[actix_rt::test]
 async fn machine_of_another_history_is_refused_by_name() {
-    let (disk, mut client) = (SimDisk::new(1), SessionClient::default());
+    let disk = SimDisk::new(1);
+    let mut client = SessionClient::default();
     run_host(&disk, &mut client, 3).await;
     // Create a different log. Each start leads to an election, so its entries have other terms at the same indexes.
-    let (other, mut another) = (SimDisk::new(2), SessionClient::default());
+    let other = SimDisk::new(2);
+    let mut another = SessionClient::default();
     run_host(&other, &mut another, 0).await;
     run_host(&other, &mut another, 0).await;
     run_host(&other, &mut another, 2).await;
@@ -132,7 +137,8 @@ async fn machine_of_another_group_is_refused_by_name() {
 
 #[actix_rt::test]
 async fn unreadable_machine_is_refused_with_disk_error() {
-    let (disk, mut client) = (SimDisk::new(1), SessionClient::default());
+    let disk = SimDisk::new(1);
+    let mut client = SessionClient::default();
     run_host(&disk, &mut client, 3).await;
     let process = disk.process();
     // The state machine is the next to read the disk, so its read fails.

@@ -13,7 +13,8 @@ use crate::register_host::{Handle, SessionClient, kill, snapshotting_host, start
 
 #[actix_rt::test]
 async fn log_is_purged_only_up_to_durable_state() {
-    let (disk, mut client) = (SimDisk::new(1), SessionClient::default());
+    let disk = SimDisk::new(1);
+    let mut client = SessionClient::default();
     let raft = start(&disk).await.expect("starts");
     client.write_many(&raft, 50).await;
     let covered = raft.snapshot().await.expect("it works");

@@ -14,7 +14,8 @@ fn report(seed: u64) -> Report {
 
 #[test]
 fn entities_keep_their_guarantees_amid_faults() {
-    let (mut seen, seeds) = (RareSituationCounts::default(), scaled(16));
+    let mut seen = RareSituationCounts::default();
+    let seeds = scaled(16);
     (0..seeds).for_each(|seed| seen.add(&report(seed).situations));
     // A shard is seldom healthy for long while others are not, so some situations need further seeds.
     for seed in (seeds..).take_while(|_| seeds >= 16) {

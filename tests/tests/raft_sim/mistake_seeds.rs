@@ -11,7 +11,8 @@ fn report(seed: u64, entities: bool) -> Report {
 
 #[test]
 fn no_mistake_changes_data_in_silence() {
-    let (mut seen, seeds) = (RareSituationCounts::default(), scaled(24));
+    let mut seen = RareSituationCounts::default();
+    let seeds = scaled(24);
     (0..seeds).for_each(|seed| seen.add(&report(seed, seed % 4 == 3).situations));
     for seed in (seeds..).take_while(|_| seeds >= 24) {
         let is_missing = |(name, count): &(&str, u64)| name.starts_with("mistake_") && *count == 0;

@@ -235,7 +235,8 @@ fn deletion_on_a_nearly_full_leader_waits_for_its_noop() {
         // Its attempt to hand over ends meanwhile.
         sim.run_for(settings().election_timeout_min() * 2)?;
         let last = |sim: &Script| sim.observed_state(new).map(|seen| seen.last);
-        let (noop, ticket) = (last(sim), sim.write(new, Edit::Clear).expect("it runs"));
+        let noop = last(sim);
+        let ticket = sim.write(new, Edit::Clear).expect("it runs");
         sim.run_for(Duration::from_millis(100))?;
         sim.require(last(sim) == noop && !sim.is_done(ticket), "the deletion waits, and is not appended yet")?;
         sim.intercept_nothing();

@@ -45,10 +45,12 @@ fn assert_log_time_loss(nodes: u64, loss_max: Duration, script: fn(&mut Sim<LogT
     for rest_after_ms in [0, 100] {
         let cluster = SimCluster::<LogTimeMachine>::of(nodes).settings(Settings { rest_after_ms, ..settings() });
         let played = cluster.run_script(7, |sim| {
-            let (first, began) = (log_time(sim)?, sim.now());
+            let first = log_time(sim)?;
+            let began = sim.now();
             sim.run_for(ms(170_000))?;
             script(sim)?;
-            let (counted, passed) = (log_time(sim)? - first, sim.now() - began);
+            let counted = log_time(sim)? - first;
+            let passed = sim.now() - began;
             sim.require(counted + loss_max >= passed, &format!("{counted:?} is most of {passed:?}"))
         });
         played.unwrap_or_else(|failure| panic!("{failure}"));
@@ -94,7 +96,8 @@ fn frequent_clean_restarts_of_all_members_keep_the_time() {
         let played = SimCluster::<LogTimeMachine>::of(nodes).settings(settings()).run_script(7, |sim| {
             let first = log_time(sim)?;
             for _ in 0..8 {
-                let (leader, mut ids) = (sim.await_leader()?, sim.ids());
+                let leader = sim.await_leader()?;
+                let mut ids = sim.ids();
                 sim.run_for(ms(5_000))?;
                 ids.sort_by_key(|id| *id == leader);
                 let mut stopped: Vec<NodeId> = Vec::new();
@@ -127,7 +130,8 @@ fn frequent_clean_restarts_of_all_members_keep_the_time() {
 fn log_time_does_not_jump_after_slow_leader_dies() {
     assert_log_time_loss(3, ms(60_000), |sim| {
         let leader = sim.await_leader()?;
-        let (follower, restarted) = (leader.get() % 3 + 1, [leader.get(), (leader.get() + 1) % 3 + 1]);
+        let follower = leader.get() % 3 + 1;
+        let restarted = [leader.get(), (leader.get() + 1) % 3 + 1];
         sim.isolate(follower);
         restarted.into_iter().for_each(|id| sim.crash(id));
         restarted.into_iter().for_each(|id| sim.start(id));

@@ -78,7 +78,8 @@ fn late_duplicate_append_truncates_nothing() {
         write(sim, 1, "second")?;
         write(sim, 1, "third")?;
         await_converged(sim)?;
-        let (before, terms) = (state_of(sim, 2), durable_terms(sim, 2));
+        let before = state_of(sim, 2);
+        let terms = durable_terms(sim, 2);
         sim.require(
             sim.held().any(|late| !as_append(late).expect("only such").entries.is_empty()),
             "the first is held",

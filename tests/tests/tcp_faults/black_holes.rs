@@ -90,8 +90,8 @@ async fn refusing_port_costs_only_connection_attempts() {
     let [refusing, friend] = Cluster::followers(reign.leader);
     let line = cluster.mesh.link(reign.leader, refusing);
     let leader = &cluster.nodes[reign.leader];
-    let (failed, unsent) =
-        (leader.count(TcpCounterKind::ConnectFailed), leader.count(TcpCounterKind::DroppedUnconnected));
+    let failed = leader.count(TcpCounterKind::ConnectFailed);
+    let unsent = leader.count(TcpCounterKind::DroppedUnconnected);
     // The leader also tries the address at which the other follower reaches the node.
     for line in [line, cluster.mesh.link(friend, refusing)] {
         line.set(LinkFaults { refuse: true, ..LinkFaults::default() });

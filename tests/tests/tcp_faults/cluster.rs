@@ -93,7 +93,8 @@ impl Cluster {
         lease_drift_percent_max: Option<u8>,
     ) -> (Self, TermAndLeader) {
         let mut hosts = TcpCluster::new("fire", 3);
-        (hosts.settings, hosts.options) = (settings, options);
+        hosts.settings = settings;
+        hosts.options = options;
         let mesh = ProxyMesh::between(&mut hosts.ports, 3);
         let adjust = |host: HostBuilder| host.log_segment_bytes(4 << 20).lease_reads(lease_drift_percent_max);
         let hosts = hosts.found(|host| adjust(host).start(LineCounter::default())).await;

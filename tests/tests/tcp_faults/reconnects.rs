@@ -45,7 +45,8 @@ async fn thousands_of_reconnects_leak_nothing() {
     };
     tokio::join!(fire, cluster.run_load(100, &stop));
     cluster.assert_still_leads(reign);
-    let (connected, acknowledged) = (cluster.total_count(TcpCounterKind::Connected), cluster.acknowledged().await);
+    let connected = cluster.total_count(TcpCounterKind::Connected);
+    let acknowledged = cluster.acknowledged().await;
     println!("{} reconnects, {acknowledged} lines acknowledged meanwhile", connected - connected_before);
     assert!(acknowledged > 0, "nothing was acknowledged during the resets");
     // Each accepted connection must be counted as closed, except those that are open now: two on each of the six links.

@@ -67,7 +67,8 @@ impl PromotionAttempts {
 
     pub(super) fn snapshot_received(&mut self, id: NodeId, bytes: u64) {
         if let Some(attempt) = self.running.get_mut(&id).filter(|attempt| bytes > attempt.snapshot_bytes_max) {
-            (attempt.snapshot_bytes_max, attempt.stalled) = (bytes, Duration::ZERO);
+            attempt.snapshot_bytes_max = bytes;
+            attempt.stalled = Duration::ZERO;
         }
     }
 

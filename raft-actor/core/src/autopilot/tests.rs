@@ -102,7 +102,8 @@ fn dead_voter_is_replaced_before_a_server_is_added() {
 
 /// Returns a configuration of the voters 1, 2 and 3 that waits for an operator's change to these voters.
 fn operator_change(voters: &[u64]) -> Configuration {
-    let (wish, first) = (TargetMembership { voters: ids(voters), learners: ids(&[]) }, configuration([1, 2, 3]));
+    let wish = TargetMembership { voters: ids(voters), learners: ids(&[]) };
+    let first = configuration([1, 2, 3]);
     Configuration { learners: &wish.voters - &first.voters, wish: Some(wish), ..first }
 }
 
@@ -130,7 +131,8 @@ fn stall_joiner(autopilot: &mut Autopilot, time: Duration) {
 
 #[test]
 fn stalled_joiner_is_dropped_and_retried_last() {
-    let (mut autopilot, addition) = (autopilot(ADDS, &[]), automatic_change(&[1, 2, 3, 4]));
+    let mut autopilot = autopilot(ADDS, &[]);
+    let addition = automatic_change(&[1, 2, 3, 4]);
     stall_joiner(&mut autopilot, STALL_TIMEOUT_MIN / 2);
     assert_eq!(revised_voters(&mut autopilot, &addition, &[]), None);
     stall_joiner(&mut autopilot, STALL_TIMEOUT_MIN);
@@ -157,7 +159,8 @@ fn joiner_progress_needs_a_new_best_lag() {
 /// An operator's change may stall for five minutes, unless a voter has to be replaced.
 #[test]
 fn operator_change_may_stall_for_five_minutes() {
-    let (mut autopilot, addition) = (autopilot(REPLACES, &[(3, MINUTE)]), operator_change(&[1, 2, 3, 4, 5]));
+    let mut autopilot = autopilot(REPLACES, &[(3, MINUTE)]);
+    let addition = operator_change(&[1, 2, 3, 4, 5]);
     stall_joiner(&mut autopilot, MINUTE);
     assert_eq!(revised_voters(&mut autopilot, &addition, &[]), None);
     assert_eq!(revised_voters(&mut autopilot, &addition, &[6]), Some((ids(&[1, 2, 3, 5]), ids(&[]))));

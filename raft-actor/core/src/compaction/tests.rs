@@ -23,7 +23,10 @@ fn snapshot(index: u64) -> SnapshotMeta {
 fn snapshot_is_due_by_entry_count_or_bytes() {
     let log = log(0, 100);
     let due = |entries, bytes, applied| {
-        let settings = settings(|s| (s.snapshot_entries, s.snapshot_bytes) = (entries, bytes));
+        let settings = settings(|s| {
+            s.snapshot_entries = entries;
+            s.snapshot_bytes = bytes;
+        });
         Compaction::new(Some(snapshot(10))).is_due(&settings, &log, LogIndex::new(applied))
     };
     assert!(!due(0, 0, 100), "off");
@@ -39,7 +42,10 @@ fn snapshot_is_due_by_entry_count_or_bytes() {
 fn postponed_snapshot_waits_for_enough_log_bytes() {
     let log = log(0, 100);
     let due = |entries, bytes, applied| {
-        let settings = settings(|s| (s.snapshot_entries, s.snapshot_bytes) = (entries, bytes));
+        let settings = settings(|s| {
+            s.snapshot_entries = entries;
+            s.snapshot_bytes = bytes;
+        });
         let compaction = Compaction { counted_bytes_min: 40 * ENTRY_BYTES, ..Compaction::new(Some(snapshot(10))) };
         compaction.is_due(&settings, &log, LogIndex::new(applied))
     };
@@ -62,7 +68,8 @@ fn overdue_snapshot_is_not_postponed() {
 
 #[test]
 fn snapshots_are_serial_and_back_off_on_failure() {
-    let (log, settings) = (log(0, 100), settings(|s| s.snapshot_entries = 20));
+    let log = log(0, 100);
+    let settings = settings(|s| s.snapshot_entries = 20);
     let mut compaction = Compaction::new(None);
     let due = |compaction: &Compaction, applied| compaction.is_due(&settings, &log, LogIndex::new(applied));
     assert!(due(&compaction, 20));
@@ -82,7 +89,10 @@ fn snapshots_are_serial_and_back_off_on_failure() {
 fn compaction_keeps_a_tail_of_the_log() {
     let log = log(5, 95);
     let through = |tail, needed: Option<u64>, bytes| {
-        let settings = settings(|s| (s.log_tail_entries, s.log_tail_bytes_max) = (tail, bytes));
+        let settings = settings(|s| {
+            s.log_tail_entries = tail;
+            s.log_tail_bytes_max = bytes;
+        });
         purge_through(&log, &settings, LogIndex::new(80), needed.map(LogIndex::new)).get()
     };
     assert_eq!(through(0, None, u64::MAX), 80);

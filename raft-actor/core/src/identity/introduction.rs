@@ -60,7 +60,8 @@ pub(super) enum LogOrigin {
 impl LogOrigin {
     fn of(log: &Log, installing: Option<&Configuration>) -> Self {
         let in_log = log.configurations(LogIndex::ZERO, log.last().index).map(|(_, configuration)| configuration);
-        let (mut name, mut notes) = (BTreeSet::new(), FoundingNotes::default());
+        let mut name = BTreeSet::new();
+        let mut notes = FoundingNotes::default();
         for configuration in in_log.chain(installing) {
             let FoundingNotes { first_voters, was_dropped } = configuration.founding_notes();
             notes.first_voters = first_voters.or(notes.first_voters);

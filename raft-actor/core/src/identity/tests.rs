@@ -10,7 +10,8 @@ fn having_met(met: &[(u64, u64)]) -> Identities {
 
 #[test]
 fn met_disk_neither_counts_nor_is_recorded() {
-    let (mut identities, mut first) = (having_met(&[(2, 22)]), configuration([1, 2]));
+    let mut identities = having_met(&[(2, 22)]);
+    let mut first = configuration([1, 2]);
     identities.use_introductions(IntroductionRules::default());
     assert_eq!(identities.check_disk(id(2), &first), Err(SenderObjection::NeedsIntroduction));
     assert!(identities.record(&mut first), "the vote stays with the founder, so no change has to wait");
@@ -30,7 +31,8 @@ fn without_introductions_met_disks_are_recorded() {
 
 #[test]
 fn founder_is_recorded_with_its_bound_disk() {
-    let (mut identities, mut first) = (having_met(&[(2, 23)]), configuration([1, 2]));
+    let mut identities = having_met(&[(2, 23)]);
+    let mut first = configuration([1, 2]);
     identities.bind(id(2), DirectoryId(22));
     assert_eq!(identities.check_disk(id(2), &first), Err(SenderObjection::OtherDisk));
     identities.record(&mut first);
@@ -45,7 +47,8 @@ fn learner_is_promoted_with_disk_that_caught_up() {
     let directories = [(id(2), DirectoryId(22))].into();
     let demoted = Configuration { learners: [id(2)].into(), directories, ..configuration([1]) };
     assert_eq!(identities.check_disk(id(2), &demoted), Ok(()));
-    let (voters_outgoing, directories) = (demoted.voters, demoted.directories);
+    let voters_outgoing = demoted.voters;
+    let directories = demoted.directories;
     let mut joint = Configuration { voters_outgoing, directories, ..configuration([1, 2]) };
     assert!(identities.record(&mut joint));
     assert_eq!(joint.directories[&id(2)], DirectoryId(23));
@@ -53,7 +56,8 @@ fn learner_is_promoted_with_disk_that_caught_up() {
 
 #[test]
 fn joined_disk_never_votes_as_founder() {
-    let (mut identities, mut first) = (having_met(&[(2, 22)]), configuration([1, 2]));
+    let mut identities = having_met(&[(2, 22)]);
+    let mut first = configuration([1, 2]);
     assert!(!identities.lacks_own_vote(&first), "it has founded the group");
     identities.has_joined = true;
     assert!(identities.lacks_own_vote(&first));
@@ -68,7 +72,8 @@ fn follows(ours: &Configuration, theirs: &Configuration) -> Result<(), SenderObj
     let log = |configuration: &Configuration| {
         Log::new(crate::LogPosition::new(term, crate::LogIndex::new(9)), configuration.clone())
     };
-    let (mut follower, mut leader) = (having_met(&[(2, 22)]), Identities::new(id(2), Some(DirectoryId(22))));
+    let mut follower = having_met(&[(2, 22)]);
+    let mut leader = Identities::new(id(2), Some(DirectoryId(22)));
     follower.use_introductions(IntroductionRules::default());
     leader.use_introductions(IntroductionRules::default());
     leader.meet(id(1), DirectoryId(11));
@@ -124,7 +129,8 @@ fn recorded_disk_that_has_rejoined_an_unnamed_group_is_foreign() {
 #[test]
 fn name_is_restored_with_a_note_that_some_logs_lack_it() {
     let position = |index| crate::LogPosition::new(Term::new(2), crate::LogIndex::new(index));
-    let (mut log, mut leader) = (Log::new(position(9), named(&[5])), Identities::new(id(2), Some(DirectoryId(22))));
+    let mut log = Log::new(position(9), named(&[5]));
+    let mut leader = Identities::new(id(2), Some(DirectoryId(22)));
     let dropped = crate::Entry { position: position(10), payload: crate::Payload::Configuration(Box::new(named(&[]))) };
     log.append(&crate::Entries::from_iter([dropped]));
     leader.use_introductions(IntroductionRules::default());
@@ -155,7 +161,8 @@ fn with_disk_of_member_2() -> Configuration {
 
 #[test]
 fn vote_counts_only_for_the_disk_that_has_got_it() {
-    let (term, (mut voter, _)) = (Term::new(3), member_with(2, 22, 2, with_disk_of_member_2()));
+    let term = Term::new(3);
+    let (mut voter, _) = member_with(2, 22, 2, with_disk_of_member_2());
     voter.meet(id(1), DirectoryId(12));
     voter.note_vote(term, id(1));
     let vote = Message::RequestVoteReply(crate::RequestVoteReply { term, granted: true });

@@ -3,7 +3,8 @@ use crate::testing::{configuration, id};
 
 fn membership(voters: &[u64], learners: &[u64]) -> DesiredMembership {
     let ids = |ns: &[u64]| ns.iter().map(|n| id(*n)).collect::<BTreeSet<_>>();
-    let (voters, learners) = (ids(voters), ids(learners));
+    let voters = ids(voters);
+    let learners = ids(learners);
     let addresses = voters.union(&learners).map(|id| (*id, format!("n{id}"))).collect();
     DesiredMembership { voters, learners, addresses, ..DesiredMembership::default() }
 }

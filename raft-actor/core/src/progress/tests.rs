@@ -51,7 +51,8 @@ impl Peer {
 
     fn acknowledge(&mut self, durable: u64, round: u64) -> bool {
         self.progress.record_reply(Round::new(round), self.now, self.now);
-        let (durable, round) = (LogIndex::new(durable), Round::new(round));
+        let durable = LogIndex::new(durable);
+        let round = Round::new(round);
         let has_moved =
             self.progress.record_ack(durable, round, self.last_round, &self.log, &Settings::DEFAULT, self.now);
         self.check();
@@ -60,7 +61,8 @@ impl Peer {
 
     fn refuse(&mut self, refused: u64, hint: LogPosition, round: u64) -> RejectionAction {
         self.progress.record_reply(Round::new(round), self.now, self.now);
-        let (refused, round) = (LogIndex::new(refused), Round::new(round));
+        let refused = LogIndex::new(refused);
+        let round = Round::new(round);
         let refusal = self.progress.record_refusal(refused, hint, round, self.last_round, &self.log);
         self.check();
         refusal

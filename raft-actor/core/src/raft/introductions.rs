@@ -21,7 +21,8 @@ impl Raft {
     /// Returns this member's introduction to the server `to`, or `None` until its first entry is durable. Send it when `to`
     /// asks for it, and when it [is needed](Self::is_introduction_needed).
     pub fn introduction(&self, to: NodeId) -> Option<Introduction> {
-        let (common, last) = (&self.common, self.log().last().index);
+        let common = &self.common;
+        let last = self.log().last().index;
         (last != LogIndex::new(1) || self.durable() == last).then(|| {
             let mut own = common.identities.introduction(
                 to,
@@ -124,7 +125,8 @@ impl Raft {
 
     /// Returns why a server, which may be this member, is known not to count. Returns `None` for a server that was not met.
     pub fn objection_to(&self, id: NodeId) -> Option<SenderObjection> {
-        let (identities, latest) = (&self.common.identities, self.log().configuration());
+        let identities = &self.common.identities;
+        let latest = self.log().configuration();
         if id == self.id() {
             let lacks_vote = identities.lacks_own_vote(latest)
                 || self.leader().is_some_and(|leader| identities.lacks_vote_at(leader));

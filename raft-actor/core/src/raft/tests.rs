@@ -39,7 +39,8 @@ fn unconfigured_joiner_never_campaigns_or_votes() {
 fn new_disk_of_founder_is_quiescent_when_it_acknowledges_that() {
     let mut state = start(2, [1, 2, 3], &[1]);
     state.settings.rest_after_ms = 1000;
-    let (mut raft, now) = (Raft::new(state), Time::from_millis(1));
+    let mut raft = Raft::new(state);
+    let now = Time::from_millis(1);
     raft.step_local(now, LocalChange::Joined(true), &mut Effects::new());
     let last =
         AppendEntries { commit: LogIndex::new(1), rest: true, ..append_entries(1, at(1, 1), Entries::default()) };
@@ -54,7 +55,8 @@ fn new_disk_of_founder_is_quiescent_when_it_acknowledges_that() {
 fn blank_member_follows_another_founding_in_the_same_term() {
     for second in [2, 1] {
         let state = StartState { directory: Some(DirectoryId(44)), ..start(4, [], &[]) };
-        let (mut raft, now) = (Raft::new(state).with_introductions(IntroductionRules::default()), Time::from_millis(1));
+        let mut raft = Raft::new(state).with_introductions(IntroductionRules::default());
+        let now = Time::from_millis(1);
         let probe = AppendEntries { commit: LogIndex::new(9), ..append_entries(2, at(0, 0), Entries::default()) };
         for (leader, disk, append) in [(1, 11, probe), (second, 22, append_entries(2, at(0, 0), entries(1, &[2])))] {
             step(&mut raft, now, Input::Met { peer: id(leader), directory: DirectoryId(disk) });

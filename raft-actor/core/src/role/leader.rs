@@ -452,7 +452,9 @@ impl Handle<AppendEntriesReply> for Leader {
         effects: &mut Effects,
     ) -> NextRole {
         let AppendEntriesReply { term: _, round, outcome, damage: _ } = message;
-        let (now, last_round, last) = (common.now, self.rounds.last(), common.log().last().index);
+        let now = common.now;
+        let last_round = self.rounds.last();
+        let last = common.log().last().index;
         let sent_at = self.rounds.sent_at(round);
         let Some(progress) = self.peer_progress_mut(from) else {
             common.count_ignored(IgnoreReason::UnknownSender);

@@ -11,7 +11,8 @@ fn presence_with_absent(absent: &[(u64, AbsenceReason)]) -> PresenceFindings {
 }
 
 fn check_change(presence: &PresenceFindings, from: &[u64], to: &[u64], origin: ChangeOrigin) -> Option<bool> {
-    let (from, to) = (configuration(from.iter().copied()), configuration(to.iter().copied()));
+    let from = configuration(from.iter().copied());
+    let to = configuration(to.iter().copied());
     presence.allows_change(&from, &to.voters, origin).map(|outcome| outcome.is_ok())
 }
 

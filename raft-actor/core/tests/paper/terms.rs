@@ -6,7 +6,9 @@ use crate::support::single_node::{append, heartbeat, pre_vote_reply, request_vot
 use crate::support::{ClusterSetup, SingleNode, at, entry, log_of_terms, node, term};
 
 fn stale_reply(in_term: u64) -> Message {
-    let (term, round, outcome) = (term(in_term), Round::ZERO, AppendOutcome::Stale);
+    let term = term(in_term);
+    let round = Round::ZERO;
+    let outcome = AppendOutcome::Stale;
     Message::AppendEntriesReply(AppendEntriesReply { term, round, outcome, damage: None })
 }
 

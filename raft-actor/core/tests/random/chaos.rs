@@ -149,7 +149,9 @@ impl FaultyCluster {
         let count = count + spares;
         for n in 1..=count {
             let member = cluster.member_mut(n);
-            (member.disk.held, member.machine.held, member.streams_held) = (true, true, true);
+            member.disk.held = true;
+            member.machine.held = true;
+            member.streams_held = true;
             member.snapshots.held = true;
             member.machine.on_disk = rng.random_bool(0.3);
             let clock_per_mille = if rng.random_bool(0.5) { 1000 } else { rng.random_range(700..1400) };
@@ -312,7 +314,8 @@ impl FaultyCluster {
 
     /// Asks for a random membership: it may add, remove or replace members, and exchange voters and learners.
     fn change_membership(&mut self, n: u64) {
-        let (mut voters, mut learners) = (Vec::new(), Vec::new());
+        let mut voters = Vec::new();
+        let mut learners = Vec::new();
         for member in 1..=self.count {
             match self.rng.random_range(0..100) {
                 0..55 => voters.push(member),
@@ -370,7 +373,8 @@ impl FaultyCluster {
         if self.random_chance(self.mix.heal) {
             self.cluster.heal();
         }
-        let (n, peer) = (self.leader_or_any(), self.random_member());
+        let n = self.leader_or_any();
+        let peer = self.random_member();
         if self.random_chance(self.mix.unreachable) && self.is_up(n) && n != peer {
             let is_closed = self.random_chance(500);
             self.cluster
@@ -413,7 +417,8 @@ impl FaultyCluster {
         let pending = self.cluster.member(n).disk.pending();
         if pending > 0 && self.rng.random_bool(0.5) {
             self.tally.count("torn_writes", 1);
-            let (writes, entries) = (self.rng.random_range(0..=pending), self.rng.random_range(0..4));
+            let writes = self.rng.random_range(0..=pending);
+            let entries = self.rng.random_range(0..4);
             self.cluster.disk(node(n)).tear_write(writes, entries);
         }
         self.cluster.crash(n);
@@ -423,7 +428,8 @@ impl FaultyCluster {
 
     /// Counts the events that show in the checker, in the answers and in the trace.
     fn count_events(&mut self) {
-        let (cluster, tally) = (&self.cluster, &mut self.tally);
+        let cluster = &self.cluster;
+        let tally = &mut self.tally;
         let served = cluster.reads.values().filter(|outcome| matches!(outcome, ReadOutcome::Ready(_))).count();
         tally.count("leaders", cluster.checker.leaders().len());
         tally.count("committed", cluster.checker.applied().len());

@@ -29,7 +29,8 @@ impl FaultyCluster {
                 self.crash(n);
             }
             let durable = self.cluster.member(n).disk.durable();
-            let (base, last) = (durable.base.index.get().max(1), durable.last().index.get());
+            let base = durable.base.index.get().max(1);
+            let last = durable.last().index.get();
             if last > base {
                 let through = self.rng.random_range(base..=last);
                 self.cluster.damage(n, through);

@@ -32,7 +32,9 @@ impl FaultyCluster {
         self.paused.clear();
         for n in 1..=self.count {
             let member = self.cluster.member_mut(n);
-            (member.disk.held, member.machine.held, member.streams_held) = (false, false, false);
+            member.disk.held = false;
+            member.machine.held = false;
+            member.streams_held = false;
             member.snapshots.held = false;
             if self.is_up(n) {
                 self.cluster.work(node(n));

@@ -25,8 +25,8 @@ fn run_polling_autopilot(cluster: &mut Cluster, autopilot: &mut Autopilot, secon
 
 #[test]
 fn voter_absence_is_timed_only_while_leader_runs() {
-    let (mut cluster, mut autopilot) =
-        (ClusterSetup::of(3).with_short_timeouts().start(), autopilot_replacing_after(8000));
+    let mut cluster = ClusterSetup::of(3).with_short_timeouts().start();
+    let mut autopilot = autopilot_replacing_after(8000);
     cluster.elect(1);
     assert_eq!(autopilot.next_deadline(cluster.raft(2)), Time::NEVER, "it does not lead");
     assert_eq!(autopilot.next_deadline(cluster.raft(1)), Time::ZERO);

@@ -53,7 +53,9 @@ impl Founders {
     }
 
     fn start(&mut self, n: u64, list: &[u64]) {
-        let (now, member, mut rules) = (self.now, self.member(n), IntroductionRules::default());
+        let now = self.now;
+        let member = self.member(n);
+        let mut rules = IntroductionRules::default();
         if member.is_up() {
             member.crash();
         }
@@ -89,7 +91,8 @@ impl Founders {
     }
 
     fn introduce(&mut self, from: u64, to: u64) {
-        let (now, directory) = (self.now, self.members[&from].directory.expect("it has a disk"));
+        let now = self.now;
+        let directory = self.members[&from].directory.expect("it has a disk");
         self.input(to, Input::Met { peer: node(from), directory });
         let theirs = self.raft(from).introduction(node(to)).expect("its log is durable");
         self.member(to).run_step(now, |core, now, effects| core.step_introduction(now, node(from), theirs, effects));

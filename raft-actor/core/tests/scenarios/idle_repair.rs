@@ -11,7 +11,12 @@ use crate::support::{Cluster, ClusterSetup, SingleNode, at, index, log_of_terms}
 /// Returns three servers under leader n1 that become quiescent when they are idle for 200 ms.
 fn quiescing_cluster() -> Cluster {
     let setup = ClusterSetup::of(3);
-    setup.settings(|settings| (settings.rest_after_ms, settings.rest_ms_max) = (200, 60_000)).start_led_by_1()
+    setup
+        .settings(|settings| {
+            settings.rest_after_ms = 200;
+            settings.rest_ms_max = 60_000;
+        })
+        .start_led_by_1()
 }
 
 /// n3 has recovered and acknowledged all lost entries, but crashes while its disk still marks the log as damaged.

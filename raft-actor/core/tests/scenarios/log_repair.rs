@@ -276,7 +276,8 @@ impl LeaderOfThree {
 
     /// Delivers n2's reply to the heartbeat with this number.
     fn receive_ack(&mut self, round: Round, durable: u64, damage: Option<u64>) {
-        let (term, outcome) = (self.0.status().term, AppendOutcome::Matched { durable: index(durable) });
+        let term = self.0.status().term;
+        let outcome = AppendOutcome::Matched { durable: index(durable) };
         let reply = AppendEntriesReply { term, round, outcome, damage: damage.map(DamageId) };
         self.0.receive(2, Message::AppendEntriesReply(reply));
     }
@@ -306,7 +307,8 @@ fn late_reply_starts_no_second_repair() {
     let mut leader = LeaderOfThree::new();
     let round = leader.heartbeat();
     leader.receive_ack(round, 0, Some(1));
-    let (during, end) = (leader.heartbeat(), leader.heartbeat());
+    let during = leader.heartbeat();
+    let end = leader.heartbeat();
     leader.receive_ack(end, 1, None);
     leader.receive_ack(during, 0, Some(1));
     assert_eq!(leader.0.status().peers[&2.into()].matched, index(1));

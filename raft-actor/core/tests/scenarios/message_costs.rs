@@ -28,7 +28,9 @@ fn command_bytes(message: &Message) -> usize {
 
 #[test]
 fn each_command_travels_once_to_each_follower() {
-    let (mut cluster, command, mut bytes) = (Cluster::led_by_1(3), "x".repeat(5_000), 0);
+    let mut cluster = Cluster::led_by_1(3);
+    let command = "x".repeat(5_000);
+    let mut bytes = 0;
     for _ in 0..10 {
         cluster.propose(1, &command);
         bytes += messages_within(&mut cluster, 250).iter().map(command_bytes).sum::<usize>();
@@ -48,7 +50,8 @@ fn idle_cluster_sends_only_heartbeats() {
 /// Entries count as heartbeats, so a write costs one message to each follower and one reply, and nothing else is sent.
 #[test]
 fn busy_cluster_sends_four_messages_for_each_write() {
-    let (mut cluster, mut messages) = (Cluster::led_by_1(3), 0);
+    let mut cluster = Cluster::led_by_1(3);
+    let mut messages = 0;
     for _ in 0..100 {
         cluster.propose(1, "x");
         messages += messages_within(&mut cluster, 10).len();

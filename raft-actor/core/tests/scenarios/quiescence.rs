@@ -19,8 +19,12 @@ fn quiescent_cluster() -> Cluster {
 fn quiescent_cluster_with(lease_reads: Option<LeaseReadSettings>, seed: u64) -> Cluster {
     let setup =
         ClusterSetup::of(3).with_short_timeouts().seed(seed).configuration(voters(3).with_lease_reads(lease_reads));
-    let mut cluster =
-        setup.settings(|settings| (settings.rest_after_ms, settings.rest_ms_max) = (50, QUIESCENT_MS_MAX)).start();
+    let mut cluster = setup
+        .settings(|settings| {
+            settings.rest_after_ms = 50;
+            settings.rest_ms_max = QUIESCENT_MS_MAX;
+        })
+        .start();
     // A member that has just started may have heard a leader before its restart. That leader may hold a lease, so the
     // member helps to elect no other one for a while.
     while cluster.leaders() != [1] {
@@ -159,7 +163,8 @@ fn unreachable_follower_wakes_no_other_follower() {
 fn unaware_removed_server_wakes_no_member() {
     let mut cluster = quiescent_cluster();
     cluster.run(3000);
-    let (before, behind) = (cluster.term(1), at(1, 1));
+    let before = cluster.term(1);
+    let behind = at(1, 1);
     for n in 1..=3 {
         cluster.receive(n, 4, pre_vote(9, behind));
         cluster.receive(n, 4, request_vote(9, behind));

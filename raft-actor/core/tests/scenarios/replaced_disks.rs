@@ -249,7 +249,10 @@ fn joint_configuration_records_disks_of_outgoing_voters() {
 #[test]
 fn snapshot_carries_recorded_disks() {
     let mut cluster = ClusterSetup::of(3)
-        .settings(|settings| (settings.snapshot_entries, settings.log_tail_entries) = (5, 0))
+        .settings(|settings| {
+            settings.snapshot_entries = 5;
+            settings.log_tail_entries = 0;
+        })
         .joining(4);
     cluster = cluster.disks();
     let mut cluster = cluster.start_led_by_1();

@@ -307,7 +307,8 @@ impl Checker {
         let first = *self.votes.entry((term, voter.id)).or_insert(candidate);
         ensure!(first == candidate, "n{} votes for n{first} and for n{candidate} in term {term}", voter.id);
         let durable = voter.disk.durable().hard_state;
-        let (held, claim) = (voter.disk.last_before_damage(), self.claims.get(&(term, candidate)).copied());
+        let held = voter.disk.last_before_damage();
+        let claim = self.claims.get(&(term, candidate)).copied();
         let is_up_to_date = candidate == voter.id || claim.is_some_and(|claim| claim >= held);
         ensure!(
             is_up_to_date,
@@ -337,7 +338,8 @@ impl Checker {
 
     /// Checks Election Safety and Leader Completeness (§5.2, §5.4).
     fn check_leader(&mut self, members: &Members, before: &Status, after: &Status) -> Verdict {
-        let (id, term) = (after.id, after.term);
+        let id = after.id;
+        let term = after.term;
         let first = *self.leaders.entry(term).or_insert(id);
         ensure!(first == id, "n{first} and n{id} both lead term {term}");
         self.check_leader_configuration(members, after)?;

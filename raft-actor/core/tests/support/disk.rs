@@ -107,7 +107,8 @@ impl DiskImage {
                 self.add(entries);
             }
             Some(LogWrite::Reset { to }) => {
-                (self.base, self.entries) = (*to, Vec::new());
+                self.base = *to;
+                self.entries = Vec::new();
             }
             Some(LogWrite::Purge { through }) => {
                 let base = self.position_at(*through).expect("the log holds the entries that are purged");
@@ -199,7 +200,8 @@ impl Disk {
 
     /// Repeats a reset of the log that was not durable when the last run ended.
     pub fn reset(&mut self, to: LogPosition) {
-        (self.durable.base, self.durable.entries) = (to, Vec::new());
+        self.durable.base = to;
+        self.durable.entries = Vec::new();
         self.written = self.durable.clone();
     }
 
@@ -217,7 +219,8 @@ impl Disk {
     /// replaced entries again.
     pub fn lose_last_overwrite(&mut self) {
         let DiskImage { base, entries, .. } = self.before_replacement.take().expect("entries were replaced");
-        (self.durable.base, self.durable.entries) = (base, entries);
+        self.durable.base = base;
+        self.durable.entries = entries;
         self.damage(LogIndex::new(u64::MAX));
     }
 

@@ -53,7 +53,10 @@ impl ClusterSetup {
 
     /// Shortens the minimum election timeout to 100 ms and the heartbeat interval to 10 ms.
     pub fn with_short_timeouts(self) -> Self {
-        self.settings(|settings| (settings.election_timeout_ms_min, settings.heartbeat_ms) = (100, 10))
+        self.settings(|settings| {
+            settings.election_timeout_ms_min = 100;
+            settings.heartbeat_ms = 10;
+        })
     }
 
     /// Changes the default settings.

@@ -180,7 +180,10 @@ impl SingleNode {
 
 /// Returns an AppendEntries whose round number is 1.
 pub fn append(in_term: u64, prev: LogPosition, entries: Vec<Entry>, commit: u64) -> Message {
-    let (term, entries, commit, round) = (term(in_term), entries.into(), LogIndex::new(commit), Round::new(1));
+    let term = term(in_term);
+    let entries = entries.into();
+    let commit = LogIndex::new(commit);
+    let round = Round::new(1);
     Message::AppendEntries(AppendEntries { term, prev, entries, commit, round, rest: false, repair: None })
 }
 
@@ -211,7 +214,9 @@ pub fn pre_vote_reply(in_term: u64, granted: bool) -> Message {
 
 /// Returns a reply to AppendEntries that acknowledges the log through `durable`.
 pub fn matched(in_term: u64, round: u64, durable: u64) -> Message {
-    let (term, round, outcome) = (term(in_term), Round::new(round), AppendOutcome::Matched { durable: index(durable) });
+    let term = term(in_term);
+    let round = Round::new(round);
+    let outcome = AppendOutcome::Matched { durable: index(durable) };
     Message::AppendEntriesReply(AppendEntriesReply { term, round, outcome, damage: None })
 }
 

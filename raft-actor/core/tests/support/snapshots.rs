@@ -117,7 +117,8 @@ impl SnapshotStore {
 
     /// Drops the snapshots that are not durable.
     pub fn crash(&mut self) {
-        (self.saving, self.adopting) = (None, None);
+        self.saving = None;
+        self.adopting = None;
     }
 
     /// Returns the position to which the log must be reset before the member starts, if the last run ended before the

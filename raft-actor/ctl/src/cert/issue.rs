@@ -39,7 +39,8 @@ impl IssuedCert {
 
 impl fmt::Display for IssuedCert {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (certificate, key) = (self.certificate.display(), self.key.display());
+        let certificate = self.certificate.display();
+        let key = self.key.display();
         match &self.ca {
             Some(ca) if self.is_node => write!(
                 f,
@@ -118,14 +119,16 @@ fn distinguished_name(name: &str) -> DistinguishedName {
 
 fn with_validity_days(mut params: CertificateParams, days: u32) -> CertificateParams {
     let now = SystemTime::now();
-    (params.not_before, params.not_after) = ((now - CLOCKS_BEHIND).into(), (now + days * DAY).into());
+    params.not_before = (now - CLOCKS_BEHIND).into();
+    params.not_after = (now + days * DAY).into();
     params
 }
 
 /// Issues a certificate with a new key.
 fn issue(terms: &IssueOptions, file: &str, params: CertificateParams) -> Result<IssuedCert, Failure> {
     let dir = &terms.place.dir;
-    let (ca_file, ca_key) = (dir.join("ca.pem"), dir.join("ca.key"));
+    let ca_file = dir.join("ca.pem");
+    let ca_key = dir.join("ca.key");
     let ca_pem = raft_actor_server::input::read_text_file(&ca_key)
         .map_err(|source| Failure::NoCa { path: ca_key.clone(), source })?;
     let ca_key = KeyPair::from_pem(&ca_pem).map_err(|_| {
@@ -163,7 +166,8 @@ fn write_cert_and_key(
     key: &KeyPair,
     ca: Option<PathBuf>,
 ) -> Result<IssuedCert, Failure> {
-    let (certificate_path, is_node) = (dir.join(format!("{file}.pem")), file.starts_with("node-"));
+    let certificate_path = dir.join(format!("{file}.pem"));
+    let is_node = file.starts_with("node-");
     let created = IssuedCert { certificate: certificate_path, key: dir.join(format!("{file}.key")), ca, is_node };
     let fail = |path: &Path| {
         let path = path.to_owned();

@@ -49,7 +49,8 @@ pub(crate) fn can_stop(node: &NodeClient, id: u64) -> Result<&'static str, Failu
         check_majority(voters, id, &present_for_follower(&status)).map_err(|_| refused("cannot_check", detail))?;
         return Ok("the leader runs an older build, so this relies on one follower's status");
     };
-    let (committed, until) = (status.commit_index, Instant::now() + ANSWERS_WITHIN);
+    let committed = status.commit_index;
+    let until = Instant::now() + ANSWERS_WITHIN;
     loop {
         // Only an answer that is younger than the question shows that a voter is still there.
         let waited = asked_at.elapsed();
@@ -98,7 +99,8 @@ fn own_id_if_sound(status: &Status) -> Option<u64> {
 fn check_majority(voters: &BTreeSet<u64>, stopped: u64, present: &BTreeSet<u64>) -> Result<(), Failure> {
     let (left, absent): (Vec<u64>, Vec<u64>) =
         voters.iter().filter(|id| **id != stopped).partition(|id| present.contains(id));
-    let (left, needed) = (left.len(), voters.len() / 2 + 1);
+    let left = left.len();
+    let needed = voters.len() / 2 + 1;
     if left >= needed || !voters.contains(&stopped) {
         return Ok(());
     }
@@ -138,7 +140,8 @@ mod tests {
 
     #[test]
     fn stop_is_refused_without_a_majority_of_other_voters() {
-        let (voters, present) = ([1, 2, 3].into(), [1, 2].into());
+        let voters = [1, 2, 3].into();
+        let present = [1, 2].into();
         assert!(check_majority(&voters, 3, &present).is_ok() && check_majority(&voters, 4, &present).is_ok());
         let Err(Failure::Refused { detail, .. }) = check_majority(&voters, 2, &present) else {
             panic!("it is allowed")

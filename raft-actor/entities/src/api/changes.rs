@@ -92,11 +92,13 @@ impl<T: EntityTypes> Entities<T> {
     where
         F: Future<Output = Result<(), Box<dyn Error + Send + Sync>>> + Send + 'static,
     {
-        let (reader, task) = (self.reader(), Arc::new(task));
+        let reader = self.reader();
+        let task = Arc::new(task);
         run_at_leaders(
             self.reader(),
             Arc::new(move |_, number| {
-                let (reader, task) = (reader.clone(), Arc::clone(&task));
+                let reader = reader.clone();
+                let task = Arc::clone(&task);
                 Box::new(move || task(ShardRef::new(reader.clone(), number)).boxed())
             }),
         )

@@ -80,7 +80,8 @@ impl<T: EntityTypes> Entities<T> {
                          needs_entity: bool|
               -> Pending<_> {
             let client = shards[key.shard(shards.len() as u32) as usize].with_timeout(reader.timeout);
-            let (batch, known) = (join([message].into_iter()), Arc::clone(&known));
+            let batch = join([message].into_iter());
+            let known = Arc::clone(&known);
             let (needed, too_old) = match (needs_entity, &once) {
                 (true, _) => (revision::GUARDED_ENTITIES, EntityError::NeedsUpgrade {}),
                 (false, once) => (once.as_ref().map_or(0, |_| revision::ENTITY_KEYS), EntityError::KeysNeedUpgrade {}),
@@ -203,7 +204,8 @@ impl<E: Entity> EntityRef<E> {
 
     fn submit(&self, command: E::Command) -> Result<Pending<E::Response>, EntityError> {
         const MISFIT: EntityError = EntityError::BadResponse { maybe_applied: true };
-        let (key, timeout) = (KeyHash::of(&self.key), self.entities.timeout);
+        let key = KeyHash::of(&self.key);
+        let timeout = self.entities.timeout;
         let once = self.once.clone().transpose()?;
         let message = encode_message::<E>(&self.key, command).map_err(|_| EntityError::BadRequest {})?;
         check_size(message.len())?;

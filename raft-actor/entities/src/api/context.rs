@@ -88,7 +88,9 @@ impl EntityContext for ApplyContext<'_> {
     }
 
     fn send<E: Entity>(&self, key: impl AsRef<str>, message: impl CommandOf<E>) {
-        let (scope, key, receiver) = (HandlerScope::borrowed_from(self), key.as_ref(), type_name::<E>());
+        let scope = HandlerScope::borrowed_from(self);
+        let key = key.as_ref();
+        let receiver = type_name::<E>();
         scope.check_types(TypeId::of::<E::Types>(), receiver);
         match encode_message::<E>(key, message.into_command()) {
             Ok(encoded) => scope.sent.lock().unwrap_or_else(PoisonError::into_inner).push((KeyHash::of(key), encoded)),
@@ -97,7 +99,9 @@ impl EntityContext for ApplyContext<'_> {
     }
 
     fn start<M: JobMessage>(&mut self, message: M) -> JobId {
-        let (index, origin, scope) = (self.index().get(), self.origin(), HandlerScope::of(self));
+        let index = self.index().get();
+        let origin = self.origin();
+        let scope = HandlerScope::of(self);
         scope.check_types(TypeId::of::<M::Types>(), M::NAME);
         // A restore forgets numbers, but continues above the indexes that were used.
         scope.last_job = index.max(scope.last_job + 1);

@@ -136,16 +136,18 @@ fn run_workers(
     worker: Arc<Worker>,
 ) -> BoxFuture<'static, Result<(), EntityError>> {
     for_each_shard(reader.clone(), move |router, shard| {
-        let (outbox, worker) =
-            (ShardPart::<JobOutbox>::new(reader.clone(), shard, Part::Jobs, name), Arc::clone(&worker));
-        let (timeout, options) = (reader.timeout, options.clone());
+        let outbox = ShardPart::<JobOutbox>::new(reader.clone(), shard, Part::Jobs, name);
+        let worker = Arc::clone(&worker);
+        let timeout = reader.timeout;
+        let options = options.clone();
         let results = Arc::clone(&outbox.results);
         async move {
             router.leading.wait_until(shard, true).await;
             outbox
                 .deliver_to(options, move |Delivery::<DueJob> { attempt, message: job, retry, .. }| {
-                    let (router, id, entity) =
-                        (Arc::clone(&router), job.id(shard), EntityId::of(&job.entity_type, &job.key));
+                    let router = Arc::clone(&router);
+                    let id = job.id(shard);
+                    let entity = EntityId::of(&job.entity_type, &job.key);
                     let results = Arc::clone(&results);
                     let known = lock(&results).batches.get(&id).cloned();
                     let known = known.ok_or_else(|| worker(id, attempt, retry, job));

@@ -77,7 +77,8 @@ impl<T: EntityTypes> LocalEntityCluster<T> {
     /// # Errors
     /// If the host cannot start, or too many others are down.
     pub async fn add_host(&mut self, id: impl Into<NodeId>) -> Result<(), AdminError> {
-        let (id, admin) = (id.into(), self.any_member().clone());
+        let id = id.into();
+        let admin = self.any_member().clone();
         self.restart(id).await?;
         admin.add_host(id, &format!("local:{id}")).await?;
         admin.wait_until_balanced().await

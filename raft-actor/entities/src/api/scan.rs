@@ -140,7 +140,8 @@ impl<E: Entity> Scan<E> {
         let query = remote::encode_request(E::wrap_query(query)).map_err(|_| EntityError::BadRequest {});
         let page = query.map(|query| fill_page(self.reader, self.only_shard, E::NAME, query, cursor, self.page_size));
         Box::pin(async {
-            let ((answers, next), mut items) = (page?.await?, Vec::new());
+            let (answers, next) = page?.await?;
+            let mut items = Vec::new();
             for (key, answer) in answers {
                 items.push((key.into(), E::unwrap_answer(decode(&answer)?).ok_or(UNEXPECTED)?));
             }
@@ -191,12 +192,15 @@ fn fill_page(
     let is_wanted = move |cursor: &ScanCursor| only_shard.is_none_or(|shard| shard == cursor.shard());
     let first = only_shard.filter(|_| cursor == ScanCursor::default()).map_or(cursor, ScanCursor::of_shard);
     Box::pin(async move {
-        let (mut next, mut all) = (Some(Some(first).filter(is_wanted).ok_or(EntityError::BadCursor {})?), Vec::new());
-        let (mut left, mut bytes) = (size.clamp(1, SCANNED_MAX), 0);
+        let mut next = Some(Some(first).filter(is_wanted).ok_or(EntityError::BadCursor {})?);
+        let mut all = Vec::new();
+        let mut left = size.clamp(1, SCANNED_MAX);
+        let mut bytes = 0;
         while let Some(cursor) = next.filter(|_| left > 0 && bytes < SCANNED_BYTES_MAX) {
             let (page, after) = read_page(&reader, name, Scanned::Answer(Some(query.clone())), cursor, left).await?;
             bytes += page.iter().map(|(key, answer)| key.len() + answer.len()).sum::<usize>();
-            (left, next) = (left.saturating_sub(page.len() as u32), after.filter(is_wanted));
+            left = left.saturating_sub(page.len() as u32);
+            next = after.filter(is_wanted);
             all.extend(page);
         }
         Ok((all, next))
@@ -230,7 +234,9 @@ pub(crate) async fn read_page(
     cursor: ScanCursor,
     entities_max: u32,
 ) -> Result<EncodedPage, EntityError> {
-    let (shards, shard, below) = (reader.shard_count().await?, cursor.shard(), !(cursor.place as u32));
+    let shards = reader.shard_count().await?;
+    let shard = cursor.shard();
+    let below = !(cursor.place as u32);
     if shard >= shards {
         return Err(EntityError::BadCursor {});
     }

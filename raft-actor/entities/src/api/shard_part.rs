@@ -70,7 +70,8 @@ impl<S: StateMachine> RaftClient<S> for ShardPart<S> {
     fn write(&self, command: S::Command) -> Pending<S::Response> {
         let Self { reader, shard, name, .. } = self.clone();
         Box::pin(async move {
-            let (router, step) = (reader.router()?, encode(command));
+            let router = reader.router()?;
+            let step = encode(command);
             let response = router.write(shard, ShardCommand::StepJobs(name.into(), step), reader.timeout).await??;
             if let ShardResponse::Stepped(response) = response { decode(&response) } else { Err(UNEXPECTED) }
         })

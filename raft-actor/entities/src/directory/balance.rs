@@ -89,7 +89,8 @@ impl Planner<'_> {
     ) -> Option<Vec<(usize, NodeId)>> {
         let is_goal = |host: &NodeId| led.get(host).map_or(0, Vec::len) + 2 <= led[&start].len();
         self.directory.hosts.keys().find(|host| is_goal(host))?;
-        let (mut seen, mut open) = (Hosts::from([start]), VecDeque::from([(start, Vec::new())]));
+        let mut seen = Hosts::from([start]);
+        let mut open = VecDeque::from([(start, Vec::new())]);
         while let Some((host, chain)) = open.pop_front() {
             if is_goal(&host) {
                 return Some(chain);

@@ -65,7 +65,8 @@ pub(crate) fn plan_wish(
     }
     planner.balance_shards();
     planner.balance_leaders(Some(shard));
-    let (plan, mut changed) = (planner.finish()?, directory.clone());
+    let plan = planner.finish()?;
+    let mut changed = directory.clone();
     changed.apply(DirectoryCommand::Plan(plan.clone()));
     wish.is_met_by(&look_ahead(&changed, hosts, options, room).shards[shard]).then_some(plan)
 }

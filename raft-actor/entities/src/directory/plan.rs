@@ -153,7 +153,8 @@ impl<'a> Planner<'a> {
         let placement = &self.shards[shard];
         let is_moving = change > 0 && self.has_majority(&placement.members, &placement.lost);
         for host in placement.planned() {
-            let (load, arriving) = (self.loads.entry(*host).or_default(), self.arriving.entry(*host).or_default());
+            let load = self.loads.entry(*host).or_default();
+            let arriving = self.arriving.entry(*host).or_default();
             *load = load.saturating_add_signed(change);
             if is_moving && !placement.members.contains(host) {
                 arriving.insert(shard)
@@ -235,7 +236,8 @@ impl<'a> Planner<'a> {
 
     /// Returns whether a move cannot end, or would leave too few hosts that answer.
     fn is_move_broken(&self, placement: &Placement) -> bool {
-        let (target, before) = (placement.planned(), &placement.members - &placement.lost);
+        let target = placement.planned();
+        let before = &placement.members - &placement.lost;
         let is_silent = |host: &NodeId| self.health(*host) >= Health::Silent;
         let is_at_risk = *target != before && 2 * target.iter().filter(|host| is_silent(host)).count() >= target.len();
         is_at_risk
@@ -246,7 +248,8 @@ impl<'a> Planner<'a> {
 
     /// Brings a shard to its number of members, without those that are lost, dead or leaving.
     fn replace_members(&mut self, shard: usize) {
-        let (Placement { members, lost, .. }, replicas) = (&self.shards[shard], self.options.replicas);
+        let Placement { members, lost, .. } = &self.shards[shard];
+        let replicas = self.options.replicas;
         let is_lasting = |host: &NodeId| !self.is_leaving(*host) && self.health(*host) != Health::Dead;
         let (mut target, unwanted): (Hosts, Hosts) = members.difference(lost).copied().partition(is_lasting);
         while target.len() < replicas

@@ -82,7 +82,8 @@ fn new_host_gets_its_share_with_the_fewest_moves() {
     cluster.settle();
     for host in 2..=12 {
         cluster.add(host, None);
-        let (copies, loads) = (cluster.settle(), cluster.count(Placement::names));
+        let copies = cluster.settle();
+        let loads = cluster.count(Placement::names);
         assert_eq!(Some(&copies), loads.last());
         for counts in [loads, cluster.count(|placement, host| placement.leader == host)] {
             assert!(counts.iter().all(|a| counts.iter().all(|b| *a <= b + 1)), "{counts:?}");

@@ -32,7 +32,8 @@ impl DirectoryView {
 
     pub(crate) async fn wait_for(&self, is_wanted: impl Fn(&Directory) -> bool) -> Arc<Directory> {
         loop {
-            let (changed, latest) = (self.has_changed.notified(), self.latest());
+            let changed = self.has_changed.notified();
+            let latest = self.latest();
             if is_wanted(&latest) {
                 return latest;
             }

@@ -21,10 +21,11 @@ impl Planner<'_> {
     /// Returns the voters and the learners that the directory should have. Drained hosts leave it.
     pub(crate) fn directory_members(&self, voters: &[NodeId], leader: NodeId) -> (Hosts, Hosts) {
         let stays = |host: &NodeId| !self.is_leaving(*host) || self.directory.has_shards_on(*host);
-        let (hosts, present): (Hosts, Hosts) =
-            (self.members.keys().copied().filter(stays).collect(), voters.iter().copied().collect());
+        let hosts: Hosts = self.members.keys().copied().filter(stays).collect();
+        let present: Hosts = voters.iter().copied().collect();
         let ranked = self.rank(hosts.clone(), &present, leader);
-        let (most, three) = (self.most_voters(&ranked, &present), ranked.iter().copied().take(VOTERS_MIN).collect());
+        let most = self.most_voters(&ranked, &present);
+        let three = ranked.iter().copied().take(VOTERS_MIN).collect();
 
         // A change is safe only with hosts that answer. The present voters need none.
         let can_vote = |set: &&Hosts| {

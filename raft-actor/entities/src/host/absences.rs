@@ -42,7 +42,8 @@ impl Absences {
 
     /// Tells the voters of silent hosts, now and then, and whenever these are others.
     pub(super) fn share(&mut self, router: &Router, status: &Status) {
-        let (now, silent_after) = (router.now(), router.election_timeout() * SILENT_AFTER);
+        let now = router.now();
+        let silent_after = router.election_timeout() * SILENT_AFTER;
         let totals = self.absent_for.iter().map(|(host, own)| (*host, self.total(*host, *own)));
         let silent: BTreeMap<_, _> = totals.filter(|(_, total)| *total >= silent_after).collect();
         let is_known = |(hosts, at): &(Hosts, Time)| {
@@ -62,7 +63,8 @@ impl Absences {
         let elapsed = elapsed.min(unit);
         self.expected_for += elapsed;
         if self.expected_for >= 2 * unit {
-            (self.expected, self.expected_for) = ([self.expected[1], status.commit_index], Duration::ZERO);
+            self.expected = [self.expected[1], status.commit_index];
+            self.expected_for = Duration::ZERO;
         }
         let keeps_up = |host: &NodeId| {
             let answers = |silence: Option<Duration>| status.rests || silence.is_some_and(|silence| silence < unit);

@@ -45,7 +45,8 @@ pub(super) async fn run(member: &ShardMember) {
     loop {
         let elected = elected.notified();
         let leads = async {
-            let (mut leadership, mut warns_at) = (None, OLD_JOB);
+            let mut leadership = None;
+            let mut warns_at = OLD_JOB;
             while raft.status().role == Role::Leader {
                 leadership.get_or_insert_with(|| router.leading.begin(member.shard));
                 router.sleep(router.election_timeout()).await;
@@ -84,13 +85,19 @@ async fn warn_of_old_jobs(member: &ShardMember) {
 
 /// Returns if this member cannot read its state.
 async fn deliver_all(member: &ShardMember, shards: u32) {
-    let (state, router, clock) = (&member.state, &*member.router, member.router.host.clock());
-    let (mut skipped, mut versions) = (vec![0; shards as usize], vec![0; shards as usize]);
-    let (mut deliveries, mut unacknowledged) = (FuturesUnordered::new(), BTreeMap::<u32, (Receipt, bool)>::new());
-    let (mut acknowledging, mut pause) = (pin!(Fuse::terminated()), pin!(Fuse::terminated()));
+    let state = &member.state;
+    let router = &*member.router;
+    let clock = member.router.host.clock();
+    let mut skipped = vec![0; shards as usize];
+    let mut versions = vec![0; shards as usize];
+    let mut deliveries = FuturesUnordered::new();
+    let mut unacknowledged = BTreeMap::<u32, (Receipt, bool)>::new();
+    let mut acknowledging = pin!(Fuse::terminated());
+    let mut pause = pin!(Fuse::terminated());
     let mut pacing = Pacing::new(shards);
     let small_bytes = SMALL_BYTES.min(router.options.queue_bytes_max / SMALL_SHARE);
-    let (mut hurries_until, mut acknowledged_at) = (Time::ZERO, Time::ZERO);
+    let mut hurries_until = Time::ZERO;
+    let mut acknowledged_at = Time::ZERO;
     loop {
         let only_full = !pause.is_terminated();
         let Ok(answer) = state.read_local(ShardQuery::Pending { skipped: skipped.clone(), only_full }).await else {
@@ -114,7 +121,8 @@ async fn deliver_all(member: &ShardMember, shards: u32) {
                     if waits {
                         router.within(CALL_WAIT_MAX, router.departures.next_to(shipment.batch.to)).await;
                     }
-                    let (began, end) = (router.now(), shipment.batch.first + shipment.batch.messages.len() as u64);
+                    let began = router.now();
+                    let end = shipment.batch.first + shipment.batch.messages.len() as u64;
                     let (to, receipt) = shipment.deliver(is_new_version).await;
                     (to, receipt, receipt.received <= end, router.now().since(began))
                 });

@@ -127,7 +127,8 @@ impl LocalMembers {
         group: GroupId,
         new: Option<GroupOptions>,
     ) -> Result<(RaftAdmin, OwnedTask), GroupError> {
-        let (signals, may_start_threads) = (Arc::default(), !self.router.host.is_on_one_thread());
+        let signals = Arc::default();
+        let may_start_threads = !self.router.host.is_on_one_thread();
         let start = MemberStart {
             is_new: new.is_some(),
             may_start_threads,
@@ -194,7 +195,8 @@ impl LocalMembers {
     }
 
     async fn try_to_start(&mut self, shard: u32, group: GroupId, new: Option<GroupOptions>) {
-        let (now, pause) = (self.router.now(), self.router.election_timeout() * RESTART_AFTER);
+        let now = self.router.now();
+        let pause = self.router.election_timeout() * RESTART_AFTER;
         if self.started_at.get(&group).is_some_and(|last| now.since(*last) < pause) {
             return;
         }
@@ -226,10 +228,13 @@ impl LocalMembers {
     }
 
     async fn create_missing(&mut self, directory: &Directory) {
-        let (router, stored, mut reports) = (Arc::clone(&self.router), self.stored(), Vec::new());
+        let router = Arc::clone(&self.router);
+        let stored = self.stored();
+        let mut reports = Vec::new();
         let is_own = |placement: &Placement| placement.names(router.node) && !placement.lost.contains(&router.node);
         for (shard, placement) in (0..).zip(&directory.shards).filter(|(_, placement)| is_own(placement)) {
-            let (group, is_held) = (placement.group, placement.is_held_by(router.node));
+            let group = placement.group;
+            let is_held = placement.is_held_by(router.node);
             let mut is_stored = stored.contains_key(&group);
             if (is_held && !is_stored) || self.is_lost(shard, placement).await {
                 reports.push((shard, placement.epoch, Report::Lost(router.node)));
@@ -271,15 +276,16 @@ impl LocalMembers {
             self.destroy(shard, group).await;
         }
         // A member that could not even be created is no concern once the shard goes elsewhere.
-        let (stored, is_named) =
-            (self.stored(), |group| directory.placement_of(group).is_some_and(|placement| placement.names(node)));
+        let stored = self.stored();
+        let is_named = |group| directory.placement_of(group).is_some_and(|placement| placement.names(node));
         let unneeded = self.started_at.extract_if(.., |group, _| !stored.contains_key(group) && !is_named(*group));
         unneeded.for_each(|(group, _)| self.router.health.forget(group));
     }
 
     /// Returns whether the member is gone.
     async fn destroy(&mut self, shard: u32, group: GroupId) -> bool {
-        let (node, outcome) = (self.router.node, self.host.destroy_group(group).await);
+        let node = self.router.node;
+        let outcome = self.host.destroy_group(group).await;
         match &outcome {
             Ok(()) => tracing::info!(%node, shard, "a shard has left this host"),
             Err(GroupError::HostStopped) => {}
@@ -306,7 +312,8 @@ impl LocalMembers {
 /// A host that has lost its label keeps its zone, because two members of a shard could otherwise move into one zone.
 fn own_record(router: &Router, directory: &Directory) -> HostRecord {
     let labels = router.directory.raft.admin().labels().remove(&router.node);
-    let (disk, mut zone) = (router.host.directory(), labels.and_then(|mut labels| labels.remove("zone")));
+    let disk = router.host.directory();
+    let mut zone = labels.and_then(|mut labels| labels.remove("zone"));
     if let Some(former) =
         directory.hosts.get(&router.node).and_then(|record| record.zone.as_ref()).filter(|_| zone.is_none())
     {

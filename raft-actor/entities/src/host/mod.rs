@@ -98,7 +98,8 @@ async fn start_tasks(
     options: EntityOptions,
     parts: TypedParts,
 ) -> Result<(RaftHost, Arc<Router>), StartError> {
-    let (links, (requests, received)) = (Arc::default(), mpsc::channel(requests::RECEIVED_MAX));
+    let links = Arc::default();
+    let (requests, received) = mpsc::channel(requests::RECEIVED_MAX);
     let exchange = Arc::new(Exchange::new(Arc::clone(&links), requests));
     let extension = host.extend(Arc::clone(&exchange) as _).await.map_err(|_| StartError::Crashed)?;
     let (attempts, to_send) = mpsc::channel(QUEUED_MAX);
@@ -107,7 +108,8 @@ async fn start_tasks(
     let (opened, has_opened) = oneshot::channel();
     extension.spawn(async move || {
         let [sends, dispatches, follows, saves, serves, probes, watches] = [(); 7].map(|()| Arc::clone(&router));
-        let (exporter, watched) = (ReplicaExporter::new(host.clone(), parts.salvage_shard), host.clone());
+        let exporter = ReplicaExporter::new(host.clone(), parts.salvage_shard);
+        let watched = host.clone();
         let mut members = LocalMembers::new(host.clone(), router, parts.start_shard);
         let mut dispatcher = OwnedTask::spawn(async move { (parts.dispatch)(&dispatches).await });
         let _others = [
@@ -167,7 +169,8 @@ async fn warn_of_other_shard_count(router: &Router) {
 async fn save_directory(router: &Router) {
     let mut saved = (0, 0, 0);
     loop {
-        let (latest, status) = (router.directory.latest(), router.directory.raft.status());
+        let latest = router.directory.latest();
+        let status = router.directory.raft.status();
         let now = (latest.revision, status.commands_version, status.revision);
         if now == saved || latest.revision == 0 {
             router.within(router.election_timeout(), router.directory.changed_since(&latest)).await;

@@ -46,9 +46,13 @@ impl<V: PartialEq> Unchanged<V> {
 
 pub(super) async fn run(member: &ShardMember) {
     let ShardMember { shard, raft, router, elected, signals, .. } = member;
-    let (unit, group, mut hand_over_after) = (router.election_timeout(), raft.group(), HAND_OVER_AFTER);
-    let (mut epoch, mut leader) = (Unchanged(0, router.now()), Unchanged(None, router.now()));
-    let (mut undecided, mut planned_leader) = (Unchanged(false, router.now()), None);
+    let unit = router.election_timeout();
+    let group = raft.group();
+    let mut hand_over_after = HAND_OVER_AFTER;
+    let mut epoch = Unchanged(0, router.now());
+    let mut leader = Unchanged(None, router.now());
+    let mut undecided = Unchanged(false, router.now());
+    let mut planned_leader = None;
     loop {
         HostExtension::pass_on_versions(&router.directory.raft.admin(), raft);
         let is_undecided = signals.is_undecided.load(Ordering::Relaxed);
@@ -60,16 +64,19 @@ pub(super) async fn run(member: &ShardMember) {
         {
             tracing::warn!(shard, %error, "a shard cannot find out what has become of an interrupted restore");
         }
-        let (elected, directory, status) = (pin!(elected.notified()), router.directory.latest(), raft.status());
+        let elected = pin!(elected.notified());
+        let directory = router.directory.latest();
+        let status = raft.status();
         if let Some(placement) =
             directory.shard(*shard).filter(|placement| placement.group == group && placement.is_prepared())
         {
-            let (planned_for, led_for) =
-                (epoch.duration(placement.epoch, router.now()), leader.duration(status.leader_id, router.now()));
+            let planned_for = epoch.duration(placement.epoch, router.now());
+            let led_for = leader.duration(status.leader_id, router.now());
             if planned_leader.replace(placement.leader) != Some(placement.leader) {
                 hand_over_after = HAND_OVER_AFTER;
             }
-            let (leads, is_moving) = (status.role == Role::Leader, placement.target.is_some());
+            let leads = status.role == Role::Leader;
+            let is_moving = placement.target.is_some();
             let is_as_planned = status.voters.iter().eq(placement.planned())
                 && status.learners.is_empty()
                 && status.changing_to.is_none();
@@ -84,7 +91,8 @@ pub(super) async fn run(member: &ShardMember) {
                     tracing::warn!(node = %router.node, shard, to = ?placement.planned(), %error, "a shard has not finished its move yet");
                 }
             } else if leads && led_for >= unit * hand_over_after && can_take_over(&status, placement.leader, unit) {
-                (hand_over_after, leader.1) = ((2 * hand_over_after).min(HAND_OVER_AFTER_MAX), router.now());
+                hand_over_after = (2 * hand_over_after).min(HAND_OVER_AFTER_MAX);
+                leader.1 = router.now();
                 if let Err(error) = raft.transfer_leadership(placement.leader).await {
                     tracing::debug!(shard, %error, "the planned leader has not taken over");
                 }
@@ -103,7 +111,8 @@ fn is_current(directory: &Directory, shard: u32, placement: &Placement) -> bool 
 
 async fn change_members(member: &ShardMember, placement: &Placement) -> Result<(), Box<dyn Error>> {
     let timeout = member.router.election_timeout() * CHANGE_TIMEOUT;
-    let (directory, raft) = (&member.router.directory, member.raft.with_timeout(timeout));
+    let directory = &member.router.directory;
+    let raft = member.raft.with_timeout(timeout);
     if placement.is_founded() {
         // Read the members before the plan. If the plan still holds then, they are not the result of a later one.
         raft.read_barrier().await?;
@@ -127,7 +136,8 @@ async fn change_members(member: &ShardMember, placement: &Placement) -> Result<(
 /// Writes all that has to come before the first call: the cluster's versions, the layout, and how entities begin.
 async fn found(member: &ShardMember, timeout: Duration) -> Result<(), Box<dyn Error>> {
     let ShardMember { raft, state, router, .. } = member;
-    let (cluster, directory) = (router.directory.raft.status(), router.directory.latest());
+    let cluster = router.directory.raft.status();
+    let directory = router.directory.latest();
     HostExtension::pass_on_versions(&router.directory.raft.admin(), raft);
     raft.watch()
         .wait_for(|own| own.commands_version >= cluster.commands_version && own.revision >= cluster.revision)

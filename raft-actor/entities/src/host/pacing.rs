@@ -54,7 +54,8 @@ mod tests {
 
     /// Returns the pause in milliseconds after deliveries with these times, and this many batches at once.
     fn pause_after(deliveries_ms: &[u64], batches: u32) -> u64 {
-        let (mut pacing, now) = (Pacing::new(64), Time::from_millis(5_000));
+        let mut pacing = Pacing::new(64);
+        let now = Time::from_millis(5_000);
         deliveries_ms.iter().for_each(|took| pacing.record_delivery(Duration::from_millis(*took)));
         (0..batches).for_each(|_| pacing.record_partial_batch(now, LOAD_MIN));
         (1e3 * pacing.pause(now).as_secs_f64()).round() as u64

@@ -28,7 +28,8 @@ const FOUNDING_WAITS: u32 = 30;
 const HAND_OVER_PAUSE_MAX: u32 = 64;
 
 pub(super) async fn run(router: &Router) {
-    let (mut status, mut hand_overs) = (router.directory.raft.watch(), HandOvers::default());
+    let mut status = router.directory.raft.watch();
+    let mut hand_overs = HandOvers::default();
     while let Ok(leading) = status.leading().await {
         let has_ended = status.wait_for(|now| now.role != Role::Leader || now.term != leading.term);
         if let Either::Left((Err(_stopped), _)) =
@@ -61,14 +62,23 @@ impl HandOvers {
 }
 
 async fn lead(router: &Router, term: Term, hand_overs: &mut HandOvers) {
-    let (raft, options, unit) = (&router.directory.raft, &router.options, router.election_timeout());
-    let (mut absences, mut checked_at, elected_at) = (Absences::inherit(router), router.now(), router.now());
-    let (mut needs_no_plan, mut retry_at, mut disks, any_room) = (None, Time::NEVER, None, Room::default());
+    let raft = &router.directory.raft;
+    let options = &router.options;
+    let unit = router.election_timeout();
+    let mut absences = Absences::inherit(router);
+    let mut checked_at = router.now();
+    let elected_at = router.now();
+    let mut needs_no_plan = None;
+    let mut retry_at = Time::NEVER;
+    let mut disks = None;
+    let any_room = Room::default();
     let mut leaving = (Hosts::new(), elected_at);
     let mut hand_over_at = hand_overs.next_at(elected_at, unit);
     loop {
         // Read the members after the directory, so that they include each host that was added before this revision.
-        let (directory, status, now) = (router.directory.latest(), raft.status(), router.now());
+        let directory = router.directory.latest();
+        let status = raft.status();
+        let now = router.now();
         absences.update(&status, &directory, now.since(std::mem::replace(&mut checked_at, now)), unit);
         let hosts = absences.hosts(&status, unit, options.rebuild_after);
         if status.role == Role::Leader {
@@ -143,7 +153,8 @@ async fn may_found(router: &Router, directory: &Directory, elected_at: Time) -> 
     missing.retain(|host| !directory.hosts.contains_key(host));
     let waited = router.now().since(elected_at);
     if waited >= router.election_timeout() * FOUNDING_WAITS {
-        let (is_alone, joining) = (directory.hosts.len() < router.options.replicas.min(2), admin.joining());
+        let is_alone = directory.hosts.len() < router.options.replicas.min(2);
+        let joining = admin.joining();
         missing.retain(|host| is_alone && joining.iter().any(|waiting| waiting.node_id == *host));
         if !missing.is_empty() {
             tracing::warn!(
@@ -166,8 +177,8 @@ fn hosts_behind_cut_links(router: &Router, hosts: &BTreeMap<NodeId, HostStatus>)
 
 /// Hands the leadership to a voter that reaches the hosts in `cut`. They would otherwise get no further plans, and count as dead.
 async fn hand_over(router: &Router, status: &Status, hosts: &BTreeMap<NodeId, HostStatus>, cut: &[NodeId]) {
-    let (unit, is_alive) =
-        (router.election_timeout(), |host: &NodeId| hosts.get(host).is_some_and(|host| host.health == Health::Alive));
+    let unit = router.election_timeout();
+    let is_alive = |host: &NodeId| hosts.get(host).is_some_and(|host| host.health == Health::Alive);
     for voter in status.voters.iter().filter(|voter| **voter != router.node && is_alive(voter)) {
         let pings = join_all(cut.iter().map(|host| router.tell_host(*voter, HostRequest::PingOther(*host), unit)));
         if router

@@ -51,15 +51,16 @@ impl ReplicaExporter {
     }
 
     pub(crate) async fn answer(&self, router: &Router, request: ReplicaRequest) -> ReplicaAnswer {
-        let (now, patience) = (router.now(), router.election_timeout() * GIVES_WAY_AFTER);
+        let now = router.now();
+        let patience = router.election_timeout() * GIVES_WAY_AFTER;
         let gives_way = |held: &HeldCopy| {
             let is_over = held.request.salvage == request.salvage || now.since(held.asked_at) > patience;
             is_over && held.outcome.is_some() && !held.serves(&request)
         };
         if self.held.borrow().as_ref().is_none_or(gives_way) {
             self.held.replace(Some(HeldCopy { request: request.clone(), asked_at: now, outcome: None }));
-            let (last, may_start_threads) =
-                (request.last.unwrap_or(LogIndex::new(u64::MAX)), !router.host.is_on_one_thread());
+            let last = request.last.unwrap_or(LogIndex::new(u64::MAX));
+            let may_start_threads = !router.host.is_on_one_thread();
             let outcome = (self.salvage_shard)(&self.host, request.group, last, may_start_threads).await;
             if let Some(held) = &mut *self.held.borrow_mut() {
                 held.outcome = Some(outcome.map_err(|error| error.to_string()));

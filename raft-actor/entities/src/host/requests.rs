@@ -26,7 +26,8 @@ const IN_PROGRESS_BYTES_MAX: usize = 128 << 20;
 const REQUEST_OVERHEAD_BYTES: usize = 2 << 10;
 
 pub(super) async fn serve(router: &Router, exporter: ReplicaExporter, mut received: mpsc::Receiver<ClientRequest>) {
-    let (used_bytes, exporter) = (&Cell::new(0), &exporter);
+    let used_bytes = &Cell::new(0);
+    let exporter = &exporter;
     let mut in_progress = FuturesUnordered::new();
     let mut sweep = Box::pin(router.sleep(Duration::ZERO));
     loop {
@@ -44,9 +45,11 @@ pub(super) async fn serve(router: &Router, exporter: ReplicaExporter, mut receiv
             message.refuse(ForwardError::Overloaded);
             continue;
         }
-        let (requests, message) = (std::mem::take(&mut message.forward.requests), Arc::new(message));
+        let requests = std::mem::take(&mut message.forward.requests);
+        let message = Arc::new(message);
         for (number, request) in (0..).zip(requests) {
-            let (bytes, message) = (request.len() + REQUEST_OVERHEAD_BYTES, Arc::clone(&message));
+            let bytes = request.len() + REQUEST_OVERHEAD_BYTES;
+            let message = Arc::clone(&message);
             used_bytes.set(used_bytes.get() + bytes);
             in_progress.push(async move {
                 let timeout = Duration::from_millis(message.forward.timeout_ms.into()).min(TIMEOUT_MAX);

@@ -98,7 +98,8 @@ impl Import {
             return Err(AdminError::OtherShardCount { backup: shards, cluster });
         }
         let summaries = try_join_all((0..shards).map(|shard| steps.router.summary(shard, steps.timeout))).await?;
-        let (done, first) = (Stage::Restored { backup }, summaries[0].1.stage);
+        let done = Stage::Restored { backup };
+        let first = summaries[0].1.stage;
         if summaries.iter().all(|(_, summary)| summary.stage == done) {
             return Err(AdminError::NotEmpty { has_this_backup: true });
         }

@@ -72,7 +72,8 @@ impl Shipment<'_> {
         {
             return (self.batch.to, receipt);
         }
-        let (mut pause, mut warn_at) = (Duration::from_millis(5), self.router.now().after(self.patience() / 3));
+        let mut pause = Duration::from_millis(5);
+        let mut warn_at = self.router.now().after(self.patience() / 3);
         let mut failed_break = None;
         loop {
             let reason = match Box::pin(self.ask_and_send(&mut failed_break)).await {
@@ -157,7 +158,8 @@ impl Shipment<'_> {
                     outcome => return Ok(outcome?),
                 }
             }
-            let (message, hash) = (&self.batch.messages[0], xxh3_64(&self.batch.messages[0]));
+            let message = &self.batch.messages[0];
+            let hash = xxh3_64(&self.batch.messages[0]);
             for piece in Piece::all_of(message, (message.len() / 4).clamp(self.piece_bytes, BYTES_MAX)) {
                 self.write(DeliveryContent::HashedPiece(hash, piece), USUAL).await?;
             }

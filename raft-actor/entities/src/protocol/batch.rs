@@ -95,7 +95,8 @@ pub(crate) struct Piece {
 
 impl Piece {
     pub(crate) fn of(whole: &Bytes, offset: usize, bytes_max: usize) -> Self {
-        let (total, offset) = (whole.len(), offset.min(whole.len()));
+        let total = whole.len();
+        let offset = offset.min(whole.len());
         Self { offset, total, bytes: whole.slice(offset..total.min(offset + bytes_max)) }
     }
 

@@ -57,7 +57,8 @@ const HAS_ORIGIN: u32 = 1 << 30;
 
 impl Serialize for JobId {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let (&Self(shard, number, origin), is_long) = (self, self.2 != 0);
+        let &Self(shard, number, origin) = self;
+        let is_long = self.2 != 0;
         let mut parts = serializer.serialize_tuple_struct("JobId", 2 + usize::from(is_long))?;
         parts.serialize_field(&if is_long { shard | HAS_ORIGIN } else { shard })?;
         parts.serialize_field(&number)?;
@@ -95,7 +96,8 @@ impl<'de> de::Visitor<'de> for JobIdVisitor {
 impl JobId {
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let mut parts = text.splitn(3, '-');
-        let (shard, number) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+        let shard = parts.next()?.parse().ok()?;
+        let number = parts.next()?.parse().ok()?;
         Some(Self(shard, number, u64::from_str_radix(parts.next().unwrap_or("0"), 16).ok()?))
     }
 }

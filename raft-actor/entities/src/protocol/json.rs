@@ -61,7 +61,8 @@ mod tests {
     fn every_batch_shows_its_messages() {
         let message = encode(("ada".to_owned(), BTreeMap::from([("account".to_owned(), Some(None::<u8>))])));
         let batch = || join([&message, &Bytes::from_static(b"\x07")].into_iter());
-        let (content, forks) = (DeliveryContent::Batch(batch()), Bytes::new());
+        let content = DeliveryContent::Batch(batch());
+        let forks = Bytes::new();
         for command in [
             ShardCommand::Calls(batch()),
             ShardCommand::KeyedCalls(batch(), vec![None, Some("key".into())]),

@@ -103,7 +103,8 @@ impl Timeline {
             .filter(|index| *index > self.index_base)
             .unwrap_or(self.index_base.saturating_add(86_400 * INDEXES_PER_SECOND));
         self.lost.push((LogIndex::new(self.index_base), LogIndex::new(above)));
-        (self.index_base, self.term_base, self.log_time_base) =
-            (above, self.term_base.max(above / INDEXES_PER_TERM), log_time);
+        self.index_base = above;
+        self.term_base = self.term_base.max(above / INDEXES_PER_TERM);
+        self.log_time_base = log_time;
     }
 }

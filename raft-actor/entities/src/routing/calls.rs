@@ -103,7 +103,8 @@ impl<R> WaitingCalls<R> {
 
     fn put_back(&mut self, calls: Vec<Call<R>>, is_single: bool) {
         for call in calls.into_iter().rev().filter(|call| call.caller.is_some()) {
-            (self.bytes, self.singles) = (self.bytes + call.bytes(), self.singles + usize::from(is_single));
+            self.bytes = self.bytes + call.bytes();
+            self.singles = self.singles + usize::from(is_single);
             self.calls.push_front(call);
         }
     }
@@ -253,7 +254,8 @@ async fn hold_until_founded<R>(router: &Router, queue: &mut mpsc::Receiver<Call<
 
 impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
     fn accept(&mut self, calls: &mut Vec<Call<R>>) {
-        let (mut woken, router) = (std::mem::take(&mut self.woken), self.router);
+        let mut woken = std::mem::take(&mut self.woken);
+        let router = self.router;
         let in_use = LazyCell::new(|| router.directory.raft.status().revision);
         for mut call in calls.drain(..) {
             // A member of an earlier build would stop at the entry.
@@ -274,11 +276,14 @@ impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
     }
 
     fn send(&mut self, shard: u32) {
-        let (router, ShardCalls { waiting, idle_sessions, in_flight }) =
-            (self.router, &mut self.shards[shard as usize]);
+        let router = self.router;
+        let ShardCalls { waiting, idle_sessions, in_flight } = &mut self.shards[shard as usize];
         while *in_flight < BATCHES_MAX && waiting.is_worth_sending(*in_flight) {
-            (*in_flight, self.batch_count) = (*in_flight + 1, self.batch_count + 1);
-            let (calls, number, now) = (waiting.take_batch(), self.batch_count, router.now());
+            *in_flight = *in_flight + 1;
+            self.batch_count = self.batch_count + 1;
+            let calls = waiting.take_batch();
+            let number = self.batch_count;
+            let now = router.now();
             let session =
                 idle_sessions.pop().filter(|idle| !idle.is_stale(now)).unwrap_or_else(|| router.new_session());
             let keyed = calls.iter().rposition(|call| call.once.is_some()).map_or(0, |last| last + 1);
@@ -295,7 +300,8 @@ impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
     /// Returns how many calls the batch had.
     fn finish(&mut self, (number, session, response): Outcome) -> usize {
         let SentBatch { shard, mut calls } = self.sent.remove(&number).expect("each batch ends once");
-        let (of_shard, count) = (&mut self.shards[shard as usize], calls.len());
+        let of_shard = &mut self.shards[shard as usize];
+        let count = calls.len();
         of_shard.in_flight -= 1;
         let response = response.inspect(|response| of_shard.waiting.record_results(count, response.len()));
         match response.map(|response| remote::decode_answer(&response).or_else(|_| decode_singly(&response).ok_or(())))

@@ -71,7 +71,8 @@ impl Exchange {
     pub(crate) async fn run(&self, host: &HostExtension, mut queue: mpsc::Receiver<Attempt>) {
         // Ids begin at a random number, so that no late reply to an earlier run fits. The highest ones are those of notices.
         let mut id = xxhash_rust::xxh3::xxh3_64(&host.seed().to_le_bytes()) >> 5;
-        let (mut attempts, mut purge_at) = (Vec::new(), 0);
+        let mut attempts = Vec::new();
+        let mut purge_at = 0;
         let destination = |attempt: &Attempt| (attempt.host, attempt.group, attempt.kind as u8);
         while queue.recv_many(&mut attempts, TURN_REQUESTS_MAX).await > 0 {
             attempts.sort_by_key(destination);
@@ -79,8 +80,10 @@ impl Exchange {
             while let Some(first) = rest.as_slice().first() {
                 let alike = rest.as_slice().iter().take_while(|other| destination(other) == destination(first));
                 let timeout = alike.clone().map(|attempt| attempt.timeout).max().unwrap_or_default();
-                let (to, group, kind, length) =
-                    (first.host, first.group, first.kind, batch_length(alike.map(|attempt| attempt.request.len())));
+                let to = first.host;
+                let group = first.group;
+                let kind = first.kind;
+                let length = batch_length(alike.map(|attempt| attempt.request.len()));
                 let (requests, outcomes) =
                     rest.by_ref().take(length).map(|attempt| (attempt.request, Some(attempt.outcome))).unzip();
                 id += 1;

@@ -53,7 +53,8 @@ impl Router {
     }
 
     async fn repeat_to_host(&self, host: NodeId, request: Bytes, timeout: Duration) -> Result<Bytes, NoAnswer> {
-        let (deadline, mut patience) = (self.now().after(timeout), self.election_timeout() / 2);
+        let deadline = self.now().after(timeout);
+        let mut patience = self.election_timeout() / 2;
         let mut attempts = FuturesUnordered::new();
         while !self.has_stopped() {
             attempts.push(self.attempt(host, HostExtension::HOST, ForwardKind::ReadLocal, request.clone(), deadline));

@@ -180,7 +180,8 @@ impl Router {
         command: Bytes,
         timeout: Duration,
     ) -> Result<Bytes, EntityError> {
-        let (sequence, now) = (session.begin_command(), self.now());
+        let sequence = session.begin_command();
+        let now = self.now();
         let once = session.header(sequence, None, now).expect("it is not in doubt");
         let framed = remote::frame(Some(once), &command).expect("the name is short, and the numbers are in order");
         drop(command);
@@ -259,7 +260,8 @@ impl Router {
     }
 
     async fn find_leader(&self, request: &mut Request) -> Result<(NodeId, Bytes), EntityError> {
-        let (shard, mut turn) = (request.shard, 0);
+        let shard = request.shard;
+        let mut turn = 0;
         let mut search = LeaderSearch::new(PAUSE_MIN, self.election_timeout() / 20);
         while !self.has_stopped() {
             let host = self.likely_leader(shard);
@@ -308,8 +310,8 @@ impl Router {
         // From here on, an outcome may belong to a copy or a probe, and leaves the first attempt in doubt.
         request.attempts.begin(self.now());
         self.links.doubt(host);
-        let (repeated, replaced) =
-            (Box::pin(self.repeat(host, request)), Box::pin(self.wait_for_other_leader(host, request)));
+        let repeated = Box::pin(self.repeat(host, request));
+        let replaced = Box::pin(self.wait_for_other_leader(host, request));
         tokio::select! {
             biased;
             outcome = first => outcome.unwrap_or(LOST),
@@ -333,10 +335,11 @@ impl Router {
 
     /// Asks the other members with a small query, until one knows another leader than `silent`.
     async fn wait_for_other_leader(&self, silent: NodeId, request: &Request) -> NodeId {
-        let (interval, mut turn) = (self.election_timeout() / 4, 0);
+        let interval = self.election_timeout() / 4;
+        let mut turn = 0;
         loop {
-            let (asked, next) =
-                (other_host(&self.directory.latest(), request.shard, silent, turn), self.now().after(interval));
+            let asked = other_host(&self.directory.latest(), request.shard, silent, turn);
+            let next = self.now().after(interval);
             let probe =
                 self.attempt(asked, request.group, ForwardKind::Read, encode(ShardQuery::Summary), request.deadline);
             let leader = match self.within(4 * interval, probe).await.and_then(Result::ok) {
@@ -361,7 +364,8 @@ impl Router {
         loop {
             let directory = self.directory.latest();
             let Some(Placement { group, members, .. }) = directory.shard(shard) else { return Ok(None) };
-            let (limit, mut outcome) = (HOLD_MAX + 2 * self.election_timeout(), LOST);
+            let limit = HOLD_MAX + 2 * self.election_timeout();
+            let mut outcome = LOST;
             // A member on this host notices by itself when its leader is gone.
             for host in members.get(&self.node).copied().into_iter().chain([self.likely_leader(shard)]) {
                 let began = self.now();

@@ -53,7 +53,8 @@ pub(crate) struct MemberHistory {
 
 impl MemberHistory {
     pub(crate) fn calls_per_second(&self) -> Option<u64> {
-        let (&(first, from), &(last, to)) = (self.calls.front()?, self.calls.back()?);
+        let &(first, from) = self.calls.front()?;
+        let &(last, to) = self.calls.back()?;
         (last.saturating_sub(first) * 1_000).checked_div(to.since(from).as_millis() as u64)
     }
 }

@@ -32,7 +32,9 @@ pub(crate) async fn watch_all(router: &Router) {
 }
 
 async fn watch(router: &Router, host: NodeId) {
-    let (links, unit, mut turn) = (&router.links, router.election_timeout(), 0);
+    let links = &router.links;
+    let unit = router.election_timeout();
+    let mut turn = 0;
     loop {
         let before = links.way(host);
         let way = probe(router, host, before, &mut turn).await;
@@ -46,7 +48,9 @@ async fn watch(router: &Router, host: NodeId) {
             Way::Direct | Way::Through(_) | Way::None => {}
         }
         links.lock().entry(host).and_modify(|link| {
-            (link.way, link.is_doubted, link.probes) = (way, false, link.probes + 1);
+            link.way = way;
+            link.is_doubted = false;
+            link.probes = link.probes + 1;
             link.has_exited &= way == Way::None;
         });
         links.has_changed.notify_waiters();
@@ -62,10 +66,12 @@ async fn watch(router: &Router, host: NodeId) {
 }
 
 async fn probe(router: &Router, host: NodeId, before: Way, turn: &mut usize) -> Way {
-    let (unit, status) = (router.election_timeout(), router.directory.raft.status());
+    let unit = router.election_timeout();
+    let status = router.directory.raft.status();
     let is_relay = |other: &NodeId| ![host, router.node].contains(other) && router.links.way(*other) == Way::Direct;
     let others: Vec<NodeId> = status.addresses.keys().copied().filter(is_relay).collect();
-    let (mut pings, mut found) = (FuturesUnordered::new(), Way::None);
+    let mut pings = FuturesUnordered::new();
+    let mut found = Way::None;
     for _ in 0..ROUNDS {
         let relays = others.iter().cycle().skip(*turn % others.len().max(1)).take(RELAYS_PER_ROUND.min(others.len()));
         let mut ways: Vec<Way> = relays.map(|relay| Way::Through(*relay)).chain([Way::Direct]).collect();

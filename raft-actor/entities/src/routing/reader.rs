@@ -81,7 +81,8 @@ impl ShardReader {
             _ => return Err(UNEXPECTED),
         };
         let timeline = timeline.unwrap_or_default();
-        let (index, time) = (timeline.index_after(observed.index()), timeline.time(observed.time()));
+        let index = timeline.index_after(observed.index());
+        let time = timeline.time(observed.time());
         Ok(match life {
             Life::Present | Life::Future(_) => observed.renumbered(index, time, &timeline.lost),
             Life::Unused => observed.renumbered(LogIndex::ZERO, time, &[]),
@@ -139,7 +140,8 @@ impl ShardReader {
         query: ShardQuery,
         seen: Option<LastSeenAnswer>,
     ) -> Result<(ObservedAnswer, ShardAnswer), EntityError> {
-        let (query, mut left) = (encode(query), self.timeout);
+        let query = encode(query);
+        let mut left = self.timeout;
         loop {
             let observed = self.observe(shard, query.clone(), seen).await?;
             match decode_reply(observed.answer())? {

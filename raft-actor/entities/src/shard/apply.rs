@@ -102,7 +102,8 @@ impl ShardCore {
             ShardCommand::Alarm | ShardCommand::Upkeep(_) => {
                 self.check_serving()?;
                 self.state.copy.take_if(|copy| copy.expires <= ctx.time());
-                let (of_jobs, outside) = (self.context_of_jobs(ctx), &mut self.state.contents.outside);
+                let of_jobs = self.context_of_jobs(ctx);
+                let outside = &mut self.state.contents.outside;
                 outside.jobs.release_due(&of_jobs, &mut self.changed);
                 outside.keyed_calls.forget_due(of_jobs.time());
                 if self.state.follows(OldRule::NoUpkeep) {
@@ -115,7 +116,10 @@ impl ShardCore {
                 self.check_serving()?;
                 let timers = self.obey_for_timers(order, &filter);
                 let contents = &mut self.state.contents;
-                contents.inboxes.values_mut().for_each(|inbox| (inbox.blocked_by, inbox.needs_shelf) = (None, None));
+                contents.inboxes.values_mut().for_each(|inbox| {
+                    inbox.blocked_by = None;
+                    inbox.needs_shelf = None;
+                });
                 return contents.set_aside.obey(order, filter).map(|messages| ShardResponse::Count(messages + timers));
             }
             ShardCommand::Cut(cut) => {

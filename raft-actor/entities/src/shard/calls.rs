@@ -44,9 +44,13 @@ impl ShardCore {
 impl Turn<'_, '_> {
     /// Applies a call unless its key is known. Either way, `calls` gets one more result.
     fn handle_once(&mut self, calls: &mut dyn Messages, at: usize, key: &str, message: &[u8]) {
-        let ((name, receiver), hash, state) = (calls.receiver(at), self.shard.types.hash_message, &self.shard.state);
-        let (entity, known) = (EntityId::of(name, receiver), &state.contents.outside.keyed_calls);
-        let (time, limits) = (state.query_context().time(), state.key_limits);
+        let (name, receiver) = calls.receiver(at);
+        let hash = self.shard.types.hash_message;
+        let state = &self.shard.state;
+        let entity = EntityId::of(name, receiver);
+        let known = &state.contents.outside.keyed_calls;
+        let time = state.query_context().time();
+        let limits = state.key_limits;
         let has_settings = !state.follows(OldRule::NamedKeys);
         let unquoted = KeyTable::unquote(key.as_bytes()).filter(|text| has_settings && *text != key);
         let find =
@@ -63,7 +67,8 @@ impl Turn<'_, '_> {
                 } else {
                     FirstMessage::Hashed(hash(message))
                 };
-                let (id, result) = ((entity, Key::from(unquoted.unwrap_or(key))), calls.encode_last_result());
+                let id = (entity, Key::from(unquoted.unwrap_or(key)));
+                let result = calls.encode_last_result();
                 let known = &mut self.shard.state.contents.outside.keyed_calls;
                 known.add((time + limits.lifetime, id, FirstCall { message, result }));
                 while known.table.erase_oldest_large(limits.bytes_max).is_some() {}

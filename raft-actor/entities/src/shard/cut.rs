@@ -128,10 +128,13 @@ impl Exporter {
         offset: usize,
     ) -> Result<ExportedPiece, Refusal> {
         let copy = state.copy.as_ref().filter(|_| cut == state.cut).ok_or(Refusal::Superseded)?;
-        let (mut last, wanted) = (self.last.borrow_mut(), (cut, start.clone()));
+        let mut last = self.last.borrow_mut();
+        let wanted = (cut, start.clone());
         last.take_if(|(page, _)| *page != wanted);
         let (_, work) = last.get_or_insert_with(|| {
-            let ((done, result), own_copy, own_start) = (mpsc::channel(), copy.clone(), start.clone());
+            let (done, result) = mpsc::channel();
+            let own_copy = copy.clone();
+            let own_start = start.clone();
             let encode = move || drop(done.send(own_copy.encode_page(own_start)));
             // A host of version 0.1.2 would not ask again.
             let has_thread = self.may_start_threads
@@ -160,7 +163,8 @@ impl Exporter {
 
 /// Encodes the entities from this position on, as many as fill a page.
 fn encode_entities(table: &dyn AnyTable, first: u32) -> Result<Vec<Bytes>, Refusal> {
-    let (mut page, mut bytes) = (Vec::new(), 0);
+    let mut page = Vec::new();
+    let mut bytes = 0;
     for position in first..table.keys().count() {
         let encoded = table.share(position).encode(table.keys().at(position).clone()).ok();
         let encoded = encoded.filter(|encoded| table.decode(encoded).is_ok()).ok_or(Refusal::QueryFailed)?;
@@ -192,7 +196,9 @@ impl CutCopy {
         Ok(match start {
             PageStart::Head => {
                 let received = inboxes.iter().map(|(from, inbox)| (*from, inbox.received)).collect();
-                let (timeline, commands, lives) = (timeline.clone(), self.commands.clone(), Box::new(lives.clone()));
+                let timeline = timeline.clone();
+                let commands = self.commands.clone();
+                let lives = Box::new(lives.clone());
                 let is_finished = set_aside.count() == 0 && set_aside.holds.is_empty() && draining.is_empty();
                 (
                     Page::Head { version: self.version, timeline, received, commands, lives, last_job: *last_job },

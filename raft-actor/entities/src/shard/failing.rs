@@ -72,7 +72,8 @@ impl ShardCore {
 
     /// Lets the chosen timers fire at once, and drops them if they fail again and that is the order. Returns their number.
     pub(super) fn obey_for_timers(&mut self, order: Order, filter: &MessageFilter) -> u64 {
-        let (now, mut count) = (self.state.query_context().time(), 0);
+        let now = self.state.query_context().time();
+        let mut count = 0;
         for (alarm, is_dropped) in self.failing.timers.values_mut().filter(|(alarm, _)| filter.matches(alarm)) {
             let Address { entity_type, key, kind } = Address::of(alarm);
             let Some(place) = place_of(&self.state.contents.tables, entity_type, key) else { continue };

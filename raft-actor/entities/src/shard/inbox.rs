@@ -25,13 +25,15 @@ impl Inbox {
 
     fn add_piece(&mut self, hash: u64, piece: Piece) {
         if self.hash != Some(hash) && piece.is_first() {
-            (self.hash, self.pieces) = (Some(hash), Assembly::default());
+            self.hash = Some(hash);
+            self.pieces = Assembly::default();
         }
         if self.hash == Some(hash)
             && self.assembled.is_none()
             && let Some(whole) = self.pieces.add(piece)
         {
-            (self.assembled, self.pieces) = (Some(whole).filter(|whole| xxh3_64(whole) == hash), Assembly::default());
+            self.assembled = Some(whole).filter(|whole| xxh3_64(whole) == hash);
+            self.pieces = Assembly::default();
         }
     }
 
@@ -39,10 +41,13 @@ impl Inbox {
     pub(super) fn record(&mut self, outcome: Result<(), Refusal>, turn: &Turn<'_, '_>) {
         match outcome {
             Ok(()) => *self = Self::after(self.received + 1),
-            Err(Refusal::Full(full)) => (self.blocked_by, self.needs_shelf) = (Some(full), None),
+            Err(Refusal::Full(full)) => {
+                self.blocked_by = Some(full);
+                self.needs_shelf = None;
+            }
             Err(refusal) => {
-                (self.blocked_by, self.needs_shelf) =
-                    (None, (refusal == Refusal::NotYet).then_some(turn.shard.state.contents.set_aside.bytes))
+                self.blocked_by = None;
+                self.needs_shelf = (refusal == Refusal::NotYet).then_some(turn.shard.state.contents.set_aside.bytes);
             }
         }
     }
@@ -93,7 +98,8 @@ impl ShardCore {
     ) -> Result<Receipt, Refusal> {
         self.mark_used()?;
         self.state.make_cut(delivery.cut, ctx);
-        let (from, first) = (delivery.from, delivery.first);
+        let from = delivery.from;
+        let first = delivery.first;
         let mut inbox = std::mem::take(self.state.contents.inboxes.entry(from).or_default());
         // A courier skips only messages for which an earlier entry of this log has given a receipt.
         if first > inbox.received {
@@ -133,10 +139,11 @@ impl ShardCore {
 
     fn set_aside_unreadable(&mut self, message: &[u8]) -> Result<(), Refusal> {
         self.state.contents.set_aside.add(Shelf::Unreadable, message, self.state.layout)?;
-        let (Address { key, entity_type, kind }, count) = (Address::of(message), self.state.contents.set_aside.count());
+        let Address { key, entity_type, kind } = Address::of(message);
+        let count = self.state.contents.set_aside.count();
         if count.is_power_of_two() {
-            let (receiver, error) =
-                (format!("{entity_type:.100} {key:.200}"), (self.types.check_message)(message).err());
+            let receiver = format!("{entity_type:.100} {key:.200}");
+            let error = (self.types.check_message)(message).err();
             tracing::error!(?receiver, kind = ?format!("{kind:.100}"), ?error, count,
                 "a message that its receiver cannot read is set aside. List it with raftctl messages, and deliver it with a build that knows it");
         }

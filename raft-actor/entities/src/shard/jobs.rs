@@ -346,7 +346,8 @@ mod tests {
     #[test]
     fn released_entry_with_a_fill_holds_across_a_snapshot() {
         let entry = b"\x87\xa5after\x01\xa7initial\xc0\xa6gauges\x90\xa6timers\xc4\x00\xaaunwritable\x90\xaaredelivery\xc0\xa9job_fills\x91\x92\x00\x01";
-        let (mut jobs, ctx) = (Jobs::default(), ApplyContext::for_test(1, Duration::ZERO));
+        let mut jobs = Jobs::default();
+        let ctx = ApplyContext::for_test(1, Duration::ZERO);
         let job = DueJob { entity_type: "a".into(), key: "b".into(), number: 1, message: "text".into(), origin: 0 };
         jobs.start("mail", job, &ctx, &mut ChangedTopics::default());
         jobs.set_fills(&decode::<Upkeep>(entry).expect("it is released").job_fills);

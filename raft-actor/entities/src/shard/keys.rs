@@ -76,7 +76,8 @@ impl Keys {
 
     /// Adds a new key, and returns its position.
     pub(super) fn push(self: &mut Arc<Self>, key: Key) -> u32 {
-        let (position, Self { keys, positions, hasher }) = (self.count(), Arc::make_mut(self));
+        let position = self.count();
+        let Self { keys, positions, hasher } = Arc::make_mut(self);
         let hash = hasher.hash_one(&*key);
         keys.push(key);
         positions.insert_unique(hash, position, |at| hasher.hash_one(&**keys.at(*at)));
@@ -85,7 +86,8 @@ impl Keys {
 
     /// Removes a key. The last one takes its position.
     pub(super) fn swap_remove(self: &mut Arc<Self>, position: u32) {
-        let (last, Self { keys, positions, hasher }) = (self.count() - 1, Arc::make_mut(self));
+        let last = self.count() - 1;
+        let Self { keys, positions, hasher } = Arc::make_mut(self);
         let [removed, moved] = [position, last].map(|at| hasher.hash_one(&**keys.at(at)));
         positions.find_entry(removed, |at| *at == position).expect("each key has a position").remove();
         positions.find_mut(moved, |at| *at == last).into_iter().for_each(|at| *at = position);
@@ -99,7 +101,9 @@ mod tests {
 
     #[test]
     fn keys_agree_with_a_vector_and_leave_their_clones_alone() {
-        let (mut keys, mut model, mut clones) = (Arc::<Keys>::default(), Vec::new(), Vec::new());
+        let mut keys = Arc::<Keys>::default();
+        let mut model = Vec::new();
+        let mut clones = Vec::new();
         for step in 0..5_000_u32 {
             let key = Key::from(crate::shard_of(&step.to_string(), 520).to_string());
             assert_eq!(keys.position(&key).map(|at| at as usize), model.iter().position(|other| *other == key));

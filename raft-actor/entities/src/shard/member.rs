@@ -74,7 +74,8 @@ pub(super) struct ShardCore {
 impl ShardCore {
     pub(super) fn new(types: Types, signals: Arc<Signals>, may_start_threads: bool) -> Self {
         let contents = Contents { tables: (types.empty_tables)(), ..Contents::default() };
-        let (state, exporter) = (ShardState { contents, ..ShardState::default() }, Exporter::new(may_start_threads));
+        let state = ShardState { contents, ..ShardState::default() };
+        let exporter = Exporter::new(may_start_threads);
         Self {
             state,
             types,

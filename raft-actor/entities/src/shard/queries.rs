@@ -35,13 +35,15 @@ impl ShardCore {
             return Some(Part::Changes.topic(name));
         }
         let ShardQuery::Entity { name, key, position, .. } = query else { return None };
-        let (Contents { tables, draining, .. }, id) = (&self.state.contents, EntityId::of(name, key));
+        let Contents { tables, draining, .. } = &self.state.contents;
+        let id = EntityId::of(name, key);
         let waits_for_life = position.is_some() && (place_of(tables, name, key).is_none() || draining.contains(&id));
         Some(if waits_for_life { bucket_topic(name, id) } else { id.0 })
     }
 
     pub(super) fn query(&self, ctx: &QueryContext, query: ShardQuery) -> Result<ShardAnswer, Refusal> {
-        let (state, progress) = (&self.state, Progress::of_query(ctx));
+        let state = &self.state;
+        let progress = Progress::of_query(ctx);
         let Contents { tables, queues, inboxes, set_aside, draining, outside, timeline, .. } = &state.contents;
         if !matches!(query, ShardQuery::Summary) {
             self.check_serving()?;
@@ -159,8 +161,11 @@ impl ShardCore {
     ) -> Result<ShardAnswer, Refusal> {
         let Contents { tables, timeline, draining, .. } = &self.state.contents;
         let table = &tables[table_number(tables, name).ok_or(Refusal::Malformed)?];
-        let (ctx, mut position) = (timeline.query_context(progress), below.min(table.keys().count()));
-        let (end, mut page, mut bytes) = (position.saturating_sub(entities_max.clamp(1, SCANNED_MAX)), Vec::new(), 0);
+        let ctx = timeline.query_context(progress);
+        let mut position = below.min(table.keys().count());
+        let end = position.saturating_sub(entities_max.clamp(1, SCANNED_MAX));
+        let mut page = Vec::new();
+        let mut bytes = 0;
         while position > end && bytes < SCANNED_BYTES_MAX {
             position -= 1;
             let key = table.keys().at(position);
@@ -197,7 +202,8 @@ impl ShardCore {
     ) -> Result<ShardAnswer, Refusal> {
         let Contents { tables, timeline, lives, draining, .. } = &self.state.contents;
         let table = &tables[table_number(tables, name).ok_or(Refusal::Malformed)?];
-        let (found, ctx) = (table.keys().position(key), timeline.query_context(progress));
+        let found = table.keys().position(key);
+        let ctx = timeline.query_context(progress);
         let life = position.map(|position| {
             let id = EntityId::of(name, key);
             lives.life_at(name, id, position, found.map(|_| !draining.contains(&id)))

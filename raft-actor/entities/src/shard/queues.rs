@@ -129,7 +129,8 @@ impl Queue {
     }
 
     fn size(&self) -> Size {
-        let (count, content) = (self.messages.len() as u64, self.gauge.average.saturating_sub(MESSAGE_OVERHEAD_BYTES));
+        let count = self.messages.len() as u64;
+        let content = self.gauge.average.saturating_sub(MESSAGE_OVERHEAD_BYTES);
         let with = |gauged: u64| gauged.saturating_mul(content).saturating_add(count * MESSAGE_OVERHEAD_BYTES);
         Size {
             own: self.bytes,
@@ -282,13 +283,15 @@ impl Queues {
         let next = |(&to, queue): (&u32, &Queue)| {
             let first = queue.first.max(skipped.get(to as usize).copied().unwrap_or(0));
             let start = usize::try_from(first - queue.first).ok()?;
-            let (version, rest) = (queue.messages.get(start)?.0, queue.messages.range(start..));
+            let version = queue.messages.get(start)?.0;
+            let rest = queue.messages.range(start..);
             if only_full && rest.len() < MESSAGES_MAX && queue.bytes < BYTES_MAX as u64 {
                 return None;
             }
             let alike = rest.take_while(|(of, _)| *of == version).map(|(_, message)| message);
             let length = batch_length(alike.clone().map(Bytes::len));
-            let (messages, forks) = (alike.take(length).cloned().collect(), queue.forks_of(start, length));
+            let messages = alike.take(length).cloned().collect();
+            let forks = queue.forks_of(start, length);
             Some(PendingMessages { to, first, version, messages, forks })
         };
         self.by_receiver.iter().filter_map(next).collect()

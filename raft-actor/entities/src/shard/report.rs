@@ -18,7 +18,8 @@ const KEYS_MAX: usize = 3;
 
 impl ShardState {
     pub(super) fn report<'a>(&'a self, failing_timers: impl ExactSizeIterator<Item = &'a Bytes>) -> MessageReport {
-        let (queues, set_aside) = (&self.contents.queues, &self.contents.set_aside);
+        let queues = &self.contents.queues;
+        let set_aside = &self.contents.set_aside;
         let queued = queues.all().flat_map(|(to, messages)| {
             let state = if queues.is_full(to, self.limit(Cause::Call)) {
                 MessageState::QueueFull
@@ -40,15 +41,18 @@ impl ShardState {
         let steps = [queues.message_count(), shelved_count].map(|count| count.div_ceil(READ_MAX) | 1);
         let mut found = BTreeMap::<_, (u64, BTreeMap<&str, u64>)>::new();
         for (state, to, message) in queued.step_by(steps[0] as usize).chain(shelved.step_by(steps[1] as usize)) {
-            let (Address { key, entity_type, kind }, step) = (Address::of(message), steps[usize::from(to.is_none())]);
+            let Address { key, entity_type, kind } = Address::of(message);
+            let step = steps[usize::from(to.is_none())];
             let (bytes, keys) = found.entry((state, to, entity_type, kind)).or_default();
             *bytes += step * (message.len() as u64 + MESSAGE_OVERHEAD_BYTES);
             *keys.entry(key).or_default() += step;
         }
-        let (mut found, short) = (Vec::from_iter(found), |text: &str| format!("{text:.200}"));
+        let mut found = Vec::from_iter(found);
+        let short = |text: &str| format!("{text:.200}");
         found.sort_by_key(|((_, to, ..), (bytes, _))| (to.is_some(), Reverse(*bytes)));
         let groups = found.into_iter().take(GROUPS_MAX).map(|((state, to_shard, entity_type, kind), (bytes, keys))| {
-            let (count, mut keys) = (keys.values().sum(), Vec::from_iter(keys));
+            let count = keys.values().sum();
+            let mut keys = Vec::from_iter(keys);
             keys.sort_by_key(|(_, count)| Reverse(*count));
             let keys = keys.into_iter().take(KEYS_MAX).map(|(key, count)| (short(key), count)).collect();
             MessageGroup { state, to_shard, entity_type: short(entity_type), kind: short(kind), count, bytes, keys }

@@ -65,9 +65,13 @@ impl ShardCore {
             },
             (_, Step::Begin) => {
                 // Backups and restores draw their numbers together. So no earlier backup can copy this shard afterwards.
-                (state.cut, state.copy, state.page) = (state.cut.max(restore), None, Assembly::default());
-                (state.stage, self.schedule) = (Restoring { restore, pages: 0 }, Schedule::default());
-                (state.whole_page, self.oldest_messages) = (None, Schedule::default());
+                state.cut = state.cut.max(restore);
+                state.copy = None;
+                state.page = Assembly::default();
+                state.stage = Restoring { restore, pages: 0 };
+                self.schedule = Schedule::default();
+                state.whole_page = None;
+                self.oldest_messages = Schedule::default();
                 let jobs = std::mem::take(&mut state.contents.outside.jobs);
                 state.contents = Contents { tables: (self.types.empty_tables)(), ..Contents::default() };
                 state.contents.outside.jobs.keep_pauses(&jobs, ctx);
@@ -102,13 +106,17 @@ impl ShardCore {
                 contents.inboxes =
                     received.into_iter().map(|(from, received)| (from, Inbox::after(received))).collect();
                 if !OldRule::NoLives.holds_at(ctx.revision()) {
-                    (contents.lives, contents.last_job) = (*lives, last_job);
+                    contents.lives = *lives;
+                    contents.last_job = last_job;
                 }
             }
             Page::Unfinished { .. } if OldRule::FirstFormats.holds_at(ctx.revision()) => {
                 return Err(Refusal::OtherBuild);
             }
-            Page::Unfinished { set_aside, draining } => (contents.set_aside, contents.draining) = (set_aside, draining),
+            Page::Unfinished { set_aside, draining } => {
+                contents.set_aside = set_aside;
+                contents.draining = draining;
+            }
             Page::Outside(outside) => {
                 let before = std::mem::replace(&mut contents.outside, *outside);
                 contents.outside.jobs.keep_pauses(&before.jobs, ctx);

@@ -56,7 +56,8 @@ impl SalvagedShard {
         has_failed: bool,
         may_start_threads: bool,
     ) -> Self {
-        let (mut state, panicked) = (shard.state, shard.signals.panicked().take());
+        let mut state = shard.state;
+        let panicked = shard.signals.panicked().take();
         let mut sets_aside = |name: &str, key: &str| {
             let hold = MessageFilter::default().entity_type(name).key(key);
             state
@@ -139,7 +140,8 @@ impl MessageNumbers {
             Page::Queues(queues) => {
                 for (to, queue) in queues {
                     let pair = self.0.entry((to, shard)).or_default();
-                    (pair.waiting, pair.is_unconfirmed) = (queue.numbers(), !is_committed && to != shard);
+                    pair.waiting = queue.numbers();
+                    pair.is_unconfirmed = !is_committed && to != shard;
                 }
             }
             Page::Unfinished { .. }

@@ -61,7 +61,8 @@ impl Schedule {
     }
 
     fn insert(&mut self, slot: Slot) {
-        let (table, position) = (usize::from(slot.table), slot.position as usize);
+        let table = usize::from(slot.table);
+        let position = slot.position as usize;
         self.by_place.resize_with(self.by_place.len().max(table + 1), Vec::new);
         let slots = &mut self.by_place[table];
         if position >= slots.len() {

@@ -139,8 +139,8 @@ impl SetAside {
     pub(super) fn skip_released(&mut self) -> bool {
         let Some((_, message, arrival)) = self.released.front() else { return false };
         let receiver = receiver(message);
-        let (is_orphan, is_behind) =
-            (self.results.get(&(receiver, *arrival)) == Some(&true), self.stalled.contains(&receiver));
+        let is_orphan = self.results.get(&(receiver, *arrival)) == Some(&true);
+        let is_behind = self.stalled.contains(&receiver);
         if is_orphan || is_behind {
             self.pop_released((!is_orphan).then_some(Shelf::Behind));
         }
@@ -222,7 +222,8 @@ impl SetAside {
         let count @ 1.. = chosen.len() else { return 0 };
         chosen.into_iter().for_each(|message| self.push(message));
         self.released.make_contiguous().sort_by_key(|(.., arrival)| *arrival);
-        (self.changes, self.blocked_by) = (self.changes + 1, None);
+        self.changes = self.changes + 1;
+        self.blocked_by = None;
         count
     }
 
@@ -239,7 +240,8 @@ impl SetAside {
 
     /// A message has left `released`.
     fn note_removal(&mut self, message: &[u8]) {
-        (self.changes, self.blocked_by) = (self.changes + 1, None);
+        self.changes = self.changes + 1;
+        self.blocked_by = None;
         if let Some(backlog @ 2..) = self.backlogs.remove(&receiver(message)) {
             self.backlogs.insert(receiver(message), backlog - 1);
         } else if !self.retried.is_empty() {

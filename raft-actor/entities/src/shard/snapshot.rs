@@ -98,7 +98,8 @@ pub(super) fn check(
     tables: &Tables,
     check_first: fn(&mut dyn Read) -> io::Result<()>,
 ) -> io::Result<()> {
-    let (format, mut saved) = (read_format(saved)?, BufReader::new(saved));
+    let format = read_format(saved)?;
+    let mut saved = BufReader::new(saved);
     if format != SECOND_FORMAT {
         return check_first(&mut format.chain(saved));
     }
@@ -115,11 +116,13 @@ impl FrozenShard {
         if self.state.follows(OldRule::FirstFormats) {
             return save_first(FirstFormat::of(self.state, self.slots), out);
         }
-        let (state, mut out) = (self.state, BufWriter::new(out));
+        let state = self.state;
+        let mut out = BufWriter::new(out);
         let copied = state.copy.iter().flat_map(|copy| &copy.contents.tables).map(|table| (Part::Copied, table));
         let tables = state.contents.tables.iter().map(|table| (Part::Live, table)).chain(copied);
         // A build that lacks a type can load a snapshot without such entities.
-        let (tables, lives) = (tables.filter(|(_, table)| table.keys().count() > 0), &state.contents.lives);
+        let tables = tables.filter(|(_, table)| table.keys().count() > 0);
+        let lives = &state.contents.lives;
         let mut sections: Vec<Section> =
             tables.clone().map(|(part, table)| (part, table.name().into(), table.keys().count())).collect();
         sections.extend(lives.deletions.iter().map(|deletion| (Part::Deleted, deletion.name.clone(), 1)));
@@ -167,8 +170,10 @@ impl ShardCore {
 }
 
 fn load_second(input: &mut impl Read, empty: &Tables) -> io::Result<ShardState> {
-    let (mut live, mut copied, mut deleted, mut state) =
-        (empty.clone(), empty.clone(), Vec::new(), ShardState::default());
+    let mut live = empty.clone();
+    let mut copied = empty.clone();
+    let mut deleted = Vec::new();
+    let mut state = ShardState::default();
     read_entities(input, empty, |part, table, encoded| {
         let (key, entity) = decode(&*empty[table], encoded)?;
         match part {
@@ -181,7 +186,8 @@ fn load_second(input: &mut impl Read, empty: &Tables) -> io::Result<ShardState> 
     state.load(input)?;
     state.initial.iter().try_for_each(|initial| initial.install(&mut live)).map_err(io::Error::other)?;
     let Contents { tables, lives, .. } = &mut state.contents;
-    (*tables, lives.deleted) = (live, lives.deletions.iter().map(|deletion| deletion.id()).zip(deleted).collect());
+    *tables = live;
+    lives.deleted = lives.deletions.iter().map(|deletion| deletion.id()).zip(deleted).collect();
     if let Some(copy) = &mut state.copy {
         Arc::make_mut(&mut copy.contents).tables = copied;
     }

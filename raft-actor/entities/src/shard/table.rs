@@ -203,7 +203,8 @@ impl<'de, E: Entity> Deserialize<'de> for Table<E> {
 impl Turn<'_, '_> {
     /// Applies a command to an entity, which is created if needed. After a refusal, no entity has changed.
     pub fn handle<E: Entity>(&mut self, key: &str, command: E::Command) -> Result<E::Response, Refusal> {
-        let (mut command, mut response) = (Some(command), None);
+        let mut command = Some(command);
+        let mut response = None;
         self.run(E::NAME, key, &mut |entity, ctx| {
             response = command.take().map(|command| entity.downcast_mut::<E>().expect(SAME_TYPE).apply(ctx, command));
         })?;

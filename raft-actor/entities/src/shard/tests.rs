@@ -177,7 +177,8 @@ impl Member {
     }
 
     fn follow(&self, key: &str, position: u64) -> (Vec<String>, Life) {
-        let (query, position) = (encode(Room::wrap_query(Lines)), Some(LogIndex::new(position)));
+        let query = encode(Room::wrap_query(Lines));
+        let position = Some(LogIndex::new(position));
         let answer = self
             .shard
             .query_at(&self.context(), ShardQuery::Entity { name: "room".into(), key: key.into(), query, position });
@@ -205,8 +206,8 @@ fn any_beginning_of_a_message_has_an_address() {
 
 #[test]
 fn pieces_of_two_encodings_are_never_joined() {
-    let (mut member, [first, second]) =
-        (Member::new(2), ["a", "b"].map(|letter| message("k", say(&letter.repeat(99)))));
+    let mut member = Member::new(2);
+    let [first, second] = ["a", "b"].map(|letter| message("k", say(&letter.repeat(99))));
     let pieces = |whole: &Bytes| {
         Vec::from_iter(Piece::all_of(whole, 40).map(|piece| DeliveryContent::HashedPiece(xxh3_64(whole), piece)))
     };
@@ -221,7 +222,8 @@ fn pieces_of_two_encodings_are_never_joined() {
 
 #[test]
 fn old_log_with_pieces_that_do_not_fit_stops_no_shard() {
-    let (mut member, whole) = (Member::new(0), message("k", say("hello")));
+    let mut member = Member::new(0);
+    let whole = message("k", say("hello"));
     for bytes in [whole.slice(..whole.len() - 1), whole] {
         Piece::all_of(&bytes, 9).for_each(|piece| member.deliver(0, DeliveryContent::Piece(piece)));
     }
@@ -230,7 +232,8 @@ fn old_log_with_pieces_that_do_not_fit_stops_no_shard() {
 
 #[test]
 fn numbers_that_prove_a_loss_stop_the_shard() {
-    let (mut sender, mut receiver) = (Member::new(2), Member::new(2));
+    let mut sender = Member::new(2);
+    let mut receiver = Member::new(2);
     sender.call("k", Act::Send(1));
     sender.apply(ShardCommand::Acknowledge { cut: 0, received: vec![(1, 2)], were_sent: false });
     assert!(sender.failure.unwrap().contains("sent 1 messages to shard 1, which has received 2"));
@@ -250,7 +253,8 @@ fn member_skips_the_numbers_of_messages_that_only_its_leader_has_sent() {
 
 #[test]
 fn full_queue_is_hardly_overfilled_and_costs_other_entities_few_clones() {
-    let (mut member, keys) = (Member::new(2), Vec::from_iter((0..1_000).map(|key| key.to_string())));
+    let mut member = Member::new(2);
+    let keys = Vec::from_iter((0..1_000).map(|key| key.to_string()));
     assert!(keys.iter().all(|key| member.call(key, say(""))));
     let clones_of = |member: &mut Member, key, act: Act, calls| {
         CLONES.set(0);
@@ -333,7 +337,8 @@ fn position_belongs_to_one_life_even_when_that_is_forgotten() {
 
 #[test]
 fn released_messages_are_not_dropped_and_hold_up_only_their_receivers() {
-    let (mut member, order) = (Member::new(2), |order| ShardCommand::Order(order, MessageFilter::default()));
+    let mut member = Member::new(2);
+    let order = |order| ShardCommand::Order(order, MessageFilter::default());
     let batch = |key, line| DeliveryContent::Batch(join([message(key, say(line))].iter()));
     member.apply(order(Order::Hold));
     member.deliver(0, batch("a", "first"));
@@ -372,7 +377,8 @@ fn restore_that_was_called_off_cannot_close_the_shard_later() {
 
 #[test]
 fn messages_that_are_set_aside_twice_keep_their_order() {
-    let (mut member, all) = (Member::new(2), MessageFilter::default);
+    let mut member = Member::new(2);
+    let all = MessageFilter::default;
     member.apply(ShardCommand::Order(Order::Hold, all()));
     let other_kind = encode_message::<Room>("a", CommandOf::<Room>::into_command(Due(0, say("2")))).unwrap();
     let messages = [message("a", say("1")), other_kind, message("a", say("3"))];
@@ -395,10 +401,8 @@ fn handler_that_steps_an_outbox_begins_a_life() {
 
 /// Applies a command that follows from the number, to one of 40 rooms.
 fn act_at_random(member: &mut Member, number: u64) {
-    let (key, act) = (
-        format!("k{}", (number >> 8) % 40),
-        [say("hi"), Act::Delete, Act::Send(1)][(number >> 16) as usize % 3].clone(),
-    );
+    let key = format!("k{}", (number >> 8) % 40);
+    let act = [say("hi"), Act::Delete, Act::Send(1)][(number >> 16) as usize % 3].clone();
     match number % 8 {
         0 => _ = member.keep_up(),
         1 => member.time += Duration::from_secs(9),
@@ -434,7 +438,8 @@ fn answer_changes_only_with_its_topic_and_a_call_wakes_no_other_entity() {
             *member.shard.changed_topics().unwrap() = ChangedTopics::default();
             let number = xxh3_64(&step.to_le_bytes());
             act_at_random(&mut member, number);
-            let (after, changed) = (look(&member), member.shard.changed_topics().unwrap());
+            let after = look(&member);
+            let changed = member.shard.changed_topics().unwrap();
             assert!(
                 before.iter().zip(after).all(|(before, after)| *before == after || changed.contains(before.0)),
                 "step {step}"
@@ -455,7 +460,9 @@ fn answer_changes_only_with_its_topic_and_a_call_wakes_no_other_entity() {
 #[test]
 fn scan_misses_no_entity_while_others_come_and_go() {
     for seed in 0..raft_test_support::length::scaled(50) {
-        let (mut member, mut below, mut met) = (Member::new(2), u32::MAX, Vec::new());
+        let mut member = Member::new(2);
+        let mut below = u32::MAX;
+        let mut met = Vec::new();
         let number =
             |member: &Member| xxh3_64(&(seed << 32 | member.index ^ member.time.as_secs() << 16).to_le_bytes());
         for at in 0..20 {
@@ -508,7 +515,8 @@ fn repeat_by_a_build_with_a_further_field_is_the_same_message() {
         amount: u8,
         note: Option<String>,
     }
-    let (mut member, keys) = (Member::new(1), vec![Some("k".into())]);
+    let mut member = Member::new(1);
+    let keys = vec![Some("k".into())];
     let later = encode((
         Key::from("k"),
         BTreeMap::from([(

@@ -60,7 +60,8 @@ impl ShardCore {
             Some(pushed_at) => self.oldest_messages.set(place, pushed_at, None),
             None => _ = self.oldest_messages.cancel(place),
         }
-        let (table, is_due) = (&self.state.contents.tables[place.table], deadline.is_some_and(|at| at <= ctx.time()));
+        let table = &self.state.contents.tables[place.table];
+        let is_due = deadline.is_some_and(|at| at <= ctx.time());
         let keeps_turn = deadline.is_some_and(keeps_turn);
         let waits_for_retry =
             self.failing.follow_timer(|| EntityId::of(table.name(), table.keys().at(place.position)), is_due);
@@ -74,7 +75,8 @@ impl ShardCore {
     /// Asks all entities, because they were loaded, or because a new version may list further timers.
     pub(super) fn rebuild_schedule(&mut self) {
         let ctx = self.state.query_context();
-        (self.schedule, self.oldest_messages) = (Schedule::default(), Schedule::default());
+        self.schedule = Schedule::default();
+        self.oldest_messages = Schedule::default();
         for table in 0..self.state.contents.tables.len() {
             for position in 0..self.state.contents.tables[table].keys().count() {
                 self.follow_alarm(Place { table, position }, &ctx);
@@ -94,19 +96,23 @@ impl ShardCore {
 
     /// Adds up to `room` timers that are due at this log time to the leader's next entry. Returns the log time that the entry needs.
     pub(super) fn choose_timers(&self, log_time: Duration, room: usize, entry: &mut Upkeep) -> Duration {
-        let (timeline, ctx) = (&self.state.contents.timeline, self.state.query_context());
+        let timeline = &self.state.contents.timeline;
+        let ctx = self.state.query_context();
         let time = timeline.time(log_time);
         let mut due: Vec<Slot> =
             self.open_lanes().flat_map(|head| self.schedule.due_from(head, time).take(room)).collect();
         due.sort_by_key(|slot| slot.deadline());
         due.truncate(room);
-        let (mut messages, mut bytes, mut latest) = (Vec::new(), 0, Duration::ZERO);
+        let mut messages = Vec::new();
+        let mut bytes = 0;
+        let mut latest = Duration::ZERO;
         for place in due.iter().map(|slot| slot.place()) {
             match self.alarm_message(place, &ctx, time) {
                 Some((deadline, message)) if deadline <= time && message.len() <= ALARM_BYTES_MAX => {
                     let wanted = self.ask(place, |entity| Some(entity.count_due(time))).unwrap_or(1);
                     let copies = wanted.min(room.min(BYTES_MAX / message.len()) / due.len()).max(1);
-                    (bytes, latest) = (bytes + copies * message.len(), latest.max(deadline));
+                    bytes = bytes + copies * message.len();
+                    latest = latest.max(deadline);
                     entry.dropped_timers.extend(self.failing.dropped_timer(&message));
                     messages.extend(std::iter::repeat_n(message, copies));
                 }
@@ -157,7 +163,8 @@ impl ShardCore {
 impl Turn<'_, '_> {
     /// Applies the timers that the leader has chosen. Those of one entity follow each other.
     pub(super) fn fire_timers(&mut self, timers: &mut dyn Messages, batch: &[u8], dropped: &[EntityId]) {
-        let (ctx, mut first) = (self.shard.state.query_context(), 0);
+        let ctx = self.shard.state.query_context();
+        let mut first = 0;
         while first < timers.count() {
             let (name, key) = timers.receiver(first);
             let end = (first..timers.count()).find(|at| timers.receiver(*at) != (name, key)).unwrap_or(timers.count());

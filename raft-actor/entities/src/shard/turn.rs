@@ -99,8 +99,10 @@ impl<'a, 'b> Turn<'a, 'b> {
         let drops_timer = std::mem::take(&mut self.drops_timer);
         let mut ctx = self.begin(name, key, drops_timer)?;
         let entity = self.find_or_create(name, key)?;
-        let (undoes_panic, may_refuse) = (self.entry.nesting.undoes_panics() && !drops_timer, self.may_refuse(&entity));
-        let (place, needs_copy) = (entity.place, !entity.is_new && (undoes_panic || may_refuse));
+        let undoes_panic = self.entry.nesting.undoes_panics() && !drops_timer;
+        let may_refuse = self.may_refuse(&entity);
+        let place = entity.place;
+        let needs_copy = !entity.is_new && (undoes_panic || may_refuse);
         let before = needs_copy.then(|| self.table(place).share(place.position));
         let blank = entity.is_new.then(|| Blank::at(place, &self.shard.state)).flatten();
         let outcome = self.call(&entity, handler, &mut ctx, undoes_panic);
@@ -116,7 +118,9 @@ impl<'a, 'b> Turn<'a, 'b> {
 
     /// Returns the context of the next handler, unless that has panicked in the leader's rehearsal.
     fn begin(&mut self, name: &str, key: &str, drops_timer: bool) -> Result<ApplyContext<'static>, Refusal> {
-        let (state, cause, number) = (&self.shard.state, self.cause, self.handled);
+        let state = &self.shard.state;
+        let cause = self.cause;
+        let number = self.handled;
         self.handled += 1;
         let work = || format!("{} of the entity {name} {:?}", cause.name(), format!("{key:.200}"));
         let mut ctx = state.contents.timeline.apply_context(self.entry, number);
@@ -130,8 +134,11 @@ impl<'a, 'b> Turn<'a, 'b> {
         }
         ctx.nesting.extension = Some(self.scope.take().unwrap_or_else(|| Box::new(HandlerScope::default())));
         let scope = HandlerScope::of(&mut ctx);
-        (scope.types, scope.key, scope.deletes) = (Some(self.shard.types.id), key.into(), false);
-        (scope.shards, scope.last_job) = (state.layout.shards, state.contents.outside.jobs.last_number);
+        scope.types = Some(self.shard.types.id);
+        scope.key = key.into();
+        scope.deletes = false;
+        scope.shards = state.layout.shards;
+        scope.last_job = state.contents.outside.jobs.last_number;
         Ok(ctx)
     }
 
@@ -140,7 +147,8 @@ impl<'a, 'b> Turn<'a, 'b> {
     }
 
     fn find_or_create<'k>(&mut self, name: &'static str, key: &'k str) -> Result<Receiver<'k>, Refusal> {
-        let (contents, id) = (&mut self.shard.state.contents, EntityId::of(name, key));
+        let contents = &mut self.shard.state.contents;
+        let id = EntityId::of(name, key);
         let number = table_number(&contents.tables, name).expect("each type has a table");
         let table = &mut contents.tables[number];
         let (position, is_new) = match table.keys().position(key) {
@@ -179,7 +187,8 @@ impl<'a, 'b> Turn<'a, 'b> {
         }
         *self.shard.signals.panicked() = Some((name, key.into(), self.cause));
         let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
-        let (text, key) = (text.unwrap_or("a panic"), format!("{key:.200}"));
+        let text = text.unwrap_or("a panic");
+        let key = format!("{key:.200}");
         resume_unwind(Box::new(format!("{text} (in the entity {name} {key:?})")))
     }
 
@@ -194,7 +203,8 @@ impl<'a, 'b> Turn<'a, 'b> {
         if !self.shard.state.has_full(self.cause) {
             return Ok(());
         }
-        let (forks, state) = (self.forks_after(scope), &mut self.shard.state);
+        let forks = self.forks_after(scope);
+        let state = &mut self.shard.state;
         let kinds = scope.started.iter().map(|(kind, ..)| *kind);
         let of_jobs = state.contents.outside.jobs.obstacle(kinds, self.cause, state.progress.revision);
         let receivers = scope.sent().iter().map(|(to, _)| to.shard(state.layout.shards));
@@ -221,14 +231,18 @@ impl<'a, 'b> Turn<'a, 'b> {
 
     /// Carries out what a handler has asked for.
     fn finish(&mut self, mut ctx: ApplyContext<'_>, entity: &Receiver<'_>) {
-        let (&Receiver { name, key, id, place, is_new }, scope) = (entity, HandlerScope::of(&mut ctx));
-        let (forks, state) = (self.forks_after(scope), &mut self.shard.state);
-        let (contents, deletes) = (&mut state.contents, scope.deletes);
+        let &Receiver { name, key, id, place, is_new } = entity;
+        let scope = HandlerScope::of(&mut ctx);
+        let forks = self.forks_after(scope);
+        let state = &mut self.shard.state;
+        let contents = &mut state.contents;
+        let deletes = scope.deletes;
         for (to, message) in scope.sent().drain(..) {
             contents.queues.push(to.shard(state.layout.shards), self.entry.version(), forks, message);
             self.has_sent = true;
         }
-        let (started, published) = (std::mem::take(&mut scope.started), std::mem::take(&mut scope.published));
+        let started = std::mem::take(&mut scope.started);
+        let published = std::mem::take(&mut scope.published);
         for (kind, number, message) in started {
             let job = DueJob { entity_type: name.into(), key: key.into(), number, message, origin: ctx.origin() };
             contents.outside.jobs.start(kind, job, &ctx, &mut self.shard.changed);
@@ -245,7 +259,8 @@ impl<'a, 'b> Turn<'a, 'b> {
             contents.set_aside.orphan_results(id);
             self.shard.failing.forget_timer(id);
         }
-        (self.scope, contents.last_job) = (ctx.nesting.extension.take(), *ctx.nesting.last_outbox_id_mut());
+        self.scope = ctx.nesting.extension.take();
+        contents.last_job = *ctx.nesting.last_outbox_id_mut();
         if is_new {
             contents.lives.on_added(name, key);
         }
@@ -276,7 +291,8 @@ impl<'a, 'b> Turn<'a, 'b> {
                      replicated_actor!, or set pass_on_outboxes in StateMachine::HOOKS");
             }
             if left.has_feed {
-                let (end, at) = (last.index().next(), self.entry.time());
+                let end = last.index().next();
+                let at = self.entry.time();
                 contents
                     .lives
                     .keep(Deletion { name: name.into(), key: key.into(), end, at }, table.share(place.position));

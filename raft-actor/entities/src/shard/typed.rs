@@ -116,7 +116,8 @@ impl<T: EntityTypes> Shard<T> {
     }
 
     pub(crate) fn with_limits(mut self, keys: KeyLimits, job_bytes_max: u64) -> Self {
-        (self.0.own_key_limits, self.0.job_bytes_max) = (keys, job_bytes_max);
+        self.0.own_key_limits = keys;
+        self.0.job_bytes_max = job_bytes_max;
         self
     }
 

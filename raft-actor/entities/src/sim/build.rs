@@ -33,8 +33,8 @@ type MakeProgram = dyn Fn(&Rc<Hosts>, &RunPlan) -> Program + Send + Sync;
 
 impl Build {
     pub(super) fn of<T: EntityTypes>(workload: impl EntityWorkload<T>) -> Self {
-        let (version, workload) =
-            (T::default().tables().map(|table| table.version()).max().unwrap_or(0), Arc::new(workload));
+        let version = T::default().tables().map(|table| table.version()).max().unwrap_or(0);
+        let workload = Arc::new(workload);
         Self { version, program: Box::new(move |hosts, plan| hosts.program(plan, &workload)) }
     }
 }
@@ -57,8 +57,9 @@ impl Hosts {
         plan: &RunPlan,
         workload: &Arc<impl EntityWorkload<T>>,
     ) -> Program {
-        let (hosts, workload, RunPlan { options, zones, clients, key_bytes_max, .. }) =
-            (Rc::clone(self), Arc::clone(workload), plan.clone());
+        let hosts = Rc::clone(self);
+        let workload = Arc::clone(workload);
+        let RunPlan { options, zones, clients, key_bytes_max, .. } = plan.clone();
         Box::new(move |node, mut builder| {
             if let Some(bytes) = key_bytes_max {
                 builder = builder.key_bytes_max(bytes);
@@ -66,7 +67,9 @@ impl Hosts {
             if let Some(zones) = zones {
                 builder = builder.label("zone", (node.get() % zones).to_string());
             }
-            let (hosts, workload, options) = (Rc::clone(&hosts), Arc::clone(&workload), options.clone());
+            let hosts = Rc::clone(&hosts);
+            let workload = Arc::clone(&workload);
+            let options = options.clone();
             Box::pin(async move {
                 let host = EntityHost::<T>::start(builder, EntityOptions { is_simulated: true, ..options }).await?;
                 let caller =
@@ -93,10 +96,13 @@ async fn run_client<T: EntityTypes>(caller: Rc<SimCaller<T>>, workload: Arc<impl
 
 /// Lets the script reach this host until its process ends.
 async fn stay_listed<T: EntityTypes>(caller: Rc<SimCaller<T>>, workload: Arc<impl EntityWorkload<T>>) {
-    let (admin, hosts) = (caller.admin.clone(), Rc::clone(&caller.hosts));
-    let (own_caller, own_workload) = (Rc::clone(&caller), Arc::clone(&workload));
+    let admin = caller.admin.clone();
+    let hosts = Rc::clone(&caller.hosts);
+    let own_caller = Rc::clone(&caller);
+    let own_workload = Arc::clone(&workload);
     let check = Box::new(move |step| {
-        let (caller, workload) = (Rc::clone(&caller), Arc::clone(&workload));
+        let caller = Rc::clone(&caller);
+        let workload = Arc::clone(&workload);
         async move {
             match step {
                 FinalStep::Settle => caller.hosts.judge(workload.settle(&caller)).await,

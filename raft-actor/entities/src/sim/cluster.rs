@@ -80,7 +80,8 @@ impl<T: EntityTypes> SimEntityCluster<T> {
     /// Takes backups amid the faults. After the run, one of them is restored onto this many new hosts, at least one, and
     /// [checked](EntityWorkload::check) as well. Default: no backups.
     pub fn restore_onto(mut self, hosts: u64) -> Self {
-        (self.plan.restore_onto, self.plan.salvages) = (Some(hosts.max(1)), false);
+        self.plan.restore_onto = Some(hosts.max(1));
+        self.plan.salvages = false;
         self
     }
 
@@ -88,13 +89,15 @@ impl<T: EntityTypes> SimEntityCluster<T> {
     /// [salvaged](crate::EntityAdmin::salvage) from the others is restored, and the workload's check has to allow for its
     /// [report](super::SimCaller::salvage).
     pub fn salvage_onto(mut self, hosts: u64) -> Self {
-        (self.plan.restore_onto, self.plan.salvages) = (Some(hosts.max(1)), true);
+        self.plan.restore_onto = Some(hosts.max(1));
+        self.plan.salvages = true;
         self
     }
 
     /// Lets this many bytes fill a shard's idempotency keys, and its jobs of one kind, so that calls meet those limits. Default: 256 MiB.
     pub fn key_and_job_bytes_max(mut self, keys: u64, jobs: u64) -> Self {
-        (self.plan.key_bytes_max, self.plan.options.job_bytes_max) = (Some(keys), jobs.max(1));
+        self.plan.key_bytes_max = Some(keys);
+        self.plan.options.job_bytes_max = jobs.max(1);
         self
     }
 
@@ -144,7 +147,8 @@ impl<T: EntityTypes> SimEntityCluster<T> {
 
 impl RunPlan {
     fn run(&self, seed: u64, build: &Build, old: Option<OldBuild<'_>>) -> Result<Report, Box<Failure>> {
-        let (mut plan, mut backup) = (self.clone(), None);
+        let mut plan = self.clone();
+        let mut backup = None;
         // With a limit on the version, shards keep the old rules, whose pieces have no hashes.
         if seed.is_multiple_of(2) && !matches!(old, Some(OldBuild::Limited)) {
             plan.options.piece_bytes = SMALL_PIECE_BYTES;

@@ -48,7 +48,8 @@ pub(super) enum FinalStep {
 
 impl Hosts {
     pub(super) fn new(world: &World, seed: u64) -> Rc<Self> {
-        let (now, chance) = (world.true_clock(), RefCell::new(SimRng::new(seed ^ u64::from_be_bytes(*b"entities"))));
+        let now = world.true_clock();
+        let chance = RefCell::new(SimRng::new(seed ^ u64::from_be_bytes(*b"entities")));
         let (running, serving, not_upgraded, requests, stalled, restored_from, salvage, violation) = Default::default();
         Rc::new(Self {
             now,

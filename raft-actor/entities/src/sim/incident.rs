@@ -37,7 +37,8 @@ impl Run<'_> {
         let began = self.world.now();
         let records: Vec<_> =
             self.complete_on(&survivors, "salvage_ends", async |host| host.admin.salvage().await?.try_collect().await)?;
-        let (mut check, invariant) = (BackupCheck::default(), "salvage_reports_the_loss");
+        let mut check = BackupCheck::default();
+        let invariant = "salvage_reports_the_loss";
         let summary = records.iter().try_for_each(|record| check.push(record)).and_then(|()| check.finish());
         let summary = summary.map_err(|error| Violation { invariant, node: None, what: error.to_string() })?;
         let mut report = summary.salvage.unwrap_or_default();
@@ -67,8 +68,8 @@ impl Run<'_> {
         }
         let mut damage = Damage::default();
         for (group, voters) in &self.placement.voters {
-            let (shard, members) =
-                (crate::directory::shard_of_group(*group).unwrap_or(0), self.world.observe_group(*group).running);
+            let shard = crate::directory::shard_of_group(*group).unwrap_or(0);
+            let members = self.world.observe_group(*group).running;
             let committed = members.iter().map(|member| member.commit).max();
             // The later entries of a member that was cut off may be those of an earlier leader.
             let left = members.iter().filter(|member| survivors.contains(&member.node));
@@ -109,7 +110,8 @@ impl Run<'_> {
         })?;
 
         let (serving, down): (Vec<u32>, Vec<u32>) = (0..self.plan.options.shards).partition(|shard| !is_down(shard));
-        let (hosts, waits) = (Rc::clone(&self.hosts), self.hosts.between(0..=2) == 0);
+        let hosts = Rc::clone(&self.hosts);
+        let waits = self.hosts.between(0..=2) == 0;
         let (blocked, view) = self.complete_on(&[asked].into(), "messages_are_listed", async move |host| {
             let mut blocked = Vec::new();
             for shard in serving.into_iter().filter(|_| waits) {

@@ -93,7 +93,8 @@ impl Operator {
         let may_leave = self.trial.is_none_or(|trial| trial.last != host)
             && self.ready.contains(&host)
             && self.ready.len() > HOSTS_MIN.max(options.replicas);
-        let (changes, loses) = (faults.contains(FaultKind::MembershipChange), faults.contains(FaultKind::WipedDisk));
+        let changes = faults.contains(FaultKind::MembershipChange);
+        let loses = faults.contains(FaultKind::WipedDisk);
         match self.hosts.between(0..=15) {
             0..=7 if changes && !self.wanted.contains(&host) => {
                 world.note(host, "is to be added");
@@ -138,7 +139,8 @@ impl Operator {
         {
             world.note(host, "is restarted as planned");
             world.situations_mut().entity_host_restarted += 1;
-            (self.restarting, self.next_change_at) = (Rc::downgrade(&running), world.now() + 2 * REQUEST_TIMEOUT);
+            self.restarting = Rc::downgrade(&running);
+            self.next_change_at = world.now() + 2 * REQUEST_TIMEOUT;
         }
     }
 

@@ -55,7 +55,8 @@ impl ViewChecks {
         hosts: &Hosts,
         groups: impl Iterator<Item = GroupId>,
     ) -> Result<(), Violation> {
-        let (now, before) = (world.now(), std::mem::take(&mut self.outages));
+        let now = world.now();
+        let before = std::mem::take(&mut self.outages);
         for (group, outage) in groups.filter_map(|group| Some((group, outage_of(world, group)?))) {
             let lasting = before.get(&group).filter(|(earlier, _)| *earlier == outage);
             self.outages.insert(group, lasting.copied().unwrap_or((outage, now)));

@@ -32,7 +32,8 @@ impl PlacementChecks {
                 world.ids().into_iter().try_for_each(|node| check_pace(&founded, node, plan.options.moves_max))?;
             }
             for admin in host.admin.host().admins() {
-                let (group, diverged) = (admin.group(), &admin.status().diverged);
+                let group = admin.group();
+                let diverged = &admin.status().diverged;
                 require(diverged.is_empty(), "equal_states", || {
                     format!("{diverged:?} have another state of group {group}: a handler is not deterministic")
                 })?;
@@ -41,7 +42,8 @@ impl PlacementChecks {
         let cluster = world.observe_group(GROUP).configurations.swap_remove(0);
         for (group, known) in &mut self.voters {
             let mut seen = world.observe_group(*group);
-            let (voters, destroyed) = (seen.configurations.swap_remove(0).voters, seen.destroyed_voter);
+            let voters = seen.configurations.swap_remove(0).voters;
+            let destroyed = seen.destroyed_voter;
             require(destroyed.is_none(), "no_voter_is_destroyed", || {
                 format!("{destroyed:?} has destroyed its voter of group {group}")
             })?;
@@ -65,7 +67,8 @@ impl PlacementChecks {
         require(all.len() == plan.options.shards as usize, "shards_are_founded", || format!("the shards are {all:?}"))?;
         let zone = |host: &NodeId| plan.zones.map(|zones| host.get() % zones);
         let zones = |hosts: &BTreeSet<NodeId>| hosts.iter().map(zone).collect::<BTreeSet<_>>().len();
-        let (replicas, mut leaders) = (plan.options.replicas.min(hosts.len()), Vec::new());
+        let replicas = plan.options.replicas.min(hosts.len());
+        let mut leaders = Vec::new();
         for (group, voters) in all {
             let seen = world.observe_group(*group);
             let describe = || format!("the hosts are {hosts:?}, and group {group} is {seen:?}");

@@ -33,7 +33,8 @@ impl RestoreClients {
         let router = &host.admin.router;
         for _ in 0..10 {
             router.sleep(Duration::from_millis(hosts.between(0..=20))).await;
-            let (shard, before) = (hosts.between(0..=u64::from(shards) - 1) as u32, self.seen.get());
+            let shard = hosts.between(0..=u64::from(shards) - 1) as u32;
+            let before = self.seen.get();
             if (before == Seen::Closed || self.write_early.get()) && hosts.between(0..=3) == 0 {
                 // The restore shows what has become of it.
                 let _ = router.write(shard, ShardCommand::Calls(Bytes::new()), TIMEOUT).await;

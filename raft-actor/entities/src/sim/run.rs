@@ -67,8 +67,10 @@ impl<'a> Run<'a> {
         build: &Build,
         old: Option<OldBuild<'_>>,
     ) -> Self {
-        let (hosts, version) = (Hosts::new(world, seed), build.version);
-        let (mut operator, mut program) = (Operator::new(Rc::clone(&hosts), plan.hosts), (build.program)(&hosts, plan));
+        let hosts = Hosts::new(world, seed);
+        let version = build.version;
+        let mut operator = Operator::new(Rc::clone(&hosts), plan.hosts);
+        let mut program = (build.program)(&hosts, plan);
         if let Some(old) = old {
             world.situations_mut().entities_upgraded += 1;
             let (old_version, old_program) = match old {
@@ -102,7 +104,8 @@ impl<'a> Run<'a> {
 
     /// Runs the original cluster. Returns the backup whose cut took longest, because most messages have crossed that one.
     pub(super) fn serve(mut self) -> Result<Option<Backup>, Violation> {
-        let (mut best, mut taking) = (None::<Backup>, oneshot::channel().1);
+        let mut best = None::<Backup>;
+        let mut taking = oneshot::channel().1;
         let takes_backups = self.plan.restore_onto.is_some() && !self.plan.salvages;
         while self.world.now() < self.plan.fault_duration {
             if !self.plan.has_rolling_restarts {
@@ -154,19 +157,24 @@ impl<'a> Run<'a> {
     pub(super) fn restore(mut self, backup: Backup) -> Result<(), Violation> {
         self.hosts.restored_from.set(Some(backup.began));
         self.hosts.salvage.replace(backup.salvage.clone());
-        let (mut attempt, mut attempts, version) = (oneshot::channel().1, 0, self.version);
-        let (clients, shards, may_write_early) =
-            (Rc::<RestoreClients>::default(), self.plan.options.shards, self.hosts.between(0..=7) == 0);
+        let mut attempt = oneshot::channel().1;
+        let mut attempts = 0;
+        let version = self.version;
+        let clients = Rc::<RestoreClients>::default();
+        let shards = self.plan.options.shards;
+        let may_write_early = self.hosts.between(0..=7) == 0;
         let mut is_restored = false;
         while !is_restored && self.world.now() < self.plan.fault_duration {
             self.tick()?;
-            let (visitors, hosts) = (Rc::clone(&clients), Rc::clone(&self.hosts));
+            let visitors = Rc::clone(&clients);
+            let hosts = Rc::clone(&self.hosts);
             drop(self.hosts.spawn(self.world, &self.operator.ready, async move |host| {
                 visitors.visit_shards(host, hosts, shards).await
             }));
             match attempt.try_recv() {
                 Err(TryRecvError::Closed) if !self.operator.ready.is_empty() => {
-                    let (backup, clients) = (backup.clone(), Rc::clone(&clients));
+                    let backup = backup.clone();
+                    let clients = Rc::clone(&clients);
                     attempt = self.hosts.spawn(self.world, &self.operator.ready, async move |host| {
                         wait_for_version(&host.admin, version).await?;
                         clients.write_early.set(may_write_early);
@@ -312,8 +320,8 @@ impl<'a> Run<'a> {
     fn check_short_outage(&mut self) -> Result<(), Violation> {
         self.complete("moves_end", async |host| host.admin.wait_until_balanced().await)?;
         let Some(host) = self.hosts.pick(self.operator.lasting()) else { return Ok(()) };
-        let (before, outage) =
-            (self.placement.voters.clone(), (self.plan.options.rebuild_after / 4 * 3).min(SHORT_OUTAGE_MAX));
+        let before = self.placement.voters.clone();
+        let outage = (self.plan.options.rebuild_after / 4 * 3).min(SHORT_OUTAGE_MAX);
         self.operator.switch_off(self.world, host, Some(outage));
         while self.world.is_lost(host) {
             self.tick()?;

@@ -64,7 +64,8 @@ impl<T: EntityTypes> SimEntityCluster<T> {
             world.run_for(WARM_UP)?;
 
             let traffic = Rc::new(RefCell::new(vec![Traffic::default(); world.ids().len()]));
-            let (counted, mut frame) = (Rc::clone(&traffic), Vec::new());
+            let counted = Rc::clone(&traffic);
+            let mut frame = Vec::new();
             world.intercept(move |sent| {
                 frame.clear();
                 codec::encode(sent, u32::MAX, &mut frame).expect("a host sends only what can be encoded");

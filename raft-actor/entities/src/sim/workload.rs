@@ -101,9 +101,11 @@ impl<T: EntityTypes> SimCaller<T> {
 
 fn stay_healthy(admin: &EntityAdmin, from: u32, to: u32) -> LocalBoxFuture<'_, Option<()>> {
     Box::pin(async move {
-        let (router, group) = (&admin.router, admin.router.directory.latest().shard(from)?.group);
+        let router = &admin.router;
+        let group = admin.router.directory.latest().shard(from)?.group;
         let member = admin.host().admins().into_iter().find(|member| member.group() == group)?;
-        let (term, pause) = (member.status().term, router.election_timeout() / 4);
+        let term = member.status().term;
+        let pause = router.election_timeout() / 4;
         for shard in [from, to].repeat(40) {
             Some(member.status()).filter(|status| (status.role, status.term) == (Role::Leader, term))?;
             // A founded shard ignores this command, and a full disk refuses it.

@@ -120,12 +120,14 @@ async fn upgrade<Old: RaftClient<old::Desk>, New: RaftClient<Desk>>(
     start_old: impl AsyncFn(HostBuilder) -> Outcome<(RaftHost, Old)>,
     start_new: impl AsyncFn(HostBuilder) -> Outcome<(RaftHost, New)>,
 ) -> Outcome {
-    let (network, data) = (LocalNetwork::default(), tempfile::tempdir()?);
+    let network = LocalNetwork::default();
+    let data = tempfile::tempdir()?;
     let host = |id: u64| {
         let host = RaftHost::builder().node(id).data_dir(data.path().join(id.to_string())).log_segment_bytes(1 << 20);
         host.transport(network.transport(id)).peers([1, 2].map(|peer| (peer, format!("local:{peer}"))))
     };
-    let ((first, _running), (second, old)) = (start_old(host(1)).await?, start_old(host(2)).await?);
+    let (first, _running) = start_old(host(1)).await?;
+    let (second, old) = start_old(host(2)).await?;
     assert!(old.call(old::Add("a".into())).await?);
     first.shutdown().await;
 

@@ -99,7 +99,8 @@ fn state_may_be_an_enum_within_a_function_or_derive_its_traits() {
         }
     }
 
-    let (mut state, stored) = (Match::Open, encoded(map("move", map("type", 3))));
+    let mut state = Match::Open;
+    let stored = encoded(map("move", map("type", 3)));
     state.apply(&mut ApplyContext::for_test(1, Default::default()), decode_command(&stored).expect("it is known"));
     assert_eq!(encoded(state), encoded(map("Won", 3)));
 }

@@ -22,7 +22,8 @@ pub(crate) async fn restore(cluster: &Cluster, backup: &[u8]) -> Result<BackupSu
 #[actix_rt::test]
 async fn backup_under_load_restores_onto_another_number_of_hosts() -> Outcome {
     let old = Cluster::start(3, EntityOptions::new(5)).await?;
-    let (archive, large) = (office(&old, 1).entity::<Archive>("a"), Bytes::from(vec![7; 2_000_000]));
+    let archive = office(&old, 1).entity::<Archive>("a");
+    let large = Bytes::from(vec![7; 2_000_000]);
     archive.call(Paper(large.clone())).await?;
     let backup = under_load(&office(&old, 1), back_up(old.admin(2))).await?;
     let lost = archive.call_stamped(Paper("lost".into())).await?.index;
@@ -67,8 +68,8 @@ async fn failed_restore_serves_nothing_and_can_be_repeated() -> Outcome {
 
 #[actix_rt::test]
 async fn restore_that_races_with_calls_changes_all_or_nothing() -> Outcome {
-    let (old, keys) =
-        (Cluster::start(1, EntityOptions::new(8)).await?, Vec::from_iter((0..8).rev().map(|shard| key_in(shard, 8))));
+    let old = Cluster::start(1, EntityOptions::new(8)).await?;
+    let keys = Vec::from_iter((0..8).rev().map(|shard| key_in(shard, 8)));
     try_join_all(keys.iter().map(|key| office(&old, 1).entity::<Desk>(key).call(add(100)))).await?;
     let backup = back_up(old.admin(1)).await?;
     for reads_first in [0, 2, 4, 8, 16] {

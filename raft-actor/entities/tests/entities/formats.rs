@@ -64,7 +64,8 @@ async fn released_directories_and_backups_open() -> Outcome {
         write(&fixture(&format)).await?;
     }
     for fixture in FORMATS.map(fixture) {
-        let (copy, restored) = (tempfile::tempdir()?, Cluster::start(1, EntityOptions::new(2)).await?);
+        let copy = tempfile::tempdir()?;
+        let restored = Cluster::start(1, EntityOptions::new(2)).await?;
         assert!(
             std::process::Command::new("cp").arg("-R").arg(fixture.join("data")).arg(copy.path()).status()?.success()
         );

@@ -15,9 +15,8 @@ use crate::office::*;
 #[actix_rt::test]
 async fn entity_exists_from_its_first_command_until_it_deletes_itself() -> Outcome {
     let cluster = Cluster::start(3, EntityOptions::new(1)).await?;
-    let (ada, count) = (office(&cluster, 2).entity::<Desk>("ada"), async || {
-        cluster.admin(1).activity(0).await.map(|shard| shard.entities)
-    });
+    let ada = office(&cluster, 2).entity::<Desk>("ada");
+    let count = async || cluster.admin(1).activity(0).await.map(|shard| shard.entities);
     assert_eq!((ada.ask(Balance).await?, count().await?), (0, 0));
     assert_eq!((ada.call(add(5)).await?, count().await?), (5, 1));
     ada.call(Steps(vec![Step::After(Duration::ZERO, add(100).0), Step::Delete])).await?;
@@ -65,7 +64,8 @@ async fn bad_requests_fail_alone() -> Outcome {
             .is_err_and(|error| error.to_string().contains("1 to 4096 shards"))
     );
     let mut cluster = Cluster::start(1, EntityOptions::new(1)).await?;
-    let (desk, archive) = (office(&cluster, 1).entity::<Desk>("a"), office(&cluster, 1).entity::<Archive>("a"));
+    let desk = office(&cluster, 1).entity::<Desk>("a");
+    let archive = office(&cluster, 1).entity::<Archive>("a");
     assert!(matches!(archive.call(Paper(vec![0; 9_000_000].into())).await, Err(EntityError::TooLarge { .. })));
     archive.call(Paper(vec![0; 7_999_000].into())).await?;
     desk.call(add(i64::MIN)).await?;

@@ -77,7 +77,8 @@ async fn cursor_as_text_continues_a_scan_at_any_host() -> Outcome {
     let cluster = Cluster::start(2, EntityOptions::new(3)).await?;
     let all = Vec::from_iter((10..21).map(|number| (number.to_string(), number)));
     try_join_all(all.iter().map(|(key, number)| office(&cluster, 1).entity::<Desk>(key).call(add(*number)))).await?;
-    let (mut cursor, mut found) = (Some(String::new()), Vec::new());
+    let mut cursor = Some(String::new());
+    let mut found = Vec::new();
     for (host, length) in [(1, 4), (2, 4), (1, 3)] {
         let scan = office(&cluster, host).scan::<Desk>().page_size(4);
         let page = scan.page(cursor.ok_or("it goes on")?.parse()?, Balance).await?;
@@ -95,8 +96,8 @@ async fn malformed_or_foreign_cursor_is_refused() -> Outcome {
     for text in ["x", "1", "1-", "-1", "1-2-3", "10000000000000000-0"] {
         assert!(matches!(text.parse::<ScanCursor>(), Err(EntityError::BadCursor { .. })), "{text}");
     }
-    let (own, other) =
-        (Cluster::start(1, EntityOptions::new(1)).await?, Cluster::start(1, EntityOptions::new(1)).await?);
+    let own = Cluster::start(1, EntityOptions::new(1)).await?;
+    let other = Cluster::start(1, EntityOptions::new(1)).await?;
     for cluster in [&own, &other] {
         try_join_all(["a", "b"].map(|key| office(cluster, 1).entity::<Desk>(key).call(add(1)))).await?;
     }

@@ -138,7 +138,8 @@ async fn large_jobs_fill_their_kind_until_a_worker_takes_them() -> Outcome {
 #[actix_rt::test]
 async fn dropping_a_failing_job_lets_the_next_one_run() -> Outcome {
     let (cluster, site) = start().await?;
-    let (admin, ada) = (cluster.admin(1), site.entity::<User>("ada"));
+    let admin = cluster.admin(1);
+    let ada = site.entity::<User>("ada");
     ada.call(Act::Upload(13)).await?;
     ada.call(Act::Upload(2)).await?;
     let fails_at_13 = async |job: Job<Upload>| Some(job.message.0.len()).filter(|bytes| *bytes != 13).ok_or(Retry);

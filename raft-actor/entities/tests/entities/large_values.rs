@@ -54,7 +54,8 @@ async fn large_entity_with_borrowed_text_is_saved_loaded_and_restored() -> Outco
     for version_max in [0, u32::MAX] {
         let start =
             |site: &Site| EntityHost::start(site.host(1).commands_version_max(version_max), EntityOptions::new(1));
-        let (site, other_site) = (Site::of(1)?, Site::of(1)?);
+        let site = Site::of(1)?;
+        let other_site = Site::of(1)?;
         let host = start(&site).await?;
         assert_eq!(subscribe(&host).await?, 5_000);
         take_snapshots(host.admin().host()).await?;

@@ -127,8 +127,8 @@ async fn listed_feed_forgets_old_events_without_a_write<H: Home>(site: &Site) ->
 }
 
 async fn failed_job_returns_with_its_id<H: Home>(site: &Site) -> Outcome {
-    let ((_host, shop), (seen, mut attempts)) =
-        (H::start::<first::Shop>(site).await?, tokio::sync::mpsc::unbounded_channel());
+    let (_host, shop) = H::start::<first::Shop>(site).await?;
+    let (seen, mut attempts) = tokio::sync::mpsc::unbounded_channel();
     // The first leader has term 2, and each term adds 16 000.
     let id = shop.call_stamped(Act::Ring(7)).await?.index.get() + 32_000;
     actix::spawn(shop.deliver_to(DeliveryOptions::default(), move |job: Delivery<u64>| {

@@ -10,7 +10,8 @@ use crate::office::*;
 #[actix_rt::test]
 async fn messages_of_any_size_arrive_in_order_across_restarts() -> Outcome {
     let mut cluster = Cluster::start(3, EntityOptions::new(3).queue_bytes_max(64 << 20)).await?;
-    let (office, to) = (office(&cluster, 1), key_in(1, 3));
+    let office = office(&cluster, 1);
+    let to = key_in(1, 3);
     let papers: Vec<_> =
         (0..1_200).map(|number| (number as u8, if number % 500 == 7 { 1_500_000 } else { 1 + number / 256 })).collect();
     for (papers, host) in papers.chunks(400).zip([2, 3, 2]) {

@@ -102,7 +102,8 @@ impl Database {
 
     /// Runs a mirror whose parts have two events.
     fn mirror(&self, pages: &Entities<New>) -> JoinHandle<Result<(), EntityError>> {
-        let (reader, writer) = (self.clone(), self.clone());
+        let reader = self.clone();
+        let writer = self.clone();
         let position = move |shard: u32| ready(Ok(reader.lock().positions[shard as usize]));
         let store = move |update| ready(writer.lock().store(update));
         actix_rt::spawn(pages.with_timeout(PATIENCE).mirror_in_parts(
@@ -131,7 +132,8 @@ async fn visit_five(pages: &Entities<New>) -> Outcome {
 
 #[actix_rt::test]
 async fn mirror_gets_bounded_parts_and_scans_again_for_a_foreign_history() -> Outcome {
-    let ((cluster, pages), database) = (start().await?, Database::default());
+    let (cluster, pages) = start().await?;
+    let database = Database::default();
     let catch_up = async |visits| {
         let mirror = database.mirror(&pages);
         let is_current = || cluster.admin(1).mirrors().iter().any(|report| report.stalled_for.is_zero());
@@ -155,7 +157,8 @@ async fn mirror_gets_bounded_parts_and_scans_again_for_a_foreign_history() -> Ou
 
 #[actix_rt::test]
 async fn failing_mirror_is_reported_as_stalled_until_it_stores() -> Outcome {
-    let ((cluster, pages), database) = (start().await?, Database::default());
+    let (cluster, pages) = start().await?;
+    let database = Database::default();
     let stalls =
         || Vec::from_iter(cluster.admin(1).mirrors().iter().map(|it| (it.event, it.shard, !it.stalled_for.is_zero())));
     database.mirror(&pages);
@@ -171,7 +174,9 @@ async fn failing_mirror_is_reported_as_stalled_until_it_stores() -> Outcome {
 
 #[actix_rt::test]
 async fn mirror_added_in_a_rolling_upgrade_misses_no_write() -> Outcome {
-    let (site, database, keys) = (Site::of(3)?, Database::default(), [0, 1, 2].map(|shard| key_in(shard, 3)));
+    let site = Site::of(3)?;
+    let database = Database::default();
+    let keys = [0, 1, 2].map(|shard| key_in(shard, 3));
     let old = try_join_all((1..=3).map(|id| EntityHost::<Old>::start(site.host(id), EntityOptions::new(3)))).await?;
     let mut new: Vec<EntityHost<New>> = Vec::new();
     for (id, host) in (1..).zip(old) {
@@ -196,7 +201,8 @@ async fn mirror_added_in_a_rolling_upgrade_misses_no_write() -> Outcome {
 #[actix_rt::test]
 async fn mirror_that_scanned_before_its_version_scans_again() -> Outcome {
     let catch_up = async |host: &EntityHost<Newer>, database: &Database, hangs: bool, visits| {
-        let (reader, writer) = (database.clone(), database.clone());
+        let reader = database.clone();
+        let writer = database.clone();
         let position = move |_| ready(Ok(reader.lock().positions[0]));
         let store = move |update| {
             let stored = writer.lock().store(update);
@@ -210,7 +216,8 @@ async fn mirror_that_scanned_before_its_version_scans_again() -> Outcome {
         assert!(mirror.await.is_err());
     };
     for hangs in [false, true] {
-        let (site, early) = (Site::of(1)?, Database::default());
+        let site = Site::of(1)?;
+        let early = Database::default();
         let host = EntityHost::<New>::start(site.host(1), EntityOptions::new(1)).await?;
         in_time(host.entities().wait_for_version(1)).await?;
         visit_five(&host.entities().with_timeout(PATIENCE)).await?;
@@ -233,7 +240,8 @@ async fn mirror_that_scanned_before_its_version_scans_again() -> Outcome {
 
 #[actix_rt::test]
 async fn mirror_of_an_unused_shard_is_behind_until_a_foreign_position_is_deleted() -> Outcome {
-    let (site, database) = (Site::of(1)?, Database::default());
+    let site = Site::of(1)?;
+    let database = Database::default();
     let host = EntityHost::<New>::start(site.host(1), EntityOptions::new(1)).await?;
     database.lock().positions[0] = MirrorPosition::new(7, 7);
     database.lock().rows.insert((0, "foreign".into()), 9);
@@ -247,11 +255,13 @@ async fn mirror_of_an_unused_shard_is_behind_until_a_foreign_position_is_deleted
 
 #[actix_rt::test]
 async fn mirror_without_a_history_scans_after_a_restore() -> Outcome {
-    let ((old, pages), database) = (start().await?, Database::default());
+    let (old, pages) = start().await?;
+    let database = Database::default();
     let position = pages.shards().await?[0].position().await?.get();
     database.lock().positions[0] = MirrorPosition::new(0, position);
     let new = LocalEntityCluster::<New>::start(1, EntityOptions::new(1)).await?;
-    let (restored, writer) = (new.node(1).with_timeout(PATIENCE), database.clone());
+    let restored = new.node(1).with_timeout(PATIENCE);
+    let writer = database.clone();
     in_time(restored.wait_for_version(1)).await?;
     new.admin(1)
         .restore(futures_util::stream::iter([Ok(back_up(old.admin(1)).await?.into())]), SystemTime::now())
@@ -265,7 +275,8 @@ async fn mirror_without_a_history_scans_after_a_restore() -> Outcome {
 
 #[actix_rt::test]
 async fn each_stored_part_of_a_batch_ends_a_stall() -> Outcome {
-    let ((cluster, pages), database) = (start().await?, Database::default());
+    let (cluster, pages) = start().await?;
+    let database = Database::default();
     let stall = || cluster.admin(1).mirrors().first().map(|report| report.stalled_for);
     let first = database.mirror(&pages);
     wait_until(|| database.has(&[1; 5]) && stall().is_some_and(|stall| stall.is_zero())).await;

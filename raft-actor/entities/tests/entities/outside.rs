@@ -110,8 +110,8 @@ fn run_squares(shop: &Entities<Shop>) {
 #[actix_rt::test]
 async fn full_kind_of_jobs_refuses_calls_and_holds_timers_and_messages_back() -> Outcome {
     let (cluster, shop) = start(1).await?;
-    let (cart, jobs) =
-        (|key: &str| shop.entity::<Cart>(key), async || cluster.admin(1).activity(0).await.map(|shard| shard.jobs));
+    let cart = |key: &str| shop.entity::<Cart>(key);
+    let jobs = async || cluster.admin(1).activity(0).await.map(|shard| shard.jobs);
     cart("bulk").call(Act::Mail(65_536)).await?;
     assert!(matches!(cart("new").call(Act::Mail(1)).await, Err(EntityError::TooManyJobs { .. })));
     assert!(cart("new").once(Some("k")).call(Act::Mail(1)).await.is_err());
@@ -120,7 +120,8 @@ async fn full_kind_of_jobs_refuses_calls_and_holds_timers_and_messages_back() ->
     cluster.admin(1).wait_until_delivered().await?;
     // Entities that have not met a full queue yet may pass its limit a few times.
     while cart("told").call(Act::Mail(1)).await.is_ok() {}
-    let (before, told) = (jobs().await?, cart("told").ask(Show(false)).await?.0);
+    let before = jobs().await?;
+    let told = cart("told").ask(Show(false)).await?.0;
     cart("a").call(Act::Tell(Act::Mail(1).into())).await?;
     tokio::time::sleep(Duration::from_millis(300)).await;
     assert_eq!((jobs().await?, cluster.admin(1).activity(0).await?.waiting_messages), (before, 1));
@@ -139,7 +140,8 @@ async fn full_kind_of_jobs_refuses_calls_and_holds_timers_and_messages_back() ->
 #[actix_rt::test]
 async fn results_come_in_order_and_never_to_another_life() -> Outcome {
     let (_cluster, shop) = start(2).await?;
-    let (cart, gone) = (shop.entity::<Cart>("a"), shop.entity::<Cart>("gone"));
+    let cart = shop.entity::<Cart>("a");
+    let gone = shop.entity::<Cart>("gone");
     for act in [Act::Square(2), Act::Delete, Act::Square(3), Act::Later(Act::Square(4).into())] {
         cart.call(act).await?;
     }
@@ -236,7 +238,8 @@ async fn job_does_not_run_again_while_its_result_waits() -> Outcome {
         shop.entity::<Cart>(cart.to_string()).call(Act::Square(1)).await?;
     }
     shop.entity::<Cart>("bulk").call(Act::Mail(4 * 65_536)).await?;
-    let ((record, mut runs), moment) = (tokio::sync::mpsc::unbounded_channel(), Duration::from_millis(100));
+    let (record, mut runs) = tokio::sync::mpsc::unbounded_channel();
+    let moment = Duration::from_millis(100);
     let options = DeliveryOptions::default().claim_for(moment).retry_delays(moment, moment);
     actix_rt::spawn(shop.work(options, move |job: Job<Square>| {
         std::future::ready(record.send(job.attempt).map(|()| SENDS_TWO_MAILS).map_err(|_| Retry))
@@ -252,7 +255,8 @@ async fn job_does_not_run_again_while_its_result_waits() -> Outcome {
 
 #[actix_rt::test]
 async fn restore_brings_all_pages_of_jobs_and_keys_to_a_consumer_that_has_waited() -> Outcome {
-    let ((old, shop), (new, restored)) = (start(1).await?, start(1).await?);
+    let (old, shop) = start(1).await?;
+    let (new, restored) = start(1).await?;
     let call = |shop: &Entities<Shop>, number: u64| {
         shop.entity::<Cart>(number.to_string()).once(Some("k")).call(Act::Publish(1))
     };
@@ -301,12 +305,14 @@ async fn write_fixture(to: &Path) -> Outcome {
 /// Run it with `WRITE_OUTSIDE_FIXTURE=1` only for a new directory.
 #[actix_rt::test]
 async fn released_jobs_changes_and_keys_open() -> Outcome {
-    let (fixture, copy) = (Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/3"), tempfile::tempdir()?);
+    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/3");
+    let copy = tempfile::tempdir()?;
     if std::env::var_os("WRITE_OUTSIDE_FIXTURE").is_some() {
         write_fixture(&fixture).await?;
     }
     assert!(std::process::Command::new("cp").arg("-R").arg(fixture.join("data")).arg(copy.path()).status()?.success());
-    let (reopened, (cluster, restored)) = (open(&copy.path().join("data")).await?, start(1).await?);
+    let reopened = open(&copy.path().join("data")).await?;
+    let (cluster, restored) = start(1).await?;
     cluster
         .admin(1)
         .restore(stream::iter([fs::read(fixture.join("backup")).map(Bytes::from)]), SystemTime::now())

@@ -99,7 +99,8 @@ impl Desk {
     }
 
     async fn wait_for(&self, key: &str, notes: &[u64]) -> Outcome {
-        let (pad, wanted) = (self.0.node(2).with_timeout(PATIENCE).entity::<Pad>(key), notes.len());
+        let pad = self.0.node(2).with_timeout(PATIENCE).entity::<Pad>(key);
+        let wanted = notes.len();
         assert_eq!(in_time(pad.ask_until(Notes, move |notes| notes.len() >= wanted)).await?, notes);
         Ok(())
     }

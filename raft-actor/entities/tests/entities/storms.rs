@@ -20,8 +20,9 @@ async fn storm_stops_at_the_ceiling_and_the_operator_ends_it() -> Outcome {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     cluster.restart(1).await?;
-    let (admin, ada, bot) =
-        (cluster.admin(1), office(&cluster, 1).entity::<Desk>("ada"), MessageFilter::default().key("bot"));
+    let admin = cluster.admin(1);
+    let ada = office(&cluster, 1).entity::<Desk>("ada");
+    let bot = MessageFilter::default().key("bot");
     assert!(matches!(ada.call(pay("grace")).await, Err(EntityError::QueueFull { .. })));
     let most = admin.messages(0).await?.groups.remove(0);
     assert_eq!(
@@ -44,7 +45,8 @@ async fn storm_stops_at_the_ceiling_and_the_operator_ends_it() -> Outcome {
 #[actix_rt::test]
 async fn released_messages_keep_their_order() -> Outcome {
     let cluster = Cluster::start(3, EntityOptions::new(2)).await?;
-    let (admin, archives) = (cluster.admin(2), MessageFilter::default().entity_type("archive"));
+    let admin = cluster.admin(2);
+    let archives = MessageFilter::default().entity_type("archive");
     let file = |lengths: Vec<usize>| {
         office(&cluster, 1)
             .entity::<Desk>("ada")

@@ -24,7 +24,8 @@ fn short_queue() -> EntityOptions {
 
 /// Pays with the first build until the queue has been full. Returns how many payments were accepted.
 async fn overload(host: HostBuilder) -> Outcome<i64> {
-    let ((host, mall), mut results) = (start::<first::Mall>(host, short_queue()).await?, Vec::new());
+    let (host, mall) = start::<first::Mall>(host, short_queue()).await?;
+    let mut results = Vec::new();
     while results.iter().all(Result::is_ok) {
         results.extend(join_all((0..200).map(|_| mall.entity::<first::Shop>("a").call(Act::Pay("b".into())))).await);
     }
@@ -70,7 +71,8 @@ async fn log_of_the_old_rules_stops_a_changed_build_and_is_purged_by_the_same_on
 
 #[actix_rt::test]
 async fn new_cluster_gets_the_newest_revision_and_an_existing_one_only_that_of_its_shards() -> Outcome {
-    let (new, existing) = (Site::of(3)?, Site::of(3)?);
+    let new = Site::of(3)?;
+    let existing = Site::of(3)?;
     for (site, version_max, expected) in
         [(&new, u32::MAX, revision::NEWEST), (&existing, 0, 0), (&existing, u32::MAX, revision::HISTORIES)]
     {
@@ -88,7 +90,8 @@ async fn new_cluster_gets_the_newest_revision_and_an_existing_one_only_that_of_i
 
 #[actix_rt::test]
 async fn one_old_host_holds_all_shards_back_and_allows_a_rollback() -> Outcome {
-    let (site, options) = (Site::of(4)?, || EntityOptions::new(4));
+    let site = Site::of(4)?;
+    let options = || EntityOptions::new(4);
     let (last, mall) = start::<first::Mall>(site.host(4), options()).await?;
     let pay_all = async |round: i64| -> Outcome {
         try_join_all((0..4).map(|from| mall.entity::<first::Shop>(key_in(from, 4)).call(Act::Pay("b".into())))).await?;
@@ -124,9 +127,10 @@ async fn one_old_host_holds_all_shards_back_and_allows_a_rollback() -> Outcome {
 
 #[actix_rt::test]
 async fn unreadable_message_blocks_nothing_and_arrives_after_the_upgrade() -> Outcome {
-    let (site, options) = (Site::of(2)?, || EntityOptions::new(2).replicas(1));
-    let ((new, mall), (old, _)) =
-        (start::<third::Mall>(site.host(1), options()).await?, start::<first::Mall>(site.host(2), options()).await?);
+    let site = Site::of(2)?;
+    let options = || EntityOptions::new(2).replicas(1);
+    let (new, mall) = start::<third::Mall>(site.host(1), options()).await?;
+    let (old, _) = start::<first::Mall>(site.host(2), options()).await?;
     new.admin().wait_until_balanced().await?;
     let to = u32::from(new.admin().shards()[1].members[0].get() == 2);
     let [sender, receiver] = [1 - to, to].map(|shard| mall.entity::<third::Shop>(key_in(shard, 2)));
@@ -147,8 +151,8 @@ async fn unreadable_message_blocks_nothing_and_arrives_after_the_upgrade() -> Ou
 async fn backup_with_an_unknown_command_keeps_the_old_build_out() -> Outcome {
     let new = LocalEntityCluster::<second::Mall>::start(1, short_queue()).await?;
     new.node(1).with_timeout(PATIENCE).entity::<second::Shop>("a").call(Refund).await?;
-    let (backup, old) =
-        (back_up(new.admin(1)).await?, LocalEntityCluster::<first::Mall>::start(1, short_queue()).await?);
+    let backup = back_up(new.admin(1)).await?;
+    let old = LocalEntityCluster::<first::Mall>::start(1, short_queue()).await?;
     let restored = old.admin(1).restore(stream::iter([Ok(backup.into())]), SystemTime::now()).await;
     assert!(matches!(restored, Err(AdminError::OtherBuild { .. })), "{restored:?}");
     Ok(())
@@ -161,7 +165,8 @@ async fn backup_with_new_keys_waits_until_no_host_holds_the_revision_back() -> O
         mall.entity::<first::Shop>("a").once(Some("bill")).call(Act::Pay("b".into())).await
     };
     pay(&new.node(1).with_timeout(PATIENCE)).await?;
-    let (backup, site) = (back_up(new.admin(1)).await?, Site::of(1)?);
+    let backup = back_up(new.admin(1)).await?;
+    let site = Site::of(1)?;
     let restore = async |host: &EntityHost<first::Mall>| {
         host.admin().with_timeout(PATIENCE).restore(stream::iter([Ok(backup.clone().into())]), SystemTime::now()).await
     };

@@ -44,13 +44,15 @@ entities!(New { total: Total, page: Page<1> });
 
 #[actix_rt::test]
 async fn new_type_gets_messages_once_all_hosts_know_it() -> Outcome {
-    let (network, data) = (LocalNetwork::default(), tempfile::tempdir()?);
+    let network = LocalNetwork::default();
+    let data = tempfile::tempdir()?;
     let builder = |id: u64| {
         let host = RaftHost::builder().node(id).data_dir(data.path().join(id.to_string())).log_segment_bytes(1 << 20);
         let host = host.settings(Settings { election_timeout_ms_min: 300, heartbeat_ms: 50, ..Settings::default() });
         host.transport(network.transport(id)).peers((1..=3).map(|peer| (peer, format!("local:{peer}"))))
     };
-    let (mut old, mut new) = (Vec::new(), Vec::new());
+    let mut old = Vec::new();
+    let mut new = Vec::new();
     for id in 1..=3 {
         old.push(EntityHost::<Old>::start(builder(id), EntityOptions::new(3)).await?);
     }

@@ -66,7 +66,8 @@ impl Provider {
     fn serve(shops: &[Entities<Shop>], options: &DeliveryOptions) -> Arc<Self> {
         let provider = Arc::new(Self { calls: Mutex::default(), answers: Semaphore::new(0) });
         for (at, shop) in shops.iter().enumerate() {
-            let (provider, options) = (Arc::clone(&provider), options.clone().claim_for(10 * PATIENCE));
+            let provider = Arc::clone(&provider);
+            let options = options.clone().claim_for(10 * PATIENCE);
             actix_rt::spawn(shop.work(options, move |job| Arc::clone(&provider).charge(at, job)));
         }
         provider
@@ -106,7 +107,8 @@ fn released_job_id_keeps_its_bytes_and_its_text() -> Outcome {
 
 #[actix_rt::test]
 async fn job_ids_differ_between_clusters_and_drop_takes_the_short_form() -> Outcome {
-    let ((cluster, shop), (_other, successor)) = (start(1).await?, start(1).await?);
+    let (cluster, shop) = start(1).await?;
+    let (_other, successor) = start(1).await?;
     let own = shop.entity::<Order>("a").call(Place).await?.to_string();
     let foreign = successor.entity::<Order>("a").call(Place).await?.to_string();
     let [(short, origin), (_, foreign_origin)] = [&own, &foreign].map(|id| id.rsplit_once('-').expect("an origin"));
@@ -130,7 +132,8 @@ async fn planned_stop_hands_over_first_and_repeats_no_job() -> Outcome {
     let first = shops[0].entity::<Order>("a").call(Place).await?;
     wait_until(|| !provider.calls().is_empty()).await;
     let busy = provider.calls()[0].0;
-    let (stop, shop) = (actix_rt::spawn(hosts[busy].shutdown()), &shops[(busy + 1) % 3]);
+    let stop = actix_rt::spawn(hosts[busy].shutdown());
+    let shop = &shops[(busy + 1) % 3];
     // Only another leader can begin this job.
     let second = shop.entity::<Order>("b").call(Place).await?;
     wait_until(|| provider.calls().len() >= 2).await;
@@ -171,7 +174,8 @@ async fn host_concurrency_limits_all_shards_before_they_claim() -> Outcome {
 /// The healthy shard is in a second cluster, whose worker shares the limit.
 #[actix_rt::test]
 async fn result_without_a_majority_leaves_the_limit_to_other_shards() -> Outcome {
-    let (site, (_cluster, healthy)) = (Site::of(3)?, start(1).await?);
+    let site = Site::of(3)?;
+    let (_cluster, healthy) = start(1).await?;
     let hosts = try_join_all((1..=3).map(|id| EntityHost::<Shop>::start(site.host(id), EntityOptions::new(1)))).await?;
     hosts[0].admin().wait_until_balanced().await?;
     let shops = Vec::from_iter(hosts.iter().map(|host| host.entities().with_timeout(PATIENCE)).chain([healthy]));
@@ -188,11 +192,12 @@ async fn result_without_a_majority_leaves_the_limit_to_other_shards() -> Outcome
 #[actix_rt::test]
 async fn paused_job_ages_until_it_is_resumed() -> Outcome {
     let (cluster, shop) = start(1).await?;
-    let (admin, provider) =
-        (cluster.admin(1), Provider::serve(std::slice::from_ref(&shop), &DeliveryOptions::default()));
+    let admin = cluster.admin(1);
+    let provider = Provider::serve(std::slice::from_ref(&shop), &DeliveryOptions::default());
     assert!(matches!(admin.set_jobs_paused("refund", true).await, Err(AdminError::UnknownName { .. })));
     admin.set_jobs_paused("charge", true).await?;
-    let (id, shard) = (shop.entity::<Order>("a").call(Place).await?, admin.host().admins().remove(1));
+    let id = shop.entity::<Order>("a").call(Place).await?;
+    let shard = admin.host().admins().remove(1);
     wait_until(|| shard.oldest_job_age() >= Duration::from_secs(1)).await;
     let report = eventually_async("the report has an age", async || {
         // No entry moves the time of the shard meanwhile.
@@ -229,9 +234,11 @@ async fn stored_keys_and_long_job_ids_survive_a_start_and_a_restore() -> Outcome
         fs::write(fixture.join("backup"), crate::backups::back_up(host.admin()).await?)?;
         host.shutdown().await;
     }
-    let (copy, (cluster, restored)) = (tempfile::tempdir()?, start(1).await?);
+    let copy = tempfile::tempdir()?;
+    let (cluster, restored) = start(1).await?;
     assert!(std::process::Command::new("cp").arg("-R").arg(fixture.join("data")).arg(copy.path()).status()?.success());
-    let (reopened, ids) = (open(&copy.path().join("data")).await?, fs::read_to_string(fixture.join("ids"))?);
+    let reopened = open(&copy.path().join("data")).await?;
+    let ids = fs::read_to_string(fixture.join("ids"))?;
     let backup = futures_util::stream::iter([fs::read(fixture.join("backup")).map(Into::into)]);
     cluster.admin(1).with_timeout(PATIENCE).restore(backup, std::time::SystemTime::now()).await?;
     for shop in [reopened.entities().with_timeout(PATIENCE), restored] {

@@ -55,7 +55,8 @@ impl<'a> UnboundedNetwork<'a> {
     /// Removes the replies of terms that their receiver has left for good. That they do nothing is assumed here, and
     /// checked in the scopes with few messages.
     fn without_dead_replies(&self, worker: &mut Worker, cluster: Cluster, me: usize, packets: PacketSet) -> PacketSet {
-        let (stored, mut alive) = (self.table.server(cluster.servers[me]).stored_term(), PacketSet::default());
+        let stored = self.table.server(cluster.servers[me]).stored_term();
+        let mut alive = PacketSet::default();
         for packet in packets.packets() {
             let last_term =
                 *worker.last_terms.entry(packet).or_insert_with(|| match self.table.packet(packet).message {
@@ -92,7 +93,8 @@ impl Model for UnboundedNetwork<'_> {
     }
 
     fn expand(&self, worker: &mut Worker, state: &Self::State, next: &mut Successors<Self>) -> Expanded<Self> {
-        let ((cluster, mut network), first) = (*state, next.len());
+        let (cluster, mut network) = *state;
+        let first = next.len();
         let mut events: Vec<_> = network.packets().map(|packet| StepTable::arrival(cluster, packet)).collect();
         self.table.events(&mut worker.cache, cluster, &mut events);
         worker.quiet.clear();
@@ -122,7 +124,8 @@ impl Model for UnboundedNetwork<'_> {
     }
 
     fn replay(&self, path: Path<Self>, last: &Self::State, failure: &Failure<Step>) -> Replay {
-        let (mut worker, mut moves) = (Worker::default(), Vec::new());
+        let mut worker = Worker::default();
+        let mut moves = Vec::new();
         for (state, step) in path.into_iter().chain(failure.step.map(|step| (*last, step))) {
             // The expansion of the last state fails, after the same quiet steps as in the search.
             let _ = self.expand(&mut worker, &state, &mut Vec::new());

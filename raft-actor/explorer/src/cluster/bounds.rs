@@ -147,7 +147,9 @@ impl Bounds {
 
     /// Returns what can happen at a server, apart from messages.
     pub(super) fn events(&self, server: &Server) -> Vec<(Event, Cost)> {
-        let (raft, me, unsynced) = (server.raft(), place(server.raft().id()), server.unsynced_writes());
+        let raft = server.raft();
+        let me = place(server.raft().id());
+        let unsynced = server.unsynced_writes();
         let numbered = |kind| (0..self.budget(kind)).map(move |nth| (nth as u8, Cost::SpendsNth(kind, nth)));
         let mut events: Vec<_> = (1..=unsynced).map(|writes| (Event::Sync(writes), Cost::Free)).collect();
         events.extend((0..=unsynced).map(|kept| (Event::Crash(kept), Cost::Spends(Budget::Crashes))));

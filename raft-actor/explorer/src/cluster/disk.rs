@@ -47,7 +47,10 @@ impl Disk {
                 self.entries.retain(|entry| Some(entry.position.index) < entries.first_index());
                 self.entries.extend(entries.iter());
             }
-            Some(LogWrite::Reset { to }) => (self.base, self.entries) = (*to, Vec::new()),
+            Some(LogWrite::Reset { to }) => {
+                self.base = *to;
+                self.entries = Vec::new();
+            }
             Some(LogWrite::Purge { through }) => {
                 let purged = self.entries.extract_if(.., |entry| entry.position.index <= *through).last();
                 self.base = purged.map_or(self.base, |last| last.position);

@@ -63,7 +63,8 @@ impl Model for BoundedNetwork<'_> {
     }
 
     fn expand(&self, worker: &mut Worker, state: &u128, next: &mut Successors<Self>) -> Expanded<Self> {
-        let (Worker { cache, events, packets }, cluster) = (worker, Cluster::unpack(state >> 32));
+        let Worker { cache, events, packets } = worker;
+        let cluster = Cluster::unpack(state >> 32);
         if self.table.bounds.checks_progress {
             let mut live = self.table.as_live(cluster);
             live.in_flight = self.packets_of(*state);

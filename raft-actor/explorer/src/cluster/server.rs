@@ -189,7 +189,8 @@ impl Server {
         mut translator: StepTranslator,
         context: &mut EventContext<'_>,
     ) -> Result<Self, Violation> {
-        let (bounds, now) = (context.bounds, START);
+        let bounds = context.bounds;
+        let now = START;
         let own = bounds.knows_disks.then_some(disk.directory);
         // This is a host with one group. `models::identities` has those with several.
         let mut rules = IntroductionRules::default();
@@ -197,7 +198,9 @@ impl Server {
         let raft = Raft::new(StartState { directory: own, ..disk.start_state(id) }).with_introductions(rules);
         translator.started(&raft, &mut context.outcome.observed);
         context.story.iter_mut().for_each(|story| story.started(&raft));
-        let (unsynced, taking, installing) = (Vec::new(), None, None);
+        let unsynced = Vec::new();
+        let taking = None;
+        let installing = None;
         let mut server = Self { raft, now, disk, unsynced, taking, installing, knows_new_disk, translator };
         server.step_local(LocalChange::Joined(bounds.knows_disks && server.disk.has_joined), context)?;
         if bounds.checks_presence {
@@ -336,7 +339,8 @@ impl Server {
             }
             Event::Wipe { founds_again } => {
                 self.disk = Disk::new(directory(WIPED, true), founds_again.then(|| founders(context.bounds)));
-                (self.knows_new_disk, self.translator) = (true, StepTranslator::default());
+                self.knows_new_disk = true;
+                self.translator = StepTranslator::default();
                 context.outcome.observed.push(Observation::Wipe);
                 return self.restart(context);
             }
@@ -422,7 +426,8 @@ impl Server {
         context: &mut EventContext<'_>,
     ) -> Result<(), Violation> {
         let before = context.story.is_some().then(|| (self.raft.clone(), input.clone()));
-        let (damage, mut effects) = (self.raft.damage(), Effects::new());
+        let damage = self.raft.damage();
+        let mut effects = Effects::new();
         self.translator.before(&input, &mut context.outcome.observed);
         step(&mut self.raft, self.now, input, &mut effects);
         if let (Some(story), Some((raft, input))) = (&mut context.story, before) {
@@ -481,7 +486,8 @@ impl Server {
             }
             Effect::TakeSnapshot if self.raft.snapshot().is_some() => Some("a server takes a snapshot after another"),
             Effect::Apply { through } if *through >= self.raft.log().configured_at().index => {
-                let (configuration, wanted) = (self.raft.log().configuration(), bounds.changes.last()?);
+                let configuration = self.raft.log().configuration();
+                let wanted = bounds.changes.last()?;
                 (configuration.is_settled() && wanted.nodes().eq(configuration.voters.iter().copied()))
                     .then_some("a change is complete")
             }
@@ -503,7 +509,8 @@ impl Server {
     }
 
     fn snapshot_of_applied(&self) -> SnapshotMeta {
-        let (log, applied) = (self.raft.log(), self.raft.applied());
+        let log = self.raft.log();
+        let applied = self.raft.applied();
         let at = |index| log.term_at(index).map(|term| LogPosition::new(term, index));
         let (index, configuration) = log.configurations(LogIndex::ZERO, applied).last().expect("founders have one");
         let of_purged = || self.raft.snapshot().expect("a snapshot covers purged entries").configured_at;

@@ -217,7 +217,8 @@ impl<'a> StepTable<'a> {
             std::collections::hash_map::Entry::Vacant(new) => new.insert(self.server_step(cluster.servers[me], event)?),
         };
         let Some(ServerStep { next, observed, sent }) = step else { return Ok(None) };
-        (cluster.servers[me], cluster.spent) = (*next, spent);
+        cluster.servers[me] = *next;
+        cluster.spent = spent;
         if let Some(observed) = observed {
             cluster.refinement = self.refinement_step(cluster.refinement, me, *observed)?;
         }
@@ -285,7 +286,8 @@ pub(crate) fn audit_keys(bounds: &Bounds, options: crate::SearchOptions<'_>) -> 
     let mut comparisons = 0;
     for entry in &table.steps {
         let ((before, event), Some(step)) = entry.pair() else { continue };
-        let (mut reached, known) = (Server::clone(&table.server(*before)), table.server(step.next));
+        let mut reached = Server::clone(&table.server(*before));
+        let known = table.server(step.next);
         table.run(&mut reached, *event).expect("it has run before");
         // Most pairs are the same in every detail.
         if format!("{:?}", reached.raft()) == format!("{:?}", known.raft()) {

@@ -68,7 +68,8 @@ impl Story {
 
     /// Adds the state with which a core starts, in the form of `GET /raft/status`.
     pub(super) fn started(&mut self, raft: &Raft) {
-        let (log, configuration) = (raft.log(), raft.log().configuration());
+        let log = raft.log();
+        let configuration = raft.log().configuration();
         if self.at_us > 0 {
             self.recording.push(json!({ "event": "disconnected", "node": raft.id(), "at_us": self.at_us }));
             self.at_us += EVENT_SPACING_US;
@@ -101,7 +102,8 @@ impl Story {
 
     /// Adds the entries that a server sends, which the effects of its core only name.
     pub(super) fn sent(&mut self, raft: &Raft, to: NodeId, message: &Message) {
-        let (id, term) = (raft.id(), raft.term());
+        let id = raft.id();
+        let term = raft.term();
         self.lines.push(format!("    n{id}@{term} -> n{to} {}", notation::message(term, message)));
     }
 }

@@ -84,7 +84,8 @@ impl AutomaticMembership {
 
     /// Lets an event happen with all its consequences, and checks the changes of the voters that it causes.
     fn run(&mut self, me: usize, event: Event, witnesses: &Witnesses) -> Result<(), Violation> {
-        let (before, World { is_up, is_spare_slow, .. }) = (self.cluster.raft(me).log().last().index, &self.world);
+        let before = self.cluster.raft(me).log().last().index;
+        let World { is_up, is_spare_slow, .. } = &self.world;
         let carries_entries = |message: &Message| matches!(message, Message::AppendEntries(m) if !m.entries.is_empty());
         let arrives = |Packet { from, to, message, .. }: &Packet| {
             let are_up = [from, to].iter().all(|id| is_up[id.get() as usize - 1]);
@@ -109,7 +110,8 @@ impl AutomaticMembership {
             self.world.waiting_seconds = 0;
             return Ok(());
         };
-        let (raft, spare) = (self.cluster.raft(me), WaitingServer { id: node(SPARE), address: "a".to_owned() });
+        let raft = self.cluster.raft(me);
+        let spare = WaitingServer { id: node(SPARE), address: "a".to_owned() };
         let waiting = Vec::from_iter(self.world.is_up[SPARE].then_some(spare));
         let configuration = raft.log().configuration().clone();
         let is_waiting = configuration.wish.is_some() && raft.commit() >= raft.log().configured_at().index;
@@ -135,7 +137,8 @@ impl AutomaticMembership {
         let check = self.cluster.raft(me).begin_presence_check(self.cluster.now(me)).expect("it leads");
         self.run(me, Event::Read(0), witnesses)?;
         let raft = self.cluster.raft(me);
-        let (configuration, presence) = (raft.log().configuration(), raft.presence(&check, check.deadline()));
+        let configuration = raft.log().configuration();
+        let presence = raft.presence(&check, check.deadline());
         let voters = configuration.voters.iter().copied().filter(|id| *id != voter).collect();
         if presence.and_then(|found| found.allows_change(configuration, &voters, ChangeOrigin::Operator))
             == Some(Ok(()))
@@ -196,7 +199,10 @@ impl System for AutomaticMembership {
         self.world.faults_left -= u8::from(!matches!(step, Step::Nothing | Step::Finish));
         match *step {
             Step::Nothing => {}
-            Step::Toggle(me) => (self.world.is_up[me], self.world.unchanged_seconds[me]) = (!self.world.is_up[me], 0),
+            Step::Toggle(me) => {
+                self.world.is_up[me] = !self.world.is_up[me];
+                self.world.unchanged_seconds[me] = 0;
+            }
             Step::SpareCatchesUp if !std::mem::take(&mut self.world.is_spare_slow) => return Ok(false),
             Step::Remove(voter) if !self.remove(node(voter), witnesses)? => return Ok(false),
             Step::SpareCatchesUp | Step::Remove(_) => {}

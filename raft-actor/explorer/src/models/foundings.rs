@@ -74,7 +74,8 @@ impl Host {
 
 impl Foundings {
     pub(crate) fn new(wipes: u8) -> Self {
-        let (hosts, is_connected) = (std::array::from_fn(|me| Host::new(me, 0)), Default::default());
+        let hosts = std::array::from_fn(|me| Host::new(me, 0));
+        let is_connected = Default::default();
         let mut all = Self { hosts, is_connected, clusters: 0, wipes_left: wipes };
         let connect = |(from, to)| Step::Connect { from, to };
         let replicate = |to| Step::Replicate { from: 0, to };
@@ -143,9 +144,11 @@ impl System for Foundings {
             }
             Step::AddJoiner { leader } => {
                 let host = &mut self.hosts[leader];
-                let (mut members, mut directories) = (host.members.1.clone(), host.gate.directories());
+                let mut members = host.members.1.clone();
+                let mut directories = host.gate.directories();
                 directories.retain(|id, _| members.voters.contains(id));
-                (members.learners, members.directories) = ([node(JOINER)].into(), directories);
+                members.learners = [node(JOINER)].into();
+                members.directories = directories;
                 // A later cluster has the longer log, so that the earlier one's disks take their own for outdated.
                 host.set_members((LogIndex::new(2 + u64::from(host.cluster.unwrap_or(0))), members));
             }

@@ -282,7 +282,9 @@ impl Model for Identities {
     }
 
     fn replay(&self, path: Path<Self>, _: &World, failure: &Failure<Step>) -> Replay {
-        let (mut processes, mut world, mut story) = (self.start(), World::EMPTY, Story::default());
+        let mut processes = self.start();
+        let mut world = World::EMPTY;
+        let mut story = Story::default();
         story.lines.extend((0..processes.len()).map(|me| self.bounds.describe(me)));
         let mut moves = path.into_iter().map(|(_, step)| step).chain(failure.step).flatten().flatten();
         let played = moves.try_for_each(|(me, event)| {

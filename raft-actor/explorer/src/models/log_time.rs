@@ -112,14 +112,16 @@ impl System for LogTime {
     }
 
     fn take(&mut self, step: &Step, witnesses: &Witnesses) -> Result<bool, Violation> {
-        let (now, index) = (self.now, |entries: usize| LogIndex::new(entries as u64));
+        let now = self.now;
+        let index = |entries: usize| LogIndex::new(entries as u64);
         match *step {
             Step::SecondPasses if spend(&mut self.left.seconds) => self.now = now.after(Duration::from_secs(1)),
             // The members are alike, so the first leader is always the same one.
             Step::Elect(me) if (me == 0 || !self.log.is_empty()) && spend(&mut self.left.elections) => {
                 self.log.push(None);
                 self.members[me].clock.leader_changed(Some(index(self.log.len())), now);
-                (self.leader, self.members[me].believes_it_leads) = (Some(me), true);
+                self.leader = Some(me);
+                self.members[me].believes_it_leads = true;
             }
             Step::Resign(me) => {
                 self.members[me].clock.leader_changed(None, now);

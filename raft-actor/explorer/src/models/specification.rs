@@ -67,7 +67,8 @@ impl Specification {
 
     /// Returns the actions that a server might take in a term.
     fn actions(&self, me: ServerId, term: Term) -> Vec<Action> {
-        let (server, terms) = (&self.cluster.servers[&me], &self.cluster.terms);
+        let server = &self.cluster.servers[&me];
+        let terms = &self.cluster.terms;
         // The first candidate is always the same one.
         let may_campaign = term > server.term && (terms.len() > 1 || me == 1);
         let may_campaign = may_campaign && (self.left.has_rivals || !terms.contains_key(&term));
@@ -90,7 +91,8 @@ impl Specification {
             let entries = terms.values().flat_map(|then| (1..=then.log.end().1).filter_map(|at| then.log.position(at)));
             for entry in entries.filter(|entry| entry.0 <= term).collect::<BTreeSet<_>>() {
                 // Both matter only if they change the log.
-                let (installs, loses) = (!server.log.contains(entry), entry != server.log.end());
+                let installs = !server.log.contains(entry);
+                let loses = entry != server.log.end();
                 actions.extend((self.left.snapshots > 0 && installs).then_some(Action::Snapshot(entry)));
                 actions.extend((self.left.damages > 0 && loses).then_some(Action::LoseEntries(entry)));
             }
@@ -131,8 +133,8 @@ impl System for Specification {
         match step {
             Step::ReadArrives(leader, term) => {
                 let committed = self.cluster.terms.values().map(|then| then.commit).max().unwrap_or(0);
-                (self.read, self.left.reads) =
-                    (Some((self.cluster.read(*term), *leader, committed)), self.left.reads - 1);
+                self.read = Some((self.cluster.read(*term), *leader, committed));
+                self.left.reads = self.left.reads - 1;
             }
             Step::Act(me, term, action) => {
                 let before = self.cluster.clone();

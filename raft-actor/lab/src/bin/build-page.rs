@@ -91,7 +91,8 @@ fn build_page(folder: &Path, lab: &str) -> io::Result<String> {
 
 /// Returns `index.html` without its links to style sheets, and the content of these style sheets in the same order.
 fn take_styles(folder: &Path) -> io::Result<(String, String)> {
-    let (mut page, mut styles) = (String::new(), String::new());
+    let mut page = String::new();
+    let mut styles = String::new();
     for line in read(folder, "index.html")?.split_inclusive('\n') {
         let name = line.strip_prefix("<link rel=\"stylesheet\" href=\"").and_then(|rest| rest.strip_suffix("\">\n"));
         match name {
@@ -108,7 +109,8 @@ fn add_module(folder: &Path, name: &str, done: &mut BTreeSet<String>, script: &m
     if !done.insert(name.to_owned()) {
         return Ok(());
     }
-    let (mut body, mut exports) = (String::new(), Vec::new());
+    let mut body = String::new();
+    let mut exports = Vec::new();
     for line in code_lines(&read(folder, name)?) {
         if let Some(import) = line.strip_prefix("import ") {
             let (names, from) =

@@ -58,7 +58,8 @@ impl StateBeforeStep {
             changes.push(configuration(raft.log().configuration(), at.index, committed));
         }
         if let Some(loss) = raft.latest_loss().filter(|loss| loss.number > self.losses) {
-            let (acknowledged_index, holds_index) = (loss.acknowledged, loss.holds);
+            let acknowledged_index = loss.acknowledged;
+            let holds_index = loss.holds;
             changes.push(EventKind::EntriesLost { peer: loss.member, acknowledged_index, holds_index });
         }
         changes

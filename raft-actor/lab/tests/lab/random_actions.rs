@@ -18,7 +18,8 @@ impl Random {
     }
 
     fn action(&mut self) -> Value {
-        let (a, b) = (self.server(), self.server());
+        let a = self.server();
+        let b = self.server();
         match self.below(30) {
             0..=2 => json!({"act": "stop", "server": a}),
             3..=6 => json!({"act": "resume", "server": a}),
@@ -48,7 +49,8 @@ impl Random {
 
 #[test]
 fn random_runs_break_no_safety_rule() {
-    let (mut committed, seeds) = (0, crate::length::scaled(300));
+    let mut committed = 0;
+    let seeds = crate::length::scaled(300);
     for seed in 0..seeds {
         let mut random = Random(seed);
         let (rules, client_us) = if seed / 2 % 2 == 0 { ("production", 0) } else { ("paper", 8_000) };
@@ -72,7 +74,8 @@ fn random_runs_break_no_safety_rule() {
 
 #[test]
 fn only_refused_votes_have_a_reason() {
-    let (mut refused, seeds) = (0, crate::length::scaled(40).max(8));
+    let mut refused = 0;
+    let seeds = crate::length::scaled(40).max(8);
     for seed in 0..seeds {
         let mut random = Random(seed);
         let mut lab = JsonLab::with(seed, 5);

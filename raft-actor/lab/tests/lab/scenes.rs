@@ -17,7 +17,8 @@ fn every_scene_reaches_its_outcome() {
         for seed in 0..25 {
             let mut lab = JsonLab::with(seed, 5);
             let answer = lab.ask(&json!({"do": "act", "action": {"act": "scene", "name": name}}));
-            let (begins_us, ends_us) = (answer["scene"]["begins_us"].as_u64(), answer["scene"]["ends_us"].as_u64());
+            let begins_us = answer["scene"]["begins_us"].as_u64();
+            let ends_us = answer["scene"]["ends_us"].as_u64();
             if begins_us.is_none() || ends_us < begins_us {
                 broken.push(format!("{name} with seed {seed}: {}", answer["scene"]));
                 continue;

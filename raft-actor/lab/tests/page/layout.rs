@@ -88,7 +88,8 @@ fn projector_gets_large_type_and_clear_entries() {
             "(({{backgroundColor: a, borderTopStyle: b, outlineStyle: c}}) => [a, b, c])(style('{selector} > div'))"
         ))
     };
-    let (marked, committed) = (look(&mut tab, "#logs [data-marked]"), look(&mut tab, "#logs [data-committed=true]"));
+    let marked = look(&mut tab, "#logs [data-marked]");
+    let committed = look(&mut tab, "#logs [data-committed=true]");
     assert_eq!((&*marked.1, &*marked.2, &*committed.1), ("dashed", "none", "solid"));
     assert_eq!((&*marked.0, &*committed.0), ("rgb(205, 225, 248)", "rgb(31, 90, 158)"));
     assert_eq!((tab.count("[data-wall]"), tab.count("[data-link]")), (1, 0), "a partition is one wall");

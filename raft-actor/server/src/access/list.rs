@@ -103,7 +103,8 @@ impl AccessList {
             let lines = lines(text).filter(|line| line.starts_with('#') == in_comments);
             lines.flat_map(str::split_whitespace).filter_map(|word| parse_credential(word).ok()).collect()
         };
-        let (revoked, kept) = (credentials(true), credentials(false));
+        let revoked = credentials(true);
+        let kept = credentials(false);
         let entries = self.entries.iter().filter(|(proof, _)| !revoked.contains(proof) || kept.contains(proof));
         Self { entries: entries.map(|(proof, holder)| (proof.clone(), holder.clone())).collect() }
     }
@@ -160,7 +161,8 @@ fn lines(text: &str) -> impl Iterator<Item = &str> {
 /// Returns whether a name or a comment runs into a further entry. An entry in a comment is a revoked one, unless its role is the
 /// end of another word.
 fn hides_an_entry(line: &str) -> bool {
-    let (words, mut is_comment) = (line.split_whitespace(), false);
+    let words = line.split_whitespace();
+    let mut is_comment = false;
     words.clone().zip(words.skip(1)).enumerate().any(|(at, (word, next))| {
         is_comment |= word.contains('#');
         let before_role = Role::ALL.iter().find_map(|role| word.strip_suffix(role.keyword()));

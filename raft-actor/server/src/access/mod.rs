@@ -110,7 +110,8 @@ impl ReloadableAccessList {
     /// Reads the token file again. If it cannot be used, keeps the old access list and logs a warning.
     pub(super) fn reload(&self) {
         let mut present = self.lock_last_read();
-        let (read, path) = (read_token_file(&self.path), self.path.display());
+        let read = read_token_file(&self.path);
+        let path = self.path.display();
         let kept = "The list that was read before stays in force, with all its tokens";
         let warning = match read {
             Err(error) => Some(format!("{error}. {kept}")),
@@ -216,7 +217,8 @@ mod tests {
         let ada = AccessList::line(Role::Read, "a", "ada");
         fs::write(&path, format!("{ada}\n{others}")).expect("a temporary directory");
         let guard = ReloadableAccessList::open(&path).expect("a list");
-        let (reload, before) = (guard.lock_last_read(), guard.list());
+        let reload = guard.lock_last_read();
+        let before = guard.list();
         assert!(before.holder_of_token("a").is_some());
         drop(reload);
         fs::write(&path, format!("# {ada}\nwrong\n{others}")).expect("a temporary directory");

@@ -32,11 +32,13 @@ pub(super) fn read(
     variables: impl IntoIterator<Item = (OsString, OsString)>,
 ) -> Result<EnvConfig, ConfigError> {
     let mut found = EnvConfig { given: BTreeMap::new(), path: None, unknown: Vec::new() };
-    let (program, prefix) = (known.program(), known.variable(""));
+    let program = known.program();
+    let prefix = known.variable("");
     for (variable, value) in variables {
         let Some(variable) = variable.to_str() else { continue };
         let Some(name) = variable.strip_prefix(&prefix) else { continue };
-        let (name, origin) = (name.to_lowercase().replace('_', "-"), Origin::Variable(variable.to_owned()));
+        let name = name.to_lowercase().replace('_', "-");
+        let origin = Origin::Variable(variable.to_owned());
         let refused = |reason: String| ConfigError::Value { origin: origin.clone(), reason };
         let text = value.to_string_lossy().to_lowercase();
         let Some(option) = known.option(&name) else {

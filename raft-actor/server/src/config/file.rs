@@ -44,7 +44,8 @@ pub(super) fn parse(
     let mut found = BTreeMap::new();
     for (name, value) in table.into_inner() {
         let is_section = text.get(..name.span().start).is_some_and(|before| before.trim_end().ends_with('['));
-        let (origin, name) = (at(name.span()), name.into_inner().into_owned());
+        let origin = at(name.span());
+        let name = name.into_inner().into_owned();
         if is_section && let Some(inner) = misplaced_option(known, value.get_ref()) {
             let reason = format!(
                 "{inner} is an option, but all lines after [{name}] belong to that table; move this line above [{name}]. If \
@@ -76,7 +77,8 @@ fn misplaced_option<'a>(known: &OptionCatalog, table: &'a DeValue<'a>) -> Option
 
 /// Returns the error for a name that is no option of the command.
 fn unknown_option_error(known: &OptionCatalog, name: &str) -> String {
-    let (program, command) = (known.program(), known.command());
+    let program = known.program();
+    let command = known.command();
     if name == option_catalog::CONFIG {
         return format!("a file cannot name another one; --config and {} do", known.variable(name));
     }

@@ -22,7 +22,8 @@ pub(super) async fn membership(http: HttpRequest, body: Payload) -> Result<HttpR
         "the cluster chooses the members of each shard. Choose no group, and add or remove a whole host",
     )?;
     let timeout = support::timeout(&http, TIMEOUT_MS_DEFAULT)?;
-    let (admin, deadline) = (admin_of(&http).with_timeout(timeout), Instant::now() + timeout);
+    let admin = admin_of(&http).with_timeout(timeout);
+    let deadline = Instant::now() + timeout;
     let MembershipChange { former, wanted, is_forced, .. } = MembershipChange::read(body, timeout).await?;
     let directory = admin.directory().with_timeout(timeout);
     directory.read_barrier().await.map_err(explained(&directory))?;
@@ -34,7 +35,8 @@ pub(super) async fn membership(http: HttpRequest, body: Payload) -> Result<HttpR
         !wanted.learners.is_subset(&learners),
         "every host holds shards, and the cluster chooses which hosts vote in its directory. Add the host as a voter",
     )?;
-    let (present, named) = (&voters | &learners, &wanted.voters | &wanted.learners);
+    let present = &voters | &learners;
+    let named = &wanted.voters | &wanted.learners;
     if let Some(host) = named.difference(&present).find(|host| !wanted.addresses.contains_key(host)) {
         return Err(InvalidRequest::NoAddress { host: host.get() }.into());
     }
@@ -49,7 +51,8 @@ pub(super) async fn membership(http: HttpRequest, body: Payload) -> Result<HttpR
         }
         Ok(outcome) => outcome.map_err(|error| http_error(&admin, error))?,
     }
-    let (status, (voters, learners)) = (directory.status(), directory_members(&admin));
+    let status = directory.status();
+    let (voters, learners) = directory_members(&admin);
     Ok(HttpResponse::Ok().json(MembershipAnswer::new(status.commit_index, status.term, voters, learners)))
 }
 
@@ -85,7 +88,8 @@ async fn change_hosts(
 
 /// Says what a change still waits for.
 fn describe_rest(admin: &EntityAdmin, added: &BTreeMap<NodeId, String>, removed: &[NodeId]) -> String {
-    let (shards, status) = (admin.shards(), admin.directory().status());
+    let shards = admin.shards();
+    let status = admin.directory().status();
     let is_unused = |host: &&NodeId| shards.iter().all(|shard| !shard.members.contains(host));
     let reason = match (
         shards.iter().filter(|shard| shard.moving_to.is_some()).count(),

@@ -140,7 +140,8 @@ impl Service for EntityService {
 
 /// `POST /raft/snapshot`: takes a snapshot of each group of this host, one after another.
 async fn snapshot(http: HttpRequest) -> Result<HttpResponse> {
-    let (timeout, mut indexes) = (support::timeout(&http, TIMEOUT_MS_DEFAULT)?, Vec::new());
+    let timeout = support::timeout(&http, TIMEOUT_MS_DEFAULT)?;
+    let mut indexes = Vec::new();
     let members = chosen_member(&http)?.map_or_else(|| admin_of(&http).host().admins(), |member| vec![member]);
     for member in members.iter().filter(|member| members.len() == 1 || !member.status().voters.is_empty()) {
         indexes.push(member.with_timeout(timeout).snapshot().await?);
@@ -149,6 +150,7 @@ async fn snapshot(http: HttpRequest) -> Result<HttpResponse> {
         return Err(timed_out("this host has no state yet, because it waits to be added".to_owned()));
     }
     let mut answer = SnapshotAnswer::default();
-    (answer.index, answer.groups) = (indexes[0], Some(indexes.len()));
+    answer.index = indexes[0];
+    answer.groups = Some(indexes.len());
     Ok(HttpResponse::Ok().json(answer))
 }

@@ -26,8 +26,8 @@ pub(super) async fn cluster(http: HttpRequest) -> Result<HttpResponse> {
     let admin = admin_of(&http);
     let view = view_within(admin, support::timeout(&http, TIMEOUT_MS_DEFAULT)?).await?;
     let mut answer = json!(view);
-    (answer["hosts"], answer["shards"]) =
-        (describe_hosts(admin, &view), view.shards.iter().map(describe_shard).collect());
+    answer["hosts"] = describe_hosts(admin, &view);
+    answer["shards"] = view.shards.iter().map(describe_shard).collect();
     Ok(HttpResponse::Ok().json(answer))
 }
 
@@ -49,11 +49,14 @@ fn describe_shard(shard: &ShardView) -> Value {
 
 /// Lists all shards of the cluster. With `consistency=stale`, it asks no other host.
 pub(super) async fn groups(http: HttpRequest) -> Result<HttpResponse> {
-    let (admin, chosen) = (admin_of(&http), chosen_group(&http)?);
-    let (mut groups, mut hosts): (Vec<_>, _) = (admin.shards().iter().map(describe_placement).collect(), Value::Null);
+    let admin = admin_of(&http);
+    let chosen = chosen_group(&http)?;
+    let mut groups: Vec<_> = admin.shards().iter().map(describe_placement).collect();
+    let mut hosts = Value::Null;
     if let Some(timeout) = support::timeout_unless_stale(&http, TIMEOUT_MS_DEFAULT)? {
         let view = view_within(admin, timeout).await?;
-        (groups, hosts) = (view.shards.iter().map(describe_shard).collect(), describe_hosts(admin, &view));
+        groups = view.shards.iter().map(describe_shard).collect();
+        hosts = describe_hosts(admin, &view);
     }
     groups.retain(|row| chosen.is_none_or(|group| row["group"] == group));
     let local: BTreeMap<_, _> =
@@ -84,9 +87,11 @@ fn add_own_member(row: &mut Value, member: Option<&RaftAdmin>) {
     let mut own = member.map(support::describe_group).unwrap_or_default();
     row["learners"] =
         row["moving_to"].as_array().into_iter().flatten().filter(|host| !voters.contains(host)).cloned().collect();
-    (row["term"], row["last_applied"]) = (own["term"].take(), own["last_applied"].take());
+    row["term"] = own["term"].take();
+    row["last_applied"] = own["last_applied"].take();
     if row.get("available").is_none() {
-        (row["leader_id"], row["problem"]) = (own["leader_id"].take(), own["problem"].take());
+        row["leader_id"] = own["leader_id"].take();
+        row["problem"] = own["problem"].take();
     } else if row["problem"].is_null()
         && ["log_damaged", "disk_full", "slow", "no_snapshots"].iter().any(|name| own["problem"] == *name)
     {
@@ -98,9 +103,11 @@ pub(super) async fn metrics(http: HttpRequest) -> Result<(Metrics, bool)> {
     if let Some(member) = chosen_member(&http)? {
         return Ok((Metrics::of(&member), false));
     }
-    let (admin, local) = (admin_of(&http), admin_of(&http).with_timeout(LOCAL_TIMEOUT));
+    let admin = admin_of(&http);
+    let local = admin_of(&http).with_timeout(LOCAL_TIMEOUT);
     let (view, led) = join(view_within(admin, Duration::from_millis(TIMEOUT_MS_DEFAULT)), local.local_activity()).await;
-    let (mut metrics, shards) = (Metrics::of_groups(&admin.host().admins()), admin.shards());
+    let mut metrics = Metrics::of_groups(&admin.host().admins());
+    let shards = admin.shards();
     metrics.gauge("raft_shards", "The shards of the cluster.", shards.len() as u64);
     let moving = shards.iter().filter(|shard| shard.moving_to.is_some()).count();
     metrics.gauge("raft_shards_moving", "The shards of the cluster that are changing their hosts.", moving as u64);

@@ -18,10 +18,11 @@ pub(super) async fn transfer(http: HttpRequest, body: Payload) -> Result<HttpRes
     if !is_for_one_shard(&http)? {
         return AdminRoute::Transfer.answer(Ok(Target::Group(admin_of(&http).directory())), http, body).await;
     }
-    let (admin, group) =
-        (admin_of(&http).with_timeout(support::timeout(&http, TIMEOUT_MS_DEFAULT)?), chosen_group(&http)?);
+    let admin = admin_of(&http).with_timeout(support::timeout(&http, TIMEOUT_MS_DEFAULT)?);
+    let group = chosen_group(&http)?;
     let shard = admin.shards().into_iter().find(|shard| Some(shard.group.get()) == group);
-    let (shard, example) = (shard.ok_or(InvalidRequest::NoSuchGroup)?.shard, r#"{"to":2}"#);
+    let shard = shard.ok_or(InvalidRequest::NoSuchGroup)?.shard;
+    let example = r#"{"to":2}"#;
     let TransferRequest { to, .. } = read_json(body, SHORT_BYTES_MAX, |why| bad_body(&why, example)).await?;
     let to = to.ok_or_else(|| bad_body("missing field `to`", example))?;
     admin.choose_leader(shard, to).await.map_err(|error| http_error(&admin, error))?;

@@ -116,7 +116,8 @@ pub(crate) fn holder_with_role<'a>(
 pub(super) fn revocation(request: &HttpRequest) -> Option<LocalBoxFuture<'static, ()>> {
     let guard = request.app_data::<Option<Arc<ReloadableAccessList>>>()?.as_ref()?;
     let needed = role_of(request)?;
-    let (token, certificate) = (bearer_token(request).map(str::to_owned), request.conn_data().cloned());
+    let token = bearer_token(request).map(str::to_owned);
+    let certificate = request.conn_data().cloned();
     let (guard, mut changes) = (Arc::clone(guard), guard.changes());
     Some(Box::pin(async move {
         while holder_with_role(&guard.list(), token.as_deref(), certificate.as_ref(), needed).is_ok() {
@@ -186,7 +187,9 @@ mod tests {
 
     #[test]
     fn unknown_routes_of_operators_need_administrator() {
-        let (read, write, administer) = (Some(Role::Read), Some(Role::Write), Some(Role::Administer));
+        let read = Some(Role::Read);
+        let write = Some(Role::Write);
+        let administer = Some(Role::Administer);
         for (method, path, role) in [
             (Method::GET, "/", None),
             (Method::HEAD, "/health/live", None),

@@ -84,7 +84,8 @@ pub(crate) async fn check_request(
 /// Refuses a change that a page of another site asks for. The application's routes also take those of `--allow-origin`, and
 /// judge preconditions by themselves.
 fn check_headers(request: &ServiceRequest) -> Result<(), InvalidRequest> {
-    let (http, is_for_operators) = (request.request(), operator_path(request.request()).is_some());
+    let http = request.request();
+    let is_for_operators = operator_path(request.request()).is_some();
     host_names::check_if_open(http)?;
     if (!http.method().is_safe() || access::opens_socket(http))
         && is_foreign_page(http)

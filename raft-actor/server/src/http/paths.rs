@@ -38,7 +38,8 @@ pub(crate) fn operator_path(request: &HttpRequest) -> Option<&str> {
 /// The router of actix-web keeps `%2F`, but a handler's arguments have a slash in its place. A middleware may merge slashes, and
 /// a handler that opens a file resolves `..`. The server cannot know which of them decides, so a rule has to hold for all.
 pub(super) fn for_each_reading(request: &HttpRequest, mut visit: impl FnMut(&str)) {
-    let (sent, routed) = (request.path(), request.match_info().as_str());
+    let sent = request.path();
+    let routed = request.match_info().as_str();
     if !sent.contains('%') && !sent.contains("//") && !sent.contains("/.") {
         return visit(without_last_slash(sent));
     }

@@ -16,7 +16,8 @@ pub(super) fn add_to(answer: ServiceResponse) -> ServiceResponse {
     let of_cause = answer.response().extensions().get::<Remedy>().copied();
     let advise = |text: &[u8]| {
         let mut body: Value = serde_json::from_slice(text).ok()?;
-        let (code, detail) = (body["error"].as_str()?, body["detail"].as_str()?);
+        let code = body["error"].as_str()?;
+        let detail = body["detail"].as_str()?;
         body["detail"] = Value::from(match of_cause.or_else(|| remedy_for(code, &node)) {
             None if code == "no_leader" && waits_to_be_added(&node) => format!(
                 "this node belongs to no cluster yet. Add it through a member: raftctl --node URL add {}=HOST:PORT. Only if the \

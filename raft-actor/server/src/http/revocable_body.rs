@@ -64,8 +64,8 @@ mod tests {
             ("text/event-stream; charset=utf-8", "data: 1", false),
             ("application/octet-stream", "backup\n\n", false),
         ] {
-            let (response, (revoke, revoked)) =
-                (HttpResponse::Ok().content_type(kind).finish(), oneshot::channel::<()>());
+            let response = HttpResponse::Ok().content_type(kind).finish();
+            let (revoke, revoked) = oneshot::channel::<()>();
             let mut body = RevocableBody::wrap(response.head(), sent.boxed(), revoked.map(drop).boxed_local());
             let mut next = async || poll_fn(|context| Pin::new(&mut body).poll_next(context)).await;
             assert!(matches!(next().await, Some(Ok(chunk)) if chunk == sent));

@@ -146,7 +146,8 @@ pub(super) struct Connection {
 
 impl Connection {
     pub(super) fn new(stream: impl ByteStream, stalled: &StalledReaders, idle: &IdleConnections) -> Self {
-        let (stalled, idle) = (stalled.clone(), IdleTimer::start(idle));
+        let stalled = stalled.clone();
+        let idle = IdleTimer::start(idle);
         let connection = Self { stream: Box::new(stream), state: Rc::default(), stalled, stall: None, idle };
         #[cfg(target_os = "linux")]
         if let Some(socket) = connection.socket() {

@@ -56,7 +56,9 @@ where
     let address = listener.local_addr()?;
     let config = AppConfig::__priv_test_new(https.is_some(), address.to_string(), address);
     let server = server.listen("http", listener, move || {
-        let (shutdown, config, limiter) = (shutdown.clone(), config.clone(), ConnectionLimiter::default());
+        let shutdown = shutdown.clone();
+        let config = config.clone();
+        let limiter = ConnectionLimiter::default();
         let http = HttpService::build()
             // This turns the timer of actix-http off. Each connection has an `IdleTimer`.
             .keep_alive(KeepAlive::Os)

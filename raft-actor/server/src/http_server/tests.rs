@@ -22,7 +22,8 @@ async fn stalled_reader_is_reset_and_its_answer_is_dropped() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let mut client = std::net::TcpStream::connect(listener.local_addr().expect("an address")).expect("it listens");
     client.write_all(b"GET /endless HTTP/1.1\r\nHost: localhost\r\n\r\n").expect("a socket");
-    let (stalled, memory) = (StalledReaders::cut_off_after(Duration::from_millis(60)), Arc::new(Semaphore::new(1)));
+    let stalled = StalledReaders::cut_off_after(Duration::from_millis(60));
+    let memory = Arc::new(Semaphore::new(1));
     let held = Arc::new(Mutex::new(memory.clone().try_acquire_owned().ok()));
     let endless = move || {
         let held = held.lock().expect("no panic").take();
@@ -42,7 +43,8 @@ async fn stalled_reader_is_reset_and_its_answer_is_dropped() {
 
 #[actix_rt::test]
 async fn each_byte_that_is_read_begins_the_wait_again() {
-    let (stalled, (stream, mut reader)) = (StalledReaders::cut_off_after(Duration::from_millis(6)), duplex(1));
+    let stalled = StalledReaders::cut_off_after(Duration::from_millis(6));
+    let (stream, mut reader) = duplex(1);
     let mut connection = Connection::new(stream, &stalled, &patient());
     for _ in 0..20 {
         connection.write_u8(7).await.expect("there is room");

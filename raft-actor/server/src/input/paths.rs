@@ -33,7 +33,8 @@ impl TypedValueParser for PathParser {
 }
 
 fn resolve(path: &Path, home: Option<PathBuf>) -> Result<PathBuf, String> {
-    let (text, exists) = (path.to_string_lossy(), path.exists());
+    let text = path.to_string_lossy();
+    let exists = path.exists();
     let is_token = text.trim().len() == 64 && text.trim().bytes().all(|byte| byte.is_ascii_hexdigit());
     // The second one is the first in base64.
     let is_content = ["-----BEGIN", "LS0tLS1CRUdJT", " sha256:", "\n"].iter().any(|part| text.contains(part));

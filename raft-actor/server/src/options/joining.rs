@@ -55,7 +55,8 @@ impl FromStr for Peer {
                 .into());
         }
         let (id, address) = text.split_once('=').ok_or("expected ID=HOST:PORT, as in 2=127.0.0.1:7102")?;
-        let (id, address) = (id.trim(), address.trim());
+        let id = id.trim();
+        let address = address.trim();
         let id = match id.parse::<u64>() {
             Ok(id) if id >= 1 => id,
             Ok(_) | Err(_) => return Err(format!("{id:?} is not a node number; numbers begin at 1")),

@@ -95,7 +95,9 @@ fn update(id: &Id, change: impl FnOnce(&mut Slot)) -> bool {
 fn open(span: &Attributes<'_>) -> Option<Id> {
     with_slots(|slots| {
         let (at, slot) = (0..).zip(slots).find(|(_, slot)| slot.handles == 0)?;
-        (slot.name, slot.handles, slot.entered) = (span.metadata().name(), 1, 0);
+        slot.name = span.metadata().name();
+        slot.handles = 1;
+        slot.entered = 0;
         slot.fields.clear();
         span.record(slot);
         Some(Id::from_u64(u64::MAX - at))

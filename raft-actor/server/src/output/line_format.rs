@@ -36,7 +36,8 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> FormatEvent<S, DefaultFields> for L
         }
         line.write_str(dim)?;
         SystemTime.format_time(&mut line)?;
-        let (level, gap) = (level.as_str(), if spans.is_empty() { "" } else { " " });
+        let level = level.as_str();
+        let gap = if spans.is_empty() { "" } else { " " };
         write!(line, "{plain} {colour}{level:>5}{plain} {spans}{gap}{dim}{target}:{plain} ")?;
         if event.metadata().target() == log_crate::TARGET {
             let mut message = OnlyMessage(DefaultVisitor::new(line.by_ref(), true));

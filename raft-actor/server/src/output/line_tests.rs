@@ -17,7 +17,8 @@ fn logged(level: &str, work: impl FnOnce(LogFilter)) -> Vec<String> {
 }
 
 fn apply(index: u64, replay: bool) -> tracing::Span {
-    let (node, group) = (2_u64, 1_u64);
+    let node = 2_u64;
+    let group = 1_u64;
     tracing::error_span!(target: "raft_actor::apply", "apply", node, group, index, replay)
 }
 

@@ -60,8 +60,9 @@ impl Consumer {
         if history_begins_after > LogIndex::ZERO && self.cursor <= history_begins_after {
             // A real consumer reads the state again, and forgets what it has seen.
             self.counts[1] += u64::from(std::mem::take(&mut self.is_from_old_history));
-            (self.events, self.gaps, self.skipped_before) =
-                (Vec::new(), Vec::new(), vec![(LogIndex::ZERO, oldest.prev())]);
+            self.events = Vec::new();
+            self.gaps = Vec::new();
+            self.skipped_before = vec![(LogIndex::ZERO, oldest.prev())];
         } else {
             self.counts[0] += 1;
             self.gaps.push((self.cursor, oldest.prev()));
@@ -94,7 +95,9 @@ where
     E: Serialize + Send + 'static,
 {
     fn start(&self, client: SimClient<S>, mut chance: SimRng) -> LocalBoxFuture<'static, Verdict> {
-        let (query, consumers, node) = (self.query, Rc::clone(&self.consumers), client.node());
+        let query = self.query;
+        let consumers = Rc::clone(&self.consumers);
+        let node = client.node();
         Box::pin(async move {
             loop {
                 let cursor = consumers.borrow_mut().entry(node).or_default().cursor;
@@ -168,7 +171,8 @@ where
             if let Some((got, wanted)) =
                 events.iter().map(|got| (got, wanted.next())).find(|(got, wanted)| Some(*got) != *wanted)
             {
-                let (got, wanted) = (got.0, wanted.map(|wanted| wanted.0.get()));
+                let got = got.0;
+                let wanted = wanted.map(|wanted| wanted.0.get());
                 let what = format!(
                     "the consumer at n{node} gets an event of command {got}, but the next one is that of {wanted:?}"
                 );

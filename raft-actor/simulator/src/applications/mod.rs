@@ -102,7 +102,8 @@ pub(crate) trait AnyTasks {
 impl<S: StateMachine> AnyTasks for TypedTasks<S> {
     fn start(&self, client: &ClientParts<'_>, chance: SimRng) -> LocalBoxFuture<'static, Verdict> {
         let handle = typed::<RaftHandle<_>>(&*client.handle.typed).with_timeout(client.timeout);
-        let (checks, audit) = (client.checks.clone(), Arc::clone(client.audit));
+        let checks = client.checks.clone();
+        let audit = Arc::clone(client.audit);
         self.0.start(SimClient { handle, member: client.member, checks, audit }, chance)
     }
 
@@ -148,7 +149,8 @@ impl<S: StateMachine, F: Fn(SimClient<S>) -> T, T: Future<Output = Result<(), St
     for UserTask<F>
 {
     fn start(&self, client: SimClient<S>, _: SimRng) -> LocalBoxFuture<'static, Verdict> {
-        let (node, task) = (Some(client.node()), self.0(client));
+        let node = Some(client.node());
+        let task = self.0(client);
         Box::pin(async move { task.await.map_err(|what| Violation { invariant: "application", node, what }) })
     }
 }
@@ -201,7 +203,8 @@ impl Engine {
             return;
         };
         let Applications { all, audit } = &self.groups[group_index(group)].applications;
-        let (handle, timeout) = (handle.clone(), self.setup.request_timeout);
+        let handle = handle.clone();
+        let timeout = self.setup.request_timeout;
         let client = ClientParts { handle, timeout, member: (group, node), checks: &self.checks, audit };
         let tasks: Vec<_> =
             all.iter().map(|application| application.start(&client, SimRng::new(self.chance.number()))).collect();
@@ -221,7 +224,8 @@ impl Engine {
         &mut self,
         look: impl FnOnce(&dyn AnyReplay, &Oracle, &Applications) -> Option<R>,
     ) -> Option<R> {
-        let (group, mut result) = (&mut self.groups[self.selected], None);
+        let group = &mut self.groups[self.selected];
+        let mut result = None;
         self.checks.check_with_log(group.id, |log, responses| {
             group.replay.follow(log, responses)?;
             result = look(&*group.replay, log, &group.applications);
@@ -256,11 +260,15 @@ impl Engine {
     }
 
     fn check_alarms_ring(&mut self) -> Verdict {
-        let (group, timeout, mut deadlines) = (self.group().id, self.setup.settings.election_timeout_min(), Vec::new());
+        let group = self.group().id;
+        let timeout = self.setup.settings.election_timeout_min();
+        let mut deadlines = Vec::new();
         while let Some((deadline, due_in)) = self.next_alarm().filter(|(_, due_in)| *due_in <= AWAITED_ALARMS.0)
             && deadlines.len() < AWAITED_ALARMS.1
         {
-            let (began, leader, (before, _)) = (self.now(), self.leader(), self.checks.last_alarm(group));
+            let began = self.now();
+            let leader = self.leader();
+            let (before, _) = self.checks.last_alarm(group);
             // Clocks may still be slow, and a new leader may need to be elected.
             self.check(
                 2 * due_in + 20 * timeout,

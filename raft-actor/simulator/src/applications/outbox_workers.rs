@@ -101,7 +101,9 @@ where
         let options = options.retry_delays(Duration::from_millis(20), Duration::from_millis(250));
         let is_actor = *lock(&self.seen).are_workers_actors.get_or_insert(*chance.pick(&[false, true]));
         // An actor that holds the client would keep the group running, so the worker only has a weak reference.
-        let (seen, client, chance) = (Arc::clone(&self.seen), Arc::new(client), Mutex::new(chance));
+        let seen = Arc::clone(&self.seen);
+        let client = Arc::new(client);
+        let chance = Mutex::new(chance);
         let weak = Arc::downgrade(&client);
         let work: Arc<Work<M>> = Arc::new(move |delivery| match weak.upgrade() {
             Some(client) => attempt(&client, &seen, &chance, &delivery),
@@ -121,7 +123,8 @@ where
     }
 
     fn backlog(&self, state: &S, ctx: &QueryContext, _: &[NodeId]) -> Option<&'static str> {
-        let (status, seen) = (status::<S, M>(state, ctx)?, lock(&self.seen));
+        let status = status::<S, M>(state, ctx)?;
+        let seen = lock(&self.seen);
         match seen.phase {
             BadMessages::None => (status.pending > 0).then_some("every message of the outbox is delivered"),
             // The group still follows the rules of version 0.1.1, which count no failures and promise no turns.
@@ -137,7 +140,8 @@ where
 
     fn set_bad_messages(&self, phase: BadMessages) {
         let seen = &mut *lock(&self.seen);
-        (seen.phase, seen.unrepeated) = (phase, seen.bad.keys().copied().collect());
+        seen.phase = phase;
+        seen.unrepeated = seen.bad.keys().copied().collect();
         seen.situations.outbox_amid_bad_messages += u64::from(phase == BadMessages::Stay && !seen.bad.is_empty());
     }
 
@@ -145,7 +149,8 @@ where
         let Some(status) = replay.state(oracle).and_then(|(state, ctx)| status::<S, M>(state, &ctx)) else {
             return Ok(());
         };
-        let (removed, done) = (status.pushed - status.pending - status.dropped, lock(&self.seen).done.len() as u64);
+        let removed = status.pushed - status.pending - status.dropped;
+        let done = lock(&self.seen).done.len() as u64;
         if done < removed {
             let what = format!("{removed} messages have left the outbox, but workers have finished only {done}");
             return Err(Violation { invariant: "delivered_at_least_once", node: None, what });
@@ -170,7 +175,9 @@ where
 /// Checks that no message is ready right after its first failure. The counts show that only if no other message is failing,
 /// and once all messages from the rules of version 0.1.1 have left.
 fn check_failures_are_delayed<S: HandlesQuery<AskOutbox<M>>, M>(replay: &ReplayChecker<S>, oracle: &Oracle) -> Verdict {
-    let (mut last, mut has_counted_failures, mut has_new_rules) = (None::<OutboxStatus>, false, false);
+    let mut last = None::<OutboxStatus>;
+    let mut has_counted_failures = false;
+    let mut has_new_rules = false;
     let mut verdict = Ok(());
     replay.for_each_state(oracle, |state, ctx| {
         let Some(now) = status::<S, M>(state, &ctx) else { return };

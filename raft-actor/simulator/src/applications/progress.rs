@@ -54,7 +54,8 @@ impl Engine {
             self.run_for(BAD_MESSAGES_FOR)?;
             self.set_bad_messages(BadMessages::Stay);
         }
-        let (voters, leader) = (self.voters(), self.leader());
+        let voters = self.voters();
+        let leader = self.leader();
         let followers: Vec<NodeId> = nodes.iter().copied().filter(|id| Some(*id) != leader).collect();
         if nodes.iter().filter(|id| voters.contains(id)).count() > voters.len() / 2 + 1 {
             let stall = *chance.pick(&[Stall::FullDisk, Stall::HangingDisk, Stall::HangingMachine]);
@@ -84,7 +85,8 @@ impl Engine {
         if !may_jump || !chance.happens(PAUSE_PARTS) {
             return Ok(false);
         }
-        let (node, pause) = (*chance.pick(nodes), Duration::from_millis(chance.between(500..=5_000)));
+        let node = *chance.pick(nodes);
+        let pause = Duration::from_millis(chance.between(500..=5_000));
         self.checks.plan_pause_in_check((self.group().id, node), Arc::clone(&self.node(node).clock), pause);
         self.run_for(Duration::from_millis(300))?;
         self.checks.cancel_pause_in_check(self.group().id);
@@ -109,7 +111,8 @@ impl Engine {
         self.run_for(Duration::from_millis(300))?;
         self.stop_new_requests();
 
-        let (waits, run) = (self.group().applications.audit.take_waits_of(node), self.node(node).run);
+        let waits = self.group().applications.audit.take_waits_of(node);
+        let run = self.node(node).run;
         let applied =
             |sim: &Self| sim.observed_state(node).filter(|_| sim.node(node).run == run).map(|now| now.applied);
         let stuck_at = applied(self).filter(|applied| self.running().iter().any(|other| other.commit > *applied));

@@ -77,7 +77,8 @@ impl ClusterRecords {
                 Ok(true)
             }
             TombstoneProgress::Closed => {
-                let (base, last) = (disk.base(), disk.last());
+                let base = disk.base();
+                let last = disk.last();
                 ensure!(
                     "destroyed_for_good",
                     id,
@@ -98,12 +99,16 @@ impl ClusterRecords {
         let gone = self.lost.remove(&id).unwrap_or(last);
         self.wiped.insert(id, gone);
         member.writes.clear();
-        (member.run, member.is_stored, member.tombstone) = (None, false, TombstoneProgress::Closed);
+        member.run = None;
+        member.is_stored = false;
+        member.tombstone = TombstoneProgress::Closed;
         self.destroyed_voter = self.destroyed_voter.or(self.is_voter(id).then_some(id));
     }
 
     fn check_rejoin(&mut self, id: NodeId, member: &mut MemberRecord, disk: &dyn DurableData) -> Verdict {
-        let (old, new, last) = (member.durable.hard_state, disk.hard_state(), disk.last().max(disk.snapshot()));
+        let old = member.durable.hard_state;
+        let new = disk.hard_state();
+        let last = disk.last().max(disk.snapshot());
         ensure!(
             "destroyed_for_good",
             id,
@@ -118,7 +123,9 @@ impl ClusterRecords {
             "n{id} has destroyed a member with {old:?}, and rejoins with {new:?}"
         );
         self.lost.extend(self.wiped.get(&id).map(|gone| (id, gone.clone())));
-        (member.durable.hard_state, member.covered, member.tombstone) = (new, LogIndex::ZERO, TombstoneProgress::None);
+        member.durable.hard_state = new;
+        member.covered = LogIndex::ZERO;
+        member.tombstone = TombstoneProgress::None;
         self.situations.destroyed_group_rejoined += 1;
         Ok(())
     }

@@ -15,7 +15,8 @@ impl ClusterRecords {
         if self.check_tombstone(id, member, disk)? {
             return Ok(());
         }
-        let (before, after) = (member.durable.hard_state, disk.hard_state());
+        let before = member.durable.hard_state;
+        let after = disk.hard_state();
         self.check_stored_vote(id, before, after)?;
         let is_cut = before.damage != after.damage && after.damage.is_some();
         if is_cut {
@@ -24,7 +25,8 @@ impl ClusterRecords {
         member.durable.hard_state = after;
         self.check_stored_snapshot(id, member.durable.snapshot, disk)?;
         member.durable.snapshot = disk.snapshot();
-        let (base, last) = (disk.base(), disk.last());
+        let base = disk.base();
+        let last = disk.last();
         let log = &mut member.durable.log;
         if base.index > log.last().index || (base != log.base() && !log.contains(base)) {
             self.check_discarded_entries(id, log, base)?;

@@ -28,7 +28,8 @@ impl ClusterRecords {
                     Some(write) => self.record_log_write(step, member, write, disks)?,
                     None => (None, None),
                 };
-                let (seq, hard_state) = (*seq, *hard_state);
+                let seq = *seq;
+                let hard_state = *hard_state;
                 member.writes.push_back(PendingWrite { seq, ordered_at, hard_state, end, removes_from });
             }
         }

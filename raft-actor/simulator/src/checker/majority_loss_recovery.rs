@@ -99,7 +99,8 @@ impl Checker {
     /// Records that the node which was just recovered commits its whole log at its next start, and continues from a
     /// snapshot at the index `above`. The indexes before that count as no-ops.
     pub(crate) fn continue_above(&mut self, node: NodeId, disk: &dyn DurableData, above: LogIndex) -> Verdict {
-        let (known, end) = (&mut self.known, disk.last());
+        let known = &mut self.known;
+        let end = disk.last();
         let kept = known.written.retain_log_ending_at(end.max(known.commits.last())).unwrap_or_default();
         let committed = known.commits.last();
         let entries = known.kept_state.take().map(|state| state.entries).unwrap_or_default();
@@ -231,7 +232,8 @@ impl ClusterRecords {
         else {
             return Ok(());
         };
-        let (snapshot, base) = (disk.snapshot(), disk.base());
+        let snapshot = disk.snapshot();
+        let base = disk.base();
         ensure!(
             "recovery_keeps_the_state",
             id,

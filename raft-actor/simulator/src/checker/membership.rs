@@ -72,7 +72,8 @@ impl ClusterRecords {
             return;
         }
         let mut all = run.log.configurations().iter().rev().copied();
-        let (new, old) = (self.written.configuration(all.next()), self.written.configuration(all.next()));
+        let new = self.written.configuration(all.next());
+        let old = self.written.configuration(all.next());
         run.windows.retain(|peer, _| old.is_member(*peer) || !new.is_member(*peer));
     }
 

@@ -149,7 +149,8 @@ impl Checker {
         if let Some(member) = self.members.get_mut(&node) {
             let run = member.run.take();
             member.covered = run.map_or(member.covered, |run| run.state.snapshot.index);
-            (member.held, member.loaded) = (None, None);
+            member.held = None;
+            member.loaded = None;
         }
     }
 
@@ -343,7 +344,8 @@ impl Checker {
     pub fn record_opened_state(&mut self, node: NodeId, index: LogIndex) {
         self.known.watches_machines = true;
         let member = self.members.entry(node).or_default();
-        (member.held, member.loaded) = (Some(index), Some(index));
+        member.held = Some(index);
+        member.loaded = Some(index);
     }
 
     /// Records that a server's state machine has loaded a state whose last command is at `index`. That happens before

@@ -24,7 +24,8 @@ impl ClusterRecords {
     /// Checks that a member's newest snapshot is durable, was committed and fits its log.
     pub(super) fn check_snapshot(&mut self, step: Step<'_>, is_installed: bool, disks: &dyn Disks) -> Verdict {
         let Step { id, before, after } = step;
-        let (old, new) = (before.snapshot, after.snapshot);
+        let old = before.snapshot;
+        let new = after.snapshot;
         if old == new {
             return Ok(());
         }
@@ -108,7 +109,8 @@ impl ClusterRecords {
     /// Checks that the newest snapshot on a disk is never lost and was committed, and that the log begins no later than
     /// its end.
     pub(super) fn check_stored_snapshot(&self, id: NodeId, old: LogPosition, disk: &dyn DurableData) -> Verdict {
-        let (new, base) = (disk.snapshot(), disk.base());
+        let new = disk.snapshot();
+        let base = disk.base();
         let is_kept = new.index >= old.index;
         ensure!(
             "what_is_durable_stays",

@@ -55,7 +55,9 @@ impl SpecificationCheck {
     fn judge(&mut self, node: NodeId, raft: &Raft) -> Verdict {
         self.observed.drain(..).try_for_each(|observation| {
             self.refinement.observe(node.get(), &observation).map_err(|(invariant, rule)| {
-                let (term, last, commit) = (raft.term(), raft.log().last(), raft.commit());
+                let term = raft.term();
+                let last = raft.log().last();
+                let commit = raft.commit();
                 let what = format!(
                     "n{node}@{term} (last {last}, commit {commit}) breaks the rule \"{rule}\": {observation:?}"
                 );

@@ -22,7 +22,9 @@ impl ClusterRecords {
             ensure!("starts_with_what_is_durable", id, false, "n{id} takes a step, but was not started");
             return Ok(());
         };
-        let (before, cause, owes) = (run.state, run.cause, !member.writes.is_empty());
+        let before = run.state;
+        let cause = run.cause;
+        let owes = !member.writes.is_empty();
         let after = CoreState::capture(raft);
         let step = Step::new(id, &before, &after);
         if let InputSummary::Persisted(seq) = cause {

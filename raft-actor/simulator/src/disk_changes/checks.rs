@@ -140,7 +140,8 @@ struct StepObserver(SharedChecks, ServerId);
 
 impl Observer for StepObserver {
     fn before(&self, group: GroupId, raft: &Raft, input: &Input) {
-        let (checks, latest) = (&mut *self.0.lock(), raft.log().configuration());
+        let checks = &mut *self.0.lock();
+        let latest = raft.log().configuration();
         checks.before = Some((raft.into(), raft.log().last()));
         if let Input::Received { from, message: Message::AppendEntriesReply(_) } = *input
             && let Some((tenant, sender)) = checks.tenant_of(self.1, group).zip(checks.sender)
@@ -225,7 +226,8 @@ impl Checks {
 
     fn on_step(&mut self, server: ServerId, group: GroupId, raft: &Raft, effects: &[Effect]) {
         let Some((before, last_before)) = self.before.take() else { return };
-        let (after, log) = (TracedMemberState::from(raft), raft.log());
+        let after = TracedMemberState::from(raft);
+        let log = raft.log();
         self.steps += 1;
         if !effects.is_empty() {
             self.trace_member(server, group);
@@ -261,7 +263,8 @@ impl Checks {
         member.tenant =
             (log.last().index > LogIndex::ZERO).then(|| member.tenant.or(source).unwrap_or(member.created_for));
         member.leads = (after.role == Role::Leader).then_some(after.term);
-        (member.is_damaged, member.has_suffrage) = (raft.damage().is_some(), raft.has_suffrage());
+        member.is_damaged = raft.damage().is_some();
+        member.has_suffrage = raft.has_suffrage();
         if std::mem::replace(&mut member.configured_at, log.configured_at()) != log.configured_at() {
             member.configuration = log.configuration().clone();
         }
@@ -294,7 +297,8 @@ impl Checks {
     }
 
     fn on_commit(&mut self, (server, group): (ServerId, GroupId), tenant: TenantId, raft: &Raft, before: LogIndex) {
-        let (log, commit) = (raft.log(), raft.commit());
+        let log = raft.log();
+        let commit = raft.commit();
         let known = self.histories[tenant].commit();
         for index in (before.next().get()..=commit.get()).map(LogIndex::new) {
             if let Some(term) = log.term_at(index)

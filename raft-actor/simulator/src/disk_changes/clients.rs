@@ -57,8 +57,10 @@ impl World {
             }) {
                 continue;
             }
-            let (handle, checks) = (handle.with_timeout(Duration::from_secs(1)), self.checks.clone());
-            let (record, seen) = ((tenant, self.chance.number() as u32), checks.lock().histories[tenant].journal.len());
+            let handle = handle.with_timeout(Duration::from_secs(1));
+            let checks = self.checks.clone();
+            let record = (tenant, self.chance.number() as u32);
+            let seen = checks.lock().histories[tenant].journal.len();
             let Some(process) = self.running(server) else { return };
             process.tasks.spawn(async move {
                 let (answer, length_min) = match request {

@@ -80,8 +80,10 @@ impl World {
         let any = NodeId::new(self.chance.between(1..=self.habits.hosts));
         let node = if self.percent(50) { self.habits.unlucky } else { any };
         let servers = self.servers_in_use();
-        let (one, other) = (*self.chance.pick(&servers), *self.chance.pick(&servers));
-        let (until_us, live) = (self.end_of_fault(), self.live_tenants());
+        let one = *self.chance.pick(&servers);
+        let other = *self.chance.pick(&servers);
+        let until_us = self.end_of_fault();
+        let live = self.live_tenants();
         let Some(tenant) = self.pick(&live) else { return self.create_tenant(None) };
         match self.chance.between(0..=19) {
             0..=3 if live.len() < TENANTS_MAX => self.create_tenant(None),
@@ -127,7 +129,8 @@ impl World {
         let mut nodes = self.nodes();
         nodes.sort_by_cached_key(|_| self.chance.number());
         // The trace names no group below 2.
-        let (mut group, mut destroyed_on) = (GroupId::new(self.tenants.len() as u64 + 2), BTreeSet::new());
+        let mut group = GroupId::new(self.tenants.len() as u64 + 2);
+        let mut destroyed_on = BTreeSet::new();
         let size = nodes.len().min(*self.chance.pick(&[3, 3, 3, 3, 5]));
         let mut founders = if self.percent(15) { 1 } else { size };
         if let Some(former) = former.map(|former| &self.tenants[former]) {
@@ -138,7 +141,9 @@ impl World {
             };
             nodes.sort_by_key(has_used);
             if let unused @ 1.. = nodes.partition_point(|node| !has_used(node)) {
-                (group, destroyed_on, founders) = (former.group, former.destroyed_on.clone(), founders.min(unused));
+                group = former.group;
+                destroyed_on = former.destroyed_on.clone();
+                founders = founders.min(unused);
                 self.situations.group_id_reused += 1;
             }
         }
@@ -155,7 +160,8 @@ impl World {
         }
         let new = self.tenants.len();
         self.add_tenant(GroupId::new(new as u64 + 2), &nodes, nodes.len(), BTreeSet::new());
-        (self.tenants[id].is_deleted, self.tenants[new].is_created_at_each_start) = (true, true);
+        self.tenants[id].is_deleted = true;
+        self.tenants[new].is_created_at_each_start = true;
         self.situations.founded_with_other_id += 1;
         Some(new)
     }
@@ -197,7 +203,8 @@ impl World {
 
     /// Moves a member to this node. If the node has one, destroys that without removing it, so that it has to rejoin.
     fn move_member(&mut self, id: TenantId, node: NodeId) {
-        let (server, tenant) = (self.current(node), &self.tenants[id]);
+        let server = self.current(node);
+        let tenant = &self.tenants[id];
         if tenant.wanted.contains(&node) {
             let runs = self.running(server).is_some_and(|at| at.program.handles.borrow().contains_key(&tenant.group));
             if runs && self.checks.lock().histories[id].configuration.is_some() && self.can_spare(id, server) {
@@ -272,7 +279,8 @@ impl World {
         self.network.cut_until_us.clear();
         self.switch_off_replaced(|_| true);
         for server in self.servers_in_use() {
-            (self.servers[server].starts_at_us, self.servers[server].paused_until_us) = (0, 0);
+            self.servers[server].starts_at_us = 0;
+            self.servers[server].paused_until_us = 0;
         }
     }
 }

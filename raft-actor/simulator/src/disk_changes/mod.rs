@@ -82,7 +82,9 @@ pub fn run(seed: u64, lasting: Duration, traced: bool) -> Result<Report, Box<Fai
 impl World {
     fn new(seed: u64, traced: bool) -> Self {
         let mut chance = SimRng::new(seed);
-        let (habits, checks, schedule) = (Habits::draw(&mut chance), SharedChecks::new(traced), EventQueue::new());
+        let habits = Habits::draw(&mut chance);
+        let checks = SharedChecks::new(traced);
+        let schedule = EventQueue::new();
         let (time, servers, tenants, network, is_calm, events, tally, situations) = Default::default();
         Self { time, schedule, chance, habits, servers, tenants, network, checks, is_calm, events, tally, situations }
     }

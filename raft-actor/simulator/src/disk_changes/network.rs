@@ -199,7 +199,8 @@ impl World {
     }
 
     fn send(&mut self, server: ServerId, envelope: Box<Envelope>, lane: Lane) {
-        let (to, tenant) = (envelope.to, self.checks.lock().tenant_of_message(server, &envelope));
+        let to = envelope.to;
+        let tenant = self.checks.lock().tenant_of_message(server, &envelope);
         let message = Content::Message(envelope, tenant);
         if let Some(main) = self.open_connection(server, to, Lane::Main) {
             if !self.peer(server, to).outgoing.contains_key(&lane) {
@@ -291,7 +292,8 @@ impl World {
         }
         self.run_server(server);
         let checks = &mut *self.checks.lock();
-        (checks.arriving, checks.sender) = (None, None);
+        checks.arriving = None;
+        checks.sender = None;
     }
 
     fn retry(&mut self, id: ConnectionId) {
@@ -322,7 +324,8 @@ impl World {
     }
 
     fn on_greeting(&mut self, server: ServerId, id: ConnectionId, hello: Hello, claims: &MembershipClaims) {
-        let (Connection { from, lane, .. }, node) = (self.network.connections[id], hello.node);
+        let Connection { from, lane, .. } = self.network.connections[id];
+        let node = hello.node;
         let Some((own, host)) = self.listener(server) else { return };
         let verdict = host.admit_with(&hello, claims).map(|()| Box::new(own.clone()));
         self.note(server, if verdict.is_ok() { "admits server" } else { "refuses server" }, from as u64);
@@ -346,7 +349,8 @@ impl World {
         let Connection { from, peer, lane: Lane::Main, .. } = self.network.connections[id] else { return };
         self.host(from).confirmed(hello);
         let peer = self.peer(from, peer);
-        (peer.refusal, peer.reached) = (None, Some(by));
+        peer.refusal = None;
+        peer.reached = Some(by);
         std::mem::take(&mut peer.waiting).into_iter().for_each(|message| self.transmit(id, message));
     }
 

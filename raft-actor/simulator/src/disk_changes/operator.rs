@@ -110,10 +110,13 @@ impl World {
     /// Returns what a server has to do with the group id whose `latest` tenant this is, and for which tenant. `runs` is
     /// `None` if the server has no member.
     fn next_action(&self, server: ServerId, latest: TenantId, runs: Option<bool>) -> Option<(Action, TenantId)> {
-        let (checks, node, group) = (self.checks.lock(), self.servers[server].node, self.tenants[latest].group);
+        let checks = self.checks.lock();
+        let node = self.servers[server].node;
+        let group = self.tenants[latest].group;
         let member = checks.members.get(&(server, group)).filter(|_| runs.is_some());
         let id = member.map_or(latest, |member| member.tenant.unwrap_or(member.created_for));
-        let (tenant, history) = (&self.tenants[id], &checks.histories[id]);
+        let tenant = &self.tenants[id];
+        let history = &checks.histories[id];
         let was_destroyed = self.tenants[latest].destroyed_on.contains(&server);
         let is_removed = history.configuration.as_ref().is_some_and(|last| !last.is_member(node));
         let is_needed = !tenant.is_deleted && (tenant.wanted.contains(&node) || (runs.is_some() && !is_removed));
@@ -138,7 +141,9 @@ impl World {
 
     pub(super) fn act(&mut self, server: ServerId, id: TenantId, action: Action) {
         let (Some(process), tenant) = (self.running(server), &self.tenants[id]) else { return };
-        let (program, checks, group) = (Rc::clone(&process.program), self.checks.clone(), tenant.group);
+        let program = Rc::clone(&process.program);
+        let checks = self.checks.clone();
+        let group = tenant.group;
         let Some(host) = program.host.get().filter(|_| program.busy.borrow_mut().insert(group)).cloned() else {
             return;
         };
@@ -148,7 +153,8 @@ impl World {
             let member = Member { created_for: id, is_damaged: action == Action::Rejoin, ..Member::default() };
             checks.lock().members.insert((server, group), member);
         }
-        let (options, mut founders) = (GroupOptions::default().add_nodes(tenant.adds_nodes), tenant.founders.clone());
+        let options = GroupOptions::default().add_nodes(tenant.adds_nodes);
+        let mut founders = tenant.founders.clone();
         if tenant.listed.contains(&self.servers[server].node) && checks.lock().histories[id].configuration.is_none() {
             founders.retain(|node, _| tenant.listed.contains(node));
         }
@@ -180,7 +186,8 @@ impl World {
 
     /// Returns a majority of the founders that have the same first entry on their present disks, if the group has not begun.
     pub(super) fn agreed_founders(&self, id: TenantId) -> Option<BTreeSet<NodeId>> {
-        let (checks, tenant) = (self.checks.lock(), &self.tenants[id]);
+        let checks = self.checks.lock();
+        let tenant = &self.tenants[id];
         if !tenant.is_created_at_each_start || checks.histories[id].configuration.is_some() {
             return None;
         }
@@ -206,7 +213,8 @@ impl World {
         tenant.waited_ticks += 1;
         let can_shorten = tenant.listed.len() == tenant.founders.len() && agreed != tenant.listed;
         if can_shorten && has_first_disk && tenant.waited_ticks > PATIENCE_TICKS {
-            (tenant.listed, tenant.to_restart) = (agreed, servers);
+            tenant.listed = agreed;
+            tenant.to_restart = servers;
             self.situations.founder_left_out += 1;
         }
     }
@@ -231,7 +239,8 @@ impl World {
         let Some(leader) = self.pick(&self.leaders(id)).filter(|_| self.percent(percent)) else { return };
         // The operator may take a replaced host for one that has only moved.
         let skips_removal = !self.is_calm && self.percent(25);
-        let (checks, tenant) = (self.checks.lock(), &self.tenants[id]);
+        let checks = self.checks.lock();
+        let tenant = &self.tenants[id];
         let latest = &checks.members[&(leader, tenant.group)].configuration;
         let has_its_disk = |voter: &NodeId| {
             let server = self.current(*voter);
@@ -257,7 +266,8 @@ impl World {
 
     /// Returns whether each configuration that may be in force keeps a majority of its disks, even `without` a server.
     pub(super) fn has_majority(&self, id: TenantId, without: Option<ServerId>) -> bool {
-        let (checks, tenant) = (self.checks.lock(), &self.tenants[id]);
+        let checks = self.checks.lock();
+        let tenant = &self.tenants[id];
         let is_intact = |server: ServerId, configuration: &Configuration| {
             let has_lost_nothing = match checks.members.get(&(server, tenant.group)) {
                 Some(member) if member.is_of_other_attempt(configuration) => false,
@@ -274,7 +284,8 @@ impl World {
             };
             has_lost_nothing && Some(server) != without && !self.is_replaced(server)
         };
-        let (history, first) = (&checks.histories[id], Configuration::of_voters(tenant.founders.clone()));
+        let history = &checks.histories[id];
+        let first = Configuration::of_voters(tenant.founders.clone());
         let later = checks
             .members
             .values()
@@ -287,7 +298,8 @@ impl World {
     /// Returns whether the founders have to take their group for an existing one, because an old member has reached one first,
     /// or because all have new disks that no group has added.
     pub(super) fn cannot_be_founded(&self, id: TenantId) -> bool {
-        let (checks, tenant) = (self.checks.lock(), &self.tenants[id]);
+        let checks = self.checks.lock();
+        let tenant = &self.tenants[id];
         let history = &checks.histories[id];
         let has_met_old_member = |node: &NodeId| history.misled.contains(&self.current(*node));
         let is_outside_cluster = |node: &NodeId| {
@@ -302,7 +314,8 @@ impl World {
 
     /// Returns whether the group has the wanted voters with their present disks, and each of them votes and serves.
     pub(super) fn has_healed(&self, id: TenantId) -> bool {
-        let (checks, tenant) = (self.checks.lock(), &self.tenants[id]);
+        let checks = self.checks.lock();
+        let tenant = &self.tenants[id];
         let Some(last) = checks.histories[id].configuration.as_ref().filter(|last| last.is_settled()) else {
             return false;
         };
@@ -317,7 +330,8 @@ impl World {
     }
 
     pub(super) fn describe(&self, id: TenantId) -> String {
-        let (checks, tenant) = (self.checks.lock(), &self.tenants[id]);
+        let checks = self.checks.lock();
+        let tenant = &self.tenants[id];
         let mut text = format!("tenant {id} has a majority of its disks, but does not heal: {tenant:?}");
         for (node, server) in self.nodes().into_iter().map(|node| (node, self.current(node))) {
             let Some(member) = checks.members.get(&(server, tenant.group)) else { continue };

@@ -80,7 +80,8 @@ impl World {
 
     /// Installs a server with an empty disk. It takes over the given address, or gets a new one.
     pub(super) fn add_server(&mut self, node: NodeId, address: Option<String>) -> ServerId {
-        let (id, seed) = (self.servers.len(), self.chance.number());
+        let id = self.servers.len();
+        let seed = self.chance.number();
         let sync = WorkDurationRange { min_us: 80, max_us: self.habits.delay_us_max };
         self.servers.push(Server {
             node,
@@ -112,7 +113,8 @@ impl World {
 
     fn start(&mut self, id: ServerId) {
         self.note(id, "starts", 0);
-        let (server, endpoint) = (&self.servers[id], Endpoint::default());
+        let server = &self.servers[id];
+        let endpoint = Endpoint::default();
         let builder = RaftHost::builder()
             .node(server.node)
             .transport(endpoint.transport(&server.address))
@@ -128,7 +130,8 @@ impl World {
             .seed(self.chance.number());
         let builder = if id as u64 >= self.habits.hosts { builder.join() } else { builder };
         let process = Process { program: Rc::default(), endpoint, tasks: TaskSet::new() };
-        let (program, checks) = (Rc::clone(&process.program), self.checks.clone());
+        let program = Rc::clone(&process.program);
+        let checks = self.checks.clone();
         let is_replaced = self.is_replaced(id);
         process.tasks.spawn(async move {
             match builder.start_host().await {
@@ -137,7 +140,8 @@ impl World {
                 Err(error) => checks.lock().flag("start", id, format!("does not start: {error}")),
             }
         });
-        (self.servers[id].process, self.servers[id].has_power) = (Some(process), true);
+        self.servers[id].process = Some(process);
+        self.servers[id].has_power = true;
     }
 
     /// Kills a server's process, or cuts its power.
@@ -149,7 +153,9 @@ impl World {
         } else {
             server.disk.crash_machine();
         }
-        (server.has_power, server.starts_at_us, server.paused_until_us) = (keeps_power, starts_at_us, 0);
+        server.has_power = keeps_power;
+        server.starts_at_us = starts_at_us;
+        server.paused_until_us = 0;
         self.close_incoming(id, |_| true);
         self.servers[id].process = None;
         self.servers[id].clock.drop_timers();

@@ -84,7 +84,8 @@ impl DurableReader {
     /// of a hundred groups would keep a hundred copies of the log.
     pub(crate) fn only(&self, group: GroupId) -> Self {
         let states = self.groups.states.get(&group).map(|state| (group, state.clone())).into_iter().collect();
-        let (version, segments) = (self.version, self.segments.clone());
+        let version = self.version;
+        let segments = self.segments.clone();
         let groups = GroupStates { states, only: Some(group) };
         Self { version, segments, groups, ..Self::new(self.disk.clone(), &self.directory) }
     }
@@ -256,7 +257,8 @@ impl DurableReader {
                 return Ok(false);
             }
             let path = new.pop_front().expect("it has just been read");
-            let (groups, is_oldest) = (&mut self.groups, self.segments.is_empty());
+            let groups = &mut self.groups;
+            let is_oldest = self.segments.is_empty();
             let begun = self.disk.with_durable(&path, |bytes| SegmentCursor::begin(&path, bytes, groups, is_oldest));
             let begun = begun.unwrap_or(Err((0, "the segment vanished while it was read")));
             self.segments.push_back(begun.map_err(|fault| damage_at(&path, fault))?);
@@ -281,7 +283,8 @@ impl DurableReader {
         let link = link.map_err(|fault| damage_at(next, fault))?;
         let Some(last) = self.segments.back_mut() else { return Ok(true) };
         let limit = link.previous_end.map_or(0, |end| end as usize);
-        let (path, groups) = (Arc::clone(&last.path), &mut self.groups);
+        let path = Arc::clone(&last.path);
+        let groups = &mut self.groups;
         let read = self.disk.with_durable(&path, |bytes| last.read(bytes, limit, groups));
         read.unwrap_or(Ok(())).map_err(|fault| damage_at(&path, fault))?;
         Ok(segment_number(next) == Some(last.number + 1) && last.is_continued_by(&link))
@@ -290,7 +293,8 @@ impl DurableReader {
     /// Reads the last known segment to the end of its records.
     fn read_last_segment(&mut self) -> Result<(), DiskFormatError> {
         let Some(last) = self.segments.back_mut() else { return Ok(()) };
-        let (path, groups) = (Arc::clone(&last.path), &mut self.groups);
+        let path = Arc::clone(&last.path);
+        let groups = &mut self.groups;
         let read = self.disk.with_durable(&path, |bytes| last.read(bytes, usize::MAX, groups));
         read.unwrap_or(Ok(())).map_err(|fault| damage_at(&path, fault))
     }

@@ -100,7 +100,8 @@ impl SegmentCursor {
         let beginning = SegmentHeader::decode(first.payload).map_err(|what| (0, what))?;
         let mut segment =
             Self { number, path: path.into(), beginning, end: first.end, batch: 0, is_complete: first.is_last };
-        let (mut restated, mut included) = (0, 0);
+        let mut restated = 0;
+        let mut included = 0;
         while !segment.is_complete {
             let at = segment.end;
             let record = record_at(bytes, at, number).filter(|record| record.kind == RecordKind::GroupState);

@@ -64,7 +64,8 @@ impl Engine {
 
     /// Restarts a server, or makes it the leader. Returns how much time the group need not count because of that.
     fn restart_or_transfer(&mut self, node: NodeId, how: u64, limit: Duration) -> Result<Duration, Violation> {
-        let (began, leader) = (self.now(), self.leader());
+        let began = self.now();
+        let leader = self.leader();
         match how {
             0 => self.crash(node),
             1 => self.crash_machine(node),

@@ -99,7 +99,8 @@ impl ClusterChecks {
         floor: LogIndex,
         answer: RecordedAnswer,
     ) {
-        let (state, index) = (&mut *self.lock_state(), answer.ctx.index());
+        let state = &mut *self.lock_state();
+        let index = answer.ctx.index();
         if index < floor {
             let what = format!("a waiting read at n{node} gets the state at {index}, but {floor} had been seen");
             state.record_result(Err(Violation { invariant: "waiting_read_goes_forward", node: Some(node), what }));

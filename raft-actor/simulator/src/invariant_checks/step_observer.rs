@@ -65,9 +65,11 @@ impl Observer for StepObserver {
             state.trace.step(state.now, before, after, effects);
         }
         let TracedMemberState { role, term, commit, .. } = after;
-        let (applied, last) = (raft.applied(), raft.log().last().index);
+        let applied = raft.applied();
+        let last = raft.log().last().index;
         let seen = ObservedState { node: self.node, role, term, commit, applied, last };
-        let (case, now) = (state.group_checks(group), self.clock.now());
+        let case = state.group_checks(group);
+        let now = self.clock.now();
         if role == Role::Leader && raft.next_deadline() <= now {
             case.overdue.entry(self.node).or_insert(now);
         } else if case.overdue.remove(&self.node).is_some_and(|since| since < now) {

@@ -135,10 +135,12 @@ impl<T> OperatorRequest<T> {
 /// Plans the loss of disks, in addition to the other faults of a run of this length.
 pub(crate) fn plan_lost_disks(seed: u64, life: &BTreeSet<LifecycleEvent>, length_us: u64) -> Vec<Fault> {
     let loses_disks = life.contains(&LifecycleEvent::NewDisks) || life.contains(&LifecycleEvent::SecondFounding);
-    let (mut chance, mut planned) = (SimRng::for_purpose(seed, LOST_DISKS), Vec::new());
+    let mut chance = SimRng::for_purpose(seed, LOST_DISKS);
+    let mut planned = Vec::new();
     let mut at_us = chance.between(LOST_DISK_GAP_US);
     while loses_disks && at_us < length_us {
-        let (number, rng) = (LOST_DISKS_FROM + planned.len(), [chance.number(), chance.number(), chance.number()]);
+        let number = LOST_DISKS_FROM + planned.len();
+        let rng = [chance.number(), chance.number(), chance.number()];
         planned.push(Fault { number, kind: FaultKind::WipedDisk, at_us, duration_us: 0, rng });
         at_us += chance.between(LOST_DISK_GAP_US);
     }

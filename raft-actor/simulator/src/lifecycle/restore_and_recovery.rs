@@ -94,7 +94,8 @@ impl Engine {
             let ids = self.ids();
             let id = *self.life.chance.pick(&ids);
             let Some(handle) = self.handle(id) else { return Ok(RestoreOrRecoveryStep::BackUp(None)) };
-            let (admin, is_streamed) = (handle.clone(), self.setup.streams_backups);
+            let admin = handle.clone();
+            let is_streamed = self.setup.streams_backups;
             let backup = async move {
                 if is_streamed { admin.stream_backup().await } else { admin.backup().await.map(BackupStream::from) }
             };
@@ -130,7 +131,8 @@ impl Engine {
         // An old member that needs others to be elected cannot send its log to the empty disks that join.
         let needs_others = self.checks.voters_min(GROUP) >= VOTERS_MIN;
         self.crash_all_servers(&mut chance)?;
-        let (ids, above) = (self.ids(), self.index_above_history(&mut chance));
+        let ids = self.ids();
+        let above = self.index_above_history(&mut chance);
         let (first, source) = match backup {
             Some(backup) => (Some(*chance.pick(&ids)), RecoverySource::Backup(backup.info().position)),
             None => (self.recover_any_server(&mut chance)?, RecoverySource::OwnDisk { above }),
@@ -216,7 +218,8 @@ impl Engine {
 
 /// Stores a backup in a file. Returns `None` if it cannot be read, or is damaged.
 fn store_backup(mut backup: BackupStream) -> Option<BackupFile> {
-    let (disk, mut bytes) = (SimDisk::new(0).process(), Vec::new());
+    let disk = SimDisk::new(0).process();
+    let mut bytes = Vec::new();
     backup.read_to_end(&mut bytes).ok()?;
     disk.create_directory(Path::new(BACKUPS)).expect("the disk is empty");
     let mut writer = BackupWriter::create_on(disk.clone(), Path::new(BACKUP), false).expect("the disk is empty");

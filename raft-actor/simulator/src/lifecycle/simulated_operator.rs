@@ -112,7 +112,8 @@ impl Engine {
 
     /// Plans the changes that give a server its vote in each of its groups, beginning at `from_us` or later.
     pub(super) fn begin_replacement(&mut self, node: NodeId, from_us: u64, mistake: Option<u64>, creates_groups: bool) {
-        let (now_us, mut due) = (self.now_us(), BTreeMap::new());
+        let now_us = self.now_us();
+        let mut due = BTreeMap::new();
         let is_host = |group: &usize| self.groups[*group].runs_on(node);
         let groups: Vec<usize> = (0..self.groups.len()).filter(is_host).collect();
         let first = *self.life.chance.pick(&groups);
@@ -137,7 +138,8 @@ impl Engine {
         }
         if let Some(done) = self.life.operator.replacement.take_if(|replacement| replacement.due.is_empty()) {
             let node = self.node_mut(done.node);
-            (node.is_wiped, node.has_lost_its_vote) = (false, false);
+            node.is_wiped = false;
+            node.has_lost_its_vote = false;
             self.situations.new_disk_got_its_votes += 1;
         }
     }
@@ -161,7 +163,8 @@ impl Engine {
     }
 
     fn advance_group_change(&mut self) {
-        let (place, now_us) = (self.selected, self.now_us());
+        let place = self.selected;
+        let now_us = self.now_us();
         if !self.life.operator.asked.contains_key(&place)
             && let Some(change) = self.next_change()
         {
@@ -176,7 +179,8 @@ impl Engine {
     }
 
     fn next_change(&mut self) -> Option<OperatorMemberChange> {
-        let (place, now_us) = (self.selected, self.now_us());
+        let place = self.selected;
+        let now_us = self.now_us();
         if let Some(DiskReplacement { node, due, .. }) = &mut self.life.operator.replacement {
             if !self.groups[place].runs_on(*node) {
                 due.remove(&place);
@@ -199,7 +203,8 @@ impl Engine {
     fn request_change(&mut self, change: OperatorMemberChange) {
         let Some(leader) = self.leader().and_then(|leader| self.handle(leader)) else { return };
         let committed = self.checks.configuration(self.group().id);
-        let (mut voters, mut learners): (BTreeSet<_>, BTreeSet<_>) = (committed.voters, committed.learners);
+        let mut voters: BTreeSet<_> = committed.voters;
+        let mut learners: BTreeSet<_> = committed.learners;
         let (OperatorMemberChange::Grow(id) | OperatorMemberChange::Remove(id) | OperatorMemberChange::Add(id)) =
             change;
         learners.remove(&id);

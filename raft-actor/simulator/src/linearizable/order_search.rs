@@ -258,7 +258,8 @@ impl LinearizationSearch {
             forks.push(BacktrackPoint { trail: self.trail.len(), moves });
             loop {
                 let Some(fork) = forks.last_mut() else { return SearchResult::NotLinearizable };
-                let (trail, next) = (fork.trail, fork.moves.pop());
+                let trail = fork.trail;
+                let next = fork.moves.pop();
                 self.undo_to(trail);
                 match next {
                     Some(next) => break self.make_move(next),

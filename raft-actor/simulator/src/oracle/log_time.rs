@@ -49,7 +49,8 @@ impl LogTimeRecords {
         let Some(appended) = self.appended.remove(&position) else { return Ok(()) };
         let command = StampedCommand { position, appended, time };
         let slowest = self.slowest.last().copied().unwrap_or(command);
-        let (counted, passed) = (time.saturating_sub(slowest.time), appended.since(slowest.appended));
+        let counted = time.saturating_sub(slowest.time);
+        let passed = appended.since(slowest.appended);
         if counted > passed + ACCURACY {
             let from = slowest.position;
             let what =

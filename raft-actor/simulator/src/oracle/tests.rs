@@ -81,7 +81,8 @@ fn acked_write_never_applied_is_caught() {
 #[test]
 fn acked_write_at_other_index_is_caught() {
     let mut cluster = ScriptedCluster::default();
-    let (one, two) = (cluster.send_request(RequestKind::Write), cluster.send_request(RequestKind::Write));
+    let one = cluster.send_request(RequestKind::Write);
+    let two = cluster.send_request(RequestKind::Write);
     cluster.apply_request(3, one).unwrap();
     cluster.apply_request(4, two).unwrap();
     assert_violation("acknowledged_is_applied", cluster.finish_request(one, done_at(4)));
@@ -154,7 +155,8 @@ fn write_overtaking_earlier_one_is_caught() {
     // Two concurrent writes may be applied in any order. But after another member has applied a later entry, it is too
     // late to apply one at index 4.
     let mut cluster = ScriptedCluster::default();
-    let (one, two) = (cluster.send_request(RequestKind::Write), cluster.send_request(RequestKind::Write));
+    let one = cluster.send_request(RequestKind::Write);
+    let two = cluster.send_request(RequestKind::Write);
     cluster.apply_request(5, one).unwrap();
     assert_violation("nothing_is_skipped", cluster.oracle.applied(node(2), LogIndex::ZERO, at(4), two, 0));
 }

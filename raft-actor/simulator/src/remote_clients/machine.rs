@@ -95,7 +95,8 @@ impl ClientMachine {
 
     /// Waits on the machine's clock.
     pub fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
-        let (clock, until) = (self.clock.clone(), self.clock.now().after(duration));
+        let clock = self.clock.clone();
+        let until = self.clock.now().after(duration);
         Box::pin(async move { clock.sleep_until(until).await })
     }
 
@@ -119,7 +120,8 @@ impl ClientMachine {
         let run = self.network.listening_host(node).ok_or(io::ErrorKind::ConnectionRefused)?.run;
         self.state().opened += 1;
         let wire = Wire { machine: self.clone(), number: self.state().opened, node, run };
-        let ((sender, requests), (replier, replies)) = (unbounded_channel(), unbounded_channel());
+        let (sender, requests) = unbounded_channel();
+        let (replier, replies) = unbounded_channel();
         let members = wire.members();
         tokio::task::spawn_local(wire.clone().serve(requests, replier, members.clone()));
         Ok((RequestSender(sender), ReplyReceiver { wire, members, replies }))
@@ -148,9 +150,11 @@ impl Wire {
         replier: UnboundedSender<Option<Envelope>>,
         mut told: BTreeMap<NodeId, String>,
     ) -> Option<()> {
-        let (from, mut swallowed) = (self.node, BTreeSet::new());
+        let from = self.node;
+        let mut swallowed = BTreeSet::new();
         let replies_for = |group| {
-            let (replier, to) = (replier.clone(), NodeId::new(0));
+            let replier = replier.clone();
+            let to = NodeId::new(0);
             move |reply| drop(replier.send(Some(Envelope { from, to, group, body: Body::ForwardReply(reply) })))
         };
         loop {

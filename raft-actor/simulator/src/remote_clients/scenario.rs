@@ -101,7 +101,8 @@ impl<'a> Scenario<'a> {
     }
 
     fn run<C: RemoteClients>(mut self) -> Verdict {
-        let (founders, all) = (self.groups[0].0.clone(), 0..self.groups.len());
+        let founders = self.groups[0].0.clone();
+        let all = 0..self.groups.len();
         let other = *self.chance.pick(&[Habit::Reads, Habit::Waits]);
         for habit in [Habit::Writes, other, Habit::Rests] {
             self.add_client::<C>(&founders, all.clone().map(|group| (group, habit)).collect());
@@ -182,7 +183,8 @@ impl<'a> Scenario<'a> {
     /// Replaces up to `count` members of a group with spare servers. The hosts that are no longer needed keep running,
     /// destroy the group, or are switched off.
     fn replace_members(&mut self, group: usize, count: usize) -> Verdict {
-        let (mut members, mut removed) = (self.groups[group].0.clone(), Vec::new());
+        let mut members = self.groups[group].0.clone();
+        let mut removed = Vec::new();
         let count = count.min(members.len()).min(self.spares.len());
         for _ in 0..count {
             let id = self.any(members.iter().copied());
@@ -264,7 +266,10 @@ impl<'a> Scenario<'a> {
         users.for_each(|user| user.is_awaited.set(wakes_resting || user.habit != Habit::Rests));
         self.run_until(BOUND, |scenario| scenario.unserved().is_none())?;
         let Some((plan, user)) = self.unserved() else { return Ok(()) };
-        let (group, habit, error, seconds) = (user.group, user.habit, user.last_error.borrow(), BOUND.as_secs());
+        let group = user.group;
+        let habit = user.habit;
+        let error = user.last_error.borrow();
+        let seconds = BOUND.as_secs();
         let what = format!(
             "{after}, and group {group} has a leader, but a client is not served within {seconds}s: {habit:?}, {plan:?}; \
              its last error: {error}"
@@ -293,7 +298,8 @@ impl<'a> Scenario<'a> {
 
     /// Runs the servers and the clients until `wanted` holds. Returns whether it did within `limit`.
     fn run_until(&mut self, limit: Duration, mut wanted: impl FnMut(&mut Self) -> bool) -> Result<bool, Violation> {
-        let (end, waker) = (self.sim.now() + limit, Waker::from(Arc::clone(&self.woken)));
+        let end = self.sim.now() + limit;
+        let waker = Waker::from(Arc::clone(&self.woken));
         loop {
             self.clock.wake_due_timers();
             self.sim.checks.at(self.sim.now_us());

@@ -58,13 +58,15 @@ impl User {
     ) {
         loop {
             machine.sleep(Duration::from_millis(1 + machine.random() % PAUSE_MS_MAX)).await;
-            let (was_awaited, seen) = (self.is_awaited.get(), self.bounds.seen.get());
+            let was_awaited = self.is_awaited.get();
+            let seen = self.bounds.seen.get();
             if self.habit == Habit::Rests && !was_awaited {
                 continue;
             }
             match self.request(&client, seen).await {
                 Ok(value) => {
-                    let (least, most) = (seen + u64::from(self.habit == Habit::Writes), self.bounds.written.get());
+                    let least = seen + u64::from(self.habit == Habit::Writes);
+                    let most = self.bounds.written.get();
                     if !(least..=most).contains(&value) {
                         let what = format!("group {} answers {value}, not {least} to {most}", self.group);
                         checks.flag_violation("remote_answer_is_right", None, what);

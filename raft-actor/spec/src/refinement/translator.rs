@@ -96,7 +96,8 @@ impl StepTranslator {
 
     /// Translates the result of a step.
     pub fn after(&mut self, raft: &Raft, effects: &[Effect], observed: &mut Vec<Observation>) {
-        let (term, leads) = (raft.term().get(), raft.role() == Role::Leader);
+        let term = raft.term().get();
+        let leads = raft.role() == Role::Leader;
         let appends = |effect: &Effect| match effect {
             Effect::Persist { log: Some(LogWrite::Append(entries)), .. } => {
                 entries.iter().any(|entry| position(entry.position) != FIRST_ENTRY)
@@ -151,12 +152,16 @@ impl StepTranslator {
                 | Effect::Halt { .. } => {}
             }
         }
-        (self.leads, self.follows_another) = (leads.then_some(term), false);
+        self.leads = leads.then_some(term);
+        self.follows_another = false;
     }
 
     fn order_hard_state(&mut self, write: WriteSeq, me: NodeId, HardState { term, vote, damage: _ }: HardState) {
         if term.get() != self.ordered().term {
-            self.order(write, Action::EnterTerm(term.get()), |disk| (disk.term, disk.vote) = (term.get(), None));
+            self.order(write, Action::EnterTerm(term.get()), |disk| {
+                disk.term = term.get();
+                disk.vote = None;
+            });
         }
         if let Some(candidate) = vote.filter(|_| vote != self.ordered().vote) {
             let action = if candidate == me { Action::Campaign } else { Action::Vote(candidate.get()) };

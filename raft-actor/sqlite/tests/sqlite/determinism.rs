@@ -183,7 +183,8 @@ async fn old_rules_hold_until_all_members_agree_and_then_no_rowid_is_random() {
 
 /// Returns a note in which the leader has a version of SQLite that does not exist.
 fn note_of_other_sqlite(leader: &Sqlite) -> Vec<u8> {
-    let (mut note, own) = (leader.preamble_note().expect("it has one"), rusqlite::version().as_bytes());
+    let mut note = leader.preamble_note().expect("it has one");
+    let own = rusqlite::version().as_bytes();
     let at = note.windows(own.len()).position(|bytes| bytes == own).expect("the note names the version");
     note[at] = b'9';
     note
@@ -191,15 +192,16 @@ fn note_of_other_sqlite(leader: &Sqlite) -> Vec<u8> {
 
 #[test]
 fn member_with_another_sqlite_applies_nothing_unless_a_build_allows_it() {
-    let (own, other) = (rusqlite::version(), format!("9{}", &rusqlite::version()[1..]));
+    let own = rusqlite::version();
+    let other = format!("9{}", &rusqlite::version()[1..]);
     for (member_accepts, leader_accepts, applies) in
         [("1.0.0", "1.0.0", false), (other.as_str(), "1.0.0", true), ("1.0.0", own, true)]
     {
         let [member_dir, leader_dir] = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
         let open =
             |directory: &Path, accepts| Sqlite::open(directory, "").expect("opens").with_compatible_sqlite(accepts);
-        let (mut member, note) =
-            (open(member_dir.path(), member_accepts), note_of_other_sqlite(&open(leader_dir.path(), leader_accepts)));
+        let mut member = open(member_dir.path(), member_accepts);
+        let note = note_of_other_sqlite(&open(leader_dir.path(), leader_accepts));
         let first =
             open(leader_dir.path(), member_accepts).apply_preamble(&Preamble::for_test(1, Duration::ZERO, 0, &note));
         assert_eq!(first.err().map(|error| error.kind()), (!applies).then_some(std::io::ErrorKind::Unsupported));

@@ -30,8 +30,8 @@ pub(crate) async fn begin_with(backup: &Path, build: impl Build) -> Cluster {
 }
 
 async fn back_up(cluster: &Cluster, file: &Path) {
-    let (mut stream, mut writer) =
-        (cluster.any().admin().stream_backup().await.expect("served"), BackupWriter::create(file).expect("new"));
+    let mut stream = cluster.any().admin().stream_backup().await.expect("served");
+    let mut writer = BackupWriter::create(file).expect("new");
     std::io::copy(&mut stream, &mut writer).expect("there is space");
     writer.finish().expect("complete");
 }

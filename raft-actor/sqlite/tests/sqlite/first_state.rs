@@ -51,7 +51,8 @@ fn refused_schema_leaves_nothing_behind() {
 /// Version 0.1.2 added its table to any file.
 #[actix_rt::test]
 async fn member_with_rows_that_no_log_has_stops_and_keeps_them() {
-    let (mut cluster, build) = (Cluster::new(1), with_schema("CREATE TABLE t (v)"));
+    let mut cluster = Cluster::new(1);
+    let build = with_schema("CREATE TABLE t (v)");
     cluster.restart(1, build).await;
     cluster.must("INSERT INTO t VALUES (1)").await;
     let old = "CREATE TABLE raft_records (key BLOB PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID; CREATE TABLE t (v)";

@@ -123,7 +123,8 @@ const RESTOCK: Function<(), i64> = Function::new("restock", |db, ()| {
 
 #[actix_rt::test]
 async fn new_function_waits_for_its_version() {
-    let (mut cluster, new) = (Cluster::of_three(shop).await, shop_with(|| RESTOCK.since(1), 1));
+    let mut cluster = Cluster::of_three(shop).await;
+    let new = shop_with(|| RESTOCK.since(1), 1);
     cluster.restart(1, new).await;
     for (leader, words) in [(2, "the leader's build has no function restock"), (1, "needs migration 1")] {
         cluster.lead_with(leader).await;

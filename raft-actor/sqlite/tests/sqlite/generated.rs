@@ -111,8 +111,8 @@ impl Generator {
 
     fn command(&mut self) -> Vec<String> {
         if self.0.random_ratio(1, 25) {
-            let (name, keys) =
-                (self.fill("{T}"), self.fill("{PRAGMA foreign_keys = OFF|PRAGMA defer_foreign_keys = ON|SELECT 1}"));
+            let name = self.fill("{T}");
+            let keys = self.fill("{PRAGMA foreign_keys = OFF|PRAGMA defer_foreign_keys = ON|SELECT 1}");
             let copy = format!("INSERT OR IGNORE INTO new (id, a, b) SELECT id, a, b FROM {name}");
             let rename = ["PRAGMA legacy_alter_table = ON".to_owned(), format!("ALTER TABLE new RENAME TO {name}")];
             return [keys, self.table("new"), copy, format!("DROP TABLE {name}")].into_iter().chain(rename).collect();
@@ -194,8 +194,8 @@ async fn run_seed(seed: u64) -> usize {
     let mut generator = Generator(ChaCha8Rng::seed_from_u64(seed));
     let schema = generator.schema();
     println!("seed {seed}:\n{schema}");
-    let (mut cluster, build) =
-        (Cluster::new(3), |directory: &Path| Ok(Sqlite::open(directory, &schema)?.with_function(RUN_AND_LOG)));
+    let mut cluster = Cluster::new(3);
+    let build = |directory: &Path| Ok(Sqlite::open(directory, &schema)?.with_function(RUN_AND_LOG));
     cluster.adjust = |host| {
         host.log_tail(0).settings(raft_actor::Settings {
             election_timeout_ms_min: 400,
@@ -204,7 +204,8 @@ async fn run_seed(seed: u64) -> usize {
         })
     };
     cluster.restart_all(build).await;
-    let (plain, mut accepted) = (cluster.hosts.dir.path().join("plain.db"), 0);
+    let plain = cluster.hosts.dir.path().join("plain.db");
+    let mut accepted = 0;
     Connection::open(&plain).and_then(|db| db.execute_batch(&schema)).expect("valid");
     // This member ends its batches at random.
     let mut batched = Alone::new(raft_actor::revision::NEWEST, build);

@@ -30,7 +30,8 @@ async fn insert_twice(raft: &RaftHandle<Sqlite>) {
 
 #[actix_rt::test]
 async fn keys_reach_new_members_and_outlive_restarts() {
-    let (mut cluster, build) = (Cluster::new(1), with_schema(SCHEMA));
+    let mut cluster = Cluster::new(1);
+    let build = with_schema(SCHEMA);
     cluster.adjust =
         |host| host.settings(raft_actor::Settings { log_tail_entries: 0, log_tail_bytes_max: 0, ..Default::default() });
     cluster.restart(1, build).await;
@@ -47,7 +48,8 @@ async fn keys_reach_new_members_and_outlive_restarts() {
 
 #[actix_rt::test]
 async fn released_database_log_and_backup_keep_their_keys() {
-    let (directory, build) = (Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/keys"), with_schema(SCHEMA));
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/keys");
+    let build = with_schema(SCHEMA);
     for has_database in [true, false] {
         let mut cluster = Cluster::new(1);
         copy_directory(&directory.join("data"), &cluster.hosts.data_dir(1));

@@ -33,7 +33,8 @@ fn migrated_database_keeps_the_contract() {
 
 #[actix_rt::test]
 async fn rolling_upgrade_migrates_when_the_last_member_lists_the_scripts() {
-    let (mut cluster, new) = (Cluster::of_three(with(&[])).await, with(&[ADD_COLUMN, REBUILD]));
+    let mut cluster = Cluster::of_three(with(&[])).await;
+    let new = with(&[ADD_COLUMN, REBUILD]);
     cluster.must(&format!("{ROWS}; UPDATE users SET name = 'bob' WHERE id = 2")).await;
     cluster.restart(1, new).await;
     cluster.restart(2, new).await;
@@ -84,7 +85,8 @@ async fn first_requests_of_a_cluster_find_the_migrated_tables() {
                 })
             };
             cluster.restart_all(with(scripts)).await;
-            let (read, write) = (cluster.node(nodes).read(Statement::new(sql)), cluster.node(1).write(command(sql)));
+            let read = cluster.node(nodes).read(Statement::new(sql));
+            let write = cluster.node(1).write(command(sql));
             read.await.expect("served").expect("the table is there");
             write.await.expect("served").expect("the table is there");
         }

@@ -69,7 +69,8 @@ async fn reads_beside_writes_never_go_back() {
 
 #[actix_rt::test]
 async fn log_of_sqlite_is_small_after_a_large_snapshot() {
-    let (mut cluster, build) = (Cluster::new(1), with_schema("CREATE TABLE t (v)"));
+    let mut cluster = Cluster::new(1);
+    let build = with_schema("CREATE TABLE t (v)");
     cluster.adjust = |host| host.log_tail(0);
     cluster.restart(1, build).await;
     cluster.must(&format!("{} INSERT INTO t SELECT zeroblob(1000000) FROM n", count_to(8))).await;

@@ -134,7 +134,8 @@ async fn command_that_runs_away_ends_alike_on_all_members() {
         assert_refused(cluster.run(&format!("{} {endless}", count_to(-1))).await, "ended after 1000000 steps");
     }
     // Search the largest command that passes, while one member's caches are cold each time.
-    let (mut passes, mut fails) = (1, 1 << 17);
+    let mut passes = 1;
+    let mut fails = 1 << 17;
     while fails - passes > 1 {
         let middle = (passes + fails) / 2;
         cluster.restart(3, limit(u64::MAX)).await;

@@ -39,7 +39,8 @@ pub(crate) fn copy_directory(from: &Path, to: &Path) {
 #[actix_rt::test]
 async fn node_opens_its_database_or_replays_its_log() {
     for (format, has_database) in [(1, true), (1, false), (2, true), (2, false)] {
-        let ((directory, build, rows), mut cluster) = (fixture(format), Cluster::new(1));
+        let (directory, build, rows) = fixture(format);
+        let mut cluster = Cluster::new(1);
         copy_directory(&directory.join("data"), &cluster.hosts.data_dir(1));
         if has_database {
             copy_directory(&directory.join("state"), &cluster.state_dir(1));

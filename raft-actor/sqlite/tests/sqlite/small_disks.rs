@@ -112,7 +112,8 @@ async fn database_that_outgrows_its_disk_recovers_by_deleting_a_part() {
     if runs_elsewhere() {
         return;
     }
-    let (cluster, mut rows) = (node_on_disk_of(240).await, 0);
+    let cluster = node_on_disk_of(240).await;
+    let mut rows = 0;
     for _ in 0..3 {
         while put(&cluster, rows).await {
             rows += 1;

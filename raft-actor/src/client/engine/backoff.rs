@@ -17,7 +17,8 @@ pub struct Backoff {
 impl Backoff {
     /// Returns delays that grow from `min` to `max`.
     pub fn new(min: Duration, max: Duration) -> Self {
-        let (min, max) = (min.min(LONGEST), max.min(LONGEST));
+        let min = min.min(LONGEST);
+        let max = max.min(LONGEST);
         Self { min, max, next: min }
     }
 
@@ -46,7 +47,8 @@ mod tests {
     /// A wait is never shorter than half of its nominal length.
     #[test]
     fn backoff_doubles_up_to_limit_with_jitter() {
-        let (min, max) = (Duration::from_millis(20), Duration::from_secs(1));
+        let min = Duration::from_millis(20);
+        let max = Duration::from_secs(1);
         let mut backoff = Backoff::new(min, max);
         let mut expected = min;
         for _ in 0..20 {

@@ -138,7 +138,8 @@ impl CallOrder {
             return Some(self.end_oldest(outcome, now));
         }
         if self.in_flight == 0 {
-            (self.next, self.is_round_over) = (0, false);
+            self.next = 0;
+            self.is_round_over = false;
             if std::mem::take(&mut self.gives_up_doubts) {
                 for call in self.calls.iter_mut().filter(|call| call.attempts.maybe_applied()) {
                     call.outcome.get_or_insert(Err(WriteError::SessionExpired {}));
@@ -165,15 +166,18 @@ impl CallOrder {
 
     fn send_next(&mut self, now: Time) -> CallStep {
         let mut framed = Vec::with_capacity(self.header_bytes() + self.calls[self.next].encoded.len());
-        let (call, is_oldest) = (&mut self.calls[self.next], self.next == 0);
+        let call = &mut self.calls[self.next];
+        let is_oldest = self.next == 0;
         if call.attempts.first_sent_at().is_none() {
             call.waits_since = now;
         }
         call.attempts.begin(now);
-        (self.next, self.in_flight) = (self.next + 1, self.in_flight + 1);
+        self.next = self.next + 1;
+        self.in_flight = self.in_flight + 1;
         // Later, the cluster may have applied the call and forgotten the session.
         let safe_until = call.attempts.in_doubt_since().unwrap_or(now).after(safe_time(self.lifetime));
-        let (sequence, may_open) = (self.ended + self.next as u64, !self.is_open && now < safe_until);
+        let sequence = self.ended + self.next as u64;
+        let may_open = !self.is_open && now < safe_until;
         if !is_oldest && !self.members_keep_order {
             self.unordered_through = self.unordered_through.max(sequence);
         }
@@ -188,9 +192,13 @@ impl CallOrder {
 
     fn end_oldest(&mut self, outcome: Result<(), WriteError>, now: Time) -> CallStep {
         let is_in_doubt = self.calls.pop_front().is_some_and(|call| call.attempts.maybe_applied());
-        (self.ended, self.next, self.has_failed) = (self.ended + 1, self.next.saturating_sub(1), !is_answer(&outcome));
+        self.ended = self.ended + 1;
+        self.next = self.next.saturating_sub(1);
+        self.has_failed = !is_answer(&outcome);
         if !self.has_failed {
-            (self.is_open, self.answered_at, self.keeps_name_until) = (true, now, Time::ZERO);
+            self.is_open = true;
+            self.answered_at = now;
+            self.keeps_name_until = Time::ZERO;
             self.answers += 1;
             let is_late = self.calls.front().is_some_and(|call| now.since(call.waits_since) >= BACKLOG.1);
             self.has_backlog |= self.answers >= ANSWERS_BEFORE_BACKLOG && (self.calls.len() > BACKLOG.0 || is_late);
@@ -248,7 +256,8 @@ impl CallOrder {
         self.gives_up_doubts = self.unordered_through > refused.sequence;
         if refused.may_open || self.gives_up_doubts {
             self.unordered_through = 0;
-            (call.has_renamed, self.renames) = (true, self.renames.wrapping_add(1));
+            call.has_renamed = true;
+            self.renames = self.renames.wrapping_add(1);
             self.name = session_name(self.run, self.renames);
         }
         self.is_open = false;

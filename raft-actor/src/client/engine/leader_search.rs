@@ -62,7 +62,9 @@ mod tests {
 
     #[test]
     fn circle_of_hints_is_broken_by_growing_pauses() {
-        let (one, other, ms) = (NodeId::new(1), Some(NodeId::new(2)), Duration::from_millis);
+        let one = NodeId::new(1);
+        let other = Some(NodeId::new(2));
+        let ms = Duration::from_millis;
         let mut search = LeaderSearch::new(ms(10), ms(30));
         assert_eq!(search.useful_hint(one, Some(one)), None, "it has just refused");
         for pause in [10, 20, 30] {

@@ -175,7 +175,8 @@ mod tests {
 
     /// Returns what follows the last of these errors, and whether the request may have been applied.
     fn after(repetition: Repetition, route: Route, errors: &[ForwardError]) -> (Next, bool) {
-        let (mut attempts, mut next) = (Attempts::new(repetition, route), Next::Pause);
+        let mut attempts = Attempts::new(repetition, route);
+        let mut next = Next::Pause;
         for error in errors {
             attempts.begin(Time::ZERO);
             next = attempts.on_error(*error);

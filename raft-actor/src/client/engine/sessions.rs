@@ -208,7 +208,8 @@ impl ClientSession {
             self.keep_alive = KeepAlive::LostAt(now);
             return;
         };
-        (self.keep_alive, self.lifetime) = (KeepAlive::None, lifetime);
+        self.keep_alive = KeepAlive::None;
+        self.lifetime = lifetime;
         // With three keep-alives in each lifetime, the session survives if two of them are lost.
         self.keep_alive_interval = (lifetime / 3).max(KEEP_ALIVE_INTERVAL_MIN);
         self.confirm(now);

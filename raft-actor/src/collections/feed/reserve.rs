@@ -44,7 +44,8 @@ pub(super) struct Reserve<E: Clone> {
 impl<E: Clone> Reserve<E> {
     pub(super) fn new() -> Self {
         let asked = Arc::new(AtomicU64::new(NOT_ASKED));
-        let (events, compacted) = (SmallQueue::new(), LogIndex::ZERO);
+        let events = SmallQueue::new();
+        let compacted = LogIndex::ZERO;
         Self {
             events,
             bytes: 0,
@@ -73,7 +74,8 @@ impl<E: Clone> Reserve<E> {
         if time.saturating_sub(Duration::from_millis(self.period_began_ms))
             >= if asked == NOT_ASKED { SILENT_PERIOD } else { PERIOD }
         {
-            (self.asked_before, self.period_began_ms) = (self.asked.swap(NOT_ASKED, Ordering::Relaxed), millis(time));
+            self.asked_before = self.asked.swap(NOT_ASKED, Ordering::Relaxed);
+            self.period_began_ms = millis(time);
         }
         if self.events.is_empty() {
             if event.0 <= needed_after {
@@ -93,7 +95,8 @@ impl<E: Clone> Reserve<E> {
             && (index <= through || self.events.len() > EVENTS_MAX || self.bytes > BYTES_MAX)
         {
             self.events.pop_front();
-            (self.bytes, self.compacted) = (self.bytes - bytes.0, index);
+            self.bytes = self.bytes - bytes.0;
+            self.compacted = index;
         }
     }
 }

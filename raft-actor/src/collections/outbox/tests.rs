@@ -78,7 +78,9 @@ fn retry_delay_doubles_up_to_its_limit() {
 
 /// Returns the ids that one worker claims. The messages 1 to 3 fail after `bad_ms`, and the others succeed after 30 ms.
 fn claimed_ids(bad_ms: u64) -> Vec<u64> {
-    let (mut outbox, mut report, mut now) = (outbox_of(1_000), None, 0);
+    let mut outbox = outbox_of(1_000);
+    let mut report = None;
+    let mut now = 0;
     let attempt = |_| {
         let (id, attempt) = step(&mut outbox, report, now).unwrap();
         report = Some((id, attempt, (id <= 3).then_some(0)));

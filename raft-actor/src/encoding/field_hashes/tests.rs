@@ -11,7 +11,8 @@ fn hash(state: impl Serialize + Send) -> StateHash {
 }
 
 fn between_builds(old: impl Serialize + Send, new: impl Serialize + Send) -> Comparison {
-    let (old, new) = (hash(old), hash(new));
+    let old = hash(old);
+    let new = hash(new);
     assert_eq!(old.compare(&new, false), new.compare(&old, false));
     old.compare(&new, false)
 }
@@ -29,7 +30,8 @@ struct New<T> {
 
 #[test]
 fn added_field_is_no_difference_wherever_it_is() {
-    let (old, new) = (|price: u32| Old { price }, |price: u32| New { added: 7, price });
+    let old = |price: u32| Old { price };
+    let new = |price: u32| New { added: 7, price };
     assert_eq!(between_builds(old(1), new(1)), Same);
     assert_eq!(between_builds(vec![old(1), old(2)], vec![new(1), new(2)]), Same);
     assert_eq!(between_builds(BTreeSet::from([old(1)]), BTreeSet::from([new(1)])), Same);
@@ -58,14 +60,16 @@ fn added_field_is_no_difference_in_flattened_structs_and_tagged_enums() {
         A(A),
         B(B),
     }
-    let (old, new) = (|| Old { price: 1 }, || New { added: 7, price: 1 });
+    let old = || Old { price: 1 };
+    let new = || New { added: 7, price: 1 };
     assert_eq!(between_builds(Flat { inner: old() }, Flat { inner: new() }), Same);
     assert_eq!(between_builds(old(), Flat { inner: new() }), Same);
     assert_eq!(
         between_builds(vec![Tagged::A(new()), Tagged::B(old())], vec![Tagged::A(new()), Tagged::B(new())]),
         Same
     );
-    let (before, after) = (vec![Adjacent::A(new()), Adjacent::B(old())], vec![Adjacent::A(new()), Adjacent::B(new())]);
+    let before = vec![Adjacent::A(new()), Adjacent::B(old())];
+    let after = vec![Adjacent::A(new()), Adjacent::B(new())];
     assert_eq!(between_builds(before, after), Same);
     assert_eq!(between_builds(Tagged::<_, ()>::A(old()), Tagged::<(), _>::B(new())), Differs);
 }
@@ -153,7 +157,8 @@ fn first_field_beside_a_flattened_map_is_no_difference() {
         second: B,
     }
     for map in [&BTreeMap::new(), &BTreeMap::from([("a".to_owned(), 1)])] {
-        let (old, added) = (&Flat { first: map, second: () }, &Old { price: 7 });
+        let old = &Flat { first: map, second: () };
+        let added = &Old { price: 7 };
         assert_eq!(between_builds(old, Flat { first: added, second: map }), Same);
         assert_eq!(between_builds(old, Flat { first: map, second: added }), Same);
         assert_eq!(between_builds(old, Flat { first: added, second: BTreeMap::from([("a".to_owned(), 2)]) }), Differs);

@@ -81,7 +81,8 @@ impl<'de> Lender<'de> {
     fn add_block(&mut self, bytes: Vec<u8>) -> &'de mut [u8] {
         let end = self.end.take().expect("the last block has a place for the next one");
         let Block { bytes, next } = &mut **end.insert(Box::new(Block { bytes, next: None }));
-        (self.end, self.seed) = (Some(next), self.seed + 1);
+        self.end = Some(next);
+        self.seed = self.seed + 1;
         bytes
     }
 }

@@ -49,9 +49,11 @@ impl<'de> Tokens<'de> {
         let ([first, rest @ ..], Some(depth_left)) = (self.bytes, self.level.depth_left.checked_sub(1)) else {
             return false;
         };
-        let (fits, count) = (first & 0xf0 == empty && self.has_shortcuts(), u32::from(first & 0x0f));
+        let fits = first & 0xf0 == empty && self.has_shortcuts();
+        let count = u32::from(first & 0x0f);
         if fits {
-            (self.bytes, self.level) = (rest, Level { items: Items::Values, count, left: count, depth_left });
+            self.bytes = rest;
+            self.level = Level { items: Items::Values, count, left: count, depth_left };
         }
         fits
     }

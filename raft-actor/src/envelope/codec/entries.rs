@@ -95,7 +95,8 @@ fn read_entry(
     configuration_bytes: &mut usize,
 ) -> Result<ControlFlow<()>, DecodeError> {
     let tag = region.read_varint()?;
-    let (length, kind) = (tag >> KIND_BITS, tag & ((1 << KIND_BITS) - 1));
+    let length = tag >> KIND_BITS;
+    let kind = tag & ((1 << KIND_BITS) - 1);
     let bytes = region.take(length)?;
     match kind {
         COMMAND => packer.at(position).copy(bytes),

@@ -83,7 +83,8 @@ impl<'a> Frame<'a> {
         if found != version {
             return Err(FrameError::Version { expected: version, found });
         }
-        let (found, expected) = (u32::from_be_bytes(*crc), crc32fast::hash(covered));
+        let found = u32::from_be_bytes(*crc);
+        let expected = crc32fast::hash(covered);
         if found != expected {
             return Err(FrameError::Checksum { expected, found });
         }

@@ -374,7 +374,9 @@ fn append() -> impl Strategy<Value = Message> {
             let second = entries.split_off(split.min(entries.len()));
             let mut entries = Entries::from(entries);
             entries.append(Entries::from(second));
-            let (term, commit, round) = (Term::new(term), LogIndex::new(commit), Round::new(round));
+            let term = Term::new(term);
+            let commit = LogIndex::new(commit);
+            let round = Round::new(round);
             let rest = round.get() % 2 == 0;
             Message::AppendEntries(AppendEntries { term, prev, entries, commit, round, rest, repair: None })
         },

@@ -36,7 +36,8 @@ impl FailedMessages {
     }
 
     pub(super) fn record(&self, message_type: &str, error: &WriteError, now: Time) {
-        let ((node, group), total) = (self.member, self.count.fetch_add(1, Ordering::Relaxed) + 1);
+        let (node, group) = self.member;
+        let total = self.count.fetch_add(1, Ordering::Relaxed) + 1;
         if self.warns_at_us.load(Ordering::Relaxed) <= now.as_micros() {
             self.warns_at_us.store(now.after(WARN_EVERY).as_micros(), Ordering::Relaxed);
             tracing::warn!(%node, %group, message_type, %error, maybe_applied = error.maybe_applied(), total,

@@ -63,7 +63,8 @@ async fn refused_message_is_answered_at_once() {
 #[actix_rt::test]
 async fn stopped_node_fails_gateway_senders() {
     let (gateway, _queue, node) = start_gateway();
-    let (write, read) = (gateway.send(Write("word".to_owned())), gateway.send(Read(1)));
+    let write = gateway.send(Write("word".to_owned()));
+    let read = gateway.send(Read(1));
     let gone = async { drop(batch(&node).await) };
     let (write, read, ()) = tokio::join!(write, read, gone);
     assert!(matches!(write.expect("the gateway runs"), Err(WriteError::NodeStopped { maybe_applied: true, .. })));

@@ -54,7 +54,9 @@ fn commands_of_any_size_keep_bytes_and_order() {
 fn batch_enqueue_equals_single_enqueues() {
     let (queue, node) = limited_queue(1000, 1 << 20);
     let mut sizes = [5; 200];
-    (sizes[3], sizes[70], sizes[100]) = (5_000, 100_000, 2 << 20);
+    sizes[3] = 5_000;
+    sizes[70] = 100_000;
+    sizes[100] = 2 << 20;
     let texts = sizes.map(|size| "x".repeat(size));
     // The iterator that makes the commands may itself write to the queue.
     let mut inner = None;
@@ -111,8 +113,10 @@ fn node_misses_no_wakeup_for_new_requests() {
 #[test]
 fn writes_reads_and_local_reads_queue_separately() {
     let (queue, node) = words();
-    let (_a, _b) = (queue.write_word("a"), queue.read(1, Consistency::Linearizable, SECOND));
-    let (_c, _d) = (queue.read(2, Consistency::Local, SECOND), queue.read(3, Consistency::Local, SECOND));
+    let _a = queue.write_word("a");
+    let _b = queue.read(1, Consistency::Linearizable, SECOND);
+    let _c = queue.read(2, Consistency::Local, SECOND);
+    let _d = queue.read(3, Consistency::Local, SECOND);
     let batch = node.batch().expect("a batch");
     assert_eq!(batch.writes.expect("writes").waiting.len(), 1);
     assert_eq!(batch.reads.expect("reads").len(), 1);
@@ -179,7 +183,8 @@ fn oversized_command_is_refused_even_if_forwarded() {
 #[test]
 fn closing_fails_queued_and_later_requests() {
     let (queue, node) = words();
-    let (caller, reader) = (queue.write_word("in line"), queue.read(0, Consistency::Linearizable, SECOND));
+    let caller = queue.write_word("in line");
+    let reader = queue.read(0, Consistency::Linearizable, SECOND);
     node.close(Failure::ShuttingDown);
     assert!(matches!(expect_write_error(caller), WriteError::ShuttingDown {}));
     assert!(matches!(expect_ready(reader), Err(ReadError::ShuttingDown {})));

@@ -97,7 +97,8 @@ fn status(role: Role) -> Status {
 fn parts() -> HandleFixture {
     let (queue, node) = words();
     let host = FakeHost::default();
-    let (shutdowns, drops) = (host.shutdowns.clone(), host.drops.clone());
+    let shutdowns = host.shutdowns.clone();
+    let drops = host.drops.clone();
     let (status, status_receiver) = shared_status(status(Role::Follower));
     let (stopped, stopped_receiver) = watch::channel(None);
     let deaf = UnresponsiveNode.start();
@@ -170,7 +171,9 @@ fn handles_and_their_futures_are_send() {
 #[actix_rt::test]
 async fn requests_are_enqueued_at_the_call() {
     let HandleFixture { raft, node, .. } = parts();
-    let (write, read, local) = (raft.write("a".to_owned()), raft.read(0), raft.read_local(0));
+    let write = raft.write("a".to_owned());
+    let read = raft.read(0);
+    let local = raft.read_local(0);
     let batch = node.batch().expect("they are in line");
     assert!(batch.writes.is_some() && batch.reads.is_some() && batch.local_reads.is_some());
     drop(batch);
@@ -245,7 +248,8 @@ fn status_serializes_like_status_page() {
 #[actix_rt::test]
 async fn waiting_for_stop_returns_the_reason() {
     let HandleFixture { raft, stopped, .. } = parts();
-    let (before, after) = (raft.stopped(), raft.stopped());
+    let before = raft.stopped();
+    let after = raft.stopped();
     stopped.send_replace(Some(StopReason::ShutDown));
     assert!(matches!(before.await, StopReason::ShutDown));
     drop(stopped);
@@ -263,7 +267,10 @@ async fn node_vanishing_silently_counts_as_lost() {
 #[actix_rt::test]
 async fn host_stops_with_last_handle_despite_waiters() {
     let HandleFixture { raft, drops, shutdowns, stopped, .. } = parts();
-    let (clone, admin, waiting, shutdown) = (raft.clone(), raft.admin(), raft.stopped(), raft.shutdown());
+    let clone = raft.clone();
+    let admin = raft.admin();
+    let waiting = raft.stopped();
+    let shutdown = raft.shutdown();
     assert_eq!(shutdowns.load(Ordering::SeqCst), 1, "begun at the call");
     drop(raft);
     drop(clone);

@@ -111,7 +111,8 @@ fn every_caller_gets_exactly_one_outcome() {
             });
             let clients: Vec<_> = (0..CLIENTS)
                 .map(|client| {
-                    let (queue, outcomes) = (&queue, &outcomes);
+                    let queue = &queue;
+                    let outcomes = &outcomes;
                     scope.spawn(move || {
                         let mut rng = StdRng::seed_from_u64(seed * 100 + client);
                         for _ in 0..ROUNDS {
@@ -173,7 +174,8 @@ fn closing_under_load_answers_every_caller() {
         let started = AtomicU64::new(0);
         thread::scope(|scope| {
             for client in 0..CLIENTS {
-                let (queue, started) = (&queue, &started);
+                let queue = &queue;
+                let started = &started;
                 scope.spawn(move || {
                     let mut rng = StdRng::seed_from_u64(seed * 100 + client);
                     loop {

@@ -50,7 +50,8 @@ fn follower(term: u64) -> BecameFollower {
 
 #[actix_rt::test]
 async fn subscriber_gets_only_its_events_in_order() {
-    let (subscriptions, heard) = (Subscriptions::default(), ReceivedEvent::default());
+    let subscriptions = Subscriptions::default();
+    let heard = ReceivedEvent::default();
     let listener = EventRecorder(heard.clone()).start();
     subscriptions.subscribe::<BecameLeader>(listener.clone().into());
     subscriptions.subscribe::<NodeStopped>(listener.clone().into());
@@ -83,7 +84,8 @@ async fn late_subscriber_gets_current_state_at_once() {
 /// A subscription does not keep its actor alive.
 #[actix_rt::test]
 async fn subscription_ends_with_its_actor() {
-    let (subscriptions, heard) = (Subscriptions::default(), ReceivedEvent::default());
+    let subscriptions = Subscriptions::default();
+    let heard = ReceivedEvent::default();
     let listener = EventRecorder(heard.clone()).start();
     let weak = listener.downgrade();
     subscriptions.subscribe::<BecameLeader>(listener.clone().into());

@@ -151,7 +151,8 @@ fn dropped_answers_fail_their_callers() {
 fn caller_is_woken_through_its_latest_waker() {
     let (queue, node) = words();
     let mut caller = queue.write_word("a");
-    let (old, new) = (Arc::new(CountingWaker::default()), Arc::new(CountingWaker::default()));
+    let old = Arc::new(CountingWaker::default());
+    let new = Arc::new(CountingWaker::default());
     for wakes in [&old, &new] {
         let waker = Waker::from(Arc::clone(wakes));
         assert!(std::pin::Pin::new(&mut caller).poll(&mut Context::from_waker(&waker)).is_pending());

@@ -35,7 +35,8 @@ impl ExploredGate {
     /// Starts a host on an empty directory. Without `founders`, it joins a cluster.
     pub fn new(node: NodeId, directory: DirectoryId, founders: BTreeSet<NodeId>) -> Self {
         let stored = identity_of_new_directory(CLUSTER, node, directory, &founders, None);
-        let (cluster, incarnation) = (CLUSTER.to_owned(), stored.0.incarnation);
+        let cluster = CLUSTER.to_owned();
+        let incarnation = stored.0.incarnation;
         let hello = Hello { node, cluster, incarnation, directory, address: String::new() };
         let gate = AdmissionGate::new(hello, founders, stored, None);
         if gate.founders.is_empty() {
@@ -55,8 +56,11 @@ impl ExploredGate {
         let Self { hello, founders, stored, groups, admitted, departed, refused, entry } = self.clone();
         let gate = AdmissionGate::new(hello, founders, stored, None);
         let mut state = gate.state();
-        (state.groups, state.admitted, state.departed, state.refused, state.entry) =
-            (groups, admitted, departed, refused, entry);
+        state.groups = groups;
+        state.admitted = admitted;
+        state.departed = departed;
+        state.refused = refused;
+        state.entry = entry;
         drop(state);
         gate
     }
@@ -95,8 +99,12 @@ impl ExploredGate {
     /// Tells the host the configuration that is committed at this index.
     pub fn set_members(&mut self, index: LogIndex, configuration: &Configuration) {
         let Configuration { voters, learners, directories, addresses, .. } = configuration.clone();
-        let (members, left) = (configuration.members(), BTreeSet::new());
-        let (group, committed, latest, placed) = (GROUP, index, index, members.clone());
+        let members = configuration.members();
+        let left = BTreeSet::new();
+        let group = GROUP;
+        let committed = index;
+        let latest = index;
+        let placed = members.clone();
         let changed = MembersChanged {
             group,
             committed,

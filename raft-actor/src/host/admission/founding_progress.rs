@@ -214,7 +214,8 @@ impl AdmissionGate {
         if state.identity.confirmed || self.founders.is_empty() || !self.missing_founders(state).is_empty() {
             return GateActions::default();
         }
-        let (own, others) = (self.hello.directory, state.entry.confirmed_by.clone());
+        let own = self.hello.directory;
+        let others = state.entry.confirmed_by.clone();
         let histories: Vec<ClaimedLogHistory> =
             others.keys().map(|founder| state.admitted[founder].history.clone()).collect();
         let begin = |state: &mut AdmissionState| {

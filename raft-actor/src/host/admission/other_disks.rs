@@ -93,7 +93,8 @@ impl KnownDisks<'_> {
         if configured.iter().any(is_later) {
             return None;
         }
-        let (known, mut objection) = (self.identity.peers.get(&node).copied(), None);
+        let known = self.identity.peers.get(&node).copied();
+        let mut objection = None;
         for members in self.groups.values().filter(|members| members.all.contains(&node)) {
             // A learner may have any disk, but it does not take the place of one that still answers. A member that is
             // being removed keeps its disk until the removal is committed.

@@ -6,7 +6,9 @@ use crate::transport::ClusterIncarnationId;
 const GROUP: GroupId = GroupId::new(1);
 
 fn hello(node: u64, directory: u64) -> Hello {
-    let (cluster, incarnation, address) = ("c".to_owned(), ClusterIncarnationId::default(), format!("local:{node}"));
+    let cluster = "c".to_owned();
+    let incarnation = ClusterIncarnationId::default();
+    let address = format!("local:{node}");
     Hello { node: node.into(), cluster, incarnation, directory: DirectoryId(directory), address }
 }
 

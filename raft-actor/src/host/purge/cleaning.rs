@@ -114,7 +114,8 @@ impl PurgingHost {
         through: GroupIndexes,
         timeout: Duration,
     ) -> (PurgeProgress, Option<Rc<Cleaning>>) {
-        let (mut cleanings, starts) = (self.state.cleanings.borrow_mut(), self.state.starts.get());
+        let mut cleanings = self.state.cleanings.borrow_mut();
+        let starts = self.state.starts.get();
         if let Some(known) = cleanings.get(&purge).filter(|known| known.starts == starts && known.through == through) {
             return (known.progress.borrow().clone(), None);
         }
@@ -122,8 +123,8 @@ impl PurgingHost {
             let earliest = cleanings.iter().min_by_key(|(_, known)| known.deadline).map(|(id, _)| *id);
             cleanings.retain(|id, _| Some(*id) != earliest);
         }
-        let (progress, deadline) =
-            (Waiting("it is cleaning its files".to_owned()), self.resources.clock.now().after(timeout));
+        let progress = Waiting("it is cleaning its files".to_owned());
+        let deadline = self.resources.clock.now().after(timeout);
         let cleaning = Rc::new(Cleaning { through, starts, deadline, progress: progress.clone().into() });
         cleanings.insert(purge, Rc::clone(&cleaning));
         (progress, Some(cleaning))
@@ -131,7 +132,8 @@ impl PurgingHost {
 
     /// Works until the cleaning is done, has failed, is out of time, or was replaced.
     pub(super) async fn clean(&self, cleaning: &Rc<Cleaning>) {
-        let (clock, mut finished) = (&self.resources.clock, Finished::default());
+        let clock = &self.resources.clock;
+        let mut finished = Finished::default();
         while Rc::strong_count(cleaning) > 1 && clock.now() < cleaning.deadline {
             let attempt = self.try_to_clean(cleaning, &mut finished);
             let Some(outcome) = self.within(cleaning.deadline.since(clock.now()), attempt).await else { return };
@@ -156,7 +158,8 @@ impl PurgingHost {
                 self.clean_member(group, through, member, files).await?;
             }
         }
-        let (home, (destroyed, _)) = (self.state.home.clone(), self.resources.groups.destroyed_and_kept());
+        let home = self.state.home.clone();
+        let (destroyed, _) = self.resources.groups.destroyed_and_kept();
         let left = self.on_disk(move || find_snapshot_of(&home, &destroyed)).await?;
         if let Some(file) =
             left.map_err(|error| Failed(format!("cannot check the snapshots of destroyed groups: {error}")))?

@@ -26,8 +26,10 @@ const SILENCE_MAX: Duration = Duration::from_secs(10);
 const SILENT: &str = "it does not answer, or its build is too old to purge; start it or upgrade it. If it runs, ask another node, because this one may be cut off or removed";
 
 pub(super) async fn run(host: &PurgingHost, timeout: Duration) -> Result<Purged, PurgeError> {
-    let (node, clock) = (host.resources.node, &host.resources.clock);
-    let (mut purge, deadline) = (Coordinator::new(node, host.state.next_id(), clock.now()), clock.now().after(timeout));
+    let node = host.resources.node;
+    let clock = &host.resources.clock;
+    let mut purge = Coordinator::new(node, host.state.next_id(), clock.now());
+    let deadline = clock.now().after(timeout);
     loop {
         // The last round needs some time too, or it would report all hosts as silent.
         let left = deadline.since(clock.now()).max(10 * POLL_INTERVAL);
@@ -125,10 +127,11 @@ impl Coordinator {
             let was_clean = host.clean.take();
             host.progress = report.as_ref().map(|report| report.progress.clone());
             let Some(report) = report else { continue };
-            (host.heard_at, host.groups) =
-                (now, report.groups.into_iter().map(|(group, (_, commit))| (group, commit)).collect());
+            host.heard_at = now;
+            host.groups = report.groups.into_iter().map(|(group, (_, commit))| (group, commit)).collect();
             if let PurgeProgress::Done(starts) = report.progress {
-                (host.is_surveyed, host.clean) = (true, matches!(step, PurgeStep::Clean { .. }).then_some(starts));
+                host.is_surveyed = true;
+                host.clean = matches!(step, PurgeStep::Clean { .. }).then_some(starts);
                 still_clean += usize::from(was_clean.is_some() && was_clean == host.clean);
             }
             let route = host.route.clone();
@@ -226,8 +229,9 @@ mod tests {
 
     #[test]
     fn second_entry_waits_until_all_members_have_the_first() {
-        let (mut purge, other, later) =
-            (Coordinator::new(NODE, 0, Time::ZERO), NodeId::new(2), Time::ZERO.after(GRACE));
+        let mut purge = Coordinator::new(NODE, 0, Time::ZERO);
+        let other = NodeId::new(2);
+        let later = Time::ZERO.after(GRACE);
         let at = |commit| PurgeReport {
             peers: [other].into(),
             groups: [(GROUP, (Term::new(1), LogIndex::new(commit)))].into(),

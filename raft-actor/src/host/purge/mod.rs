@@ -137,7 +137,9 @@ impl PurgingHost {
     }
 
     async fn take_step(&self, from: NodeId, id: u64, step: PurgeStep) {
-        let (members, mut proposed, mut new_cleaning) = (self.members().await, BTreeMap::new(), None);
+        let members = self.members().await;
+        let mut proposed = BTreeMap::new();
+        let mut new_cleaning = None;
         let done = PurgeProgress::Done(self.state.starts.get());
         let progress = match step {
             PurgeStep::Survey => self.check_can_purge(&members).await.err().unwrap_or(done),
@@ -174,7 +176,9 @@ impl PurgingHost {
 
     /// Asks the last host of `route` through those before it, because only hosts that share a group are connected.
     async fn ask_host(&self, route: &[NodeId], step: PurgeStep) -> Option<PurgeReport> {
-        let ((&next, onward), id, (request, reply)) = (route.split_first()?, self.state.next_id(), oneshot::channel());
+        let (&next, onward) = route.split_first()?;
+        let id = self.state.next_id();
+        let (request, reply) = oneshot::channel();
         self.state.requests.borrow_mut().retain(|_, earlier| !earlier.is_closed());
         self.state.requests.borrow_mut().insert((next, id), request);
         self.send(next, PurgeMessage::Request { id, onward: onward.to_vec(), step });

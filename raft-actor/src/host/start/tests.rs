@@ -83,7 +83,8 @@ fn builder(network: &LocalNetwork, place: &Path, placement: &Placement) -> HostB
 async fn failed_start_frees_directory_and_address() {
     let thread = NodeThread::spawn("shared").expect("a thread");
     for placement in [Placement::own_threads(), Placement::on_thread(&thread), Placement::current_thread()] {
-        let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+        let network = LocalNetwork::default();
+        let place = tempfile::tempdir().expect("a directory");
         for _ in 0..3 {
             let refusing = EmptyDiskMachine { on_read: Some(Arc::new(|| Err(io::ErrorKind::PermissionDenied.into()))) };
             let error = builder(&network, place.path(), &placement).start(refusing).await.err();
@@ -100,7 +101,8 @@ async fn failed_start_frees_directory_and_address() {
 /// machine that works on the same files.
 #[actix_rt::test]
 async fn cancelled_start_holds_lock_until_machine_ends() {
-    let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+    let network = LocalNetwork::default();
+    let place = tempfile::tempdir().expect("a directory");
     let start = |machine| builder(&network, place.path(), &Placement::own_threads()).start(machine);
     let (slow, mut is_reading, go_on) = blocking_machine();
     let Either::Right(_) = select(pin!(start(slow)), pin!(is_reading.recv())).await else {
@@ -120,7 +122,8 @@ async fn cancelled_start_holds_lock_until_machine_ends() {
 
 #[actix_rt::test]
 async fn shutdown_during_group_open_waits_for_machine() {
-    let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+    let network = LocalNetwork::default();
+    let place = tempfile::tempdir().expect("a directory");
     let thread = NodeThread::spawn("shared").expect("a thread");
     let host = builder(&network, place.path(), &Placement::on_thread(&thread)).start_host().await.expect("starts");
     let (slow, mut is_reading, go_on) = blocking_machine();

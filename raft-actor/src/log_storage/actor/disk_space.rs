@@ -124,7 +124,8 @@ impl LogStorageActor {
             Ok(is_busy) => is_busy,
             Err(error) => return self.fail(error, ctx),
         };
-        let (clock, wait) = (self.clock.clone(), if is_busy { MEASURE_SOON } else { MEASURE_EVERY });
+        let clock = self.clock.clone();
+        let wait = if is_busy { MEASURE_SOON } else { MEASURE_EVERY };
         let later = async move { clock.sleep(wait).await }.into_actor(self);
         self.watch.timer = Some(ctx.spawn(later.map(|(), actor, ctx| {
             actor.watch.timer = None;
@@ -143,7 +144,8 @@ impl LogStorageActor {
         let groups = self.watch.usages.iter().map(|(group, usage)| usage.read(*group));
         let kept_bytes = kept_bytes(groups, storage.reserve_bytes());
         storage.keep_free(kept_bytes);
-        let (free_bytes, level) = (storage.measure_room(), storage.room());
+        let free_bytes = storage.measure_room();
+        let level = storage.room();
         self.share.counters.record_free_bytes(free_bytes);
         self.watch.unmeasured_bytes = 0;
         let free_bytes = free_bytes.or((level != DiskSpace::Enough).then_some(0))?;

@@ -131,7 +131,8 @@ async fn waiting_write_of_stopped_group_is_dropped() {
 fn background_work_does_not_delay_writes() {
     in_virtual_time(async {
         let clock = Clock::start();
-        let (log, share) = (RecordingLog::default(), one_queue());
+        let log = RecordingLog::default();
+        let share = one_queue();
         let calls = Arc::clone(&log.calls);
         let addr = LogStorageActor::new(Box::new(log), clock.clone(), share.clone()).start();
         let client = UnresponsiveNode.start();
@@ -169,7 +170,9 @@ impl TimeSource for HookedClock {
 
 #[actix_rt::test]
 async fn log_thread_waits_briefly_to_batch_writes() {
-    let (watched, share, arbiter) = (Arc::<HookedClock>::default(), one_queue(), Arbiter::new());
+    let watched = Arc::<HookedClock>::default();
+    let share = one_queue();
+    let arbiter = Arbiter::new();
     let clock = Clock::of(watched.clone());
     let log = LogStorageActor::start_on_own_thread(&arbiter.handle(), Box::new(MemoryLog::new()), clock, share.clone());
     let client = UnresponsiveNode.start();
@@ -186,7 +189,8 @@ async fn log_thread_waits_briefly_to_batch_writes() {
     submit(&mut orders, append(1..=8));
     log.send(Flush).await.expect("it runs");
     assert_eq!(share.counters.read(), LogCounts { syncs: 1, writes: 1, entries: 8, ..LogCounts::default() });
-    let (same, late) = (share.clone(), append(10..=12));
+    let same = share.clone();
+    let late = append(10..=12);
     *watched.then.lock().unwrap() = Some(Box::new(move || same.queues[0].lock().push(late)));
     submit(&mut orders, append(9..=9));
     log.send(Flush).await.expect("it runs");

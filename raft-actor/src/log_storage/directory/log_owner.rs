@@ -60,8 +60,9 @@ impl DataDirectory {
     }
 
     fn set_log_owner(&self, identity: &Identity) -> io::Result<()> {
-        let (path, own, owners) =
-            (self.wal_path(), file_name(identity), log_owners(self.disk.as_ref(), &self.wal_path())?);
+        let path = self.wal_path();
+        let own = file_name(identity);
+        let owners = log_owners(self.disk.as_ref(), &self.wal_path())?;
         if owners.iter().any(|(name, _)| *name == own) {
             return Ok(());
         }

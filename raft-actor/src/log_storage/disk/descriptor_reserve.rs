@@ -282,7 +282,8 @@ mod tests {
     #[test]
     fn empty_descriptor_reserve_waits_a_bounded_time() {
         let reserve = DescriptorReserve::default();
-        let (mut attempts, mut pauses) = (0, 0);
+        let mut attempts = 0;
+        let mut pauses = 0;
         let open = || {
             attempts += 1;
             if attempts < 3 { Err(out_of_descriptors_error()) } else { Ok(()) }

@@ -44,7 +44,8 @@ impl LogActivity {
         }
         let entries = self.counters.read().entries;
         let is_busy = entries - self.entries_before >= BUSY_ENTRIES_MIN;
-        (self.entries_before, self.file_bytes) = (entries, 0);
+        self.entries_before = entries;
+        self.file_bytes = 0;
         Some(if is_busy { BESIDE_BUSY_LOG_BYTES } else { BESIDE_QUIET_LOG_BYTES })
     }
 }
@@ -99,7 +100,8 @@ mod tests {
 
     #[test]
     fn pieces_are_small_only_while_the_log_is_busy() {
-        let (process, counters) = (SimDisk::new(1).process(), Arc::<LogCounters>::default());
+        let process = SimDisk::new(1).process();
+        let counters = Arc::<LogCounters>::default();
         process.create_directory(Path::new("/data")).unwrap();
         let file = process.create(Path::new("/data/large")).unwrap();
         let mut sync = GradualSync::beside_log(Arc::clone(&counters));
@@ -118,7 +120,9 @@ mod tests {
     /// A file is durable except for its last megabyte, and a failed sync is not forgotten.
     #[test]
     fn file_is_synced_every_megabyte() {
-        let (disk, path, piece) = (SimDisk::new(1), Path::new("/data/large"), vec![7; SYNC_EVERY_BYTES / 4]);
+        let disk = SimDisk::new(1);
+        let path = Path::new("/data/large");
+        let piece = vec![7; SYNC_EVERY_BYTES / 4];
         let process = disk.process();
         process.create_directory(Path::new("/data")).unwrap();
         let file = process.create(path).unwrap();

@@ -45,7 +45,8 @@ fn groups_snapshot_by_log_size_as_space_allows() {
 /// A snapshot that does not fit gets the reserve once, and is then tried only rarely.
 #[test]
 fn oversized_snapshot_gets_reserve_once() {
-    let (mut relief, low) = (SpaceReclaimer::default(), disk(DiskSpace::Low, 10));
+    let mut relief = SpaceReclaimer::default();
+    let low = disk(DiskSpace::Low, 10);
     let failed = [GroupSpace { attempt: LogReclaimState::Failed, ..group(1, 300, 0) }];
     let mut attempts = Vec::new();
     for second in 0..2_000 {
@@ -58,7 +59,8 @@ fn oversized_snapshot_gets_reserve_once() {
 
 #[test]
 fn reserve_is_lent_until_snapshot_or_group_ends() {
-    let (mut relief, low) = (SpaceReclaimer::default(), disk(DiskSpace::Low, 10));
+    let mut relief = SpaceReclaimer::default();
+    let low = disk(DiskSpace::Low, 10);
     let with = |attempt| [GroupSpace { attempt, ..group(1, 300, 0) }];
     relief.plan(at(0), &low, &with(LogReclaimState::Succeeded));
     relief.plan(at(1), &low, &with(LogReclaimState::Failed));

@@ -202,7 +202,8 @@ impl SimDisk {
         let mut state = self.state().clone();
         state.end_process();
         state.orders = PendingFaults::default();
-        (state.writable_bytes, state.quota) = (None, None);
+        state.writable_bytes = None;
+        state.quota = None;
         Self { state: Arc::new(Mutex::new(state)) }
     }
 

@@ -127,7 +127,8 @@ impl FileContent {
     /// lost. Returns the number of sectors lost and kept.
     pub(super) fn crash(&mut self, mut keeps: impl FnMut() -> bool) -> (u64, u64) {
         let Self { cached, durable, dirty, stray } = self;
-        let (mut lost, mut kept) = (Vec::new(), 0);
+        let mut lost = Vec::new();
+        let mut kept = 0;
         dirty.drain(|sector| {
             if keeps() {
                 persist_sector(cached, durable, sector);

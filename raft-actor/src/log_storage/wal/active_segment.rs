@@ -107,7 +107,8 @@ impl ActiveSegment {
         let (file, length) = files.prepare_next_segment(spare)?;
         file.write_at(beginning, 0).map_err(io_error("write to", &path))?;
         let segment = Arc::new(Segment { number: link.number, path, file });
-        let (length, first_batch) = (length.max(end), link.first_batch);
+        let length = length.max(end);
+        let first_batch = link.first_batch;
         let mut active = Self { segment, length, end, first_batch, next_batch: 1, shortage: MissingResource::None };
         let mut buffer = Vec::new();
         if !carried.is_empty() {

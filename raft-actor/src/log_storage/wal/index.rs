@@ -239,7 +239,8 @@ impl WalIndex {
         header: &RecordHeader,
         payload: &[u8],
     ) -> Result<(), &'static str> {
-        let (term, index) = (Term::new(header.term), LogIndex::new(header.index));
+        let term = Term::new(header.term);
+        let index = LogIndex::new(header.index);
         let position = LogPosition::new(term, index);
         let location = RecordLocation { offset, length: header.length };
         if matches!(header.kind, RecordKind::Segment | RecordKind::GroupState | RecordKind::Barrier | RecordKind::Seal)
@@ -346,7 +347,8 @@ mod tests {
     use crate::log_storage::sim_disk::SimDisk;
 
     fn empty_segment(number: u32) -> Arc<Segment> {
-        let (disk, path) = (SimDisk::new(1).process(), Path::new("/wal/segment"));
+        let disk = SimDisk::new(1).process();
+        let path = Path::new("/wal/segment");
         disk.create_directory(Path::new("/wal")).unwrap();
         Arc::new(Segment { number, path: path.to_owned(), file: disk.create(path).unwrap() })
     }
@@ -372,8 +374,10 @@ mod tests {
             sample(RecordKind::Purge, 0, 3, &[]),
             sample(RecordKind::Reset, 0, 9, &[]),
         ];
-        let (older, newer) = (empty_segment(1), empty_segment(2));
-        let (mut accepted, mut refused) = (0, 0);
+        let older = empty_segment(1);
+        let newer = empty_segment(2);
+        let mut accepted = 0;
+        let mut refused = 0;
         for bytes in mutations(&samples.each_ref().map(Vec::as_slice)) {
             let Some(header) = RecordHeader::decode_trusted(&bytes) else { continue };
             assert_eq!(RecordHeader::decode(&header.encode(8), 8), Some(header));

@@ -519,7 +519,10 @@ fn check(index: &WalIndex, writes: &[GroupWrite]) {
                 );
                 *last = entries.last_position().expect("it is not empty").index;
             }
-            Some(LogWrite::Reset { to }) => (*base, *last) = (to.index, to.index),
+            Some(LogWrite::Reset { to }) => {
+                *base = to.index;
+                *last = to.index;
+            }
             Some(LogWrite::Purge { through }) => {
                 assert!(*through <= *last, "group {group} ends at {last}: cannot purge through {through}");
                 *base = (*base).max(*through);

@@ -54,7 +54,8 @@ impl ReaderState {
     /// Creates the error for an entry whose durable record has changed.
     fn unreadable_entry_error(&self, segment: &Segment, location: RecordLocation) -> LogError {
         let advice = repair::advice_for_damage_in_use(&self.index(), self.repair);
-        let (path, offset) = (segment.path.clone(), u64::from(location.offset));
+        let path = segment.path.clone();
+        let offset = u64::from(location.offset);
         LogError::Damaged { path, offset, what: "an entry is not what was written", advice }
     }
 

@@ -143,7 +143,8 @@ impl LatestHardStates {
                 words.apply_record(&header, payload);
                 offset += header.record_bytes();
                 let next = if header.is_last() { header.batch + 1 } else { header.batch };
-                (expected, later) = (Some(next), next + 1);
+                expected = Some(next);
+                later = next + 1;
                 continue;
             }
             let from = if expected.is_some() { offset } else { offset + 8 };
@@ -151,13 +152,15 @@ impl LatestHardStates {
             // acknowledged.
             let Some(found) = scanner.find_batch(from, later)? else { return Ok(words) };
             words.forget();
-            (offset, expected) = (found, None);
+            offset = found;
+            expected = None;
         }
     }
 
     /// Forgets the hard states, because the unreadable record may have changed them.
     fn forget(&mut self) {
-        (self.hard_states, self.restated) = (None, None);
+        self.hard_states = None;
+        self.restated = None;
     }
 
     fn apply_record(&mut self, header: &RecordHeader, payload: &[u8]) {
@@ -247,7 +250,8 @@ fn mark_damaged(
 ) {
     index.groups.retain(|group, _| hard_states.contains_key(group));
     for (id, hard_state) in hard_states {
-        let (group, damage) = (index.group_mut(id), damage_of(id));
+        let group = index.group_mut(id);
+        let damage = damage_of(id);
         if hard_state.term == TOMBSTONE.term {
             group.reset(TOMBSTONE);
             group.shape.hard_state = hard_state;

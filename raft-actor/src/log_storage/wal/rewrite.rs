@@ -154,7 +154,9 @@ impl KeptGroup<'_> {
         }
         if let Some(added) = &self.added {
             let LogPosition { term, index } = self.added_position();
-            let (group, term, index) = (id.get(), term.get(), index.get());
+            let group = id.get();
+            let term = term.get();
+            let index = index.get();
             let (kind, encoded) = match added {
                 Payload::Configuration(added) => {
                     (RecordKind::Configuration, encode_to_vec(added).expect("it is plain data"))

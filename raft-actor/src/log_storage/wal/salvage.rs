@@ -190,7 +190,9 @@ impl SalvagedLog {
         *is_doubtful = found.beginning.is_none();
         // `batch` is the number of the batch that the next record must belong to. After damage, a later batch is
         // possible as well.
-        let (mut offset, mut batch, mut is_after_damage) = (0, 0, false);
+        let mut offset = 0;
+        let mut batch = 0;
+        let mut is_after_damage = false;
         while offset < limit {
             let Ok(place) = u32::try_from(offset) else { break };
             let record = scanner.record(place)?;
@@ -202,7 +204,8 @@ impl SalvagedLog {
                 self.apply_record(segment.number, place, &header, Some(payload), restates && header.batch == 0);
                 self.is_unsettled = !header.is_last() || (header.batch > 0 && header.kind != RecordKind::Barrier);
                 offset += header.record_bytes();
-                (batch, is_after_damage) = (next_batch(&header), false);
+                batch = next_batch(&header);
+                is_after_damage = false;
                 self.set_end_offset(offset);
                 continue;
             }
@@ -225,7 +228,8 @@ impl SalvagedLog {
                     self.group(header.group.into()).record_hole();
                 }
                 offset += header.record_bytes();
-                (batch, is_after_damage) = (next_batch(&header), false);
+                batch = next_batch(&header);
+                is_after_damage = false;
                 continue;
             }
             let found = scanner.find_batch(offset + 8, batch)?;
@@ -235,7 +239,8 @@ impl SalvagedLog {
                 self.record_hole();
             }
             let Some(found) = found else { break };
-            (offset, is_after_damage) = (found, true);
+            offset = found;
+            is_after_damage = true;
         }
         Ok(false)
     }
@@ -275,7 +280,8 @@ impl SalvagedLog {
                 if let Some(current) = self.segments.last_mut() {
                     let index = LogIndex::new(header.index);
                     let (first, last) = current.entries.entry(id).or_insert((index, index));
-                    (*first, *last) = (index.min(*first), index.max(*last));
+                    *first = index.min(*first);
+                    *last = index.max(*last);
                 }
                 self.group(id).apply_record(place, header, payload);
             }

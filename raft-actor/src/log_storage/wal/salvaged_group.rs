@@ -211,7 +211,8 @@ impl SalvagedGroup {
             RecordKind::Noop | RecordKind::Command | RecordKind::Configuration => {
                 let found = (header.kind == RecordKind::Configuration).then(|| decode_record(payload?).ok()).flatten();
                 let is_lost = payload.is_none() || (header.kind == RecordKind::Configuration && found.is_none());
-                let (place, is_plain) = ((!is_lost).then_some(place), header.kind != RecordKind::Configuration);
+                let place = (!is_lost).then_some(place);
+                let is_plain = header.kind != RecordKind::Configuration;
                 let slot = SalvagedEntry { term: position.term, place, stretch: self.stretch, is_plain };
                 self.entry(position.index, slot, found, header.flags & MOVED != 0);
             }
@@ -233,7 +234,8 @@ impl SalvagedGroup {
         match self.slots.get_mut(at) {
             // The record is a copy of an entry, made to empty an old segment. So the entries after it stay.
             Some(known) if is_moved && known.term == slot.term => {
-                (known.place, known.is_plain) = (slot.place.or(known.place), slot.is_plain);
+                known.place = slot.place.or(known.place);
+                known.is_plain = slot.is_plain;
             }
             Some(known) if is_moved => {
                 *known = slot;
@@ -278,8 +280,10 @@ impl SalvagedGroup {
     fn restart(&mut self, base: LogPosition, configuration: Configuration) {
         self.slots.clear();
         self.configurations.clear();
-        (self.base, self.base_configuration) = (base, configuration);
-        (self.end_stretch, self.base_stretch) = (self.stretch, None);
+        self.base = base;
+        self.base_configuration = configuration;
+        self.end_stretch = self.stretch;
+        self.base_stretch = None;
     }
 
     /// Adopts the state of the group that is stored at the beginning of a segment. Entries that were found before

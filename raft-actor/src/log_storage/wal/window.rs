@@ -58,14 +58,17 @@ impl LogWindow {
         let Ok(state) = decode_record::<LogMetadata>(payload) else { return };
         self.note_group(group, state.hard_state.term);
         if group == self.group {
-            (self.base, self.last) = (state.base.index, state.last);
+            self.base = state.base.index;
+            self.last = state.last;
             self.entries.retain(|index, entry| *index > state.base.index && state.term_at(*index) == Some(entry.term));
         }
     }
 
     /// Processes a record. `payload` is `None` if only the header can be read.
     pub(super) fn apply_record(&mut self, segment: u32, offset: u32, header: &RecordHeader, payload: Option<&[u8]>) {
-        let (group, term, index) = (GroupId::from(header.group), Term::new(header.term), LogIndex::new(header.index));
+        let group = GroupId::from(header.group);
+        let term = Term::new(header.term);
+        let index = LogIndex::new(header.index);
         match header.kind {
             RecordKind::Segment | RecordKind::GroupState | RecordKind::Barrier | RecordKind::Seal => {}
             RecordKind::HardState => self.note_group(group, term),
@@ -86,14 +89,18 @@ impl LogWindow {
             }
             RecordKind::Truncate => self.truncate_after(index),
             RecordKind::Purge => {
-                (self.base, self.last) = (self.base.max(index), self.last.max(index));
+                self.base = self.base.max(index);
+                self.last = self.last.max(index);
                 while self.entries.first_key_value().is_some_and(|(first, _)| *first <= index) {
                     self.entries.pop_first();
                 }
             }
             RecordKind::Reset => {
                 self.note_group(group, term);
-                (self.base, self.last, self.committed, self.end) = (index, index, LogIndex::ZERO, None);
+                self.base = index;
+                self.last = index;
+                self.committed = LogIndex::ZERO;
+                self.end = None;
                 self.entries.clear();
             }
         }

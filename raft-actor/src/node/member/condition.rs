@@ -42,7 +42,10 @@ impl Member {
     pub(super) fn stop_serving(&mut self, entry: UndecodableEntry, turn: &mut Turn) {
         self.change_condition().cannot_apply = Some(entry.clone());
         let cx = context!(self, turn);
-        let (node, group, index, explanation) = (cx.node(), cx.group(), entry.index, entry.explanation());
+        let node = cx.node();
+        let group = cx.group();
+        let index = entry.index;
+        let explanation = entry.explanation();
         match entry.cause {
             CannotApplyCause::Undecodable => tracing::error!(%node, %group, %index,
                 "{explanation}. If no build can decode it, the entry can be dropped: raftctl recover --fatal-entry"),

@@ -66,7 +66,8 @@ impl Member {
 
     #[inline(never)]
     fn step_observed(&mut self, input: Input, turn: &mut Turn) {
-        let (links, group) = (&self.links, self.links.streams.group);
+        let links = &self.links;
+        let group = self.links.streams.group;
         links.observer.iter().for_each(|observer| observer.before(group, &self.raft, &input));
         let before = links.handles.events.before(&self.raft, Some(&input));
         self.raft.step(turn.now, input, &mut turn.effects);
@@ -76,7 +77,8 @@ impl Member {
     /// Like [`step`](Self::step), for a change at this node.
     #[cold]
     fn step_local(&mut self, change: LocalChange, turn: &mut Turn) {
-        let (links, group) = (&self.links, self.links.streams.group);
+        let links = &self.links;
+        let group = self.links.streams.group;
         self.log_time.count_time_if_quiescent(&self.raft, turn.now);
         links.observer.iter().for_each(|observer| observer.before_local(group, &self.raft, &change));
         let before = links.handles.events.before(&self.raft, None);
@@ -87,7 +89,8 @@ impl Member {
     /// Like [`step`](Self::step), for the introduction of another member.
     #[cold]
     fn step_introduction(&mut self, from: NodeId, introduction: Introduction, turn: &mut Turn) {
-        let (links, group) = (&self.links, self.links.streams.group);
+        let links = &self.links;
+        let group = self.links.streams.group;
         self.log_time.count_time_if_quiescent(&self.raft, turn.now);
         links.observer.iter().for_each(|observer| observer.before_introduction(group, &self.raft, from, &introduction));
         let before = links.handles.events.before(&self.raft, None);
@@ -96,7 +99,8 @@ impl Member {
     }
 
     fn after_step(&mut self, before: Option<StateBeforeStep>, turn: &mut Turn) {
-        let (links, effects) = (&self.links, turn.effects.as_slice());
+        let links = &self.links;
+        let effects = turn.effects.as_slice();
         if self.reads.lease.is_in_use(&self.raft) {
             let cx = context!(self, turn);
             self.reads.lease.publish(cx, &self.links.handles.queue);
@@ -126,7 +130,8 @@ impl Member {
     #[cold]
     fn stop(&mut self, turn: &mut Turn) {
         if let Some(reason) = turn.queue.stop.take().filter(|_| self.stopped.is_none()) {
-            let (node, group) = (self.links.streams.node, self.links.streams.group);
+            let node = self.links.streams.node;
+            let group = self.links.streams.group;
             if matches!(reason, StopReason::ShutDown | StopReason::Dropped) {
                 tracing::info!(%node, %group, %reason, remedy = reason.remedy().map(Remedy::logged), "node stops");
             } else {

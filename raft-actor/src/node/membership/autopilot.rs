@@ -77,11 +77,13 @@ pub(in crate::node) fn automatic_change(cx: &PartContext<'_>, wanted: DesiredMem
         tracing::info!(node = %cx.node(), group = %cx.group(), addresses = ?wanted.addresses,
             "records the new addresses of members that have moved");
     } else {
-        let (voters, learners) = (numbers(&wanted.voters), numbers(&wanted.learners));
+        let voters = numbers(&wanted.voters);
+        let learners = numbers(&wanted.learners);
         tracing::info!(node = %cx.node(), group = %cx.group(), ?voters, ?learners,
             "changes the members without an operator");
     }
-    let (instead_of, purpose) = (Some(next_membership(latest)), ChangePurpose::Change(ChangeOrigin::Automatic));
+    let instead_of = Some(next_membership(latest));
+    let purpose = ChangePurpose::Change(ChangeOrigin::Automatic);
     let deadline = cx.now.after(cx.raft.settings().election_timeout_min() * 2);
     Box::new(Change { wanted, instead_of, purpose, deadline, responder: Responder::local().0 })
 }

@@ -213,7 +213,8 @@ impl Changes {
         change: Box<Change>,
         presence: Option<&PresenceFindings>,
     ) -> Option<Box<Change>> {
-        let (log, commit) = (cx.raft.log(), cx.raft.commit());
+        let log = cx.raft.log();
+        let commit = cx.raft.commit();
         let latest = log.configuration();
         // If the requested change has already happened, the caller has repeated its request. That is a success, not an
         // outdated request.
@@ -326,11 +327,13 @@ impl Changes {
     /// Resolves the forwarded membership changes that a former leader never answered, as soon as an entry of the next
     /// leader's own term is committed. If such a change is not in this node's log by then, it will never happen.
     fn resolve_in_doubt(&mut self, cx: &PartContext<'_>) {
-        let (log, term) = (cx.raft.log(), cx.raft.term());
+        let log = cx.raft.log();
+        let term = cx.raft.term();
         if self.in_doubt.is_empty() || log.term_at(cx.raft.commit()) != Some(term) {
             return;
         }
-        let (configured_at, configuration) = (log.configured_at(), log.configuration());
+        let configured_at = log.configured_at();
+        let configuration = log.configuration();
         for (_, change) in self.in_doubt.extract_if(.., |(doubted_in, _)| *doubted_in != term) {
             if configuration.leads_to(&change.wanted) {
                 self.begun.push((configured_at, change));
@@ -364,7 +367,8 @@ pub(in crate::node) fn question_to_stop(
     forward: &Forward,
     member: NodeId,
 ) -> ChangeMembership {
-    let (wanted, purpose) = (DesiredMembership::default(), ChangePurpose::AskToStop(member));
+    let wanted = DesiredMembership::default();
+    let purpose = ChangePurpose::AskToStop(member);
     let timeout = Duration::from_millis(u64::from(forward.timeout_ms));
     let responder = Responder::remote(forward.id, incoming::reply_sender(cx, origin));
     ChangeMembership { wanted, instead_of: None, purpose, timeout, responder }
@@ -418,7 +422,8 @@ mod tests {
     #[test]
     fn membership_has_at_most_512_kib() {
         let with_address = |length: usize| DesiredMembership::of_voters([1]).address(1, "a".repeat(length));
-        let (most, none) = ((512 << 10) - MEMBER_BYTES, Configuration::default());
+        let most = (512 << 10) - MEMBER_BYTES;
+        let none = Configuration::default();
         assert!(!is_too_large(&with_address(most), &none));
         assert!(is_too_large(&with_address(most + 1), &none));
         let latest = Configuration::of_voters([(NodeId::new(1), "a".repeat(most))]);

@@ -62,7 +62,8 @@ impl Part for LeaderSpread {
         let since = change.leader.filter(|_| change.leader == self.selected).map(|_| change.now);
         let before = std::mem::replace(&mut self.selected_leads_since, since);
         if before.is_some_and(|before| change.now.since(before) >= self.election_timeout * CHECK_AFTER) {
-            (self.retry_after, self.retry_at) = (CHECK_AFTER, Time::ZERO);
+            self.retry_after = CHECK_AFTER;
+            self.retry_at = Time::ZERO;
         }
     }
 

@@ -82,7 +82,8 @@ impl LeadershipTransfers {
 
     /// Begins a leadership transfer. Only called on the leader.
     pub(in crate::node) fn begin(&mut self, cx: &mut PartContext<'_>, transfer: Transfer) {
-        let (id, to) = (ProposalId(cx.next_id()), transfer.to);
+        let id = ProposalId(cx.next_id());
+        let to = transfer.to;
         self.begun.push((id, transfer));
         cx.order(Order::HandOver(id, to));
     }

@@ -59,7 +59,8 @@ impl PeerAddresses {
         now: Time,
         outbound: &dyn Outbound,
     ) -> MembersChanged {
-        let (log, commit) = (raft.log(), raft.commit());
+        let log = raft.log();
+        let commit = raft.commit();
         // A configuration that is not committed may be overwritten, so the members of the one before it remain members.
         let members = log.members_from(commit);
         let mut left = self.take_removed_members(raft);

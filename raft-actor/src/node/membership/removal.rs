@@ -78,7 +78,8 @@ impl OwnRemovalState {
     /// leader, or another reason not to ask.
     fn must_ask(&mut self, is_exempt: bool, now: Time) -> bool {
         if is_exempt {
-            (self.asked, self.next) = (None, None);
+            self.asked = None;
+            self.next = None;
             return false;
         }
         let next = *self.next.get_or_insert(now.after(ASK_EVERY));
@@ -95,7 +96,8 @@ impl OwnRemovalState {
         if self.look_again_at.is_some_and(|at| at <= cx.now) && self.update_from_members(cx, status) {
             cx.order(Order::FailReadsAfterRemoval);
         }
-        let (own, latest) = (cx.node(), cx.raft.log().configuration());
+        let own = cx.node();
+        let latest = cx.raft.log().configuration();
         if !cx.condition.has_left && !latest.is_member(own) && !self.has_started_removed(cx) {
             self.set_removed(status, false);
         }
@@ -151,7 +153,8 @@ pub(in crate::node) fn is_member_in_log(cx: &PartContext<'_>) -> bool {
 
 /// Returns this node's answer to the [`PeerQuestion::Membership`] of another one.
 pub(in crate::node) fn answer_whether_removed(raft: &Raft, from: NodeId) -> PeerAnswer {
-    let (log, commit) = (raft.log(), raft.commit());
+    let log = raft.log();
+    let commit = raft.commit();
     let latest = log.configured_at().index;
     // A configuration above the commit index may add the node again, or may be lost.
     let is_removed = latest <= commit && !log.members_from(commit).contains(&from);

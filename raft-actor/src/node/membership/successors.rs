@@ -26,9 +26,11 @@ pub(crate) struct Successors {
 impl Successors {
     /// Asks the other voters whether they apply the log. Earlier answers no longer count.
     pub(super) fn ask_voters(&mut self, cx: &mut PartContext<'_>) {
-        let (question, timeout) = (PeerQuestion::CanApply, cx.raft.settings().election_timeout_min());
+        let question = PeerQuestion::CanApply;
+        let timeout = cx.raft.settings().election_timeout_min();
         let id = question.id(cx.next_id());
-        (self.asked, self.can_apply) = (Some(id), LiteMap::new());
+        self.asked = Some(id);
+        self.can_apply = LiteMap::new();
         let latest = cx.raft.log().configuration();
         self.stopping.retain(|member| latest.is_member(*member));
         for &voter in latest.voters.union(&self.stopping).filter(|voter| **voter != cx.node()) {

@@ -51,7 +51,9 @@ impl OldState {
         let Some((disk, directory)) = self.data_dir.clone().filter(|_| has_state) else { return StepOutcome::Done };
         let (frozen, is_frozen) = oneshot::channel();
         self.machine.do_send(TakeSnapshot::Stream(Box::new(()), frozen));
-        let (cluster, is_inline, member) = (Arc::clone(&self.cluster), self.is_inline, cx.address().clone());
+        let cluster = Arc::clone(&self.cluster);
+        let is_inline = self.is_inline;
+        let member = cx.address().clone();
         let written = async move {
             let snapshot = is_frozen.await.map_err(io::Error::other)?.map_err(io::Error::other)?;
             let written = run_blocking(is_inline, move || write(disk.as_ref(), &directory, &cluster, snapshot)).await;
@@ -73,10 +75,13 @@ impl OldState {
 /// Returns the path of the file.
 fn write(disk: &dyn Disk, directory: &Path, cluster: &str, snapshot: StreamedSnapshot) -> io::Result<String> {
     let path = directory.join(format!("{BEFORE_REPAIR}{}-{}.backup", snapshot.group, snapshot.meta.position.index));
-    let (unfinished, mut backup) = (path.with_extension("tmp"), BackupStream::new(cluster, None, snapshot, true));
+    let unfinished = path.with_extension("tmp");
+    let mut backup = BackupStream::new(cluster, None, snapshot, true);
     let mut fill = || {
-        let (file, mut sync, mut buffer, mut offset) =
-            (disk.create(&unfinished)?, GradualSync::default(), vec![0; 64 << 10], 0);
+        let file = disk.create(&unfinished)?;
+        let mut sync = GradualSync::default();
+        let mut buffer = vec![0; 64 << 10];
+        let mut offset = 0;
         while let count @ 1.. = backup.read(&mut buffer)? {
             if disk.free_bytes(directory)?.is_some_and(|free| free < FREE_BYTES_MIN) {
                 return Err(io::ErrorKind::StorageFull.into());

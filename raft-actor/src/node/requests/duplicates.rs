@@ -37,7 +37,8 @@ mod tests {
     #[test]
     fn duplicate_forward_is_detected_per_origin() {
         let mut seen = RecentForwards::default();
-        let (a, b) = (NodeId::from(1), NodeId::from(2));
+        let a = NodeId::from(1);
+        let b = NodeId::from(2);
         assert!([5, 7, 6].into_iter().all(|id| seen.is_new(a, id)));
         assert!(!seen.is_new(a, 5));
         assert!(!seen.is_new(a, 6));

@@ -58,7 +58,8 @@ impl FailingHandlers {
     fn report(&mut self, cx: &PartContext<'_>, HandlerPanic { index, name, text, place }: &HandlerPanic) {
         self.count += 1;
         if self.forgets_at <= cx.now {
-            (self.logged, self.forgets_at) = (BTreeSet::new(), cx.now.after(LOGGED_FOR));
+            self.logged = BTreeSet::new();
+            self.forgets_at = cx.now.after(LOGGED_FOR);
         }
         let place = place.as_deref().unwrap_or("an unknown place");
         let of_place = xxh3_64(place.as_bytes());

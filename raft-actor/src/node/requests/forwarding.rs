@@ -316,7 +316,9 @@ impl Forwarding {
         if let LeaderRequest::Transfer(transfer) = &mut request {
             transfer.asked = Some(leader);
         }
-        let (id, term, sent_at) = (cx.next_id(), cx.raft.term(), cx.now);
+        let id = cx.next_id();
+        let term = cx.raft.term();
+        let sent_at = cx.now;
         // Round up, so that the deadline passes at this node before it passes at the leader. This node can then give
         // its callers a more exact error than the leader could.
         let timeout_ms = request.latest_deadline().since(sent_at).as_millis() + 1;
@@ -330,7 +332,8 @@ impl Forwarding {
         };
         if cx.send(leader, message) {
             let overdue_at = sent_at.after(self.reply_timeout(cx, &request));
-            let (is_disconnected, abandon_at) = (false, None);
+            let is_disconnected = false;
+            let abandon_at = None;
             let forwarded =
                 ForwardedRequest { to: leader, term, request, is_disconnected, abandon_at, sent_at, overdue_at };
             self.keep_forwarded(id, forwarded);
@@ -461,7 +464,8 @@ impl Forwarding {
         let cannot_apply = cx.condition.cannot_apply.as_ref().map(|entry| entry.failure(false));
         let no_leader = cannot_apply.unwrap_or(Failure::NoLeader { leader: cx.raft.leader() });
         let overdue = self.fail_expired(now, &no_leader, cx.raft.log().configuration());
-        let (mut has_reads, mut has_writes) = (false, false);
+        let mut has_reads = false;
+        let mut has_writes = false;
         for (id, mut forwarded) in overdue {
             let is_abandoned = forwarded.is_abandoned(now);
             match forwarded.request {

@@ -75,8 +75,10 @@ impl Preambles {
 
     fn write(&mut self, cx: &PartContext<'_>, log_time: &mut LogTime, versions: Versions, has_note: bool) -> Vec<u8> {
         self.scarcity = self.measure_scarcity(cx);
-        let (clock, time_ms) = (&self.clock, log_time.stamp_own_entry(cx.now));
-        let (unix_ms, note) = (clock.unix_ms(), if has_note { &self.note[..] } else { &[] });
+        let clock = &self.clock;
+        let time_ms = log_time.stamp_own_entry(cx.now);
+        let unix_ms = clock.unix_ms();
+        let note = if has_note { &self.note[..] } else { &[] };
         self.last = Some((unix_ms.saturating_sub(time_ms), cx.now));
         PreambleEntry { versions, time_ms, unix_ms, scarcity: self.scarcity, seed: clock.seed(), note }.encode()
     }
@@ -92,6 +94,7 @@ impl Preambles {
     }
 
     pub(super) fn on_role_change(&mut self) {
-        (self.has_appended, self.last) = (false, None);
+        self.has_appended = false;
+        self.last = None;
     }
 }

@@ -140,7 +140,10 @@ impl Rehearsals {
         cx: &mut PartContext<'_>,
         Leader { proposals, log_time, queue }: Leader<'_>,
     ) -> Option<Running> {
-        let (alarm, mut batches, mut stamped, mut bytes) = (self.alarm.take(), Vec::new(), Commands::default(), 0);
+        let alarm = self.alarm.take();
+        let mut batches = Vec::new();
+        let mut stamped = Commands::default();
+        let mut bytes = 0;
         while alarm.is_none()
             && stamped.len() < COMMANDS_MAX
             && bytes < BYTES_MAX
@@ -162,7 +165,8 @@ impl Rehearsals {
     /// If the cache lacks an entry, the rehearsal waits until that is applied.
     fn send(&mut self, cx: &PartContext<'_>) {
         let Some(running) = &mut self.running else { return };
-        let (applied, last) = (cx.raft.applied(), cx.raft.log().last());
+        let applied = cx.raft.applied();
+        let last = cx.raft.log().last();
         let unapplied = if applied < last.index {
             self.cache.borrow().read(applied.next(), last.index, u64::MAX)
         } else {
@@ -175,7 +179,8 @@ impl Rehearsals {
             let lag = uncommitted(cx) + running.stamped.len() as u64;
             running.stamped.change(command::needs_time_stamp, |framed| command::note_commit_lag(framed, lag));
         }
-        (running.is_sent, self.is_asked) = (true, true);
+        running.is_sent = true;
+        self.is_asked = true;
         self.machine.do_send(Rehearse {
             unapplied,
             first: LogPosition::new(cx.raft.term(), last.index.next()),

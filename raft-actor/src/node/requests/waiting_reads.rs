@@ -75,7 +75,8 @@ impl WaitingReads {
 
     /// Follows the node's progress. Returns whether the node has lacked entries and applied none for too long.
     fn is_stuck(&mut self, cx: &PartContext<'_>, leader_has: LogIndex) -> bool {
-        let (applied, now) = (cx.raft.applied(), cx.now);
+        let applied = cx.raft.applied();
+        let now = cx.now;
         let known = leader_has.max(cx.raft.log().last().index);
         if applied >= known {
             self.progress = (applied, Time::NEVER);
@@ -106,7 +107,8 @@ impl WaitingReads {
     ) {
         let until = cx.now.after(HOLD_MAX);
         let accept = |(position, request): (u32, &Bytes)| {
-            let (replies, outcome) = (replies.clone(), Err(ForwardError::BadRequest));
+            let replies = replies.clone();
+            let outcome = Err(ForwardError::BadRequest);
             let mut remote = RemoteWaiter { replies, request: (forward.id, position), until, outcome, _permit: None };
             let (seen, query) = observation::decode_wait(request)?;
             remote.outcome = Err(ForwardError::Overloaded);
@@ -128,7 +130,8 @@ impl WaitingReads {
         }
         let will_learn_of_commits = cx.has_contact_with_leader() && !cx.condition.is_shutting_down;
         if self.has_passed_any && (!will_learn_of_commits || self.is_stuck(cx, leader_has)) {
-            (self.has_passed_any, self.progress.1) = (false, Time::NEVER);
+            self.has_passed_any = false;
+            self.progress.1 = Time::NEVER;
             self.limit.interruption.notify_waiters();
             self.machine.do_send(WaitingReadsNotice::Interrupt);
         }

@@ -105,7 +105,8 @@ pub(in crate::node) fn refuse_if_full(
 ) -> Option<WriteBatch> {
     let Some(failure) = disk_full_failure(cx, counters) else { return Some(batch) };
     let WriteBatch { commands, mut waiting } = batch;
-    let (mut taken, mut their_callers) = (CommandPacker::default(), waiting.split_to(0));
+    let mut taken = CommandPacker::default();
+    let mut their_callers = waiting.split_to(0);
     let mut refused = 0;
     for command in commands.iter() {
         if is_accepted_when_full(cx, queue, command) {

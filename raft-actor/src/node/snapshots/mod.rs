@@ -165,7 +165,8 @@ impl Snapshots {
     /// Asks the state machine for a snapshot, when it is this member's turn. The state machine first applies the entries
     /// that it has been given.
     pub(super) fn take(&mut self, cx: &mut PartContext<'_>, apply: &ApplyProgress) {
-        (self.is_taking, self.awaits_proof) = (true, apply.awaited_proof().is_some());
+        self.is_taking = true;
+        self.awaits_proof = apply.awaited_proof().is_some();
         if !self.awaits_proof {
             self.turns.take_in_turn(cx, &self.store);
         }
@@ -177,7 +178,8 @@ impl Snapshots {
         if settings.snapshot_entries > 0 || settings.snapshot_bytes > 0 {
             return LogIndex::new(u64::MAX);
         }
-        let (entries, bytes) = (applied.since(cx.raft.log().base().index), cx.raft.applied_log_bytes());
+        let entries = applied.since(cx.raft.log().base().index);
+        let bytes = cx.raft.applied_log_bytes();
         if entries / self.long_log_factor >= LONG_LOG.0 || bytes / self.long_log_factor >= LONG_LOG.1 {
             self.long_log_factor *= 2;
             tracing::warn!(node = %cx.node(), group = %cx.group(), entries, bytes,
@@ -360,7 +362,8 @@ impl Snapshots {
             let busy = SnapshotError::Over { reason: "an earlier copy is still being written" };
             return drop(caller.send(Err(Arc::new(busy))));
         }
-        let (store, (saved, outcome)) = (SnapshotStore::in_memory(cx.group()), oneshot::channel());
+        let store = SnapshotStore::in_memory(cx.group());
+        let (saved, outcome) = oneshot::channel();
         self.turns.machine.do_send(TakeSnapshot::InMemory(store.clone(), saved));
         let member = cx.address().clone();
         actix_rt::spawn(async move {

@@ -72,13 +72,15 @@ impl SnapshotTurns {
 
     /// Begins a snapshot when it is this member's turn.
     pub(super) fn take_in_turn(&mut self, cx: &mut PartContext<'_>, store: &SnapshotStore) {
-        let (now, log_bytes) = (cx.now, cx.raft.applied_log_bytes());
+        let now = cx.now;
+        let log_bytes = cx.raft.applied_log_bytes();
         let expected_bytes = store.newest().map_or(log_bytes, |newest| newest.id().size_bytes);
         self.waiting = Some(WaitingSnapshot { since: now, answered_at: now, log_bytes });
         if expected_bytes < self.bytes_min {
             return self.begin();
         }
-        (self.ask_at, self.question) = (now, Some(PeerQuestion::SnapshotTurn.id(cx.next_id())));
+        self.ask_at = now;
+        self.question = Some(PeerQuestion::SnapshotTurn.id(cx.next_id()));
     }
 
     /// Begins the snapshot that waits for its turn, if there is one.
@@ -90,7 +92,8 @@ impl SnapshotTurns {
 
     /// Gives up this member's turn, because its snapshot is written or has failed.
     pub(super) fn end(&mut self) {
-        (self.ask_at, self.question) = (Time::NEVER, None);
+        self.ask_at = Time::NEVER;
+        self.question = None;
     }
 
     /// Forgets the turns that this member has given as a leader.

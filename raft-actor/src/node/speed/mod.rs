@@ -85,7 +85,9 @@ impl Speeds {
     pub(super) fn on_report(&mut self, cx: &PartContext<'_>, from: NodeId, report: SpeedReport) {
         if cx.raft.log().configuration().is_member(from) {
             let peer = self.peers.entry(from).or_default();
-            (peer.report, peer.reported_at, peer.declines_until) = (report, cx.now, cx.now.after(report.declines_for));
+            peer.report = report;
+            peer.reported_at = cx.now;
+            peer.declines_until = cx.now.after(report.declines_for);
             self.begin_sampling(cx.now);
         }
     }
@@ -167,7 +169,8 @@ impl Speeds {
     }
 
     fn report_if_due(&mut self, cx: &PartContext<'_>) {
-        let (delay, (before, reported_at)) = (self.own_report(cx.now).delay(), self.reported);
+        let delay = self.own_report(cx.now).delay();
+        let (before, reported_at) = self.reported;
         let has_changed = delay > before * 2 || delay * 2 < before;
         if has_changed || (!delay.is_zero() && cx.now.since(reported_at) >= REPORT_EVERY) {
             self.report(cx);

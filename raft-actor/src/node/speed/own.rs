@@ -36,7 +36,8 @@ pub(in crate::node) struct OwnSpeed {
 
 impl OwnSpeed {
     pub(in crate::node) fn new(raft: &Raft, log_counters: Arc<LogCounters>) -> Self {
-        let (machine, replays_through) = (WorkTimer::default(), raft.log().last().index);
+        let machine = WorkTimer::default();
+        let replays_through = raft.log().last().index;
         Self {
             timed: None,
             machine,

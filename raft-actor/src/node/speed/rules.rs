@@ -79,12 +79,14 @@ impl HandOverRule {
             let is_recent = now.since(self.declines_until) < DECLINES_MAX;
             self.declined_for = (self.declined_for * 4 * u32::from(is_recent)).clamp(DECLINES_FIRST, DECLINES_MAX);
         }
-        (self.slower_since, self.attempts) = (None, self.attempts.saturating_add(1));
+        self.slower_since = None;
+        self.attempts = self.attempts.saturating_add(1);
         self.declines_until = now.after(self.declined_for);
     }
 
     pub(super) fn on_role_change(&mut self) {
-        (self.slower_since, self.attempts) = (None, 0);
+        self.slower_since = None;
+        self.attempts = 0;
     }
 
     pub(super) fn declines_for(&self, now: Time) -> Duration {

@@ -46,7 +46,8 @@ impl PromptChecks {
     }
 
     pub(super) fn set_unchecked(&mut self, is_unchecked: bool, now: Time) {
-        (self.is_unchecked, self.idle_checks) = (is_unchecked, if is_unchecked { 0 } else { self.idle_checks });
+        self.is_unchecked = is_unchecked;
+        self.idle_checks = if is_unchecked { 0 } else { self.idle_checks };
         self.on_check(now);
     }
 
@@ -57,7 +58,8 @@ impl PromptChecks {
     }
 
     pub(super) fn on_check(&mut self, now: Time) {
-        (self.since, self.reserved) = (now, None);
+        self.since = now;
+        self.reserved = None;
     }
 
     pub(super) fn next_deadline(&self, cx: &PartContext<'_>) -> Time {

@@ -104,7 +104,9 @@ pub(crate) struct AlarmAnswered {
 
 impl Part for MachineAlarm {
     fn from_setup(setup: &MemberSetup) -> Self {
-        let (phase, not_before, rings_at) = (Phase::Waiting, Time::ZERO, Time::NEVER);
+        let phase = Phase::Waiting;
+        let not_before = Time::ZERO;
+        let rings_at = Time::NEVER;
         let machine = setup.machine.actor.clone().recipient();
         Self { machine, deadline: None, phase, not_before, rings_at, last: None, has_reported_full_disk: false }
     }
@@ -122,14 +124,16 @@ impl Part for MachineAlarm {
         if self.phase != Phase::Asking {
             self.phase = Phase::Waiting;
         }
-        (self.not_before, self.last) = (Time::ZERO, None);
+        self.not_before = Time::ZERO;
+        self.last = None;
     }
 }
 
 impl MachineAlarm {
     /// The state machine has named another deadline, in milliseconds of log time.
     pub(in crate::node) fn set_deadline(&mut self, alarm_ms: Option<u64>) {
-        (self.deadline, self.not_before) = (alarm_ms.map(Duration::from_millis), Time::ZERO);
+        self.deadline = alarm_ms.map(Duration::from_millis);
+        self.not_before = Time::ZERO;
     }
 
     pub(in crate::node) fn on_answer(
@@ -150,7 +154,8 @@ impl MachineAlarm {
 
     /// Proposes the alarm's command. The state machine may have moved its deadline since it was asked.
     fn write_if_due(&mut self, cx: &mut PartContext<'_>, queue: &ClientQueue, log_time: &LogTime, due: DueAlarm) {
-        let (now, deadline) = (cx.now, Duration::from_millis(due.deadline_ms));
+        let now = cx.now;
+        let deadline = Duration::from_millis(due.deadline_ms);
         if log_time.leader_time(now).is_none_or(|time| time < deadline) {
             return;
         }
@@ -188,10 +193,12 @@ impl MachineAlarm {
         is_appended: bool,
     ) {
         let (Phase::Proposing(before), true) = (self.phase, is_appended) else {
-            (self.phase, self.not_before) = (Phase::Waiting, cx.now.after(RETRY_AFTER));
+            self.phase = Phase::Waiting;
+            self.not_before = cx.now.after(RETRY_AFTER);
             return;
         };
-        let (last, time_ms) = (cx.raft.log().last().index, log_time.leader_time(cx.now).map_or(0, millis));
+        let last = cx.raft.log().last().index;
+        let time_ms = log_time.leader_time(cx.now).map_or(0, millis);
         self.phase = Phase::Appended(last);
         let earlier_repeats = self.last.as_ref().map_or(0, |last| last.repeats);
         let repeats = self.last.as_ref().map_or(0, |last| last.repeats_of(&due, before));
@@ -206,7 +213,8 @@ impl MachineAlarm {
 
     /// The first command of this alarm has panicked in its rehearsal, so nothing was written.
     pub(in crate::node) fn on_failed(&mut self, now: Time) {
-        (self.phase, self.not_before) = (Phase::Waiting, now.after(RETRY_FAILED_AFTER));
+        self.phase = Phase::Waiting;
+        self.not_before = now.after(RETRY_FAILED_AFTER);
     }
 
     pub(in crate::node) fn retry_at_once(&mut self) {
@@ -226,7 +234,8 @@ impl MachineAlarm {
             return;
         }
         self.phase = Phase::Asking;
-        let ((answer, answered), member) = (oneshot::channel(), cx.address().clone());
+        let (answer, answered) = oneshot::channel();
+        let member = cx.address().clone();
         self.machine.do_send(GetDueAlarm { time, answer });
         actix_rt::spawn(async move { member.do_send(AlarmAnswered { asked_for: deadline, due: answered.await.ok() }) });
     }

@@ -17,7 +17,8 @@ const HEARTBEATS_MIN: u64 = 3;
 /// Returns when the core has to be told that its deadline has passed. Whether that is late is decided only at the core's
 /// deadline, and again after each heartbeat interval, because the node may have caught up by then.
 pub(crate) fn next_deadline(raft: &Raft, now: Time, is_behind: bool) -> Time {
-    let (deadline, settings) = (raft.next_deadline(), raft.settings());
+    let deadline = raft.next_deadline();
+    let settings = raft.settings();
     if now < deadline || !is_behind || raft.role() != Role::Leader {
         return deadline;
     }

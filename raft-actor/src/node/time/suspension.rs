@@ -62,7 +62,8 @@ mod tests {
     #[test]
     fn no_lease_after_suspension_until_rounds_expire() {
         let at_ms = |ms: u64| Time::from_micros(ms * 1_000);
-        let (lease, hour) = (Duration::from_millis(800), Duration::from_secs(3_600));
+        let lease = Duration::from_millis(800);
+        let hour = Duration::from_secs(3_600);
         let mut suspension = SuspendDetector::new(hour);
         assert!(suspension.allows_leases(hour + JITTER / 2, at_ms(10), lease), "it was long before");
         assert!(!suspension.allows_leases(2 * hour, at_ms(20), lease));
@@ -73,10 +74,13 @@ mod tests {
     /// compares the published end of the lease with the true one.
     #[test]
     fn suspension_only_shortens_published_lease() {
-        let (lease, step) = (Duration::from_millis(80), Duration::from_millis(10));
+        let lease = Duration::from_millis(80);
+        let step = Duration::from_millis(10);
         for suspended_at in 0..60_u32 {
             for lasts in [Duration::from_micros(500), Duration::from_millis(30), Duration::from_secs(60)] {
-                let (mut now, mut suspended, mut published) = (Time::from_millis(1), Duration::ZERO, 0);
+                let mut now = Time::from_millis(1);
+                let mut suspended = Duration::ZERO;
+                let mut published = 0;
                 let mut suspension = SuspendDetector::new(suspended);
                 // The last round of messages that the followers have answered: when it was sent, and how long the
                 // computer had been suspended by then.

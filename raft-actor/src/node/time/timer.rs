@@ -33,7 +33,8 @@ impl Timer {
         }
         self.sleep.take_if(|(until, _)| *until <= now || deadline < *until);
         let (_, sleep) = self.sleep.get_or_insert_with(|| {
-            let (clock, until) = (self.clock.clone(), deadline.min(now.after(SLEEP_MAX)));
+            let clock = self.clock.clone();
+            let until = deadline.min(now.after(SLEEP_MAX));
             (until, Box::pin(async move { clock.sleep_until(until).await }))
         });
         ready!(sleep.as_mut().poll(task));
@@ -54,7 +55,8 @@ mod tests {
         let mut woken = Vec::new();
         in_virtual_time(async {
             let clock = Clock::start();
-            let (mut timer, mut deadlines) = (Timer::new(clock.clone()), deadlines_ms);
+            let mut timer = Timer::new(clock.clone());
+            let mut deadlines = deadlines_ms;
             poll_fn(|task| {
                 woken.push(clock.now().as_micros() / 1000);
                 let poll = |ms: &u64| timer.poll_until(Time::from_millis(*ms), clock.now(), task);

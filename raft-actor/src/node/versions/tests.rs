@@ -14,7 +14,8 @@ fn others() -> impl Iterator<Item = NodeId> {
 }
 
 fn report_version(versions: &mut CommandVersions, member: u64, commands: u32, revision: u32) {
-    let (member, asked) = (NodeId::new(member), PeerVersion::Asked { id: 7, at: Time::ZERO });
+    let member = NodeId::new(member);
+    let asked = PeerVersion::Asked { id: 7, at: Time::ZERO };
     versions.others.insert(member, asked);
     versions.on_answer(member, 8, commands, revision);
     assert_eq!(versions.others.get(&member), Some(&asked), "it answers another question");

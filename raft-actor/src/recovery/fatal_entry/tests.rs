@@ -55,7 +55,9 @@ fn log_is_cut_only_with_the_evidence_of_all_members() {
 
 #[test]
 fn member_that_never_got_as_far_need_not_have_failed() {
-    let (never_received, never_learned_of_commit, has_outdated_entries) = (at(2, 4), at(2, 9), at(1, 30));
+    let never_received = at(2, 4);
+    let never_learned_of_commit = at(2, 9);
+    let has_outdated_entries = at(1, 30);
     for limit in [never_received, never_learned_of_commit, has_outdated_entries] {
         assert_eq!(cut_with(member(3, 4, limit, None)), Ok(TEN));
     }
@@ -109,7 +111,8 @@ fn members_of_later_configurations_give_evidence_too() {
 fn evidence_of_another_disk_cluster_or_time_is_refused() {
     let node = NodeId::new(3);
     let mut wiped = member(3, 0, LogPosition::ZERO, None);
-    (wiped.record.directory, wiped.incarnation) = (DirectoryId(1), ClusterIncarnationId(0));
+    wiped.record.directory = DirectoryId(1);
+    wiped.incarnation = ClusterIncarnationId(0);
     assert_eq!(cut_with(wiped), Err(CutRefusal::OtherDirectory { node }));
     let other_name = Evidence { cluster: "shop".to_owned(), ..stopped(3) };
     for other in [other_name, Evidence { incarnation: ClusterIncarnationId(8), ..stopped(3) }] {

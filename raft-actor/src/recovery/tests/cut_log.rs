@@ -17,7 +17,8 @@ fn record(directory: u64, stop: u64) -> ApplyRecord {
 }
 
 fn stop_at(disk: &SimDisk, stop: u64) {
-    let (process, path) = (disk.process(), DataDirectory::snapshot_directory(Path::new(DATA), GROUP));
+    let process = disk.process();
+    let path = DataDirectory::snapshot_directory(Path::new(DATA), GROUP);
     process.create_directory(&path).expect("a directory");
     record(11, stop).store(process.as_ref(), &path, APPLY_RECORD_FILE).expect("a record");
 }

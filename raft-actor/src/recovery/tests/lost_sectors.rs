@@ -61,7 +61,8 @@ impl GroupHistory {
 
     /// Makes a random change, as leaders and snapshots do, and returns its write.
     fn random_change(&mut self, disk: &Arc<dyn Disk>, group: u64, random: &mut ChaCha8Rng) -> LogWrite {
-        let (last, count) = (self.log.len(), random.random_range(1..12));
+        let last = self.log.len();
+        let count = random.random_range(1..12);
         let kept = random.random_range(self.covered.max(1).max(last.saturating_sub(25))..=last);
         match random.random_range(0..20) {
             0..3 if kept < last => LogWrite::Replace(self.extend(kept, count, false, random)),
@@ -84,7 +85,8 @@ fn write_random_history(random: &mut ChaCha8Rng) -> (SimDisk, BTreeMap<u64, Grou
     let disk = disk_with_groups(&[]);
     let process = disk.process();
     let open = || Wal::open_on(Arc::clone(&process), Path::new(DATA).join("wal"), options()).expect("the log opens");
-    let (mut wal, mut pasts) = (open(), BTreeMap::new());
+    let mut wal = open();
+    let mut pasts = BTreeMap::new();
     let write = |wal: &mut Wal, group: u64, past: &GroupHistory, log: LogWrite| {
         let term = Term::new(*past.terms.last().expect("there is one"));
         let hard_state = Some(HardState { term, vote: None, damage: None }).filter(|_| past.log.len() % 3 == 1);
@@ -196,7 +198,8 @@ fn recovery_after_sector_loss_invents_no_entries() {
         // No later segment repeats what the last one holds, so most cases are there.
         for first in (0..sectors.len()).filter(|at| sectors.len() - at <= 24 || at % 16 == seed as usize % 16) {
             let others = [first, first, (first + 1).min(sectors.len() - 1), random.random_range(0..sectors.len())];
-            let (disk, lost) = (whole.fork(), [first, others[random.random_range(0..4)]]);
+            let disk = whole.fork();
+            let lost = [first, others[random.random_range(0..4)]];
             lost.iter().for_each(|at| lose_sector(&disk, sectors[*at].0, sectors[*at].1));
             // The barrier at the end may begin in the sector before the last.
             let last = found.segments.last().expect("there is one");

@@ -39,7 +39,8 @@ impl Running {
     }
 
     fn open(&self, group: u64, from: u64, window_entries_max: usize) -> Result<StoredLog, RecoveryError> {
-        let (disk, group) = (Arc::clone(&self.process), group.into());
+        let disk = Arc::clone(&self.process);
+        let group = group.into();
         StoredLog::open_source(LogSource { disk, path: DATA.into(), group, window_entries_max }, index(from))
     }
 }
@@ -55,7 +56,8 @@ fn entry(term: u64, at: u64, framed: impl Into<bytes::Bytes>) -> Entry {
 /// Returns the index and the term of a command, and checks its content.
 fn position(group: u64, command: Result<StoredCommand, RecoveryError>) -> (u64, u64) {
     let command = command.expect("it can be read");
-    let (at, term) = (command.index.get(), command.term.get());
+    let at = command.index.get();
+    let term = command.term.get();
     assert_eq!(command.to_json(), format!("\"{}\"", text(group, term, at)));
     (at, term)
 }
@@ -91,8 +93,8 @@ fn every_window_size_gives_the_present_entries_of_one_group() {
 
 #[test]
 fn sessions_and_keys_are_shown_and_entries_of_the_library_are_not() {
-    let (mut in_session, mut with_key) =
-        (Vec::new(), keyed::header((5_u128.to_le_bytes(), None), 0, std::time::Duration::ZERO));
+    let mut in_session = Vec::new();
+    let mut with_key = keyed::header((5_u128.to_le_bytes(), None), 0, std::time::Duration::ZERO);
     let header = SessionHeader { client: "till", sequence: 7, acknowledged: 0, may_open: true };
     command::begin_in_session(&header, &mut in_session).expect("a valid header");
     command::note_commit_lag(&mut with_key, 2);

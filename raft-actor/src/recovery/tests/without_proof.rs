@@ -24,7 +24,8 @@ fn disk_of(groups: u64) -> SimDisk {
 }
 
 fn note(disk: &SimDisk, applied: u64, unfinished: Option<LogPosition>) {
-    let (process, path) = (disk.process(), DataDirectory::snapshot_directory(Path::new(DATA), GROUP));
+    let process = disk.process();
+    let path = DataDirectory::snapshot_directory(Path::new(DATA), GROUP);
     let bytes = ApplyNote { applied: index(applied), reached: index(applied), unfinished }.encode(DirectoryId(11));
     process.create_directory(&path).expect("a directory");
     let file = process.create(&path.join(APPLY_NOTE_FILE)).expect("a file");
@@ -74,7 +75,8 @@ fn lost(disk: &SimDisk, first: u64, lost: &[u64], others: &[Evidence]) -> Result
 
 #[test]
 fn cut_lists_the_entries_of_all_members_and_keeps_those_before() {
-    let (disk, others) = (disk_of(1), [plain(2), evidence(3, at(4, 310), 0, None)]);
+    let disk = disk_of(1);
+    let others = [plain(2), evidence(3, at(4, 310), 0, None)];
     note(&disk, 301, Some(at(3, 302)));
     let dropped = drop_entry(&disk, &UnprovenEntry::new(index(302)), &others).expect("it is allowed");
     assert_eq!(dropped.dropped, Some((index(302), index(310))));
@@ -84,7 +86,8 @@ fn cut_lists_the_entries_of_all_members_and_keeps_those_before() {
 #[test]
 fn entry_that_a_member_is_known_to_have_applied_stays() {
     for groups in [1, 2] {
-        let (disk, begun) = (disk_of(groups), evidence(2, at(3, 303), 301, Some(at(3, 302))));
+        let disk = disk_of(groups);
+        let begun = evidence(2, at(3, 303), 301, Some(at(3, 302)));
         let applied = |node: u64| Err(CutRefusal::Applied { node: node.into(), index: index(302) });
         assert_eq!(lost(&disk, 302, &[], &[begun.clone(), evidence(3, at(3, 303), 302, None)]), applied(3));
         let with_snapshot = disk.fork();
@@ -109,7 +112,8 @@ fn every_member_gives_evidence_unless_a_minority_is_lost() {
 
 #[test]
 fn member_whose_log_may_lack_an_earlier_entry_is_not_recovered() {
-    let (disk, behind) = (disk_of(1), Err(CutRefusal::Behind { node: NODE, ahead: 2.into() }));
+    let disk = disk_of(1);
+    let behind = Err(CutRefusal::Behind { node: NODE, ahead: 2.into() });
     let ahead = |unfinished| [evidence(2, at(4, 304), 0, unfinished), plain(3)];
     assert_eq!(lost(&disk, 302, &[], &ahead(None)), behind);
     assert_eq!(lost(&disk, 302, &[], &ahead(Some(at(4, 302)))), behind);
@@ -136,15 +140,19 @@ fn contents(disk: &SimDisk) -> Vec<(HardState, Vec<Entry>)> {
 
 #[test]
 fn host_with_several_groups_changes_only_the_end_of_that_group_even_if_it_crashes() {
-    let (whole, entry, others) = (disk_of(2), UnprovenEntry::new(index(302)), [plain(2), plain(3)]);
+    let whole = disk_of(2);
+    let entry = UnprovenEntry::new(index(302));
+    let others = [plain(2), plain(3)];
     let unknown = CutRefusal::GroupUnknown { index: index(302), groups: BTreeSet::new() };
     assert_eq!(lost(&whole, 302, &[], &others), Err(unknown));
     note(&whole, 301, Some(at(3, 302)));
     plain(1).store(whole.process().as_ref(), Path::new(DATA), &evidence_file(NODE)).expect("evidence");
-    let (identity, mut expected) = (open_directory(&whole.fork(), DATA).0, contents(&whole));
+    let identity = open_directory(&whole.fork(), DATA).0;
+    let mut expected = contents(&whole);
     let marked = Entry { position: at(4, 302), payload: Payload::Command(mark::entry(&[], FATAL)) };
     expected[0].1.splice(301.., [marked]);
-    (expected[0].0.term, expected[0].0.vote) = (Term::new(4), Some(NODE));
+    expected[0].0.term = Term::new(4);
+    expected[0].0.vote = Some(NODE);
     for changes in 0.. {
         let disk = whole.fork();
         let process = disk.process();
@@ -174,9 +182,11 @@ fn host_with_several_groups_changes_only_the_end_of_that_group_even_if_it_crashe
 
 #[test]
 fn entry_of_another_term_or_without_a_command_is_not_marked() {
-    let (disk, entry) = (disk_of(2), UnprovenEntry::new(index(302)));
+    let disk = disk_of(2);
+    let entry = UnprovenEntry::new(index(302));
     let mut expected = contents(&disk);
-    (expected[0].0.term, expected[0].0.vote) = (Term::new(5), Some(NODE));
+    expected[0].0.term = Term::new(5);
+    expected[0].0.vote = Some(NODE);
     drop_entry(&disk, &entry, &[evidence(2, at(4, 302), 301, Some(at(4, 302))), plain(3)]).expect("it is allowed");
     assert!(contents(&disk) == expected);
     let first = [evidence(2, at(3, 303), 0, Some(at(3, 1))), plain(3)].map(|its| Evidence { entry: index(1), ..its });
@@ -185,7 +195,8 @@ fn entry_of_another_term_or_without_a_command_is_not_marked() {
 
 #[test]
 fn evidence_of_another_drop_or_a_later_change_of_the_members_refuses_it() {
-    let (disk, mut other) = (disk_of(2), plain(3));
+    let disk = disk_of(2);
+    let mut other = plain(3);
     note(&disk, 301, Some(at(3, 302)));
     let outdated = |at| Err(CutRefusal::Outdated { node: 3.into(), index: index(at) });
     assert_eq!(lost(&disk, 302, &[], &[plain(2), Evidence { entry: index(500), ..plain(3) }]), outdated(500));
@@ -201,7 +212,8 @@ fn evidence_of_another_drop_or_a_later_change_of_the_members_refuses_it() {
 
 #[test]
 fn index_that_is_too_high_is_refused_or_can_be_corrected() {
-    let (disk, others) = (disk_of(1), [plain(2), plain(3)].map(|its| Evidence { entry: index(303), ..its }));
+    let disk = disk_of(1);
+    let others = [plain(2), plain(3)].map(|its| Evidence { entry: index(303), ..its });
     let noted = disk.fork();
     note(&noted, 301, Some(at(3, 302)));
     assert_eq!(lost(&noted, 303, &[], &others), Err(CutRefusal::EarlierEntry { node: NODE, index: index(302) }));
@@ -221,7 +233,8 @@ fn assert_serves_through(disk: &SimDisk, last: u64) {
 /// A later build must read this file, because the corrected build may be a later one.
 #[test]
 fn evidence_of_version_0_1_4_can_be_read() {
-    let (disk, path) = (SimDisk::new(1).process(), Path::new(DATA).join("file"));
+    let disk = SimDisk::new(1).process();
+    let path = Path::new(DATA).join("file");
     disk.create_directory(Path::new(DATA)).expect("a directory");
     disk.create(&path).and_then(|file| file.write_at(include_bytes!("evidence_with_groups.bin"), 0)).expect("a file");
     let found = Evidence::read(disk.as_ref(), &path).expect("it is read").expect("it is intact");

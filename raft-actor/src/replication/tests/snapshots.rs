@@ -61,8 +61,10 @@ struct TransferFixture {
 impl TransferFixture {
     fn new() -> Self {
         let (happens, events) = channel::unbounded_channel();
-        let (leader_disk, follower_disk) = (SimDisk::new(1), SimDisk::new(2));
-        let (leader, follower) = (open(&leader_disk), open(&follower_disk));
+        let leader_disk = SimDisk::new(1);
+        let follower_disk = SimDisk::new(2);
+        let leader = open(&leader_disk);
+        let follower = open(&follower_disk);
         let clock = Clock::start();
         let owner = FakeNode(happens.clone()).start();
         let context = context(FOLLOWER, &happens, &follower, &clock, &owner);
@@ -93,11 +95,13 @@ impl TransferFixture {
     }
 
     fn send(&mut self, term: u64, round: u64, file: &SnapshotFile) {
-        let (term, round) = (Term::new(term), Round::new(round));
+        let term = Term::new(term);
+        let round = Round::new(round);
         let order = SendSnapshotOrder { peer: FOLLOWER, term, round, position: file.id().position };
         let context = context(LEADER, &self.happens, &self.leader, &self.clock, &self.owner);
         self.sending = Some(OutgoingTransfer::start(context, order, file.clone()));
-        (self.sent_bytes, self.questions) = (0, 0);
+        self.sent_bytes = 0;
+        self.questions = 0;
     }
 
     /// Kills the follower's process and restarts it. Messages in flight are lost.
@@ -461,7 +465,8 @@ fn invalid_replies_and_chunks_are_ignored() {
         ] {
             world.sending.as_ref().expect("it was begun").accept_reply(reply);
         }
-        let (term, round) = (Term::new(9), Round::new(9));
+        let term = Term::new(9);
+        let round = Round::new(9);
         let beyond = SnapshotChunk { term, round, id, offset: u64::MAX, bytes: Bytes::from_static(b"x") };
         world.reception.accept_chunk(LEADER, beyond, FlowControlCredit::none());
         world.assert_arrives(&file).await;

@@ -30,7 +30,8 @@ fn note_has_its_documented_bytes_and_no_damage_goes_unnoticed() {
 
 #[test]
 fn busy_host_writes_few_notes_and_its_next_start_notes_each_later_entry() {
-    let (dir, group) = (tempfile::tempdir().expect("a directory"), GroupId::new(1));
+    let dir = tempfile::tempdir().expect("a directory");
+    let group = GroupId::new(1);
     let snapshots = SnapshotStore::open(Arc::new(RealDisk), dir.path(), group).expect("a store");
     let start = |log_end| {
         let mut writer =
@@ -40,7 +41,8 @@ fn busy_host_writes_few_notes_and_its_next_start_notes_each_later_entry() {
     };
     // Returns whether the entry got a note. Each takes ten microseconds, and entry 100 000 ends the process.
     let apply = |writer: &mut NoteWriter, index: u64| {
-        let (before, now) = (at(index - 1).index, Time::ZERO.after(Duration::from_micros(10 * index)));
+        let before = at(index - 1).index;
+        let now = Time::ZERO.after(Duration::from_micros(10 * index));
         let Some(batch) = writer.begin_batch((before, at(index).index), now, &snapshots) else { return false };
         if batch.has_each_entry {
             writer.begin_entry(&batch, before, at(index));

@@ -34,7 +34,8 @@ pub(in crate::state_machine) type SaveAtStop = Box<dyn FnOnce() + Send>;
 impl StateGuard {
     /// Freezes the state, and returns the work that stores it. Returns `None` if the next start has no use for it.
     pub(in crate::state_machine) fn freeze_at_stop(&self, machine: &dyn Guarded) -> Option<SaveAtStop> {
-        let (meta, cost) = (machine.covered().clone(), self.setup.digests.as_ref()?.cost()?);
+        let meta = machine.covered().clone();
+        let cost = self.setup.digests.as_ref()?.cost()?;
         let covered = machine.snapshots().newest().map(|newest| newest.id().position.index).unwrap_or_default();
         // A state that has diverged is not what happened, and a replay may well give the right one.
         if !self.setup.is_in_memory || self.has_diverged || self.replay.is_running() || meta.position.index <= covered {
@@ -45,7 +46,9 @@ impl StateGuard {
             warn_of_large_state();
             return None;
         }
-        let (mut record, (digest, _), frozen) = (self.record.clone(), machine.digest(), machine.freeze());
+        let mut record = self.record.clone();
+        let (digest, _) = machine.digest();
+        let frozen = machine.freeze();
         let check = machine.check_of_saved();
         Some(Box::new(move || {
             let Ok(hash) = digest.compute(&|| !writer.files.is_closed()) else { return };
@@ -183,7 +186,8 @@ impl StateMachineActor {
         if self.saves_here {
             return freeze().into_iter().for_each(|save| save());
         }
-        let (budget, clock) = (Arc::clone(&self.budget.stops), self.clock.clone());
+        let budget = Arc::clone(&self.budget.stops);
+        let clock = self.clock.clone();
         let saved = async move {
             let _permit = budget.acquire().await;
             let (Some(save), (done, is_done)) = (freeze(), oneshot::channel::<()>()) else { return };

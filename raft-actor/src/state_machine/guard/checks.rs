@@ -193,12 +193,15 @@ impl StateGuard {
         if !has_begun {
             return Ok(true);
         }
-        let (clock, node, build) = (self.setup.clock.clone(), self.setup.notices.clone(), self.setup.build);
+        let clock = self.setup.clock.clone();
+        let node = self.setup.notices.clone();
+        let build = self.setup.build;
         let began = clock.now();
         let (digest, exists) = machine.digest();
         let pause = clock.now().since(began);
         let work = move || {
-            let (began, index) = (clock.now(), position.index);
+            let began = clock.now();
+            let index = position.index;
             let hash = digest.compute(&|| node.is_running());
             if let Some(error) = hash.as_ref().err().filter(|_| node.is_running()) {
                 tracing::warn!(%index, %error, "the digest of the state cannot be computed, so this member is not compared");

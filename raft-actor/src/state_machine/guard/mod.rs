@@ -209,7 +209,8 @@ impl StateGuard {
     }
 
     fn forget_checks(&mut self, through: LogIndex) {
-        (self.judged_through, self.has_diverged) = (self.judged_through.max(through), false);
+        self.judged_through = self.judged_through.max(through);
+        self.has_diverged = false;
         self.forget_traced(through);
     }
 
@@ -223,7 +224,8 @@ impl StateGuard {
         self.forget_checks(index);
         self.replay = replay::ReplayCheck::default();
         let had_record = !self.record.marks.is_empty() || self.record.diverged.is_some();
-        (self.record.marks, self.record.diverged) = (Vec::new(), None);
+        self.record.marks = Vec::new();
+        self.record.diverged = None;
         // The replay may not have ended, and the next marks are those of this build.
         self.record.build = self.setup.build.unwrap_or_default();
         self.forget_stop_state();

@@ -58,7 +58,8 @@ mod tests {
 
     #[test]
     fn repair_entry_has_its_documented_bytes_and_is_no_command() {
-        let (source, framed) = (NodeId::new(258), [6, 2, 1, 0, 0, 0, 0, 0, 0]);
+        let source = NodeId::new(258);
+        let framed = [6, 2, 1, 0, 0, 0, 0, 0, 0];
         assert_eq!((entry(source), source_in_entry(&framed)), (framed.to_vec(), Some(source)));
         assert_eq!((command::parse(&framed), source_in_entry(&framed[..8])), (None, None));
     }

@@ -126,7 +126,8 @@ impl StateGuard {
         what: &str,
     ) -> Result<(), UndecodableEntry> {
         self.replay.ahead.drain(..self.replay.ahead.len().saturating_sub(1));
-        (self.replay.wrong_at, self.replay.failure) = (Some(index), Some(format!("fails at entry {index} ({what})")));
+        self.replay.wrong_at = Some(index);
+        self.replay.failure = Some(format!("fails at entry {index} ({what})"));
         let last = self.replay.ahead.back().map(|mark| mark.position);
         if self.record.at_stop.is_some_and(|id| Some(id.position) == last) {
             Ok(())
@@ -170,7 +171,8 @@ impl StateGuard {
         let comparison = hash.as_ref().map_or(Comparison::Unknown, |hash| self.compare(machine, hash, &mark));
         match (comparison, hash.clone()) {
             (Comparison::Same, Some(hash)) => {
-                (self.replay.right_at, self.replay.wrong_at) = (mark.position.index, None);
+                self.replay.right_at = mark.position.index;
+                self.replay.wrong_at = None;
                 self.replay.confirmed.push(Mark { hash, ..mark });
             }
             (_, _) => _ = self.replay.wrong_at.get_or_insert(mark.position.index),
@@ -202,13 +204,15 @@ impl StateGuard {
 
     /// Makes this build that of the record.
     fn end_replay(&mut self) {
-        (self.replay.failure, self.replay.version_hold) = (None, None);
+        self.replay.failure = None;
+        self.replay.version_hold = None;
         if !self.replay.is_same_build {
             self.record.skipped.clone_from(&self.skipped_fields);
         }
         let marks = std::mem::take(&mut self.replay.confirmed);
         let has_changed = marks != self.record.marks || self.record.at_stop.is_some() || !self.replay.is_same_build;
-        (self.record.marks, self.record.build) = (marks, self.setup.build.unwrap_or_default());
+        self.record.marks = marks;
+        self.record.build = self.setup.build.unwrap_or_default();
         self.forget_stop_state();
         if has_changed {
             self.store_record();
@@ -262,7 +266,8 @@ impl StateGuard {
         replayed: Option<&StateHash>,
         mut comparison: Comparison,
     ) -> Result<(), UndecodableEntry> {
-        let (index, entries) = (mark.position.index, self.wrong_entries());
+        let index = mark.position.index;
+        let entries = self.wrong_entries();
         let is_accepted = self.is_replay_accepted();
         let mut problem = None;
         if let Some(replayed) = replayed.filter(|_| self.replay.is_binding && !is_accepted) {
@@ -314,7 +319,8 @@ impl StateGuard {
 
     /// `problem`: why the state of the stop is of no use, if there is one.
     fn refusal(&self, machine: &dyn Guarded, problem: Option<String>) -> UndecodableEntry {
-        let (entries, build) = (self.wrong_entries(), self.name_to_accept());
+        let entries = self.wrong_entries();
+        let build = self.name_to_accept();
         let cause = if self.replay.is_same_build {
             "The executable is the same, so apply or the first state depends on a clock, a setting or the order of a HashMap. Undo \
              a changed setting"

@@ -8,7 +8,8 @@ static TEXT: [u8; 400] = [7; 400];
 
 #[test]
 fn table_agrees_with_a_map() {
-    let (mut table, mut model) = (KeyTable::default(), BTreeMap::<[u8; 16], FirstUse<'_>>::new());
+    let mut table = KeyTable::default();
+    let mut model = BTreeMap::<[u8; 16], FirstUse<'_>>::new();
     for step in 0..6_000_u64 {
         let draw = |what: u8, below: u64| xxh3_64_with_seed(&[what], step) % below;
         let key = xxh3_128(&draw(0, 900).to_le_bytes()).to_le_bytes();
@@ -30,7 +31,8 @@ fn table_agrees_with_a_map() {
             assert_eq!(table.response_bytes(), model.values().map(|first| first.response.len() as u64).sum::<u64>());
         }
     }
-    let (mut copy, mut next) = (KeyTable::default(), Some([0; 16]));
+    let mut copy = KeyTable::default();
+    let mut next = Some([0; 16]);
     while let Some((page, after)) = next.map(|first| table.export(first, 5_000)) {
         copy.import(&page).unwrap();
         next = after;

@@ -41,7 +41,8 @@ pub fn check_on_disk<S: StateMachine>(
     let check = || {
         let commands = commands.into_iter().map(|mut command| encode_answer(&mut command).map_err(io::Error::other));
         let queries = queries.into_iter().map(|mut query| encode_answer(&mut query).map_err(io::Error::other));
-        let (commands, queries) = (commands.collect::<io::Result<_>>()?, queries.collect::<io::Result<_>>()?);
+        let commands = commands.collect::<io::Result<_>>()?;
+        let queries = queries.collect::<io::Result<_>>()?;
         Contract { open: &open, commands, queries }.check()
     };
     if let Err(error) = check() {
@@ -115,7 +116,8 @@ impl<S: StateMachine> Contract<'_, S> {
         rule: &str,
     ) -> io::Result<()> {
         let Some(&last) = batch.last() else { return Ok(()) };
-        let (mut is_same, mut remaining) = (true, None);
+        let mut is_same = true;
+        let mut remaining = None;
         for &number in batch {
             let response = self.apply(database, number);
             let failed = |error| io::Error::other(format!("in a batch of the commands {batch:?}, {error}: {rule}"));
@@ -172,11 +174,14 @@ impl<S: StateMachine> Contract<'_, S> {
 
     /// Freezes the state after some commands, applies the others, and then loads the snapshot.
     fn check_snapshot(&self, expected: &Expected, taken_at: usize) -> io::Result<()> {
-        let (mut database, last, mut saved) = (self.create()?, self.commands.len(), Vec::new());
+        let mut database = self.create()?;
+        let last = self.commands.len();
+        let mut saved = Vec::new();
         let apply_and_commit =
             |database: &mut Database<S>, number| self.apply(database, number).and(database.commit(number));
         (1..=taken_at).try_for_each(|number| apply_and_commit(&mut database, number))?;
-        let (frozen, digest) = (database.machine.freeze(), database.machine.digest());
+        let frozen = database.machine.freeze();
+        let digest = database.machine.digest();
         (taken_at + 1..=last).try_for_each(|number| apply_and_commit(&mut database, number))?;
         require(compute(digest)? == expected.states[taken_at].1, "a digest must not show later commands")?;
         S::save(frozen, &mut saved)?;
@@ -185,7 +190,8 @@ impl<S: StateMachine> Contract<'_, S> {
         database.disk()?.sync()?;
         database.machine.load(&mut saved.as_slice())?;
         database = self.reopen(database)?;
-        let (state, records) = (self.state(&database)?, database.records()?);
+        let state = self.state(&database)?;
+        let records = database.records()?;
         let belongs_to = |number| state == expected.states[number] && records == records_after(number);
         let is_consistent = belongs_to(last) || belongs_to(taken_at) || records.is_empty();
         require(
@@ -271,7 +277,8 @@ impl<S: StateMachine> Database<S> {
         let mut changes: BTreeMap<_, _> =
             records_after(number.saturating_sub(1)).into_keys().map(|key| (key, None)).collect();
         changes.extend(records_after(number).into_iter().map(|(key, value)| (key, Some(value.into()))));
-        let (through, last_commit) = (LogIndex::new(number as u64), self.last_commit.clone());
+        let through = LogIndex::new(number as u64);
+        let last_commit = self.last_commit.clone();
         Records { through, changes: changes.into_iter().collect(), last_commit }
     }
 

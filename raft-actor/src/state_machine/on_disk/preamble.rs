@@ -78,7 +78,8 @@ impl<'a> PreambleEntry<'a> {
     pub(crate) fn decode(framed: &'a [u8]) -> Option<Self> {
         let mut rest = framed.strip_prefix(&[PREAMBLE])?;
         let versions = Versions { commands: rest.try_get_u32_le().ok()?, revision: rest.try_get_u32_le().ok()? };
-        let (time_ms, unix_ms) = (rest.try_get_u64_le().ok()?, rest.try_get_uint_le(7).ok()?);
+        let time_ms = rest.try_get_u64_le().ok()?;
+        let unix_ms = rest.try_get_uint_le(7).ok()?;
         let scarcity = rest.try_get_u8().ok()?;
         let (seed, note) = rest.split_first_chunk()?;
         Some(Self { versions, time_ms, unix_ms, scarcity, seed: *seed, note })

@@ -95,8 +95,11 @@ pub(super) fn changed_records(
     stored: Option<StoredRecordTracker>,
 ) -> Result<RecordChanges, MachineError> {
     let SnapshotMeta { position, configuration, configured_at } = covered;
-    let (owner, position) = (owner.clone(), *position);
-    let (time_ms, extent, commands_version) = (sessions.time_ms(), sessions.usage(), sessions.versions());
+    let owner = owner.clone();
+    let position = *position;
+    let time_ms = sessions.time_ms();
+    let extent = sessions.usage();
+    let commands_version = sessions.versions();
     let version = match (commands_version, sessions.has_evicted()) {
         _ if sessions.has_keys() => VERSION,
         (Versions { revision: 1.., .. }, _) => VERSION_WITH_REVISION,
@@ -107,7 +110,9 @@ pub(super) fn changed_records(
     let head = HeadRecord { owner, position, time_ms, extent, version, commands_version };
     let mut changes = vec![(vec![HEAD], Some(head.encode()))];
     if sessions.variants.mark_stored() || stored.is_none_or(|stored| stored.configured_at != *configured_at) {
-        let (variants, gaps, history) = (sessions.variants.clone(), sessions.gaps.clone(), sessions.history);
+        let variants = sessions.variants.clone();
+        let gaps = sessions.gaps.clone();
+        let history = sessions.history;
         let members = StoredMembers {
             configuration: configuration.clone(),
             configured_at: *configured_at,
@@ -138,7 +143,8 @@ pub(super) fn read(records: Vec<(Vec<u8>, Vec<u8>)>, owner: &StateOwner) -> Resu
     if head.owner != *owner {
         return Err(MachineError::OtherGroup { found: head.owner, expected: owner.clone() });
     }
-    let (mut members, mut sessions) = (None, BTreeMap::new());
+    let mut members = None;
+    let mut sessions = BTreeMap::new();
     for (key, value) in records {
         match key.split_first() {
             Some((&HEAD, [])) => {}
@@ -162,7 +168,9 @@ pub(super) fn read(records: Vec<(Vec<u8>, Vec<u8>)>, owner: &StateOwner) -> Resu
     }
     let StoredMembers { configuration, configured_at, variants, gaps, history } =
         members.ok_or(damaged("the list of the members is missing"))?;
-    (sessions.variants, sessions.gaps, sessions.history) = (variants, gaps, history);
+    sessions.variants = variants;
+    sessions.gaps = gaps;
+    sessions.history = history;
     let covered = SnapshotMeta { position: head.position, configuration, configured_at };
     if configured_at > covered.position || covered.position == LogPosition::ZERO {
         return Err(damaged("they contradict each other"));
@@ -241,7 +249,8 @@ fn decode_session(kind: u8, mut key: &[u8], mut value: Bytes) -> Option<(Session
     let name = |bytes: &[u8]| std::str::from_utf8(bytes).ok().map(str::to_owned);
     match kind {
         CLIENT if value.len() == 16 => {
-            let (ends_ms, forgotten) = (value.get_u64_le(), value.get_u64_le());
+            let ends_ms = value.get_u64_le();
+            let forgotten = value.get_u64_le();
             Some((SessionKey::Client(name(key)?), SessionValue::Client { ends_ms, forgotten }))
         }
         ANSWER => {

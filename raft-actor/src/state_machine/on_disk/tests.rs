@@ -48,7 +48,8 @@ impl MemoryRecords {
 impl OnDisk for MemoryRecords {
     fn commit(&mut self, records: &Records) -> io::Result<()> {
         self.answer()?;
-        (self.written, self.removed) = (0, 0);
+        self.written = 0;
+        self.removed = 0;
         for (key, value) in records.iter() {
             assert!(key.len() <= 160, "as its docs say");
             match value {

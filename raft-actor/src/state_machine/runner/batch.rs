@@ -23,7 +23,8 @@ impl<S: StateMachine> MachineRunner<S> {
         let mut replies = BatchReplies::new(answers, holds_back || self.publisher.has_view());
         self.diverged.iter().for_each(|failure| replies.fail_rest(failure));
         if self.halted.is_none() {
-            let (began, before) = (self.clock.now(), self.covered.position);
+            let began = self.clock.now();
+            let before = self.covered.position;
             let notes = self.notes.as_mut().and_then(|notes| {
                 notes.begin_batch((before.index, entries.last_position()?.index), began, &self.snapshots)
             });
@@ -86,7 +87,8 @@ impl<S: StateMachine> MachineRunner<S> {
                 }
                 (Ok(Err(HaltReason::Poison(entry))), Ok(())) => self.halt_at(*entry),
                 (Err(panic), Ok(())) => {
-                    let (index, message) = (self.applied(), Arc::from(panic_message(&*panic)));
+                    let index = self.applied();
+                    let message = Arc::from(panic_message(&*panic));
                     self.record_stop(index, &format!("the state machine panicked: {message}"));
                     if self.halts_at_panic {
                         self.covered.position = visible;

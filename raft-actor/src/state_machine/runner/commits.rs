@@ -31,7 +31,8 @@ impl<S: StateMachine> MachineRunner<S> {
     }
 
     fn mark_all_committed(&mut self) {
-        (self.has_deferred_commit, self.first_uncommitted) = (false, None);
+        self.has_deferred_commit = false;
+        self.first_uncommitted = None;
         self.last_commit.reset(self.applied());
     }
 

@@ -27,7 +27,8 @@ pub(super) struct Watch {
 
 impl Watch {
     pub(super) fn of(guard: &StateGuard) -> Self {
-        let (next_mark, traces_commands) = (guard.next_mark(), guard.traces_commands());
+        let next_mark = guard.next_mark();
+        let traces_commands = guard.traces_commands();
         let replays_through = guard.replays_through();
         let inherited_through = if guard.follows_other_build() { replays_through } else { LogIndex::ZERO };
         Self { node: guard.node(), replays_through, inherited_through, next_mark, traces_commands }
@@ -35,7 +36,8 @@ impl Watch {
 
     /// The span has the highest level, so that no filter by level shows a line of `apply` without it.
     pub(super) fn enter_span(&self, group: GroupId, index: LogIndex) -> EnteredSpan {
-        let (node, replay) = (self.node.map(NodeId::get), index <= self.replays_through);
+        let node = self.node.map(NodeId::get);
+        let replay = index <= self.replays_through;
         tracing::error_span!(target: "raft_actor::apply", "apply", node, group = group.get(), index = index.get(), replay).entered()
     }
 
@@ -49,7 +51,8 @@ impl<S: StateMachine> MachineRunner<S> {
         let _span = self.watch.enter_span_of_guard(self.owner.group);
         let mut guard = self.guard.take().expect("the guard catches the panics of the user's code");
         let result = work(&mut guard, self);
-        (self.watch, self.ends_replay) = (Watch::of(&guard), self.ends_replay | guard.take_ends_replay());
+        self.watch = Watch::of(&guard);
+        self.ends_replay = self.ends_replay | guard.take_ends_replay();
         self.guard = Some(guard);
         result
     }
@@ -114,7 +117,8 @@ impl<S: StateMachine> MachineRunner<S> {
 
     /// Warns of the fields that this thread has skipped since the batch after this entry began.
     pub(super) fn warn_of_skipped(&mut self, before: LogIndex) {
-        let (names, through) = (take_skipped(), self.applied());
+        let names = take_skipped();
+        let through = self.applied();
         if !names.is_empty() {
             self.with_guard(|guard, _| guard.warn_of_skipped(names, before.next(), through));
         }
@@ -175,7 +179,8 @@ impl<S: StateMachine> MachineRunner<S> {
     pub(super) fn on_state_replaced(&mut self) {
         let index = self.applied();
         self.with_guard(|guard, _| guard.on_state_replaced(index));
-        (self.diverged, self.is_unchecked) = (None, false);
+        self.diverged = None;
+        self.is_unchecked = false;
     }
 
     /// Stops or resumes serving, as the guard has decided.
@@ -215,7 +220,8 @@ impl<S: StateMachine> Guarded for MachineRunner<S> {
     }
 
     fn freeze(&self) -> Result<(u32, WriteState), SnapshotError> {
-        let (frozen, sessions) = (self.freeze_unless_halted()?, self.sessions.frozen());
+        let frozen = self.freeze_unless_halted()?;
+        let sessions = self.sessions.frozen();
         Ok((sessions.snapshot_format(), Box::new(move |out| sessions.save(out).and_then(|()| S::save(frozen, out)))))
     }
 

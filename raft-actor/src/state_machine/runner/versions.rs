@@ -17,7 +17,9 @@ impl<S: StateMachine> MachineRunner<S> {
         self.sessions.lock().raise_versions(versions);
         if self.history.is_unnamed() && versions.revision >= revision::HISTORIES {
             // A state machine on disk has to store all its first records again.
-            (self.history, self.sessions.lock().history, self.stored) = (history, history, None);
+            self.history = history;
+            self.sessions.lock().history = history;
+            self.stored = None;
         }
         self.had_commands_at_raise |= self.time_ms > 0;
         if versions.exceeds(self.version) {

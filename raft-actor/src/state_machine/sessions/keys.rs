@@ -26,7 +26,8 @@ pub(super) fn encode(prefix: &[u8], first: FirstUse<'_>) -> Bytes {
 }
 
 pub(super) fn decode(mut stored: &[u8]) -> Option<FirstUse<'_>> {
-    let (ends_ms, hash) = (stored.try_get_u64_le().ok()?, stored.split_off(..8)?);
+    let ends_ms = stored.try_get_u64_le().ok()?;
+    let hash = stored.split_off(..8)?;
     Some(FirstUse { ends_ms, hash, command: &[], response: stored })
 }
 
@@ -53,8 +54,8 @@ pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<
 impl Sessions {
     /// Returns whether a command that the leader stamps with `time_ms` may bring a new key.
     pub(crate) fn has_capacity_for_key(&self, time_ms: u64, bytes_max: u64) -> bool {
-        let (bytes, freed) =
-            (self.keys.lasting_bytes(), || self.keys.ended(time_ms).map(|(_, size)| size).sum::<u64>());
+        let bytes = self.keys.lasting_bytes();
+        let freed = || self.keys.ended(time_ms).map(|(_, size)| size).sum::<u64>();
         bytes < bytes_max || bytes - freed() < bytes_max
     }
 
@@ -73,10 +74,8 @@ impl Sessions {
     /// Remembers a new key. `response` is empty if it cannot be encoded.
     pub(crate) fn remember_key(&mut self, keyed: &KeyedCommand<'_>, response: &[u8], bytes_max: u64) {
         let lifetime_ms = old_rules::key_lifetime_ms(self.revision, keyed);
-        let (key, ends_ms) = (
-            old_rules::unquoted_key(self.revision, keyed).unwrap_or(keyed.key),
-            self.time_ms.saturating_add(lifetime_ms),
-        );
+        let key = old_rules::unquoted_key(self.revision, keyed).unwrap_or(keyed.key);
+        let ends_ms = self.time_ms.saturating_add(lifetime_ms);
         self.keys.insert(key, FirstUse { ends_ms, hash: &keyed.command_hash.to_le_bytes(), command: &[], response });
         for key in std::iter::once(key).chain(std::iter::from_fn(|| self.keys.erase_oldest_large(bytes_max))) {
             record_changed_key(&mut self.changed, || SessionKey::Idempotency(key));

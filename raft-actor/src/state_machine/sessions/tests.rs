@@ -291,7 +291,8 @@ fn mutated_sessions_are_refused_or_round_trip() {
 #[test]
 fn sizes_of_answers_do_not_decide_which_commands_are_applied() {
     for (answer_bytes, first) in [(1, DuplicateCheck::Answered(vec![0].into())), (1 << 20, DuplicateCheck::Forgotten)] {
-        let (mut sessions, large) = (Sessions::default(), Bytes::from(vec![0; answer_bytes]));
+        let mut sessions = Sessions::default();
+        let large = Bytes::from(vec![0; answer_bytes]);
         for client in 0..100 {
             assert_eq!(ask(&mut sessions, &client.to_string(), 1, 1, client), DuplicateCheck::New);
             sessions.remember(&client.to_string(), 1, large.clone());

@@ -100,7 +100,9 @@ impl<'a> SnapshotWriter<'a> {
         let header = encode_to_vec(&header).map_err(io::Error::other)?;
         let start = seal_header(MAGIC, version, &header).map_err(io::Error::other)?;
         let block = vec![0; BLOCK_HEADER_BYTES];
-        let (meta, sync, whole) = (meta.clone(), GradualSync::default(), Hasher::new());
+        let meta = meta.clone();
+        let sync = GradualSync::default();
+        let whole = Hasher::new();
         let mut writer = Self { file, meta, offset: 0, sync, whole, block, failed: None };
         writer.write_bytes(&start)?;
         Ok(writer)

@@ -39,7 +39,8 @@ impl SnapshotStore {
         format: u32,
         fill: impl FnOnce(&mut dyn Write) -> io::Result<()>,
     ) -> Result<SnapshotId, SnapshotError> {
-        let (shared, path) = (&*self.shared, self.shared.directory.join(STOP_STATE_FILE));
+        let shared = &*self.shared;
+        let path = self.shared.directory.join(STOP_STATE_FILE);
         let file = shared.keep_open().and_then(|_open| shared.disk.create(&path).map_err(io_error("create", &path)))?;
         let with_margin = FileWithFreeSpaceMargin::new(file.as_ref(), shared.disk.as_ref(), &shared.directory);
         let write = || {
@@ -58,12 +59,15 @@ impl SnapshotStore {
 
     /// Makes the state of the stop the newest snapshot.
     pub(crate) fn adopt_stop_state(&self, file: SnapshotFile) -> Result<(), SnapshotError> {
-        let (id, meta, path) = (file.id(), file.meta().clone(), file.path().to_owned());
+        let id = file.id();
+        let meta = file.meta().clone();
+        let path = file.path().to_owned();
         self.shared.publish(&path, id, meta, file.into_file().expect("no reader is left")).map(drop)
     }
 
     pub(crate) fn remove_stop_state(&self) {
-        let (disk, path) = (self.shared.disk.as_ref(), self.shared.directory.join(STOP_STATE_FILE));
+        let disk = self.shared.disk.as_ref();
+        let path = self.shared.directory.join(STOP_STATE_FILE);
         if let Ok(_open) = self.shared.keep_open()
             && !disk.is_missing(&path)
         {

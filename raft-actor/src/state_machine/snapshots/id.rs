@@ -39,7 +39,9 @@ impl SnapshotId {
     fn parse(stem: &str) -> Option<Self> {
         let mut parts = stem.split('-');
         let mut number = || parts.next()?.parse::<u64>().ok();
-        let (index, term, size_bytes) = (number()?, number()?, number()?);
+        let index = number()?;
+        let term = number()?;
+        let size_bytes = number()?;
         let checksum = u32::from_str_radix(parts.next()?, 16).ok()?;
         let position = LogPosition::new(Term::new(term), LogIndex::new(index));
         let id = Self { position, size_bytes, checksum };

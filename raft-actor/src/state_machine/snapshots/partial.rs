@@ -85,7 +85,8 @@ pub(super) fn receive(shared: &Arc<StoreState>, id: SnapshotId) -> Result<Partia
     let owner = receptions.last_owner;
     receptions.current = Some(IncomingSnapshot { id, received, owner });
     drop(receptions);
-    let (sync, verifier) = (shared.gradual_sync(), IncrementalVerifier::default());
+    let sync = shared.gradual_sync();
+    let verifier = IncrementalVerifier::default();
     Ok(PartialSnapshot { shared: Arc::clone(shared), id, path, file, sync, verifier, received, owner, preload: None })
 }
 
@@ -206,7 +207,8 @@ impl PartialSnapshot {
     /// [`SnapshotError::Gap`] if bytes are missing. After any other error the file is removed.
     pub(crate) fn finish(mut self) -> Result<ReceivedSnapshot, SnapshotError> {
         if self.received < self.id.size_bytes {
-            let (received, size_bytes) = (self.received, self.id.size_bytes);
+            let received = self.received;
+            let size_bytes = self.id.size_bytes;
             return Err(SnapshotError::Gap { offset: size_bytes, received, size_bytes });
         }
         let outcome = std::mem::take(&mut self.verifier)

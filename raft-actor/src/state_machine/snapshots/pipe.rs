@@ -42,7 +42,8 @@ pub(crate) struct PipeReader {
 /// Creates a pipe that breaks when `store` is closed.
 pub(crate) fn pipe(store: &SnapshotStore) -> (PipeWriter, PipeReader) {
     // There are fewer buffers than places in each channel, so sending never waits.
-    let ((fill, filled), (empty, emptied)) = (sync_channel(2 * PIECES), sync_channel(2 * PIECES));
+    let (fill, filled) = sync_channel(2 * PIECES);
+    let (empty, emptied) = sync_channel(2 * PIECES);
     (2..PIECES).for_each(|_| drop(empty.send(Vec::new())));
     let writer = PipeWriter { piece: Vec::new(), filled: fill, emptied, store: store.clone() };
     (writer, PipeReader { piece: io::Cursor::default(), filled, emptied: empty, has_ended: false })

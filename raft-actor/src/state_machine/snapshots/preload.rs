@@ -43,7 +43,8 @@ impl Preload {
         id: SnapshotId,
         load: LoadState,
     ) -> Option<Self> {
-        let ((lengths, arrived), path) = (channel(), path.to_owned());
+        let (lengths, arrived) = channel();
+        let path = path.to_owned();
         let file = GrowingFile { file, arrived: Mutex::new((0, arrived)) };
         let thread = Builder::new().name("raft-preload".to_owned()).spawn(move || {
             let meta = SnapshotParser::begin(&file).ok()?.header().meta.clone();

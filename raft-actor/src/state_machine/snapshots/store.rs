@@ -159,7 +159,9 @@ impl SnapshotStore {
         // The previous process may have crashed right after it renamed a file. Without this sync, a later crash of the
         // machine could lose the new name, after the log was compacted through that snapshot.
         disk.sync_directory(directory).map_err(io_error("sync", directory))?;
-        let (mut whole, mut received, mut useless) = (Vec::new(), Vec::new(), Vec::new());
+        let mut whole = Vec::new();
+        let mut received = Vec::new();
+        let mut useless = Vec::new();
         for name in names {
             match SnapshotFileName::parse(&name) {
                 SnapshotFileName::Whole(id) => whole.push(id),
@@ -371,7 +373,9 @@ impl SnapshotStore {
     /// files that are in use and may be as old, or `None` if the store is closed.
     pub(crate) fn remove_before(&self, index: LogIndex) -> Result<Option<Vec<String>>, SnapshotError> {
         let StoreState { disk, directory, publishing, .. } = &*self.shared;
-        let (_publishing, mut receptions, mut in_use) = (lock(publishing), self.shared.lock_incoming(), Vec::new());
+        let _publishing = lock(publishing);
+        let mut receptions = self.shared.lock_incoming();
+        let mut in_use = Vec::new();
         if self.is_closed() {
             return Ok(None);
         }
@@ -423,7 +427,9 @@ impl SnapshotStore {
     /// # Errors
     /// [`SnapshotError::Io`]. The file is then removed.
     pub(crate) fn adopt(&self, mut received: ReceivedSnapshot) -> Result<SnapshotFile, SnapshotError> {
-        let (id, meta, path) = (received.id(), received.meta().clone(), received.path().to_owned());
+        let id = received.id();
+        let meta = received.meta().clone();
+        let path = received.path().to_owned();
         let published = self.shared.publish(&path, id, meta, received.take_file())?;
         received.is_adopted = true;
         Ok(published)

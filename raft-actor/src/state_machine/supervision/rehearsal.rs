@@ -115,7 +115,8 @@ impl Rehearser {
 
     /// Returns a fork at the end of the log, unless the log has an entry that this build cannot apply.
     fn take_fork(&mut self, real: &dyn TypeErasedMachine, request: &Rehearse, clock: &Clock) -> Option<CurrentFork> {
-        let (term, now) = (request.first.term, clock.now());
+        let term = request.first.term;
+        let now = clock.now();
         let is_fit = |fork: &CurrentFork| fork.term == term && (fork.rehearsals < RENEW_AFTER || now < fork.renew_at);
         let mut fork = self.fork.take().filter(is_fit).or_else(|| {
             let machine = silently(|| real.fork()).map_err(|panic| self.report_failed_fork(panic, now)).ok()??;
@@ -141,7 +142,8 @@ impl Rehearser {
         // The handler of each panic, unless its whole command has failed.
         let mut failed: Vec<Option<HandlerId>> = Vec::new();
         self.fork.take_if(|_| request.is_fork_wrong);
-        let (notes, failing) = (real.note_rehearsal(), self.failing.clone());
+        let notes = real.note_rehearsal();
+        let failing = self.failing.clone();
         let mut watch =
             (notes.is_some() || failing.is_some()).then_some(HandlerWatch { notes, failing, next_work: None });
         let mut first_panic_at = None;
@@ -157,7 +159,9 @@ impl Rehearser {
             }
             let mut last = (fork.machine.position().index, fork.machine.handlers().last);
             if let Some((index, timer, panic)) = fork.machine.handlers().refused.take() {
-                (last, outcome, fork.machine.handlers().timer) = ((index, None), Err(panic), timer);
+                last = (index, None);
+                outcome = Err(panic);
+                fork.machine.handlers().timer = timer;
             }
             match outcome {
                 Ok(goes_on) => {
@@ -191,7 +195,8 @@ impl Rehearser {
 
     /// Returns the digest of the real state, and pays for it.
     fn watch(&mut self, real: &dyn TypeErasedMachine, budget: &HostBudget, clock: &Clock) -> Option<u64> {
-        let (began, hash) = (clock.now(), real.digest().compute(&|| true).ok());
+        let began = clock.now();
+        let hash = real.digest().compute(&|| true).ok();
         let took = clock.now().since(began);
         self.watch_time += took;
         budget.pay_for_watch(began, took);
@@ -213,7 +218,8 @@ impl Rehearsed {
     ///
     /// This fork skips the calls that follow the panic in an ordered session. So those are refused too, and their address sends them again.
     fn refuse_suspects(&mut self, first: LogPosition, fork: &mut dyn Fork) {
-        let (entries, mut suspects) = (Entries::of_commands(first, self.commands.clone()), BTreeSet::new());
+        let entries = Entries::of_commands(first, self.commands.clone());
+        let mut suspects = BTreeSet::new();
         let panicked = fork.position().index.get();
         let mut rest = (first.index.get()..).zip(self.commands.each()).skip_while(|(index, _)| *index < panicked);
         if let Some(session) = rest.next().and_then(|(_, entry)| ordered_session(&entry)) {
@@ -241,7 +247,8 @@ impl Rehearsed {
         (index, last): (LogIndex, Option<HandlerId>),
         (text, place): CaughtPanic,
     ) -> Option<Option<HandlerId>> {
-        let (actor, timer) = (fork.type_name(), fork.handlers().timer);
+        let actor = fork.type_name();
+        let timer = fork.handlers().timer;
         let at = usize::try_from(index.get().checked_sub(request.first.index.get())?).ok()?;
         let entry = self.commands.each().nth(at)?;
         let (mut marked, framed) = match mark::split(&entry) {
@@ -263,7 +270,8 @@ impl Rehearsed {
             (None, Purpose::Alarm { dropped })
                 if dropped.as_ref() == Some(&name) && marked.is_empty() && !self.has_dropped_timer =>
             {
-                (marked, self.has_dropped_timer) = (vec![0], true);
+                marked = vec![0];
+                self.has_dropped_timer = true;
             }
             (None, Purpose::Alarm { .. }) => {
                 // The mark of a dropped timer has not kept the handler of a handwritten alarm from running.
@@ -283,7 +291,8 @@ impl Handler<Rehearse> for StateMachineActor {
 
     fn handle(&mut self, request: Rehearse, ctx: &mut Context<Self>) {
         self.simulate_delay(SimulatedWork::Apply { entries: request.commands.len() }, ctx);
-        let (mut slot, clock) = (self.owned.borrow_mut(), &self.clock);
+        let mut slot = self.owned.borrow_mut();
+        let clock = &self.clock;
         let Some(real) = slot.as_deref_mut() else { return };
         let is_new = request.first.index < WATCHED_BEFORE && self.rehearser.watch_time < WATCH_TIME_MAX;
         let is_watched = is_new && self.budget.may_watch(clock.now());

@@ -44,7 +44,8 @@ fn probe_decoder<C: DeserializeOwned + Send + 'static>() -> ProbeDecoder {
 
 /// Returns the sessions of the new build after this command, as a snapshot stores them.
 fn saved_after(command: &new::Command) -> Vec<u8> {
-    let (sessions, mut saved) = (SharedSessions::from(Sessions::default()), Vec::new());
+    let sessions = SharedSessions::from(Sessions::default());
+    let mut saved = Vec::new();
     VariantRecorder::new(sessions.clone(), 4, probe_decoder::<new::Command>()).record(command);
     sessions.frozen().save(&mut saved).unwrap();
     saved

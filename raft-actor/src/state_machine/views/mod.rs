@@ -77,7 +77,8 @@ struct PublishedView<S: StateMachine> {
 
 impl<S: StateMachine> Views<S> {
     pub(crate) fn new() -> Self {
-        let (latest, lease) = (ArcSwapOption::empty(), SharedLease::default());
+        let latest = ArcSwapOption::empty();
+        let lease = SharedLease::default();
         Self { latest, is_read: AtomicBool::new(false), is_open: AtomicBool::new(true), lease }
     }
 

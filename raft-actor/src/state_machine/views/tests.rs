@@ -11,7 +11,8 @@ use crate::state_machine::tests::ManualClock;
 
 /// Returns a lease until 800 ms under which entry 5 is committed, and a clock.
 fn lease() -> (SharedLease, Arc<ManualClock>, Clock) {
-    let (lease, hands) = (SharedLease::default(), Arc::<ManualClock>::default());
+    let lease = SharedLease::default();
+    let hands = Arc::<ManualClock>::default();
     let clock = Clock::of(Arc::clone(&hands) as _);
     lease.commit(LogIndex::new(5));
     lease.extend(Time::from_millis(800));

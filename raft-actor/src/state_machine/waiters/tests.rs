@@ -36,7 +36,8 @@ impl Fixture {
     /// Checks the waiters against a new state that gives this answer.
     fn check(&mut self, index: u64, answer: &'static str) -> Time {
         self.waiters.state_changed();
-        let (index, clock) = (LogIndex::new(index), Clock::of(Arc::clone(&self.clock) as _));
+        let index = LogIndex::new(index);
+        let clock = Clock::of(Arc::clone(&self.clock) as _);
         self.waiters.check(
             index,
             &clock,
@@ -66,7 +67,8 @@ fn waiter_wakes_only_for_another_answer_of_a_later_state() {
 #[test]
 fn waiter_with_a_topic_is_checked_only_when_that_has_changed() {
     let mut fixture = Fixture { topic: Some(7), ..Fixture::new() };
-    let (mut callers, _ahead) = ([(); 2].map(|()| fixture.add_local(1)), fixture.add_local(3));
+    let mut callers = [(); 2].map(|()| fixture.add_local(1));
+    let _ahead = fixture.add_local(3);
     for (index, changed, queries) in [(1, 7, 0), (2, 6, 0), (3, 8, 0), (4, 8, 0), (5, 7, 3), (6, 0, 3)] {
         fixture.waiters.wake_topics(Some(&[changed]));
         fixture.check(index, "old");
@@ -99,7 +101,8 @@ fn waiter_checks_share_the_thread_and_miss_no_waiter() {
 #[test]
 fn pause_of_the_process_in_a_check_delays_waiters_by_one_second() {
     let mut fixture = Fixture::new();
-    let (mut caller, clock) = (fixture.add_local(1), Clock::of(Arc::clone(&fixture.clock) as _));
+    let mut caller = fixture.add_local(1);
+    let clock = Clock::of(Arc::clone(&fixture.clock) as _);
     fixture.waiters.check(
         LogIndex::new(2),
         &clock,
@@ -128,7 +131,8 @@ fn abandoned_waiters_use_bounded_memory_in_idle_group() {
 
 #[test]
 fn remote_waiter_gets_one_outcome_on_timeout_or_interrupt() {
-    let (mut fixture, replies) = (Fixture::new(), Arc::<Mutex<Vec<ForwardReply>>>::default());
+    let mut fixture = Fixture::new();
+    let replies = Arc::<Mutex<Vec<ForwardReply>>>::default();
     for (position, until) in [(0, Time::from_millis(1_000)), (1, Time::from_millis(9_000))] {
         let replies = Arc::clone(&replies);
         let replies = Arc::new(move |reply| replies.lock().unwrap().push(reply));

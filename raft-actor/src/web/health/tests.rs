@@ -90,7 +90,8 @@ async fn joining_node_explains_how_to_add_it() {
 #[actix_rt::test]
 async fn node_behind_commit_index_is_not_ready() {
     let go_on = Arc::new(Barrier::new(2));
-    let (machine, has_begun) = (Sum { sum: 0, go_on: Some(Arc::clone(&go_on)) }, Arc::clone(&go_on));
+    let machine = Sum { sum: 0, go_on: Some(Arc::clone(&go_on)) };
+    let has_begun = Arc::clone(&go_on);
     let raft = builder().in_memory().peers([(1, "local:1")]).start(machine).await.expect("it starts");
     raft.write(1).await.expect("it leads");
     let slow = actix_rt::spawn(raft.write(0));

@@ -87,7 +87,8 @@ struct Cluster {
 
 impl Cluster {
     async fn start(options: RaftBench) -> Result<Self, BenchError> {
-        let (nodes, directory) = (options.nodes(), temporary_directory(options.data_dir.as_deref())?);
+        let nodes = options.nodes();
+        let directory = temporary_directory(options.data_dir.as_deref())?;
         let config = Arc::new(openraft_config().validate().map_err(openraft_error)?);
         let network = Network::default();
         let mut cluster = Self { network: network.clone(), nodes: Vec::new(), writes: Arc::default(), directory };
@@ -100,7 +101,8 @@ impl Cluster {
                 LogStorageKind::Memory => None,
                 LogStorageKind::Wal => Some(LogFile::create(cluster.directory.path(), id)?),
             };
-            let (config, log) = (Arc::clone(&config), LogStore::new(file));
+            let config = Arc::clone(&config);
+            let log = LogStore::new(file);
             let node = Raft::new(id, config, network.clone(), log, machine).await.map_err(openraft_error)?;
             network.insert(id, node.clone());
             cluster.nodes.push(node);
@@ -203,7 +205,8 @@ mod tests {
     #[tokio::test]
     async fn openraft_answers_only_applied_writes() {
         let cluster = Cluster::start(options(&[])).await.expect("three nodes start");
-        let (leader, data) = (cluster.leader_client(), Payload(Bytes::from_static(b"some data")));
+        let leader = cluster.leader_client();
+        let data = Payload(Bytes::from_static(b"some data"));
         for _ in 0..10 {
             leader.write(data.clone()).await.expect("it is answered");
         }
@@ -223,7 +226,8 @@ mod tests {
             cluster.leader_client().write_many(Payload(data.clone()), 2).await.expect("both are answered");
             answered.extend([data.clone(), data]);
             let has_all = |id: &u64| {
-                let (mut has_voted, mut entries) = (false, Vec::new());
+                let mut has_voted = false;
+                let mut entries = Vec::new();
                 for change in read_changes(cluster.directory.path(), *id) {
                     match change {
                         Change::Vote(_) => has_voted = true,

@@ -98,7 +98,9 @@ struct Writer {
 impl Writer {
     /// Ends at the first error, because the content of the file is then unknown.
     fn run(mut self, mut orders: mpsc::Receiver<Order>) {
-        let (mut batch, mut entries_before, mut may_wait_from) = (Vec::new(), 0, Instant::now());
+        let mut batch = Vec::new();
+        let mut entries_before = 0;
+        let mut may_wait_from = Instant::now();
         while orders.blocking_recv_many(&mut batch, CHANGES_MAX) > 0 {
             let began = Instant::now();
             while began >= may_wait_from
@@ -157,7 +159,8 @@ fn count_entries(batch: &[Order]) -> usize {
 #[cfg(test)]
 pub(super) fn read_changes(directory: &Path, id: u64) -> Vec<Change> {
     let bytes = std::fs::read(directory.join(id.to_string())).expect("the node has a file");
-    let (mut rest, mut changes) = (bytes.as_slice(), Vec::new());
+    let mut rest = bytes.as_slice();
+    let mut changes = Vec::new();
     while let Some((length, after)) = rest.split_first_chunk()
         && let Some((crc, after)) = after.split_first_chunk()
         && let Some((mut batch, after)) = after.split_at_checked(u64::from_le_bytes(*length) as usize)

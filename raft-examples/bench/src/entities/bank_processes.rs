@@ -27,7 +27,8 @@ const DEFAULT_TIMING: Timing = Timing { election_timeout_ms: 1_000, heartbeat_ms
 
 /// Returns the program, if it was built like this one.
 pub(super) fn find_program() -> Outcome<PathBuf> {
-    let (own, name) = (env::current_exe()?, format!("bank{}", env::consts::EXE_SUFFIX));
+    let own = env::current_exe()?;
+    let name = format!("bank{}", env::consts::EXE_SUFFIX);
     let places = [own.with_file_name("examples").join(&name), own.with_file_name(name)];
     let found = places.into_iter().find(|place| place.is_file());
     Ok(found.ok_or("bank is not measured until you build it: cargo build --release -p raft-examples --example bank")?)
@@ -65,7 +66,8 @@ impl Target for Teller {
         self.requests.update(|requests| requests + 1);
         let panics = self.panics && self.requests.get().is_multiple_of(100);
         let (end, status) = if panics { (r#","panics":true}"#, 500) } else { ("}", 200) };
-        let (account, deposit) = (self.accounts.next(), || format!(r#"{{"amount":1000000{end}"#));
+        let account = self.accounts.next();
+        let deposit = || format!(r#"{{"amount":1000000{end}"#);
         let (line, body) = match self.request {
             Request::Deposit => (format!("POST /accounts/{account}/deposit"), deposit()),
             Request::Large => (format!("POST /accounts/{LARGE_ACCOUNT}/deposit"), deposit()),
@@ -132,7 +134,8 @@ impl BankCluster {
 
     /// Waits until all shards answer, and have no messages on their way.
     async fn wait_until_idle(&self) -> Outcome<()> {
-        let (host, began) = (self.processes.http_addresses().next().ok_or("there is no host")?, Instant::now());
+        let host = self.processes.http_addresses().next().ok_or("there is no host")?;
+        let began = Instant::now();
         let is_idle =
             |listing: Value| Some(listing["shards"].as_array()?.iter().all(|shard| shard["groups"] == json!([])));
         while fetch_json(host, "/raft/messages").and_then(is_idle) != Some(true) {
@@ -147,7 +150,8 @@ impl BankCluster {
     /// Returns the requests per second, their p50 and p99, and the processor time of all hosts for each, in microseconds. That time counts
     /// from the first request until all messages have arrived.
     pub(super) async fn measure(&self, request: Request, panics: bool, options: &RaftBench) -> Outcome<[f64; 4]> {
-        let (tellers, meter) = (self.tellers(request, panics), self.processes.resource_meter());
+        let tellers = self.tellers(request, panics);
+        let meter = self.processes.resource_meter();
         let cpu_before = meter.node_cpu_seconds();
         let result = load::run(&tellers, options, self.connections, &meter).await?;
         if result.errors > 0 {
@@ -162,7 +166,8 @@ impl BankCluster {
 }
 
 pub(super) async fn measure(program: &Path, bench: &EntitiesBench, report: &Report) -> Outcome<()> {
-    let (options, mut clusters) = (RaftBench { groups: None, ..bench.common_options() }, Vec::new());
+    let options = RaftBench { groups: None, ..bench.common_options() };
+    let mut clusters = Vec::new();
     for &shards in &bench.bank_shards {
         report.show_progress(&format!("starting bank with {shards} shards"));
         clusters.push(BankCluster::start((program, None), shards, bench, &options).await?);

@@ -130,7 +130,9 @@ impl EntityCluster {
     /// Measures the throughput once.
     pub(super) async fn measure(&self, work: Work, options: &RaftBench, clients: usize) -> Outcome<Row> {
         let directory = self.admin().directory();
-        let (memory, log, contacts) = (MemoryUsage::watch(), directory.log_counts(), self.leader_contacts());
+        let memory = MemoryUsage::watch();
+        let log = directory.log_counts();
+        let contacts = self.leader_contacts();
         let mut result = if options.threads() == ThreadLayout::One {
             load::run_on_node_thread(&self.setup.threads[0], self.clients(work), options.clone(), clients).await?
         } else {
@@ -140,7 +142,8 @@ impl EntityCluster {
             Work::Calls => "calls",
             Work::Transfers | Work::Purchases => {
                 // Messages that are left from the warm-up take time, but are not counted. So the result is never too high.
-                let (began, cpu_before) = (Instant::now(), cpu_seconds());
+                let began = Instant::now();
+                let cpu_before = cpu_seconds();
                 self.admin().wait_until_delivered().await?;
                 result.seconds += began.elapsed().as_secs_f64();
                 result.cpu_seconds += cpu_seconds() - cpu_before;

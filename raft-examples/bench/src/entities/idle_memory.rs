@@ -24,7 +24,8 @@ pub(super) async fn measure(bench: &EntitiesBench, report: &Report) -> Outcome<(
     let cluster = EntityCluster::start(bench, &options, |builder| builder.log_cache_bytes(LOG_CACHE_BYTES)).await?;
     // Let the buffers for calls grow first.
     cluster.deposit_into(0..CREATING_CALLS.min(bench.entities / 10)).await?;
-    let (entities_before, bytes_before) = (cluster.count_entities().await?, resident_bytes());
+    let entities_before = cluster.count_entities().await?;
+    let bytes_before = resident_bytes();
     cluster.deposit_into(entities_before..bench.entities).await?;
     let entities = cluster.count_entities().await?;
     let bytes = resident_bytes().saturating_sub(bytes_before) as f64 / (entities - entities_before) as f64;
@@ -33,7 +34,8 @@ pub(super) async fn measure(bench: &EntitiesBench, report: &Report) -> Outcome<(
     let cart_bytes = resident_bytes().saturating_sub(bytes_before) / entities;
     cluster.shutdown().await;
 
-    let (key, state) = (size_of::<AccountKey>(), size_of::<Account>());
+    let key = size_of::<AccountKey>();
+    let state = size_of::<Account>();
     let overhead = bytes - (key + state) as f64;
     let row = json!({
         "measured": "idle_entity", "entities": entities, "shards": bench.shards, "key_bytes": key, "state_bytes": state,

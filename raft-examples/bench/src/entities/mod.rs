@@ -140,7 +140,8 @@ pub async fn run(bench: EntitiesBench) -> Result<(), Box<dyn Error>> {
     if bench.threads == ThreadLayout::Processes {
         return Err("entities are measured in this process: use --threads one, nodes or separate".into());
     }
-    let (options, mut report) = (bench.common_options(), Report::new(bench.json));
+    let options = bench.common_options();
+    let mut report = Report::new(bench.json);
     let is_wanted = |part| bench.only.is_none_or(|only| only == part);
     if is_wanted(Part::Accounts) {
         measure_accounts(&bench, &options, &mut report).await?;

@@ -52,8 +52,10 @@ pub(super) async fn measure(cluster: &mut EntityCluster, options: &RaftBench, re
         member.snapshot().await?;
     }
     let clients = *options.clients.last().expect("the option has a default");
-    let (data, counts) = (Payload(Bytes::from(vec![0x5a; options.payload()])), Rc::default());
-    let (mut tasks, began) = (JoinSet::new(), Instant::now());
+    let data = Payload(Bytes::from(vec![0x5a; options.payload()]));
+    let counts = Rc::default();
+    let mut tasks = JoinSet::new();
+    let began = Instant::now();
     for client in cluster.clients(Work::Calls).into_iter().cycle().take(clients) {
         tasks.spawn_local(call_until_move_ends(client, data.clone(), Rc::clone(&counts)));
     }

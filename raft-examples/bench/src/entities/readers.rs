@@ -44,7 +44,8 @@ impl Latencies {
 
 /// Times the calls of one client during a scan of all carts, and then for as long without one.
 pub(super) async fn measure_scan(bench: &EntitiesBench, shop: &Entities<Bank>, report: &Report) -> Outcome<()> {
-    let (users, mut latencies) = (AccountSequence::new(bench.entities, bench.shards), Latencies::new()?);
+    let users = AccountSequence::new(bench.entities, bench.shards);
+    let mut latencies = Latencies::new()?;
     let call_while = async |goes_on: &dyn Fn() -> bool, latencies_ns: &mut Histogram<u64>| -> Outcome<()> {
         while goes_on() {
             let began = Instant::now();
@@ -53,10 +54,12 @@ pub(super) async fn measure_scan(bench: &EntitiesBench, shop: &Entities<Bank>, r
         }
         Ok(())
     };
-    let (mut seconds, mut scanned) = (0.0, 0);
+    let mut seconds = 0.0;
+    let mut scanned = 0;
     for run in 1..=bench.repeat {
         report.show_progress(&format!("scan {run} of {}", bench.repeat));
-        let (began, is_scanning) = (Instant::now(), Cell::new(true));
+        let began = Instant::now();
+        let is_scanning = Cell::new(true);
         let scan = async {
             let count = shop.scan::<Cart>().ask(Contents).try_fold(0_u64, async |count, _| Ok(count + 1)).await?;
             is_scanning.set(false);
@@ -103,7 +106,8 @@ pub(super) async fn measure_followers(bench: &EntitiesBench, shop: &Entities<Ban
         }
         Ok(())
     };
-    let (mut latencies, mut idle) = (Latencies::new()?, JoinSet::new());
+    let mut latencies = Latencies::new()?;
+    let mut idle = JoinSet::new();
     time_events(&mut latencies.alone_ns).await?;
     let mut follows = stream::iter(follows.take(bench.followers as usize)).buffer_unordered(64);
     while let Some((_, mut events)) = follows.try_next().await? {

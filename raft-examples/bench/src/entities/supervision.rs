@@ -13,7 +13,8 @@ use crate::result_row::{median, rounded};
 const LARGE_NOTES: &[u8] = br#"{"notes":100000}"#;
 
 pub(super) async fn measure(bench: &EntitiesBench, report: &Report) -> Outcome<()> {
-    let (program, options) = (env::current_exe()?, RaftBench { groups: None, ..bench.common_options() });
+    let program = env::current_exe()?;
+    let options = RaftBench { groups: None, ..bench.common_options() };
     report.show_progress("starting a bank without supervision, and one with it");
     let plain = BankCluster::start((&program, None), bench.shards, bench, &options).await?;
     let supervised = BankCluster::start((&program, Some("--supervised")), bench.shards, bench, &options).await?;

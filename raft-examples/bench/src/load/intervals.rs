@@ -46,7 +46,8 @@ pub(super) struct IntervalRecorder {
 impl IntervalRecorder {
     /// Begins the first part.
     pub(super) fn new(notes: Rc<RefCell<Measurements>>, meter: ResourceMeter) -> Self {
-        let (now, cpu_seconds) = (Instant::now(), meter.cpu_seconds());
+        let now = Instant::now();
+        let cpu_seconds = meter.cpu_seconds();
         Self { notes, meter, begin: now, begun: now, cpu_seconds, errors: 0 }
     }
 
@@ -60,7 +61,8 @@ impl IntervalRecorder {
 
     fn end_interval(&mut self) {
         let mut notes = self.notes.borrow_mut();
-        let (now, cpu_seconds) = (Instant::now(), self.meter.cpu_seconds());
+        let now = Instant::now();
+        let cpu_seconds = self.meter.cpu_seconds();
         let seconds = (now - self.begun).as_secs_f64();
         let done = notes.since_cut.len() as f64;
         // Avoid a division by zero if no request was answered.
@@ -79,7 +81,9 @@ impl IntervalRecorder {
             cpu_us_per_op: rounded(per_op((cpu_seconds - self.cpu_seconds) * 1e6), 100.0),
             errors: notes.errors - self.errors,
         };
-        (self.begun, self.cpu_seconds, self.errors) = (now, cpu_seconds, notes.errors);
+        self.begun = now;
+        self.cpu_seconds = cpu_seconds;
+        self.errors = notes.errors;
         notes.parts.push(figures);
         notes.merge_interval();
     }

@@ -101,7 +101,8 @@ pub(super) async fn run<T: Target>(
 
 /// Runs a client. It sends the requests that are due, one after another, and waits if none is due.
 async fn run_client<T: Target>(client: Client<T>, shared: Rc<OpenLoopState>) {
-    let (mut now, mut has_waited) = (Instant::now(), false);
+    let mut now = Instant::now();
+    let mut has_waited = false;
     loop {
         shared.skip_warm_up(client.begin, now);
         let number = shared.next.get();
@@ -118,14 +119,16 @@ async fn run_client<T: Target>(client: Client<T>, shared: Rc<OpenLoopState>) {
             shared.became_idle.notify_one();
             shared.due.notified().await;
             shared.idle.set(shared.idle.get() - 1);
-            (now, has_waited) = (Instant::now(), true);
+            now = Instant::now();
+            has_waited = true;
             continue;
         }
         shared.next.set(number + 1);
         let is_late = !has_waited && shared.idle.get() == 0 && due >= client.begin;
         shared.late.set(shared.late.get() + u64::from(is_late));
         let is_read = shared.mix.borrow_mut().next_is_read();
-        (now, has_waited) = (client.send(is_read, due).await, false);
+        now = client.send(is_read, due).await;
+        has_waited = false;
     }
 }
 

@@ -68,7 +68,8 @@ pub(super) fn draw(files: &[PathBuf], directory: &Path, x: PlotAxis) -> Result<V
         let text = fs::read_to_string(file).map_err(|error| plot_error(file, &error))?;
         let chart = Chart::from_json_lines(&text, x).map_err(|reason| plot_error(file, &reason))?;
         let stem = file.file_stem().unwrap_or(file.as_os_str()).to_string_lossy();
-        let (throughput, latency) = (format!("{stem}-throughput.svg"), format!("{stem}-latency.svg"));
+        let throughput = format!("{stem}-throughput.svg");
+        let latency = format!("{stem}-latency.svg");
         for (name, svg) in [(throughput, svg::draw_throughput(&chart)?), (latency, svg::draw_latency(&chart)?)] {
             let path = directory.join(name);
             fs::write(&path, svg).map_err(|error| plot_error(&path, &error))?;

@@ -95,7 +95,8 @@ fn draw_lines(
         lines.iter().flat_map(|line| line.points.iter().map(|(value, _)| axis_position(x, *value))).collect::<Vec<_>>();
     places.sort_by(f64::total_cmp);
     places.dedup();
-    let (first, last) = (places.first().copied().unwrap_or(1.0), places.last().copied().unwrap_or(1.0));
+    let first = places.first().copied().unwrap_or(1.0);
+    let last = places.last().copied().unwrap_or(1.0);
     let room = if is_logarithmic(x) { 1.3 } else { (last / first).powf(0.03).max(axis_position(x, 0.1)) };
     let heights = lines.iter().flat_map(|line| {
         let ranges = line.ranges.iter().flat_map(|(_, from, to)| [*from, *to]);
@@ -127,7 +128,8 @@ fn draw_lines(
         .draw()?;
 
     for line in lines {
-        let (style, dashed) = (line.colour.stroke_width(2), line.dashed);
+        let style = line.colour.stroke_width(2);
+        let dashed = line.dashed;
         let points = line.points.iter().map(|(value, y)| (axis_position(x, *value), *y)).collect::<Vec<_>>();
         let drawn = if dashed {
             plot.draw_series(DashedLineSeries::new(points.clone(), DASH, DASH, style))?

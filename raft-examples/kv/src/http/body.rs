@@ -30,7 +30,8 @@ pub(super) async fn join_chunks(
     mut body: web::Payload,
     limit: usize,
 ) -> Result<Vec<u8>, InvalidRequest> {
-    let (mut bytes, mut claimed) = (Vec::new(), None::<tokio::sync::SemaphorePermit<'_>>);
+    let mut bytes = Vec::new();
+    let mut claimed = None::<tokio::sync::SemaphorePermit<'_>>;
     while let Some(chunk) = body.next().await {
         let chunk = chunk.map_err(|error| InvalidRequest::BadBody { detail: error.to_string() })?;
         if chunk.len() > limit - bytes.len() {

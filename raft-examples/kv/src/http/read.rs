@@ -29,7 +29,8 @@ const LIMIT_MAX: usize = 10_000;
 pub(super) async fn get<S: KvStateMachine>(http: HttpRequest, raft: RaftHandle<S>) -> actix_web::Result<HttpResponse> {
     let request = KeyRequest::parse(&http)?;
     let (value, claim) = read_value(&http, &raft, &request, request.consistency, str::len).await?;
-    let ((value, ends_at), mut response) = (value.ok_or(InvalidRequest::NoSuchKey)?, HttpResponse::Ok());
+    let (value, ends_at) = value.ok_or(InvalidRequest::NoSuchKey)?;
+    let mut response = HttpResponse::Ok();
     if let Some(ends_at) = ends_at {
         // The time of the last entry would not do, because it stands still in an idle group.
         let now = Box::pin(tokio::time::timeout(request.time_left(), raft.admin().log_time())).await;
@@ -84,8 +85,10 @@ pub(super) async fn list(http: HttpRequest, raft: RaftHandle<Store>) -> actix_we
         0 => return Err(InvalidRequest::BadParameter { detail: "limit is at least 1".to_owned() }.into()),
         limit => limit.min(LIMIT_MAX),
     };
-    let (timeout, consistency) = (parse_timeout(timeout_ms)?, parse_consistency(consistency.as_deref())?);
-    let (raft, query) = (&raft, &Query::List { prefix, after, limit });
+    let timeout = parse_timeout(timeout_ms)?;
+    let consistency = parse_consistency(consistency.as_deref())?;
+    let raft = &raft;
+    let query = &Query::List { prefix, after, limit };
     let read = |timeout| async move {
         let answer = consistency.read(&raft.with_timeout(timeout), query.clone()).await;
         let Answer::Listing(listing) = answer.map_err(explained(&raft.admin()))? else {
@@ -100,11 +103,13 @@ pub(super) async fn list(http: HttpRequest, raft: RaftHandle<Store>) -> actix_we
 /// Returns the response with a listing, and the size of its body.
 fn listing_response(Listing { index, history, items, more }: Listing) -> (HttpResponse, usize) {
     let history = history.get();
-    let (start, end) = (format!(r#"{{"index":{index},"history":{history},"items":["#), format!(r#"],"more":{more}}}"#));
+    let start = format!(r#"{{"index":{index},"history":{history},"items":["#);
+    let end = format!(r#"],"more":{more}}}"#);
     let with_commas: usize = items.iter().map(|item| item_len(&item.key, &item.value)).sum();
     let bytes = start.len() + with_commas.saturating_sub(1) + end.len();
     let items = items.into_iter().enumerate().flat_map(|(at, Item { key, value })| {
-        let (comma, key) = (if at == 0 { "" } else { "," }, serde_json::Value::from(&*key));
+        let comma = if at == 0 { "" } else { "," };
+        let key = serde_json::Value::from(&*key);
         escaped_pieces(format!(r#"{comma}{{"key":{key},"value":""#), value, r#""}"#)
     });
     (json_in_pieces(StatusCode::OK, bytes, once(start.into()).chain(items).chain([end.into()])), bytes)

@@ -253,7 +253,8 @@ impl ResponseError for InvalidRequest {
         let mut body = json!({ "error": self.code(), "detail": self.to_string() });
         if self.status_code() == StatusCode::SERVICE_UNAVAILABLE {
             let maybe_applied = *self == Self::TooManyAnswers { maybe_applied: true };
-            (body["maybe_applied"], body["leader_id"]) = (json!(maybe_applied), json!(null));
+            body["maybe_applied"] = json!(maybe_applied);
+            body["leader_id"] = json!(null);
         }
         HttpResponse::build(self.status_code()).json(body)
     }

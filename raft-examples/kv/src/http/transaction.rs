@@ -135,7 +135,8 @@ mod tests {
     #[test]
     fn limits_apply_while_parsing() {
         let code = |body: String| parse_transaction(body.as_bytes()).map(drop).map_err(|error| error.code());
-        let (long, operations) = ("a".repeat(crate::http::VALUE_BYTES_MAX), r#"{"delete":"a"},"#.repeat(PARTS_MAX - 1));
+        let long = "a".repeat(crate::http::VALUE_BYTES_MAX);
+        let operations = r#"{"delete":"a"},"#.repeat(PARTS_MAX - 1);
         assert_eq!(code(format!(r#"{{"then":[{operations}{{"put":"a","value":"{long}"}}]}}"#)), Ok(()));
         let condition = r#"{"key":"a","equals":null}"#;
         assert_eq!(code(format!(r#"{{"if":[{condition},{condition}],"then":[{operations}"#)), Err("too_large"));

@@ -76,7 +76,8 @@ fn feed_of_an_upgraded_store_begins_with_an_alarm() {
 
 #[test]
 fn earlier_commands_queries_and_answers_have_the_same_bytes() {
-    let (key, value) = (|| "k".to_owned(), || "v".to_owned());
+    let key = || "k".to_owned();
+    let value = || "v".to_owned();
     let swap = Command::CompareAndSwap { key: "k".into(), expect: None, value: "v".into(), ttl_ms: None };
     for (command, earlier) in [
         (put("k", None), earlier::Command::Put { key: key(), value: value() }),
@@ -97,7 +98,8 @@ fn every_store_is_loaded_as_it_was_saved() {
     use raft_actor::Snapshot;
     use rand::{RngExt, SeedableRng};
 
-    let (mut store, mut random) = (Store::default(), rand::rngs::StdRng::seed_from_u64(1));
+    let mut store = Store::default();
+    let mut random = rand::rngs::StdRng::seed_from_u64(1);
     for index in 1..=300 {
         let key: Arc<str> = ["", "a", "ä\0", "long key"][random.random_range(0..4)].into();
         let ttl_ms = [None, Some(0), Some(50), Some(u64::from(u32::MAX))][random.random_range(0..4)];
@@ -108,7 +110,8 @@ fn every_store_is_loaded_as_it_was_saved() {
             _ => put(&key, ttl_ms),
         };
         store.apply(&mut context_at(index, 10 * index).with_version(u32::from(index > 20)), command);
-        let (mut saved, mut loaded) = (Vec::new(), Store::default());
+        let mut saved = Vec::new();
+        let mut loaded = Store::default();
         Store::save(store.freeze(), &mut saved).expect("it can be encoded");
         Store::check_saved(&mut saved.as_slice()).expect("it is written again as it was");
         Snapshot::load(&mut loaded, &mut saved.as_slice()).expect("it was just saved");

@@ -94,7 +94,8 @@ impl Store {
     }
 
     fn values_as_json<'a>(&self, conditions: impl Iterator<Item = &'a Condition>) -> String {
-        let (mut current, mut bytes) = (BTreeMap::new(), 0);
+        let mut current = BTreeMap::new();
+        let mut bytes = 0;
         for Condition { key, .. } in conditions {
             let value = self.values.get(key);
             if bytes <= CURRENT_BYTES_MAX && current.insert(key, value).is_none() {

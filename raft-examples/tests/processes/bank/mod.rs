@@ -51,10 +51,12 @@ fn sum_survives_hosts_that_come_go_and_die() {
     let mut site = bank_of(3, &["--replace-after=10s"]);
     site.under_load(&[1, 2, 3], |site| site.start_and_add(2, 4));
     assert_eq!(site.shares(2), [8, 16, 16, 8, 0], "hosts 1 and 4 share a zone");
-    let (place, shard) = (site.json(4, "locate ada").remove(0), raft_actor_entities::shard_of("ada", 16));
+    let place = site.json(4, "locate ada").remove(0);
+    let shard = raft_actor_entities::shard_of("ada", 16);
     let listed = site.json(4, "groups").remove(shard as usize);
     assert!(["shard", "group", "voters"].iter().all(|field| place[field] == listed[field]), "{place}");
-    let (accounts, of_all_types) = (site.json(4, "entities account"), site.json(1, "entities"));
+    let accounts = site.json(4, "entities account");
+    let of_all_types = site.json(1, "entities");
     assert!(accounts.len() as u64 == ACCOUNTS as u64 && accounts == of_all_types, "{accounts:?}");
     assert!(accounts.contains(&json!({ "type": "account", "key": "0" })));
     assert_eq!(site.json(4, "entities --type account --prefix 0"), [json!({ "type": "account", "key": "0" })]);
@@ -204,14 +206,16 @@ fn requests_that_do_not_fit_get_advice() {
 #[test]
 fn dev_holds_large_balances_and_shows_its_shards() {
     let mut dev = ProcessCluster::new(Program::server(example_path("bank")), kv::STEADY_TIMEOUT_MS).with_dev(3);
-    let (process, ports) = (&mut dev.nodes[0], &dev.ports);
+    let process = &mut dev.nodes[0];
+    let ports = &dev.ports;
     process.restart();
     let get = |at, path: &str| ports.client(at).send("GET", path, b"").ok().filter(|answer| answer.status == 200);
     let metric = |at, name: &str| get(at, "/raft/metrics")?.metric(name);
     eventually("the shards are founded", || {
         (metric(0, "raft_shards")? == 16 && metric(0, "raft_shards_moving")? == 0).then_some(())
     });
-    let (host, body) = (ports.client(0), json!({ "to": "b", "amount": u64::MAX }).to_string());
+    let host = ports.client(0);
+    let body = json!({ "to": "b", "amount": u64::MAX }).to_string();
     for path in ["/accounts/a/deposit", "/accounts/b/deposit", "/accounts/a/transfer"] {
         assert_eq!(host.send("POST", path, body.as_bytes()).expect("an answer").status, 200);
     }

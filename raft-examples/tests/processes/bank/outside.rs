@@ -17,7 +17,8 @@ const ORDERS: u64 = 60;
 fn transfer_is_applied_once_under_its_key() {
     let mut site = Site::new(&[]);
     site.found(3);
-    let (path, body) = ("/accounts/ada/transfer", r#"{"to":"grace","amount":30}"#);
+    let path = "/accounts/ada/transfer";
+    let body = r#"{"to":"grace","amount":30}"#;
     assert_eq!(site.http.post_once(1, path, "early", body).status, 409);
     site.http.post_once(1, "/accounts/ada/deposit", "first", r#"{"amount":100}"#);
     assert_eq!(site.http.post_once(1, path, "k", body).json()["balance"], 70);
@@ -59,9 +60,10 @@ fn answer_payment(mut stream: TcpStream, requests: &Requests) -> Option<()> {
 
 #[test]
 fn each_order_is_paid_under_one_key_despite_failures_a_kill_and_a_move() {
-    let (provider, requests) = (TcpListener::bind("127.0.0.1:0").expect("a port"), Requests::default());
-    let (option, seen) =
-        (format!("--payments=http://{}/pay", provider.local_addr().expect("bound")), Arc::clone(&requests));
+    let provider = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let requests = Requests::default();
+    let option = format!("--payments=http://{}/pay", provider.local_addr().expect("bound"));
+    let seen = Arc::clone(&requests);
     thread::spawn(move || provider.incoming().flatten().for_each(|stream| _ = answer_payment(stream, &seen)));
     let mut site = Site::of("orders", &[&option]);
     site.found(3);

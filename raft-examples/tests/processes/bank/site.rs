@@ -74,9 +74,11 @@ impl Site {
     pub(crate) fn of(example: &str, options: &[&str]) -> Self {
         wait_for_turn();
         let mut cluster = ProcessCluster::new(Program::server(example_path(example)), 1_000);
-        let (seeds, options) = ([0, 1, 2].map(|at| cluster.ports.raft(at)).join(","), options.join(" "));
+        let seeds = [0, 1, 2].map(|at| cluster.ports.raft(at)).join(",");
+        let options = options.join(" ");
         for at in 0..HOSTS_MAX {
-            let (id, zone) = (at + 1, at % 3);
+            let id = at + 1;
+            let zone = at % 3;
             let host = cluster.add(&format!(
                 "--join={seeds} --label=zone=z{zone} --tokens=tokens --tls-ca=certs/ca.pem --snapshot-every=100 \
                  --tls-cert=certs/node-{id}.pem --tls-key=certs/node-{id}.key {options}"
@@ -183,7 +185,8 @@ impl Site {
         let read_all = || (0..ACCOUNTS).map(|account| balance(account).expect("a number")).collect::<Vec<_>>();
         let balances = eventually("no message waits", || {
             // A transfer that has timed out may still be applied, so the balances also have to stand still.
-            let (before, shards) = (read_all(), self.json(id, "groups"));
+            let before = read_all();
+            let shards = self.json(id, "groups");
             (shards.iter().all(|shard| shard["waiting_messages"] == 0) && read_all() == before).then_some(before)
         });
         assert_eq!(balances.iter().sum::<u64>(), ACCOUNTS as u64 * OPENING_BALANCE, "{balances:?}");
@@ -194,7 +197,9 @@ impl Site {
     /// acknowledged transfers, and by at most those whose outcome is unknown.
     #[track_caller]
     pub(super) fn under_load(&mut self, hosts: &[usize], step: impl FnOnce(&mut Self)) {
-        let (before, http, load) = (self.audit(hosts[0]), self.http.clone(), Load::default());
+        let before = self.audit(hosts[0]);
+        let http = self.http.clone();
+        let load = Load::default();
         let transfers: Vec<_> = thread::scope(|scope| {
             let customers = [(); 3].map(|()| scope.spawn(|| load.transfer_until_stopped(&http, hosts)));
             let stop = StopOnDrop(&load);
@@ -204,9 +209,11 @@ impl Site {
             drop(stop);
             customers.into_iter().flat_map(|customer| customer.join().expect("no panic")).collect()
         });
-        let (mut least, mut most) = (before.clone(), before);
+        let mut least = before.clone();
+        let mut most = before;
         for (from, to, is_certain) in transfers {
-            (least[from], most[to]) = (least[from] - 1, most[to] + 1);
+            least[from] = least[from] - 1;
+            most[to] = most[to] + 1;
             most[from] -= u64::from(is_certain);
             least[to] += u64::from(is_certain);
         }

@@ -22,7 +22,8 @@ fn variants(code: &str, name: &str) -> Facts {
 /// A variant belongs to the last type in its cell, or else to the first one in the title of its table or of its section.
 #[test]
 fn errors_has_the_variants_of_its_enums() {
-    let (mut documented, mut enums) = (Facts::new(), Facts::new());
+    let mut documented = Facts::new();
+    let mut enums = Facts::new();
     for row in rows("ERRORS.md") {
         let of_section = row.section.split_once(": ").expect("a heading that names its types").1;
         enums.extend(of_section.split(", ").map(str::to_owned));

@@ -31,11 +31,14 @@ fn workspace() -> &'static Path {
 /// Returns the rows of all tables on a page of the reference.
 fn rows(page: &str) -> Vec<Row> {
     let text = fs::read_to_string(workspace().join("docs/reference").join(page)).expect("the page exists");
-    let (mut rows, mut section, mut title) = (Vec::new(), "", None::<String>);
+    let mut rows = Vec::new();
+    let mut section = "";
+    let mut title = None::<String>;
     for line in text.lines().filter(|line| !line.starts_with("|-")) {
         let cells = Vec::from_iter(line.replace("\\|", "/").split('|').skip(1).map(|cell| cell.trim().to_owned()));
         if !line.starts_with('|') {
-            (section, title) = (line.strip_prefix("## ").unwrap_or(section), None);
+            section = line.strip_prefix("## ").unwrap_or(section);
+            title = None;
         } else if let Some(title) = &title {
             rows.push(Row { section: section.to_owned(), title: title.clone(), cells });
         } else {
@@ -79,6 +82,7 @@ fn output(command: &mut Command) -> String {
 #[track_caller]
 fn assert_same(page: &str, documented: &Facts, real: &Facts) {
     assert!(!real.is_empty(), "nothing was found to compare with {page}");
-    let (missing, invented) = (real - documented, documented - real);
+    let missing = real - documented;
+    let invented = documented - real;
     assert!(documented == real, "{page} lacks {missing:#?}\nand has these, which the code lacks: {invented:#?}");
 }

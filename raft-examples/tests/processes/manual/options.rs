@@ -59,7 +59,8 @@ fn documented_options(row: &Row) -> impl Iterator<Item = (&str, Option<&str>)> {
 
 #[test]
 fn settings_has_the_options_of_a_service() {
-    let (mut documented, mut real) = (Facts::new(), Facts::new());
+    let mut documented = Facts::new();
+    let mut real = Facts::new();
     for command in ["node", "dev", "log"] {
         // Only the second program has a port of its own.
         for program in [env!("CARGO_BIN_EXE_raft-kv").into(), example_path("sqlite_service")] {
@@ -147,7 +148,8 @@ fn documented_settings(section: &str) -> BTreeMap<String, Option<u64>> {
 
 #[test]
 fn settings_has_the_fields_and_their_defaults() {
-    let (mut documented, mut real) = (Facts::new(), Facts::new());
+    let mut documented = Facts::new();
+    let mut real = Facts::new();
     for (section, defaults) in [
         ("Settings of the protocol", format!("{:#?}", Settings::default())),
         ("QueueLimits", format!("{:#?}", QueueLimits::default())),

@@ -133,7 +133,8 @@ impl Segment {
         // The names contain numbers of ten digits, so their order is that of the segments.
         let path = names.filter(is_segment).max().expect("a log has a segment");
         let bytes = fs::read(&path).expect("a segment");
-        let (mut records, mut end) = (Vec::new(), 0);
+        let mut records = Vec::new();
+        let mut end = 0;
         let epoch = header_field(&bytes, 12).expect("a segment begins with a record");
         while let (Some(length), Some(batch)) = (header_field(&bytes, end + 8), header_field(&bytes, end + 16))
             // The log ends before a record with another epoch. There, the file contains zeros, or records from a former

@@ -47,10 +47,13 @@ impl StatusPoller {
 
 fn check_status(status: &Value, leaders: &mut BTreeMap<u64, u64>) {
     let number = |field: &str| status[field].as_u64().unwrap_or_else(|| panic!("no {field} in {status}"));
-    let (applied, commit, last) = (number("last_applied"), number("commit_index"), number("last_log_index"));
+    let applied = number("last_applied");
+    let commit = number("commit_index");
+    let last = number("last_log_index");
     assert!(applied <= commit && commit <= last, "applied <= committed <= last does not hold: {status}");
     if status["role"] == "leader" {
-        let (term, node) = (number("term"), number("node_id"));
+        let term = number("term");
+        let node = number("node_id");
         let first = *leaders.entry(term).or_insert(node);
         assert_eq!(first, node, "two leaders of term {term}");
     }

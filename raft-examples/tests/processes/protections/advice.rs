@@ -63,7 +63,8 @@ fn raft_port_is_told_from_the_http_port() {
 
 #[test]
 fn removed_node_says_so_and_names_no_leader() {
-    let (mut cluster, site) = (kv::start(3), Site::new());
+    let mut cluster = kv::start(3);
+    let site = Site::new();
     let leader = cluster.await_leader();
     let removed = (leader + 1) % 3;
     site.succeed(&format!("$CTL --node {} remove {} --force", cluster.clients[leader].base(), removed + 1));

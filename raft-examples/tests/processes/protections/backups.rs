@@ -50,7 +50,8 @@ fn scheduled_backup_keeps_the_newest() {
 
 #[test]
 fn backup_without_a_leader_is_marked_as_possibly_old() {
-    let (mut cluster, site) = (kv::start(3), Site::new());
+    let mut cluster = kv::start(3);
+    let site = Site::new();
     cluster.write_until_accepted("x", "1");
     let node = cluster.clients[0].clone();
     eventually("it has the write", || (node.get_stale("x").ok()?.text == "1").then_some(()));

@@ -52,7 +52,8 @@ async fn run(options: Options) -> Result<(), EmbeddedError> {
         return node.run(HttpServer::new(move || shared.app().route("/add", web::to(add_to_entity))).workers(2)).await;
     }
     let node = Server::new("tally", |_| Ok(Tally::default())).embed(options.node, "/ops/db").await?;
-    let (shared, outside) = (node.clone(), node.clone());
+    let shared = node.clone();
+    let outside = node.clone();
     let add = move || {
         let raft = outside.raft().with_timeout(DEADLINE);
         async move { raft.call(Add(200)).await.map(|sum| sum.to_string()) }
@@ -75,7 +76,8 @@ fn tokens_protect_both_kinds_of_routes() {
     if let Some(args) = service_args() {
         return run(Options::parse_from(args)).expect("it runs until SIGTERM");
     }
-    let (site, socket) = (Site::new(), ("Upgrade", "websocket"));
+    let site = Site::new();
+    let socket = ("Upgrade", "websocket");
     site.succeed("$CTL token read bob --tokens tokens > bob && echo 'tokens = \"tokens\"' > node.toml");
     let _application = application(&site, "--raft-config node.toml").serving();
     let bob = format!("Bearer {}", site.succeed("cat bob").trim());

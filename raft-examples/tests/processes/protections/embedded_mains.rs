@@ -61,7 +61,9 @@ async fn run(Options { mode, node }: Options) -> Result<(), EmbeddedError> {
         }
         _ => {}
     }
-    let (push, take, shared) = (node.recipient::<Call<Push>>(), node.recipient::<Call<Take>>(), node.clone());
+    let push = node.recipient::<Call<Push>>();
+    let take = node.recipient::<Call<Take>>();
+    let shared = node.clone();
     let spell = move || {
         ('a'..='j').for_each(|letter| push.do_send(Call(Push(letter))));
         let taken = take.send(Call(Take));

@@ -120,7 +120,8 @@ fn browser_obeys_cors_rules() {
 #[test]
 fn preflight_without_token_runs_no_handler() {
     let site = Site::new();
-    let ((_service, token, origin), client) = (service(&site, "pass", "--tokens tokens"), site.client());
+    let (_service, token, origin) = service(&site, "pass", "--tokens tokens");
+    let client = site.client();
     for path in ["/plain/count", "/plain/other", "/async/count", "/cors/count"] {
         // actix-cors passes a preflight on if it cannot read the method.
         let method = if path == "/cors/count" { "no method" } else { "PUT" };

@@ -11,7 +11,8 @@ use crate::tab::Tab;
 #[test]
 fn foreign_pages_change_nothing() {
     let site = Site::new();
-    let (_node, client) = (site.start("--allow-origin https://tools.example"), site.client());
+    let _node = site.start("--allow-origin https://tools.example");
+    let client = site.client();
     let send = |method, path, headers: &[(&str, &str)]| {
         let body = if method == "GET" { "" } else { r#"{"expect":null,"value":"x"}"# };
         let answer = client.send_with(method, path, body.as_bytes(), headers).expect("an answer");
@@ -51,7 +52,8 @@ fn foreign_pages_change_nothing() {
 #[test]
 fn preconditions_are_honoured_or_refused() {
     let site = Site::new();
-    let (_node, client) = (site.start(""), site.client());
+    let _node = site.start("");
+    let client = site.client();
     let send = |method, value: &str, header| {
         client.send_with(method, "/kv/x", value.as_bytes(), &[header]).expect("an answer")
     };

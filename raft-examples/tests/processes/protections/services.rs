@@ -108,7 +108,8 @@ fn retry_headers_are_honoured_or_refused() {
         return run_service(args);
     }
     let site = Site::new();
-    let (_service, [http, app]) = (start(&site, "protected", ""), [site.client(), site.cluster.ports.app_client(0)]);
+    let _service = start(&site, "protected", "");
+    let [http, app] = [site.client(), site.cluster.ports.app_client(0)];
     for (client, path) in [(&http, "/add"), (&app, "/add"), (&http, "/raft/snapshot"), (&http, "/raft/init")] {
         for headers in [&ONCE[..], &ONCE[..1], &ONCE[1..]] {
             assert_eq!(send(client, "POST", path, "5", headers), "400 bad_precondition", "{path}");
@@ -123,7 +124,8 @@ fn bank_refuses_retry_headers() {
     let site = Site::new();
     let mut bank = site.node(Program::server(example_path("bank")), "");
     bank.restart();
-    let (client, deposit) = (site.client(), r#"{"amount":5}"#);
+    let client = site.client();
+    let deposit = r#"{"amount":5}"#;
     eventually("the bank serves", || {
         client.send("GET", "/accounts/ada", b"").ok().filter(|answer| answer.status == 200)
     });
@@ -149,7 +151,8 @@ fn released_program_keeps_its_headers_and_is_told_of_its_open_port() {
 #[test]
 fn application_port_keeps_foreign_pages_out_and_survives_a_restart() {
     let site = Site::new();
-    let (mut service, app) = (start(&site, "protected", "--allow-chaos"), site.cluster.ports.app_client(0));
+    let mut service = start(&site, "protected", "--allow-chaos");
+    let app = site.cluster.ports.app_client(0);
     assert_eq!(send(&app, "POST", "/add", "5", &[("Origin", "http://other.test")]), "403 foreign_page");
     for path in ["/", "/health/live"] {
         assert_eq!(send(&app, "GET", path, "", &[("Host", "other.test")]), "403 foreign_page");

@@ -25,8 +25,10 @@ fn host(network: &LocalNetwork, dir: &Path, id: u64, hosts: u64) -> HostBuilder 
 /// Hosts 1 and 3 share no group.
 #[tokio::test]
 async fn purge_covers_distant_hosts_and_destroyed_groups() {
-    let (dir, network, mut hosts, mut members) =
-        (TempDir::new().unwrap(), LocalNetwork::default(), Vec::new(), Vec::new());
+    let dir = TempDir::new().unwrap();
+    let network = LocalNetwork::default();
+    let mut hosts = Vec::new();
+    let mut members = Vec::new();
     for id in 1..=3 {
         hosts.push(host(&network, dir.path(), id, 3).start_host().await.unwrap());
     }
@@ -55,7 +57,9 @@ async fn purge_covers_distant_hosts_and_destroyed_groups() {
 async fn sqlite_forgets_indexed_words_samples_and_responses_but_no_rowid() {
     const SCHEMA: &str = "CREATE TABLE plain (text); CREATE TABLE indexed_texts (text UNIQUE); CREATE VIRTUAL TABLE words USING fts5(text);
         CREATE VIRTUAL TABLE bare USING fts5(text, note UNINDEXED, content='', contentless_delete=1, contentless_unindexed=1)";
-    let (dir, network, mut nodes) = (TempDir::new().unwrap(), LocalNetwork::default(), Vec::new());
+    let dir = TempDir::new().unwrap();
+    let network = LocalNetwork::default();
+    let mut nodes = Vec::new();
     for id in 1..=3 {
         let db = Sqlite::open(dir.path().join(format!("state-{id}")), SCHEMA).unwrap();
         nodes.push(host(&network, dir.path(), id, 3).start(db).await.unwrap().with_timeout(DEADLINE));

@@ -44,7 +44,8 @@ fn assert_erased(path: &Path) {
 #[test]
 fn kv_is_erased_on_voters_and_learners_and_applies_no_retry() {
     let mut cluster = kv::start(3);
-    let (node, address) = (cluster.clients[0].clone(), cluster.start_joining_nodes(1).remove(0));
+    let node = cluster.clients[0].clone();
+    let address = cluster.start_joining_nodes(1).remove(0);
     expect_success_on(&node, &["add", &format!("4={address}"), "--learner"]);
     let mut quiet_watch = EventSource::new("prefix=quiet");
     eventually("the watch begins", || quiet_watch.connect(&node).filter(|status| *status == 200));
@@ -92,7 +93,8 @@ fn purge_names_the_node_that_cannot_confirm_it() {
     let limited = [cluster.args(2), vec!["--commands-version=3".to_owned()]].concat();
     cluster.nodes[2].restart_with(limited);
     eventually("the limit is reported", || failure("60s").contains("Node 3: it limits the version").then_some(()));
-    let (args, copy) = (cluster.args(2), cluster.data_dir(1).join("before-recovery-1"));
+    let args = cluster.args(2);
+    let copy = cluster.data_dir(1).join("before-recovery-1");
     cluster.nodes[2].kill();
     cluster.nodes[2].restart_with(args);
 
@@ -114,7 +116,9 @@ fn purge_names_the_node_that_cannot_confirm_it() {
 fn sqlite_service_is_erased() {
     let program = Program::server(example_path("sqlite_service"));
     let mut dev = ProcessCluster::new(program, kv::ELECTION_TIMEOUT_MS).with_dev(3);
-    let (service, ports, [.., app_base]) = (&mut dev.nodes[0], &dev.ports, dev.ports.bases());
+    let service = &mut dev.nodes[0];
+    let ports = &dev.ports;
+    let [.., app_base] = dev.ports.bases();
     service.set("--app-base", app_base).restart();
     // The first purge moves the text from SQLite's log into its main file.
     ports.app_client(0).served("PUT", "/notes/a", &DELETED.repeat(2_000), &[]);

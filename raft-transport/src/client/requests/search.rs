@@ -41,7 +41,8 @@ enum Refusal {
 impl PendingRequests {
     /// Returns the address that the client should connect to next, or `None` if there is no address.
     pub(in crate::client) fn next_address(&mut self) -> Option<String> {
-        let (Search { round, tried, .. }, book) = (&mut self.search, lock(&self.pool.book));
+        let Search { round, tried, .. } = &mut self.search;
+        let book = lock(&self.pool.book);
         *tried = match self.destination.take() {
             Some(NextConnectTarget::Address(address)) => Some(address),
             Some(NextConnectTarget::Elsewhere) | None => {

@@ -100,7 +100,8 @@ impl PendingRequests {
 
     pub(super) fn on_keep_alive_done(&mut self, key: &SessionKey, outcome: &Outcome, now: Instant) {
         let lifetime_ms = outcome.as_ref().ok().and_then(|answer| remote::decode::<u32>(answer).ok());
-        let (time, lifetime) = (self.epoch.time(now), lifetime_ms.map(|ms| Duration::from_millis(ms.into())));
+        let time = self.epoch.time(now);
+        let lifetime = lifetime_ms.map(|ms| Duration::from_millis(ms.into()));
         self.session_lifetime = lifetime.or(self.session_lifetime);
         let Some(session) = self.session_mut(key) else { return };
         session.end_keep_alive(time, lifetime);
@@ -118,7 +119,8 @@ impl PendingRequests {
     }
 
     pub(super) fn send_keep_alives(&mut self, now: Instant) {
-        let (mut due, deadline) = (Vec::new(), deadline_after(self.options.timeout, now));
+        let mut due = Vec::new();
+        let deadline = deadline_after(self.options.timeout, now);
         for (id, SessionQueue { session, .. }) in &mut self.sessions {
             if let Some(acknowledged) = session.begin_keep_alive(self.epoch.time(now))
                 && let Ok(bytes) = remote::keep_alive(session.name(), acknowledged)

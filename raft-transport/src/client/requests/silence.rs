@@ -30,7 +30,8 @@ impl PendingRequests {
     /// Records that the node has answered.
     pub(super) fn end_silence(&mut self, now: Instant) {
         let Some(line) = &mut self.line else { return };
-        (line.heard_at, line.silent_since) = (now, None);
+        line.heard_at = now;
+        line.silent_since = None;
         if !self.flights.is_empty() {
             self.expect_answer(now);
         }

@@ -21,7 +21,8 @@ fn spec_valid_for(days: i64) -> CertificateSpec<'static> {
 fn expired_certificate_is_renewed_without_restart() {
     let ca = Ca::new();
     let certificate = ca.issue(&spec_valid_for(-1));
-    let (good, expired) = (start_tls_node(1, ca.issue_for_node(1)), start_tls_node(2, certificate.clone()));
+    let good = start_tls_node(1, ca.issue_for_node(1));
+    let expired = start_tls_node(2, certificate.clone());
     expired.set_address(good.id, &good.address);
     expired.wait_for_counters("it is refused", |node| node.count(TcpCounterKind::TlsExpired) >= 1);
     assert!(!certificate.reload().unwrap(), "the files are the same");
@@ -34,9 +35,11 @@ fn expired_certificate_is_renewed_without_restart() {
 /// If the new files cannot be used, the old certificate stays in use, and the error gives the reason.
 #[test]
 fn unusable_new_files_keep_old_certificate() {
-    let (ca, other) = (Ca::new(), Ca::new());
+    let ca = Ca::new();
+    let other = Ca::new();
     let certificate = ca.issue(&spec_valid_for(90));
-    let (names, expires_at) = (certificate.names(), certificate.expires_at());
+    let names = certificate.names();
+    let expires_at = certificate.expires_at();
     let (file, pem) = ("raft-test-node-2", |file: &str| format!("{file}.pem"));
     ca.write("other", &spec_valid_for(30), None);
     ca.write("third", &CertificateSpec { name: "raft:test/node/3", days: 90 }, None);
@@ -142,7 +145,8 @@ fn reload_keeps_all_hosts_of_a_server_on_all_addresses() {
 
 #[test]
 fn wrong_date_does_not_hide_foreign_ca() {
-    let (ca, other) = (Ca::new(), Ca::new());
+    let ca = Ca::new();
+    let other = Ca::new();
     other.write_file("ca.pem", &ca.read_file("ca.pem"));
     for (flaw, _) in &FLAWS[..2] {
         other.write_changed("own", NODE_2, flaw);
@@ -205,7 +209,8 @@ fn presented_certificate(server: &Arc<ServerConfig>, ca: &Ca) -> CertificateDer<
     let mut client = ClientConnection::new(Arc::new(config), host).unwrap();
     let mut server = ServerConnection::new(Arc::clone(server)).unwrap();
     while client.is_handshaking() || server.is_handshaking() {
-        let (mut asked, mut answered) = (Vec::new(), Vec::new());
+        let mut asked = Vec::new();
+        let mut answered = Vec::new();
         client.write_tls(&mut asked).unwrap();
         server.read_tls(&mut &asked[..]).unwrap();
         server.process_new_packets().unwrap();

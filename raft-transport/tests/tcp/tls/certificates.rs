@@ -43,7 +43,8 @@ impl Ca {
     }
 
     pub(crate) fn valid_for(days: i64) -> Self {
-        let (params, key) = (with_validity_days(ca_params("the CA of a test"), days), KeyPair::generate().unwrap());
+        let params = with_validity_days(ca_params("the CA of a test"), days);
+        let key = KeyPair::generate().unwrap();
         let pem = params.self_signed(&key).unwrap().pem();
         let directory = TempDir::new().unwrap();
         fs::write(directory.path().join("ca.pem"), &pem).unwrap();
@@ -78,8 +79,8 @@ impl Ca {
         let chain = match through {
             None => params.signed_by(&key, &self.issuer).unwrap().pem(),
             Some(days) => {
-                let (middle, middle_key) =
-                    (with_validity_days(ca_params("between"), days), KeyPair::generate().unwrap());
+                let middle = with_validity_days(ca_params("between"), days);
+                let middle_key = KeyPair::generate().unwrap();
                 let middle_pem = middle.signed_by(&middle_key, &self.issuer).unwrap().pem();
                 let leaf: Certificate = params.signed_by(&key, &Issuer::new(middle, middle_key)).unwrap();
                 leaf.pem() + &middle_pem
@@ -91,7 +92,8 @@ impl Ca {
 
     /// Like [`write`](Self::write), for a certificate with these names that `change` has changed.
     pub(crate) fn write_changed(&self, file: &str, names: &[&str], change: impl FnOnce(&mut CertificateParams)) {
-        let (key, mut params) = (KeyPair::generate().unwrap(), with_validity_days(CertificateParams::default(), 90));
+        let key = KeyPair::generate().unwrap();
+        let mut params = with_validity_days(CertificateParams::default(), 90);
         params.subject_alt_names = names.iter().map(|name| SanType::URI((*name).try_into().unwrap())).collect();
         change(&mut params);
         self.write_file(&format!("{file}.pem"), &params.signed_by(&key, &self.issuer).unwrap().pem());
@@ -121,6 +123,7 @@ impl Ca {
 fn with_validity_days(mut params: CertificateParams, days: i64) -> CertificateParams {
     let begin = SystemTime::now() - 1000 * DAY;
     let end = begin + u32::try_from(1000 + days).unwrap() * DAY;
-    (params.not_before, params.not_after) = (begin.into(), end.into());
+    params.not_before = begin.into();
+    params.not_after = end.into();
     params
 }

@@ -42,7 +42,8 @@ fn tls_port_survives_arbitrary_input() {
     let target = Node::start_on(Tcp::bind("127.0.0.1:0").unwrap().options(limits).tls(ca.issue_for_node(1)), hello(1));
     let friend = start_tls_node(2, ca.issue_for_node(2));
     friend.connect(&target);
-    let (mut rng, hello) = (StdRng::seed_from_u64(7), client_hello());
+    let mut rng = StdRng::seed_from_u64(7);
+    let hello = client_hello();
     let mut silent = Vec::new();
     for _ in 0..CONNECTIONS {
         let mut raw = RawSocket::connect(&target);

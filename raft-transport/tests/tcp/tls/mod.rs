@@ -40,7 +40,8 @@ fn exchange_messages(a: &Node, b: &Node) {
 #[test]
 fn nodes_of_one_ca_exchange_messages_over_tls() {
     let ca = Ca::new();
-    let (a, b) = (start_tls_node(1, ca.issue_for_node(1)), start_tls_node(2, ca.issue_for_node(2)));
+    let a = start_tls_node(1, ca.issue_for_node(1));
+    let b = start_tls_node(2, ca.issue_for_node(2));
     exchange_messages(&a, &b);
     for id in 3..100 {
         a.assert_reaches(&b, id);
@@ -62,12 +63,14 @@ fn certified_host_finds_members_via_any_address() {
 /// Both sides count the same reason, whichever of them has opened the connection.
 #[test]
 fn expired_or_foreign_certificate_is_refused() {
-    let (ca, other) = (Ca::new(), Ca::new());
+    let ca = Ca::new();
+    let other = Ca::new();
     let expired = ca.issue(&CertificateSpec { name: "raft:test/node/2", days: -1 });
     for (certificate, reason) in
         [(expired, TcpCounterKind::TlsExpired), (other.issue_for_node(2), TcpCounterKind::TlsForeignCa)]
     {
-        let (good, bad) = (start_tls_node(1, ca.issue_for_node(1)), start_tls_node(2, certificate));
+        let good = start_tls_node(1, ca.issue_for_node(1));
+        let bad = start_tls_node(2, certificate);
         bad.set_address(good.id, &good.address);
         bad.wait_for_counters("it refuses or is refused", |node| node.count(reason) >= 1);
         good.wait_for_counters("it refuses", |node| node.count(reason) >= 1);
@@ -80,7 +83,8 @@ fn expired_or_foreign_certificate_is_refused() {
 
 #[test]
 fn node_without_certificate_is_refused_with_reason() {
-    let (strict, plain) = (start_tls_node(1, Ca::new().issue_for_node(1)), Node::start(2));
+    let strict = start_tls_node(1, Ca::new().issue_for_node(1));
+    let plain = Node::start(2);
     plain.set_address(strict.id, &strict.address);
     assert_eq!(plain.wait_refused_by(strict.id), Refusal::Unencrypted);
     assert!(strict.count(TcpCounterKind::TlsMissing) >= 1);
@@ -95,8 +99,10 @@ fn node_without_certificate_is_refused_with_reason() {
 fn preferred_tls_is_used_when_possible() {
     let ca = Ca::new();
     let prefers = |id, ca: &Ca| start_tls_node(id, ca.issue_for_node(id).mode(TlsMode::Prefer));
-    let (a, b, plain, strict) =
-        (prefers(1, &ca), prefers(2, &ca), Node::start(3), start_tls_node(4, ca.issue_for_node(4)));
+    let a = prefers(1, &ca);
+    let b = prefers(2, &ca);
+    let plain = Node::start(3);
+    let strict = start_tls_node(4, ca.issue_for_node(4));
     exchange_messages(&a, &b);
     exchange_messages(&a, &strict);
     assert_eq!(a.counters.unencrypted() + b.counters.unencrypted(), 0);

@@ -157,7 +157,8 @@ fn log() -> (Wal, GroupWrite, TempDir) {
 }
 
 fn core_propose_commit_apply() {
-    let (mut cluster, commands) = (Cluster::with_leader(), commands());
+    let mut cluster = Cluster::with_leader();
+    let commands = commands();
     run_measured(|| cluster.replicate(black_box(commands)));
 }
 
@@ -271,7 +272,8 @@ fn main() -> ExitCode {
             continue;
         }
         let (instructions, allocations) = count(name);
-        let (instructions, allocations) = (instructions / times, allocations as f64 / times as f64);
+        let instructions = instructions / times;
+        let allocations = allocations as f64 / times as f64;
         println!("{name:26} {instructions:>8} instructions, at most {instructions_max}; {allocations:.1} allocations");
         are_kept &= instructions <= instructions_max && allocations_max.is_none_or(|max| allocations <= max);
     }

@@ -50,7 +50,8 @@ impl TimeSource for PausedClock {
     }
 
     fn wake_at(&self, time: Time, waker: &Waker) {
-        let (sleep, waker) = (tokio::time::sleep_until(self.0 + time.since(Time::ZERO)), waker.clone());
+        let sleep = tokio::time::sleep_until(self.0 + time.since(Time::ZERO));
+        let waker = waker.clone();
         actix_rt::spawn(async move {
             sleep.await;
             waker.wake();
@@ -68,7 +69,8 @@ impl TimeSource for PausedClock {
 
 /// Returns the members of all groups, once they have leaders.
 async fn start_groups() -> Vec<RaftHandle<ByteCounter>> {
-    let (network, mut members) = (LocalNetwork::default(), Vec::new());
+    let network = LocalNetwork::default();
+    let mut members = Vec::new();
     let settings = Settings {
         heartbeat_ms: 100,
         election_timeout_ms_min: 1000,

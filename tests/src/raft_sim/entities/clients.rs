@@ -66,7 +66,8 @@ impl Clients {
 
     async fn send_random_request<B: Build>(&self, caller: &SimCaller<B>) -> CheckResult {
         let timeout = Duration::from_millis(if self.only_moves { 5_000 } else { caller.between(50..=2_500) });
-        let (entities, office) = (caller.with_timeout(timeout), caller.between(0..=OFFICES - 1));
+        let entities = caller.with_timeout(timeout);
+        let office = caller.between(0..=OFFICES - 1);
         let error = match caller.between(0..=11) {
             0..=4 => {
                 let route = |_| {
@@ -171,7 +172,8 @@ impl Clients {
         routes: Vec<Vec<u64>>,
         delay: Option<Duration>,
     ) -> Result<Option<EntityError>, Box<dyn Error>> {
-        let (office, id) = (routes[0][0], self.history().begin_call(routes.clone()));
+        let office = routes[0][0];
+        let id = self.history().begin_call(routes.clone());
         let length = self.history().length(office);
         let result =
             caller.with_timeout(timeout).entity::<B::Office>(key_of(office)).call(Dispatch { id, routes, delay }).await;
@@ -188,7 +190,8 @@ impl Clients {
     }
 
     async fn audit<B: Build>(&self, caller: &SimCaller<B>) -> CheckResult {
-        let (entities, deadline) = (caller.with_timeout(PATIENCE), caller.now() + PATIENCE);
+        let entities = caller.with_timeout(PATIENCE);
+        let deadline = caller.now() + PATIENCE;
         for key in (0..OFFICES).map(key_of) {
             while entities.entity::<B::Office>(&key).ask(CountTimers).await?
                 + entities.entity::<B::Ticket>(&key).ask(CountTimers).await?

@@ -84,7 +84,8 @@ impl History {
     /// Checks the journals of all addresses, when no timer is set and no message is on its way. A restored cluster has to hold the
     /// calls that were answered before its backup began.
     pub(super) fn audit(&mut self, journals: &[Journal], backup: Option<Duration>) -> Result<(), Violation> {
-        let (mut applied, mut letters) = (BTreeSet::new(), BTreeMap::new());
+        let mut applied = BTreeSet::new();
+        let mut letters = BTreeMap::new();
         for (address, journal) in (0..).zip(journals) {
             self.record_read(address, if backup.is_some() { 0 } else { self.length(address) }, journal)?;
             for id in journal.calls.iter().chain(journal.tickets.iter().flatten()) {

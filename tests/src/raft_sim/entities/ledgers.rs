@@ -102,7 +102,9 @@ impl EntityWorkload<Ledgers> for Payments {
     }
 
     async fn check(&self, caller: &SimCaller<Ledgers>) -> CheckResult {
-        let (mut sent, mut received, report) = (BTreeSet::new(), BTreeSet::new(), caller.salvage().unwrap_or_default());
+        let mut sent = BTreeSet::new();
+        let mut received = BTreeSet::new();
+        let report = caller.salvage().unwrap_or_default();
         for ledger in 0..LEDGERS {
             let ledger = caller.with_timeout(PATIENCE).entity::<Ledger>(ledger.to_string()).ask(Read).await?;
             sent.extend(ledger.sent);

@@ -93,7 +93,8 @@ async fn last_calls<B: Build>(shard: &ShardRef<B>) -> Result<BTreeMap<String, us
 
 /// Checks that writes do not run the query of another entity's follower. A renewal or a new leader does, now and then.
 async fn check_idle_follower<B: Build>(caller: &SimCaller<B>) -> CheckResult {
-    let (entities, answers) = (caller.with_timeout(PATIENCE), AtomicU32::new(0));
+    let entities = caller.with_timeout(PATIENCE);
+    let answers = AtomicU32::new(0);
     let follows = entities
         .entity::<B::Order>("idle")
         .ask_until(ShardIndex, |_| answers.fetch_add(1, Ordering::Relaxed) > OTHER_WRITES);
@@ -192,13 +193,14 @@ impl Customers {
         name_of: fn(&M) -> JobName,
         ticks: Arc<Notify>,
     ) -> impl Future {
-        let (customers, options) =
-            (self.clone(), DeliveryOptions::default().concurrency(2).claim_for(CLAIM).retry_delays(PAUSE, CLAIM));
+        let customers = self.clone();
+        let options = DeliveryOptions::default().concurrency(2).claim_for(CLAIM).retry_delays(PAUSE, CLAIM);
         let is_planned = self.world().is_planned;
         let options =
             if is_planned { options.claim_for(6 * CLAIM).renew_up_to(PATIENCE).host_concurrency(3) } else { options };
         caller.work(options, move |job: Job<M>| {
-            let (name, mut world) = (name_of(&job.message), customers.world());
+            let name = name_of(&job.message);
+            let mut world = customers.world();
             let place = world.jobs.len();
             let (first, first_place) = *world.jobs.entry(job.id).or_insert((name, place));
             let unique = require(
@@ -256,7 +258,8 @@ impl Customers {
                 .get_mut(&shard.number())
                 .filter(|copy| copy.position == position)
                 .ok_or("another task is further")?;
-            (copy.position, position) = (next, next);
+            copy.position = next;
+            position = next;
             if let Some(scanned) = scanned {
                 copy.last_calls = scanned;
                 world.seen_rarely.entity_consumer_rebuilt += 1;
@@ -267,7 +270,8 @@ impl Customers {
 
     /// Lets the library keep a second copy.
     fn mirror<B: Build>(&self, caller: &SimCaller<B>) -> impl Future {
-        let (reader, writer) = (self.clone(), self.clone());
+        let reader = self.clone();
+        let writer = self.clone();
         let position = move |shard| ready(Ok(reader.world().mirrors.entry(shard).or_default().position.get()));
         caller.mirror(B::to_event, position, move |update| {
             let mut world = writer.world();
@@ -287,7 +291,8 @@ impl Customers {
         if B::VERSION == 0 {
             return;
         }
-        let (reader, writer) = (self.clone(), self.clone());
+        let reader = self.clone();
+        let writer = self.clone();
         let position = move |shard| ready(Ok(reader.world().late_mirrors.entry(shard).or_default().0));
         let mirror = caller.mirror_in_parts(2, B::to_latest, position, move |update| {
             let mut world = writer.world();
@@ -308,9 +313,11 @@ impl Customers {
 
     /// Checks the events of all shards against the calls and the jobs.
     fn audit(&self, events: &[(String, Event)], backup: Option<Duration>) -> Result<(), Violation> {
-        let (mut world, mut applied) = (self.world(), BTreeSet::new());
+        let mut world = self.world();
+        let mut applied = BTreeSet::new();
         world.violation.take().map_or(Ok(()), Err)?;
-        let (mut awaited, mut last_run) = (BTreeMap::<_, VecDeque<_>>::new(), BTreeMap::new());
+        let mut awaited = BTreeMap::<_, VecDeque<_>>::new();
+        let mut last_run = BTreeMap::new();
         for (order, event) in events {
             match event {
                 Event::Acted { id, jobs, deletes } => {
@@ -408,13 +415,17 @@ impl<B: Build> EntityWorkload<B> for Customers {
     }
 
     async fn check(&self, caller: &SimCaller<B>) -> CheckResult {
-        let (entities, deadline, mut events) = (caller.with_timeout(PATIENCE), caller.now() + PATIENCE, Vec::new());
+        let entities = caller.with_timeout(PATIENCE);
+        let deadline = caller.now() + PATIENCE;
+        let mut events = Vec::new();
         for shard in entities.shards().await? {
             while caller.admin().with_timeout(PATIENCE).activity(shard.number()).await?.jobs > 0 {
                 require(caller.now() < deadline, "job_runs", format_args!("shard {} keeps a job", shard.number()))?;
                 caller.sleep(PAUSE).await;
             }
-            let (end, mut position, mut own) = (shard.position().await?, LogIndex::ZERO, Vec::new());
+            let end = shard.position().await?;
+            let mut position = LogIndex::ZERO;
+            let mut own = Vec::new();
             // A new stream answers at once, also without events.
             while position < end {
                 let batch = shard.changes::<B::Event>(position).try_next().await?.ok_or("the stream has ended")?;

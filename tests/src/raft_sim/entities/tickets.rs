@@ -26,7 +26,8 @@ impl Clients {
     ) -> CheckResult {
         caller.sleep(Duration::from_millis(caller.between(0..=1_000))).await;
         let events = caller.entity::<B::Ticket>(key_of(ticket)).follow(punch.index, EventsAfter);
-        let (mut events, mut last) = (pin!(events.take_until(caller.sleep(SHIFT))), punch.value);
+        let mut events = pin!(events.take_until(caller.sleep(SHIFT)));
+        let mut last = punch.value;
         // The last punch and the last event have the same index.
         last.2 = last.1 == super::post::TICKET_PUNCHES_MAX;
         while let Some(next) = events.next().await {
@@ -49,7 +50,8 @@ impl Clients {
 
     /// Runs a worker for a moment.
     pub(super) async fn work<B: Build>(&self, caller: &SimCaller<B>, ticket: u64) {
-        let (clients, options) = (self.clone(), DeliveryOptions::default().claim_for(SHIFT).retry_delays(SHIFT, SHIFT));
+        let clients = self.clone();
+        let options = DeliveryOptions::default().claim_for(SHIFT).retry_delays(SHIFT, SHIFT);
         let worker = caller.entity::<B::Ticket>(key_of(ticket)).deliver_to(options, move |job: Delivery<usize>| {
             clients.history().jobs.insert((ticket, job.id, job.message));
             async { Ok::<(), Retry>(()) }

@@ -26,9 +26,10 @@ const OVERFILL_MAX: u64 = 60;
 impl Clients {
     /// A request that fails may or may not have had its effect. The audit holds in both cases.
     pub(super) async fn make_trouble<B: Build>(&self, caller: &SimCaller<B>, office: u64) -> CheckResult {
-        let (admin, letters) =
-            (caller.admin().with_timeout(Duration::from_secs(1)), MessageFilter::default().kind("letter"));
-        let (entity, other) = (caller.entity::<B::Office>(key_of(office)), caller.between(0..=OFFICES - 1));
+        let admin = caller.admin().with_timeout(Duration::from_secs(1));
+        let letters = MessageFilter::default().kind("letter");
+        let entity = caller.entity::<B::Office>(key_of(office));
+        let other = caller.between(0..=OFFICES - 1);
         match (self.trouble, caller.between(0..=3)) {
             (Trouble::Operator, 0) => drop(entity.call(Mischief::Smudge(other)).await),
             (Trouble::Operator, 1) => drop(admin.set_aside(letters).await),
@@ -69,8 +70,8 @@ impl Clients {
         (shard.leader == caller.admin().host().node() && shard.waiting_messages <= 4).then_some(())?;
         let rung = sender.call(Mischief::Ring(if from == to { 600 } else { 1 })).await.ok()?;
         caller.stay_healthy(self.shard(from), self.shard(to)).await.then_some(())?;
-        let (bell, received) =
-            (sender.ask(NextBell).await.ok()?, receiver.ask(GetJournal).await.ok()?.received.get(&from).copied());
+        let bell = sender.ask(NextBell).await.ok()?;
+        let received = receiver.ask(GetJournal).await.ok()?.received.get(&from).copied();
         self.history().seen_rarely.entity_progress_checked += 1;
         let timers =
             require(bell.is_none_or(|bell| bell > rung), "healthy_timers_fire", format_args!("office {from} is late"));
@@ -84,7 +85,8 @@ impl Clients {
 
     /// Does what the manual tells an operator to do.
     pub(super) async fn end_trouble<B: Build>(&self, caller: &SimCaller<B>) -> CheckResult {
-        let (admin, echoes) = (caller.admin(), MessageFilter::default().kind("mischief"));
+        let admin = caller.admin();
+        let echoes = MessageFilter::default().kind("mischief");
         if self.trouble == Trouble::Storm {
             for shard in 0..self.shards {
                 self.check_ceiling(admin.activity(shard).await?.waiting_messages)?;

@@ -25,7 +25,8 @@ impl Operator<'_> {
     pub(super) fn heal_and_compare(&mut self, is_last_round: bool) -> Result<(), Violation> {
         self.heal()?;
         // A difference that stays meets the faults of the next round.
-        let (repairs, mut agreed) = (is_last_round || self.chance.happens(600_000), Vec::new());
+        let repairs = is_last_round || self.chance.happens(600_000);
+        let mut agreed = Vec::new();
         for till in 0..self.plan.tills {
             let mut states = self.probe(till)?;
             if !are_equal(&states) {
@@ -81,7 +82,9 @@ impl Operator<'_> {
 
     /// Pays until all members have applied the same payment, and returns their states after it.
     pub(super) fn probe(&mut self, till: u64) -> Result<States, Violation> {
-        let (mut probe, mut ticks, mut states) = (0, 0_u32, States::new());
+        let mut probe = 0;
+        let mut ticks = 0_u32;
+        let mut states = States::new();
         self.wait_for("cluster_heals", |operator| {
             let probed = |node| observe(|seen| seen.server(node).process.probed.get(&till).cloned());
             states = operator.world.ids().into_iter().filter_map(|node| Some((node, probed(node)?))).collect();

@@ -129,7 +129,8 @@ impl Observer {
     /// Returns the build of the new process, and the one whose results it gives up.
     pub(super) fn on_start(&mut self, node: NodeId, disk_failures: u64) -> (u64, Option<String>) {
         let server = self.server(node);
-        let (build, stopped_before) = (server.installed, std::mem::take(&mut server.process.stopped));
+        let build = server.installed;
+        let stopped_before = std::mem::take(&mut server.process.stopped);
         server.process = Process { build, disk_failures, stopped_before, ..Process::default() };
         if server.accepts.is_some() {
             server.covered.clear();
@@ -139,7 +140,8 @@ impl Observer {
 
     /// This member has stopped cleanly, on a healthy disk.
     pub(super) fn on_clean_stop(&mut self, node: NodeId, till: u64) {
-        let (tills, is_in_doubt) = (self.plan.tills, self.has_differed || self.is_repairing);
+        let tills = self.plan.tills;
+        let is_in_doubt = self.has_differed || self.is_repairing;
         let Server { process, covered, .. } = self.server(node);
         if !is_in_doubt && process.past_replay.contains(&till) {
             process.stopped.insert(till);
@@ -154,7 +156,8 @@ impl Observer {
             server.covered.extend(bookings.iter().map(|booking| booking.id));
             server.outvoted.clear();
         }
-        (self.has_differed, self.is_repairing) = (false, false);
+        self.has_differed = false;
+        self.is_repairing = false;
     }
 
     pub(super) fn on_applied(&mut self, bookings: &[Booking], is_constructed: bool) {
@@ -164,7 +167,8 @@ impl Observer {
         self.require(is_constructed || !plan.keeps_log, "skipped_fields_survive", || {
             format!("n{node} has loaded a state, although it has its whole log")
         });
-        let (till, is_probe) = (id % plan.tills, self.probes.contains(&id));
+        let till = id % plan.tills;
+        let is_probe = self.probes.contains(&id);
         let Server { process, computed, covered, .. } = self.servers.entry(node).or_default();
         let earlier = computed.entry(id).or_default();
         process.past_replay.extend(earlier.is_empty().then_some(till));
@@ -212,7 +216,8 @@ impl Observer {
     }
 
     pub(super) fn check_result(&mut self, booking: &Booking) {
-        let (node, known) = (self.running.get(), self.results.get(&booking.id));
+        let node = self.running.get();
+        let known = self.results.get(&booking.id);
         let changed = known.filter(|known| !known.contains(&booking.cents)).cloned();
         self.require(changed.is_none(), "results_never_change", || {
             format!("a caller at n{node} sees {booking:?}, whose result was {:?}", changed.unwrap_or_default())

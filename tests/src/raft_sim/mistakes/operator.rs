@@ -42,9 +42,11 @@ impl<'a> Operator<'a> {
     pub(super) fn install(world: &'a mut World, plan: Plan, chance: SimRng) -> Self {
         Observer::install(plan, &world.ids(), world.running_server());
         let disks = BTreeMap::from_iter(world.ids().into_iter().map(|node| (node, world.disk(node))));
-        let (all, hosts) = (disks.clone(), disks.len());
+        let all = disks.clone();
+        let hosts = disks.len();
         let program = move |node, builder: HostBuilder| -> futures_util::future::LocalBoxFuture<'static, _> {
-            let (disk, before) = (all[&node].clone(), failures(&all[&node]));
+            let disk = all[&node].clone();
+            let before = failures(&all[&node]);
             let (build, accepts) = observe(|seen| seen.on_start(node, before));
             let builder = accepts.iter().fold(builder.executable(build), |builder, name| builder.accept_replay(name));
             let builder = plan.check_state_every.into_iter().fold(builder, HostBuilder::check_state_every);
@@ -75,8 +77,8 @@ impl<'a> Operator<'a> {
         let is_idle_upgrade = is_last_round && self.chance.happens(600_000);
         let upgrade_at =
             if is_idle_upgrade { 0 } else { self.chance.between(0..=ticks * (3 - 2 * u64::from(is_last_round))) };
-        let (restart_parts, clean_parts) =
-            (*self.chance.pick(&[100_000, 300_000, 1_000_000]), *self.chance.pick(&[0, 500_000, 1_000_000]));
+        let restart_parts = *self.chance.pick(&[100_000, 300_000, 1_000_000]);
+        let clean_parts = *self.chance.pick(&[0, 500_000, 1_000_000]);
         let repair_parts = if self.plan.keeps_log { 0 } else { *self.chance.pick(&[0, 15_000, 50_000]) };
         for tick in 0..ticks {
             self.is_upgrading |= tick == upgrade_at && self.plan.mistake != Mistake::Flaw;
@@ -87,7 +89,8 @@ impl<'a> Operator<'a> {
                     self.restart_with(*node, NEW_BUILD, is_clean);
                 }
             }
-            let (node, till) = (self.any_node(), self.chance.between(0..=self.plan.tills - 1));
+            let node = self.any_node();
+            let till = self.chance.between(0..=self.plan.tills - 1);
             if (old.is_empty() || !is_idle_upgrade) && self.chance.happens(700_000) {
                 self.pay(node, till);
             }
@@ -131,7 +134,8 @@ impl<'a> Operator<'a> {
 
     fn check_alarms(&self, node: NodeId, till: Option<u64>, status: &Status) -> Result<(), Violation> {
         observe(|seen| {
-            let (has_differed, process) = (seen.has_differed, &seen.servers[&node].process);
+            let has_differed = seen.has_differed;
+            let process = &seen.servers[&node].process;
             let Status { cannot_apply, diverged, .. } = status;
             let cause = cannot_apply.as_ref().map(|entry| entry.cause);
             let has_reason = match cause {
@@ -168,7 +172,8 @@ impl<'a> Operator<'a> {
         node: NodeId,
         request: impl AsyncFnOnce(Rc<Shop>) -> R + 'static,
     ) -> oneshot::Receiver<R> {
-        let ((done, result), in_progress) = (oneshot::channel(), Rc::clone(&self.requests));
+        let (done, result) = oneshot::channel();
+        let in_progress = Rc::clone(&self.requests);
         if let Some(shop) = shop(node) {
             self.world.spawn_on(node, Box::pin(async move { drop((done.send(request(shop).await), in_progress)) }));
         }
@@ -187,7 +192,8 @@ impl<'a> Operator<'a> {
     }
 
     pub(super) fn read(&mut self, till: u64) {
-        let (node, is_local) = (self.any_node(), self.chance.happens(600_000));
+        let node = self.any_node();
+        let is_local = self.chance.happens(600_000);
         let due = if is_local { Vec::new() } else { observe(|seen| seen.acknowledged(till)) };
         drop(self.spawn(node, async move |shop| {
             let Some(bookings) = shop.clients[till as usize].bookings(is_local).await else { return };
@@ -239,9 +245,11 @@ impl<'a> Operator<'a> {
 
     /// Begins a repair. Often a member is absent, or a member or the source is lost in the middle of it.
     fn repair_amid_faults(&mut self, till: u64) -> Result<(), Violation> {
-        let (source, other, is_forced) = (self.any_node(), self.any_node(), self.chance.happens(700_000));
-        let (trouble, lost) =
-            (self.chance.between(0..=5), self.world.ids().into_iter().find(|id| self.world.is_lost(*id)));
+        let source = self.any_node();
+        let other = self.any_node();
+        let is_forced = self.chance.happens(700_000);
+        let trouble = self.chance.between(0..=5);
+        let lost = self.world.ids().into_iter().find(|id| self.world.is_lost(*id));
         match (trouble, lost) {
             (0, None) if other != source => self.world.switch_off(other),
             (0 | 1, Some(lost)) => self.world.switch_on(lost),
@@ -312,7 +320,8 @@ impl<'a> Operator<'a> {
             .filter(|_| removes_old_states)
             .for_each(|id| self.world.remove_files(id, "before-repair-"));
         let overwritten = |till| observe(|seen| seen.acknowledged(till)).into_iter().rev().skip(1);
-        let (deleted, disks) = (Vec::from_iter((0..self.plan.tills).flat_map(overwritten)), self.disks.clone());
+        let deleted = Vec::from_iter((0..self.plan.tills).flat_map(overwritten));
+        let disks = self.disks.clone();
         self.spawn(node, async move |shop| {
             shop.host.purge(timeout).await.map_err(|error| error.to_string())?;
             for (node, disk, path) in

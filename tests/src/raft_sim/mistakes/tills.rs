@@ -168,7 +168,8 @@ async fn start_as<S: AnyTill>(builder: HostBuilder, plan: Plan, hosts: usize) ->
         let key = (0_u32..).map(|key| key.to_string()).find(|key| shard_of(key, shards) == shard);
         Box::new(Client::<S, _>(host.entities().entity::<S>(key.unwrap_or_default()), Default::default()))
     };
-    let (clients, admin) = ((0..shards).map(client).collect(), host.admin().clone());
+    let clients = (0..shards).map(client).collect();
+    let admin = host.admin().clone();
     let group_of = Box::new(move |till| Some(admin.shards().get(till as usize)?.group));
     Ok(Shop { host: host.admin().host().clone(), clients, group_of })
 }

@@ -185,7 +185,8 @@ impl Process {
 
     /// Takes the next step towards a member with a new disk. A plain group has to remove the old one first.
     pub(super) async fn add_again(&self, node: NodeId, is_old_disk_voter: bool) {
-        let (timeout, address) = (Duration::from_secs(2), format!("sim:{node}"));
+        let timeout = Duration::from_secs(2);
+        let address = format!("sim:{node}");
         if let Some(admin) = &self.admin {
             return drop(admin.with_timeout(timeout).add_host(node, &address).await);
         }

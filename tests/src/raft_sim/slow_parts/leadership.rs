@@ -30,8 +30,10 @@ fn replace_leader(scene: &mut Scene<'_>, limit: Duration) -> Result<(NodeId, Nod
 /// All disks are slow, and the leader stays. When it dies, the others elect one, also if a minority of them is fast again.
 /// Once all are fast, elections take their usual time.
 pub(super) fn slow_disks(scene: &mut Scene<'_>) -> CheckResult {
-    let (sync, ids) = (scene.millis(&[400, 1_200, 1_900, 3_000, 5_000]), scene.sim.ids());
-    let (leader, term) = (scene.sim.await_leader()?, scene.term());
+    let sync = scene.millis(&[400, 1_200, 1_900, 3_000, 5_000]);
+    let ids = scene.sim.ids();
+    let leader = scene.sim.await_leader()?;
+    let term = scene.term();
     ids.iter().for_each(|id| scene.sim.slow_disk(*id, sync));
     // The second write waits for the sync of the first one.
     scene.write(leader, 1);
@@ -66,8 +68,10 @@ pub(super) fn slow_disks(scene: &mut Scene<'_>) -> CheckResult {
 /// request. If each successor gets slow in its place, the leadership does not circle.
 pub(super) fn slow_leader(scene: &mut Scene<'_>) -> CheckResult {
     scene.sim.run_for(SPREAD_AFTER)?;
-    let (slow, term) = (scene.sim.await_leader()?, scene.term());
-    let (delay, client) = (scene.millis(&[250, 400, 700]), scene.any_but(slow));
+    let slow = scene.sim.await_leader()?;
+    let term = scene.term();
+    let delay = scene.millis(&[250, 400, 700]);
+    let client = scene.any_but(slow);
     let part = *scene.chance.pick(&[SlowPart::Disk, SlowPart::StateMachine]);
     if part == SlowPart::Disk {
         scene.sim.slow_disk(slow, delay)

@@ -21,15 +21,18 @@ fn limit_links(scene: &mut Scene<'_>, bytes_per_second: u64, one_way: Duration) 
 /// reads stay quick and both groups keep their leaders.
 pub(super) fn large_writes(scene: &mut Scene<'_>) -> CheckResult {
     const TOTAL_BYTES: u64 = 1_200_000;
-    let (rate, one_way) = (scene.chance.between(80_000..=200_000), scene.millis(&[0, 5, 40]));
+    let rate = scene.chance.between(80_000..=200_000);
+    let one_way = scene.millis(&[0, 5, 40]);
     let time_of = limit_links(scene, rate, one_way);
     let bytes = *scene.chance.pick(&[10_000, 60_000, 300_000]);
     let terms = [2, 1].map(|group| {
         scene.sim.select_group(group);
         (group, scene.term())
     });
-    let (leader, began) = (scene.sim.await_leader()?, scene.sim.now());
-    let (follower, mut is_named) = (scene.any_but(leader), false);
+    let leader = scene.sim.await_leader()?;
+    let began = scene.sim.now();
+    let follower = scene.any_but(leader);
+    let mut is_named = false;
     let writes: Vec<_> = (0..TOTAL_BYTES / bytes).map(|_| scene.write(leader, bytes)).collect();
     let limit = time_of(TOTAL_BYTES) * 5 / 4;
     while !writes.iter().all(|write| scene.sim.is_done(*write)) && scene.sim.now() < began + limit {
@@ -58,7 +61,8 @@ pub(super) fn large_writes(scene: &mut Scene<'_>) -> CheckResult {
 /// the link, and the member catches up with the rest of it.
 pub(super) fn snapshot_during_writes(scene: &mut Scene<'_>) -> CheckResult {
     const STATE_BYTES: u64 = 300_000;
-    let (leader, term) = (scene.sim.await_leader()?, scene.term());
+    let leader = scene.sim.await_leader()?;
+    let term = scene.term();
     let member = scene.any_but(leader);
     scene.sim.crash(member);
     scene.write_within(leader, STATE_BYTES, SECOND)?;
@@ -66,7 +70,8 @@ pub(super) fn snapshot_during_writes(scene: &mut Scene<'_>) -> CheckResult {
     let rate = scene.chance.between(40_000..=100_000);
     let time_of = limit_links(scene, rate, Duration::ZERO);
     scene.sim.start(member);
-    let (began, limit) = (scene.sim.now(), 3 * time_of(STATE_BYTES) + 2 * SECOND);
+    let began = scene.sim.now();
+    let limit = 3 * time_of(STATE_BYTES) + 2 * SECOND;
     let applied = |scene: &Scene<'_>, node| scene.sim.observed_state(node).map(|seen| seen.applied);
     loop {
         let goal = applied(scene, leader);

@@ -152,7 +152,8 @@ impl<'a> Cluster<'a> {
     /// Begins a write with this many further bytes, and returns its number.
     pub(super) fn begin_write(&mut self, padding: usize) -> usize {
         let client = self.clients.0.borrow()[&self.caller].upgrade().expect("its process runs");
-        let (number, outcomes) = (self.outcomes.borrow().len(), Rc::clone(&self.outcomes));
+        let number = self.outcomes.borrow().len();
+        let outcomes = Rc::clone(&self.outcomes);
         outcomes.borrow_mut().push(None);
         let write = async move {
             let outcome = client(Append { number, padding: "x".repeat(padding) }).await;

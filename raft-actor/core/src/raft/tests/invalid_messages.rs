@@ -18,14 +18,16 @@ fn follower() -> Raft {
 
 fn append(term: u64, prev: LogPosition, terms: &[u64], commit: u64, round: u64) -> Message {
     let entries = entries(prev.index.get().saturating_add(1).min(u64::MAX - 9), terms);
-    let (commit, round) = (LogIndex::new(commit), Round::new(round));
+    let commit = LogIndex::new(commit);
+    let round = Round::new(round);
     Message::AppendEntries(AppendEntries { commit, round, ..append_entries(term, prev, entries) })
 }
 
 /// Checks that `raft` drops `message` and counts it for `reason`, sends nothing and changes nothing.
 #[track_caller]
 fn assert_dropped(mut raft: Raft, from: u64, message: Message, reason: IgnoreReason) {
-    let (before, counted) = (raft.status(), raft.ignored().count(reason));
+    let before = raft.status();
+    let counted = raft.ignored().count(reason);
     let effects = step(&mut raft, NOW, received(from, message));
     assert!(effects.is_empty(), "{effects:?}");
     assert_eq!(raft.ignored().count(reason), counted + 1, "{:?}", raft.ignored());
@@ -134,7 +136,9 @@ fn no_message_makes_any_role_panic() {
             messages.push(Message::RequestVoteReply(RequestVoteReply { term, granted }));
         }
         for position in positions.iter().copied() {
-            let (prev, last, index) = (position, position, position.index);
+            let prev = position;
+            let last = position;
+            let index = position.index;
             messages.push(Message::PreVote(PreVote { term, last }));
             messages.push(Message::RequestVote(RequestVote { term, last, leadership_transfer: index.get() % 2 == 0 }));
             for terms in [&[][..], &[1], &[3, 3], &[9, 2]] {

@@ -31,7 +31,8 @@ pub(super) fn unacknowledged_leader() -> (Raft, Time) {
 }
 
 pub(super) fn reply(round: u64, outcome: AppendOutcome) -> Message {
-    let (term, round) = (Term::new(1), Round::new(round));
+    let term = Term::new(1);
+    let round = Round::new(round);
     Message::AppendEntriesReply(AppendEntriesReply { term, round, outcome, damage: None })
 }
 

@@ -13,7 +13,8 @@ impl Leader {
     /// damaged.
     pub(super) fn detect_loss(&mut self, from: NodeId, reply: &AppendEntriesReply, common: &mut CommonState) {
         let AppendEntriesReply { term: _, round, outcome, damage } = *reply;
-        let (last, last_round) = (common.log().last().index, self.rounds.last());
+        let last = common.log().last().index;
+        let last_round = self.rounds.last();
         let is_peer = self.progress(from).is_some();
         let Some(progress) = self.peer_progress_mut(from) else { return };
         let (holds, is_contradicted) = match outcome {

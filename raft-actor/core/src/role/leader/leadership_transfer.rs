@@ -103,7 +103,8 @@ impl Leader {
         self.unwilling.insert(from);
         match self.choose_transfer_target(common, None) {
             Ok(target) if refused.is_free => {
-                (refused.target, refused.timeout_now_sent) = (target, false);
+                refused.target = target;
+                refused.timeout_now_sent = false;
                 common.transfer = Some(refused);
             }
             Err(refusal) if refused.is_free => {

@@ -51,7 +51,8 @@ impl Leader {
         wanted: DesiredMembership,
         effects: &mut Effects,
     ) {
-        let (origin, voters) = (std::mem::take(&mut self.change.origin), wanted.voters.clone());
+        let origin = std::mem::take(&mut self.change.origin);
+        let voters = wanted.voters.clone();
         let outcome = self.next_configuration(common, wanted, origin);
         let outcome = outcome.map(|configuration| self.append_configuration(common, configuration, effects));
         // A change that is already waiting may be forced by a second request.
@@ -110,7 +111,8 @@ impl Leader {
     /// it can vote, and commits do not wait long for it.
     pub(super) fn has_caught_up(&self, common: &CommonState, id: NodeId) -> bool {
         let (configured_at, _) = common.log().configuration_entry();
-        let (last, timeout) = (common.log().last().index, common.settings.election_timeout_min());
+        let last = common.log().last().index;
+        let timeout = common.settings.election_timeout_min();
         self.progress(id).map(Progress::matched).is_some_and(|matched| {
             let missing_bytes = common.log().bytes_between(matched, last);
             let is_in_log = matched >= common.log().base().index;
@@ -127,7 +129,8 @@ impl Leader {
     fn measure_catch_up(&mut self, common: &CommonState) {
         let configuration = common.log().configuration();
         let Some(wish) = &configuration.wish else { return };
-        let (last, timeout) = (common.log().last().index, common.settings.election_timeout_min());
+        let last = common.log().last().index;
+        let timeout = common.settings.election_timeout_min();
         for id in wish.voters.difference(&configuration.voters) {
             let matched = self.progress(*id).map_or(LogIndex::ZERO, Progress::matched);
             let rounds = self.change.catching_up.entry(*id).or_insert_with(|| CatchUp::begin(last, common.now));

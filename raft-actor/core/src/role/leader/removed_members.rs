@@ -67,7 +67,8 @@ impl RemovedMember {
 /// that other members may still use, but not in the latest one.
 pub(super) fn removed_by_predecessors(common: &CommonState, last: LogIndex) -> Vec<RemovedMember> {
     let log = common.log();
-    let (removed_by, configuration) = (log.configured_at(), log.configuration());
+    let removed_by = log.configured_at();
+    let configuration = log.configuration();
     let members = log.members_from(common.commit()).into_iter();
     let removed =
         members.filter(|id| *id != common.id && !configuration.is_member(*id) && !has_other_disk(common, *id));
@@ -98,7 +99,8 @@ impl Leader {
 
     /// Moves the peers that are not in the latest configuration from `known` to the removed members.
     pub(super) fn track_removed_peers(&mut self, common: &CommonState, known: &mut Vec<ReplicatedPeer>) {
-        let (removed_by, configuration) = (common.log().configured_at(), common.log().configuration());
+        let removed_by = common.log().configured_at();
+        let configuration = common.log().configuration();
         // A member that was added again starts with a new replication state. Its replies to messages from before belong
         // to its earlier membership.
         self.removed.retain(|member| !configuration.is_member(member.peer.id));

@@ -21,7 +21,8 @@ impl Leader {
         }
         // The snapshot covers all compacted entries, because only entries that a snapshot covers are compacted.
         let Some(snapshot) = common.compaction.snapshot() else { return };
-        let (position, round) = (snapshot.position, self.rounds.next_round(common.now));
+        let position = snapshot.position;
+        let round = self.rounds.next_round(common.now);
         progress.record_snapshot_sent(position.index, round);
         effects.push(Effect::SendSnapshot(SendSnapshotOrder { peer, term: common.term(), round, position }));
     }

@@ -25,7 +25,8 @@ impl Checker {
     /// Checks that a new leader was elected by the required majorities, and has a vote in a configuration that may be
     /// in force.
     pub(super) fn check_elected(&self, members: &Members, elected: &Status) -> Verdict {
-        let (id, term) = (elected.id, elected.term);
+        let id = elected.id;
+        let term = elected.term;
         let voted = |voter: &&NodeId| {
             let own = || members[*voter].disk.durable().hard_state.vote;
             let vote = self.votes.get(&(term, **voter)).copied().or_else(|| own().filter(|_| **voter == id));

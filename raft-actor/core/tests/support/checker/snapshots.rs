@@ -38,7 +38,8 @@ impl Checker {
 
     /// Checks that purged <= snapshot <= applied, and that the snapshot is on the disk and fits the log.
     pub(super) fn check_snapshot(&self, member: &Member, before: &Status, after: &Status) -> Verdict {
-        let (id, covered) = (after.id, after.snapshot);
+        let id = after.id;
+        let covered = after.snapshot;
         ensure!(
             after.snapshot.index >= before.snapshot.index,
             "the snapshot of n{id} decreases below {}",
@@ -123,7 +124,8 @@ impl Checker {
     /// Checks an installation: the snapshot covers committed entries and more than the member has applied, and its term
     /// is durable.
     pub(super) fn check_installation(&self, members: &Members, after: &Status, snapshot: &SnapshotMeta) -> Verdict {
-        let (id, position) = (after.id, snapshot.position);
+        let id = after.id;
+        let position = snapshot.position;
         ensure!(self.is_committed(position), "n{id} installs a snapshot through {position}, which is not committed");
         ensure!(position.index > after.applied, "n{id} installs {position}, but has already applied {}", after.applied);
         let term = members[&id].disk.durable().hard_state.term;

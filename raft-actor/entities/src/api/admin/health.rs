@@ -46,7 +46,8 @@ impl EntityAdmin {
         if self.directory().is_stopping() {
             return not_ready("shutting_down", "it stops when its workers have finished their jobs");
         }
-        let (router, did_hang) = (&*self.router, self.router.health.lock().disk_hangs);
+        let router = &*self.router;
+        let did_hang = self.router.health.lock().disk_hangs;
         let verdict = router.within(self.timeout, evaluate(self.host(), router));
         match join(verdict, check_disk(router, self.timeout)).await {
             // The next verdict will show whether the other disks hang as well.

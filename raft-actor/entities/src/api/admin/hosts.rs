@@ -56,12 +56,15 @@ impl EntityAdmin {
     }
 
     async fn wait_for_share_of(&self, host: NodeId) -> Result<(), AdminError> {
-        let (router, unit) = (&self.router, self.router.election_timeout());
+        let router = &self.router;
+        let unit = self.router.election_timeout();
         // The leader has to confirm the balance after this call.
-        let (revision, mut unsettled_at) = (self.write(DirectoryCommand::Review).await?, router.now());
+        let revision = self.write(DirectoryCommand::Review).await?;
+        let mut unsettled_at = router.now();
         loop {
             let findings = self.survey().await?;
-            let (view, directory) = (findings.judge(router), &findings.directory);
+            let view = findings.judge(router);
+            let directory = &findings.directory;
             let own =
                 view.hosts.iter().find(|own| own.id == host && own.answers && directory.hosts.contains_key(&host));
             let fault = own.filter(|own| {
@@ -105,7 +108,9 @@ impl EntityAdmin {
 
 pub(crate) fn check_stop(findings: &Findings, view: &ClusterView, host: NodeId) -> Result<(), AdminError> {
     let needed = |reason| Err(AdminError::HostIsNeeded { host, reason });
-    let (mut leaderless, mut at_risk, mut absent) = (Vec::new(), Vec::new(), Hosts::new());
+    let mut leaderless = Vec::new();
+    let mut at_risk = Vec::new();
+    let mut absent = Hosts::new();
     for shard in &view.shards {
         let sets = findings.leader_of(shard.group).map(|(_, leader)| &leader.voter_sets[..]);
         let is_named = shard

@@ -25,7 +25,8 @@ impl EntityAdmin {
 
     /// The state of an idle shard has the time of its last entry, so the ages need the clock of its leader. An older build does not tell that.
     async fn jobs_at_present(&self, shard: u32) -> Option<Vec<JobReport>> {
-        let (router, timeout) = (&self.router, self.timeout);
+        let router = &self.router;
+        let timeout = self.timeout;
         let (leader, _) = router.summary(shard, timeout).await.ok()?;
         let group = router.directory.latest().shard(shard)?.group;
         let time: Option<_> = router.ask_host(leader, HostRequest::LogTime(group), timeout).await.ok()?;
@@ -40,7 +41,8 @@ impl EntityAdmin {
     /// If `entities!` does not list the name, a host has an older build, or a shard has no leader within the timeout. Other shards may
     /// have obeyed then.
     pub async fn set_jobs_paused(&self, job: &str, is_paused: bool) -> Result<(), AdminError> {
-        let (router, known) = (&self.router, self.router.options.jobs);
+        let router = &self.router;
+        let known = self.router.options.jobs;
         if !known.contains(&job) {
             return Err(AdminError::UnknownName {
                 what: format!("there is no such type of job; this build has {known:?}"),

@@ -166,7 +166,8 @@ impl EntityAdmin {
     /// # Errors
     /// If the directory has no leader, or the address is invalid.
     pub async fn add_host(&self, host: impl Into<NodeId>, address: &str) -> Result<(), AdminError> {
-        let (host, directory) = (host.into(), self.directory().with_timeout(self.timeout));
+        let host = host.into();
+        let directory = self.directory().with_timeout(self.timeout);
         let deadline = self.router.now().after(self.timeout);
         self.added().insert(host);
         self.write(DirectoryCommand::SetDraining(host, false)).await?;
@@ -208,7 +209,8 @@ impl EntityAdmin {
     /// # Errors
     /// After [`AdminError::StillMoving`], the removal goes on by itself.
     pub async fn remove_host(&self, host: impl Into<NodeId>) -> Result<(), AdminError> {
-        let (host, directory) = (host.into(), self.router.directory.linearizable().await?);
+        let host = host.into();
+        let directory = self.router.directory.linearizable().await?;
         if directory.hosts.keys().all(|other| *other == host || directory.draining.contains(other)) {
             return Err(AdminError::LastHost(host));
         }
@@ -265,7 +267,8 @@ impl EntityAdmin {
     /// # Errors
     /// If a shard has no leader, or there is no such moment within the timeout.
     pub async fn wait_until_delivered(&self) -> Result<(), AdminError> {
-        let (shards, deadline) = (self.router.shard_count(self.timeout).await?, self.router.now().after(self.timeout));
+        let shards = self.router.shard_count(self.timeout).await?;
+        let deadline = self.router.now().after(self.timeout);
         let mut arrived_before = None;
         while self.router.now() < deadline {
             let summaries = try_join_all((0..shards).map(|shard| self.router.summary(shard, self.timeout))).await?;
@@ -284,7 +287,8 @@ impl EntityAdmin {
     /// Changes the directory, and returns its revision. A new leader may overwrite the command, so it is written again.
     pub(crate) fn write(&self, command: DirectoryCommand) -> BoxFuture<'_, Result<u64, AdminError>> {
         Box::pin(async move {
-            let (router, pause) = (&self.router, self.router.election_timeout() / 20);
+            let router = &self.router;
+            let pause = self.router.election_timeout() / 20;
             let deadline = router.now().after(self.timeout);
             loop {
                 let session = router.directory.raft.with_timeout(deadline.since(router.now())).session();

@@ -34,7 +34,8 @@ impl EntityAdmin {
 
     async fn place(&self, shard: u32, wish: Wish) -> Result<(), AdminError> {
         let placing = Box::pin(async {
-            let (router, mut is_planned) = (&self.router, false);
+            let router = &self.router;
+            let mut is_planned = false;
             loop {
                 let findings = self.survey().await?;
                 let view = findings.judge(router);

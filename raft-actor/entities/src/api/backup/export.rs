@@ -62,7 +62,8 @@ pub(super) struct Export {
 
 impl Export {
     pub(super) fn new(admin: EntityAdmin, cut: u64, sources: Vec<Source>) -> Self {
-        let (id, next) = (xxh3_64(admin.router.new_session_name().as_bytes()), Some((0, PageStart::Head)));
+        let id = xxh3_64(admin.router.new_session_name().as_bytes());
+        let next = Some((0, PageStart::Head));
         let writer = RecordWriter::default();
         Self { admin, id, cut, sources, numbers: None, next, renew_at: Time::ZERO, entities: 0, writer }
     }
@@ -71,7 +72,8 @@ impl Export {
         mut self,
         salvage: Option<(MessageNumbers, SalvageReport)>,
     ) -> Result<BoxStream<'static, Result<Bytes, AdminError>>, AdminError> {
-        let (cluster, shards) = (self.admin.directory().status().cluster.to_string(), self.sources.len() as u32);
+        let cluster = self.admin.directory().status().cluster.to_string();
+        let shards = self.sources.len() as u32;
         let (numbers, salvage) = salvage.unzip();
         self.numbers = numbers;
         let begin = self.writer.encode(Record::Begin { cluster, shards, id: self.id, salvage })?;
@@ -95,10 +97,13 @@ impl Export {
             return Ok(Some((self.writer.encode(Record::End { entities: self.entities })?, self)));
         };
         self.keep_copies(shard).await?;
-        let (mut page, mut next) = (None, None);
+        let mut page = None;
+        let mut next = None;
         if source != Source::Lost {
             let read = self.read_page(shard, source, start.clone()).await?;
-            (page, next, self.entities) = (Some(read.bytes), read.next, self.entities + read.entities);
+            page = Some(read.bytes);
+            next = read.next;
+            self.entities = self.entities + read.entities;
         }
         if let Some(numbers) = self.numbers.as_ref().filter(|_| start == PageStart::Head) {
             page = Some(numbers.correct_head(shard, page.as_deref())?);
@@ -111,8 +116,10 @@ impl Export {
     }
 
     pub(super) async fn read_page(&self, shard: u32, source: Source, start: PageStart) -> Result<ReadPage, AdminError> {
-        let (mut pieces, mut hash) = (Assembly::default(), None);
-        let (router, mut pause) = (&self.admin.router, Duration::from_millis(1));
+        let mut pieces = Assembly::default();
+        let mut hash = None;
+        let router = &self.admin.router;
+        let mut pause = Duration::from_millis(1);
         let deadline = router.now().after(self.admin.timeout);
         loop {
             let Some((replica, exported)) = self.read_piece(shard, source, start.clone(), pieces.length()).await?

@@ -138,7 +138,8 @@ impl BackupCheck {
             }
         }
         let Some((mut header, rest)) = self.unread.split_at_checked(HEADER_BYTES) else { return Ok(None) };
-        let (length, checksum) = (header.get_u32_le() as usize, header.get_u64_le());
+        let length = header.get_u32_le() as usize;
+        let checksum = header.get_u64_le();
         if length > RECORD_BYTES_MAX || self.has_ended {
             return Err(self.fault("it is damaged"));
         }
@@ -147,8 +148,9 @@ impl BackupCheck {
             (xxh3_64_with_seed(body, self.checksum) == checksum).then(|| remote::decode_answer(body).ok()).flatten();
         match record.as_ref().ok_or(self.fault("a checksum does not match"))? {
             Record::Begin { cluster, shards, salvage, .. } if self.summary.shards == 0 => {
-                (self.summary.cluster, self.summary.shards, self.summary.salvage) =
-                    (cluster.clone(), *shards, salvage.clone())
+                self.summary.cluster = cluster.clone();
+                self.summary.shards = *shards;
+                self.summary.salvage = salvage.clone();
             }
             Record::Page { shard, .. }
                 if *shard < self.summary.shards && (*shard..=shard + 1).contains(&self.shards_seen) =>
@@ -156,7 +158,8 @@ impl BackupCheck {
                 self.shards_seen = shard + 1
             }
             Record::End { entities } if self.shards_seen == self.summary.shards.max(1) => {
-                (self.summary.entities, self.has_ended) = (*entities, true)
+                self.summary.entities = *entities;
+                self.has_ended = true;
             }
             Record::Begin { .. } | Record::Page { .. } | Record::End { .. } => {
                 return Err(self.fault("its records are out of order"));

@@ -62,7 +62,9 @@ impl EntityAdmin {
         backup: impl Stream<Item = io::Result<Bytes>>,
         now: SystemTime,
     ) -> Result<BackupSummary, AdminError> {
-        let (mut backup, mut reader, mut import) = (pin!(backup), BackupCheck::default(), Import::default());
+        let mut backup = pin!(backup);
+        let mut reader = BackupCheck::default();
+        let mut import = Import::default();
         while let Some(bytes) = backup.try_next().await? {
             reader.append(&bytes);
             while let Some(record) = reader.next_record()? {
@@ -75,7 +77,8 @@ impl EntityAdmin {
                 }
             }
         }
-        let (summary, unix_time) = (reader.finish()?, now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default());
+        let summary = reader.finish()?;
+        let unix_time = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         import.end(self.steps(), unix_time).await?;
         Ok(summary)
     }

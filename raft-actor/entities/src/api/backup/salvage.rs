@@ -48,7 +48,8 @@ impl EntityAdmin {
         let (cut, serving) = self.cut_where_possible(may_serve.collect(), patience).await?;
 
         let mut export = Export::new(self.clone(), cut, vec![Source::Lost; view.shards.len()]);
-        let (mut numbers, mut report) = (MessageNumbers::default(), SalvageReport::default());
+        let mut numbers = MessageNumbers::default();
+        let mut report = SalvageReport::default();
         serving.iter().for_each(|shard| export.sources[*shard as usize] = Source::Leader);
         for shard in 0..findings.directory.shard_count() {
             if !serving.contains(&shard) {
@@ -79,7 +80,8 @@ impl EntityAdmin {
     /// A host that was down may not know of hosts that were added since, and of their replicas. Without a leader of the directory, it
     /// learns of them when they ask it for a report, which they do every few election timeouts.
     async fn survey_for_salvage(&self) -> Result<Findings, AdminError> {
-        let (router, started_at) = (&self.router, self.router.health.lock().started_at);
+        let router = &self.router;
+        let started_at = self.router.health.lock().started_at;
         if router.directory.raft.status().leader_id.is_none() {
             router.host.clock().sleep_until(started_at.after(router.election_timeout() * MEETS_OTHERS_WITHIN)).await;
         }
@@ -105,7 +107,8 @@ impl EntityAdmin {
         if summaries.iter().any(|summary| summary.stage.is_restoring()) {
             return Err(EntityError::Restoring {}.into());
         }
-        let (cut, admin) = (self.next_cut(&summaries).await?, self.with_timeout(patience));
+        let cut = self.next_cut(&summaries).await?;
+        let admin = self.with_timeout(patience);
         let outcomes = join_all(shards.iter().map(|shard| admin.steps().command(*shard, ShardCommand::Cut(cut)))).await;
         let mut serving = Vec::new();
         for (shard, outcome) in shards.into_iter().zip(outcomes) {

@@ -85,7 +85,8 @@ struct Task {
 
 impl Task {
     async fn run(&self) -> Outcome {
-        let (shard, event) = (self.shard, self.mirror.event);
+        let shard = self.shard;
+        let event = self.mirror.event;
         self.set_behind(true);
         let mut stored = (self.mirror.position)(shard).await?;
         if let Some((status, history)) = self.wait_until_used(&mut stored).await? {
@@ -108,7 +109,8 @@ impl Task {
     /// An unused shard may be about to get its backup, so the copy of another cluster stays until then. Returns `None` as soon as the
     /// store has no position.
     async fn wait_until_used(&self, stored: &mut MirrorPosition) -> Outcome<Option<(MirrorStatus, HistoryId)>> {
-        let (shard, event) = (self.shard, self.mirror.event);
+        let shard = self.shard;
+        let event = self.mirror.event;
         let is_used = |status: MirrorStatus| {
             if status.is_unused && !self.progress.has_warned_of_unused.swap(true, Ordering::Relaxed) {
                 tracing::warn!(
@@ -155,7 +157,8 @@ impl Task {
     }
 
     async fn scan(&self, stored: &mut MirrorPosition) -> Outcome {
-        let (shard, Mirror { entity_type, event, part_size, .. }) = (self.shard, &*self.mirror);
+        let shard = self.shard;
+        let Mirror { entity_type, event, part_size, .. } = &*self.mirror;
         let own_version = self.router.options.version;
         let may_scan = |status: MirrorStatus| {
             let may_scan = status.is_unused || status.has_events || status.version >= own_version;
@@ -178,7 +181,9 @@ impl Task {
             self.record_scan(Some(status.version)).await?;
         }
         let half = MirrorPosition::new(xxhash_rust::xxh3::xxh3_64(self.router.new_session_name().as_bytes()) >> 11, 0);
-        let (mut cursor, mut rows, mut entities) = (ScanCursor::of_shard(shard), Rows::FirstEntities, BTreeMap::new());
+        let mut cursor = ScanCursor::of_shard(shard);
+        let mut rows = Rows::FirstEntities;
+        let mut entities = BTreeMap::new();
         loop {
             let (page, next) =
                 read_page(&self.reader, entity_type, Scanned::State, cursor, part_size.unwrap_or(PAGE_SIZE)).await?;
@@ -211,7 +216,8 @@ impl Task {
 
     /// Returns when the copy needs a scan.
     async fn follow(&self, stored: &mut MirrorPosition) -> Outcome {
-        let (shard, event) = (self.shard, self.mirror.event);
+        let shard = self.shard;
+        let event = self.mirror.event;
         let feed = ShardPart::new(self.reader.clone(), shard, Part::CompleteChanges, event);
         let mut changes = encoded_changes(feed, None, LogIndex::new(stored.position));
         loop {
@@ -238,7 +244,8 @@ impl Task {
 
     /// A position lies between two handlers, so the events of one stay together.
     async fn store_events(&self, stored: &mut MirrorPosition, batch: EncodedChanges) -> Outcome {
-        let (size, mut rest) = (self.mirror.part_size.map_or(usize::MAX, |size| size as usize), &batch.events[..]);
+        let size = self.mirror.part_size.map_or(usize::MAX, |size| size as usize);
+        let mut rest = &batch.events[..];
         while let Some(first) = rest.iter().position(|event| event.ends_command) {
             let last = rest.iter().take(size).rposition(|event| event.ends_command).unwrap_or(first);
             let events = rest[..=last].iter().map(|event| event.event.clone()).collect();

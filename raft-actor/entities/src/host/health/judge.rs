@@ -92,7 +92,8 @@ impl Judge<'_> {
     }
 
     fn shard(&self, shard: u32, placement: &Placement) -> ShardView {
-        let (findings, group) = (self.findings, placement.group);
+        let findings = self.findings;
+        let group = placement.group;
         let reports = ShardReports {
             placement,
             members: findings.members_of(group).collect(),
@@ -234,7 +235,9 @@ impl Judge<'_> {
 
     /// Returns how a shard differs from the plan, apart from an outage.
     fn flaws(&self, view: &ShardView, reports: &ShardReports<'_>) -> Vec<(ShardProblem, String)> {
-        let (mut flaws, members, replicas) = (Vec::new(), view.voters.len(), self.options.replicas);
+        let mut flaws = Vec::new();
+        let members = view.voters.len();
+        let replicas = self.options.replicas;
         if let Some((_, leader)) = reports.leader.filter(|(_, leader)| !leader.diverged.is_empty()) {
             let hosts = named("host", &leader.diverged);
             flaws.push((ShardProblem::Diverged, format!("its state differs on {hosts}. Run raftctl check")));
@@ -283,7 +286,8 @@ impl Judge<'_> {
     }
 
     fn host(&self, id: NodeId, shards: &[ShardView], has_directory: bool) -> HostView {
-        let (findings, report) = (self.findings, self.findings.report(id));
+        let findings = self.findings;
+        let report = self.findings.report(id);
         let lack = report.and_then(|report| self.lack_of_share(id, report, shards, has_directory));
         let failure = report.into_iter().flat_map(|report| {
             shards.iter().filter(|shard| shard.available && shard.voters.contains(&id)).filter_map(|shard| {

@@ -70,7 +70,8 @@ pub(crate) async fn watch(host: &RaftHost, router: &Router) {
 
 async fn watch_members(host: &RaftHost, router: &Router) {
     loop {
-        let (directory, now) = (router.directory.latest(), router.now());
+        let directory = router.directory.latest();
+        let now = router.now();
         {
             let mut own = router.health.lock();
             let moving = (0..).zip(&directory.shards).filter(|(_, placement)| placement.target.is_some());
@@ -84,7 +85,9 @@ async fn watch_members(host: &RaftHost, router: &Router) {
 }
 
 async fn look_at(member: &RaftAdmin, router: &Router) {
-    let (group, status, now) = (member.group(), member.status(), router.now());
+    let group = member.group();
+    let status = member.status();
+    let now = router.now();
     let has_failed = router.health.notice_failure(member);
     let has_changed = {
         let Observations { members, failures, .. } = &mut *router.health.lock();
@@ -129,7 +132,9 @@ pub(crate) async fn report(host: &RaftHost, router: &Router, request: ReportRequ
     }
     let running = members_of(host);
     let mut members = BTreeMap::from_iter(join_all(running.iter().map(|member| report_member(member, router))).await);
-    let (directory, own, now) = (router.directory.raft.admin(), router.health.lock(), router.now());
+    let directory = router.directory.raft.admin();
+    let own = router.health.lock();
+    let now = router.now();
     for (group, (reason, _)) in &own.failures {
         members.entry(*group).or_default().failure = Some(reason.clone());
     }
@@ -154,14 +159,19 @@ pub(crate) async fn report(host: &RaftHost, router: &Router, request: ReportRequ
 }
 
 async fn report_member(member: &RaftAdmin, router: &Router) -> (GroupId, MemberReport) {
-    let (group, patience) = (member.group(), router.election_timeout() / 2);
+    let group = member.group();
+    let patience = router.election_timeout() / 2;
     let leads = || !router.health.notice_failure(member) && member.status().role == Role::Leader;
-    let (mut summary, mut size_bytes) = (None, None);
+    let mut summary = None;
+    let mut size_bytes = None;
     if leads() {
         let size = router.within(patience, HostExtension::stored_bytes(member));
         (summary, size_bytes) = join(router.local_summary(group, patience), size.map(Option::flatten)).await;
     }
-    let (leads, status, own, now) = (leads(), member.status(), router.health.lock(), router.now());
+    let leads = leads();
+    let status = member.status();
+    let own = router.health.lock();
+    let now = router.now();
     let history = own.members.get(&group);
     let settled = history.map_or(status.commit_index, |history| history.committed[0]);
     let leader = leads.then(|| LeaderReport {

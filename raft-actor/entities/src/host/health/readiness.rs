@@ -24,7 +24,8 @@ pub(crate) fn not_ready(error: &'static str, detail: &str) -> Result<(), NotRead
 
 /// Keeps the last verdict recent, and notices when this host holds its share.
 pub(crate) async fn keep_judging(host: &RaftHost, router: &Router) {
-    let (unit, mut pause) = (router.election_timeout(), Duration::ZERO);
+    let unit = router.election_timeout();
+    let mut pause = Duration::ZERO;
     loop {
         pause = (pause + unit / 2).min(2 * unit);
         router.sleep(pause).await;

@@ -61,8 +61,8 @@ impl Findings {
     /// Asks all hosts, also those that this one has not seen added.
     pub(crate) fn of_cluster(router: &Router, patience: Duration, checks_disks: bool) -> BoxFuture<'_, Self> {
         Box::pin(async move {
-            let (revision, askers) =
-                (router.directory.latest().revision, router.health.askers(router.now(), router.election_timeout()));
+            let revision = router.directory.latest().revision;
+            let askers = router.health.askers(router.now(), router.election_timeout());
             let ahead = askers.into_iter().filter(|(_, theirs)| *theirs > revision).map(|(host, _)| host);
             let hosts =
                 router.directory.raft.status().addresses.keys().copied().chain([router.node]).chain(ahead).collect();
@@ -127,7 +127,8 @@ impl Findings {
         let answers = join_all(unreported.iter().map(|(shard, ..)| router.summary(*shard, patience))).await;
         for ((_, group, members), answer) in unreported.into_iter().zip(answers) {
             let Ok((leader, summary)) = answer else { continue };
-            let (voter_sets, summary) = (vec![members.clone()], Some(summary));
+            let voter_sets = vec![members.clone()];
+            let summary = Some(summary);
             let report = LeaderReport { voter_sets, in_step: members, summary, ..LeaderReport::default() };
             self.older_leaders.insert(group, (leader, report));
         }

@@ -22,15 +22,18 @@ fn group(shard: usize) -> GroupId {
 
 /// A healthy cluster. Each host is in the zone of its letter, and the first member of each shard leads it.
 fn cluster(zones: &str, shards: &[&[u64]]) -> Findings {
-    let (mut directory, mut answers) = (Directory { is_balanced: true, ..Directory::default() }, BTreeMap::new());
+    let mut directory = Directory { is_balanced: true, ..Directory::default() };
+    let mut answers = BTreeMap::new();
     for (host, zone) in (1..).zip(zones.chars()) {
-        let (disk, zone) = (DirectoryId(host), zone.is_alphabetic().then(|| zone.to_string()));
+        let disk = DirectoryId(host);
+        let zone = zone.is_alphabetic().then(|| zone.to_string());
         directory.hosts.insert(host.into(), HostRecord { disk, zone });
         let report = HostReport { disk: Some(disk), is_current: true, share: Share::Held, ..HostReport::default() };
         answers.insert(NodeId::from(host), report);
     }
     for (shard, hosts) in shards.iter().enumerate() {
-        let (members, index): (Hosts, _) = (hosts.iter().copied().map(NodeId::from).collect(), LogIndex::new(9));
+        let members: Hosts = hosts.iter().copied().map(NodeId::from).collect();
+        let index = LogIndex::new(9);
         let summary = Some(ShardSummary { waiting_messages: 1, ..ShardSummary::default() });
         let leader = LeaderReport {
             voter_sets: vec![members.clone()],
@@ -153,7 +156,8 @@ fn ages_and_stalls_show_at_their_limits() {
 #[test]
 fn follower_that_is_behind_gives_no_age() {
     let mut findings = cluster("...", &[&[1, 2, 3]]);
-    (findings.member(2, 0).oldest_message, findings.member(2, 0).applied) = (Some((99 * SECOND, 0)), LogIndex::new(8));
+    findings.member(2, 0).oldest_message = Some((99 * SECOND, 0));
+    findings.member(2, 0).applied = LogIndex::new(8);
     assert_eq!(findings.view().shards[0].oldest_message_age, None);
 }
 
@@ -174,7 +178,8 @@ fn failure_that_all_hosts_have_makes_none_unready() {
     assert_eq!(findings.problems(), [Some(ShardProblem::Stopped), None]);
     assert!(findings.can_stop(3), "a restart with a corrected build costs nothing");
     for (host, expected) in [(3, Some("disk_full")), (2, Some("disk_full")), (1, None)] {
-        (findings.host(host).is_disk_low, findings.host(host).is_disk_full) = (true, true);
+        findings.host(host).is_disk_low = true;
+        findings.host(host).is_disk_full = true;
         assert_eq!(findings.unready(3), expected);
     }
 }
@@ -214,7 +219,8 @@ fn new_disk_is_unready_until_all_shards_are_rebuilt() {
     for (zones, members) in [("...", &[1, 2][..]), ("....", &[1, 2])] {
         let mut findings = cluster(zones, &[members]);
         let new = zones.len() as u64;
-        (Arc::make_mut(&mut findings.directory).is_balanced, findings.host(new).share) = (false, Share::New);
+        Arc::make_mut(&mut findings.directory).is_balanced = false;
+        findings.host(new).share = Share::New;
         assert_eq!([1, new].map(|host| findings.unready(host)), [None, Some("rebuilding")], "{zones}");
         assert_eq!(findings.view().hosts.last().unwrap().problem, Some(HostProblem::Rebuilding));
         findings.host(new).share = Share::Held;

@@ -34,7 +34,8 @@ impl ShardCore {
 
     /// Without an upkeep, each timer needs an entry of its own.
     pub(in crate::shard) fn alarms_due(&self, log_time: Duration) -> usize {
-        let (contents, is_old) = (&self.state.contents, self.state.follows(OldRule::NoUpkeep));
+        let contents = &self.state.contents;
+        let is_old = self.state.follows(OldRule::NoUpkeep);
         let time = contents.timeline.time(log_time);
         let due = self.schedule.all().take_while(|slot| is_old && slot.deadline() <= time).take(COUNTED_MAX);
         let entities = due.map(Slot::place).map(|place| contents.tables[place.table].get(place.position));

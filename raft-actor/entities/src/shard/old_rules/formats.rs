@@ -70,7 +70,8 @@ impl<T> FirstFormat<T> {
 
 impl FirstFormat<Tables> {
     pub(in crate::shard) fn of(state: ShardState, slots: Vec<Slot>) -> Self {
-        let (ShardState { layout, stage, contents, cut, copy, page, .. }, mut deadlines) = (state, Timers::default());
+        let ShardState { layout, stage, contents, cut, copy, page, .. } = state;
+        let mut deadlines = Timers::default();
         let beginning = ApplyContext::for_test(0, Duration::ZERO);
         for slot in slots {
             let table = &contents.tables[slot.place().table];
@@ -96,8 +97,8 @@ impl FirstFormat<Tables> {
     }
 
     pub(in crate::shard) fn into_parts(self) -> io::Result<(ShardState, Schedule)> {
-        let (Self { layout, stage, contents, mut deadlines, cut, copy, page }, mut schedule) =
-            (self, Schedule::default());
+        let Self { layout, stage, contents, mut deadlines, cut, copy, page } = self;
+        let mut schedule = Schedule::default();
         while let Some(deadline) = deadlines.next_deadline()
             && let Some((name, key)) = deadlines.pop_due(&ApplyContext::for_test(0, deadline))
         {
@@ -119,7 +120,8 @@ impl FirstFormat<Tables> {
                 commands: Default::default(),
             })
         });
-        let (contents, copy) = (whole(contents)?, copy.transpose()?);
+        let contents = whole(contents)?;
+        let copy = copy.transpose()?;
         Ok((ShardState { layout, stage, contents, cut, copy, page, ..ShardState::default() }, schedule))
     }
 }

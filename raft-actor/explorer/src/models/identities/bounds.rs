@@ -88,7 +88,8 @@ impl IdentityBounds {
 
     /// Returns what can happen at a process, apart from messages and reads.
     pub(super) fn events(&self, process: &Process) -> Vec<(Event, Cost)> {
-        let (raft, mut events) = (process.raft(), Vec::new());
+        let raft = process.raft();
+        let mut events = Vec::new();
         let is_among = |nodes: NodeSet| nodes.nodes().any(|id| id == raft.id());
         if raft.role() == Role::Leader {
             events.push((Event::Heartbeat, Cost::Spends(Budget::Heartbeats)));

@@ -99,7 +99,8 @@ fn configuration(voters: NodeSet) -> Configuration {
 
 /// Starts a core, which knows only its disk and its options.
 fn start_core(me: usize, disk: &mut Disk, bounds: &IdentityBounds) -> Raft {
-    let (setup, mut rules) = (bounds.processes[me], IntroductionRules::default());
+    let setup = bounds.processes[me];
+    let mut rules = IntroductionRules::default();
     let start = disk.start_state(setup.id());
     // A member that rejoins names no founders, so it may follow the leader of any founding.
     if let Creation::Founders(voters) = setup.creation
@@ -252,9 +253,11 @@ impl Process {
             Event::Crash | Event::Rejoin => {
                 if event == Event::Rejoin {
                     self.disk.rejoin();
-                    (self.marks, self.was_created_for_earlier_group) = (Vec::new(), None);
+                    self.marks = Vec::new();
+                    self.was_created_for_earlier_group = None;
                 }
-                (self.raft, self.now) = (start_core(self.me, &mut self.disk, context.bounds), START);
+                self.raft = start_core(self.me, &mut self.disk, context.bounds);
+                self.now = START;
                 self.unanswered.clear();
                 return self.report_disk(context);
             }
@@ -270,7 +273,8 @@ impl Process {
     }
 
     fn receive(&mut self, packet: &Packet, context: &mut EventContext<'_>) -> Result<(), Violation> {
-        let (from, directory) = (context.bounds.processes[packet.from].id(), context.bounds.directory(packet.from));
+        let from = context.bounds.processes[packet.from].id();
+        let directory = context.bounds.directory(packet.from);
         self.disk_changes += u8::from(self.raft.disk_of(from).is_some_and(|last| last != directory));
         if matches!(packet.message, Some(Message::PreVote(_) | Message::RequestVote(_))) {
             // The request finds this member without a recent leader. To refuse it would be like losing it.
@@ -308,7 +312,9 @@ impl Process {
         step: impl FnOnce(&mut Raft, Time, &mut Effects),
         context: &mut EventContext<'_>,
     ) -> Result<(), Violation> {
-        let (before, mut effects, mut written) = (notation::TracedMemberState::from(&self.raft), Effects::new(), None);
+        let before = notation::TracedMemberState::from(&self.raft);
+        let mut effects = Effects::new();
+        let mut written = None;
         step(&mut self.raft, self.now, &mut effects);
         context.story.iter_mut().for_each(|story| story.tell_effects(&before, &self.raft, effects.as_slice()));
         if effects.as_slice().iter().any(|effect| matches!(effect, Effect::RoleChanged { .. })) {

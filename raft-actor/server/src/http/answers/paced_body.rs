@@ -36,7 +36,8 @@ pub(crate) fn is_long(body: &impl MessageBody) -> bool {
 pub(crate) fn pace(answer: ServiceResponse) -> ServiceResponse {
     let (http, response) = answer.into_parts();
     let (mut head, body) = response.into_parts();
-    let (size, mut claim) = (body.size(), head.extensions_mut().remove::<Claim>());
+    let size = body.size();
+    let mut claim = head.extensions_mut().remove::<Claim>();
     let (rest, body) = body.try_into_bytes().map_or_else(|stream| (Bytes::new(), stream), |all| (all, ().boxed()));
     if rest.len() > UNCOUNTED_BYTES && claim.is_none() && http.method() != Method::HEAD {
         claim = AnswerBudget::of(&http).try_claim(Share::Others, rest.len(), None);
@@ -80,7 +81,9 @@ impl MessageBody for PacedBody {
                     return Poll::Ready(Some(Err(error)));
                 }
                 None => {
-                    (self.body, self.rest, self.claim) = (None, Bytes::new(), None);
+                    self.body = None;
+                    self.rest = Bytes::new();
+                    self.claim = None;
                     // Let the server try to send its buffer, which shows whether the connection is blocked.
                     context.waker().wake_by_ref();
                     return Poll::Pending;
@@ -106,9 +109,11 @@ mod tests {
 
     #[test]
     fn body_comes_in_pieces_and_ends_when_its_reader_has_them() {
-        let (in_use, body) =
-            (ConnectionInUse::of(&TestRequest::get().to_http_request()), vec![7; PIECE_BYTES + 1].boxed());
-        let (size, rest, connection) = (body.size(), Bytes::new(), std::rc::Rc::clone(&in_use));
+        let in_use = ConnectionInUse::of(&TestRequest::get().to_http_request());
+        let body = vec![7; PIECE_BYTES + 1].boxed();
+        let size = body.size();
+        let rest = Bytes::new();
+        let connection = std::rc::Rc::clone(&in_use);
         let mut body = PacedBody { size, body: Some(body), rest, claim: None, connection: in_use };
         let mut next = || {
             let piece = Pin::new(&mut body).poll_next(&mut Context::from_waker(Waker::noop()));

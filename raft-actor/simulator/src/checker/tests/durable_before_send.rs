@@ -35,7 +35,8 @@ fn append_ack(of: u64, durable: u64) -> Message {
 }
 
 fn append_entries(of: u64, prev: LogPosition, entries: Entries, commit: u64) -> Message {
-    let (commit, round) = (LogIndex::new(commit), Round::new(1));
+    let commit = LogIndex::new(commit);
+    let round = Round::new(1);
     Message::AppendEntries(AppendEntries { term: term(of), prev, entries, commit, round, rest: false, repair: None })
 }
 

@@ -52,14 +52,18 @@ impl ModelCluster {
         let member = self.checker.members.get_mut(&node(n)).unwrap();
         let waits_since = member.writes.front().map(|write| write.ordered_at);
         let run = member.run.as_mut().unwrap();
-        let (before, mut after) = (run.state, run.state);
+        let before = run.state;
+        let mut after = run.state;
         change(&mut after);
         let raft = self.servers[&node(n)].raft.as_ref().unwrap();
         self.checker.known.check_leadership(Step::new(node(n), &before, &after), run, waits_since, raft, effects)
     }
 
     fn fake_vote(&mut self, n: u64) -> Verdict {
-        self.fake_step(n, &Input::Stirred, &[], |after| (after.term, after.vote) = (Term::new(9), Some(node(1))))
+        self.fake_step(n, &Input::Stirred, &[], |after| {
+            after.term = Term::new(9);
+            after.vote = Some(node(1));
+        })
     }
 
     fn fake_pre_vote(&mut self, n: u64) -> Verdict {
@@ -160,7 +164,9 @@ fn term_raised_by_non_member_is_caught() {
     let ends = |world: &mut ModelCluster, from: u64| {
         let message = Message::PreVoteReply(PreVoteReply { term: Term::new(9), granted: false });
         world.fake_step(1, &Input::Received { from: node(from), message }, &[], |after| {
-            (after.role, after.term, after.vote) = (Role::Follower, Term::new(9), None);
+            after.role = Role::Follower;
+            after.term = Term::new(9);
+            after.vote = None;
         })
     };
     ends(&mut world, 2).unwrap();

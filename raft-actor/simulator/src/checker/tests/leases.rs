@@ -26,7 +26,8 @@ fn lease_promise_duration() -> Duration {
 impl ModelCluster {
     /// Tells the checker that n1 has answered a read by its lease, although the core of n1 did not do that.
     fn fake_lease_read(&mut self) -> Verdict {
-        let (read, index) = (ReadId(5), LogIndex::new(3));
+        let read = ReadId(5);
+        let index = LogIndex::new(3);
         self.checker.at(self.now);
         self.checker.before(node(1), &raft_actor::consensus::Input::ReadByLease { id: read }, self.now);
         self.idle_step(1, &[Effect::ReadReady { id: read, index }])
@@ -102,7 +103,8 @@ fn lease_read_after_timeout_now_is_caught() {
 #[test]
 fn vote_breaking_lease_promise_is_caught() {
     let mut world = cluster_with_lease();
-    let (asked, sent) = (world.vote_request_input(false), world.vote_request_input(true));
+    let asked = world.vote_request_input(false);
+    let sent = world.vote_request_input(true);
     world.advance_time(micros(lease_promise_duration() * 8 / 10));
     assert_violation(world.fake_next_term_vote(asked), "words_are_kept");
     world.fake_next_term_vote(sent).unwrap();

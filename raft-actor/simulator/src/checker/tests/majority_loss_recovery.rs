@@ -139,9 +139,11 @@ fn recovered_machine_may_skip_last_command_only_if_it_is_a_repetition() {
         (1..=3).for_each(|n| world.crash(n, usize::MAX, 0).unwrap());
         let alone = Box::new(Configuration::of_voters([(node(1), "n1".to_owned())]));
         let disk = world.disk(1);
-        (disk.hard_state.term, disk.hard_state.vote) = (Term::new(TERM), None);
+        disk.hard_state.term = Term::new(TERM);
+        disk.hard_state.vote = None;
         disk.entries.push(Entry { position: at(applied.get() + 2, TERM), payload: Payload::Configuration(alone) });
-        let (disk, above) = (disk.clone(), applied.plus(5));
+        let disk = disk.clone();
+        let above = applied.plus(5);
         world.checker.begin_new_history(node(1), &disk, false).unwrap();
         world.checker.continue_above(node(1), &disk, above).unwrap();
         world.checker.loaded(node(1), applied).unwrap();

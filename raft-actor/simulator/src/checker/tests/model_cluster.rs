@@ -357,7 +357,8 @@ impl ModelCluster {
 
     fn run_machine(&mut self, n: u64) -> Verdict {
         let server = &self.servers[&node(n)];
-        let (applied, through) = (server.applied, server.apply);
+        let applied = server.applied;
+        let through = server.apply;
         if server.raft.is_none() || through <= applied {
             return Ok(());
         }

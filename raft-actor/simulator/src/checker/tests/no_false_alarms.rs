@@ -84,7 +84,8 @@ fn run_random_event(world: &mut ModelCluster, rng: &mut TestRng) -> Result<(), c
                 world.network.retain(|envelope| envelope.from != node(n) && envelope.to != node(n));
                 Ok(())
             } else {
-                let (whole, some) = (rng.below(4) as usize, rng.below(3) as usize);
+                let whole = rng.below(4) as usize;
+                let some = rng.below(3) as usize;
                 world.crash(n, whole, some)?;
                 // Damage only one server at a time. With two damaged ones, it might be impossible to elect a leader.
                 if world.disks.values().all(|disk| disk.hard_state.damage.is_none()) && rng.below(3) == 0 {
@@ -99,7 +100,8 @@ fn run_random_event(world: &mut ModelCluster, rng: &mut TestRng) -> Result<(), c
             rng.one_of(&down).map_or(Ok(()), |n| world.start(n))
         }
         998 => {
-            let (leader, to) = (world.leader(), 1 + rng.below(5));
+            let leader = world.leader();
+            let to = 1 + rng.below(5);
             leader.map_or(Ok(()), |leader| world.transfer(leader, to))
         }
         _ => {

@@ -93,7 +93,8 @@ fn leader_lacking_committed_entry_is_caught() {
 fn leader_without_entry_of_own_term_is_caught() {
     let mut world = ModelCluster::led_by_1();
     let run = world.checker.members.get_mut(&node(1)).unwrap().run.as_mut().unwrap();
-    let (before, after) = (run.state, run.state);
+    let before = run.state;
+    let after = run.state;
     run.leads_in = None;
     let raft = world.servers[&node(1)].raft.as_ref().unwrap();
     let verdict = world.checker.known.check_leader(Step::new(node(1), &before, &after), run, raft, &world.disks);
@@ -155,7 +156,8 @@ fn conflicting_commit_at_same_index_is_caught() {
     let mut run = world.checker.members.get_mut(&node(2)).unwrap().run.take().unwrap();
     run.log.truncate_after(LogIndex::new(1));
     run.log.push(at(2, 1), false);
-    let (mut before, after) = (run.state, run.state);
+    let mut before = run.state;
+    let after = run.state;
     before.commit = LogIndex::new(1);
     let after = CoreState { commit: LogIndex::new(2), ..after };
     let verdict = world.checker.known.check_commit(Step::new(node(2), &before, &after), &run, &world.disks);
@@ -176,7 +178,8 @@ fn diverging_state_machines_are_caught() {
         let mut world = ModelCluster::with_committed_commands(&["a", "b"]);
         let run = world.checker.members.get_mut(&node(3)).unwrap().run.as_mut().unwrap();
         // Pretend that the member was told to apply the entries 3 and 4, and has not done so yet.
-        (run.machine_applied, run.apply_ordered) = (LogIndex::new(2), LogIndex::new(4));
+        run.machine_applied = LogIndex::new(2);
+        run.apply_ordered = LogIndex::new(4);
         assert_violation(world.checker.applied(node(3), position, command, response), invariant);
     };
     let hash = crate::durable::payload_hash;

@@ -46,7 +46,8 @@ impl ModelCluster {
             self.check_disk(n)?;
             self.checker.loaded(node(n), position.index)?;
             let server = self.server(n);
-            (server.apply, server.applied) = (position.index, position.index);
+            server.apply = position.index;
+            server.applied = position.index;
             self.step(n, Input::SnapshotInstalled(position))?;
             self.run_pending_work(n)?;
         }

@@ -114,7 +114,9 @@ fn apply_before_durable_is_caught() {
 #[test]
 fn replicating_entries_not_in_log_is_caught() {
     let order = |prev: LogPosition, through: LogPosition, term: u64, commit: u64| {
-        let (term, commit, round) = (Term::new(term), index(commit), Round::new(50));
+        let term = Term::new(term);
+        let commit = index(commit);
+        let round = Round::new(50);
         let order = SendEntriesOrder { peer: node(2), term, prev, through, commit, round };
         ModelCluster::with_committed_commands(&["a"]).idle_step(1, &[Effect::Replicate(order)])
     };
@@ -140,7 +142,8 @@ fn read_missing_committed_entry_is_caught() {
 fn false_applied_index_is_caught() {
     let mut world = ModelCluster::with_committed_commands(&["a"]);
     let run = world.run(2);
-    (run.machine_applied, run.machine_reported) = (index(2), index(2));
+    run.machine_applied = index(2);
+    run.machine_reported = index(2);
     run.cause = InputSummary::Applied(index(3));
     assert_violation(world.idle_step(2, &[]), "applied_in_order");
 }
@@ -193,7 +196,8 @@ fn removed_leader_staying_leader_is_caught() {
         world.deliver(envelope).unwrap();
     }
     let run = world.checker.members.get_mut(&node(1)).unwrap().run.as_mut().unwrap();
-    let (before, mut after) = (run.state, run.state);
+    let before = run.state;
+    let mut after = run.state;
     after.role = Role::Leader;
     let raft = world.servers[&node(1)].raft.as_ref().unwrap();
     let verdict = world.checker.known.check_configuration(Step::new(node(1), &before, &after), run, raft);
@@ -204,8 +208,11 @@ fn removed_leader_staying_leader_is_caught() {
 fn memory_use_above_limits_is_caught() {
     let tight = Settings { inflight_appends_max: 1, append_batch_bytes_max: 30, ..Settings::default() };
     let order = |prev: u64, through: u64| {
-        let (prev, through) = (at(prev, 2), at(through, 2));
-        let (term, commit, round) = (Term::new(2), index(3), Round::new(50));
+        let prev = at(prev, 2);
+        let through = at(through, 2);
+        let term = Term::new(2);
+        let commit = index(3);
+        let round = Round::new(50);
         Effect::Replicate(SendEntriesOrder { peer: node(2), term, prev, through, commit, round })
     };
     let with = |limits: &Settings, effects: &[Effect]| {

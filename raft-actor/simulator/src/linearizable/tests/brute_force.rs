@@ -21,7 +21,9 @@ pub(super) fn small_history(rng: &mut StdRng) -> Vec<Operation> {
 
 fn random_operation(rng: &mut StdRng, client: u64, last_index: &mut u64) -> Operation {
     let mut value = || rng.random_range(0..3u64);
-    let (a, b, c) = (value(), value(), value());
+    let a = value();
+    let b = value();
+    let c = value();
     let maybe = |value: u64| value.checked_sub(1);
     let action = match rng.random_range(0..4) {
         0 => Action::Get,

@@ -28,7 +28,8 @@ pub(super) fn history(rng: &mut StdRng, mix: HistoryParameters) -> Vec<Operation
         let returned = called + rng.random_range(1..400);
         idle_from[client as usize] = returned + 1;
         let mut value = || mix.values.map_or(number, |values| rng.random_range(0..values));
-        let (new, other) = (value(), value());
+        let new = value();
+        let other = value();
         let action = match rng.random_range(0..10) {
             0..4 => Action::Get,
             4..7 => Action::Put(new),

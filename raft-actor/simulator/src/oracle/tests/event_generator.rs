@@ -98,7 +98,9 @@ struct Cluster<'a> {
 
 pub(super) fn random_events(rng: &mut StdRng, steps: usize) -> Vec<Event> {
     let nodes = [(); 3].map(|()| Node { applied: 0, told: 0 });
-    let (log, under_way, events) = (Vec::new(), Vec::new(), Vec::new());
+    let log = Vec::new();
+    let under_way = Vec::new();
+    let events = Vec::new();
     let mut cluster = Cluster { rng, log, nodes, under_way, told: 0, last_request: 0, events };
     for _ in 0..steps {
         cluster.step();
@@ -143,7 +145,8 @@ impl Cluster<'_> {
         let state = self.nodes[node].applied;
         let Some(request) = self.log.get(state).copied() else { return };
         self.nodes[node].applied += 1;
-        let (after, index) = (index_of(state), index_of(state + 1));
+        let after = index_of(state);
+        let index = index_of(state + 1);
         self.events.push(Event::Applied { node: NodeId::from(node as u64), after, index, request });
     }
 

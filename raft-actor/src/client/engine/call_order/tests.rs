@@ -86,7 +86,9 @@ impl Bench {
 #[test]
 fn calls_keep_their_order_under_all_short_runs_of_faults() {
     for (revision, plan) in (0..7_u32.pow(5)).flat_map(|plan| [(0, plan), (ORDERED_CALLS, plan)]) {
-        let (mut bench, mut fates, mut delayed) = (Bench::new(revision), plan, Vec::<Bytes>::new());
+        let mut bench = Bench::new(revision);
+        let mut fates = plan;
+        let mut delayed = Vec::<Bytes>::new();
         bench.push(1..5);
         while bench.outcomes.len() < 5 {
             let late = std::mem::take(&mut delayed);

@@ -71,7 +71,8 @@ fn configuration_has_at_most_2_mib() {
 /// The leader sends the remaining entries again, so replication continues with batches of any size.
 #[test]
 fn append_ends_before_configurations_exceed_2_mib() {
-    let (half, small) = (configuration_of_size(1 << 20), Payload::Configuration(Box::default()));
+    let half = configuration_of_size(1 << 20);
+    let small = Payload::Configuration(Box::default());
     let payloads = [command(b"a"), half.clone(), half, command(b"b"), small, command(b"c")];
     assert!(received(&append_of(&payloads)).unwrap() == append_of(&payloads[..4]));
     assert!(received(&append_of(&payloads[4..])).unwrap() == append_of(&payloads[4..]));

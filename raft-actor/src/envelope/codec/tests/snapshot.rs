@@ -104,7 +104,8 @@ pub(super) fn any_body() -> impl Strategy<Value = Body> {
         let offset = offset / 2;
         let size_bytes = offset + bytes.len() as u64 + u64::from(behind);
         (any::<u64>(), round(), id(size_bytes)).prop_map(move |(term, round, id)| {
-            let (term, bytes) = (Term::new(term), bytes.clone());
+            let term = Term::new(term);
+            let bytes = bytes.clone();
             Body::SnapshotChunk(SnapshotChunk { term, round, id, offset, bytes })
         })
     });

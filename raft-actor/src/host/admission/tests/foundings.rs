@@ -52,7 +52,8 @@ fn directory_of_another_founding_is_refused() {
         (DiskOrigin::default(), pending_origin()),
         (DiskOrigin::default(), DiskOrigin::default()),
     ] {
-        let (old, new) = (cluster(100, &earlier), cluster(200, &later));
+        let old = cluster(100, &earlier);
+        let new = cluster(200, &later);
         let old_volume = follower_of(&old[0], 4, 104);
         old_volume.on_members_changed(&members_with_disks(90, &[1, 2, 3, 4], &[(4, 104)]));
         assert_eq!(connect(&old_volume, &new[1]).0, Err(Refusal::Incarnation));
@@ -143,7 +144,8 @@ fn wiped_founders_stop_for_a_majority_of_later_members() {
         connect_all(&both.each_ref());
         both
     };
-    let ([one, two], [wiped, _]) = (pair(100), pair(200));
+    let [one, two] = pair(100);
+    let [wiped, _] = pair(200);
     let added = [3, 4, 5].map(|node| follower_of(&one, node, 100 + node));
     connect_all(&[&one, &two, &added[0], &added[1], &added[2]]);
     assert_eq!(connect(&two, &wiped).1.stop_for, None, "node 2 may be on an old volume");
@@ -152,7 +154,9 @@ fn wiped_founders_stop_for_a_majority_of_later_members() {
 
 #[test]
 fn stale_single_node_copy_stops_on_meeting_later_voter() {
-    let (original, copy, shrunk) = (sole_founder(101), sole_founder(101), sole_founder(101));
+    let original = sole_founder(101);
+    let copy = sole_founder(101);
+    let shrunk = sole_founder(101);
     let two = follower_of(&original, 2, 102);
     two.record_group_join(GROUP);
     two.on_members_changed(&MembersChanged {
@@ -169,7 +173,8 @@ fn stale_single_node_copy_stops_on_meeting_later_voter() {
 
 #[test]
 fn old_member_of_a_reused_group_id_stops_no_host() {
-    let (group, old) = (GroupId::new(7), sole_founder(101));
+    let group = GroupId::new(7);
+    let old = sole_founder(101);
     old.on_members_changed(&MembersChanged { group, ..members_with_disks(9, &[1, 2], &[(1, 101)]) });
     let new = host(4, 104, BTreeSet::new(), pending_origin());
     new.on_members_changed(&MembersChanged { group, ..members(1, &[], &[4]) });

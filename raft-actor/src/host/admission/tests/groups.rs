@@ -66,7 +66,8 @@ fn group_that_has_lost_its_members_keeps_their_disks() {
 #[test]
 fn host_with_many_groups_admits_a_new_disk_unless_the_old_one_answers() {
     let mut gate = new_gate();
-    (gate.has_many_groups, gate.state().identity.confirmed) = (true, true);
+    gate.has_many_groups = true;
+    gate.state().identity.confirmed = true;
     gate.on_members_changed(&members_with_disks(5, &[1, 2, 3], &[(3, 33)]));
     let refused = |known| Err(Refusal::Wiped { node: 3.into(), known: DirectoryId(known) });
     assert_eq!(gate.admit(&hello(3, 34), Some(&NOTHING), Some(DirectoryId(33))).0, refused(33));

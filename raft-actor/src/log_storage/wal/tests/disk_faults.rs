@@ -6,7 +6,8 @@ use super::faulty_disk::FaultyDisk;
 use super::*;
 
 fn log_on_faulty_disk() -> (TempDir, FaultyDisk, Wal) {
-    let (directory, disk) = (temp_dir(), FaultyDisk::default());
+    let directory = temp_dir();
+    let disk = FaultyDisk::default();
     let wal = disk.open(directory.path());
     (directory, disk, wal)
 }

@@ -18,7 +18,8 @@ fn files_with_marker(disk: &SimDisk) -> usize {
 
 /// Leaves the marker in old, reused and spare files, between the live entries of group 2.
 fn log_with_removed_entries(disk: &SimDisk) -> (Wal, ExpectedLog) {
-    let (mut wal, mut model) = (open_simulated(disk), ExpectedLog::default());
+    let mut wal = open_simulated(disk);
+    let mut model = ExpectedLog::default();
     for index in 1..=30 {
         let through = LogIndex::new(index);
         let entry = Entry {
@@ -81,7 +82,8 @@ fn crash_at_any_step_of_erasure_loses_no_entry() {
 #[test]
 fn writes_during_erasure_reuse_no_old_file() {
     let disk = SimDisk::new(1);
-    let ((mut wal, mut model), mut next) = (log_with_removed_entries(&disk), 1);
+    let (mut wal, mut model) = log_with_removed_entries(&disk);
+    let mut next = 1;
     let outcome = erase(&mut wal, |wal| {
         write(wal, &mut model, &[append(3, commands(1, next..=next + 99))]);
         next += 100;

@@ -41,7 +41,9 @@ fn idle_group_does_not_pin_oldest_segment() {
 #[test]
 fn busy_log_reuses_all_purged_segments() {
     let directory = temp_dir();
-    let (mut wal, mut model, mut next) = (open(directory.path()), ExpectedLog::default(), 1);
+    let mut wal = open(directory.path());
+    let mut model = ExpectedLog::default();
+    let mut next = 1;
     for segment in 4..=7 {
         while wal.active.segment.number < segment {
             write(&mut wal, &mut model, &[append(1, commands(1, next..=next + 19))]);

@@ -67,7 +67,8 @@ fn damage_entry(disk: &SimDisk, index: u64, byte: u64) -> (PathBuf, u64) {
 /// Returns a group's hard state and entries, and checks that the entries can be read.
 fn stored_state(wal: &mut Wal, group: u64) -> (HardState, Vec<Entry>) {
     let recovered = wal.recover(group.into()).expect("the group can be recovered");
-    let (from, last) = (recovered.log.first_index(), recovered.log.last().index);
+    let from = recovered.log.first_index();
+    let last = recovered.log.last().index;
     let read = wal.reader().read(group.into(), from, last, u64::MAX).expect("the entries can be read");
     (recovered.hard_state, read.iter().collect())
 }
@@ -88,7 +89,8 @@ fn repair_keeps_intact_prefix_and_last_vote() {
     drop(whole);
     let files = files_with_prefix(&disk, "segment-");
     assert!(files.len() > 3, "there are several segments");
-    let (mut mended, mut refused) = (0, 0);
+    let mut mended = 0;
+    let mut refused = 0;
     for (at, path) in files.iter().enumerate() {
         let is_last = at + 1 == files.len();
         let places = records(&durable_bytes(&disk, path));
@@ -149,7 +151,8 @@ fn repair_keeps_at_most_one_segment() {
     assert!(disk.flip_bit(&files[files.len() - 2], late.offset as u64, 0));
     let kept =
         |options| stored_state(&mut Wal::open_on(disk.fork().process(), WAL, options).expect("it is mended"), 1).1;
-    let (all, some) = (kept(large_segment_options()), kept(repair_options()));
+    let all = kept(large_segment_options());
+    let some = kept(repair_options());
     assert!(some.len() < all.len() && !some.is_empty());
     assert_eq!(some, all[..some.len()]);
 }

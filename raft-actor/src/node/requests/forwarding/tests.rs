@@ -63,7 +63,8 @@ impl FakeNetwork {
 impl Transport for FakeNetwork {
     fn start(self: Box<Self>, own: Hello, inbound: Arc<dyn Inbound>) -> io::Result<Rc<dyn Outbound>> {
         for peer in [1, 3] {
-            let (directory, address) = (DirectoryId(peer), format!("test:{peer}"));
+            let directory = DirectoryId(peer);
+            let address = format!("test:{peer}");
             inbound.admit(&Hello { node: peer.into(), directory, address, ..own.clone() }).expect("a founder");
         }
         self.peers().inbound = Some(inbound);
@@ -136,7 +137,9 @@ impl Follower {
             Entry { position: last, payload }
         };
         let entries: Entries = payloads.into_iter().map(&mut entry).collect();
-        let (term, commit, round) = (Term::new(term), last.index, Round::default());
+        let term = Term::new(term);
+        let commit = last.index;
+        let round = Round::default();
         let append = AppendEntries { term, prev, entries, commit, round, rest: false, repair: None };
         self.deliver(leader, Body::Raft(Message::AppendEntries(append))).await;
         last

@@ -155,7 +155,8 @@ fn request_ids_differ_across_restarts() {
         let mut ids = crate::node::requests::RequestIds::new(run);
         [ids.next_id(), ids.next_id()]
     };
-    let (one, other) = (names(1), names(2));
+    let one = names(1);
+    let other = names(2);
     assert_eq!(one[1], one[0] + 1);
     assert!(one.iter().all(|id| !other.contains(id)), "{one:?} {other:?}");
 }

@@ -101,7 +101,8 @@ fn erasing_keeps_the_keys_and_reaches_the_records() {
 
 #[test]
 fn snapshot_replaces_the_keys_and_their_records() {
-    let (mut saved, mut sessions) = (Vec::new(), with_keys(3, &PAID));
+    let mut saved = Vec::new();
+    let mut sessions = with_keys(3, &PAID);
     with_keys(2, &PAID).frozen().save(&mut saved).unwrap();
     sessions.take_changes();
     sessions.replace(Sessions::load(&mut &saved[..]).unwrap());

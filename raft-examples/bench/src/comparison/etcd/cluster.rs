@@ -41,7 +41,8 @@ pub(super) async fn measure(options: &RaftBench, clients: usize, connections: us
     }
     let directory = members.stop();
     let disk = DiskLatencies::measure(directory.path(), options.nodes())?;
-    let (name, connections) = (ComparedSystem::Etcd.name(), Some(connections));
+    let name = ComparedSystem::Etcd.name();
+    let connections = Some(connections);
     let system =
         MeasuredSystem { name, threads: ThreadLayout::Processes, workers: None, through: Some("grpc"), connections };
     Ok(Row::new(options, system, clients, &result, memory, Some(disk)))
@@ -49,12 +50,14 @@ pub(super) async fn measure(options: &RaftBench, clients: usize, connections: us
 
 /// Starts a new cluster with the same election timeout and heartbeat as raft-actor.
 fn start(options: &RaftBench) -> Result<Processes, BenchError> {
-    let (mut members, timing) = (Processes::new(options)?, options.timing(SLOW_TIMING));
+    let mut members = Processes::new(options)?;
+    let timing = options.timing(SLOW_TIMING);
     let all = members.addresses.iter().map(|(id, member)| format!("m{id}=http://{}", member.raft));
     let all = all.collect::<Vec<_>>().join(",");
     for id in 1..=options.nodes() {
         let Addresses { raft, http } = &members.addresses[&id];
-        let (client, peer) = (format!("http://{http}"), format!("http://{raft}"));
+        let client = format!("http://{http}");
+        let peer = format!("http://{raft}");
         let mut command = Command::new(&options.etcd);
         command.args(["--name", &format!("m{id}")]);
         command.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);

@@ -35,7 +35,8 @@ impl GrpcClient {
     /// If a connection is refused.
     pub(super) async fn connect(address: &str, connections: usize) -> io::Result<Self> {
         let uri = |method| format!("http://{address}/etcdserverpb.KV/{method}").parse().map_err(io::Error::other);
-        let (put, range) = (uri("Put")?, uri("Range")?);
+        let put = uri("Put")?;
+        let range = uri("Range")?;
         let connections = try_join_all((0..connections).map(|_| open_connection(address))).await?;
         Ok(Self { connections: connections.into(), turn: Rc::default(), put, range, keys: KeySequence::default() })
     }

@@ -27,7 +27,9 @@ pub(super) async fn read_within_budget<T, Read: Future<Output = actix_web::Resul
     read: impl Fn(Duration) -> Read,
     size: impl Fn(&T) -> usize,
 ) -> actix_web::Result<(T, Option<Claim>)> {
-    let (deadline, mut time_left, mut earlier) = (Instant::now() + timeout, timeout, None);
+    let deadline = Instant::now() + timeout;
+    let mut time_left = timeout;
+    let mut earlier = None;
     loop {
         let answer = read(time_left).await?;
         let bytes = size(&answer);
@@ -76,7 +78,8 @@ mod tests {
 
     #[actix_rt::test]
     async fn large_answer_waits_for_room_and_is_read_again() {
-        let (budget, reads) = (AnswerBudget::default(), Cell::new(0));
+        let budget = AnswerBudget::default();
+        let reads = Cell::new(0);
         let http = TestRequest::get().app_data(budget.clone()).to_http_request();
         let read = |share, bytes: usize, timeout_ms| {
             let count = |_| ready(Ok(reads.replace(reads.get() + 1)));

@@ -46,7 +46,8 @@ where
     Chunks: Stream<Item = Bytes> + 'static,
     Open: Fn(LogIndex) -> Chunks + 'static,
 {
-    let (budget, (sender, mut receiver)) = (AnswerBudget::of(http), mpsc::channel(QUEUED_PIECES));
+    let budget = AnswerBudget::of(http);
+    let (sender, mut receiver) = mpsc::channel(QUEUED_PIECES);
     let counted = budget.open_watch();
     actix_web::rt::spawn(async move {
         let _counted = counted;
@@ -97,7 +98,8 @@ impl WatchSender<'_> {
     }
 
     async fn send_chunks(&mut self, chunks: impl Stream<Item = Bytes>) -> Interruption {
-        let (mut chunks, mut expects_changes) = (pin!(chunks), self.claim.is_some());
+        let mut chunks = pin!(chunks);
+        let mut expects_changes = self.claim.is_some();
         while let Some((chunk, turn)) = self.next_in_turn(chunks.as_mut()).await {
             let mut turn = Some(turn);
             let Some(mut batch) = Batch::resume(chunk, &self.position) else { break };
@@ -163,7 +165,8 @@ impl Batch {
     /// Finds the events of a chunk. If a change was sent in part, nothing may come before its rest. Returns `None` if the
     /// chunk continues with another change.
     fn resume(chunk: Bytes, position: &Position) -> Option<Self> {
-        let (mut events, mut event) = (VecDeque::new(), Event::default());
+        let mut events = VecDeque::new();
+        let mut event = Event::default();
         for line in str::from_utf8(&chunk).ok()?.split_inclusive('\n') {
             event.bytes.end += line.len();
             event.is_change |= line.starts_with("data:");
@@ -191,7 +194,8 @@ impl Batch {
     /// Returns whole events that fit into a piece, or else a part of the first one. The piece is a copy, so that it does
     /// not keep the chunk in memory.
     fn take_piece(&mut self, position: &mut Position) -> Bytes {
-        let (first, sent) = (&self.events[0], position.begun.take().map_or(0, |(_, sent)| sent));
+        let first = &self.events[0];
+        let sent = position.begun.take().map_or(0, |(_, sent)| sent);
         let start = first.bytes.start + sent;
         let mut end = start + PIECE_BYTES;
         if first.bytes.end > end {
@@ -199,7 +203,8 @@ impl Batch {
         } else {
             let fitting = self.events.iter().take_while(|event| event.bytes.end <= end).count();
             for event in self.events.drain(..fitting) {
-                (end, position.after) = (event.bytes.end, event.id.unwrap_or(position.after));
+                end = event.bytes.end;
+                position.after = event.id.unwrap_or(position.after);
             }
         }
         Bytes::copy_from_slice(&self.chunk[start..end])
@@ -249,7 +254,8 @@ mod tests {
     async fn watch_without_room_sends_each_byte_once() {
         let budget = AnswerBudget::default();
         let _others = budget.try_claim(Share::Watches, usize::MAX, None).expect("all of the share");
-        let (http, opened) = (TestRequest::get().app_data(budget).to_http_request(), Rc::new(Cell::new(0)));
+        let http = TestRequest::get().app_data(budget).to_http_request();
+        let opened = Rc::new(Cell::new(0));
         let count = Rc::clone(&opened);
         let body = watch_body(&http, LogIndex::ZERO, move |after| {
             count.update(|count| count + 1);
@@ -280,7 +286,8 @@ mod tests {
     async fn watch_that_cannot_complete_a_change_ends_with_an_error() {
         let budget = AnswerBudget::default();
         let _others = budget.try_claim(Share::Watches, usize::MAX, None).expect("all of the share");
-        let (http, has_leader) = (TestRequest::get().app_data(budget).to_http_request(), Cell::new(true));
+        let http = TestRequest::get().app_data(budget).to_http_request();
+        let has_leader = Cell::new(true);
         let open = move |after| changes_after(after).take(if has_leader.replace(false) { 2 } else { 1 });
         let (text, is_in_order) = read(watch_body(&http, LogIndex::new(2), open).then(after_other_tasks)).await;
         assert!(!is_in_order && !text.ends_with('\n'));
