@@ -172,7 +172,8 @@ impl SharedWriter {
 impl WriteBuffer {
     /// Writes as much of the gathered data as the kernel accepts at once.
     fn write_gathered(&mut self) {
-        if let (true, Some(socket)) = (std::mem::take(&mut self.is_gathered), &self.socket) {
+        let was_gathered = std::mem::take(&mut self.is_gathered);
+        if was_gathered && let Some(socket) = &self.socket {
             // This fails if the connection is broken. Ignore that, because `run` will report it.
             let written = socket.half.try_write(&self.bytes).unwrap_or(0);
             self.bytes.drain(..written);

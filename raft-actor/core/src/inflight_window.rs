@@ -82,8 +82,8 @@ mod tests {
             let (sent_at, acked_at, before, bytes) = inflight.pop_front().expect("an empty link admits a message");
             now = acked_at;
             took = acked_at - sent_at;
-            inflight_bytes = inflight_bytes - bytes;
-            delivered = delivered + bytes;
+            inflight_bytes -= bytes;
+            delivered += bytes;
             window.record_ack(before, bytes, Duration::from_millis(took), Duration::from_secs(1));
         }
         (100 * delivered / (now * bytes_per_ms), took)

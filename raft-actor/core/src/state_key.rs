@@ -38,7 +38,8 @@ macro_rules! key_fields {
                 $($crate::state_key::KeyPart::write_key($relative, key);)*
                 $(std::hash::Hash::hash($exact, key);)*
                 $(
-                    let ($this, $key) = (self, &*key);
+                    let $this = self;
+                    let $key = &*key;
                     if $condition {
                         $crate::state_key::KeyPart::write_key($conditional, key);
                     }

@@ -23,7 +23,8 @@ pub(super) fn status(node: &NodeClient, out: Printer) -> Result<(), Failure> {
 
 pub(super) fn members(node: &NodeClient, out: Printer) -> Result<(), Failure> {
     let (status, is_latest) = node.latest_status_if_any()?;
-    let (members, waiting) = (members::members_in_status(&status, is_latest), members::joining_nodes(&status));
+    let members = members::members_in_status(&status, is_latest);
+    let waiting = members::joining_nodes(&status);
     let text = || tables::format_members(&status, &members, is_latest) + &tables::format_joining(waiting, node.url());
     out.print(text, members.iter().map(|member| json!(member)).chain(waiting.iter().map(members::joining_json)))
 }

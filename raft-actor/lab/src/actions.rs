@@ -378,7 +378,8 @@ impl Simulation {
             let ends = core.and_then(|core| core.election_timer());
             let Some(at_us) = ends.and_then(|(_, ends)| server.clock.virtual_time_of(ends)) else { continue };
             if first.is_none_or(|(first_us, _)| at_us < first_us) {
-                (first, second) = (Some((at_us, *id)), first);
+                second = first;
+                first = Some((at_us, *id));
             } else if second.is_none_or(|(second_us, _)| at_us < second_us) {
                 second = Some((at_us, *id));
             }

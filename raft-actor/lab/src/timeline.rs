@@ -111,7 +111,7 @@ impl Timeline {
         while timeline.world.now_us < to_us.min(RUN_US_MAX) {
             let events = timeline.advance((timeline.world.now_us + 1_000_000).min(to_us));
             hash = events::hash(hash, &events);
-            count = count + events.len();
+            count += events.len();
         }
         Ok((hash, count))
     }

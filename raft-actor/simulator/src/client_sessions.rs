@@ -282,10 +282,9 @@ impl Engine {
 
     /// Checks that a session was not forgotten because of a time without a leader.
     fn check_session_survives_outage(&mut self, number: &SessionCommand) {
-        let (now_us, Some(lifetime_us), Some(outage)) = (self.now_us(), self.setup.session_silence_us, self.outage)
-        else {
-            return;
-        };
+        let now_us = self.now_us();
+        let Some(lifetime_us) = self.setup.session_silence_us else { return };
+        let Some(outage) = self.outage else { return };
         let used_us = self.sessions.session_of(number).map(|session| session.used_us);
         let Some(used_us) = used_us.filter(|used_us| (1..=outage.from_us).contains(used_us)) else { return };
         let silent_us = now_us - used_us - (outage.to_us - outage.from_us);
@@ -301,7 +300,8 @@ impl Engine {
 
     /// Sometimes makes the clients of a session pause, in runs that are long enough for sessions to expire.
     fn maybe_pause_clients(&mut self, number: &SessionCommand) {
-        let (now_us, Some(lifetime_us)) = (self.now_us(), self.setup.session_silence_us) else { return };
+        let now_us = self.now_us();
+        let Some(lifetime_us) = self.setup.session_silence_us else { return };
         if !self.chance.happens(SILENCE_PARTS) {
             return;
         }

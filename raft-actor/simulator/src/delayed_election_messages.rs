@@ -7,7 +7,8 @@ use raft_actor::NodeId;
 use raft_actor::consensus::{DirectoryId, Message, Term};
 use raft_actor::envelope::{Body, Envelope};
 
-use super::event_loop::{DeliveryFault, Engine, Event};
+use super::event_loop::{Engine, Event};
+use super::message_delivery::DeliveryFault;
 
 /// Maximum number of messages held back at a time. Further ones arrive as usual.
 const HELD_MAX: usize = 32;

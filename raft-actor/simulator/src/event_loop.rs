@@ -2,20 +2,18 @@
 //! seed decides.
 
 use std::cell::Cell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_actor::Settings;
 use raft_actor::consensus::{DirectoryId, NodeId};
-use raft_actor::envelope::{Body, Envelope};
+use raft_actor::envelope::Envelope;
 use raft_actor::log_storage::sim_disk::SimDisk;
-use raft_actor::transport::{FlowControlCredit, Hello, Refusal};
+use raft_actor::transport::{Hello, Refusal};
 
 use super::active_faults::{ActiveFaults, ServerFaults};
-use super::any_types::{AnyWorkload, MachineType};
-use super::applications::ApplicationFactory;
+use super::any_types::AnyWorkload;
 use super::bandwidth::LimitedLink;
 use super::bit_rot::FlippedBits;
 use super::builds::InstalledBuild;
@@ -23,24 +21,24 @@ use super::checker::{RareSituationCounts, Violation};
 use super::client_behaviour::RetryStorm;
 use super::client_sessions::Sessions;
 use super::clients::Clients;
-use super::clock_faults::ClockErrorBound;
-use super::delayed_election_messages::{HeldMessages, is_about_an_election};
-use super::event_listener::Listener;
+use super::delayed_election_messages::HeldMessages;
 use super::event_queue::EventQueue;
 use super::fault_injection::FaultUndo;
-use super::faults::{Fault, FaultKind, FaultTally, NetworkFaultRates};
+use super::faults::{Fault, FaultTally, NetworkFaultRates};
 use super::group_lifecycle::Group;
 use super::idle_recovery::LeaderlessPeriod;
 use super::invariant_checks::ClusterChecks;
-use super::lifecycle::{ClusterLifecycleState, LifecycleEvent};
+use super::lifecycle::ClusterLifecycleState;
 use super::lost_majority::RecoveredCluster;
 use super::membership_changes::PendingChanges;
+use super::message_delivery::DeliveryFault;
 use super::message_interception::ActiveInterceptRule;
 use super::network::{Link, Network, OutgoingPacket};
 use super::programs::Program;
 use super::script_requests::ScriptClient;
 use super::seeded_rng::SimRng;
 use super::server_process::Process;
+use super::sim_setup::SimSetup;
 use super::virtual_time::{NodeClock, VirtualTime, WorkDurationRange};
 
 /// The time between two moments in which a server with many groups runs.
@@ -92,7 +90,7 @@ pub(crate) struct Engine {
     pub(super) scripted: Option<ScriptClient>,
     pub(super) changes: PendingChanges,
     pub(super) interception: ActiveInterceptRule,
-    outgoing: Vec<OutgoingPacket>,
+    pub(super) outgoing: Vec<OutgoingPacket>,
     /// Number of messages sent.
     pub(super) sent: u64,
     /// How many of them were sent before all faults were healed.
@@ -111,63 +109,6 @@ pub(crate) struct Engine {
     pub(super) known_builds: Vec<usize>,
     /// Whether the workload has made its last checks. Its clients may still send requests.
     pub(super) workload_is_over: bool,
-}
-
-/// The configuration of a simulated cluster.
-pub(super) struct SimSetup {
-    pub(super) seed: u64,
-    /// Number of Raft groups at the beginning. If it is 1, no other group is ever created.
-    pub(super) groups: u64,
-    /// Number of clients for each group that is created later.
-    pub(super) clients: usize,
-    pub(super) founders: u64,
-    /// Number of servers that are not initial members, and wait to be added to the cluster.
-    pub(super) joiners: u64,
-    /// Whether membership changes are planned.
-    pub(super) members_change: bool,
-    /// Whether syncing and applying take no time.
-    pub(super) work_takes_no_time: bool,
-    pub(super) majority_may_be_lost: bool,
-    /// What an operator does with the cluster while faults occur.
-    pub(super) life: BTreeSet<LifecycleEvent>,
-    pub(super) settings: Settings,
-    /// The maximum clock drift for lease reads, if the cluster is founded with them.
-    pub(super) lease_drift_percent_max: Option<u8>,
-    /// The limit on clock errors, if lease reads rely on clocks.
-    pub(super) clock_bound: Option<ClockErrorBound>,
-    /// How much of the log a server keeps in memory.
-    pub(super) log_cache_bytes: u64,
-    /// Maximum size of the messages that carry snapshots.
-    pub(super) piece_bytes_max: u64,
-    /// Number of threads that each server pretends to spread its groups over.
-    pub(super) group_threads: usize,
-    /// Whether the members take turns with their snapshots, however small these are.
-    pub(super) staggers_snapshots: bool,
-    pub(super) spreads_leaders: bool,
-    pub(super) streams_backups: bool,
-    pub(super) machine: Box<dyn MachineType>,
-    pub(super) saves_alike: bool,
-    pub(super) request_timeout: Duration,
-    /// Probability that a client writes in a session, in parts per million.
-    pub(super) session_parts: u32,
-    pub(super) session_lifetime: Duration,
-    pub(super) autopilot: AutopilotSetup,
-    /// How long a client may pause in its session, in microseconds, so that the session may expire. `None` if sessions
-    /// live too long for that.
-    pub(super) session_silence_us: Option<u64>,
-    /// Whether the first members begin with the previous version of commands, and are upgraded when they restart.
-    pub(super) upgrades: bool,
-    /// Whether the servers run a [program](crate::programs) that creates their groups.
-    pub(super) runs_program: bool,
-    pub(super) listener: Option<Listener>,
-    pub(super) applications: Vec<ApplicationFactory>,
-}
-
-/// The membership changes that leaders may make without an operator: adding nodes and replacing absent voters.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct AutopilotSetup {
-    pub(super) adds_nodes: bool,
-    pub(super) replaces_after: Option<Duration>,
 }
 
 /// A server: its disk and clock, and the process that runs on it, if any.
@@ -211,13 +152,6 @@ pub(super) struct Node {
     armed_at: Option<u64>,
     /// When a server with many groups runs next.
     runs_at_us: u64,
-}
-
-/// What the network has done to a message that arrives: delayed or repeated it.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct DeliveryFault {
-    pub(super) is_late: bool,
-    pub(super) is_again: bool,
 }
 
 /// An event that can be scheduled.
@@ -519,82 +453,6 @@ impl Engine {
         self.nodes[at].clock.wake_due_timers();
         self.schedule_timer(at);
         true
-    }
-
-    /// Passes the messages that the nodes have sent on to the simulated network.
-    fn send_outgoing(&mut self) {
-        let mut outgoing = std::mem::take(&mut self.outgoing);
-        self.network.take_outgoing(&mut outgoing);
-        for sent in outgoing.drain(..) {
-            match sent {
-                OutgoingPacket::Message { envelope, is_urgent } => self.transmit(envelope, is_urgent),
-                OutgoingPacket::Hello(link) => self.connect(link),
-            }
-        }
-        self.outgoing = outgoing;
-    }
-
-    fn transmit(&mut self, envelope: Box<Envelope>, is_urgent: bool) {
-        if self.network.is_cut((envelope.from, envelope.to)) {
-            self.tally.messages_cut += 1;
-            self.count_network_fault((envelope.from, envelope.to));
-            self.checks.on_drop(&envelope);
-            return;
-        }
-        // Every transfer begins with a question at offset 0. Later ones may come seconds after the peer has the file.
-        let begins = matches!(&envelope.body, Body::SnapshotChunk(chunk) if chunk.is_question() && chunk.offset == 0);
-        self.snapshots_sent += u64::from(begins);
-        if let Some(envelope) = self.apply_intercept_rule(envelope) {
-            self.schedule_delivery(envelope, is_urgent);
-        }
-    }
-
-    pub(super) fn schedule_delivery(&mut self, envelope: Box<Envelope>, is_urgent: bool) {
-        self.sent += 1;
-        let queued = self.occupy_link(&envelope, is_urgent);
-        let number = self.sent;
-        let link = (envelope.from, envelope.to);
-        let disk = self.network.last_disk(link.0);
-        if self.chance.happens(self.noise.loss) {
-            self.tally.count(FaultKind::Loss);
-            self.checks.on_drop(&envelope);
-            return;
-        }
-        if self.chance.happens(self.noise.repetition) {
-            let (delay, is_late) = self.link_delay(link, is_about_an_election(&envelope));
-            let why = DeliveryFault { is_late, is_again: true };
-            self.schedule_in(queued + delay, Event::Deliver { envelope: envelope.clone(), number, disk, why });
-        }
-        self.release_held(&envelope);
-        let Some(envelope) = self.maybe_hold_message(envelope, number, disk) else { return };
-        let (delay, is_late) = self.link_delay(link, is_about_an_election(&envelope));
-        self.schedule_in(
-            queued + delay,
-            Event::Deliver { envelope, number, disk, why: DeliveryFault { is_late, is_again: false } },
-        );
-    }
-
-    /// Returns the delay of a message, and whether it counts as late.
-    pub(super) fn delay(&mut self, is_about_an_election: bool) -> (u64, bool) {
-        let noise = &self.noise;
-        let lateness = if is_about_an_election { noise.lateness_in_elections } else { noise.lateness };
-        if self.chance.happens(lateness) {
-            return (self.chance.between(1_000..=self.noise.late_us_max.max(1_000)), true);
-        }
-        (self.chance.between(self.noise.delay_us.clone()), false)
-    }
-
-    fn deliver(&mut self, envelope: Envelope, number: u64, disk: DirectoryId, why: DeliveryFault) {
-        let link = (envelope.from, envelope.to);
-        let Some(station) = self.network.listening_host(link.1) else { return };
-        self.checks.on_arrival(&envelope);
-        self.record_foreign_message(&envelope);
-        self.tally.add(FaultKind::Delay, u64::from(why.is_late));
-        self.tally.add(FaultKind::Repetition, u64::from(why.is_again));
-        if self.network.arrives_out_of_order(number, link) {
-            self.tally.count(FaultKind::Reordering);
-        }
-        station.inbound.deliver(envelope, FlowControlCredit::none().sent_from(disk));
     }
 }
 

@@ -77,7 +77,8 @@ impl Engine {
     /// Cuts off a follower for a while. It campaigns in vain, and when it returns, it disturbs no other member and the
     /// term is unchanged (dissertation 9.6).
     fn check_harmless_rejoin(&mut self, limit: Duration) -> Result<(), Violation> {
-        let (Some(before), voters) = (self.agreed_leader(), self.voters()) else { return Ok(()) };
+        let Some(before) = self.agreed_leader() else { return Ok(()) };
+        let voters = self.voters();
         let others: Vec<NodeId> =
             self.intact_servers().into_iter().filter(|id| voters.contains(id) && *id != before.1).collect();
         // Without this follower, the others must still be a majority.

@@ -5,8 +5,9 @@
 //!
 //! | to see | read |
 //! |---|---|
-//! | how a run is configured and started | `cluster` |
+//! | how a run is configured and started | `cluster`, `sim_setup` |
 //! | how events are processed | `event_loop`, with the queue in `event_queue` |
+//! | how a message travels between servers | `message_delivery` |
 //! | what a script can do | `script_requests`, `message_interception`, `scripted_faults`, `server_lifecycle`, `group_lifecycle`, `membership_changes` |
 //! | what scripts can measure | `script_measurements` |
 //! | what a server consists of | `server_process`, `task_set`, `observed_machine`, `disk_readers`, `virtual_time`, `network`, `bandwidth`, `handshakes` |
@@ -64,6 +65,7 @@ mod leader_stability_check;
 mod lifecycle;
 mod lost_majority;
 mod membership_changes;
+mod message_delivery;
 mod message_interception;
 mod network;
 mod observed_machine;
@@ -76,6 +78,7 @@ mod scripted_faults;
 mod seeded_rng;
 mod server_lifecycle;
 mod server_process;
+mod sim_setup;
 mod small_disks;
 mod stable_hash;
 mod task_set;

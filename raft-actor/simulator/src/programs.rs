@@ -18,9 +18,10 @@ use serde::{Deserialize, Serialize};
 
 use super::event_loop::Engine;
 use crate::disk_readers::GROUP;
-use crate::event_loop::{Event, Node, SimSetup};
+use crate::event_loop::{Event, Node};
 use crate::server_lifecycle::DATA_DIRECTORY;
 use crate::server_process::ProcessReport;
+use crate::sim_setup::SimSetup;
 use crate::{
     Failure, Fault, FaultKind, ObservedState, RareSituationCounts, Report, Request, Sim, SimCluster, SimRng, Violation,
 };
@@ -238,7 +239,8 @@ impl Engine {
     /// Waits for the end of each member that a program has started, because the checks must know of it before the next one starts.
     pub(super) fn watch_new_members(&self, at: usize) {
         let Node { id, process: Some(process), .. } = &self.nodes[at] else { return };
-        let (node, Some(host)) = (*id, process.host.get()) else { return };
+        let node = *id;
+        let Some(host) = process.host.get() else { return };
         for group in self.checks.take_new_members(node) {
             let Some(admin) = host.admins().into_iter().find(|admin| admin.group() == group) else {
                 self.checks.on_member_end(group, node);

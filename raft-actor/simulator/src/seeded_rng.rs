@@ -10,7 +10,8 @@ use rand::RngExt;
 /// ```
 /// use raft_simulator::SimRng;
 ///
-/// let (mut one, mut other) = (SimRng::new(7), SimRng::new(7));
+/// let mut one = SimRng::new(7);
+/// let mut other = SimRng::new(7);
 /// assert_eq!(one.between(1..=1000), other.between(1..=1000));
 /// ```
 #[derive(Debug, Clone)]

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use super::any_types::AnyWorkload;
-use super::event_loop::{Engine, SimSetup};
+use super::event_loop::Engine;
+use super::sim_setup::SimSetup;
 use super::{Failure, Fault, Report, Violation};
 
 /// Number of events before a failure that its report shows.

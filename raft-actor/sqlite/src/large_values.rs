@@ -65,8 +65,8 @@ impl LargeValues {
 
     /// Returns the limit with which a recursive statement begins.
     pub(crate) fn begin_statement(&mut self) -> i32 {
-        self.look = self.look + 1;
-        self.statements = self.statements + 1;
+        self.look += 1;
+        self.statements += 1;
         self.began_at = Some(self.look);
         self.bytes_max()
     }

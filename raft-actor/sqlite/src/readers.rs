@@ -41,7 +41,7 @@ impl Readers {
     pub(crate) fn renew(&self, flags: &[String]) {
         let mut pool = self.lock();
         pool.idle = Vec::new();
-        pool.generation = pool.generation + 1;
+        pool.generation += 1;
         pool.flags = flags.to_vec();
     }
 

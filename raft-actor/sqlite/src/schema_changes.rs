@@ -107,9 +107,8 @@ fn defects(definition: &Definition) -> Vec<String> {
 
 /// SQLite looks for the functions of a default or a trigger only when it prepares a write.
 fn missing_functions(db: &Connection, name: &str) -> Result<Vec<String>> {
-    let (mut missing, Some(table)) = (Vec::new(), crate::errors::unless_refused(Table::read(db, name))?) else {
-        return Ok(Vec::new());
-    };
+    let Some(table) = crate::errors::unless_refused(Table::read(db, name))? else { return Ok(Vec::new()) };
+    let mut missing = Vec::new();
     let path = table.path();
     let columns = Vec::from_iter(table.columns.iter().map(|column| format!("{column} = {column}")));
     let update = format!("UPDATE {path} SET {}", columns.join(", "));

@@ -171,7 +171,7 @@ impl Writer {
     /// The old connection is closed second, because the last one to close would copy and remove SQLite's log.
     pub(crate) fn reopen(&mut self, avoids_disk: bool) -> Result<()> {
         self.open = OpenConnection::new(&self.file, &self.setup, avoids_disk)?;
-        self.generation = self.generation + 1;
+        self.generation += 1;
         Ok(())
     }
 

@@ -184,7 +184,7 @@ impl<'de> de::SeqAccess<'de> for Parts<'_> {
         if self.before == 0 {
             return if is_within_blank { Ok(None) } else { self.search.enter(seed).and(Err(stop())) };
         }
-        self.before = self.before - 1;
+        self.before -= 1;
         self.search.makes_blank = true;
         let blank = self.search.enter(seed);
         self.search.makes_blank = is_within_blank;

@@ -14,7 +14,8 @@
 //! # #[actix_rt::main]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! # let place = tempfile::tempdir()?;
-//! # let (file, data) = (place.path().join("counter.backup"), place.path().join("data"));
+//! # let file = place.path().join("counter.backup");
+//! # let data = place.path().join("data");
 //! let cluster = LocalCluster::<Counter>::start(3).await?;
 //! cluster.node(1).write(5).await?;
 //!

@@ -253,7 +253,7 @@ impl<E: Clone + Serialize> Feed<E> {
     fn pop_oldest_if(&mut self, is_removed: impl Fn(LogIndex) -> bool) -> Option<KeptEvent<E>> {
         self.events.front().filter(|(index, ..)| is_removed(*index))?;
         let event = self.events.pop_front()?;
-        self.bytes.0 = self.bytes.0 - event.1.0;
+        self.bytes.0 -= event.1.0;
         self.compacted = event.0;
         Some(event)
     }
@@ -314,8 +314,8 @@ impl<E: Clone + Serialize> Feed<E> {
         let mut bytes = 0;
         let mut add = |(_, SizeInBuild(size), event): &KeptEvent<E>| {
             if is_wanted(event) {
-                count = count + 1;
-                bytes = bytes + size;
+                count += 1;
+                bytes += size;
             }
             if count > self.events_max || bytes > self.bytes_max {
                 ControlFlow::Break(())
@@ -370,8 +370,8 @@ impl<E: Clone> PageBuilder<E> {
             self.bytes += size;
         }
         self.through = *index;
-        self.searched = self.searched + 1;
-        self.searched_bytes = self.searched_bytes + size;
+        self.searched += 1;
+        self.searched_bytes += size;
         ControlFlow::Continue(())
     }
 }

@@ -105,7 +105,8 @@ impl<S: StateMachine> RaftHandle<S> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;
     /// let raft = cluster.node(1);
     /// assert_eq!(raft.write(5).await?, 5);
-    /// let (a, b) = (raft.write(1), raft.write(2)); // both are in progress
+    /// let a = raft.write(1);
+    /// let b = raft.write(2); // both are in progress
     /// assert_eq!((a.await?, b.await?), (6, 8));
     /// # Ok(())
     /// # }
@@ -437,7 +438,8 @@ impl<S: StateMachine> RaftHandle<S> {
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;
-    /// let (raft, stopped) = (cluster.node(1).clone(), cluster.node(1).stopped());
+    /// let raft = cluster.node(1).clone();
+    /// let stopped = cluster.node(1).stopped();
     /// raft.shutdown().await;
     /// assert!(matches!(stopped.await, StopReason::ShutDown));
     /// # Ok(())

@@ -189,7 +189,8 @@ impl HostBuilder {
     /// the node runs.
     pub fn check(&self) -> Result<(), StartError> {
         self.validate()?;
-        let (Some(LogLocation::Directory(path)), Some(node)) = (&self.log, self.node) else { return Ok(()) };
+        let Some(LogLocation::Directory(path)) = &self.log else { return Ok(()) };
+        let Some(node) = self.node else { return Ok(()) };
         let disk = self.disk.as_ref();
         let Some((identity, origin)) = DataDirectory::check(disk, path)? else { return Ok(()) };
         identity.check_owner(path, node, &self.cluster)?;

@@ -97,7 +97,7 @@ impl LogCache {
                 Some(at) if ends_before(at) => break at + 1,
                 Some(at) => {
                     end = at;
-                    step = step * 2;
+                    step *= 2;
                 }
             }
         };

@@ -275,7 +275,7 @@ impl Repairs {
         let Some(awaited) = self.awaited.as_mut().filter(|awaited| awaited.ask_at <= cx.now) else { return };
         let pause = if awaited.attempts < QUICK_ATTEMPTS { ASK_EVERY } else { 10 * ASK_EVERY };
         awaited.ask_at = cx.now.after(pause);
-        awaited.attempts = awaited.attempts + 1;
+        awaited.attempts += 1;
         awaited.reception = None;
         let others = Vec::from_iter(cx.raft.log().configuration().members().into_iter().filter(|id| *id != cx.node()));
         if let Some(&member) = others.get(awaited.attempts % others.len().max(1)).filter(|_| self.loading.is_none()) {

@@ -169,7 +169,8 @@ impl StateChecks {
     }
 
     fn own_digest(&self, cx: &PartContext<'_>, id: u64) -> MemberDigest {
-        let (Some(own), index) = (&self.own, index_in(id)) else { return MemberDigest::Missing };
+        let Some(own) = &self.own else { return MemberDigest::Missing };
+        let index = index_in(id);
         let may_come = !cx.condition.is_halted() && cx.raft.applied() < index;
         own.at(index).unwrap_or(if may_come { MemberDigest::Pending } else { MemberDigest::Missing })
     }

@@ -248,8 +248,8 @@ impl KeyTable {
         let mut large_bytes = self.large_bytes;
         if self.earliest_end_ms().is_some_and(|ends_ms| ends_ms < time_ms) {
             for record in self.ended_records(time_ms) {
-                count = count - 1;
-                lasting_bytes = lasting_bytes - record.size();
+                count -= 1;
+                lasting_bytes -= record.size();
             }
             for (_, part) in self.large.iter().take_while(|((ends_ms, ..), _)| *ends_ms < time_ms) {
                 large_bytes -= part.len() as u64 + LARGE_OVERHEAD_BYTES;

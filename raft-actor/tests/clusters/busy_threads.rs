@@ -71,7 +71,7 @@ fn busy_thread_serves_groups_in_turn_and_saves_heartbeats() {
                 let mut sum = 0;
                 while clock.now() < end {
                     sum = leader.write(1).await.expect("served");
-                    if written.replace(written.get() + 1) % 2 == 0 {
+                    if written.replace(written.get() + 1).is_multiple_of(2) {
                         actix_rt::spawn(tokio::time::advance(Duration::from_millis(1)));
                     }
                 }

@@ -30,7 +30,8 @@ macro_rules! build {
 
             pub(super) fn shop() -> Shop {
                 let (steps, ships, cancels, reminders) = Default::default();
-                let (mail, events) = (Outbox::with_capacity($limit), Feed::with_limits($limit, 1 << 20));
+                let mail = Outbox::with_capacity($limit);
+                let events = Feed::with_limits($limit, 1 << 20);
                 Shop { steps, ships, cancels, reminders, mail, events }
             }
 

@@ -227,7 +227,8 @@ impl Site {
         let entry = refusal.split("--evidence-for ").nth(1).and_then(|rest| rest.split(' ').next());
         let entry = entry.unwrap_or_else(|| panic!("{refusal}"));
         let write = |other| {
-            let (data_dir, file) = (self.data_dir(other), format!("{}/evidence-{}", self.data_dir(other), other + 1));
+            let data_dir = self.data_dir(other);
+            let file = format!("{data_dir}/evidence-{}", other + 1);
             run_expecting_success(&["recover", "--data-dir", &data_dir, "--evidence-for", entry]);
             assert!(fs::metadata(&file).is_err(), "it needs --yes");
             run_expecting_success(&["recover", "--data-dir", &data_dir, "--evidence-for", entry, "--yes"]);

@@ -248,7 +248,7 @@ fn sum_of_the_bank_is_exact_before_and_after_the_correction() {
     crate::bank::wait_for_turn();
     let mut cluster = start("panics::sum_of_the_bank_is_exact_before_and_after_the_correction", 5, "panic");
     let node = cluster.clients[0].clone();
-    let mut allowed = vec![(0, 0); ACCOUNTS];
+    let mut allowed = [(0, 0); ACCOUNTS];
     audit(&node);
     for (build, wanted) in [("panic", Outcome::Panicked), ("corrected", Outcome::Done)] {
         let gains = restart_under_load(&mut cluster, build, wanted);

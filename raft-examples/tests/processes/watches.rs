@@ -176,7 +176,7 @@ fn watch_and_ttl_hold_while_leaders_are_killed() {
         for node in nodes.iter().cycle() {
             for change in watch(node, &format!("after={after}")) {
                 after = change["index"].as_u64().expect("an index");
-                count = count + 1;
+                count += 1;
                 if seen.send((change, Instant::now())).is_err() || count == 2 * keys {
                     return;
                 }

@@ -176,7 +176,8 @@ impl<R: AsyncRead + Unpin> ClientFrameReader<R> {
                     read = self.reader.read_buf(&mut self.buffer) => read,
                     () = claim.wait_until_too_slow() => {
                         // Release the memory, because other frames are waiting for it.
-                        (self.claim, self.buffer) = (None, BytesMut::new());
+                        self.claim = None;
+                        self.buffer = BytesMut::new();
                         return Err(CloseReason::SlowFrame);
                     }
                 },

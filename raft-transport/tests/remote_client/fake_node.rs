@@ -126,7 +126,8 @@ impl ClientConnection {
 
     pub(crate) fn answer_with(&mut self, forward: &Forward, outcomes: Vec<Result<Bytes, ForwardError>>) {
         let body = Body::ForwardReply(ForwardReply { id: forward.id, first: 0, outcomes });
-        let (from, to) = (NodeId::from(self.node), NodeId::from(0));
+        let from = NodeId::from(self.node);
+        let to = NodeId::from(0);
         let mut out = Vec::new();
         codec::encode(&Envelope { from, to, group: self.group, body }, u32::MAX, &mut out).unwrap();
         self.stream.write_all(&out).unwrap();

@@ -82,7 +82,9 @@ pub struct Process {
 impl Process {
     /// Returns a process that has not been started yet. It runs in `dir`, and appends its output to `NAME.txt` there.
     pub fn new(program: Program, args: Vec<String>, dir: &Path, name: &str) -> Self {
-        let (dir, output, variables) = (dir.to_owned(), dir.join(format!("{name}.txt")), BTreeMap::new());
+        let dir = dir.to_owned();
+        let output = dir.join(format!("{name}.txt"));
+        let variables = BTreeMap::new();
         Self { program, args, variables, threads: None, survives_file_size_limit: false, dir, output, child: None }
     }
 

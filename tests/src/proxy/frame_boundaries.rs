@@ -28,8 +28,8 @@ impl FrameTracker {
             if let (None, Some(length)) = (cut, self.length()) {
                 // Without a cut, only the last byte of the frame matters.
                 let skipped = (chunk.len() - at).min((length - self.seen - 1) as usize);
-                at = at + skipped;
-                self.seen = self.seen + skipped as u64;
+                at += skipped;
+                self.seen += skipped as u64;
             }
         }
         None

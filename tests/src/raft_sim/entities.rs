@@ -80,10 +80,10 @@ pub fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
             others.push(run_planned(run, &mut chance, customers.of_planned_successor(), traced)?);
         }
         for more in others {
-            report.events = report.events + more.events;
-            report.steps = report.steps + more.steps;
-            report.lasted = report.lasted + more.lasted;
-            report.hash = report.hash ^ more.hash;
+            report.events += more.events;
+            report.steps += more.steps;
+            report.lasted += more.lasted;
+            report.hash ^= more.hash;
             report.situations.add(&more.situations);
         }
     }

@@ -155,7 +155,8 @@ impl MemberReplacementTest<'_> {
 
     /// A voter returns while a spare catches up to replace it. Then the spare is only added.
     fn lose_voter_briefly(&mut self) -> CheckResult {
-        let (away, Some(spare)) = (self.any_voter(), self.spare_servers().pop()) else { return Ok(()) };
+        let away = self.any_voter();
+        let Some(spare) = self.spare_servers().pop() else { return Ok(()) };
         self.sim.crash_in_silence(away);
         self.sim.run_for(Duration::from_secs(4))?;
         self.start_without_progress(spare);

@@ -163,7 +163,7 @@ impl Journal {
         bytes.extend_from_slice(&crc.to_le_bytes());
         bytes.extend_from_slice(&content);
         self.file.write_at(&bytes, self.end)?;
-        self.end = self.end + bytes.len() as u64;
+        self.end += bytes.len() as u64;
         self.crc = crc;
         Ok(())
     }

@@ -170,7 +170,8 @@ impl LocalMembers {
                 record = router.directory.linearizable().await.ok().map(|directory| own_record(&router, &directory));
                 router.health.lock().is_current = record.is_some();
             }
-            let (directory, Some(record)) = (router.directory.latest(), &record) else {
+            let directory = router.directory.latest();
+            let Some(record) = &record else {
                 router.host.clock().sleep_until(retry_at).await;
                 continue;
             };

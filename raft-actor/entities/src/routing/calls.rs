@@ -103,8 +103,8 @@ impl<R> WaitingCalls<R> {
 
     fn put_back(&mut self, calls: Vec<Call<R>>, is_single: bool) {
         for call in calls.into_iter().rev().filter(|call| call.caller.is_some()) {
-            self.bytes = self.bytes + call.bytes();
-            self.singles = self.singles + usize::from(is_single);
+            self.bytes += call.bytes();
+            self.singles += usize::from(is_single);
             self.calls.push_front(call);
         }
     }
@@ -279,8 +279,8 @@ impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
         let router = self.router;
         let ShardCalls { waiting, idle_sessions, in_flight } = &mut self.shards[shard as usize];
         while *in_flight < BATCHES_MAX && waiting.is_worth_sending(*in_flight) {
-            *in_flight = *in_flight + 1;
-            self.batch_count = self.batch_count + 1;
+            *in_flight += 1;
+            self.batch_count += 1;
             let calls = waiting.take_batch();
             let number = self.batch_count;
             let now = router.now();

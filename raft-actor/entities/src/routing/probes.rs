@@ -50,7 +50,7 @@ async fn watch(router: &Router, host: NodeId) {
         links.lock().entry(host).and_modify(|link| {
             link.way = way;
             link.is_doubted = false;
-            link.probes = link.probes + 1;
+            link.probes += 1;
             link.has_exited &= way == Way::None;
         });
         links.has_changed.notify_waiters();

@@ -222,7 +222,7 @@ impl SetAside {
         let count @ 1.. = chosen.len() else { return 0 };
         chosen.into_iter().for_each(|message| self.push(message));
         self.released.make_contiguous().sort_by_key(|(.., arrival)| *arrival);
-        self.changes = self.changes + 1;
+        self.changes += 1;
         self.blocked_by = None;
         count
     }
@@ -240,7 +240,7 @@ impl SetAside {
 
     /// A message has left `released`.
     fn note_removal(&mut self, message: &[u8]) {
-        self.changes = self.changes + 1;
+        self.changes += 1;
         self.blocked_by = None;
         if let Some(backlog @ 2..) = self.backlogs.remove(&receiver(message)) {
             self.backlogs.insert(receiver(message), backlog - 1);

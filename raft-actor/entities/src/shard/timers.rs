@@ -111,7 +111,7 @@ impl ShardCore {
                 Some((deadline, message)) if deadline <= time && message.len() <= ALARM_BYTES_MAX => {
                     let wanted = self.ask(place, |entity| Some(entity.count_due(time))).unwrap_or(1);
                     let copies = wanted.min(room.min(BYTES_MAX / message.len()) / due.len()).max(1);
-                    bytes = bytes + copies * message.len();
+                    bytes += copies * message.len();
                     latest = latest.max(deadline);
                     entry.dropped_timers.extend(self.failing.dropped_timer(&message));
                     messages.extend(std::iter::repeat_n(message, copies));
@@ -131,9 +131,8 @@ impl ShardCore {
     /// Takes an alarm out of the way that the leader could not write.
     pub(super) fn postpone(&mut self, name: &str, position: u32) {
         let place = table_number(&self.state.contents.tables, name).map(|table| Place { table, position });
-        let (Some(slot), ctx) = (place.and_then(|place| self.schedule.get(place)), self.state.query_context()) else {
-            return;
-        };
+        let Some(slot) = place.and_then(|place| self.schedule.get(place)) else { return };
+        let ctx = self.state.query_context();
         self.follow_alarm(slot.place(), &ctx);
         if self.schedule.get(slot.place()).is_some_and(|slot| slot.deadline() <= ctx.time()) {
             tracing::error!(
@@ -168,7 +167,9 @@ impl Turn<'_, '_> {
         while first < timers.count() {
             let (name, key) = timers.receiver(first);
             let end = (first..timers.count()).find(|at| timers.receiver(*at) != (name, key)).unwrap_or(timers.count());
-            let (key, id, before) = (Key::from(key), EntityId::of(name, key), self.shard.due_alarm(name, key, &ctx));
+            let id = EntityId::of(name, key);
+            let before = self.shard.due_alarm(name, key, &ctx);
+            let key = Key::from(key);
             let start = std::mem::replace(&mut first, end);
             self.drops_timer = dropped.contains(&id);
             let outcome = (start..end).try_for_each(|at| {

@@ -107,7 +107,8 @@ macro_rules! build {
 
             impl Default for Shop {
                 fn default() -> Self {
-                    let (jobs, events) = (Outbox::with_capacity($jobs), Feed::with_limits(9_999, 32_000));
+                    let jobs = Outbox::with_capacity($jobs);
+                    let events = Feed::with_limits(9_999, 32_000);
                     Self { sum: 0, later: Timers::default(), unlisted: Timers::default(), jobs, events, $($added: None)? }
                 }
             }
@@ -122,7 +123,8 @@ macro_rules! build {
 
             impl Update<Act> for Shop {
                 fn update(&mut self, act: Act, ctx: &mut ApplyContext<'_>) {
-                    let (note, moment) = (|number| Note { number, $($added: [0; 32])? }, Duration::from_millis(300));
+                    let note = |number| Note { number, $($added: [0; 32])? };
+                    let moment = Duration::from_millis(300);
                     match act {
                         Act::Ring(number) => {
                             self.sum += i64::from(self.jobs.push(number, ctx).is_ok());
@@ -159,7 +161,8 @@ macro_rules! build {
 
             $(impl Update<Refund> for Shop {
                 fn update(&mut self, _: Refund, _: &mut ApplyContext<'_>) {
-                    (self.sum, self.$added) = (self.sum + 100, Some(1));
+                    self.sum += 100;
+                    self.$added = Some(1);
                 }
             })?
 

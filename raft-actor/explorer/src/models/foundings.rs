@@ -153,9 +153,8 @@ impl System for Foundings {
                 host.set_members((LogIndex::new(2 + u64::from(host.cluster.unwrap_or(0))), members));
             }
             Step::Replicate { from, to } => {
-                let (Some(cluster), members) = (self.hosts[from].cluster, self.hosts[from].members.clone()) else {
-                    return Ok(false);
-                };
+                let Some(cluster) = self.hosts[from].cluster else { return Ok(false) };
+                let members = self.hosts[from].members.clone();
                 if !members.1.is_member(node(to)) {
                     return Ok(false);
                 }

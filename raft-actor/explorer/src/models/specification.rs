@@ -134,7 +134,7 @@ impl System for Specification {
             Step::ReadArrives(leader, term) => {
                 let committed = self.cluster.terms.values().map(|then| then.commit).max().unwrap_or(0);
                 self.read = Some((self.cluster.read(*term), *leader, committed));
-                self.left.reads = self.left.reads - 1;
+                self.left.reads -= 1;
             }
             Step::Act(me, term, action) => {
                 let before = self.cluster.clone();

@@ -84,7 +84,8 @@ pub(super) fn denial_response(request: &ServiceRequest) -> Option<HttpResponse> 
 }
 
 fn authorize(guard: &ReloadableAccessList, request: &HttpRequest) -> Result<(), InvalidRequest> {
-    let (Some(needed), path) = (role_of(request), request.match_info().as_str()) else { return Ok(()) };
+    let Some(needed) = role_of(request) else { return Ok(()) };
+    let path = request.match_info().as_str();
     let list = guard.list();
     let holder = holder_with_role(&list, bearer_token(request), request.conn_data(), needed)?;
     if needed == Role::Administer {
@@ -118,7 +119,8 @@ pub(super) fn revocation(request: &HttpRequest) -> Option<LocalBoxFuture<'static
     let needed = role_of(request)?;
     let token = bearer_token(request).map(str::to_owned);
     let certificate = request.conn_data().cloned();
-    let (guard, mut changes) = (Arc::clone(guard), guard.changes());
+    let guard = Arc::clone(guard);
+    let mut changes = guard.changes();
     Some(Box::pin(async move {
         while holder_with_role(&guard.list(), token.as_deref(), certificate.as_ref(), needed).is_ok() {
             changes.changed().await.expect("the list that sends them is held here");

@@ -115,7 +115,8 @@ impl<S: StateMachine> SimClient<S> {
         let mut _outdated = None;
         loop {
             self.audit.begin.notified().await;
-            let (Some(seen), Ok(query)) = (seen, remote::decode_answer(query)) else { continue };
+            let Some(seen) = seen else { continue };
+            let Ok(query) = remote::decode_answer(query) else { continue };
             let present = self.handle.read_local(query).await.ok();
             if let Some(answer) = present.and_then(|mut answer| remote::encode_answer(&mut answer).ok())
                 && ObservedAnswer::new(answer, seen.index(), Duration::ZERO).seen() != seen

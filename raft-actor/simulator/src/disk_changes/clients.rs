@@ -69,7 +69,8 @@ impl World {
                     Request::LeaseRead => (handle.read_lease(()).await.ok(), seen),
                     Request::LocalRead => (handle.read_local(()).await.ok(), 0),
                 };
-                let (Some(answer), checks) = (answer, &mut *checks.lock()) else { return };
+                let Some(answer) = answer else { return };
+                let checks = &mut *checks.lock();
                 *(if request == Request::Write { &mut checks.acked_writes } else { &mut checks.answered_reads }) += 1;
                 if let Some(kind) = kind {
                     checks.histories[tenant].served[kind].insert(server);

@@ -140,7 +140,8 @@ impl World {
     }
 
     pub(super) fn act(&mut self, server: ServerId, id: TenantId, action: Action) {
-        let (Some(process), tenant) = (self.running(server), &self.tenants[id]) else { return };
+        let Some(process) = self.running(server) else { return };
+        let tenant = &self.tenants[id];
         let program = Rc::clone(&process.program);
         let checks = self.checks.clone();
         let group = tenant.group;

@@ -8,9 +8,10 @@ use super::LifecycleEvent;
 use crate::any_types::TypedWorkload;
 use crate::checker::Violation;
 use crate::clients::Request;
-use crate::event_loop::{Engine, SimSetup};
+use crate::event_loop::Engine;
 use crate::programs::NoMachine;
 use crate::seeded_rng::SimRng;
+use crate::sim_setup::SimSetup;
 
 /// Maximum time for which clients use the earlier cluster before and after all servers are added, in milliseconds.
 const SERVES_MS_MAX: u64 = 3_000;

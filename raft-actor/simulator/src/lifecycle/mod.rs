@@ -24,9 +24,10 @@ use raft_actor::consensus::NodeId;
 use raft_actor::log_storage::sim_disk::SimDisk;
 
 use crate::checker::Violation;
-use crate::event_loop::{Engine, SimSetup};
+use crate::event_loop::Engine;
 use crate::faults::{Fault, FaultKind};
 use crate::seeded_rng::SimRng;
+use crate::sim_setup::SimSetup;
 
 pub(crate) use foreign_cluster_disks::ForeignDiskOrigin;
 use foreign_cluster_disks::ForeignServers;

@@ -171,7 +171,8 @@ impl Engine {
             self.request_change(change);
         }
         let Some((change, pending)) = self.life.operator.asked.get_mut(&place) else { return };
-        let (change, Poll::Ready(answer)) = (*change, pending.poll(now_us)) else { return };
+        let change = *change;
+        let Poll::Ready(answer) = pending.poll(now_us) else { return };
         self.life.operator.asked.remove(&place);
         if answer.is_some() {
             self.on_change_done(change);

@@ -172,8 +172,8 @@ impl CallOrder {
             call.waits_since = now;
         }
         call.attempts.begin(now);
-        self.next = self.next + 1;
-        self.in_flight = self.in_flight + 1;
+        self.next += 1;
+        self.in_flight += 1;
         // Later, the cluster may have applied the call and forgotten the session.
         let safe_until = call.attempts.in_doubt_since().unwrap_or(now).after(safe_time(self.lifetime));
         let sequence = self.ended + self.next as u64;
@@ -192,7 +192,7 @@ impl CallOrder {
 
     fn end_oldest(&mut self, outcome: Result<(), WriteError>, now: Time) -> CallStep {
         let is_in_doubt = self.calls.pop_front().is_some_and(|call| call.attempts.maybe_applied());
-        self.ended = self.ended + 1;
+        self.ended += 1;
         self.next = self.next.saturating_sub(1);
         self.has_failed = !is_answer(&outcome);
         if !self.has_failed {

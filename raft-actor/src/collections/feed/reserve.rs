@@ -95,7 +95,7 @@ impl<E: Clone> Reserve<E> {
             && (index <= through || self.events.len() > EVENTS_MAX || self.bytes > BYTES_MAX)
         {
             self.events.pop_front();
-            self.bytes = self.bytes - bytes.0;
+            self.bytes -= bytes.0;
             self.compacted = index;
         }
     }

@@ -82,7 +82,7 @@ impl<'de> Lender<'de> {
         let end = self.end.take().expect("the last block has a place for the next one");
         let Block { bytes, next } = &mut **end.insert(Box::new(Block { bytes, next: None }));
         self.end = Some(next);
-        self.seed = self.seed + 1;
+        self.seed += 1;
         bytes
     }
 }

@@ -46,9 +46,8 @@ impl<'de> Tokens<'de> {
 
     /// Begins a list or a map of at most 15 items. `empty` is the byte of an empty one.
     pub(in crate::encoding) fn enter_short(&mut self, empty: u8) -> bool {
-        let ([first, rest @ ..], Some(depth_left)) = (self.bytes, self.level.depth_left.checked_sub(1)) else {
-            return false;
-        };
+        let [first, rest @ ..] = self.bytes else { return false };
+        let Some(depth_left) = self.level.depth_left.checked_sub(1) else { return false };
         let fits = first & 0xf0 == empty && self.has_shortcuts();
         let count = u32::from(first & 0x0f);
         if fits {

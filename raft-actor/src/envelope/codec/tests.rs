@@ -377,7 +377,7 @@ fn append() -> impl Strategy<Value = Message> {
             let term = Term::new(term);
             let commit = LogIndex::new(commit);
             let round = Round::new(round);
-            let rest = round.get() % 2 == 0;
+            let rest = round.get().is_multiple_of(2);
             Message::AppendEntries(AppendEntries { term, prev, entries, commit, round, rest, repair: None })
         },
     )

@@ -106,7 +106,8 @@ impl SnapshotTurns {
         let timeout = cx.raft.settings().heartbeat();
         self.ask_at = cx.now.after(timeout);
         let question = if self.is_waiting() { PeerQuestion::SnapshotTurn } else { PeerQuestion::KeepSnapshotTurn };
-        let (Some(leader), Some(id)) = (cx.raft.leader(), self.question) else { return };
+        let Some(leader) = cx.raft.leader() else { return };
+        let Some(id) = self.question else { return };
         if leader == cx.node() {
             let may_write = self.may_write(cx, leader, question);
             self.on_answer(cx, id, Some(may_write));

@@ -51,7 +51,7 @@ impl CommandVersions {
             hold.question.into_iter().for_each(|(leader, id)| self.on_question(cx, leader, id));
         } else if let Some(hold) = self.hold.as_mut().filter(|hold| hold.check_at <= cx.now) {
             hold.check_at = cx.now.after(CHECK_EVERY);
-            hold.checks = hold.checks + 1;
+            hold.checks += 1;
             if hold.checks == 1 {
                 tracing::info!(node = %cx.node(), group = %cx.group(),
                     "this host offers version {} of the commands when all its groups have checked their replays", self.own.commands);

@@ -212,8 +212,8 @@ impl Site {
         let mut least = before.clone();
         let mut most = before;
         for (from, to, is_certain) in transfers {
-            least[from] = least[from] - 1;
-            most[to] = most[to] + 1;
+            least[from] -= 1;
+            most[to] += 1;
             most[from] -= u64::from(is_certain);
             least[to] += u64::from(is_certain);
         }

@@ -40,7 +40,8 @@ fn unusable_new_files_keep_old_certificate() {
     let certificate = ca.issue(&spec_valid_for(90));
     let names = certificate.names();
     let expires_at = certificate.expires_at();
-    let (file, pem) = ("raft-test-node-2", |file: &str| format!("{file}.pem"));
+    let file = "raft-test-node-2";
+    let pem = |file: &str| format!("{file}.pem");
     ca.write("other", &spec_valid_for(30), None);
     ca.write("third", &CertificateSpec { name: "raft:test/node/3", days: 90 }, None);
     other.write("foreign", &spec_valid_for(90), None);

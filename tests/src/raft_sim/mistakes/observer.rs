@@ -161,9 +161,9 @@ impl Observer {
     }
 
     pub(super) fn on_applied(&mut self, bookings: &[Booking], is_constructed: bool) {
-        let (Some(&Booking { id, cents, .. }), node, plan) = (bookings.last(), self.running.get(), self.plan) else {
-            return;
-        };
+        let Some(&Booking { id, cents, .. }) = bookings.last() else { return };
+        let node = self.running.get();
+        let plan = self.plan;
         self.require(is_constructed || !plan.keeps_log, "skipped_fields_survive", || {
             format!("n{node} has loaded a state, although it has its whole log")
         });

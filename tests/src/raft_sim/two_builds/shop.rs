@@ -37,7 +37,8 @@ macro_rules! shop {
         impl Default for Shop {
             fn default() -> Self {
                 let (ships, cancels, reminders) = Default::default();
-                let (mail, events) = (Outbox::with_capacity($limit), Feed::with_limits($limit, 1 << 20));
+                let mail = Outbox::with_capacity($limit);
+                let events = Feed::with_limits($limit, 1 << 20);
                 Self { journal: 0, ships, cancels, reminders, mail, events, $($field: Default::default(),)* }
             }
         }

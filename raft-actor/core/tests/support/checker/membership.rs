@@ -62,10 +62,10 @@ impl Checker {
     /// Checks a configuration that a leader appends. The one before it must be committed, and so must an entry of the
     /// leader's own term. The majorities of both configurations must overlap.
     pub(super) fn check_change(&self, members: &Members, before: &Status, after: &Status, write: &LogWrite) -> Verdict {
-        let (LogWrite::Append(entries), true) = (write, before.role == Role::Leader && before.term == after.term)
-        else {
+        let LogWrite::Append(entries) = write else { return Ok(()) };
+        if before.role != Role::Leader || before.term != after.term {
             return Ok(());
-        };
+        }
         let id = after.id;
         let all = configurations(&members[&id]);
         for entry in entries.iter() {

@@ -103,7 +103,7 @@ impl Export {
             let read = self.read_page(shard, source, start.clone()).await?;
             page = Some(read.bytes);
             next = read.next;
-            self.entities = self.entities + read.entities;
+            self.entities += read.entities;
         }
         if let Some(numbers) = self.numbers.as_ref().filter(|_| start == PageStart::Head) {
             page = Some(numbers.correct_head(shard, page.as_deref())?);

@@ -61,8 +61,9 @@ impl Mirror {
         run_at_leaders(
             reader.clone(),
             Arc::new(move |router, shard| {
-                let (mirror, reader, progress) =
-                    (Arc::clone(&mirror), reader.clone(), router.mirrors.add(mirror.event, shard));
+                let mirror = Arc::clone(&mirror);
+                let reader = reader.clone();
+                let progress = router.mirrors.add(mirror.event, shard);
                 let task = Arc::new(Task { mirror, reader, router: Arc::clone(router), shard, progress });
                 Box::new(move || {
                     let task = Arc::clone(&task);
