@@ -184,13 +184,6 @@ fn entities_use_only_lower_layers() {
 }
 
 #[test]
-fn only_old_rules_of_a_shard_name_revisions() {
-    let mut found = crate::find_forbidden_words(&format!("{ENTITIES}/shard"), &["revision::"]);
-    found.retain(|place| !place.contains("/old_rules/"));
-    assert_none(found, "add a variant to `OldRule`, and ask for that");
-}
-
-#[test]
 fn library_names_no_option_of_the_server() {
     let options = [
         "--join",

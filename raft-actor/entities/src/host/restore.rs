@@ -14,7 +14,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{join_all, try_join_all};
-use raft_actor::revision;
 
 use crate::protocol::batch::{BYTES_MAX, Piece};
 use crate::protocol::{AdminError, EntityError, RestoreStep, ShardCommand, ShardResponse, Stage, UNEXPECTED};
@@ -109,7 +108,7 @@ impl Import {
         let mut import = Self { backup, ..Self::default() };
         for (shard, (_, summary)) in (0..).zip(summaries) {
             import.has_one_phase |= OldRule::RestoreInOnePhase.holds_at(summary.revision);
-            import.lacks_job_control |= summary.revision < revision::JOB_CONTROL;
+            import.lacks_job_control |= OldRule::NoJobControl.holds_at(summary.revision);
             match summary.stage {
                 Stage::Loaded { .. } if first == done => steps.decide_without_operator(shard).await?,
                 Stage::Unused | Stage::Reserved { .. } | Stage::Restoring { .. } | Stage::Loaded { .. } => {

@@ -16,7 +16,7 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use raft_actor::client::engine::ClientSession;
 use raft_actor::consensus::Time;
-use raft_actor::{remote, revision};
+use raft_actor::remote;
 use serde::de::DeserializeOwned;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::unconstrained;
@@ -24,6 +24,7 @@ use tokio::task::unconstrained;
 use super::{NOT_YET_PAUSE, Router};
 use crate::protocol::batch::{BYTES_MAX, MESSAGES_MAX, batch_length, join};
 use crate::protocol::{EntityError, Key, KeyHash, Refusal, Reply, ShardCommand, ShardResponse, encode};
+use crate::shard::old_rules::OldRule;
 
 /// Maximum timeout of a call.
 pub(crate) const TIMEOUT_MAX: Duration = Duration::from_secs(600);
@@ -259,11 +260,11 @@ impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
         let in_use = LazyCell::new(|| router.directory.raft.status().revision);
         for mut call in calls.drain(..) {
             // A member of an earlier build would stop at the entry.
-            if call.once.is_some() && *in_use < revision::ENTITY_KEYS {
+            if call.once.is_some() && OldRule::NoKeys.holds_at(*in_use) {
                 call.fail(self.router, EntityError::KeysNeedUpgrade {});
                 continue;
             }
-            if call.needs_entity && *in_use < revision::GUARDED_ENTITIES {
+            if call.needs_entity && OldRule::NoGuardedCalls.holds_at(*in_use) {
                 call.fail(self.router, EntityError::NeedsUpgrade {});
                 continue;
             }

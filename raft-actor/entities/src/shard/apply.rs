@@ -36,6 +36,7 @@ impl ShardCore {
         if !state.has_full(Cause::Timer) {
             state.senders = Senders::default();
         }
+        // Names are left over from an earlier revision, or have come with a page of its backup.
         if !state.follows(OldRule::NamedKeys) && !state.contents.outside.keyed_calls.names.is_empty() {
             state.contents.outside.keyed_calls.names.clear();
         }

@@ -1,20 +1,15 @@
 //! Applies a batch of calls, each with an [idempotency key](super::keyed_calls) only once.
 
-use bytes::Bytes;
 use raft_actor::ApplyContext;
 use raft_actor::extension::KeyTable;
 
-use super::keyed_calls::{hash_key, millis, repeat};
+use super::keyed_calls::{KeptMessage, hash_key, millis, repeat};
 use super::member::ShardCore;
 use super::old_rules::OldRule;
-use super::old_rules::keys::{FirstCall, FirstMessage};
 use super::queues::Cause;
 use super::turn::{Messages, Turn};
 use crate::protocol::batch::split;
 use crate::protocol::{EntityId, Key, Refusal};
-
-/// Maximum size of a message that is kept whole.
-const MESSAGE_BYTES_MAX: usize = 16 << 10;
 
 impl ShardCore {
     pub(super) fn apply_calls(
@@ -61,16 +56,15 @@ impl Turn<'_, '_> {
             None => {
                 let outcome = calls.handle(at, self);
                 let Ok(()) = self.name_if_failed(outcome, || message) else { return };
-                let is_small = message.len() <= MESSAGE_BYTES_MAX;
-                let message = if is_small {
-                    FirstMessage::Encoded(Bytes::copy_from_slice(message))
-                } else {
-                    FirstMessage::Hashed(hash(message))
-                };
-                let id = (entity, Key::from(unquoted.unwrap_or(key)));
+                let key = unquoted.unwrap_or(key);
+                let end = time + limits.lifetime;
+                let kept = KeptMessage::of(message, hash);
                 let result = calls.encode_last_result();
                 let known = &mut self.shard.state.contents.outside.keyed_calls;
-                known.add((time + limits.lifetime, id, FirstCall { message, result }));
+                known.insert(hash_key(entity, key), end, kept, &result);
+                if !has_settings {
+                    known.names.push_back((end, (entity, Key::from(key))));
+                }
                 while known.table.erase_oldest_large(limits.bytes_max).is_some() {}
             }
         }

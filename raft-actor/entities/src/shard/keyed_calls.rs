@@ -8,88 +8,47 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use imbl::Vector;
 use raft_actor::extension::{FirstUse, KeyTable};
-use serde::{Deserialize, Serialize, Serializer};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
-use super::old_rules::keys::{self, CallId, FirstCall, FirstMessage, SavedCall};
-use crate::protocol::batch::{BYTES_MAX, fill_page};
-use crate::protocol::{EntityId, Refusal, encode};
+use crate::protocol::batch::BYTES_MAX;
+use crate::protocol::{EntityId, Key, Refusal, encode};
 
 /// How long a key may be stored after its end, so that one entry forgets many.
 const SLACK: Duration = Duration::from_secs(10);
 pub(super) const PAGE_BYTES: usize = BYTES_MAX / 2;
 /// The first byte of a hash. A message that is not kept has that of its decoded value, and one that may be erased has that of its bytes.
-const OF_VALUE: u8 = 0;
+pub(super) const OF_VALUE: u8 = 0;
 const OF_BYTES: u8 = 1;
+/// Maximum size of a message that is kept whole.
+const MESSAGE_BYTES_MAX: usize = 16 << 10;
 
-#[derive(Clone, Default, Serialize, Deserialize)]
-#[serde(into = "Stored", from = "Stored")]
+/// The part of a first message by which a shard recognises its repeats.
+#[derive(Clone, Copy)]
+pub(super) enum KeptMessage<'a> {
+    Whole(&'a [u8]),
+    /// The hash of the decoded value. Without one, any message counts as the repeat.
+    Hash(Option<u64>),
+}
+
+impl<'a> KeptMessage<'a> {
+    pub(super) fn of(message: &'a [u8], hash: fn(&[u8]) -> Option<u64>) -> Self {
+        if message.len() <= MESSAGE_BYTES_MAX { Self::Whole(message) } else { Self::Hash(hash(message)) }
+    }
+}
+
+/// An entity and one of its idempotency keys.
+pub(crate) type CallId = (EntityId, Key);
+
+/// The keys of a shard. [`stored_keys`](super::stored_keys) saves and loads them.
+#[derive(Clone, Default)]
 pub(super) struct KeyedCalls {
     pub(super) table: KeyTable,
-    /// Before revision 5, the ends and the texts of all keys in their order, which [version 0.1.3](keys) needs.
+    /// Before revision 5, the ends and the texts of all keys in their order, which [version 0.1.3](super::old_rules::keys) needs.
     pub(super) names: Vector<(Duration, CallId)>,
     /// The leader's last verdict.
     pub(super) is_full: bool,
-}
-
-/// The keys are either in the first three fields, or in `pages`.
-#[derive(Serialize, Deserialize)]
-struct Stored {
-    calls: keys::Calls,
-    ends: Vector<(Duration, CallId)>,
-    bytes: u64,
-    is_full: bool,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pages: Option<Pages>,
-}
-
-#[derive(Deserialize)]
-#[serde(try_from = "Vec<Bytes>")]
-struct Pages(KeyTable);
-
-/// Counting the pages first saves a copy of the whole table.
-impl Serialize for Pages {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let starts = Vec::from_iter(std::iter::successors(Some([0; 16]), |first| self.0.export(*first, PAGE_BYTES).1));
-        serializer.collect_seq(starts.into_iter().map(|first| self.0.export(first, PAGE_BYTES).0))
-    }
-}
-
-impl TryFrom<Vec<Bytes>> for Pages {
-    type Error = &'static str;
-
-    fn try_from(pages: Vec<Bytes>) -> Result<Self, Self::Error> {
-        let mut table = KeyTable::default();
-        pages.into_iter().try_for_each(|page| table.import(&page)).ok_or("a page of idempotency keys is malformed")?;
-        Ok(Self(table))
-    }
-}
-
-impl From<KeyedCalls> for Stored {
-    fn from(keys: KeyedCalls) -> Self {
-        let calls: keys::Calls = keys.released_from(0).map(|(_, id, call)| (id, call)).collect();
-        let bytes = calls.iter().map(|(id, call)| keys::size(id, call)).sum();
-        Self {
-            calls,
-            bytes,
-            is_full: keys.is_full,
-            pages: keys.lacks_names().then_some(Pages(keys.table)),
-            ends: keys.names,
-        }
-    }
-}
-
-impl From<Stored> for KeyedCalls {
-    fn from(Stored { mut calls, ends, is_full, pages, .. }: Stored) -> Self {
-        let mut keys = Self { table: pages.map(|pages| pages.0).unwrap_or_default(), names: Vector::new(), is_full };
-        for (end, id) in ends {
-            calls.remove_entry(&id).into_iter().for_each(|(id, call)| keys.add((end, id, call)));
-        }
-        keys
-    }
 }
 
 pub(super) fn hash_key(EntityId(low, high): EntityId, key: &str) -> [u8; 16] {
@@ -157,18 +116,19 @@ impl KeyedCalls {
         }
     }
 
-    /// The shard drops the name after the entry, unless its revision needs it.
-    pub(super) fn add(&mut self, (end, id, FirstCall { message, result }): SavedCall) {
-        let (command, hash) = match &message {
-            FirstMessage::Encoded(whole) => {
-                (&whole[..], (whole.len() >= KeyTable::LARGE_BYTES).then(|| (OF_BYTES, xxh3_64(whole))))
-            }
-            FirstMessage::Hashed(hash) => (&[][..], hash.map(|hash| (OF_VALUE, hash))),
+    /// Stores a key with the message and the encoded result of its first call. The key is free again after `end`.
+    pub(super) fn insert(&mut self, key: [u8; 16], end: Duration, message: KeptMessage<'_>, result: &[u8]) {
+        let tagged = |kind: u8, hash: u64| [&[kind][..], &hash.to_le_bytes()].concat();
+        let (command, hash) = match message {
+            KeptMessage::Whole(bytes) if bytes.len() < KeyTable::LARGE_BYTES => (bytes, Vec::new()),
+            KeptMessage::Whole(bytes) => (bytes, tagged(OF_BYTES, xxh3_64(bytes))),
+            KeptMessage::Hash(Some(hash)) => (&[][..], tagged(OF_VALUE, hash)),
+            KeptMessage::Hash(None) => (&[][..], Vec::new()),
         };
-        let hash = &hash.map(|(kind, hash)| [&[kind][..], &hash.to_le_bytes()].concat()).unwrap_or_default();
-        let response = &if result.is_empty() { encode(Err::<(), _>(Refusal::BadResult)) } else { result };
-        self.table.insert(hash_key(id.0, &id.1), FirstUse { ends_ms: millis(end), hash, command, response });
-        self.names.push_back((end, id));
+        // The table takes an empty response for one that was erased.
+        let refusal = result.is_empty().then(|| encode(Err::<(), _>(Refusal::BadResult)));
+        let response = refusal.as_deref().unwrap_or(result);
+        self.table.insert(key, FirstUse { ends_ms: millis(end), hash: &hash, command, response });
     }
 
     /// Erases all messages and results. The keys stay, so no repeat is applied.
@@ -176,30 +136,5 @@ impl KeyedCalls {
         for (key, FirstUse { ends_ms, .. }) in self.table.clone().iter_from([0; 16]) {
             self.table.insert(key, FirstUse { ends_ms, ..FirstUse::default() });
         }
-    }
-
-    fn released_from(&self, first: usize) -> impl Iterator<Item = SavedCall> {
-        (first..self.names.len()).filter_map(|at| {
-            let (end, id) = self.names[at].clone();
-            let FirstUse { hash, command, response, .. } = self.table.get(hash_key(id.0, &id.1))?;
-            let (message, result) = match (command, hash) {
-                ([], [OF_VALUE, hash @ ..]) => {
-                    (FirstMessage::Hashed(hash.try_into().ok().map(u64::from_le_bytes)), response)
-                }
-                ([], hash) => (FirstMessage::Hashed(None), if hash.is_empty() { response } else { &[] }),
-                (whole, _) => (FirstMessage::Encoded(Bytes::copy_from_slice(whole)), response),
-            };
-            let result = if result.is_empty() {
-                encode(Err::<(), _>(Refusal::ResultErased))
-            } else {
-                Bytes::copy_from_slice(result)
-            };
-            Some((end, id, FirstCall { message, result }))
-        })
-    }
-
-    /// Returns the keys from this position on in their released form, as many as fill a page of a backup.
-    pub(super) fn page_from(&self, first: usize) -> Vec<SavedCall> {
-        fill_page(self.released_from(first), |(_, id, call)| keys::size(id, call) as usize)
     }
 }

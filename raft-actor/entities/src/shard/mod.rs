@@ -30,6 +30,7 @@ mod senders;
 mod set_aside;
 mod snapshot;
 mod state;
+mod stored_keys;
 pub(crate) mod table;
 #[cfg(test)]
 mod tests;

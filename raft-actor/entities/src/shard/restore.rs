@@ -126,7 +126,7 @@ impl ShardCore {
             }
             Page::Keys(page) => contents.outside.keyed_calls.table.import(&page).ok_or(Refusal::Malformed)?,
             Page::JobMessages(page) => contents.outside.jobs.import(page)?,
-            Page::KeyedCalls(page) => page.into_iter().for_each(|call| contents.outside.keyed_calls.add(call)),
+            Page::KeyedCalls(page) => page.into_iter().for_each(|call| contents.outside.keyed_calls.load_call(call)),
             Page::Queues(queues) => contents.queues.import(queues),
             Page::Entities { name, entities } => {
                 let number = table_number(&contents.tables, &name).ok_or(Refusal::OtherBuild)?;

@@ -9,7 +9,7 @@ use actix::Message;
 use bytes::Bytes;
 use raft_actor::messages::HandlesQuery;
 use raft_actor::state_machine::ChangedTopics;
-use raft_actor::{Snapshot, remote};
+use raft_actor::{Snapshot, remote, revision};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -536,4 +536,35 @@ fn repeat_by_a_build_with_a_further_field_is_the_same_message() {
         member.reload();
     }
     assert_eq!(member.follow("k", 0).0, ["1"]);
+}
+
+#[test]
+fn small_and_large_keyed_calls_are_recognised_in_both_stored_forms() {
+    let call = |member: &mut Member, key: &str, text: &str| {
+        let batch = join([message("k", say(text))].iter());
+        let response = member.apply(ShardCommand::KeyedCalls(batch, vec![Some(key.into())]));
+        let Reply(Ok(ShardResponse::Calls(results))) = response else { panic!("it is refused") };
+        results[0].as_ref().err().copied()
+    };
+    let has_name = |member: &Member, key: &str| {
+        let mut saved = Vec::new();
+        Shard::<Chat>::save(member.shard.freeze(), &mut saved).unwrap();
+        saved.windows(key.len()).any(|bytes| bytes == key.as_bytes())
+    };
+    // The table keeps the first message in its record, the second apart, and only a hash of the third.
+    for length in [10, 1_000, 20_000] {
+        let text = "x".repeat(length);
+        let mut member = Member::new(revision::KEY_SETTINGS - 1);
+        for (revision, key) in [(revision::KEY_SETTINGS - 1, "early key"), (revision::KEY_SETTINGS, "later key")] {
+            member.revision = revision;
+            assert_eq!(call(&mut member, key, &text), None);
+            assert_eq!(has_name(&member, key), revision < revision::KEY_SETTINGS);
+            member.reload();
+            for known in ["early key", key] {
+                assert_eq!(call(&mut member, known, &text), None, "{length} bytes under {known}");
+                assert_eq!(call(&mut member, known, "other"), Some(Refusal::KeyReused), "{length} bytes under {known}");
+            }
+        }
+        assert!(!has_name(&member, "early key"));
+    }
 }

@@ -2,12 +2,12 @@
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use raft_actor::revision;
 
 use super::EntityAdmin;
 use crate::protocol::{
     AdminError, EntityError, HostRequest, JobId, JobReport, ShardAnswer, ShardCommand, ShardQuery, UNEXPECTED, encode,
 };
+use crate::shard::old_rules::OldRule;
 
 impl EntityAdmin {
     /// Returns the jobs of a shard that have no result yet, by their types.
@@ -49,7 +49,8 @@ impl EntityAdmin {
             });
         }
         let order = |shard| async move {
-            if router.summary(shard, self.timeout).await?.1.revision < revision::JOB_CONTROL {
+            let (_, summary) = router.summary(shard, self.timeout).await?;
+            if OldRule::NoJobControl.holds_at(summary.revision) {
                 return Err(EntityError::NeedsUpgrade {});
             }
             let command = encode(ShardCommand::PauseJobs(job.into(), is_paused));

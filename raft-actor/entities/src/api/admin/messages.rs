@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
 use raft_actor::extension::is_unknown_variant;
-use raft_actor::revision;
 
 use super::{EntityAdmin, KnownNames};
 use crate::protocol::{
     AdminError, MessageFilter, MessageReport, Order, ShardAnswer, ShardCommand, ShardQuery, ShardResponse, UNEXPECTED,
     decode_reply, encode, shard_of,
 };
+use crate::shard::old_rules::OldRule;
 
 impl KnownNames {
     /// Returns why no message can match a filter.
@@ -70,7 +70,7 @@ impl EntityAdmin {
 
     async fn check_revision(&self, shard: u32) -> Result<(), AdminError> {
         let (_, summary) = self.router.summary(shard, self.timeout).await?;
-        if summary.revision < revision::STABLE_SIZES { Err(AdminError::OldRevision {}) } else { Ok(()) }
+        if OldRule::NoSetAside.holds_at(summary.revision) { Err(AdminError::OldRevision {}) } else { Ok(()) }
     }
 
     async fn order(&self, order: Order, filter: MessageFilter) -> Result<u64, AdminError> {

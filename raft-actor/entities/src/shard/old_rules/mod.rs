@@ -30,6 +30,14 @@ pub(crate) enum OldRule {
     NamedKeys,
     /// A shard does not record the scans of mirrors.
     UnrecordedScans,
+    /// Operators cannot set messages aside.
+    NoSetAside,
+    /// A call cannot have an idempotency key.
+    NoKeys,
+    /// Jobs have no origins, and cannot be paused.
+    NoJobControl,
+    /// A call cannot demand that its entity exists.
+    NoGuardedCalls,
 }
 
 impl OldRule {
@@ -40,11 +48,14 @@ impl OldRule {
             | Self::NoLives
             | Self::UnhashedPieces
             | Self::FirstFormats
-            | Self::RestoreInOnePhase => revision::STABLE_SIZES,
+            | Self::RestoreInOnePhase
+            | Self::NoSetAside => revision::STABLE_SIZES,
             Self::BlankEntities => revision::NO_BLANK_ENTITIES,
             Self::UnmeasuredJobs => revision::JOB_SIZES,
             Self::NamedKeys => revision::KEY_SETTINGS,
-            Self::UnrecordedScans => revision::GUARDED_ENTITIES,
+            Self::UnrecordedScans | Self::NoGuardedCalls => revision::GUARDED_ENTITIES,
+            Self::NoKeys => revision::ENTITY_KEYS,
+            Self::NoJobControl => revision::JOB_CONTROL,
         };
         in_use < ends_at
     }
