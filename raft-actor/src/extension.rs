@@ -1,7 +1,8 @@
 //! What the packages on top of this one use: the entities, SQLite, the server and the simulator. Few applications need any of it.
 //!
 //! A state machine that wraps or contains others passes on their [`Hooks`], and uses the [`Nesting`] of its context. A client that
-//! wraps another passes on its [`DeliveryHost`]. A program with a command line names its options for each [`Remedy`].
+//! wraps another passes on its [`DeliveryHost`]. A program with a command line names its options for each [`Remedy`]. A server and its
+//! clients share the [`ErrorCode`]s of HTTP responses.
 //!
 //! ```
 //! use raft_actor::{extension::Hooks, prelude::*};
@@ -24,6 +25,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+pub use crate::callers::ErrorCode;
 pub use crate::client::delivery::{DeliveryHost, HostedJob, Workers};
 use crate::encoding;
 pub use crate::remedy::Remedy;

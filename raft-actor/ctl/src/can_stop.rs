@@ -3,7 +3,7 @@
 use raft_actor::web::bodies::CanStopAnswer;
 use serde_json::json;
 
-use super::errors::{Failure, refused};
+use super::errors::{Failure, cannot_check};
 use super::node_client::NodeClient;
 use super::old_nodes::can_stop as by_status;
 use super::printer::Printer;
@@ -12,10 +12,8 @@ use super::received::Received;
 /// Asks whether node `id` can be stopped. With `--json`, a refusal is printed as an object, too.
 pub(super) fn can_stop(node: &NodeClient, out: Printer, id: u64) -> Result<(), Failure> {
     let permission = match ask(node, id) {
-        Err(Failure::Refused { error, .. }) if by_status::is_unknown_question(node, &error) => {
-            by_status::can_stop(node, id)
-                .map(|detail| (Some(detail.to_owned()), json!({ "id": id, "can_stop": true, "detail": detail })))
-        }
+        Err(failure) if by_status::is_unknown_question(node, &failure) => by_status::can_stop(node, id)
+            .map(|detail| (Some(detail.to_owned()), json!({ "id": id, "can_stop": true, "detail": detail }))),
         answer => {
             answer.and_then(|answer| complete(node, id, answer)).map(|answer| (answer.detail.clone(), answer.json()))
         }
@@ -41,5 +39,5 @@ fn complete(node: &NodeClient, id: u64, shared: Received<CanStopAnswer>) -> Resu
         Some((url, Err(_))) => format!("it does not answer at {url}"),
     };
     let detail = format!("cannot check the groups that only node {id} has, because {why}. Ask it with --node");
-    Err(refused("cannot_check", detail))
+    Err(cannot_check(detail))
 }

@@ -1,5 +1,6 @@
 //! `raftctl entities`: lists the keys of entities.
 
+use raft_actor::extension::ErrorCode;
 use raft_actor_server::http::bodies::{KeysAnswer, TypesAnswer};
 use serde_json::json;
 
@@ -35,7 +36,7 @@ pub(super) fn list(
     let known = Vec::from_iter(known.types.iter().map(String::as_str));
     if entity_type.is_some_and(|wanted| !known.contains(&wanted)) {
         let detail = format!("there is no such entity type; the types are {}", known.join(", "));
-        return Err(refused("bad_parameter", detail));
+        return Err(refused(ErrorCode::BadParameter, detail));
     }
     for name in known.into_iter().filter(|name| entity_type.is_none_or(|wanted| wanted == *name)) {
         let label = if entity_type.is_some() { String::new() } else { format!("{name} ") };

@@ -4,6 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use raft_actor::backup::BackupError;
+use raft_actor::extension::ErrorCode;
 
 /// The reason why a command failed. The text says what to do.
 #[derive(Debug, thiserror::Error)]
@@ -286,6 +287,12 @@ impl Failure {
             1
         }
     }
+
+    /// Returns the code of a refusal. It is `None` for other failures, and for a code that this build does not know.
+    pub(crate) fn code(&self) -> Option<ErrorCode> {
+        let Self::Refused { error, .. } = self else { return None };
+        ErrorCode::from_name(error)
+    }
 }
 
 /// Says what another server has answered, and what to do.
@@ -321,11 +328,30 @@ fn certificate_advice(path: &Path, error: &io::Error) -> &'static str {
 
 /// Returns the failure of a command that could not do or check all that it was asked to.
 pub(super) fn incomplete(detail: impl Into<String>) -> Failure {
-    refused("incomplete", detail)
+    failure_named("incomplete", detail)
 }
 
-/// Returns a failure with a code, like that of a node.
-pub(super) fn refused(code: &str, detail: impl Into<String>) -> Failure {
+/// Returns the failure of `can-stop` if `raftctl` cannot find out the answer.
+pub(super) fn cannot_check(detail: impl Into<String>) -> Failure {
+    failure_named("cannot_check", detail)
+}
+
+/// Returns the failure of `check` if the members differ or were not all compared.
+pub(super) fn check_failed(detail: impl Into<String>) -> Failure {
+    failure_named("check_failed", detail)
+}
+
+/// Returns the failure of `init` if nodes were not added to the new cluster.
+pub(super) fn not_added(detail: impl Into<String>) -> Failure {
+    failure_named("not_added", detail)
+}
+
+/// Returns a failure that `raftctl` has found itself, with the code that a node would give it.
+pub(super) fn refused(code: ErrorCode, detail: impl Into<String>) -> Failure {
+    failure_named(code.name(), detail)
+}
+
+fn failure_named(code: &str, detail: impl Into<String>) -> Failure {
     Failure::Refused { error: code.to_owned(), detail: detail.into() }
 }
 
@@ -337,17 +363,34 @@ pub(super) fn file_error(action: &'static str, path: &Path) -> impl FnOnce(io::E
 
 /// Returns advice that follows the error message of the node.
 fn refusal_advice(error: &str) -> &'static str {
-    match error {
-        "no_such_route" => " (this node runs an older build than raftctl)",
-        "timeout" => " (--timeout gives it longer)",
-        "token_missing" | "token_unknown" | "role_missing" => {
+    let Some(code) = ErrorCode::from_name(error) else { return "" };
+    match code {
+        ErrorCode::NoSuchRoute => " (this node runs an older build than raftctl)",
+        ErrorCode::Timeout => " (--timeout gives it longer)",
+        ErrorCode::TokenMissing | ErrorCode::TokenUnknown | ErrorCode::RoleMissing => {
             " (raftctl takes it from --token-file FILE, or from the variable RAFT_TOKEN)"
         }
-        "majority_at_risk" => " (raftctl members shows the voters; in a single group, add and remove take --force)",
-        "needs_force" => " with --force",
-        "not_voter" => " (raftctl members shows the voters)",
-        "no_leader" => " (raftctl status and raftctl members work without a leader, too)",
-        "superseded" | "change_in_progress" => " (raftctl members shows the change)",
+        ErrorCode::MajorityAtRisk => {
+            " (raftctl members shows the voters; in a single group, add and remove take --force)"
+        }
+        ErrorCode::NeedsForce => " with --force",
+        ErrorCode::NotVoter => " (raftctl members shows the voters)",
+        ErrorCode::NoLeader => " (raftctl status and raftctl members work without a leader, too)",
+        ErrorCode::Superseded | ErrorCode::ChangeInProgress => " (raftctl members shows the change)",
         _ => "",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn known_code_gets_advice_and_unknown_code_keeps_its_text() {
+        let answer = |code: &str| Failure::Refused { error: code.to_owned(), detail: "it failed".to_owned() };
+        assert_eq!(answer("timeout").code(), Some(ErrorCode::Timeout));
+        assert_eq!(answer("timeout").to_string(), "it failed (--timeout gives it longer)");
+        assert_eq!(answer("of_a_later_release").code(), None);
+        assert_eq!(answer("of_a_later_release").to_string(), "it failed");
     }
 }

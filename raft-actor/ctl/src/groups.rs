@@ -5,7 +5,7 @@ use raft_actor::handle::{NotCompared, StateCheck};
 use raft_actor::web::bodies::{DropTimerAnswer, PurgeAnswer, SnapshotAnswer};
 use serde_json::json;
 
-use super::errors::{Failure, refused};
+use super::errors::{Failure, check_failed};
 use super::node_client::NodeClient;
 use super::printer::Printer;
 use super::received::Received;
@@ -160,7 +160,7 @@ pub(super) fn check(node: &NodeClient, out: Printer) -> Result<(), Failure> {
     if checked == 0 && problems.is_empty() {
         problems.push("no group of this node gives a digest, so nothing was compared".to_owned());
     }
-    if problems.is_empty() { Ok(()) } else { Err(refused("check_failed", problems.join("\n"))) }
+    if problems.is_empty() { Ok(()) } else { Err(check_failed(problems.join("\n"))) }
 }
 
 fn describe(StateCheck { index, digests, diverged, not_compared, .. }: &StateCheck) -> String {

@@ -5,7 +5,7 @@ use raft_actor_server::options::Peer;
 use serde_json::json;
 
 use super::entity_backup::MIRROR_WARNING;
-use super::errors::{Failure, refused};
+use super::errors::{Failure, not_added};
 use super::membership::change_membership;
 use super::node_client::NodeClient;
 use super::printer::Printer;
@@ -38,7 +38,7 @@ pub(super) fn run(node: &NodeClient, out: Printer, awaits_restore: bool) -> Resu
     }
     if !left_out.is_empty() {
         let detail = format!("node {founder} has founded the cluster.\n{}", left_out.join("\n"));
-        return Err(refused("not_added", detail));
+        return Err(not_added(detail));
     }
     let status = node.latest_status()?;
     let cluster = &status.cluster;

@@ -3,6 +3,7 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
+use raft_actor::extension::ErrorCode;
 use raft_actor::web::bodies::{MembershipAnswer, MembershipRequest, TransferAnswer, TransferRequest};
 use raft_actor_server::options::Peer;
 
@@ -45,7 +46,7 @@ pub(super) fn add_member(
     is_forced: bool,
 ) -> Result<(), Failure> {
     let add = || match change_membership(node, is_forced, |status| members::add_request(status, peer, learner)) {
-        Err(Failure::Refused { error, detail }) if error == "timeout" => {
+        Err(Failure::Refused { error, detail }) if error == ErrorCode::Timeout.name() => {
             Err(Failure::NotAddedYet { id: peer.id, detail })
         }
         outcome => outcome,
@@ -145,10 +146,8 @@ pub(super) fn change_membership(
     is_forced: bool,
     next: impl Fn(&Status) -> Result<MembershipRequest, Failure>,
 ) -> Result<Change, Failure> {
-    let is_anothers = |failure: &Failure| match failure {
-        Failure::Refused { error, .. } => error == "outdated" || error == "change_in_progress",
-        _ => false,
-    };
+    let is_anothers =
+        |failure: &Failure| matches!(failure.code(), Some(ErrorCode::Outdated | ErrorCode::ChangeInProgress));
     loop {
         let before = node.latest_status()?;
         let mut body = next(&before)?;

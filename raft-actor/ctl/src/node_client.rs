@@ -4,6 +4,7 @@ use std::io::{BufRead, BufReader, Read};
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
+use raft_actor::extension::ErrorCode;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -116,7 +117,9 @@ impl NodeClient {
         match self.get(&format!("/raft/status?consistency=linearizable&timeout_ms={timeout_ms}")) {
             Ok(status) => Ok((status, true)),
             // The request is valid, but the node cannot serve it now. Ask for the present status instead.
-            Err(Failure::Refused { error, .. }) if error != "bad_parameter" => Ok((self.status()?, false)),
+            Err(Failure::Refused { error, .. }) if error != ErrorCode::BadParameter.name() => {
+                Ok((self.status()?, false))
+            }
             Err(failure) => Err(failure),
         }
     }
@@ -248,7 +251,7 @@ impl NodeClient {
             (other.status().ok()?.node_id == *host).then(|| other.with_time_left(node.time_left()))
         };
         let detail = format!("none of its hosts {hosts:?} can be reached from here; ask one of them with --node");
-        hosts.iter().find_map(reach).ok_or_else(|| refused("no_such_group", detail))
+        hosts.iter().find_map(reach).ok_or_else(|| refused(ErrorCode::NoSuchGroup, detail))
     }
 
     /// Returns the events of the node as text, each a JSON object on one line. With a limit, the node leaves out the

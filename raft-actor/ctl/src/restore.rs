@@ -7,6 +7,7 @@ use std::time::SystemTime;
 use clap::Args;
 use raft_actor::LogIndex;
 use raft_actor::backup::{self, BackupError, BackupFile, BackupInfo, NewCluster, RestoreReport};
+use raft_actor::extension::ErrorCode;
 use raft_actor_entities::BackupSummary;
 use raft_actor_server::data_dir::ProgramRecord;
 use raft_actor_server::http::bodies::RestoreAnswer;
@@ -227,8 +228,8 @@ pub(super) fn upload(node: &NodeClient, out: Printer, path: &Path) -> Result<(),
     let node = node.at(node.url(), timeout)?;
     // Send nothing at first. A node that refuses a token closes the connection, and its answer would get lost in a long upload.
     match node.post_empty::<RestoreAnswer>("/raft/restore") {
-        Err(Failure::Refused { error, .. }) if error == "bad_backup" => {}
-        Err(Failure::Refused { error, .. }) if error == "no_such_route" => {
+        Err(failure) if failure.code() == Some(ErrorCode::BadBackup) => {}
+        Err(failure) if failure.code() == Some(ErrorCode::NoSuchRoute) => {
             return Err(Failure::WrongOptions("this is a backup of entities, and that node runs none; correct --node"));
         }
         answer => drop(answer?),

@@ -5,6 +5,7 @@ use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::thread;
 use std::time::Duration;
 
+use raft_actor::extension::ErrorCode;
 use raft_actor::web::bodies::{GroupRow, MembershipRequest};
 use raft_actor_server::http::bodies::{MoveAnswer, MoveRequest};
 use raft_actor_server::options::Peer;
@@ -46,7 +47,7 @@ pub(super) fn require(node: &NodeClient) -> Result<(), Failure> {
 
 pub(super) fn none_known() -> Failure {
     let detail = "this host knows no shards yet; ask a member of the cluster with --node".to_owned();
-    refused("no_leader", detail)
+    refused(ErrorCode::NoLeader, detail)
 }
 
 /// Prints where the entities with this key are, whether or not they exist.

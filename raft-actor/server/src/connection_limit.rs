@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use actix_web::HttpResponse;
 use actix_web::dev::{Extensions, ServiceRequest};
 use actix_web::rt::net::TcpStream;
+use raft_actor::extension::ErrorCode;
 use raft_transport::descriptors::{self, DescriptorAvailability};
 use serde_json::json;
 use socket2::SockRef;
@@ -72,7 +73,7 @@ pub(super) fn overload_response(request: &ServiceRequest) -> Option<HttpResponse
         return None;
     }
     Some(HttpResponse::ServiceUnavailable().json(json!({
-        "error": "overloaded",
+        "error": ErrorCode::Overloaded,
         "maybe_applied": false,
         "leader_id": null,
         "detail": "this node has as many connections as its limit of open files allows; ask another node, or try later",

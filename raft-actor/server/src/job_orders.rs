@@ -4,6 +4,7 @@ use actix_web::http::Method;
 use actix_web::web::Payload;
 use actix_web::{HttpRequest, HttpResponse, Result};
 use raft_actor::RaftAdmin;
+use raft_actor::extension::ErrorCode;
 use raft_actor::handle::OutboxError;
 use raft_actor::state_machine::OutboxReport;
 use raft_actor::web::{explained, support};
@@ -61,7 +62,7 @@ pub(crate) async fn outboxes(admin: Result<RaftAdmin>, http: HttpRequest, body: 
         Err(OutboxError::Read(error)) => Err(explained(&admin)(error)),
         Err(OutboxError::Write(error)) => Err(explained(&admin)(error)),
         Err(error @ OutboxError::NeedsUpgrade { .. }) => Ok(HttpResponse::ServiceUnavailable()
-            .json(json!({ "error": "upgrade_pending", "maybe_applied": false, "detail": error.to_string() }))),
+            .json(json!({ "error": ErrorCode::UpgradePending, "maybe_applied": false, "detail": error.to_string() }))),
         Err(error) => Err(bad(error.to_string()).into()),
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use raft_actor_core::{LogIndex, NodeId, Term};
 
-use super::{Failure, Refusal, StopReason};
+use super::{ErrorCode, Failure, Refusal, StopReason};
 
 /// The reason why a write has no response. Check [`maybe_applied`](WriteError::maybe_applied) before you write the
 /// command again.
@@ -216,25 +216,30 @@ impl WriteError {
 
     /// Returns the HTTP status for this error, and a name for it that programs can rely on.
     pub fn http_status_and_name(&self) -> (u16, &'static str) {
+        let (status, code) = self.http_status_and_code();
+        (status, code.name())
+    }
+
+    pub(crate) fn http_status_and_code(&self) -> (u16, ErrorCode) {
         match self {
-            Self::NoLeader { .. } => (503, "no_leader"),
-            Self::Overloaded {} => (503, "overloaded"),
-            Self::DiskFull { .. } => (503, "disk_full"),
-            Self::TimedOut { .. } | Self::Unknown {} => (503, "timeout"),
-            Self::ShuttingDown {} => (503, "shutting_down"),
-            Self::NodeStopped { .. } | Self::CannotApply { .. } => (503, "node_stopped"),
-            Self::UnknownToLeader {} => (503, "unknown_to_leader"),
-            Self::TooManyKeys {} => (503, "too_many_keys"),
-            Self::KeysNeedUpgrade {} => (503, "upgrade_pending"),
-            Self::BadRequest { .. } | Self::BadKey {} => (400, "bad_request"),
-            Self::UnsafeRetry {} => (400, "bad_precondition"),
-            Self::SessionExpired {} => (409, "session_expired"),
-            Self::NotLeading { .. } => (409, "not_leading"),
-            Self::ResultErased {} => (410, "result_erased"),
-            Self::TooLarge { .. } => (413, "too_large"),
-            Self::KeyReused {} => (422, "key_reused"),
-            Self::BadResponse {} => (500, "bad_response"),
-            Self::Panicked {} => (500, "handler_panicked"),
+            Self::NoLeader { .. } => (503, ErrorCode::NoLeader),
+            Self::Overloaded {} => (503, ErrorCode::Overloaded),
+            Self::DiskFull { .. } => (503, ErrorCode::DiskFull),
+            Self::TimedOut { .. } | Self::Unknown {} => (503, ErrorCode::Timeout),
+            Self::ShuttingDown {} => (503, ErrorCode::ShuttingDown),
+            Self::NodeStopped { .. } | Self::CannotApply { .. } => (503, ErrorCode::NodeStopped),
+            Self::UnknownToLeader {} => (503, ErrorCode::UnknownToLeader),
+            Self::TooManyKeys {} => (503, ErrorCode::TooManyKeys),
+            Self::KeysNeedUpgrade {} => (503, ErrorCode::UpgradePending),
+            Self::BadRequest { .. } | Self::BadKey {} => (400, ErrorCode::BadRequest),
+            Self::UnsafeRetry {} => (400, ErrorCode::BadPrecondition),
+            Self::SessionExpired {} => (409, ErrorCode::SessionExpired),
+            Self::NotLeading { .. } => (409, ErrorCode::NotLeading),
+            Self::ResultErased {} => (410, ErrorCode::ResultErased),
+            Self::TooLarge { .. } => (413, ErrorCode::TooLarge),
+            Self::KeyReused {} => (422, ErrorCode::KeyReused),
+            Self::BadResponse {} => (500, ErrorCode::BadResponse),
+            Self::Panicked {} => (500, ErrorCode::HandlerPanicked),
         }
     }
 

@@ -9,6 +9,7 @@ mod answers;
 mod barrier;
 mod cannot_apply;
 mod error;
+mod error_code;
 mod failure;
 pub(crate) mod incoming_callers;
 mod lent_capacity;
@@ -26,6 +27,7 @@ mod waiting;
 
 pub use cannot_apply::{CannotApplyCause, UndecodableEntry};
 pub use error::{ReadError, WriteError};
+pub use error_code::ErrorCode;
 pub use membership_error::MembershipError;
 pub use permits::QueueLimits;
 pub use snapshot_error::TakeSnapshotError;

@@ -13,6 +13,7 @@ use super::{
     CanStopError, MembershipError, RaftHandle, ReadError, StateCheckError, StopReason, TakeSnapshotError,
     TransferError, WriteError,
 };
+use crate::callers::ErrorCode;
 use crate::remedy::Remedy;
 use crate::state_machine::StateMachine;
 
@@ -56,7 +57,7 @@ impl<S: StateMachine> FromRequest for RaftHandle<S> {
 /// The body of a response for an error.
 #[derive(Serialize)]
 struct ErrorBody {
-    error: &'static str,
+    error: ErrorCode,
     maybe_applied: bool,
     leader_id: Option<NodeId>,
     detail: String,
@@ -76,7 +77,7 @@ impl ResponseError for WriteError {
     }
 
     fn error_response(&self) -> HttpResponse<BoxBody> {
-        let (_, error) = self.http_status_and_name();
+        let (_, error) = self.http_status_and_code();
         let maybe_applied = self.maybe_applied();
         let leader_id = self.leader();
         ErrorBody { error, maybe_applied, leader_id, detail: self.to_string() }.answer(self.status_code())
@@ -92,19 +93,19 @@ impl ResponseError for MembershipError {
 
     fn error_response(&self) -> HttpResponse<BoxBody> {
         let (status, error) = match self {
-            Self::Invalid(_) | Self::BadAddress { .. } => (StatusCode::BAD_REQUEST, "bad_membership"),
-            Self::InProgress {} => (StatusCode::CONFLICT, "change_in_progress"),
-            Self::Superseded {} => (StatusCode::CONFLICT, "superseded"),
-            Self::Outdated {} => (StatusCode::CONFLICT, "outdated"),
-            Self::MajorityAtRisk { .. } => (StatusCode::CONFLICT, "majority_at_risk"),
-            Self::NoLeader { .. } => (StatusCode::SERVICE_UNAVAILABLE, "no_leader"),
+            Self::Invalid(_) | Self::BadAddress { .. } => (StatusCode::BAD_REQUEST, ErrorCode::BadMembership),
+            Self::InProgress {} => (StatusCode::CONFLICT, ErrorCode::ChangeInProgress),
+            Self::Superseded {} => (StatusCode::CONFLICT, ErrorCode::Superseded),
+            Self::Outdated {} => (StatusCode::CONFLICT, ErrorCode::Outdated),
+            Self::MajorityAtRisk { .. } => (StatusCode::CONFLICT, ErrorCode::MajorityAtRisk),
+            Self::NoLeader { .. } => (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::NoLeader),
             Self::NotCaughtUp { .. } | Self::TimedOut { .. } | Self::Unknown {} => {
-                (StatusCode::SERVICE_UNAVAILABLE, "timeout")
+                (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::Timeout)
             }
             Self::NodeStopped { reason: StopReason::ShutDown, .. } => {
-                (StatusCode::SERVICE_UNAVAILABLE, "shutting_down")
+                (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::ShuttingDown)
             }
-            Self::NodeStopped { .. } => (StatusCode::SERVICE_UNAVAILABLE, "node_stopped"),
+            Self::NodeStopped { .. } => (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::NodeStopped),
         };
         let maybe_applied = self.maybe_applied();
         let leader_id = self.leader();
@@ -125,11 +126,11 @@ impl ResponseError for CanStopError {
 
     fn error_response(&self) -> HttpResponse<BoxBody> {
         let (status, error, leader_id) = match self {
-            Self::MajorityAtRisk { .. } => (StatusCode::CONFLICT, "majority_at_risk", None),
-            Self::NotMember { .. } => (StatusCode::NOT_FOUND, "not_member", None),
-            Self::NoLeader { leader, .. } => (StatusCode::SERVICE_UNAVAILABLE, "no_leader", *leader),
-            Self::NoAnswer {} => (StatusCode::SERVICE_UNAVAILABLE, "timeout", None),
-            Self::NodeStopped { .. } => (StatusCode::SERVICE_UNAVAILABLE, "node_stopped", None),
+            Self::MajorityAtRisk { .. } => (StatusCode::CONFLICT, ErrorCode::MajorityAtRisk, None),
+            Self::NotMember { .. } => (StatusCode::NOT_FOUND, ErrorCode::NotMember, None),
+            Self::NoLeader { leader, .. } => (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::NoLeader, *leader),
+            Self::NoAnswer {} => (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::Timeout, None),
+            Self::NodeStopped { .. } => (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::NodeStopped, None),
         };
         ErrorBody { error, maybe_applied: false, leader_id, detail: self.to_string() }.answer(status)
     }
@@ -143,8 +144,8 @@ impl ResponseError for StateCheckError {
 
     fn error_response(&self) -> HttpResponse<BoxBody> {
         let (status, error) = match self {
-            Self::NoDigest {} => (StatusCode::CONFLICT, "no_digest"),
-            Self::TimedOut {} => (StatusCode::SERVICE_UNAVAILABLE, "timeout"),
+            Self::NoDigest {} => (StatusCode::CONFLICT, ErrorCode::NoDigest),
+            Self::TimedOut {} => (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::Timeout),
             Self::Unavailable(error) => return error.error_response(),
         };
         ErrorBody { error, maybe_applied: false, leader_id: None, detail: self.to_string() }.answer(status)
@@ -161,14 +162,14 @@ impl ResponseError for TransferError {
 
     fn error_response(&self) -> HttpResponse<BoxBody> {
         let (status, error, leader_id) = match self {
-            Self::NotVoter { .. } => (StatusCode::BAD_REQUEST, "not_voter", None),
-            Self::InProgress { .. } => (StatusCode::CONFLICT, "transfer_in_progress", None),
-            Self::NobodyElse {} => (StatusCode::CONFLICT, "nobody_else", None),
-            Self::CannotApply { .. } => (StatusCode::CONFLICT, "cannot_apply", None),
-            Self::Superseded { leader, .. } => (StatusCode::CONFLICT, "superseded", Some(*leader)),
-            Self::NoLeader { leader, .. } => (StatusCode::SERVICE_UNAVAILABLE, "no_leader", *leader),
-            Self::NodeStopped { .. } => (StatusCode::SERVICE_UNAVAILABLE, "node_stopped", None),
-            Self::TimedOut {} => (StatusCode::SERVICE_UNAVAILABLE, "timeout", None),
+            Self::NotVoter { .. } => (StatusCode::BAD_REQUEST, ErrorCode::NotVoter, None),
+            Self::InProgress { .. } => (StatusCode::CONFLICT, ErrorCode::TransferInProgress, None),
+            Self::NobodyElse {} => (StatusCode::CONFLICT, ErrorCode::NobodyElse, None),
+            Self::CannotApply { .. } => (StatusCode::CONFLICT, ErrorCode::CannotApply, None),
+            Self::Superseded { leader, .. } => (StatusCode::CONFLICT, ErrorCode::Superseded, Some(*leader)),
+            Self::NoLeader { leader, .. } => (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::NoLeader, *leader),
+            Self::NodeStopped { .. } => (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::NodeStopped, None),
+            Self::TimedOut {} => (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::Timeout, None),
         };
         let maybe_applied = matches!(self, Self::NodeStopped { .. } | Self::TimedOut {});
         ErrorBody { error, maybe_applied, leader_id, detail: self.to_string() }.answer(status)
@@ -184,9 +185,9 @@ impl ResponseError for TakeSnapshotError {
 
     fn error_response(&self) -> HttpResponse<BoxBody> {
         let (status, error) = match self {
-            Self::Failed(_) => (StatusCode::INTERNAL_SERVER_ERROR, "snapshot_failed"),
-            Self::TimedOut {} => (StatusCode::SERVICE_UNAVAILABLE, "timeout"),
-            Self::NodeStopped { .. } => (StatusCode::SERVICE_UNAVAILABLE, "node_stopped"),
+            Self::Failed(_) => (StatusCode::INTERNAL_SERVER_ERROR, ErrorCode::SnapshotFailed),
+            Self::TimedOut {} => (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::Timeout),
+            Self::NodeStopped { .. } => (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::NodeStopped),
         };
         // `maybe_applied` is always false, because a snapshot changes nothing that other callers could see.
         ErrorBody { error, maybe_applied: false, leader_id: None, detail: self.to_string() }.answer(status)
@@ -202,13 +203,17 @@ impl ResponseError for ReadError {
 
     fn error_response(&self) -> HttpResponse<BoxBody> {
         let (status, error) = match self {
-            Self::NoLeader { .. } => (StatusCode::SERVICE_UNAVAILABLE, "no_leader"),
-            Self::Overloaded {} | Self::TooManyWaiters { .. } => (StatusCode::SERVICE_UNAVAILABLE, "overloaded"),
-            Self::TimedOut {} => (StatusCode::SERVICE_UNAVAILABLE, "timeout"),
-            Self::ShuttingDown {} => (StatusCode::SERVICE_UNAVAILABLE, "shutting_down"),
-            Self::NodeStopped { .. } | Self::CannotApply { .. } => (StatusCode::SERVICE_UNAVAILABLE, "node_stopped"),
-            Self::BadRequest {} => (StatusCode::BAD_REQUEST, "bad_request"),
-            Self::QueryPanicked {} => (StatusCode::INTERNAL_SERVER_ERROR, "query_panicked"),
+            Self::NoLeader { .. } => (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::NoLeader),
+            Self::Overloaded {} | Self::TooManyWaiters { .. } => {
+                (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::Overloaded)
+            }
+            Self::TimedOut {} => (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::Timeout),
+            Self::ShuttingDown {} => (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::ShuttingDown),
+            Self::NodeStopped { .. } | Self::CannotApply { .. } => {
+                (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::NodeStopped)
+            }
+            Self::BadRequest {} => (StatusCode::BAD_REQUEST, ErrorCode::BadRequest),
+            Self::QueryPanicked {} => (StatusCode::INTERNAL_SERVER_ERROR, ErrorCode::QueryPanicked),
         };
         let maybe_applied = self.maybe_applied();
         let leader_id = self.leader();

@@ -17,6 +17,7 @@ use super::bad_request::BadRequest;
 use super::status::{Freshness, FreshnessQuery};
 use super::{Target, is_foreign_page};
 use crate::backup::{BackupStream, TakeBackupError};
+use crate::callers::ErrorCode;
 use crate::tasks::start_blocking;
 use crate::{NodeId, ReadError, TakeSnapshotError};
 
@@ -123,16 +124,16 @@ impl ResponseError for TakeBackupError {
     }
 
     fn error_response(&self) -> HttpResponse<BoxBody> {
-        let unavailable = |error: &str, leader: Option<NodeId>| {
+        let unavailable = |error: ErrorCode, leader: Option<NodeId>| {
             let body =
                 json!({ "error": error, "maybe_applied": false, "leader_id": leader, "detail": self.to_string() });
             HttpResponse::build(self.status_code()).json(body)
         };
         match self {
-            Self::InProgress {} => unavailable("overloaded", None),
-            Self::NothingApplied {} => unavailable("no_leader", None),
-            Self::Read(ReadError::NoLeader { leader, .. }) => unavailable("no_leader", *leader),
-            Self::Read(ReadError::TimedOut {}) => unavailable("timeout", None),
+            Self::InProgress {} => unavailable(ErrorCode::Overloaded, None),
+            Self::NothingApplied {} => unavailable(ErrorCode::NoLeader, None),
+            Self::Read(ReadError::NoLeader { leader, .. }) => unavailable(ErrorCode::NoLeader, *leader),
+            Self::Read(ReadError::TimedOut {}) => unavailable(ErrorCode::Timeout, None),
             Self::Read(error) => error.error_response(),
             Self::Snapshot(error) => error.error_response(),
         }

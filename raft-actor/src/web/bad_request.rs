@@ -8,6 +8,8 @@ use actix_web::{HttpRequest, HttpResponse, ResponseError};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
+use crate::callers::ErrorCode;
+
 /// A request that is not valid. The text says what to change.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum BadRequest {
@@ -63,17 +65,17 @@ impl BadRequest {
     }
 
     /// Returns a short error code that programs can check. The error's text is for people.
-    fn code(&self) -> &'static str {
+    fn code(&self) -> ErrorCode {
         match self {
-            Self::Parameter { .. } => "bad_parameter",
-            Self::Transfer { .. } => "bad_json",
-            Self::Membership { .. } => "bad_membership",
-            Self::BodyTooSlow { .. } => "body_too_slow",
-            Self::ForeignPage => "foreign_page",
-            Self::Precondition { .. } => "bad_precondition",
-            Self::WrongMethod { .. } => "wrong_method",
-            Self::NoSuchGroup => "no_such_group",
-            Self::GroupMissing { .. } => "group_missing",
+            Self::Parameter { .. } => ErrorCode::BadParameter,
+            Self::Transfer { .. } => ErrorCode::BadJson,
+            Self::Membership { .. } => ErrorCode::BadMembership,
+            Self::BodyTooSlow { .. } => ErrorCode::BodyTooSlow,
+            Self::ForeignPage => ErrorCode::ForeignPage,
+            Self::Precondition { .. } => ErrorCode::BadPrecondition,
+            Self::WrongMethod { .. } => ErrorCode::WrongMethod,
+            Self::NoSuchGroup => ErrorCode::NoSuchGroup,
+            Self::GroupMissing { .. } => ErrorCode::GroupMissing,
         }
     }
 }

@@ -7,6 +7,7 @@ use serde_json::json;
 use super::bodies::{DropTimerAnswer, GroupRow};
 use super::{Metrics, Target, explained, request_timeout};
 use crate::RaftAdmin;
+use crate::callers::ErrorCode;
 use crate::handle::DropTimerError;
 
 /// Default timeout of a check, which reads the whole state.
@@ -61,10 +62,12 @@ pub(super) async fn drop_timer(http: HttpRequest, target: Target) -> actix_web::
         Ok(name) => return Ok(HttpResponse::Ok().json(DropTimerAnswer { dropped: name })),
         Err(error) => error,
     };
-    let (mut response, name) = match error {
-        DropTimerError::NotLeader { .. } => (HttpResponse::Conflict(), "not_leading"),
-        DropTimerError::NoneFails {} | DropTimerError::Handwritten {} => (HttpResponse::Conflict(), "not_dropped"),
-        DropTimerError::Unknown {} => (HttpResponse::ServiceUnavailable(), "timeout"),
+    let (mut response, code) = match error {
+        DropTimerError::NotLeader { .. } => (HttpResponse::Conflict(), ErrorCode::NotLeading),
+        DropTimerError::NoneFails {} | DropTimerError::Handwritten {} => {
+            (HttpResponse::Conflict(), ErrorCode::NotDropped)
+        }
+        DropTimerError::Unknown {} => (HttpResponse::ServiceUnavailable(), ErrorCode::Timeout),
     };
-    Ok(response.json(json!({ "error": name, "detail": error.to_string() })))
+    Ok(response.json(json!({ "error": code, "detail": error.to_string() })))
 }

@@ -11,6 +11,7 @@ use serde_json::json;
 
 use super::not_ready::{naming_group, not_ready_reason, wrong_cluster};
 use super::{Target, explained, request_timeout};
+use crate::callers::ErrorCode;
 use crate::handle::GroupProblem;
 use crate::{RaftAdmin, Status};
 
@@ -30,7 +31,7 @@ pub(super) async fn live(target: Target) -> HttpResponse {
     };
     match stopped {
         None => HttpResponse::Ok().json(json!({ "node_id": node_id })),
-        Some(reason) => unhealthy_response("node_stopped", &format!("this node stopped: {reason}")),
+        Some(reason) => unhealthy_response(ErrorCode::NodeStopped, &format!("this node stopped: {reason}")),
     }
 }
 
@@ -49,7 +50,7 @@ pub(super) async fn ready(http: HttpRequest, target: Target) -> actix_web::Resul
     };
     groups.sort_by_cached_key(|node| node.problem() == Some(GroupProblem::NotMember));
     let Some((first, others)) = groups.split_first() else {
-        return Ok(unhealthy_response("no_such_group", "this host runs no group"));
+        return Ok(unhealthy_response(ErrorCode::NoSuchGroup, "this host runs no group"));
     };
     let is_in_doubt = |node: &&RaftAdmin| match node.problem() {
         Some(GroupProblem::NotMember) => false,
@@ -71,57 +72,60 @@ pub(super) async fn ready(http: HttpRequest, target: Target) -> actix_web::Resul
 /// Returns the answer of `GET /health/ready` if this node is no full member of its group, whatever the other members do.
 pub fn membership_fault(node: &RaftAdmin) -> Option<HttpResponse> {
     let status = node.status();
-    let degraded = degraded_reason(&status).filter(|(error, _)| *error != "disk_full");
+    let degraded = degraded_reason(&status).filter(|(error, _)| *error != ErrorCode::DiskFull);
     let fault = degraded.map(|(error, detail)| (error, detail.to_owned()));
-    let fault = fault.or_else(|| Some(("wrong_cluster", wrong_cluster(node)?)));
+    let fault = fault.or_else(|| Some((ErrorCode::WrongCluster, wrong_cluster(node)?)));
     fault
-        .or_else(|| Some(("no_leader", not_ready_reason(node)?)))
+        .or_else(|| Some((ErrorCode::NoLeader, not_ready_reason(node)?)))
         .map(|(error, detail)| unhealthy_response(error, &detail))
 }
 
 async fn group_ready(node: &RaftAdmin, timeout: Duration) -> actix_web::Result<HttpResponse> {
     if node.is_stopping() {
-        return Ok(unhealthy_response("shutting_down", "this node stops when its workers have finished their jobs"));
+        return Ok(unhealthy_response(
+            ErrorCode::ShuttingDown,
+            "this node stops when its workers have finished their jobs",
+        ));
     }
     if let Some((error, detail)) = degraded_reason(&node.status()) {
         return Ok(unhealthy_response(error, detail));
     }
     if let Some(detail) = wrong_cluster(node) {
-        return Ok(unhealthy_response("wrong_cluster", &detail));
+        return Ok(unhealthy_response(ErrorCode::WrongCluster, &detail));
     }
     let disk = tokio::time::timeout(timeout, node.check_disk());
     let (read, disk) = join(node.with_timeout(timeout).read_barrier(), disk).await;
     read.map_err(explained(node))?;
     Ok(match disk {
         Ok(Ok(())) => HttpResponse::Ok().json(json!({ "leader_id": node.status().leader_id })),
-        Ok(Err(error)) => unhealthy_response("disk", &error.to_string()),
+        Ok(Err(error)) => unhealthy_response(ErrorCode::Disk, &error.to_string()),
         Err(_elapsed) => unhealthy_response(
-            "disk",
+            ErrorCode::Disk,
             &format!("the disk of the data directory has not confirmed a write within {timeout:?}"),
         ),
     })
 }
 
 /// Returns why a node is not a full member of its cluster at the moment, although it may answer reads.
-fn degraded_reason(status: &Status) -> Option<(&'static str, &'static str)> {
+fn degraded_reason(status: &Status) -> Option<(ErrorCode, &'static str)> {
     if status.damaged {
         let detail = "the log of this node was damaged. The other nodes repair it; until that is done, it has no vote";
-        return Some(("log_damaged", detail));
+        return Some((ErrorCode::LogDamaged, detail));
     }
     if status.was_removed {
         let detail = "this node was removed from its cluster, and its data is not used any more. To let it join again, start \
                       it with an empty data directory, and add it";
-        return Some(("removed", detail));
+        return Some((ErrorCode::Removed, detail));
     }
     if status.lacks_own_vote() {
         let detail = "the vote of this node belongs to another disk than its present one. Unless it is being added at this \
                       moment, add it again (raftctl add)";
-        return Some(("no_vote", detail));
+        return Some((ErrorCode::NoVote, detail));
     }
     let detail = "the disk of this node is full, so it takes no entries and falls behind. Free some space";
-    (status.disk_room == DiskSpace::Full).then_some(("disk_full", detail))
+    (status.disk_room == DiskSpace::Full).then_some((ErrorCode::DiskFull, detail))
 }
 
-fn unhealthy_response(error: &str, detail: &str) -> HttpResponse {
+fn unhealthy_response(error: ErrorCode, detail: &str) -> HttpResponse {
     HttpResponse::build(StatusCode::SERVICE_UNAVAILABLE).json(json!({ "error": error, "detail": detail }))
 }

@@ -7,6 +7,7 @@ use actix_web::{HttpResponse, ResponseError};
 use serde_json::{Map, Value};
 
 use crate::RaftAdmin;
+use crate::callers::ErrorCode;
 use crate::handle::advice_on_founders;
 
 /// Converts errors of a node to HTTP responses, for `map_err` in a handler. If a new cluster has not begun yet, the
@@ -63,9 +64,9 @@ pub(super) fn naming_group(node: &RaftAdmin, response: HttpResponse) -> HttpResp
 /// Returns what is slow, if that may have caused the error with this body.
 fn slow_reason(node: &RaftAdmin, body: &Map<String, Value>) -> Option<String> {
     let status = node.status();
-    let what = match body.get("error")?.as_str()? {
-        "timeout" => body.get("detail")?.as_str()?,
-        "no_leader" if !status.was_removed => "no leader was ready in time",
+    let what = match ErrorCode::from_name(body.get("error")?.as_str()?)? {
+        ErrorCode::Timeout => body.get("detail")?.as_str()?,
+        ErrorCode::NoLeader if !status.was_removed => "no leader was ready in time",
         _ => return None,
     };
     let parts: Vec<String> = status.slow.iter().map(ToString::to_string).collect();

@@ -7,6 +7,7 @@ use serde_json::json;
 
 use super::bodies::PurgeAnswer;
 use super::{BadRequest, Target, request_timeout};
+use crate::callers::ErrorCode;
 use crate::handle::{PurgeError, Purged};
 
 const TIMEOUT_MS_DEFAULT: u64 = 60_000;
@@ -32,7 +33,7 @@ pub(super) async fn purge(http: HttpRequest, target: Target) -> actix_web::Resul
                 PurgeError::HostStopped {} => BTreeMap::new(),
             };
             HttpResponse::ServiceUnavailable()
-                .json(json!({ "error": "not_purged", "detail": detail, "problems": problems }))
+                .json(json!({ "error": ErrorCode::NotPurged, "detail": detail, "problems": problems }))
         }
     })
 }

@@ -6,6 +6,7 @@ use serde_json::json;
 
 use super::bodies::RepairRequest;
 use super::{BadRequest, Target, read_json, request_timeout};
+use crate::callers::ErrorCode;
 use crate::handle::{RepairError, RepairOptions};
 
 const TIMEOUT_MS_DEFAULT: u64 = 60_000;
@@ -22,11 +23,11 @@ pub(super) async fn repair(http: HttpRequest, target: Target, body: web::Payload
         Ok(repaired) => return Ok(HttpResponse::Ok().json(repaired)),
         Err(error) => error,
     };
-    let (status, name) = match error {
-        RepairError::Refused { .. } => (StatusCode::CONFLICT, "repair_refused"),
-        RepairError::NeedsForce { .. } => (StatusCode::CONFLICT, "needs_force"),
-        RepairError::Incomplete { .. } => (StatusCode::SERVICE_UNAVAILABLE, "not_repaired"),
-        RepairError::NodeStopped { .. } => (StatusCode::SERVICE_UNAVAILABLE, "node_stopped"),
+    let (status, code) = match error {
+        RepairError::Refused { .. } => (StatusCode::CONFLICT, ErrorCode::RepairRefused),
+        RepairError::NeedsForce { .. } => (StatusCode::CONFLICT, ErrorCode::NeedsForce),
+        RepairError::Incomplete { .. } => (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::NotRepaired),
+        RepairError::NodeStopped { .. } => (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::NodeStopped),
     };
-    Ok(HttpResponse::build(status).json(json!({ "error": name, "detail": error.to_string() })))
+    Ok(HttpResponse::build(status).json(json!({ "error": code, "detail": error.to_string() })))
 }

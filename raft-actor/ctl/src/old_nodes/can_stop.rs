@@ -6,7 +6,9 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use crate::errors::{Failure, refused};
+use raft_actor::extension::ErrorCode;
+
+use crate::errors::{Failure, cannot_check, refused};
 use crate::node_client::NodeClient;
 use crate::received::Received;
 use crate::reports::{PeerStatus, Status};
@@ -17,11 +19,15 @@ const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
 const ASK_EVERY: Duration = Duration::from_millis(50);
 
 /// Returns whether a node has refused `can-stop` only because its own build or its leader's does not know the question.
-pub(crate) fn is_unknown_question(node: &NodeClient, error: &str) -> bool {
+pub(crate) fn is_unknown_question(node: &NodeClient, failure: &Failure) -> bool {
     // Builds that know the question also tell the others their version.
     let has_old_leader =
         |status: Received<Status>| status.leader_id.is_some_and(|id| !status.versions.contains_key(&id));
-    error == "no_such_route" || (error == "timeout" && node.status().is_ok_and(has_old_leader))
+    match failure.code() {
+        Some(ErrorCode::NoSuchRoute) => true,
+        Some(ErrorCode::Timeout) => node.status().is_ok_and(has_old_leader),
+        _ => false,
+    }
 }
 
 /// Decides whether node `id` can be stopped. Returns what the permission relies on.
@@ -29,24 +35,24 @@ pub(crate) fn can_stop(node: &NodeClient, id: u64) -> Result<&'static str, Failu
     let asked_at = Instant::now();
     let status = current_status(node)?;
     if status.group.is_some() && node.group().is_none() {
-        return Err(refused("cannot_check", "a node runs an older build, so ask for each group with --group N"));
+        return Err(cannot_check("a node runs an older build, so ask for each group with --group N"));
     }
     let voters = &status.voters;
     if !voters.contains(&id) && !status.learners.contains(&id) {
         let detail = format!(
             "node {id} is no member of the cluster; check the number. A node that was removed can always be stopped"
         );
-        return Err(refused("not_member", detail));
+        return Err(refused(ErrorCode::NotMember, detail));
     }
     if status.changing_to.is_some() {
         let detail = format!("do not stop node {id} now: the members are being changed; ask again when that has ended");
-        return Err(refused("majority_at_risk", detail));
+        return Err(refused(ErrorCode::MajorityAtRisk, detail));
     }
     let Some(leader) = leader_client(node, &status) else {
         let detail = format!(
             "cannot check whether node {id} can be stopped, because of an older build. Ask the leader with --node"
         );
-        check_majority(voters, id, &present_for_follower(&status)).map_err(|_| refused("cannot_check", detail))?;
+        check_majority(voters, id, &present_for_follower(&status)).map_err(|_| cannot_check(detail))?;
         return Ok("the leader runs an older build, so this relies on one follower's status");
     };
     let committed = status.commit_index;
@@ -109,7 +115,7 @@ fn check_majority(voters: &BTreeSet<u64>, stopped: u64, present: &BTreeSet<u64>)
         "do not stop node {stopped} now: {left} of the voters {voters} would be left, and a majority is {needed}"
     )];
     parts.extend(absent.iter().map(|id| format!("node {id} does not answer or has not caught up")));
-    Err(refused("majority_at_risk", parts.join("; ")))
+    Err(refused(ErrorCode::MajorityAtRisk, parts.join("; ")))
 }
 
 #[cfg(test)]

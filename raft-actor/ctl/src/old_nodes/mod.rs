@@ -1,5 +1,6 @@
 //! What only the nodes of earlier releases need. The fields that they lack have defaults in the types of the answers.
 
+use raft_actor::extension::ErrorCode;
 use raft_actor::handle::StateCheck;
 
 use super::errors::{Failure, refused};
@@ -8,8 +9,8 @@ pub(super) mod can_stop;
 
 /// Returns a clearer failure, if this one says that a node lacks a route that the first release did not have.
 pub(super) fn explain_missing_route(path: &str, failure: &Failure) -> Option<Failure> {
-    let lacks_route = matches!(failure, Failure::NoNode { status: 404, .. })
-        || matches!(failure, Failure::Refused { error, .. } if error == "no_such_route");
+    let lacks_route =
+        matches!(failure, Failure::NoNode { status: 404, .. }) || failure.code() == Some(ErrorCode::NoSuchRoute);
     let detail = match path.split('?').next()? {
         "/raft/init" | "/raft/init/for-restore" | "/raft/log-level" => {
             "this node does not have that command, because its program is older or does that by itself. A program without \
@@ -20,7 +21,7 @@ pub(super) fn explain_missing_route(path: &str, failure: &Failure) -> Option<Fai
         }
         _ => return None,
     };
-    lacks_route.then(|| refused("no_such_route", detail))
+    lacks_route.then(|| refused(ErrorCode::NoSuchRoute, detail))
 }
 
 /// Returns whether all members agree. An old node says so even if it has left some out.

@@ -1,6 +1,7 @@
 //! The errors of callers and of operators.
 
 use raft_actor::client::RequestError;
+use raft_actor::extension::ErrorCode;
 use raft_actor::{MembershipError, NodeId, ReadError, WriteError};
 use raft_transport::client::RemoteError;
 
@@ -164,27 +165,28 @@ impl EntityError {
 
     /// Returns the HTTP status for this error, and a name for it that programs can rely on.
     pub fn http_status_and_name(&self) -> (u16, &'static str) {
-        match self {
-            Self::TimedOut { .. } => (503, "timeout"),
-            Self::CannotApply { .. } => (503, "cannot_apply"),
-            Self::NoShards {} => (503, "no_leader"),
-            Self::QueueFull { .. } => (503, "queue_full"),
-            Self::TooManyJobs {} => (503, "too_many_jobs"),
-            Self::TooManyKeys {} => (503, "too_many_keys"),
-            Self::NotFound {} => (404, "not_found"),
-            Self::NeedsUpgrade {} | Self::KeysNeedUpgrade {} => (503, "upgrade_pending"),
-            Self::Overloaded {} => (503, "overloaded"),
-            Self::DiskFull { .. } => (503, "disk_full"),
-            Self::Restoring {} => (503, "restoring"),
-            Self::HostStopped { .. } => (503, "node_stopped"),
-            Self::Remote(_) => (503, "remote_error"),
-            Self::BadRequest {} | Self::BadCursor {} | Self::BadKey {} => (400, "bad_request"),
-            Self::TooLarge { .. } => (413, "too_large"),
-            Self::KeyReused {} => (422, "key_reused"),
-            Self::ResultErased {} => (410, "result_erased"),
-            Self::Panicked {} => (500, "handler_panicked"),
-            Self::QueryFailed {} | Self::BadResponse { .. } | Self::NotAHost {} => (500, "bad_response"),
-        }
+        let (status, code) = match self {
+            Self::TimedOut { .. } => (503, ErrorCode::Timeout),
+            Self::CannotApply { .. } => (503, ErrorCode::CannotApply),
+            Self::NoShards {} => (503, ErrorCode::NoLeader),
+            Self::QueueFull { .. } => (503, ErrorCode::QueueFull),
+            Self::TooManyJobs {} => (503, ErrorCode::TooManyJobs),
+            Self::TooManyKeys {} => (503, ErrorCode::TooManyKeys),
+            Self::NotFound {} => (404, ErrorCode::NotFound),
+            Self::NeedsUpgrade {} | Self::KeysNeedUpgrade {} => (503, ErrorCode::UpgradePending),
+            Self::Overloaded {} => (503, ErrorCode::Overloaded),
+            Self::DiskFull { .. } => (503, ErrorCode::DiskFull),
+            Self::Restoring {} => (503, ErrorCode::Restoring),
+            Self::HostStopped { .. } => (503, ErrorCode::NodeStopped),
+            Self::Remote(_) => (503, ErrorCode::RemoteError),
+            Self::BadRequest {} | Self::BadCursor {} | Self::BadKey {} => (400, ErrorCode::BadRequest),
+            Self::TooLarge { .. } => (413, ErrorCode::TooLarge),
+            Self::KeyReused {} => (422, ErrorCode::KeyReused),
+            Self::ResultErased {} => (410, ErrorCode::ResultErased),
+            Self::Panicked {} => (500, ErrorCode::HandlerPanicked),
+            Self::QueryFailed {} | Self::BadResponse { .. } | Self::NotAHost {} => (500, ErrorCode::BadResponse),
+        };
+        (status, code.name())
     }
 
     /// Returns whether the call may have been applied, or may still be. Always `false` for queries.

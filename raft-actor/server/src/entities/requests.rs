@@ -5,6 +5,7 @@ use actix_web::http::StatusCode;
 use actix_web::{HttpRequest, HttpResponse, Result};
 use futures_util::future::join_all;
 use raft_actor::RaftAdmin;
+use raft_actor::extension::ErrorCode;
 use raft_actor::web::explained;
 use raft_actor_entities::{AdminError, EntityAdmin};
 use serde_json::{Value, json};
@@ -51,31 +52,33 @@ pub(super) fn http_error(admin: &EntityAdmin, error: AdminError) -> actix_web::E
         AdminError::DirectoryWrite(error) => return explained(&admin.directory())(error),
         AdminError::Membership(error) => return explained(&admin.directory())(error),
         AdminError::CanStop(error) => return explained(&admin.directory())(error),
-        AdminError::HostIsNeeded { .. } => (StatusCode::CONFLICT, "majority_at_risk"),
-        AdminError::ShardsUnavailable { .. } => (StatusCode::CONFLICT, "shards_unavailable"),
-        AdminError::TooFewHosts { .. } => (StatusCode::CONFLICT, "too_few_hosts"),
-        AdminError::CannotPlace { .. } => (StatusCode::CONFLICT, "cannot_place"),
+        AdminError::HostIsNeeded { .. } => (StatusCode::CONFLICT, ErrorCode::MajorityAtRisk),
+        AdminError::ShardsUnavailable { .. } => (StatusCode::CONFLICT, ErrorCode::ShardsUnavailable),
+        AdminError::TooFewHosts { .. } => (StatusCode::CONFLICT, ErrorCode::TooFewHosts),
+        AdminError::CannotPlace { .. } => (StatusCode::CONFLICT, ErrorCode::CannotPlace),
         AdminError::OlderBuild { .. } | AdminError::UnusableReplica { .. } | AdminError::OutdatedPlan { .. } => {
-            (StatusCode::CONFLICT, "cannot_salvage")
+            (StatusCode::CONFLICT, ErrorCode::CannotSalvage)
         }
-        AdminError::LastHost(_) => (StatusCode::BAD_REQUEST, "bad_membership"),
-        AdminError::BadBackup { .. } => (StatusCode::BAD_REQUEST, "bad_backup"),
-        AdminError::UnknownName { .. } => (StatusCode::BAD_REQUEST, "bad_parameter"),
-        AdminError::OldRevision { .. } | AdminError::TooManyHolds { .. } => (StatusCode::CONFLICT, "cannot_set_aside"),
-        AdminError::Io(_) => (StatusCode::BAD_REQUEST, "bad_body"),
-        AdminError::Superseded { .. } => (StatusCode::CONFLICT, "backup_superseded"),
+        AdminError::LastHost(_) => (StatusCode::BAD_REQUEST, ErrorCode::BadMembership),
+        AdminError::BadBackup { .. } => (StatusCode::BAD_REQUEST, ErrorCode::BadBackup),
+        AdminError::UnknownName { .. } => (StatusCode::BAD_REQUEST, ErrorCode::BadParameter),
+        AdminError::OldRevision { .. } | AdminError::TooManyHolds { .. } => {
+            (StatusCode::CONFLICT, ErrorCode::CannotSetAside)
+        }
+        AdminError::Io(_) => (StatusCode::BAD_REQUEST, ErrorCode::BadBody),
+        AdminError::Superseded { .. } => (StatusCode::CONFLICT, ErrorCode::BackupSuperseded),
         AdminError::NotEmpty { .. } | AdminError::OtherShardCount { .. } | AdminError::OtherBuild { .. } => {
-            (StatusCode::CONFLICT, "cannot_restore")
+            (StatusCode::CONFLICT, ErrorCode::CannotRestore)
         }
         _ => return timed_out(error.to_string()),
     };
-    let advice = if code == "too_few_hosts" { ", or remove it with --force" } else { "" };
+    let advice = if code == ErrorCode::TooFewHosts { ", or remove it with --force" } else { "" };
     let response = HttpResponse::build(status).json(json!({ "error": code, "detail": format!("{error}{advice}") }));
     InternalError::from_response(error, response).into()
 }
 
 pub(super) fn timed_out(detail: String) -> actix_web::Error {
-    let body = json!({ "error": "timeout", "maybe_applied": true, "leader_id": null, "detail": detail });
+    let body = json!({ "error": ErrorCode::Timeout, "maybe_applied": true, "leader_id": null, "detail": detail });
     InternalError::from_response(detail, HttpResponse::ServiceUnavailable().json(body)).into()
 }
 

@@ -6,6 +6,7 @@ use actix_web::dev::ServiceRequest;
 use actix_web::http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, CONTENT_TYPE};
 use actix_web::{HttpRequest, HttpResponse, web};
 use futures_util::future::{FutureExt, LocalBoxFuture, pending, select};
+use raft_actor::extension::ErrorCode;
 use serde::Deserialize;
 use serde_json::json;
 
@@ -104,5 +105,5 @@ pub(super) fn or_killed(
 
 fn node_stopped(detail: &str) -> HttpResponse {
     HttpResponse::ServiceUnavailable()
-        .json(json!({ "error": "node_stopped", "maybe_applied": false, "leader_id": null, "detail": detail }))
+        .json(json!({ "error": ErrorCode::NodeStopped, "maybe_applied": false, "leader_id": null, "detail": detail }))
 }

@@ -4,7 +4,7 @@ use actix_web::body::{BoxBody, MessageBody};
 use actix_web::dev::ServiceResponse;
 use futures_util::FutureExt;
 use raft_actor::RaftAdmin;
-use raft_actor::extension::Remedy;
+use raft_actor::extension::{ErrorCode, Remedy};
 use serde_json::Value;
 
 use super::chaos::NodeSlots;
@@ -16,16 +16,17 @@ pub(super) fn add_to(answer: ServiceResponse) -> ServiceResponse {
     let of_cause = answer.response().extensions().get::<Remedy>().copied();
     let advise = |text: &[u8]| {
         let mut body: Value = serde_json::from_slice(text).ok()?;
-        let code = body["error"].as_str()?;
+        let code = ErrorCode::from_name(body["error"].as_str()?);
+        let is_leaderless = code == Some(ErrorCode::NoLeader);
         let detail = body["detail"].as_str()?;
-        body["detail"] = Value::from(match of_cause.or_else(|| remedy_for(code, &node)) {
-            None if code == "no_leader" && waits_to_be_added(&node) => format!(
+        body["detail"] = Value::from(match of_cause.or_else(|| remedy_for(code?, &node)) {
+            None if is_leaderless && waits_to_be_added(&node) => format!(
                 "this node belongs to no cluster yet. Add it through a member: raftctl --node URL add {}=HOST:PORT. Only if the \
                  cluster is new, found it: raftctl init",
                 node.status().node_id
             ),
-            _ if code == "no_leader" && !node.waiting_for().is_empty() => return None,
-            remedy if code == "no_leader" && node.is_in_wrong_cluster() => {
+            _ if is_leaderless && !node.waiting_for().is_empty() => return None,
+            remedy if is_leaderless && node.is_in_wrong_cluster() => {
                 let conflict = node.conflicts().into_iter().next()?;
                 format!("there is no leader, and {conflict}{}", options_for(remedy))
             }
@@ -40,14 +41,18 @@ pub(super) fn add_to(answer: ServiceResponse) -> ServiceResponse {
     })
 }
 
-fn remedy_for(code: &str, node: &RaftAdmin) -> Option<Remedy> {
+fn remedy_for(code: ErrorCode, node: &RaftAdmin) -> Option<Remedy> {
     match code {
-        "wrong_cluster" | "no_leader" if node.is_in_wrong_cluster() => node.conflicts().first()?.remedy(),
-        "cannot_apply" | "member_failed" | "node_stopped" => match node.stopped().now_or_never() {
-            Some(reason) => reason.remedy(),
-            None => node.status().cannot_apply.as_ref()?.remedy(),
-        },
-        "upgrade_pending" => Some(Remedy::LiftVersionLimit),
+        ErrorCode::WrongCluster | ErrorCode::NoLeader if node.is_in_wrong_cluster() => {
+            node.conflicts().first()?.remedy()
+        }
+        ErrorCode::CannotApply | ErrorCode::MemberFailed | ErrorCode::NodeStopped => {
+            match node.stopped().now_or_never() {
+                Some(reason) => reason.remedy(),
+                None => node.status().cannot_apply.as_ref()?.remedy(),
+            }
+        }
+        ErrorCode::UpgradePending => Some(Remedy::LiftVersionLimit),
         _ => None,
     }
 }

@@ -2,6 +2,7 @@
 
 use actix_web::http::StatusCode;
 use actix_web::{HttpResponse, ResponseError};
+use raft_actor::extension::ErrorCode;
 use serde_json::json;
 
 use crate::access::Role;
@@ -75,30 +76,32 @@ pub(crate) enum InvalidRequest {
 
 impl InvalidRequest {
     /// Returns the status, and a short error code for programs.
-    fn status_and_code(&self) -> (StatusCode, &'static str) {
+    fn status_and_code(&self) -> (StatusCode, ErrorCode) {
         match self {
-            Self::BadParameter { .. } => (StatusCode::BAD_REQUEST, "bad_parameter"),
-            Self::ChaosNotAllowed => (StatusCode::FORBIDDEN, "chaos_not_allowed"),
-            Self::ForeignPage | Self::ForeignOrigin => (StatusCode::FORBIDDEN, "foreign_page"),
-            Self::UnknownHost { .. } => (StatusCode::FORBIDDEN, "foreign_page"),
-            Self::BadPrecondition { .. } | Self::UnsafeRetry { .. } => (StatusCode::BAD_REQUEST, "bad_precondition"),
-            Self::TooManyAnswers { .. } => (StatusCode::SERVICE_UNAVAILABLE, "overloaded"),
-            Self::BadAct { .. } => (StatusCode::BAD_REQUEST, "bad_act"),
-            Self::BadLogLevel { .. } => (StatusCode::BAD_REQUEST, "bad_log_level"),
-            Self::NoToken => (StatusCode::UNAUTHORIZED, "token_missing"),
-            Self::UnknownToken => (StatusCode::UNAUTHORIZED, "token_unknown"),
-            Self::UnknownCertificate { .. } => (StatusCode::UNAUTHORIZED, "certificate_unknown"),
-            Self::RoleTooLow { .. } => (StatusCode::FORBIDDEN, "role_missing"),
-            Self::BodyTooSlow { .. } => (StatusCode::REQUEST_TIMEOUT, "body_too_slow"),
-            Self::NoSuchRoute { .. } => (StatusCode::NOT_FOUND, "no_such_route"),
-            Self::WrongMethod { .. } => (StatusCode::METHOD_NOT_ALLOWED, "wrong_method"),
-            Self::CannotFound { .. } => (StatusCode::CONFLICT, "cannot_found"),
-            Self::BadJson { .. } => (StatusCode::BAD_REQUEST, "bad_json"),
-            Self::TooLarge { .. } => (StatusCode::PAYLOAD_TOO_LARGE, "too_large"),
-            Self::NotForShards { .. } => (StatusCode::BAD_REQUEST, "not_for_shards"),
-            Self::NoAddress { .. } => (StatusCode::BAD_REQUEST, "bad_membership"),
-            Self::NoSuchGroup => (StatusCode::NOT_FOUND, "no_such_group"),
-            Self::Outdated => (StatusCode::CONFLICT, "outdated"),
+            Self::BadParameter { .. } => (StatusCode::BAD_REQUEST, ErrorCode::BadParameter),
+            Self::ChaosNotAllowed => (StatusCode::FORBIDDEN, ErrorCode::ChaosNotAllowed),
+            Self::ForeignPage | Self::ForeignOrigin => (StatusCode::FORBIDDEN, ErrorCode::ForeignPage),
+            Self::UnknownHost { .. } => (StatusCode::FORBIDDEN, ErrorCode::ForeignPage),
+            Self::BadPrecondition { .. } | Self::UnsafeRetry { .. } => {
+                (StatusCode::BAD_REQUEST, ErrorCode::BadPrecondition)
+            }
+            Self::TooManyAnswers { .. } => (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::Overloaded),
+            Self::BadAct { .. } => (StatusCode::BAD_REQUEST, ErrorCode::BadAct),
+            Self::BadLogLevel { .. } => (StatusCode::BAD_REQUEST, ErrorCode::BadLogLevel),
+            Self::NoToken => (StatusCode::UNAUTHORIZED, ErrorCode::TokenMissing),
+            Self::UnknownToken => (StatusCode::UNAUTHORIZED, ErrorCode::TokenUnknown),
+            Self::UnknownCertificate { .. } => (StatusCode::UNAUTHORIZED, ErrorCode::CertificateUnknown),
+            Self::RoleTooLow { .. } => (StatusCode::FORBIDDEN, ErrorCode::RoleMissing),
+            Self::BodyTooSlow { .. } => (StatusCode::REQUEST_TIMEOUT, ErrorCode::BodyTooSlow),
+            Self::NoSuchRoute { .. } => (StatusCode::NOT_FOUND, ErrorCode::NoSuchRoute),
+            Self::WrongMethod { .. } => (StatusCode::METHOD_NOT_ALLOWED, ErrorCode::WrongMethod),
+            Self::CannotFound { .. } => (StatusCode::CONFLICT, ErrorCode::CannotFound),
+            Self::BadJson { .. } => (StatusCode::BAD_REQUEST, ErrorCode::BadJson),
+            Self::TooLarge { .. } => (StatusCode::PAYLOAD_TOO_LARGE, ErrorCode::TooLarge),
+            Self::NotForShards { .. } => (StatusCode::BAD_REQUEST, ErrorCode::NotForShards),
+            Self::NoAddress { .. } => (StatusCode::BAD_REQUEST, ErrorCode::BadMembership),
+            Self::NoSuchGroup => (StatusCode::NOT_FOUND, ErrorCode::NoSuchGroup),
+            Self::Outdated => (StatusCode::CONFLICT, ErrorCode::Outdated),
         }
     }
 }

@@ -166,7 +166,7 @@ async fn node_on_a_disk_that_hangs_is_live_but_not_ready() {
 async fn node_with_damaged_log_or_full_disk_is_not_ready() {
     let raft = builder().in_memory().peers([(1, "local:1")]).start(Sum::default()).await.expect("it starts");
     let healthy = || Status::clone(&raft.status());
-    let error = |status: &Status| degraded_reason(status).map(|(error, _)| error);
+    let error = |status: &Status| degraded_reason(status).map(|(error, _)| error.name());
     assert_eq!(error(&healthy()), None);
     assert_eq!(error(&Status { damaged: true, ..healthy() }), Some("log_damaged"));
     assert_eq!(error(&Status { disk_room: DiskSpace::Full, ..healthy() }), Some("disk_full"));

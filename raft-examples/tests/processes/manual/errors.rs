@@ -1,6 +1,7 @@
 //! The errors of the Rust API and of HTTP.
 
 use actix_web::http::StatusCode;
+use raft_actor::extension::ErrorCode;
 
 use super::{Facts, assert_same, backquoted, leading_name, rows, sources};
 
@@ -50,7 +51,25 @@ fn trailing_status(code: &str) -> Option<u16> {
     (400..=504).find(has_name)
 }
 
-/// No enum has all these names. A text counts as one by the code before it, and its status is compared if it stands there.
+/// Replaces each `ErrorCode::NoLeader` by `"no_leader"`.
+fn with_names_of_codes(file: &str) -> String {
+    let mut parts = file.split("ErrorCode::");
+    let mut text = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let variant = leading_name(part);
+        let words = variant.chars().flat_map(|c| c.is_uppercase().then_some('_').into_iter().chain(c.to_lowercase()));
+        // A function such as `from_name` is no variant.
+        if let Some(name) = String::from_iter(words).strip_prefix('_') {
+            let code = ErrorCode::from_name(name).unwrap_or_else(|| panic!("{variant} must have the name {name}"));
+            assert_eq!(format!("{code:?}"), variant);
+            text.push_str(&format!("{name:?}"));
+        }
+        text.push_str(&part[variant.len()..]);
+    }
+    text
+}
+
+/// `raft-kv` has names that `ErrorCode` lacks. A text counts as one by the code before it, and its status is compared if it stands there.
 #[test]
 fn http_has_the_names_and_statuses_of_errors() {
     let mut documented = Vec::new();
@@ -60,7 +79,9 @@ fn http_has_the_names_and_statuses_of_errors() {
     }
     let names = Facts::from_iter(documented.iter().map(|(_, name)| name.clone()));
     let mut real = Facts::new();
-    for file in product_files() {
+    // A code that is only defined is not sent.
+    for file in product_files().iter().filter(|file| !file.contains("pub enum ErrorCode")) {
+        let file = with_names_of_codes(file);
         let makes_responses = file.contains("ResponseError for");
         for (before, text) in file.split('"').zip(file.split('"').skip(1)) {
             if text.is_empty() || !text.chars().all(|c| c.is_ascii_lowercase() || c == '_') {

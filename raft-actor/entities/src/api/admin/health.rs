@@ -1,6 +1,7 @@
 //! Tells the operator how the cluster and this host are.
 
 use futures_util::future::join;
+use raft_actor::extension::ErrorCode;
 
 use super::EntityAdmin;
 use crate::host::health::own::check_disk;
@@ -44,18 +45,18 @@ impl EntityAdmin {
     /// If this host is stopping, has a fault that not all hosts have, or has not held its share of the shards since its start.
     pub async fn check_ready(&self) -> Result<(), NotReady> {
         if self.directory().is_stopping() {
-            return not_ready("shutting_down", "it stops when its workers have finished their jobs");
+            return not_ready(ErrorCode::ShuttingDown, "it stops when its workers have finished their jobs");
         }
         let router = &*self.router;
         let did_hang = self.router.health.lock().disk_hangs;
         let verdict = router.within(self.timeout, evaluate(self.host(), router));
         match join(verdict, check_disk(router, self.timeout)).await {
             // The next verdict will show whether the other disks hang as well.
-            (_, Err(reason)) if !did_hang => not_ready("disk", &reason),
+            (_, Err(reason)) if !did_hang => not_ready(ErrorCode::Disk, &reason),
             (verdict, disk) => match verdict.or_else(|| router.health.lock().verdict.clone()) {
-                Some(Err(NotReady { error: "disk", .. })) if disk.is_ok() => Ok(()),
+                Some(Err(fault)) if fault.error == ErrorCode::Disk.name() && disk.is_ok() => Ok(()),
                 Some(verdict) => verdict,
-                None => not_ready("rebuilding", "it has just started"),
+                None => not_ready(ErrorCode::Rebuilding, "it has just started"),
             },
         }
     }

@@ -9,6 +9,7 @@
 use std::time::Duration;
 
 use raft_actor::consensus::DiskSpace;
+use raft_actor::extension::ErrorCode;
 use raft_actor::handle::CannotApplyCause;
 use raft_actor::{NodeId, RaftHost, Status};
 
@@ -18,8 +19,8 @@ use super::view::{ClusterView, HostProblem};
 use crate::protocol::{HostReport, NotReady, Share};
 use crate::routing::Router;
 
-pub(crate) fn not_ready(error: &'static str, detail: &str) -> Result<(), NotReady> {
-    Err(NotReady { error, detail: format!("this host is not ready: {detail}") })
+pub(crate) fn not_ready(code: ErrorCode, detail: &str) -> Result<(), NotReady> {
+    Err(NotReady { error: code.name(), detail: format!("this host is not ready: {detail}") })
 }
 
 /// Keeps the last verdict recent, and notices when this host holds its share.
@@ -50,12 +51,15 @@ pub(crate) async fn evaluate(host: &RaftHost, router: &Router) -> Result<(), Not
 
 fn check_membership(status: &Status) -> Result<(), NotReady> {
     if status.was_removed || !status.addresses.contains_key(&status.node_id) {
-        not_ready("not_member", "it is no member of a cluster")
+        not_ready(ErrorCode::NotMember, "it is no member of a cluster")
     } else if status.uncounted.iter().any(|member| member.node_id == status.node_id) {
-        not_ready("not_member", "it has another disk than the member with its id. Add it again")
+        not_ready(ErrorCode::NotMember, "it has another disk than the member with its id. Add it again")
     } else if let Some(entry) = &status.cannot_apply {
         let is_too_old = entry.cause == CannotApplyCause::Undecodable;
-        not_ready("member_failed", if is_too_old { "its build is too old for this cluster" } else { &entry.reason })
+        not_ready(
+            ErrorCode::MemberFailed,
+            if is_too_old { "its build is too old for this cluster" } else { &entry.reason },
+        )
     } else {
         Ok(())
     }
@@ -87,7 +91,7 @@ pub(super) fn judge_host(
 ) -> Result<(), NotReady> {
     let own = view.hosts.iter().find(|host| host.id == view.node_id);
     let Some((own, report)) = own.zip(findings.report(view.node_id)) else {
-        return not_ready("cut_off", "it is too busy to answer itself");
+        return not_ready(ErrorCode::CutOff, "it is too busy to answer itself");
     };
     let others = view.hosts.iter().filter(|host| host.id != own.id);
     let reached = others.clone().filter(|host| host.answers).count();
@@ -101,22 +105,22 @@ pub(super) fn judge_host(
     let detail = own.detail.as_deref().unwrap_or_default();
     if may_be_cut_off && (serving == 0 || (reached == 0 && serving < view.shards.len())) {
         not_ready(
-            "cut_off",
+            ErrorCode::CutOff,
             if reached == 0 { "it reaches no other host" } else { "it reaches too few hosts, and no shard" },
         )
     } else if report.disk_hangs && !all_hosts(|other| other.disk_hangs) {
-        not_ready("disk", "the disk of its data directory does not confirm writes")
+        not_ready(ErrorCode::Disk, "the disk of its data directory does not confirm writes")
     } else if report.is_disk_full && !all_hosts(|other| other.is_disk_low) {
-        not_ready("disk_full", "its disk is full, so it takes no entries and falls behind. Free some space")
+        not_ready(ErrorCode::DiskFull, "its disk is full, so it takes no entries and falls behind. Free some space")
     } else if own.problem == Some(HostProblem::MemberFailed)
         && !others.clone().all(|host| !host.answers || host.problem == own.problem)
     {
-        not_ready("member_failed", detail)
+        not_ready(ErrorCode::MemberFailed, detail)
     } else if serving == 0 && report.members.values().any(|member| member.has_wrong_state) {
-        not_ready("member_failed", super::judge::WRONG_STATE)
+        not_ready(ErrorCode::MemberFailed, super::judge::WRONG_STATE)
     } else if own.lacks_share && (report.share == Share::New || (report.share == Share::Restarted && !all_lack_share)) {
         not_ready(
-            "rebuilding",
+            ErrorCode::Rebuilding,
             if own.problem == Some(HostProblem::Rebuilding) { detail } else { "it does not hold its share yet" },
         )
     } else {
