@@ -39,6 +39,12 @@ impl CommittedLog {
         position == LogPosition::ZERO || self.at(position.index).is_some_and(|commit| commit.position == position)
     }
 
+    /// Returns whether the entry at this position can never be committed. Positions are ordered by term and then by
+    /// index, so they grow along a log, and every entry that is committed later is above the last committed one.
+    pub(super) fn rules_out(&self, position: LogPosition) -> bool {
+        position < self.last() && !self.contains(position)
+    }
+
     /// Returns the last entry that was committed in an earlier term than this one.
     pub(super) fn last_before(&self, term: Term) -> LogPosition {
         // The terms of commitment never decrease along the log, because a later leader has all earlier committed

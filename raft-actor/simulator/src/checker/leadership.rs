@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use raft_actor::consensus::{Effect, Input, Message, NodeId, Raft, Role, Term, Time};
+use raft_actor::consensus::{Effect, Input, LogPosition, Message, NodeId, Raft, Role, Term, Time};
 
 use super::ClusterRecords;
 use super::member_record::{CoreState, InputSummary, ProcessRunRecord, Step};
@@ -132,9 +132,33 @@ impl ClusterRecords {
     /// a wipe it does not, until a later committed configuration removes the server's vote. To become a voter again,
     /// the server must first receive the whole log.
     pub(super) fn has_all_durable_state(&self, id: NodeId) -> bool {
-        let Some(counted_at) = self.forgetful.get(&id) else { return true };
-        let later = self.written.configurations().rev().take_while(|at| at > counted_at);
+        let Some(counted_at) = self.last_configuration_relying_on_lost_disk(id) else { return true };
+        let later = self.written.configurations().rev().take_while(|at| *at > counted_at);
         later.filter(|at| self.commits.contains(*at)).any(|at| !self.written.configuration(Some(at)).is_voter(id))
+    }
+
+    /// Returns the last configuration that gave a vote to a disk that this server has lost, and that is committed or
+    /// may still be committed.
+    ///
+    /// A promotion is ignored from the moment at which a committed entry has ruled it out. That is safe:
+    ///
+    /// 1. A promotion is a joint configuration. Its outgoing voters are those of the committed configuration before it,
+    ///    and the promoted server is not among them (`one_change_at_a_time`, `majorities_overlap`).
+    /// 2. Every election and every commit under the promotion therefore needs a majority of the outgoing voters too.
+    ///    That majority alone would have been enough without the promotion, so no decision rests on the lost disk.
+    /// 3. The lost disk begins to matter only when the incoming voters decide alone. A leader appends that
+    ///    configuration only after the promotion is committed (`one_change_at_a_time`).
+    /// 4. A promotion that is ruled out is never committed (`committed_is_immutable`). So the server has lost no more
+    ///    than a learner, and no removal of its vote will ever be committed, because it has none.
+    ///
+    /// It is not enough that some logs have overwritten the promotion, because a server that still holds it may be
+    /// elected and commit it (Figure 8). And if the server was a voter before the configuration that is ruled out, this
+    /// function returns the earlier configuration, so the server still has to be removed.
+    fn last_configuration_relying_on_lost_disk(&self, id: NodeId) -> Option<LogPosition> {
+        let last_with_vote = *self.forgetful.get(&id)?;
+        let before_wipe = self.written.configurations().rev().skip_while(|at| *at > last_with_vote);
+        let mut possible = before_wipe.filter(|at| !self.commits.rules_out(*at));
+        possible.find(|at| self.written.configuration(Some(*at)).is_voter(id))
     }
 
     /// Returns whether a server's log ends before the configuration that made it a voter. A new disk with such a log looks

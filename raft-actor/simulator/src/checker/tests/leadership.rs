@@ -1,7 +1,8 @@
 //! Leadership, quiescence and votes: the checker refuses each violation of their rules.
 
 use raft_actor::consensus::{
-    AppendEntriesReply, AppendOutcome, Effect, Input, Message, PreVote, PreVoteReply, Role, Round, Settings, Term,
+    AppendEntriesReply, AppendOutcome, Effect, Input, LogPosition, Message, PreVote, PreVoteReply, Role, Round,
+    Settings, Term,
 };
 
 use super::model_cluster::ModelCluster;
@@ -137,9 +138,7 @@ fn vote_of_wiped_server_is_caught_until_removal() {
     world.crash(3, 0, 0).unwrap();
     world.wipe(3);
     world.start(3).unwrap();
-    for verdict in world.fake_vote_pre_vote_and_campaign(3) {
-        assert_violation(verdict, "the_wiped_do_not_vote");
-    }
+    world.assert_may_not_vote(3);
     world.cut.push(node(3));
     world.change_members(1, &[1, 2], &[]).unwrap();
     world.deliver_all().unwrap();
@@ -156,6 +155,87 @@ fn wiped_learner_may_be_promoted() {
     world.wipe(3);
     world.start(3).unwrap();
     world.fake_vote_pre_vote_and_campaign(3).into_iter().for_each(Result::unwrap);
+}
+
+/// Returns a cluster with the voters n1 to n3, whose leader n1 has begun to promote n4. Only n1 and n4 have stored
+/// that joint configuration, and then server `wiped` has lost its disk. The position is that of the promotion.
+fn cluster_wiped_during_promotion(wiped: u64) -> (ModelCluster, LogPosition) {
+    let mut world = ModelCluster::with(3, 4, Settings::default());
+    world.elect(1);
+    world.change_members(1, &[1, 2, 3], &[4]).unwrap();
+    world.deliver_all().unwrap();
+    world.cut = vec![node(2), node(3)];
+    world.change_members(1, &[1, 2, 3, 4], &[]).unwrap();
+    world.deliver_all().unwrap();
+    assert!(world.raft(4).log().configuration().is_voter(node(4)));
+    let promotion = world.raft(4).log().last();
+    assert!(!world.checker.is_committed(promotion));
+    world.crash(wiped, 0, 0).unwrap();
+    world.wipe(wiped);
+    world.start(wiped).unwrap();
+    (world, promotion)
+}
+
+impl ModelCluster {
+    /// Lets n2 and n3 elect n2. Its first entry takes the place of the promotion, but is not committed yet.
+    fn elect_leader_without_promotion(&mut self) {
+        self.cut = vec![node(1), node(4)];
+        while self.raft(2).role() != Role::Leader {
+            match self.network.pop_front() {
+                Some(envelope) => self.deliver(envelope).unwrap(),
+                None => self.fire_deadline(2).unwrap(),
+            }
+        }
+    }
+
+    fn assert_may_not_vote(&mut self, n: u64) {
+        for verdict in self.fake_vote_pre_vote_and_campaign(n) {
+            assert_violation(verdict, "the_wiped_do_not_vote");
+        }
+    }
+}
+
+#[test]
+fn vote_of_wiped_server_is_caught_while_its_promotion_can_commit() {
+    let (mut world, promotion) = cluster_wiped_during_promotion(4);
+    world.assert_may_not_vote(4);
+    // The entry of a later leader rules nothing out before it is committed (Figure 8).
+    world.elect_leader_without_promotion();
+    assert_eq!(world.raft(2).log().last().index, promotion.index);
+    assert!(world.checker.committed().index < promotion.index);
+    world.assert_may_not_vote(4);
+}
+
+#[test]
+fn vote_of_wiped_server_is_caught_after_its_promotion_commits() {
+    let (mut world, promotion) = cluster_wiped_during_promotion(4);
+    world.cut = vec![node(4)];
+    world.tick(1);
+    world.write(1, &["a"]);
+    assert!(world.checker.is_committed(promotion));
+    assert!(world.checker.committed() > promotion);
+    world.assert_may_not_vote(4);
+}
+
+#[test]
+fn wiped_server_may_vote_once_its_promotion_is_ruled_out() {
+    let (mut world, promotion) = cluster_wiped_during_promotion(4);
+    world.elect_leader_without_promotion();
+    world.deliver_all().unwrap();
+    assert_eq!(world.checker.committed().index, promotion.index);
+    assert!(!world.checker.is_committed(promotion));
+    world.fake_vote_pre_vote_and_campaign(4).into_iter().for_each(Result::unwrap);
+}
+
+/// n1 is a voter in the configuration that is ruled out, but also in the committed one before it.
+#[test]
+fn ruled_out_configuration_excuses_no_earlier_vote() {
+    let (mut world, promotion) = cluster_wiped_during_promotion(1);
+    world.elect_leader_without_promotion();
+    world.deliver_all().unwrap();
+    assert_eq!(world.checker.committed().index, promotion.index);
+    assert!(!world.checker.is_committed(promotion));
+    world.assert_may_not_vote(1);
 }
 
 #[test]
