@@ -67,7 +67,7 @@ const RECORD_DEPTH_MAX: u16 = 64;
 
 /// The first byte of every value that is not in the plain form. No plain value begins with it.
 pub(crate) const NOT_PLAIN: u8 = 0xc1;
-const MARKED: u8 = 1;
+const EXACT: u8 = 1;
 const READABLE: u8 = 2;
 /// Stored instead of the byte that identifies the form of encoding, if an answer cannot be read back in any form.
 const NO_FORM: u8 = 0;
@@ -283,7 +283,7 @@ fn encode_losslessly(
         Err(decode::Error::DepthLimitExceeded) => return Err(encode::Error::DepthLimitExceeded),
         Err(error) => Some(error),
     };
-    for (form, name) in [(EncodingForm::Marked, MARKED), (EncodingForm::Readable, READABLE)] {
+    for (form, name) in [(EncodingForm::Exact, EXACT), (EncodingForm::Readable, READABLE)] {
         out.truncate(begin);
         out.extend([NOT_PLAIN, name]);
         write(value, form, depth_max, out).1?;
@@ -307,9 +307,9 @@ fn serializes_equally(one: &dyn Writable, other: &dyn Writable, depth_max: u16) 
         write_stream(value, form, depth_max, &mut fingerprint).1.ok()?;
         fingerprint.end()
     };
-    let marked = fingerprint(one, EncodingForm::Marked);
-    marked.is_some()
-        && marked == fingerprint(other, EncodingForm::Marked)
+    let exact = fingerprint(one, EncodingForm::Exact);
+    exact.is_some()
+        && exact == fingerprint(other, EncodingForm::Exact)
         && fingerprint(one, EncodingForm::Readable) == fingerprint(other, EncodingForm::Readable)
 }
 
@@ -451,7 +451,7 @@ fn decode_on_this_stack<T: DeserializeOwned>(bytes: &[u8], depth_max: u16) -> Re
 
 fn dialect_of(form: u8) -> Result<Dialect, decode::Error> {
     match form {
-        MARKED => Ok(Dialect::Marked),
+        EXACT => Ok(Dialect::Exact),
         READABLE => Ok(Dialect::Readable),
         _ => Err(decode::Error::Syntax(format!("its form {form} is unknown here; a newer build wrote it"))),
     }

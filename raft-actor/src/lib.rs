@@ -104,8 +104,10 @@
 //!                      v                                               |
 //! +-[RaftNode]------------------+ --- BecameLeader, BecameFollower ----+
 //! |  for each Member with work: |
-//! |                             | --- Apply, Query, TakeSnapshot -----------> [StateMachineActor]
-//! |  Input, LocalChange         | <-- Applied, SnapshotDone -----------------   owns your state
+//! |                             | --- Rehearse -----------------------------> [StateMachineActor]
+//! |                             | <-- Rehearsed -----------------------------   owns your state,
+//! |                             | --- Apply, Query, TakeSnapshot ----------->   and a copy for
+//! |  Input, LocalChange         | <-- Applied, SnapshotDone -----------------   dry runs
 //! |    |                        |
 //! |    v                        | --- Persist, Flush -----------------------> [LogStorageActor]
 //! |  Raft::step, in one role:   | <-- Persisted -----------------------------   one for each host

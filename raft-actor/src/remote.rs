@@ -12,8 +12,8 @@ use serde::de::DeserializeOwned;
 pub use crate::callers::observation::{LastSeenAnswer, ObservedAnswer, encode_observation, encode_ping};
 use crate::callers::{Failure, Refusal, WriteError};
 use crate::encoding;
-pub use crate::state_machine::command::Sequence;
-use crate::state_machine::command::{self, SessionHeader};
+pub use crate::state_machine::entry::Sequence;
+use crate::state_machine::entry::{self, SessionHeader};
 use crate::state_machine::sessions;
 pub use crate::state_machine::waiters::HOLD_MAX;
 pub use crate::transport::client_notice::ClientNotice;
@@ -122,10 +122,10 @@ pub fn to_json(encoded: &[u8], expand: &dyn Fn(&str, &[u8]) -> Option<String>) -
 pub fn frame(sequence: Option<Sequence<'_>>, command: &[u8]) -> Result<Bytes, Malformed> {
     encoding::write_to_exact_buffer(|framed| {
         match sequence {
-            None => command::write_plain_header(framed),
+            None => entry::write_plain_header(framed),
             Some(Sequence { client, sequence, acknowledged, may_open }) => {
                 let once = SessionHeader { client, sequence, acknowledged, may_open };
-                command::begin_in_session(&once, framed).ok_or(Malformed)?;
+                entry::begin_in_session(&once, framed).ok_or(Malformed)?;
             }
         }
         framed.extend_from_slice(command);
@@ -146,7 +146,7 @@ pub fn frame_keyed<T: Serialize + DeserializeOwned + Send>(
     let hash = encoding::hash_command(&mut command);
     let encoded = encode_request(command);
     let (hash, encoded) = hash.ok().zip(encoded.ok()).ok_or(WriteError::BadRequest { reason: None })?;
-    let header = command::keyed::header(command::keyed::hash_key(key).ok_or(WriteError::BadKey {})?, hash, timeout);
+    let header = entry::keyed_header(entry::hash_key(key).ok_or(WriteError::BadKey {})?, hash, timeout);
     Ok([&header[..], &encoded].concat().into())
 }
 
@@ -165,7 +165,7 @@ pub fn response_of(answer: &[u8]) -> Result<&[u8], WriteError> {
 /// If the client's name is empty or too long.
 pub fn keep_alive(client: &str, acknowledged: u64) -> Result<Bytes, Malformed> {
     let mut framed = Vec::new();
-    command::keep_alive(client, acknowledged, &mut framed).ok_or(Malformed)?;
+    entry::keep_alive(client, acknowledged, &mut framed).ok_or(Malformed)?;
     Ok(Bytes::from(framed))
 }
 

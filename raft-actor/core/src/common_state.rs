@@ -274,7 +274,7 @@ impl CommonState {
         self.announced = LogIndex::ZERO;
         // The repair target referred to the previous leader's log. The next leader may still truncate those entries.
         self.repair_target = None;
-        if self.quorum.is_empty() && self.damage().is_some_and(|mark| !mark.is_fault()) {
+        if self.quorum.is_empty() && self.damage().is_some_and(|damage| !damage.is_fault()) {
             // This member rejoins and has no entries yet, so the next leader may belong to another founding.
             self.pledge = None;
         }

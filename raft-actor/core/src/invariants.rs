@@ -167,7 +167,7 @@ fn check_step(before: &InvariantState, after: &InvariantState, raft: &Raft) -> R
     let is_same_term = before.hard_state.term == after.hard_state.term;
     let is_vote_kept = before.hard_state.vote.is_none() || before.hard_state.vote == after.hard_state.vote;
     ensure!(!is_same_term || is_vote_kept, before, after);
-    // While a member runs, its log is marked as damaged only when its leader reports lost entries. The mark is removed
+    // While a member runs, its log is marked as damaged only when its leader reports lost entries. The damage is cleared
     // only while the member follows a leader. One damage id never replaces another.
     let has_changed = before.hard_state.damage != after.hard_state.damage;
     let is_one_damage = before.hard_state.damage.is_none() || after.hard_state.damage.is_none();

@@ -19,15 +19,15 @@
 //!   the old member has not voted. So the old vote need not be kept.
 //! - *Old configurations.* The new member does not campaign before it holds that leader's log through the target. So a
 //!   configuration that it only passes on the way gives it no right, even if it is the only voter there.
-//! - *Late repair targets.* A target counts only for the mark that it names. The mark is a hash of the old member's term,
-//!   last entry and own mark. If these are equal at two destructions, the server has acknowledged no further entry in
-//!   between, so a target for the first is high enough for the second. Other marks are equal with a chance of 2^-61.
+//! - *Late repair targets.* A target counts only for the damage id that it names. The damage id is a hash of the old member's term,
+//!   last entry and own damage id. If these are equal at two destructions, the server has acknowledged no further entry in
+//!   between, so a target for the first is high enough for the second. Other damage ids are equal with a chance of 2^-61.
 
 use rand::Rng;
 
 use crate::{DamageId, HardState, LogPosition, SeededRng};
 
-/// The highest three bits of the mark of a member that rejoins are 001. No other [`DamageId`] has these.
+/// The highest three bits of the damage id of a member that rejoins are 001. No other [`DamageId`] has these.
 const REJOINS: u64 = 1 << 61;
 
 impl HardState {
@@ -35,7 +35,7 @@ impl HardState {
     /// with this hard state whose log ended at `last`.
     #[must_use]
     pub fn for_rejoin(self, last: LogPosition) -> Self {
-        // The old mark comes first. At the end, it could cancel out the hash from which it was made.
+        // The old damage id comes first. At the end, it could cancel out the hash from which it was made.
         let state = self.damage.map(|id| id.0).into_iter().chain([self.term.get(), last.term.get(), last.index.get()]);
         let hash = state.fold(0, |hash: u64, number| SeededRng::from_seed(hash ^ number).next_u64());
         Self { term: self.term, vote: None, damage: Some(DamageId(REJOINS | (hash % REJOINS))) }
@@ -58,14 +58,14 @@ mod tests {
     use crate::{LogIndex, Round, Term};
 
     #[test]
-    fn different_members_leave_different_marks() {
-        let mut marks = BTreeSet::new();
+    fn different_members_leave_different_damage_ids() {
+        let mut ids = BTreeSet::new();
         for (term, last_term, index) in [(0, 0, 0), (2, 0, 0), (2, 2, 2), (2, 2, 3), (3, 2, 3), (3, 3, 2), (3, 3, 3)] {
             let mut state = HardState { term: Term::new(term), ..HardState::default() };
             for _ in 0..3 {
                 state = state.for_rejoin(LogPosition::new(Term::new(last_term), LogIndex::new(index)));
                 assert_eq!(state.term.get(), term);
-                assert!(state.damage.is_some_and(|mark| !mark.is_fault() && marks.insert(mark)));
+                assert!(state.damage.is_some_and(|id| !id.is_fault() && ids.insert(id)));
             }
         }
     }

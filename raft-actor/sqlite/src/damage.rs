@@ -12,7 +12,7 @@ use crate::connection::open_plain;
 use crate::errors::{error, shows_damage, unless_refused};
 
 /// The file that makes the next start check the database. Otherwise the member would be ready until it meets the damage again.
-const MARK_FILE: &str = "damaged";
+const DAMAGE_FILE: &str = "damaged";
 /// How SQLite's report begins if pages are damaged.
 pub(crate) const DAMAGED_PAGES: &str = "*** in database";
 
@@ -31,14 +31,14 @@ impl DamageWatch {
 
     /// Checks the whole file if an earlier run has met damage.
     pub(crate) fn check_if_marked(&self, file: &Path) -> io::Result<()> {
-        let mark = self.0.0.join(MARK_FILE);
-        if !mark.try_exists()? {
+        let damage_file = self.0.0.join(DAMAGE_FILE);
+        if !damage_file.try_exists()? {
             return Ok(());
         }
         if file.try_exists()? {
             check_file(file).map_err(|error| self.describe(error))?;
         }
-        fs::remove_file(mark)
+        fs::remove_file(damage_file)
     }
 
     /// Returns the error for the operator. Marks the file if it is damaged.
@@ -47,8 +47,8 @@ impl DamageWatch {
         if !shows_damage(&error) {
             return io::Error::other(format!("SQLite cannot use the database in {directory}: {error}"));
         }
-        // If the disk takes no mark either, the next start finds the damage only when it meets it.
-        drop(fs::write(self.0.0.join(MARK_FILE), error.to_string()));
+        // If the disk does not take this file either, the next start finds the damage only when it meets it.
+        drop(fs::write(self.0.0.join(DAMAGE_FILE), error.to_string()));
         io::Error::other(format!(
             "the database in {directory} is damaged: {:.300}. Check the disk, move that directory away, and start the node again. It then \
              builds the database from its snapshot and its log",

@@ -14,7 +14,7 @@ use super::reader::Reader;
 use super::skipped;
 use super::tokens::{Dialect, Loans, Tokens};
 use super::writer::{EncodingForm, Writable, write_stream};
-use super::{DEPTH_MAX, Encodable, MARKED, NOT_PLAIN, READABLE, ReadBackPolicy, SHALLOW, dialect_of, encode};
+use super::{DEPTH_MAX, EXACT, Encodable, NOT_PLAIN, READABLE, ReadBackPolicy, SHALLOW, dialect_of, encode};
 
 /// Size of the pieces in which a state is read. A smaller state is decoded in one piece.
 const PIECE_BYTES: usize = 64 << 10;
@@ -165,7 +165,7 @@ fn check_with(input: &mut dyn Read, read: fn(&mut dyn Read) -> io::Result<Box<dy
 fn reencoded_hash(state: &dyn Writable, head: [u8; 2], depth_max: u16) -> Option<u64> {
     let mut fingerprint = Fingerprint::new();
     let form = match head {
-        [NOT_PLAIN, MARKED] => EncodingForm::Marked,
+        [NOT_PLAIN, EXACT] => EncodingForm::Exact,
         [NOT_PLAIN, READABLE] => EncodingForm::Readable,
         _ => EncodingForm::Plain,
     };

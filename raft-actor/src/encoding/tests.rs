@@ -337,9 +337,9 @@ fn endless_nesting_is_refused() {
     let not = rmp_serde::to_vec_named(&Formula::Not(Box::new(Formula::Value))).unwrap();
     let not = &not[..not.len() - "Value".len() - 1];
     assert!(decode::<Formula>(&not.repeat(100_000)).is_err());
-    assert!(decode::<Formula>(&[&[NOT_PLAIN, MARKED], &not.repeat(100_000)[..]].concat()).is_err());
+    assert!(decode::<Formula>(&[&[NOT_PLAIN, EXACT], &not.repeat(100_000)[..]].concat()).is_err());
     assert!(decode::<serde_json::Value>(&[0x91; 100_000]).is_err());
-    assert!(decode::<RecursiveType>(&[NOT_PLAIN, MARKED, 5]).is_err());
+    assert!(decode::<RecursiveType>(&[NOT_PLAIN, EXACT, 5]).is_err());
 }
 
 #[test]
@@ -363,7 +363,7 @@ fn large_state_is_streamed_and_may_be_reordered() {
 #[test]
 fn deeply_nested_options_are_limited_in_total() {
     let is_read = |count: u16, somes: u8| {
-        let mut bytes = vec![NOT_PLAIN, MARKED, 0xdc];
+        let mut bytes = vec![NOT_PLAIN, EXACT, 0xdc];
         bytes.extend(count.to_be_bytes());
         bytes.extend([0xd5_u8, 0x53, 0, somes].repeat(usize::from(count)));
         decode::<serde::de::IgnoredAny>(&bytes).is_ok()
@@ -383,17 +383,17 @@ fn mutated_value_is_read_alike_from_memory_and_stream() {
         AnyValue::Bytes(Bytes::from_static(b"some bytes")),
         AnyValue::Map(BTreeMap::from([(None, AnyValue::Number(-300))])),
     ]));
-    assert!(sample.starts_with(&[NOT_PLAIN, MARKED]));
+    assert!(sample.starts_with(&[NOT_PLAIN, EXACT]));
     let mut accepted = 0;
     for bytes in crate::fuzz::mutations(&[&sample[2..]]) {
         let mut input = bytes.as_slice();
         let streamed = AnyValue::deserialize(&mut Reader::<true>(Tokens::from_stream(
             std::io::BufReader::new(&mut input),
-            Dialect::Marked,
+            Dialect::Exact,
             SHALLOW,
         )))
         .ok();
-        let in_memory = AnyValue::deserialize(&mut Reader::<true>(Tokens::new(&bytes, Dialect::Marked, SHALLOW))).ok();
+        let in_memory = AnyValue::deserialize(&mut Reader::<true>(Tokens::new(&bytes, Dialect::Exact, SHALLOW))).ok();
         assert_eq!(streamed, in_memory);
         accepted += usize::from(in_memory.is_some());
     }

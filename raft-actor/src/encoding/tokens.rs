@@ -34,7 +34,7 @@ const PLAIN_DEPTH_MAX: u16 = 1023;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Dialect {
     Plain,
-    Marked,
+    Exact,
     Readable,
     Record,
 }
@@ -323,9 +323,7 @@ impl<'de> Tokens<'de> {
         let token = match (self.dialect, content) {
             (Dialect::Plain | Dialect::Record, Some(text)) => from_utf8(text).map(Token::BorrowedText),
             (Dialect::Plain | Dialect::Record, None) => from_utf8(&self.buffer).map(Token::Text),
-            (Dialect::Marked | Dialect::Readable, _) => {
-                from_utf8(content.unwrap_or(&self.buffer)).map(Token::OwnedText)
-            }
+            (Dialect::Exact | Dialect::Readable, _) => from_utf8(content.unwrap_or(&self.buffer)).map(Token::OwnedText),
         };
         match token {
             Err(error) if self.dialect == Dialect::Plain => {
@@ -347,7 +345,7 @@ impl<'de> Tokens<'de> {
         self.level.left = 0;
         Ok(match self.dialect {
             Dialect::Plain | Dialect::Record => content.map_or(Token::Bytes(&self.buffer), Token::BorrowedBytes),
-            Dialect::Marked | Dialect::Readable => Token::OwnedBytes(content.unwrap_or(&self.buffer)),
+            Dialect::Exact | Dialect::Readable => Token::OwnedBytes(content.unwrap_or(&self.buffer)),
         })
     }
 

@@ -28,8 +28,8 @@ pub(super) enum EncodingForm {
     /// MessagePack with named fields, as rmp-serde writes it.
     Plain,
     /// Like `Plain`, but with [`SOME_AROUND_NIL`] where plain MessagePack has a nil for a `Some`.
-    Marked,
-    /// Like `Marked`, but types that have a human-readable form are written in that form.
+    Exact,
+    /// Like `Exact`, but types that have a human-readable form are written in that form.
     Readable,
 }
 
@@ -290,7 +290,7 @@ impl<'w, 'a> Serializer for ValueWriter<'w, 'a> {
         self.out.notes.has_two_forms.set(true);
         match self.out.form {
             EncodingForm::Plain => self.out.header(false, 0),
-            EncodingForm::Marked | EncodingForm::Readable => self.serialize_unit(),
+            EncodingForm::Exact | EncodingForm::Readable => self.serialize_unit(),
         }
     }
 

@@ -51,7 +51,7 @@ const STOP: &[u8] = b"stop";
 /// The bit in the id of a group that marks the requests which a host sends as a client, and their replies.
 const CLIENT_MARK: u64 = 1 << 63;
 
-pub(crate) fn has_client_mark(group: GroupId) -> bool {
+pub(crate) fn has_client_bit(group: GroupId) -> bool {
     group.get() & CLIENT_MARK != 0
 }
 
@@ -65,7 +65,7 @@ pub(crate) fn encode_for_client(group: GroupId, message: Carried) -> (GroupId, B
     }
 }
 
-/// Returns the group and the message that were sent with the client's mark, or `None` if no client sends such a body.
+/// Returns the group and the message that were sent with the client's bit, or `None` if no client sends such a body.
 pub(crate) fn decode_for_client(marked: GroupId, body: Body) -> Option<(GroupId, Carried)> {
     let group = GroupId::new(marked.get() & !CLIENT_MARK);
     match body {

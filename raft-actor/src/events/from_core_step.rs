@@ -51,14 +51,14 @@ impl StateBeforeStep {
             durable: raft.durable(),
             commit: raft.commit(),
             applied: raft.applied(),
-            configured: configuration_mark(raft),
+            configured: configuration_state(raft),
             input: input.and_then(|input| input_event(raft, input)),
         }
     }
 
     fn into_events(self, raft: &Raft, effects: &[Effect]) -> Vec<EventKind> {
         let mut kinds = Vec::new();
-        let configured_now = configuration_mark(raft);
+        let configured_now = configuration_state(raft);
         let StateBeforeStep { role, durable, commit, applied, configured, input } = self;
         kinds.extend(input);
         effects.iter().for_each(|effect| push_effect_events(role, raft, effect, &mut kinds));
@@ -82,7 +82,7 @@ impl StateBeforeStep {
     }
 }
 
-fn configuration_mark(raft: &Raft) -> ConfigurationCommitState {
+fn configuration_state(raft: &Raft) -> ConfigurationCommitState {
     let at = raft.log().configured_at();
     (at, raft.commit() >= at.index)
 }

@@ -17,7 +17,7 @@ use crate::clock::Clock;
 use crate::encoding::hash_command;
 use crate::messages::HandlesCommand;
 use crate::state_machine::StateMachine;
-use crate::state_machine::command::keyed::{self, KeyHashes};
+use crate::state_machine::entry::{self, KeyHashes};
 
 /// A handle for one command with an idempotency key. [`RaftHandle::once`] returns it.
 #[must_use = "nothing is written before `call` or `apply_once`"]
@@ -49,7 +49,7 @@ impl<S: StateMachine> RaftHandle<S> {
     pub fn once(&self, key: Option<impl AsRef<[u8]>>) -> KeyedHandle<S> {
         KeyedHandle {
             raft: self.clone(),
-            key: key.map(|key| keyed::hash_key(key.as_ref()).ok_or(WriteError::BadKey {})),
+            key: key.map(|key| entry::hash_key(key.as_ref()).ok_or(WriteError::BadKey {})),
         }
     }
 }
@@ -108,7 +108,7 @@ impl<S: StateMachine> KeyedHandle<S> {
         timeout: Duration,
     ) -> Result<Bytes, WriteError> {
         let hash = hash_command(&mut command);
-        let mut framed = keyed::header(key?, *hash.as_ref().unwrap_or(&0), timeout);
+        let mut framed = entry::keyed_header(key?, *hash.as_ref().unwrap_or(&0), timeout);
         // Encode even without a hash. The encoder has the better error, and drops a deeply nested command on a large stack.
         raft.queue().encode(command, &mut framed, 0)?;
         match hash {

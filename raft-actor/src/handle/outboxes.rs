@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::{RaftAdmin, ReadError, WriteError};
 use crate::collections::OutboxStep;
 use crate::encoding::encode_into;
-use crate::state_machine::{OutboxReport, command};
+use crate::state_machine::{OutboxReport, entry};
 
 /// The first order in a group with an earlier revision only makes the leader raise it.
 const PAUSE_ATTEMPTS: usize = 8;
@@ -88,7 +88,7 @@ impl RaftAdmin {
         let before = self.outbox(name).await?;
         let queue = &self.node.queue;
         let mut framed = Vec::new();
-        command::write_plain_header(&mut framed);
+        entry::write_plain_header(&mut framed);
         encode_into(&BTreeMap::from([(name, step)]), &mut framed).expect("it has only numbers and a text");
         let framed = framed.into();
         // A handwritten state machine may have reported another name than that of its command.

@@ -24,8 +24,8 @@ use crate::callers::slots::{CallerFuture, ReturnedQueryRunner, SlotPage, WakeUp}
 use crate::callers::{Failure, RequestKind, WaitingCallers};
 use crate::clock::Clock;
 use crate::encoding::{decode, encode_request, with_scratch, write_to_exact_buffer};
-use crate::state_machine::command::{self, FramedCommand, SessionHeader};
-use crate::state_machine::on_disk::start::CommandCheck;
+use crate::state_machine::CommandCheck;
+use crate::state_machine::entry::{self, DecodedEntry, Deduplication, SessionHeader};
 use crate::state_machine::views::{Consistency, SharedLease, Views};
 use crate::state_machine::{ReadRequests, StateMachine, WriteRequests};
 
@@ -109,7 +109,7 @@ impl<S: StateMachine> RequestQueue<S> {
             closed: None,
             admission: AdmissionControl::new(limits),
             writes: IncomingCallers::new(None),
-            commands: CommandPacker::leaving_room(command::TICK_BYTES),
+            commands: CommandPacker::leaving_room(entry::TICK_BYTES),
             reads: IncomingCallers::new(resume.clone()),
             lease_reads: IncomingCallers::new(resume.clone()),
             local_reads: IncomingCallers::new(resume),
@@ -180,8 +180,8 @@ impl<S: StateMachine> RequestQueue<S> {
         command: S::Command,
     ) -> Result<Bytes, Failure> {
         write_to_exact_buffer(|framed| {
-            command::begin_in_session(once, framed).ok_or(Failure::BadRequest)?;
-            command::ask_for_lifetime(framed, lifetime);
+            entry::begin_in_session(once, framed).ok_or(Failure::BadRequest)?;
+            entry::ask_for_lifetime(framed, lifetime);
             self.encode(command, framed, 0)
         })
     }
@@ -189,7 +189,7 @@ impl<S: StateMachine> RequestQueue<S> {
     /// Encodes a command that does not go through the queue.
     pub(crate) fn encode_unqueued_command(&self, command: S::Command) -> Result<Bytes, Failure> {
         write_to_exact_buffer(|framed| {
-            command::write_plain_header(framed);
+            entry::write_plain_header(framed);
             self.encode(command, framed, 0)
         })
     }
@@ -243,7 +243,7 @@ impl<S: StateMachine> RequestQueue<S> {
     /// Encodes a command without a session, and appends it to `out`.
     fn encode_plain(&self, command: S::Command, out: &mut Vec<u8>) -> Result<EncodedCommand, Failure> {
         let begin = out.len();
-        command::write_plain_header(out);
+        entry::write_plain_header(out);
         self.encode(command, out, begin).inspect_err(|_| out.truncate(begin))?;
         if out.len() - begin <= CommandPacker::COPIED_BYTES_MAX {
             return Ok(EncodedCommand::Small(begin..out.len()));
@@ -494,24 +494,42 @@ impl<S: StateMachine> TypeErasedQueue for RequestQueue<S> {
     }
 
     fn frees_space(&self, bytes: &[u8]) -> bool {
-        let command = command::parse_past_key(bytes).and_then(|framed| framed.command);
-        command.is_some_and(|command| {
-            decode::<S::Command>(command).is_ok_and(|command| (const { S::HOOKS.is_taken_on_low_disk })(&command))
-        })
+        let command = DecodedEntry::decode(bytes).command();
+        let command = command.and_then(|command| decode::<S::Command>(command.bytes).ok());
+        command.is_some_and(|command| (const { S::HOOKS.is_taken_on_low_disk })(&command))
     }
 
     fn validate_commands(&self, requests: &[Bytes]) -> Vec<bool> {
-        let is_command = |bytes: &Bytes| {
-            let is_one = |framed: FramedCommand<'_>| match framed {
-                FramedCommand { command: None, .. } => true,
-                FramedCommand { once, command: Some(command) } => {
-                    once.is_none_or(|(once, _)| once.is_plausible())
-                        && decode::<S::Command>(command).is_ok_and(|command| self.check(&command).is_ok())
-                }
-            };
+        let is_valid_command =
+            |bytes: &[u8]| decode::<S::Command>(bytes).is_ok_and(|command| self.check(&command).is_ok());
+        let is_valid = |bytes: &Bytes| {
             bytes.len() as u64 <= self.limits.effective_command_bytes_max()
-                && command::parse_past_key(bytes).is_some_and(is_one)
+                && may_be_forwarded(bytes, &is_valid_command)
         };
-        requests.iter().map(is_command).collect()
+        requests.iter().map(is_valid).collect()
+    }
+}
+
+/// Returns whether a leader takes this entry from another node or from a client.
+fn may_be_forwarded(framed: &[u8], is_valid_command: &dyn Fn(&[u8]) -> bool) -> bool {
+    match DecodedEntry::decode(framed) {
+        DecodedEntry::Command(command) => match command.deduplication {
+            Deduplication::Session(session) if !session.header.is_plausible() => false,
+            Deduplication::None | Deduplication::Session(_) | Deduplication::Key { .. } => {
+                is_valid_command(command.bytes)
+            }
+        },
+        DecodedEntry::KeepAlive(_)
+        | DecodedEntry::Tick(_)
+        | DecodedEntry::InitialState { .. }
+        | DecodedEntry::FirstState { .. }
+        | DecodedEntry::OwnFirstState(_)
+        | DecodedEntry::Check(_) => true,
+        DecodedEntry::Version { .. }
+        | DecodedEntry::Preamble(_)
+        | DecodedEntry::Purge { .. }
+        | DecodedEntry::Repair { .. }
+        | DecodedEntry::Marked { .. }
+        | DecodedEntry::Unknown => false,
     }
 }

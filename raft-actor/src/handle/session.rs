@@ -15,8 +15,8 @@ use super::queue::RequestQueue;
 use super::raft_handle::RaftHandle;
 use crate::callers::slots::CallerFuture;
 use crate::client::engine::{Attempts, CallOrder, ClientSession, Opening, Repetition, Route, safe_time};
-use crate::state_machine::command::Sequence;
-use crate::state_machine::command::{self, SessionHeader};
+use crate::state_machine::entry::Sequence;
+use crate::state_machine::entry::{self, SessionHeader};
 use crate::state_machine::{StateMachine, WriteRequests};
 
 /// A client whose commands are applied exactly once.
@@ -287,11 +287,11 @@ impl RetriedCommand {
             return Err(error);
         }
         self.attempts.on_write_error(error, (self.attempt_deadline..self.deadline).contains(&now))?;
-        let could_open = command::client_opening_session(&self.framed).is_some();
+        let could_open = entry::client_opening_session(&self.framed).is_some();
         let may_open = could_open && self.may_still_open(now).ok_or(WriteError::SessionExpired {})?;
         if could_open && !may_open {
             let mut framed = self.framed.to_vec();
-            command::forbid_new_session(&mut framed);
+            entry::forbid_new_session(&mut framed);
             self.framed = framed.into();
         }
         self.begin_attempt(may_open, now);

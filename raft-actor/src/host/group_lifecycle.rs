@@ -37,7 +37,7 @@ use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::waiters::WaiterLimit;
 use crate::state_machine::{
     ApplyLimit, LoadedMachineProgress, MachineActorSetup, MachineReportRecipients, Needs, NoteWriter, SharedBacklog,
-    SharedSessions, StateMachineActor,
+    SharedSessions, StateMachineActor, entry,
 };
 use crate::transport::Outbound;
 
@@ -261,7 +261,8 @@ impl HostActor {
             let mut needs = machine.initial.needs;
             needs.add(Needs::rules_of(config.needed_revision(is_supervised)));
             let initial_digest = machine.initial_digest.and_then(|digest| digest.compute(&|| true).ok());
-            let initial_state_entry = machine.initial.into_entry(build, initial_digest.map(|hash| hash.whole));
+            let initial_state_entry =
+                entry::initial_state_entry(machine.initial, build, initial_digest.map(|hash| hash.whole));
             let preamble_note = machine.preamble_note;
             let machine = start_machine(Box::new(|| (machine.into_actor)(parts)), machines.as_ref());
             storage.do_send(LogReplyRecipients { group, failed: node.recipient(), space_notices: node.recipient() });

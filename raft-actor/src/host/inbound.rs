@@ -395,7 +395,7 @@ impl Inbound for HostInbound {
         }
         let group = envelope.group;
         let from = envelope.from;
-        if released_forms::has_client_mark(group)
+        if released_forms::has_client_bit(group)
             && let Some(extension) = self.extension()
         {
             return extension.receive_released_form(from, group, envelope.body, credit);

@@ -20,7 +20,7 @@ use super::reconcile_group::{OpenedGroup, stored_state};
 use crate::clock::Clock;
 use crate::history::{TERMS_APART, index_above};
 use crate::log_storage::{GroupWrite, LogReader, LogStorage};
-use crate::state_machine::{LoadedMachineProgress, MachineError, SnapshotError, command, on_disk};
+use crate::state_machine::{LoadedMachineProgress, MachineError, SnapshotError, disk_commits, entry};
 
 /// Maximum size of the entries that are read and applied at a time.
 const BATCH_BYTES_MAX: u64 = 4 << 20;
@@ -69,7 +69,7 @@ impl OpenedGroup {
         let mut sessions = loaded.sessions.frozen();
         sessions.gaps.add(committed, above);
         sessions.history = sessions.history.in_term(configured_at.term);
-        machine.on_disk().map_or(Ok(()), on_disk::sync)?;
+        machine.on_disk().map_or(Ok(()), disk_commits::sync)?;
         match machine.save(snapshots, covered.clone(), &sessions) {
             Ok(_) => {}
             // Another attempt would fail too, and the data would be out of reach.
@@ -150,7 +150,7 @@ impl OpenedGroup {
             }
             for entry in entries.iter() {
                 if let Payload::Command(framed) = &entry.payload
-                    && let Some(lag) = command::commit_lag(framed)
+                    && let Some(lag) = entry::commit_lag(framed)
                 {
                     committed = committed.max(LogIndex::new(next.get().saturating_sub(lag)));
                 }
@@ -164,7 +164,7 @@ impl OpenedGroup {
 
 /// Clears the hard state's note that entries were discarded, after the state machine and the log agree. Returns the new
 /// hard state.
-pub(super) fn clear_discarded_mark(
+pub(super) fn clear_discarded_note(
     storage: &mut dyn LogStorage,
     group: GroupId,
     hard_state: HardState,

@@ -14,9 +14,9 @@ use super::StartError;
 use super::any_machine::AnyMachine;
 use super::open_storage::StorageLocation;
 use crate::log_storage::{GroupWrite, LogStorage, RecoveredGroup, is_configured_in_snapshot};
-use crate::state_machine::on_disk::{self, StoredRecordTracker, StoredState};
+use crate::state_machine::disk_commits::{self, StoredRecordTracker, StoredState};
 use crate::state_machine::snapshots::{SnapshotFile, SnapshotStore};
-use crate::state_machine::{LoadedMachineProgress, MachineError, StateOwner};
+use crate::state_machine::{LastCommit, LoadedMachineProgress, MachineError, StateOwner};
 
 /// Reads a group's log. If a crash prevented the log from being reset to the newest snapshot, resets it first.
 pub(super) fn recover(
@@ -106,7 +106,7 @@ impl OpenedGroup {
             return Ok(false);
         }
         tracing::info!(position = %covered.position, "the state machine holds what the damaged log has lost");
-        machine.on_disk().map_or(Ok(()), on_disk::sync)?;
+        machine.on_disk().map_or(Ok(()), disk_commits::sync)?;
         machine.save(snapshots, covered, &sessions)?;
         Ok(true)
     }
@@ -169,15 +169,8 @@ impl LoadedMachineProgress {
         owner: &StateOwner,
     ) -> Result<(), MachineError> {
         let Some(disk) = machine.on_disk() else { return Ok(()) };
-        on_disk::commit(
-            disk,
-            owner,
-            &self.covered,
-            &mut self.sessions,
-            &mut self.stored,
-            &on_disk::LastCommit::default(),
-        )?;
-        on_disk::sync(disk)
+        disk_commits::commit(disk, owner, &self.covered, &mut self.sessions, &mut self.stored, &LastCommit::default())?;
+        disk_commits::sync(disk)
     }
 }
 
@@ -185,7 +178,7 @@ impl LoadedMachineProgress {
 /// memory, is new, or stores no such records.
 pub(super) fn stored_state(machine: &mut AnyMachine, owner: &StateOwner) -> Result<Option<StoredState>, MachineError> {
     let Some(disk) = machine.on_disk() else { return Ok(None) };
-    let Some(mut held) = on_disk::read_stored(disk, owner)? else { return Ok(None) };
+    let Some(mut held) = disk_commits::read_stored(disk, owner)? else { return Ok(None) };
     machine.check_stored(&mut held.sessions).map_err(|source| MachineError::Failed { action: "continue", source })?;
     let records = held.covered.position.index;
     match machine.durable_through() {

@@ -3,7 +3,7 @@
 //! Only a leader can tell which entries are committed. So a member without one has applied less than its group may have acknowledged, and
 //! after a restart nothing but its snapshot. This applies the whole log to another state machine, and changes nothing on the disk.
 //!
-//! As at a start, a changed build must not change the past. So it continues from the state of the last stop, or has to reach the last mark.
+//! As at a start, a changed build must not change the past. So it continues from the state of the last stop, or has to reach the last recorded state.
 
 use std::io;
 use std::pin::pin;
@@ -75,8 +75,8 @@ fn salvage<'a>(
 ) -> BoxFuture<'a, Result<SalvagedState<AnyMachine>, GroupError>> {
     Box::pin(async move {
         let mut machine = new();
-        let (mut stored, mark) = StoredMember::open(host, group, &mut machine).await?;
-        if let Some((position, hash)) = mark {
+        let (mut stored, recorded) = StoredMember::open(host, group, &mut machine).await?;
+        if let Some((position, hash)) = recorded {
             let replayed = Arc::new(stored.clone()).replay_on_thread(host, machine, position.index).await?;
             let differs = move || match replayed {
                 Ok((machine, end)) => {
@@ -130,7 +130,7 @@ struct StoredMember {
 }
 
 impl StoredMember {
-    /// Also returns the last mark, if another build has made it and a replay leads there. `machine` only shows the build.
+    /// Also returns the last recorded state, if another build has recorded it and a replay leads there. `machine` only shows the build.
     async fn open(
         host: &RaftHost,
         group: GroupId,
@@ -179,8 +179,8 @@ impl StoredMember {
         let counts =
             |position: LogPosition| is_changed && !is_accepted && position.index > after && log.contains(position);
         let at_stop = earlier.at_stop.filter(|file| counts(file.meta().position));
-        let mark = earlier.last.filter(|(position, _)| at_stop.is_none() && counts(*position));
-        Ok((Self { owner, snapshot: at_stop.or(snapshot), log, reader, clock, finish: None }, mark))
+        let recorded = earlier.last.filter(|(position, _)| at_stop.is_none() && counts(*position));
+        Ok((Self { owner, snapshot: at_stop.or(snapshot), log, reader, clock, finish: None }, recorded))
     }
 
     /// A thread whose state machine does not return is left behind, like that of the member itself.

@@ -11,7 +11,7 @@ use super::any_machine::{AnyMachine, StartedGroup};
 use super::group_lifecycle::GroupToStart;
 use super::group_table::GroupClaim;
 use super::member_options::MemberConfig;
-use super::new_history::clear_discarded_mark;
+use super::new_history::clear_discarded_note;
 use super::open_storage::GROUP;
 use super::raft_host::RaftHost;
 use super::reconcile_group::{OpenedGroup, recover};
@@ -19,8 +19,8 @@ use super::threads::run_on_new_thread;
 use super::{GroupError, StartError};
 use crate::log_storage::RecoveredGroup;
 use crate::state_machine::MachineError;
+use crate::state_machine::entry::PREAMBLE_HEAD_BYTES;
 use crate::state_machine::guard::RecordFile;
-use crate::state_machine::on_disk::preamble::PREAMBLE_HEAD_BYTES;
 use crate::state_machine::snapshots::SnapshotStore;
 
 /// Whether a group stops together with its host, or on its own.
@@ -76,7 +76,7 @@ impl RaftHost {
         if opened.has_discarded_entries() {
             let hard_state = opened.recovered.hard_state;
             opened.recovered.hard_state =
-                self.run_on_log(move |log| clear_discarded_mark(log, group, hard_state)).await??;
+                self.run_on_log(move |log| clear_discarded_note(log, group, hard_state)).await??;
         }
         check_preamble_fits(&mut opened.machine, config.queue_limits.effective_command_bytes_max())?;
         // A recovery drops a fatal entry only on a host that has no other group than this one.

@@ -177,7 +177,7 @@ pub trait LogStorage: Send + 'static {
     }
 
     /// Closes the log when the host shuts down normally. Nothing is written after this. The log should mark its end
-    /// now, so that the next opening notices damage to the last batch. Without a mark, this damage could look like an
+    /// now, so that the next opening notices damage to the last batch. Otherwise this damage could look like an
     /// interrupted write, and the batch would be dropped without a warning although it was acknowledged.
     ///
     /// # Errors

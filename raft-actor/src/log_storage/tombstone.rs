@@ -1,7 +1,7 @@
 //! Destroys a group in a log, and lets it return.
 //!
-//! A tombstone has the last possible term, so its vote and its mark mean nothing to Raft. They hold the term and the
-//! mark with which a new member [rejoins](HardState::for_rejoin). So every log storage and every earlier build can keep
+//! A tombstone has the last possible term, so its vote and its damage id mean nothing to Raft. They hold the term and the
+//! damage id with which a new member [rejoins](HardState::for_rejoin). So every log storage and every earlier build can keep
 //! them, and one record decides after a crash whether the group is destroyed: the hard state is written first when the
 //! group is destroyed, and last when it returns.
 
@@ -12,8 +12,12 @@ use super::{GroupId, GroupWrite, HardState, LogError, LogPosition, LogStorage, L
 /// Returns the hard state with which a new member begins. `None` if `stored` is no tombstone, or a final one.
 pub(super) fn next_member(stored: HardState) -> Option<HardState> {
     let term = Term::new(stored.vote?.get());
-    let mark = stored.damage?;
-    (stored.term == TOMBSTONE.term && !mark.is_fault()).then_some(HardState { term, vote: None, damage: Some(mark) })
+    let damage = stored.damage?;
+    (stored.term == TOMBSTONE.term && !damage.is_fault()).then_some(HardState {
+        term,
+        vote: None,
+        damage: Some(damage),
+    })
 }
 
 /// Destroys a group durably. Its member must have stopped.

@@ -1,4 +1,4 @@
-//! A member's side of a [repair](crate::state_machine::guard::repair): it passes on the operator's steps, carries them out, and
+//! A member's side of a repair (`state_machine/parts/guard/repair.rs`): it passes on the operator's steps, carries them out, and
 //! fetches or sends the state.
 //!
 //! The state travels as a snapshot, but not through the core, whose log lacks nothing. A member that waits asks the others in turn. It

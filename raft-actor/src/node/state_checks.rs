@@ -21,7 +21,7 @@ use crate::handle::{ClientQueue, ReadError, StateCheck, StateCheckError, StopRea
 use crate::latency::Histogram;
 use crate::state_machine::guard::{GuardOrder, RecentDigests};
 use crate::state_machine::snapshots::SnapshotStore;
-use crate::state_machine::{HostBudget, command};
+use crate::state_machine::{HostBudget, entry};
 
 mod first_difference;
 mod prompt;
@@ -116,7 +116,7 @@ impl StateChecks {
             };
             self.permit = Some((permit, cx.now.after(cx.raft.settings().election_timeout_min())));
         }
-        queue.write_unanswered(command::check_entry().into(), until);
+        queue.write_unanswered(entry::check_entry().into(), until);
     }
 
     /// The state machine has reached the entry of a check.

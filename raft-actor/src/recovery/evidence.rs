@@ -18,7 +18,7 @@ use super::{CutRefusal, RecoveryError};
 use crate::log_storage::directory::evidence_file;
 use crate::log_storage::disk::{Disk, HostDisk, ReadOnlyDisk};
 use crate::log_storage::{DataDirectory, Identity, SalvagedGroup, SealedFile};
-use crate::state_machine::{ApplyRecord, command};
+use crate::state_machine::{ApplyRecord, entry};
 use crate::transport::{ClusterIncarnationId, DirectoryId};
 
 /// The group of a host that has only one.
@@ -172,7 +172,7 @@ pub(super) fn members_at(
     let (since, current) = in_log.next().or(in_snapshot).ok_or_else(not_stopped)?;
     let mut members = disks(current.members(), current, identity);
     let shows_commit = |index: LogIndex, framed: &[u8]| {
-        command::commit_lag(framed).is_some_and(|lag| index.get().saturating_sub(lag) >= since.get())
+        entry::commit_lag(framed).is_some_and(|lag| index.get().saturating_sub(lag) >= since.get())
     };
     let after = since.max(log.base.index);
     if since > LogIndex::new(1) && !survey.log.has_command(log, (after, entry), &shows_commit)? {

@@ -10,7 +10,7 @@
 //!
 //! **Nothing that was acknowledged is dropped.** A write is acknowledged only by a leader that has applied it, and a
 //! read sees only applied entries. Members apply in order, so by (2) none has applied anything after *K*.
-//! `state_machine/apply_limit.rs` shows why a member's limit holds for all its runs, and `evidence.rs` why it stays true.
+//! `state_machine/parts/apply_limit.rs` shows why a member's limit holds for all its runs, and `evidence.rs` why it stays true.
 //!
 //! **No leader is overlooked.** The recovered member has the committed log beyond *K*, so it knows the members there.
 //! A later configuration is committed only if a majority of the voters before it has it in their logs. These voters

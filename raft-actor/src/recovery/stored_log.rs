@@ -16,8 +16,7 @@ use crate::encoding::to_json;
 use crate::log_storage::directory::{WAL_DIRECTORY, read_identity};
 use crate::log_storage::disk::{Disk, ReadOnlyDisk};
 use crate::log_storage::{LogError, LogWindow, WindowReader};
-use crate::state_machine::command::{self, keyed};
-use crate::state_machine::supervision::mark;
+use crate::state_machine::entry::{self, DecodedEntry, Deduplication, Mark};
 
 /// Maximum number of entries whose locations are in memory. They take about 30 MB.
 const WINDOW_ENTRIES_MAX: usize = 1 << 19;
@@ -83,14 +82,37 @@ impl StoredCommand {
 
     /// Returns `None` for an entry of the library itself.
     fn parse(index: LogIndex, term: Term, framed: &[u8]) -> Option<Self> {
-        let (failed_handlers, framed) =
-            mark::split(framed).map_or((None, framed), |(marked, framed)| (Some(marked), framed));
-        let failed_handlers = failed_handlers.map(|marked| if marked == [mark::REFUSED] { Vec::new() } else { marked });
-        let parsed = command::parse_past_key(framed)?;
-        let bytes = parsed.command?.to_vec();
-        let session = parsed.once.map(|(header, _)| (header.client.to_owned(), header.sequence));
-        let key_hash = keyed::parse(framed).map(|keyed| u128::from_le_bytes(keyed.key));
-        Some(Self { index, term, bytes, session, key_hash, failed_handlers })
+        let command = match DecodedEntry::decode(framed) {
+            DecodedEntry::Command(command) => command,
+            DecodedEntry::Marked { mark, unmarked } => {
+                let failed_handlers = match mark {
+                    Mark::Failed | Mark::Refused => Vec::new(),
+                    Mark::Handlers(numbers) => numbers.to_vec(),
+                };
+                return Some(Self { failed_handlers: Some(failed_handlers), ..Self::parse(index, term, unmarked)? });
+            }
+            DecodedEntry::KeepAlive(_)
+            | DecodedEntry::Tick(_)
+            | DecodedEntry::InitialState { .. }
+            | DecodedEntry::FirstState { .. }
+            | DecodedEntry::OwnFirstState(_)
+            | DecodedEntry::Check(_)
+            | DecodedEntry::Version { .. }
+            | DecodedEntry::Preamble(_)
+            | DecodedEntry::Purge { .. }
+            | DecodedEntry::Repair { .. }
+            | DecodedEntry::Unknown => return None,
+        };
+        let mut stored =
+            Self { index, term, bytes: command.bytes.to_vec(), session: None, key_hash: None, failed_handlers: None };
+        match command.deduplication {
+            Deduplication::None => {}
+            Deduplication::Session(session) => {
+                stored.session = Some((session.header.client.to_owned(), session.header.sequence))
+            }
+            Deduplication::Key { key, .. } => stored.key_hash = Some(u128::from_le_bytes(key.key)),
+        }
+        Some(stored)
     }
 }
 
@@ -107,7 +129,7 @@ impl LogSource {
     fn scan(&self, from: LogIndex) -> Result<WindowReader, RecoveryError> {
         DirectoryContents::check_has_node_data(self.disk.as_ref(), &self.path)?;
         let scan = || {
-            let window = LogWindow::new(self.group, from, self.window_entries_max, command::commit_lag);
+            let window = LogWindow::new(self.group, from, self.window_entries_max, entry::commit_lag);
             WindowReader::scan(self.disk.as_ref(), &self.path.join(WAL_DIRECTORY), window)
         };
         for _ in 1..SCANS_MAX {

@@ -19,9 +19,8 @@ use super::{CutRefusal, RecoveryError, RecoveryReport, UnprovenEntry};
 use crate::log_storage::directory::evidence_file;
 use crate::log_storage::disk::{Disk, HostDisk, ReadOnlyDisk};
 use crate::log_storage::{Identity, KeptGroup, LogStorage, SealedFile, TOMBSTONE, Wal, WalOptions, io_error, rewrite};
-use crate::state_machine::command;
+use crate::state_machine::entry::{self, DecodedEntry};
 use crate::state_machine::snapshots::{APPLY_NOTE_FILE, APPLY_RECORD_FILE};
-use crate::state_machine::supervision::mark;
 
 /// What [`drop_without_proof`] does.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -152,9 +151,9 @@ fn plan_mark(
     let dropped = Some((index, case.last_lost()));
     let marked = Cell::new(None);
     let mark = |_, stored: &[u8]| {
-        let framed = mark::split(stored).map_or(stored, |(_, framed)| framed);
-        marked.set(Some(mark::entry(&[], framed)));
-        command::parse_past_key(framed).is_some_and(|parsed| parsed.command.is_some())
+        let (_, unmarked) = DecodedEntry::split_mark(stored);
+        marked.set(Some(entry::failed_entry(unmarked)));
+        can_be_dropped(unmarked)
     };
     // A member without the entry gets the marked one from its leader.
     if case.log.position_at(index) == Some(position)
@@ -164,4 +163,23 @@ fn plan_mark(
     }
     let dropped = DroppedEntries { group: case.group, dropped, recovery: None, other_members };
     Ok((dropped, Replacement { term, marked: marked.take() }))
+}
+
+/// Only a command of the application can be dropped, because the group relies on the effects of the library's own entries.
+fn can_be_dropped(unmarked: &[u8]) -> bool {
+    match DecodedEntry::decode(unmarked) {
+        DecodedEntry::Command(_) => true,
+        DecodedEntry::KeepAlive(_)
+        | DecodedEntry::Tick(_)
+        | DecodedEntry::InitialState { .. }
+        | DecodedEntry::FirstState { .. }
+        | DecodedEntry::OwnFirstState(_)
+        | DecodedEntry::Check(_)
+        | DecodedEntry::Version { .. }
+        | DecodedEntry::Preamble(_)
+        | DecodedEntry::Purge { .. }
+        | DecodedEntry::Repair { .. }
+        | DecodedEntry::Marked { .. }
+        | DecodedEntry::Unknown => false,
+    }
 }

@@ -281,7 +281,7 @@ fn commands(first: u64, commands: impl Into<Commands>) -> Entries {
 }
 
 fn command(word: &str) -> Bytes {
-    super::command::plain(&item(word))
+    entry::plain(&item(word))
 }
 
 #[actix_rt::test]
@@ -423,7 +423,7 @@ async fn undecodable_committed_command_is_never_skipped() {
     bench.apply(4, &["d"]);
     let (applied, stopped) = bench.take_messages().await;
     assert_eq!(applied, [1]);
-    let [StateMachineStopped::Poisoned(crate::callers::UndecodableEntry { index, reason: error, .. })] = &stopped[..]
+    let [StateMachineStopped::Halted(crate::callers::UndecodableEntry { index, reason: error, .. })] = &stopped[..]
     else {
         panic!("{stopped:?}")
     };

@@ -129,7 +129,8 @@ fn modules_of_raftctl_form_no_cycle() {
     assert_no_cycle("raft-actor/ctl/src");
 }
 
-fn assert_no_cycle(folder: &str) {
+/// Returns the modules of a package, each with the other modules that it uses.
+fn uses_of_modules(folder: &str) -> BTreeMap<String, BTreeSet<String>> {
     let module_of = |file: &str| {
         let path = file[folder.len()..].trim_end_matches(".rs").trim_end_matches("/mod").trim_end_matches("/lib");
         format!("crate{}", path.replace('/', "::"))
@@ -140,25 +141,62 @@ fn assert_no_cycle(folder: &str) {
     for (module, text) in &code {
         // A macro's `$crate::` is resolved where the macro is used.
         let used = paths(&text.replace("$crate::", "::")).into_iter().filter_map(|path| {
-            let absolute = match path.split_once("::")? {
-                ("crate", _) => path,
-                ("super", rest) => format!("{}::{rest}", parent(module)?),
-                _ => format!("{module}::{path}"),
+            let absolute = if path.starts_with("crate::") {
+                path
+            } else {
+                let rest = path.trim_start_matches("super::");
+                let levels = (path.len() - rest.len()) / "super::".len();
+                let base = std::iter::successors(Some(module.clone()), |path| parent(path)).nth(levels)?;
+                format!("{base}::{rest}")
             };
             std::iter::successors(Some(absolute), |path| parent(path)).find(|path| code.contains_key(path))
         });
-        uses.insert(module, used.filter(|used| used != module).collect::<BTreeSet<_>>());
+        uses.insert(module.clone(), used.filter(|used| used != module).collect());
     }
+    uses
+}
+
+fn assert_no_cycle(folder: &str) {
+    assert_no_cycle_in(uses_of_modules(folder));
+}
+
+fn assert_no_cycle_in(mut uses: BTreeMap<String, BTreeSet<String>>) {
     // Take away modules that use none of the remaining ones. Only cycles and their users stay.
     while let Some(lowest) =
-        uses.keys().copied().find(|module| uses[module].iter().all(|used| !uses.contains_key(used)))
+        uses.keys().find(|module| uses[*module].iter().all(|used| !uses.contains_key(used))).cloned()
     {
-        uses.remove(lowest);
+        uses.remove(&lowest);
     }
     let left = uses
         .iter()
-        .map(|(module, used)| format!("{module} uses {:?}", used.iter().find(|used| uses.contains_key(used))));
+        .map(|(module, used)| format!("{module} uses {:?}", used.iter().find(|used| uses.contains_key(*used))));
     assert_none(left.collect(), "the modules of a package can be read from the bottom to the top");
+}
+
+/// Each format and each part counts as one module, and so does the trait with the types in its signatures. No layer uses the re-exports
+/// of `state_machine` itself, because they would hide what it depends on.
+#[test]
+fn state_machine_uses_only_lower_layers() {
+    let layers = ["api", "formats", "parts", "runner", "actor"];
+    let rank = |unit: &str| layers.iter().position(|layer| names(unit).next() == Some(layer)).unwrap_or(layers.len());
+    let unit_of = |module: &str| {
+        let path = module.strip_prefix("crate::state_machine")?;
+        let depth = if path.starts_with("::api") { 1 } else { 2 };
+        Some(Vec::from_iter(names(path).take(depth)).join("::"))
+    };
+    let mut uses = BTreeMap::<String, BTreeSet<String>>::new();
+    for (module, used) in uses_of_modules("raft-actor/src") {
+        let Some(own) = unit_of(&module).filter(|own| !own.is_empty()) else { continue };
+        assert!(rank(&own) < layers.len(), "{module} is in no layer");
+        let others = Vec::from_iter(used.iter().filter_map(|used| unit_of(used)).filter(|used| *used != own));
+        uses.entry(own).or_default().extend(others);
+    }
+    assert!(uses["runner::batch"].contains("parts::replies"), "the test finds no imports: {uses:?}");
+    let upwards = uses.iter().flat_map(|(own, used)| {
+        used.iter().filter(|used| rank(used) > rank(own)).map(move |used| format!("{own} uses state_machine::{used}"))
+    });
+    assert_none(upwards.collect(), "move the shared item down, and import it from its own module");
+    assert_no_cycle_in(uses);
 }
 
 /// Shard and directory share a layer, and do not use each other. No layer uses the re-exports of `lib.rs`.

@@ -131,7 +131,7 @@ fn modules_use_only_lower_modules() {
 const THREAD_LOCAL_FILES: [&str; 9] = [
     "raft-actor/sqlite/src/large_values.rs",
     "tests/src/raft_sim/mistakes/observer.rs",
-    "raft-actor/src/state_machine/supervision/silence.rs",
+    "raft-actor/src/state_machine/parts/supervision/silence.rs",
     "raft-actor/src/encoding/skipped.rs",
     "raft-actor/server/src/output/apply_span.rs",
     "raft-actor/entities/src/shard/scope.rs",

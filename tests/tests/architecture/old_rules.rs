@@ -6,7 +6,7 @@ use crate::source::find_forbidden_words;
 #[test]
 fn collections_sessions_and_sql_compare_no_revisions() {
     let mut found = find_forbidden_words("raft-actor/src", &["revision::"]);
-    let parts = ["collections", "messages", "state_machine/sessions"];
+    let parts = ["collections", "messages", "state_machine/parts/sessions"];
     found.retain(|place| parts.iter().any(|part| place.starts_with(&format!("raft-actor/src/{part}"))));
     found.extend(find_forbidden_words("raft-actor/sqlite/src", &["< revision::", ">= revision::"]));
     found.retain(|place| !place.contains("/old_rules.rs:"));

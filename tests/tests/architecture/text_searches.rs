@@ -11,7 +11,7 @@ const MESSAGES: [&str; 7] = ["error", "message", "reason", "detail", "advice", "
 /// The searches that have no value to look at, as the end of a path and the beginning of the argument.
 const ALLOWED: [(&str, &str); 11] = [
     // A released decoder of commands returns only text. The words come from serde itself.
-    ("state_machine/variants.rs", "before_name"),
+    ("state_machine/api/variants.rs", "before_name"),
     // This only avoids a repetition, whatever the words are.
     ("sqlite/src/readers.rs", "&reason"),
     // clap puts this before each message, and names options only in its text.

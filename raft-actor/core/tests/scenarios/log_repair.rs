@@ -245,7 +245,7 @@ fn repair_target_ignores_unverified_entries() {
 /// A crash can interrupt a write, so that its term, vote and flag for a damaged log are durable, but its entries are
 /// not.
 #[test]
-fn damage_mark_outlasts_write_of_last_entries() {
+fn damage_id_outlasts_write_of_last_entries() {
     let mut lone = damaged_node(&[1, 1], 1);
     lone.receive(2, repair_heartbeat(1, 1, 2));
     lone.clear_output();

@@ -173,7 +173,7 @@ fn follower_told_of_loss(damage: u64) -> (SingleNode, Vec<(u64, Message)>) {
 }
 
 #[test]
-fn damage_mark_is_durable_before_reply() {
+fn damage_id_is_durable_before_reply() {
     let (mut lone, sent) = follower_told_of_loss(7);
     assert!(matches!(sent.as_slice(), [(2, Message::AppendEntriesReply(reply))] if reply.damage == Some(DamageId(7))));
     assert_eq!(lone.member.disk.durable().hard_state.damage, Some(DamageId(7)));

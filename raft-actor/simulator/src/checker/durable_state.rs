@@ -20,7 +20,7 @@ impl ClusterRecords {
         self.check_stored_vote(id, before, after)?;
         let is_cut = before.damage != after.damage && after.damage.is_some();
         if is_cut {
-            self.check_damage_mark(id, member, disk)?;
+            self.check_damage_id(id, member, disk)?;
         }
         member.durable.hard_state = after;
         self.check_stored_snapshot(id, member.durable.snapshot, disk)?;
@@ -61,7 +61,7 @@ impl ClusterRecords {
             log.push(position, is_configuration);
         }
         if before.damage.is_some() && after.damage.is_none() {
-            self.check_damage_mark_until_repaired(id, member, disk)?;
+            self.check_damage_id_until_repaired(id, member, disk)?;
         }
         Ok(())
     }

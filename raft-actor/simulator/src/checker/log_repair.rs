@@ -12,12 +12,7 @@ use super::violation::{Verdict, ensure};
 impl ClusterRecords {
     /// Checks that a log is marked as damaged only after its disk was damaged, and only while its server does not run.
     /// The entries that remain are then checked as if they were newly written.
-    pub(super) fn check_damage_mark(
-        &mut self,
-        id: NodeId,
-        member: &mut MemberRecord,
-        disk: &dyn DurableData,
-    ) -> Verdict {
+    pub(super) fn check_damage_id(&mut self, id: NodeId, member: &mut MemberRecord, disk: &dyn DurableData) -> Verdict {
         let is_expected = member.may_have_lost && member.run.is_none();
         let mark = disk.hard_state().damage;
         ensure!(
@@ -33,7 +28,7 @@ impl ClusterRecords {
 
     /// Checks that a log stays marked as damaged until it again contains all committed entries that the server may have
     /// acknowledged.
-    pub(super) fn check_damage_mark_until_repaired(
+    pub(super) fn check_damage_id_until_repaired(
         &mut self,
         id: NodeId,
         member: &MemberRecord,
@@ -58,7 +53,7 @@ impl ClusterRecords {
             "the_damaged_become_whole",
             id,
             member.run.is_some() || member.writes.iter().any(is_removed),
-            "the damage mark of n{id} is gone, but no write has removed it"
+            "the damage id of n{id} is gone, but no write has removed it"
         );
         self.situations.damage_repaired += 1;
         Ok(())

@@ -78,7 +78,7 @@ impl RawRecord<'_> {
         let number: [u8; 8] = match (self.is_damaged, self.payload.is_empty()) {
             (false, true) => return Ok(HardState { term: Term::new(self.term), vote, damage: None }),
             (false, false) => return Err("a hard state has an unexpected payload"),
-            (true, _) => self.payload.try_into().map_err(|_| "a damage mark has no number")?,
+            (true, _) => self.payload.try_into().map_err(|_| "a damage id has no number")?,
         };
         let damage = Some(DamageId(u64::from_le_bytes(number)));
         Ok(HardState { term: Term::new(self.term), vote, damage })

@@ -28,7 +28,7 @@ use raft_actor_core::Time;
 
 use super::{Attempts, Repetition, Route, safe_time};
 use crate::callers::WriteError;
-use crate::state_machine::command::{self, SessionHeader};
+use crate::state_machine::entry::{self, SessionHeader};
 use crate::state_machine::sessions::ANSWERS_MAX;
 
 /// Calls are a backlog if an answer leaves more than this many, or one that has waited this long.
@@ -104,7 +104,7 @@ pub(crate) enum CallStep {
 
 /// All names have one length, so that a command's size is known when it arrives.
 fn session_name(run: u64, renames: u32) -> String {
-    format!("{}{run:016x}{renames:08x}", command::ORDERED_PREFIX)
+    format!("{}{run:016x}{renames:08x}", entry::ORDERED_PREFIX)
 }
 
 impl CallOrder {
@@ -115,7 +115,7 @@ impl CallOrder {
 
     /// Returns the size of the header that each attempt puts before its command.
     pub(crate) fn header_bytes(&self) -> usize {
-        command::SESSION_HEAD_BYTES + self.name.len()
+        entry::SESSION_HEAD_BYTES + self.name.len()
     }
 
     /// Returns whether calls were sent that the members may apply in another order.
@@ -184,8 +184,8 @@ impl CallOrder {
         let call_deadline = call.waits_since.max(self.answered_at).after(self.timeout);
         let deadline = if may_open { call_deadline.min(safe_until) } else { call_deadline };
         let header = SessionHeader { client: &self.name, sequence, acknowledged: self.ended, may_open };
-        command::begin_in_session(&header, &mut framed).expect("the name is short, and the call has not ended");
-        command::ask_for_lifetime(&mut framed, self.lifetime);
+        entry::begin_in_session(&header, &mut framed).expect("the name is short, and the call has not ended");
+        entry::ask_for_lifetime(&mut framed, self.lifetime);
         framed.extend_from_slice(&call.encoded);
         CallStep::Send(CallAttempt { sequence, is_oldest, may_open, deadline, call_deadline }, framed.into())
     }

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use raft_actor_core::Time;
 
 use crate::encoding::write_to_exact_buffer;
-use crate::state_machine::command::{self, Sequence, SessionHeader};
+use crate::state_machine::entry::{self, Sequence, SessionHeader};
 use crate::state_machine::sessions::ANSWERS_MAX;
 
 /// How long a group remembers an idle session, unless its options say otherwise.
@@ -150,8 +150,8 @@ impl ClientSession {
         let lifetime = self.lifetime;
         let Sequence { client, sequence, acknowledged, may_open } = self.header(sequence, in_doubt_since, now)?;
         let write = |framed: &mut Vec<u8>| {
-            command::begin_in_session(&SessionHeader { client, sequence, acknowledged, may_open }, framed).ok_or(())?;
-            command::ask_for_lifetime(framed, lifetime);
+            entry::begin_in_session(&SessionHeader { client, sequence, acknowledged, may_open }, framed).ok_or(())?;
+            entry::ask_for_lifetime(framed, lifetime);
             framed.extend_from_slice(encoded);
             Ok::<_, ()>(())
         };

@@ -8,7 +8,7 @@ use crate::callers::{Failure, WaitingCallers};
 use crate::encoding::encode_to_bytes;
 use crate::envelope::{Forward, ForwardError, ForwardKind, ForwardReply};
 use crate::handle::{ReadError, WriteError};
-use crate::state_machine::command::{SessionHeader, begin_in_session, plain};
+use crate::state_machine::entry::{SessionHeader, begin_in_session, plain};
 use crate::state_machine::views::Consistency;
 
 const NOT_LEADER: ForwardError = ForwardError::NotLeader { leader: None };

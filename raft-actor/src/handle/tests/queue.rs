@@ -14,7 +14,7 @@ use crate::encoding::decode;
 use crate::envelope::{Forward, ForwardError, ForwardKind};
 use crate::handle::queue::RequestQueue;
 use crate::handle::{QueueLimits, ReadError, WriteError};
-use crate::state_machine::command::plain;
+use crate::state_machine::entry::plain;
 use crate::state_machine::views::Consistency;
 use crate::tests::CountingWaker;
 use crate::{ApplyContext, StateMachine};

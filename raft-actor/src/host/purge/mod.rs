@@ -3,7 +3,7 @@
 //! The host that is asked becomes the [coordinator]. It repeats each step until all hosts have taken it:
 //!
 //! 1. It surveys the hosts. An older build does not answer, so no log gets an entry that a member cannot apply.
-//! 2. Each group commits two [purge entries](crate::state_machine::purge). The state after the second one holds nothing that was
+//! 2. Each group commits two [purge entries](crate::state_machine::entry::DecodedEntry::Purge). The state after the second one holds nothing that was
 //!    deleted before the first one.
 //! 3. Each host [cleans](cleaning) its files of all that precedes that state.
 //!

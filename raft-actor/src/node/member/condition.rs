@@ -8,7 +8,7 @@ use crate::events::EventKind;
 use crate::handle::{CannotApplyCause, UndecodableEntry};
 use crate::node::Turn;
 use crate::remedy::Remedy;
-use crate::state_machine::command;
+use crate::state_machine::entry;
 use crate::state_machine::guard::GuardNotice;
 
 impl Member {
@@ -31,7 +31,7 @@ impl Member {
                 .links
                 .handles
                 .queue
-                .write_unanswered(command::own_first_state_entry().into(), turn.now.after(DEFAULT_TIMEOUT)),
+                .write_unanswered(entry::own_first_state_entry().into(), turn.now.after(DEFAULT_TIMEOUT)),
             GuardNotice::AwaitsStateOf(source) => self.parts.repairs().set_source(source),
             GuardNotice::RefusedMigration(reason) => self.status.set_refused_migration(reason),
             GuardNotice::Resumed(position) => self.continue_after_repair(position, turn),

@@ -74,7 +74,7 @@ impl Member {
             MemberMessage::DiskSpaceNotice(notice) => self.on_disk_space_notice(notice, turn),
             MemberMessage::Applied(applied) => self.on_applied(&applied, turn),
             MemberMessage::StateMachineStopped(StateMachineStopped::Failed(reason)) => cx.stop(reason),
-            MemberMessage::StateMachineStopped(StateMachineStopped::Poisoned(entry)) => self.stop_serving(entry, turn),
+            MemberMessage::StateMachineStopped(StateMachineStopped::Halted(entry)) => self.stop_serving(entry, turn),
             MemberMessage::GuardNotice(notice) => self.on_guard_notice(notice, turn),
             MemberMessage::Rehearsed(rehearsed) => self.on_rehearsed(*rehearsed, turn),
             MemberMessage::RepairMessage(own) => {

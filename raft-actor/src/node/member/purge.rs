@@ -6,7 +6,7 @@ use crate::node::Turn;
 use crate::node::context::Order;
 use crate::node::requests::proposals::{self, OwnEntry};
 use crate::revision;
-use crate::state_machine::purge::EraseDeleted;
+use crate::state_machine::EraseDeleted;
 
 impl Member {
     pub(super) fn on_purge_request(&mut self, request: MemberPurgeRequest, turn: &mut Turn) {

@@ -1,7 +1,7 @@
 //! The one loop that steps a member's core. The functions that take a step are private to this file, so all other code has to
 //! queue its inputs.
 //!
-//! The marks `inline` and `cold` on the path of a step, here and in the core, save 6 % of the processor time of
+//! The attributes `inline` and `cold` on the path of a step, here and in the core, save 6 % of the processor time of
 //! `raft-bench --clients 1`. That is the median of seven rounds, in which both builds shared one processor.
 
 use raft_actor_core::{Input, Introduction, LocalChange, NodeId};

@@ -40,7 +40,7 @@ use crate::node::membership::leadership::Transfer;
 use crate::node::membership::removal;
 use crate::node::parts::{Part, RoleChange};
 use crate::node::snapshots::disk_space;
-use crate::state_machine::command;
+use crate::state_machine::entry;
 
 /// How long a request waits before it is tried again after the leader has sent it back. Doubles with each attempt that
 /// fails, up to the maximum.
@@ -554,7 +554,7 @@ fn count_fitting_in_forward(encoded: &[Bytes]) -> usize {
 /// Returns the positions of the commands that belong to sessions, as ranges within the request.
 fn session_command_ranges(commands: &Commands) -> Vec<Range<usize>> {
     let mut runs: Vec<Range<usize>> = Vec::new();
-    for (place, _) in commands.iter().enumerate().filter(|(_, framed)| command::needs_time_stamp(framed)) {
+    for (place, _) in commands.iter().enumerate().filter(|(_, framed)| entry::needs_time_stamp(framed)) {
         match runs.last_mut() {
             Some(run) if run.end == place => run.end += 1,
             Some(_) | None => runs.push(place..place + 1),

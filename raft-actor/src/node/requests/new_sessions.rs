@@ -14,7 +14,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use raft_actor_core::LogIndex;
 
-use crate::state_machine::{KeyLimits, SharedSessions, command};
+use crate::state_machine::{KeyLimits, SharedSessions, entry};
 
 /// Tracks the client sessions that begin in entries which this leader has proposed and not applied yet.
 #[derive(Debug)]
@@ -68,17 +68,17 @@ impl UnappliedSessionStarts {
     pub(super) fn check(&mut self, framed: &mut [u8], time_ms: u64, is_applying: bool) {
         let is_first = !std::mem::replace(&mut self.has_session_commands, true);
         let is_current = is_first && self.last <= self.applied;
-        command::keyed::decide_on_new_key(framed, self.key_limits.lifetime, || {
+        entry::decide_on_new_key(framed, self.key_limits.lifetime, || {
             is_applying && self.has_capacity_for_key(time_ms)
         });
-        let Some(client) = command::client_opening_session(framed) else { return };
+        let Some(client) = entry::client_opening_session(framed) else { return };
         let may_begin =
             is_applying && !self.names.contains(client) && self.sessions.lock().may_begin(client, time_ms, is_current);
         if may_begin {
             self.names.insert(client.to_owned());
             self.proposing.push(client.to_owned());
         } else {
-            command::forbid_new_session(framed);
+            entry::forbid_new_session(framed);
         }
     }
 
@@ -127,8 +127,8 @@ impl UnappliedSessionStarts {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state_machine::command::{LeaderStamp, SessionHeader, begin_in_session};
-    use crate::state_machine::{Sessions, command};
+    use crate::state_machine::entry::{LeaderStamp, SessionHeader, begin_in_session};
+    use crate::state_machine::{Sessions, entry};
 
     struct Leader {
         new_sessions: UnappliedSessionStarts,
@@ -146,14 +146,14 @@ mod tests {
             let mut framed = Vec::new();
             begin_in_session(&SessionHeader { client, sequence: 1, acknowledged: 0, may_open: true }, &mut framed)
                 .unwrap();
-            command::stamp(&mut framed, LeaderStamp { time_ms, lifetime_ms: 10 });
+            entry::stamp(&mut framed, LeaderStamp { time_ms, lifetime_ms: 10 });
             self.new_sessions.check(&mut framed, time_ms, true);
-            command::client_opening_session(&framed).is_some()
+            entry::client_opening_session(&framed).is_some()
         }
 
         fn apply_command(&mut self, client: &str, time_ms: u64, index: u64) {
             let once = SessionHeader { client, sequence: 1, acknowledged: 0, may_open: true };
-            self.sessions.look_up(&once, LeaderStamp { time_ms, lifetime_ms: 10 });
+            self.sessions.lock().look_up(&once, LeaderStamp { time_ms, lifetime_ms: 10 });
             self.new_sessions.applied(LogIndex::new(index));
         }
     }

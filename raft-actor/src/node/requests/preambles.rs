@@ -15,7 +15,7 @@ use crate::node::snapshots::disk_space;
 use crate::node::time::log_time::LogTime;
 use crate::revision;
 use crate::state_machine::Versions;
-use crate::state_machine::on_disk::preamble::PreambleEntry;
+use crate::state_machine::entry::PreambleEntry;
 use crate::state_machine::snapshots::SnapshotStore;
 
 /// Maximum difference between the leader's clock and the date of its commands, in milliseconds.

@@ -23,8 +23,7 @@ use crate::node::snapshots::disk_space;
 use crate::node::time::log_time::LogTime;
 use crate::node::versions::CommandVersions;
 use crate::revision;
-use crate::state_machine::guard::repair;
-use crate::state_machine::{DueAlarm, Versions, command, purge};
+use crate::state_machine::{DueAlarm, Versions, entry};
 
 /// What a leader remembers of the commands that it proposes. Their callers wait in [`pending`](super::pending).
 pub(in crate::node) struct Proposals {
@@ -155,11 +154,11 @@ impl Proposals {
         let own_entry = self.entry_before_commands(cx, queue, log_time);
         let is_applying = !cx.condition.is_halted();
         // A tick may precede the commands, unless the first one has a stamp itself.
-        let may_tick = commands.iter().next().is_some_and(|first| !command::needs_time_stamp(first));
+        let may_tick = commands.iter().next().is_some_and(|first| !entry::needs_time_stamp(first));
         let lag = uncommitted(cx) + commands.len() as u64 + u64::from(may_tick || own_entry.is_some());
         log_time.stamp(commands, cx.now, |framed, time_ms| {
             self.new_sessions.check(framed, time_ms, is_applying);
-            command::note_commit_lag(framed, lag);
+            entry::note_commit_lag(framed, lag);
         });
         add_time(cx, log_time, commands, own_entry)
     }
@@ -198,10 +197,10 @@ impl Proposals {
             OwnEntry::Version(version) => {
                 let preamble =
                     self.preambles.as_mut().and_then(|preambles| preambles.with_versions(cx, log_time, *version));
-                single(preamble.unwrap_or_else(|| command::version_entry(*version, self.history)))
+                single(preamble.unwrap_or_else(|| entry::version_entry(*version, self.history)))
             }
-            OwnEntry::Purge(through, _) => single(purge::entry(*through)),
-            OwnEntry::Repair(source) => single(repair::entry(*source)),
+            OwnEntry::Purge(through, _) => single(entry::purge_entry(*through)),
+            OwnEntry::Repair(source) => single(entry::repair_entry(*source)),
             // The entry with the initial state has a time stamp, too.
             OwnEntry::Time => match self.initial_state_if_first(cx, queue, log_time) {
                 Some(initial_state) => initial_state,

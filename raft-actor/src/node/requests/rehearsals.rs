@@ -22,7 +22,7 @@ use crate::node::parts::{Part, RoleChange};
 use crate::node::status::StatusPublisher;
 use crate::node::time::log_time::LogTime;
 use crate::state_machine::supervision::{Purpose, Rehearse, Rehearsed};
-use crate::state_machine::{DueAlarm, command};
+use crate::state_machine::{DueAlarm, entry};
 
 /// A rehearsal takes no further batch once it has this many commands, or this many bytes.
 const COMMANDS_MAX: usize = 1_024;
@@ -177,7 +177,7 @@ impl Rehearsals {
         };
         if std::mem::replace(&mut running.after, last.index) != last.index {
             let lag = uncommitted(cx) + running.stamped.len() as u64;
-            running.stamped.change(command::needs_time_stamp, |framed| command::note_commit_lag(framed, lag));
+            running.stamped.change(entry::needs_time_stamp, |framed| entry::note_commit_lag(framed, lag));
         }
         running.is_sent = true;
         self.is_asked = true;

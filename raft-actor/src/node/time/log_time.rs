@@ -13,7 +13,7 @@ use crate::node::MemberSetup;
 use crate::node::context::{Order, PartContext};
 use crate::node::requests::proposals::{self, OwnEntry};
 use crate::state_machine::Applied;
-use crate::state_machine::command::{self, LeaderStamp};
+use crate::state_machine::entry::{self, DecodedEntry, LeaderStamp};
 
 /// Maximum age of the last time stamp in the log, in milliseconds, when the leader appends commands that have no stamp
 /// of their own. If the stamp is older, the leader first appends an entry with a new one.
@@ -87,7 +87,7 @@ impl LogTime {
         for run in entries.runs() {
             let first = run.first().index;
             if let SameTermRun::Commands(_, commands) = run
-                && commands.iter().any(|framed| command::version_in_entry(framed).is_none())
+                && commands.iter().any(|framed| !matches!(DecodedEntry::decode(framed), DecodedEntry::Version { .. }))
             {
                 self.last_command = self.last_command.max(first.plus(commands.len() as u64).prev());
             }
@@ -129,8 +129,8 @@ impl LogTime {
     /// Stamps the commands of sessions, and passes each of them to `then` with its time in milliseconds.
     pub(crate) fn stamp(&self, commands: &mut Commands, now: Time, mut then: impl FnMut(&mut [u8], u64)) {
         let stamp = self.stamp_at(now);
-        commands.change(command::needs_time_stamp, |framed| {
-            command::stamp(framed, stamp);
+        commands.change(entry::needs_time_stamp, |framed| {
+            entry::stamp(framed, stamp);
             then(framed, stamp.time_ms);
         });
     }
@@ -145,7 +145,7 @@ impl LogTime {
         }
         self.stamped_ms = Some(stamp.time_ms);
         self.clock.proposed(Duration::from_millis(stamp.time_ms));
-        if commands.iter().next().is_none_or(command::needs_time_stamp) {
+        if commands.iter().next().is_none_or(entry::needs_time_stamp) {
             return false;
         }
         commands.prepend(&tick_entry(stamp, uncommitted));
@@ -245,9 +245,9 @@ impl LogTime {
     }
 }
 
-fn tick_entry(stamp: LeaderStamp, uncommitted: u64) -> [u8; command::TICK_BYTES] {
-    let mut tick = command::tick(stamp);
-    command::note_commit_lag(&mut tick, uncommitted + 1);
+fn tick_entry(stamp: LeaderStamp, uncommitted: u64) -> [u8; entry::TICK_BYTES] {
+    let mut tick = entry::tick(stamp);
+    entry::note_commit_lag(&mut tick, uncommitted + 1);
     tick
 }
 
@@ -258,7 +258,7 @@ fn is_member(raft: &Raft, node: NodeId) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state_machine::command::{SessionHeader, begin_in_session, parse, write_plain_header};
+    use crate::state_machine::entry::{SessionHeader, begin_in_session, session_of, write_plain_header};
 
     fn at_ms(ms: u64) -> Time {
         Time::from_micros(ms * 1_000)
@@ -278,7 +278,7 @@ mod tests {
     }
 
     fn stamp_of(framed: &[u8]) -> u64 {
-        let (_, stamp) = parse(framed).unwrap().once.unwrap();
+        let stamp = session_of(framed).stamp;
         assert_eq!(stamp.lifetime_ms, 500);
         stamp.time_ms
     }

@@ -5,7 +5,7 @@ use crate::log_storage::SealedFile;
 use crate::recovery::evidence::{Evidence, GROUP};
 use crate::recovery::plan::Cut;
 use crate::state_machine::snapshots::APPLY_RECORD_FILE;
-use crate::state_machine::{ApplyRecord, ApplyStop, command};
+use crate::state_machine::{ApplyRecord, ApplyStop, entry};
 
 fn record(directory: u64, stop: u64) -> ApplyRecord {
     ApplyRecord {
@@ -59,8 +59,8 @@ pub(super) fn append(disk: &SimDisk, payloads: Vec<Payload>) {
 /// Returns an entry that says that the entry `lag` places before it was committed.
 fn stamped(lag: u64) -> Payload {
     let mut framed = Vec::new();
-    command::keep_alive("client", 0, &mut framed).expect("a short name");
-    command::note_commit_lag(&mut framed, lag);
+    entry::keep_alive("client", 0, &mut framed).expect("a short name");
+    entry::note_commit_lag(&mut framed, lag);
     Payload::Command(framed.into())
 }
 

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use super::*;
 use crate::recovery::evidence::GROUP;
 use crate::recovery::stored_log::LogSource;
-use crate::state_machine::command::{self, SessionHeader, keyed};
+use crate::state_machine::entry::{self, SessionHeader};
 
 /// A log that is open for writing, as that of a running node.
 struct Running {
@@ -30,7 +30,7 @@ impl Running {
 
     fn append(&mut self, group: u64, term: u64, indexes: RangeInclusive<u64>) {
         for at in indexes {
-            self.write(group, LogWrite::Append(vec![entry(term, at, command::plain(&text(group, term, at)))].into()));
+            self.write(group, LogWrite::Append(vec![entry(term, at, entry::plain(&text(group, term, at)))].into()));
         }
     }
 
@@ -66,7 +66,7 @@ fn position(group: u64, command: Result<StoredCommand, RecoveryError>) -> (u64, 
 fn every_window_size_gives_the_present_entries_of_one_group() {
     let mut node = Running::new();
     node.append(1, 1, 1..=60);
-    node.write(1, LogWrite::Replace(vec![entry(2, 41, command::plain(&text(1, 2, 41)))].into()));
+    node.write(1, LogWrite::Replace(vec![entry(2, 41, entry::plain(&text(1, 2, 41)))].into()));
     node.append(1, 2, 42..=50);
     node.purge(1, 20);
     // The other group makes the log move those entries out of their segments.
@@ -94,11 +94,11 @@ fn every_window_size_gives_the_present_entries_of_one_group() {
 #[test]
 fn sessions_and_keys_are_shown_and_entries_of_the_library_are_not() {
     let mut in_session = Vec::new();
-    let mut with_key = keyed::header((5_u128.to_le_bytes(), None), 0, std::time::Duration::ZERO);
+    let mut with_key = entry::keyed_header((5_u128.to_le_bytes(), None), 0, std::time::Duration::ZERO);
     let header = SessionHeader { client: "till", sequence: 7, acknowledged: 0, may_open: true };
-    command::begin_in_session(&header, &mut in_session).expect("a valid header");
-    command::note_commit_lag(&mut with_key, 2);
-    let framed = [command::check_entry(), [in_session, vec![1]].concat(), [with_key, vec![2]].concat(), vec![0, 0x92]];
+    entry::begin_in_session(&header, &mut in_session).expect("a valid header");
+    entry::note_commit_lag(&mut with_key, 2);
+    let framed = [entry::check_entry(), [in_session, vec![1]].concat(), [with_key, vec![2]].concat(), vec![0, 0x92]];
     let mut node = Running::new();
     node.write(1, LogWrite::Append(Vec::from_iter((1..).zip(framed).map(|(at, framed)| entry(1, at, framed))).into()));
     let log = node.open(GROUP.get(), 0, 9).expect("it opens");

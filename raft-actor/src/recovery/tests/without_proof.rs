@@ -6,8 +6,8 @@ use crate::log_storage::SealedFile;
 use crate::log_storage::directory::evidence_file;
 use crate::recovery::evidence::{Evidence, GROUP, Progress};
 use crate::recovery::without_proof::drop_at;
+use crate::state_machine::entry::failed_entry;
 use crate::state_machine::snapshots::APPLY_NOTE_FILE;
-use crate::state_machine::supervision::mark;
 use crate::state_machine::{ApplyNote, ApplyRecord};
 
 const FATAL: &[u8] = b"\0fatal";
@@ -149,7 +149,7 @@ fn host_with_several_groups_changes_only_the_end_of_that_group_even_if_it_crashe
     plain(1).store(whole.process().as_ref(), Path::new(DATA), &evidence_file(NODE)).expect("evidence");
     let identity = open_directory(&whole.fork(), DATA).0;
     let mut expected = contents(&whole);
-    let marked = Entry { position: at(4, 302), payload: Payload::Command(mark::entry(&[], FATAL)) };
+    let marked = Entry { position: at(4, 302), payload: Payload::Command(failed_entry(FATAL)) };
     expected[0].1.splice(301.., [marked]);
     expected[0].0.term = Term::new(4);
     expected[0].0.vote = Some(NODE);

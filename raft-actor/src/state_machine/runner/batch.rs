@@ -4,108 +4,135 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_actor_core::{Entries, LogIndex};
+use raft_actor_core::{Entries, LogIndex, LogPosition};
 
-use super::{HaltReason, MachineRunner};
-use crate::callers::{CannotApplyCause, StopReason, UndecodableEntry};
-use crate::state_machine::actor::TypeErasedMachine;
-use crate::state_machine::apply_note::BatchNotes;
-use crate::state_machine::replies::BatchReplies;
-use crate::state_machine::{Applied, Apply, StateMachine, StateMachineStopped, panic_message};
+use super::halt_reason::HaltReason;
+use super::machine_runner::MachineRunner;
+use super::messages::{Applied, Apply};
+use crate::callers::{StopReason, UndecodableEntry};
+use crate::state_machine::api::machine::StateMachine;
+use crate::state_machine::api::on_disk::MachineError;
+use crate::state_machine::api::panics::panic_message;
+use crate::state_machine::parts::apply_note::BatchNotes;
+use crate::state_machine::parts::replies::BatchReplies;
 
 /// How long the state machine may take for the entries of one [`Apply`] before a warning is logged.
 const SLOW: Duration = Duration::from_secs(1);
 
+/// A batch that is being applied.
+struct Batch<'a, S: StateMachine> {
+    entries: &'a Entries,
+    /// The last entry that was applied before it.
+    before: LogPosition,
+    replies: &'a mut BatchReplies<S>,
+    /// `None` if the batch gets no notes.
+    notes: Option<BatchNotes>,
+}
+
+/// How a batch has ended.
+enum BatchOutcome {
+    /// All entries are applied and committed.
+    Applied,
+    /// The state machine must not go past this entry. The entries before it are applied and committed.
+    Halted(Box<UndecodableEntry>),
+    /// The user's code has panicked with this message, at the runner's position. The state may be half changed.
+    Panicked(Arc<str>),
+    /// The state machine's storage has failed at the entry after the runner's position.
+    ApplyFailed(MachineError),
+    /// The commit at the end has failed.
+    CommitFailed(MachineError),
+}
+
 impl<S: StateMachine> MachineRunner<S> {
-    /// See [`TypeErasedMachine::apply_and_answer`].
+    /// Applies the entries and answers their callers. Returns how far the state machine has applied the log. Returns `None` if the state
+    /// machine applies no more entries; the node learns that from a message.
     pub(super) fn apply_batch(&mut self, Apply { entries, answers }: Apply) -> Option<Applied> {
-        let holds_back = self.is_on_disk || self.limit.as_ref().is_some_and(|limit| limit.holds_responses());
-        let mut replies = BatchReplies::new(answers, holds_back || self.publisher.has_view());
-        self.diverged.iter().for_each(|failure| replies.fail_rest(failure));
-        if self.halted.is_none() {
-            let began = self.clock.now();
-            let before = self.covered.position;
-            let notes = self.notes.as_mut().and_then(|notes| {
-                notes.begin_batch((before.index, entries.last_position()?.index), began, &self.snapshots)
-            });
-            let applied = catch_unwind(AssertUnwindSafe(|| match &notes {
-                Some(notes) if notes.has_each_entry => self.apply_with_notes(&entries, notes, &mut replies),
-                _ => self.apply_past_marks(&entries, &mut replies),
-            }));
-            // Never commit a batch that failed in part, because it is unknown which part took effect.
-            let committed = match &applied {
-                Ok(Ok(()) | Err(HaltReason::Poison(_))) => self.commit(),
-                Ok(Err(HaltReason::Failed(_))) | Err(_) => Ok(()),
-            };
-            let took = self.clock.now().since(began);
-            self.apply_times.record(took, 1);
-            warn_if_slow(self.applied(), entries.len(), took);
-            let mut visible = self.covered.position;
-            if applied.is_err() {
-                // The entry that has panicked is not applied.
-                visible.index = visible.index.prev();
-            }
-            if self.is_on_disk && !matches!((&applied, &committed), (Ok(Ok(())), Ok(()))) {
-                let kept = self.last_kept_entry(if committed.is_ok() { visible.index } else { before.index });
-                visible = entries.range(before.index.next(), kept).last_position().unwrap_or(before);
-                replies.discard_replies_after(visible.index);
-            }
-            if !self.advance_limit(visible) {
-                replies.fail_rest(self.halted.as_ref()?);
-                return None;
-            }
-            match (&applied, &committed) {
-                (Ok(Ok(())), Ok(())) => self.publish_view(),
-                _ => self.publisher.withdraw(),
-            }
-            replies.send_deferred_replies();
-            // After a failure, the note keeps naming its entry.
-            if let (Some(notes), Ok(Ok(()) | Err(HaltReason::Poison(_))), Ok(())) = (notes, &applied, &committed) {
-                self.notes.iter_mut().for_each(|writer| writer.end_batch(&notes, visible.index));
-            }
-            match (applied, committed) {
-                (_, Err(error)) => {
-                    self.record_stop(self.applied(), &error.to_string());
-                    self.fail(error);
-                }
-                (Ok(Err(HaltReason::Failed(error))), Ok(())) => {
-                    self.record_stop(self.applied().next(), &error.to_string());
-                    self.fail(error);
-                }
-                // Every caller waits for one of these entries, so all callers have been answered. If any were left,
-                // dropping `replies` would send them an error.
-                (Ok(Ok(())), Ok(())) => {
-                    if let Some(changed) = self.machine.changed_topics() {
-                        self.waiters.wake_topics(changed.listed());
-                        changed.clear();
-                    }
-                    if self.waiters.state_changed() {
-                        let next = self.check_waiters();
-                        self.waiters.schedule_check(next);
-                    }
-                    return Some(self.report());
-                }
-                (Ok(Err(HaltReason::Poison(entry))), Ok(())) => self.halt_at(*entry),
-                (Err(panic), Ok(())) => {
-                    let index = self.applied();
-                    let message = Arc::from(panic_message(&*panic));
-                    self.record_stop(index, &format!("the state machine panicked: {message}"));
-                    if self.halts_at_panic {
-                        self.covered.position = visible;
-                        self.halt_at(UndecodableEntry::of_panic(index));
-                    } else {
-                        tracing::error!(%index, %message, "the state machine panicked in apply; this group stops");
-                        self.stop(StopReason::ApplyPanicked { index, message });
-                    }
-                }
-            }
+        let mut replies = BatchReplies::new(answers, self.holds_back_replies());
+        if !self.service.serves() {
+            self.refuse(&mut replies);
         }
-        if let Some(failure) = &self.halted {
-            replies.fail_rest(failure);
+        if !self.service.applies_entries() {
+            return None;
+        }
+        let report = self.apply_and_conclude(&entries, &mut replies);
+        if report.is_none() {
+            self.refuse(&mut replies);
+        }
+        report
+    }
+
+    /// Returns whether the replies wait for the end of their batch. They do if its commit may fail on every member, if the apply record
+    /// has to be removed first, or if callers read a view that lacks the batch.
+    fn holds_back_replies(&self) -> bool {
+        let has_apply_record = self.limit.as_ref().is_some_and(|limit| limit.holds_responses());
+        self.state.commits.is_on_disk() || has_apply_record || self.publisher.has_view()
+    }
+
+    /// Tells the callers that have no answer why the state machine does not serve.
+    fn refuse(&self, replies: &mut BatchReplies<S>) {
+        if let Some(failure) = self.service.refusal() {
+            replies.fail_rest(&failure);
+        }
+    }
+
+    fn apply_and_conclude(&mut self, entries: &Entries, replies: &mut BatchReplies<S>) -> Option<Applied> {
+        let began = self.clock.now();
+        let before = self.state.covered.position;
+        let notes = self.notes.as_mut().and_then(|notes| {
+            notes.begin_batch((before.index, entries.last_position()?.index), began, &self.state.snapshots)
+        });
+        let mut batch = Batch { entries, before, replies, notes };
+        let outcome = self.apply_and_commit(&mut batch);
+        let took = self.clock.now().since(began);
+        self.apply_times.record(took, 1);
+        warn_if_slow(self.applied(), entries.len(), took);
+
+        // After a panic or a failure, the batch's note is not ended, so that it keeps naming its entry.
+        let reached = self.state.covered.position;
+        match outcome {
+            BatchOutcome::Applied => return self.reveal_all(&mut batch),
+            BatchOutcome::Halted(entry) => {
+                let kept = self.reveal_part(&mut batch, reached)?;
+                self.end_notes(&batch, kept.index);
+                self.halt_at(*entry);
+            }
+            BatchOutcome::Panicked(message) => {
+                let kept = self.reveal_part(&mut batch, LogPosition::new(reached.term, reached.index.prev()))?;
+                self.on_panic(reached.index, kept, message);
+            }
+            BatchOutcome::ApplyFailed(error) => {
+                self.reveal_part(&mut batch, reached)?;
+                self.record_stop(reached.index.next(), &error.to_string());
+                self.fail(error);
+            }
+            BatchOutcome::CommitFailed(error) => {
+                self.reveal_part(&mut batch, before)?;
+                self.record_stop(reached.index, &error.to_string());
+                self.fail(error);
+            }
         }
         None
     }
 
+    fn apply_and_commit(&mut self, batch: &mut Batch<'_, S>) -> BatchOutcome {
+        let applied = catch_unwind(AssertUnwindSafe(|| match &batch.notes {
+            Some(notes) if notes.has_each_entry => self.apply_with_notes(batch.entries, notes, batch.replies),
+            Some(_) | None => self.apply_and_compare(batch.entries, batch.replies),
+        }));
+        let if_committed = match applied {
+            Ok(Ok(())) => BatchOutcome::Applied,
+            Ok(Err(HaltReason::CannotPass(entry))) => BatchOutcome::Halted(entry),
+            // Never commit a batch that failed in part, because it is unknown which part took effect.
+            Ok(Err(HaltReason::Failed(error))) => return BatchOutcome::ApplyFailed(error),
+            Err(panic) => return BatchOutcome::Panicked(panic_message(&*panic).into()),
+        };
+        match self.state.commit() {
+            Ok(()) => if_committed,
+            Err(error) => BatchOutcome::CommitFailed(error),
+        }
+    }
+
+    /// Applies the entries one by one, and notes each before it begins.
     fn apply_with_notes(
         &mut self,
         entries: &Entries,
@@ -117,21 +144,66 @@ impl<S: StateMachine> MachineRunner<S> {
             let entry = entries.range(applied.next(), applied.next());
             let Some(position) = entry.first_position() else { return Ok(()) };
             // A state on disk has applied a command only when it has committed it.
-            let kept = if self.is_on_disk { self.last_kept_entry(applied) } else { applied };
-            self.notes.iter_mut().for_each(|writer| writer.begin_entry(notes, kept, position));
-            self.apply_past_marks(&entry, replies)?;
+            let commits = &self.state.commits;
+            let kept = if commits.is_on_disk() { commits.last_kept_entry(applied) } else { applied };
+            if let Some(writer) = &mut self.notes {
+                writer.begin_entry(notes, kept, position);
+            }
+            self.apply_and_compare(&entry, replies)?;
         }
     }
 
-    fn halt_at(&mut self, entry: UndecodableEntry) {
-        if entry.cause == CannotApplyCause::Undecodable {
-            self.record_stop(entry.index, &format!("the command cannot be decoded: {}", entry.reason));
-            self.undecodable = Some(entry.reason.to_string());
+    /// Lets the effects of a whole batch be seen, and returns the report for the node. Returns `None` if the group has to stop instead.
+    ///
+    /// Every caller waits for one of these entries, so all callers get their answers here or have them already.
+    fn reveal_all(&mut self, batch: &mut Batch<'_, S>) -> Option<Applied> {
+        let reached = self.state.covered.position;
+        if !self.advance_limit(reached) {
+            return None;
         }
-        self.has_halted_for_repair = entry.cause == CannotApplyCause::AwaitsRepair;
-        let report = self.report();
-        self.feedback.applied.do_send(report);
-        self.halt(entry.failure(true), StateMachineStopped::Poisoned(entry));
+        self.publish_state();
+        batch.replies.send_deferred_replies();
+        self.end_notes(batch, reached.index);
+        self.wake_waiters();
+        Some(self.report())
+    }
+
+    /// Answers the callers of a batch that has ended early, as far as their entries stay applied. `reached`: the last entry that has not
+    /// failed. Returns the last entry that stays, or `None` if the group has to stop instead.
+    fn reveal_part(&mut self, batch: &mut Batch<'_, S>, reached: LogPosition) -> Option<LogPosition> {
+        let mut kept = reached;
+        if self.state.commits.is_on_disk() {
+            // A database loses its open transaction.
+            let index = self.state.commits.last_kept_entry(reached.index);
+            kept = batch.entries.range(batch.before.index.next(), index).last_position().unwrap_or(batch.before);
+            batch.replies.discard_replies_after(kept.index);
+        }
+        if !self.advance_limit(kept) {
+            return None;
+        }
+        self.publisher.withdraw();
+        batch.replies.send_deferred_replies();
+        Some(kept)
+    }
+
+    fn end_notes(&mut self, batch: &Batch<'_, S>, applied: LogIndex) {
+        if let Some(notes) = &batch.notes
+            && let Some(writer) = &mut self.notes
+        {
+            writer.end_batch(notes, applied);
+        }
+    }
+
+    /// The entry at `index` has panicked, and `kept` is the last one that stays applied.
+    fn on_panic(&mut self, index: LogIndex, kept: LogPosition, message: Arc<str>) {
+        self.record_stop(index, &format!("the state machine panicked: {message}"));
+        if self.supervision.halts_at_panic() {
+            self.state.covered.position = kept;
+            self.halt_at(UndecodableEntry::of_panic(index));
+        } else {
+            tracing::error!(%index, %message, "the state machine panicked in apply; this group stops");
+            self.stop(StopReason::ApplyPanicked { index, message });
+        }
     }
 }
 

@@ -1,21 +1,25 @@
-//! Why a state machine applies no more entries.
+//! Why an entry was not applied.
 
 use raft_actor_core::LogIndex;
 
 use crate::callers::{CannotApplyCause, UndecodableEntry};
-use crate::state_machine::MachineError;
-use crate::state_machine::nesting::UnknownInnerCommand;
+use crate::state_machine::api::nesting::UnknownInnerCommand;
+use crate::state_machine::api::on_disk::MachineError;
 
 pub(super) enum HaltReason {
-    /// It cannot go past an entry, but its member goes on.
-    Poison(Box<UndecodableEntry>),
+    /// The state machine must not go past this entry, but its member goes on.
+    CannotPass(Box<UndecodableEntry>),
     /// The state machine's own storage failed.
     Failed(MachineError),
 }
 
 impl HaltReason {
     pub(super) fn undecodable(index: LogIndex, error: String) -> Self {
-        Self::Poison(Box::new(UndecodableEntry::new(CannotApplyCause::Undecodable, index, error)))
+        UndecodableEntry::new(CannotApplyCause::Undecodable, index, error).into()
+    }
+
+    pub(super) fn unknown_entry(index: LogIndex) -> Self {
+        Self::undecodable(index, "it is no command, or one of a newer build".to_owned())
     }
 
     pub(super) fn of_apply(index: LogIndex, error: std::io::Error) -> Self {
@@ -23,5 +27,17 @@ impl HaltReason {
             Ok(unknown) => Self::undecodable(index, unknown.to_string()),
             Err(source) => Self::Failed(MachineError::Apply { index, source }),
         }
+    }
+}
+
+impl From<UndecodableEntry> for HaltReason {
+    fn from(entry: UndecodableEntry) -> Self {
+        Self::CannotPass(Box::new(entry))
+    }
+}
+
+impl From<MachineError> for HaltReason {
+    fn from(error: MachineError) -> Self {
+        Self::Failed(error)
     }
 }

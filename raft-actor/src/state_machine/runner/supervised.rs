@@ -1,96 +1,110 @@
-//! Connects a state machine to its [supervision](crate::state_machine::supervision): applies marked entries, and makes forks.
+//! Applies the entries that have a mark, and makes the forks on which a leader rehearses.
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-use raft_actor_core::{Commands, Entries, LogPosition};
+use raft_actor_core::{Entries, LogPosition};
 
-use super::{HaltReason, MachineRunner};
+use super::halt_reason::HaltReason;
+use super::machine_runner::MachineRunner;
+use super::setup::LoadedMachineProgress;
 use crate::callers::{Failure, Refusal};
-use crate::state_machine::replies::{BatchReplies, CommandOutcome};
-use crate::state_machine::sessions::DuplicateCheck;
-use crate::state_machine::supervision::{Fork, Handlers, mark};
-use crate::state_machine::views::Views;
-use crate::state_machine::{LoadedMachineProgress, StateMachine, command};
+use crate::state_machine::api::digest::Digest;
+use crate::state_machine::api::machine::StateMachine;
+use crate::state_machine::formats::entry::{Command, DecodedEntry, Deduplication, Mark};
+use crate::state_machine::parts::apply_note::HandlerNotes;
+use crate::state_machine::parts::replies::{BatchReplies, CommandOutcome};
+use crate::state_machine::parts::sessions::DuplicateCheck;
+use crate::state_machine::parts::supervision::{Fork, Handlers, Original, Supervision};
+use crate::state_machine::parts::views::Views;
 
 impl<S: StateMachine> MachineRunner<S> {
     #[cold]
     pub(super) fn apply_marked(
         &mut self,
         position: LogPosition,
-        (marked, framed): (Vec<u16>, &[u8]),
+        mark: Mark<'_>,
+        unmarked: &[u8],
         replies: &mut BatchReplies<S>,
     ) -> Result<(), HaltReason> {
-        if marked.is_empty() {
-            replies.reply_to(position.index, self.skip_command(framed));
-            return Ok(());
-        }
-        if marked == [mark::REFUSED] {
-            let stamp = command::parse(framed).and_then(|parsed| parsed.once);
-            self.time_ms = self.time_ms.max(stamp.map_or(0, |(_, stamp)| stamp.time_ms));
-            replies.reply_to(position.index, CommandOutcome::Failed(Failure::Overloaded));
-            return Ok(());
-        }
-        let of_fork = self.handlers.is_some();
-        self.handlers.get_or_insert_default().marked = marked;
-        self.covered.position.index = position.index.prev();
-        let outcome =
-            self.apply(&Entries::of_commands(position, Commands::from(vec![Bytes::copy_from_slice(framed)])), replies);
-        self.handlers.take_if(|handlers| {
-            handlers.marked.clear();
-            !of_fork
-        });
-        outcome
+        let outcome = match mark {
+            Mark::Failed => self.skip_failed(&DecodedEntry::decode(unmarked)),
+            Mark::Refused => self.skip_refused(&DecodedEntry::decode(unmarked)),
+            Mark::Handlers(numbers) => {
+                self.supervision.begin_marked_entry(position.index, numbers.to_vec());
+                let applied = self.apply_entry(position, unmarked, replies);
+                self.supervision.end_marked_entry();
+                return applied;
+            }
+        };
+        replies.reply_to(position.index, outcome);
+        Ok(())
     }
 
     /// A session remembers the failure, so that a copy of the command cannot succeed after its caller was told. An idempotency key stays
     /// unused, so that the caller can repeat the request when a corrected build runs.
-    fn skip_command(&mut self, framed: &[u8]) -> CommandOutcome<S> {
-        let Some((once, stamp)) = command::parse(framed).and_then(|parsed| parsed.once) else {
-            return CommandOutcome::Failed(Failure::Refused(Refusal::Panicked));
-        };
-        self.time_ms = self.time_ms.max(stamp.time_ms);
-        if let Some(keyed) = command::keyed::parse(framed) {
-            self.sessions.keep_alive(&once, stamp);
-            return self.look_up_key(&keyed).unwrap_or(CommandOutcome::Failed(Failure::Refused(Refusal::Panicked)));
+    fn skip_failed(&mut self, entry: &DecodedEntry<'_>) -> CommandOutcome<S> {
+        let panicked = CommandOutcome::Failed(Failure::Refused(Refusal::Panicked));
+        if let Some(Command { deduplication: Deduplication::Key { key, tick }, .. }) = entry.command() {
+            self.state.sessions.tick(&tick);
+            return self.look_up_key(&key).unwrap_or(panicked);
         }
-        match self.sessions.look_up(&once, stamp) {
+        let Some(session) = entry.stored_session() else { return panicked };
+        match self.state.sessions.look_up(&session) {
             DuplicateCheck::New => {
-                self.sessions.lock().remember(once.client, once.sequence, Refusal::Panicked.encode());
-                CommandOutcome::Failed(Failure::Refused(Refusal::Panicked))
+                self.state.sessions.remember(&session, Refusal::Panicked.encode());
+                panicked
             }
             DuplicateCheck::Answered(answer) => CommandOutcome::repeated(&answer, Failure::Unknown),
             DuplicateCheck::Forgotten => CommandOutcome::Failed(Failure::SessionExpired),
         }
     }
 
-    pub(super) fn new_fork(&self) -> Option<Box<dyn Fork>> {
-        let machine = self.machine.fork().filter(|_| self.halted.is_none())?;
-        let loaded = LoadedMachineProgress {
-            covered: self.covered.clone(),
-            sessions: self.sessions.lock().clone(),
-            stored: None,
-        };
-        let setup = loaded.into_replay_setup(self.owner.clone(), self.snapshots.clone(), self.clock.clone());
+    /// No session remembers a refusal, so that its caller can repeat the command.
+    fn skip_refused(&mut self, entry: &DecodedEntry<'_>) -> CommandOutcome<S> {
+        if let Some(session) = entry.stored_session() {
+            self.state.sessions.pass_time(session.stamp.time_ms);
+        }
+        CommandOutcome::Failed(Failure::Overloaded)
+    }
+}
+
+impl<S: StateMachine> Original for MachineRunner<S> {
+    fn fork(&self) -> Option<Box<dyn Fork>> {
+        let state = &self.state;
+        let machine = state.machine.fork().filter(|_| self.service.applies_entries())?;
+        let sessions = state.sessions.shared().lock().clone();
+        let loaded = LoadedMachineProgress { covered: state.covered.clone(), sessions, stored: None };
+        let setup =
+            loaded.into_replay_setup(state.commits.owner().clone(), state.snapshots.clone(), self.clock.clone());
         let mut fork = Box::new(Self::new(machine, Arc::new(Views::new()), setup));
-        fork.handlers = Some(Box::default());
+        fork.supervision = Supervision::of_fork();
         Some(fork)
+    }
+
+    fn digest(&self) -> Digest {
+        Digest::of_machine(&self.state.machine)
+    }
+
+    fn note_rehearsal(&mut self) -> Option<HandlerNotes> {
+        self.notes.as_mut()?.begin_rehearsal(self.clock.now(), &self.state.snapshots)
     }
 }
 
 impl<S: StateMachine> Fork for MachineRunner<S> {
     fn apply(&mut self, entries: &Entries) -> bool {
-        let goes_on = Self::apply(self, entries, &mut BatchReplies::new(Default::default(), false)).is_ok();
-        self.machine.changed_topics().into_iter().for_each(|changed| changed.clear());
+        let goes_on = self.apply_entries(entries, &mut BatchReplies::new(Default::default(), false)).is_ok();
+        if let Some(changed) = self.state.machine.changed_topics() {
+            changed.clear();
+        }
         goes_on
     }
 
     fn position(&self) -> LogPosition {
-        self.covered.position
+        self.state.covered.position
     }
 
     fn handlers(&mut self) -> &mut Handlers {
-        self.handlers.get_or_insert_default()
+        self.supervision.handlers()
     }
 
     fn type_name(&self) -> &'static str {

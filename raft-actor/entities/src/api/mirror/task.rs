@@ -176,9 +176,9 @@ impl Task {
         let failures = self.progress.unfinished_scans.fetch_add(1, Ordering::Relaxed);
         self.router.sleep(Duration::from_secs((2_u64.saturating_pow(failures) - 1).min(SCAN_PAUSE_SECONDS_MAX))).await;
         let (history, position) = present_position(self.reader.clone(), shard).await?;
-        let takes_marks = position > LogIndex::ZERO && !OldRule::UnrecordedScans.holds_at(status.revision);
-        // This comes first, so that no early copy is stored without its mark.
-        if takes_marks && status.version < own_version {
+        let records_scans = position > LogIndex::ZERO && !OldRule::UnrecordedScans.holds_at(status.revision);
+        // This comes first, so that no early copy is stored without the record of its scan.
+        if records_scans && status.version < own_version {
             self.record_scan(Some(status.version)).await?;
         }
         let half = MirrorPosition::new(xxhash_rust::xxh3::xxh3_64(self.router.new_session_name().as_bytes()) >> 11, 0);
@@ -203,7 +203,7 @@ impl Task {
             Vec::from_iter(entities),
         )
         .await?;
-        if takes_marks && status.lacks_scan {
+        if records_scans && status.lacks_scan {
             self.record_scan(None).await?;
         }
         self.progress.unfinished_scans.store(0, Ordering::Relaxed);

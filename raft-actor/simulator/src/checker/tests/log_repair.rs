@@ -46,7 +46,7 @@ fn damaged_disk_may_lose_and_regain_entries() {
 }
 
 #[test]
-fn false_damage_mark_is_caught() {
+fn false_damage_id_is_caught() {
     let mut world = ModelCluster::with_committed_commands(&["a", "b"]);
     world.crash_and_lose_log(3, 1);
     assert_violation(world.start(3), "what_is_durable_stays");
@@ -109,7 +109,7 @@ fn written_mark_removal_may_apply_at_reopen() {
 }
 
 #[test]
-fn damage_mark_vanishing_offline_is_caught() {
+fn damage_id_vanishing_offline_is_caught() {
     let mut world = ModelCluster::with_committed_commands(&["a", "b"]);
     world.restart_with_damage(3, 1).expect("it reports the loss");
     world.crash(3, usize::MAX, 0).expect("a sound end");

@@ -3,7 +3,7 @@
 use super::*;
 use crate::revision::ORDERED_CALLS;
 use crate::state_machine::Versions;
-use crate::state_machine::command::LeaderStamp;
+use crate::state_machine::entry::LeaderStamp;
 use crate::state_machine::sessions::{DuplicateCheck, Sessions};
 
 const LIFETIME_MS: u32 = 60_000;
@@ -46,14 +46,13 @@ impl Bench {
     }
 
     fn apply(&mut self, framed: &[u8]) -> Result<(), WriteError> {
-        let parsed = command::parse(framed).unwrap();
-        let (once, _) = parsed.once.unwrap();
+        let once = entry::session_of(framed).header;
         if self.evicted.iter().any(|name| name == once.client) {
             return Err(WriteError::SessionExpired {});
         }
         match self.sessions.look_up(&once, LeaderStamp { time_ms: self.now_ms, lifetime_ms: LIFETIME_MS }) {
             DuplicateCheck::New => {
-                self.applied.extend(parsed.command.unwrap());
+                self.applied.extend(entry::DecodedEntry::decode(framed).command().unwrap().bytes);
                 self.sessions.remember(once.client, once.sequence, Bytes::from_static(b"\x01"));
             }
             DuplicateCheck::Answered(_) => {}

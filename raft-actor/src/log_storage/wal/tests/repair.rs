@@ -73,7 +73,7 @@ fn stored_state(wal: &mut Wal, group: u64) -> (HardState, Vec<Entry>) {
     (recovered.hard_state, read.iter().collect())
 }
 
-fn damage_mark(number: u64) -> Option<DamageId> {
+fn damage_id(number: u64) -> Option<DamageId> {
     Some(DamageId(number))
 }
 
@@ -112,7 +112,7 @@ fn repair_keeps_intact_prefix_and_last_vote() {
             };
             mended += 1;
             let number = files.len() as u64 + 1;
-            let marked = HardState { damage: damage_mark(number), ..vote };
+            let marked = HardState { damage: damage_id(number), ..vote };
             let (hard_state, kept) = stored_state(&mut wal, 1);
             assert_eq!(hard_state, marked);
             assert_eq!(kept, entries[..kept.len()], "only what was there is there");
@@ -122,7 +122,7 @@ fn repair_keeps_intact_prefix_and_last_vote() {
                 assert_eq!(kept.len() as u64, hit.index - 1, "what stands in front of the damage stays");
             }
             let (hard_state, kept) = stored_state(&mut wal, 2);
-            assert_eq!((hard_state.damage, kept.as_slice()), (damage_mark(number), &others[..kept.len()]));
+            assert_eq!((hard_state.damage, kept.as_slice()), (damage_id(number), &others[..kept.len()]));
             drop(wal);
             assert_eq!(files_with_prefix(&disk, "damaged-").len(), files.len(), "what was there is set aside");
             // The log can be written to again, and keeps the new entries.
@@ -267,7 +267,7 @@ fn damaged_log_of_only_voter_is_refused() {
 
 /// A destroyed group has nothing to repair, and the rest of an interrupted write is not damage.
 #[test]
-fn tombstone_and_torn_tail_get_no_damage_mark() {
+fn tombstone_and_torn_tail_get_no_damage_id() {
     let disk = SimDisk::new(5);
     let mut wal = sample_log(&disk);
     write_and_sync(&mut wal, &[GroupWrite::tombstone(2.into())]);

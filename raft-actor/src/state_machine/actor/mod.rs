@@ -1,0 +1,7 @@
+//! The actor that owns the runner, and its handlers for the messages of the node.
+
+mod guard_orders;
+pub(super) mod machine_actor;
+mod rehearsals;
+pub(super) mod snapshots;
+mod waiting_reads;

@@ -1,0 +1,76 @@
+//! What waits in a state, for the operator: jobs, and idempotency keys.
+
+use std::time::Duration;
+
+use serde::Serialize;
+
+use super::key_table::{KeyLimits, KeyTable};
+use super::machine::StateMachine;
+use super::query_context::QueryContext;
+
+/// Collects what a state machine [reports](crate::extension::Hooks::report_backlog).
+#[derive(Debug, Clone, Default)]
+pub struct Backlog {
+    pub(crate) outboxes: Vec<OutboxReport>,
+    /// The age of the oldest job, at the time of the last entry.
+    pub(crate) oldest_job: Option<Duration>,
+    pub(crate) keys: u64,
+    pub(crate) key_bytes: u64,
+    /// New keys are refused from 100 on.
+    pub(crate) key_fill_percent: u64,
+    /// Whether outboxes leave out their reports, which would allocate.
+    pub(crate) wants_only_age: bool,
+}
+
+/// What an operator learns about an [`Outbox`](crate::collections::Outbox).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct OutboxReport {
+    /// Its name under `outboxes`.
+    pub name: &'static str,
+    /// The number of its messages.
+    pub pending: u64,
+    /// How many of them wait only for a worker.
+    pub ready: u64,
+    /// How many of them have failed an attempt.
+    pub failing: u64,
+    /// The lowest id.
+    pub oldest: Option<u64>,
+    /// The lowest id among the failing messages, and the number of its attempts.
+    pub oldest_failing: Option<(u64, u32)>,
+    /// The number of messages that were ever dropped.
+    pub dropped: u64,
+    /// Whether an operator has paused it.
+    pub is_paused: bool,
+}
+
+impl Backlog {
+    /// Returns the age of the oldest job that a state reports, for a state machine that contains others.
+    pub fn oldest_job_of<S: StateMachine>(state: &S, ctx: &QueryContext) -> Option<Duration> {
+        let mut backlog = Self { wants_only_age: true, ..Self::default() };
+        (const { S::HOOKS.report_backlog })(state, ctx, &mut backlog);
+        backlog.oldest_job
+    }
+
+    /// Reports a job that has waited for this long, at the time of the last entry.
+    pub fn add_job(&mut self, age: Duration) {
+        self.oldest_job = self.oldest_job.max(Some(age));
+    }
+
+    /// Reports a table of idempotency keys.
+    pub fn add_keys(&mut self, table: &KeyTable, limits: KeyLimits) {
+        self.add_keys_at(table, limits, 0);
+    }
+
+    /// Leaves out the keys that have ended before this log time.
+    pub(crate) fn add_keys_at(&mut self, table: &KeyTable, limits: KeyLimits, time_ms: u64) {
+        let (count, lasting_bytes, large_bytes) = table.usage_at(time_ms);
+        self.keys += count;
+        self.key_bytes += lasting_bytes + large_bytes;
+        self.key_fill_percent = self.key_fill_percent.max(100 * lasting_bytes / limits.bytes_max.max(1));
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.outboxes.is_empty() && self.oldest_job.is_none() && self.keys == 0
+    }
+}

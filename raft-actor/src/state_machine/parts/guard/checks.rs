@@ -1,0 +1,274 @@
+//! The state machine's side of a state check: it takes the digests, and acts on the verdict.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use raft_actor_core::{LogIndex, LogPosition};
+
+use super::record::RecordedState;
+use super::{GuardNotice, GuardSetup, Guarded, StateGuard};
+use crate::callers::{CannotApplyCause, UndecodableEntry};
+use crate::encoding::StateHash;
+use crate::envelope::{CommandDigest, MemberDigest};
+use crate::state_machine::api::digest::ShowCommand;
+use crate::state_machine::api::on_disk::MachineError;
+use crate::state_machine::parts::background::start_in_background;
+
+/// Maximum number of digests that a member computes at a time. Each may hold a copy of the state.
+const COMPUTING_MAX: usize = 2;
+/// Number of digests that a member remembers, for other members that ask late.
+const REMEMBERED_MAX: usize = 8;
+/// Maximum number of commands with a digest of their own since the members last agreed.
+const TRACED_MAX: usize = 4096;
+/// Maximum size of a traced command that is kept for the message.
+const TRACED_BYTES_MAX: usize = 4096;
+
+/// What a check says of one member.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    /// More than half of all voters have this member's state.
+    Agreed,
+    /// More than half of all voters have one other state, with the same build. The text is for the operator.
+    Outvoted(String),
+    /// The member differs from others, and no state has a majority.
+    Disputed,
+}
+
+/// A command after which the member has taken a digest.
+#[derive(Clone)]
+pub(crate) struct TracedCommand {
+    pub(crate) digest: CommandDigest,
+    /// `None` if it is large.
+    pub(crate) bytes: Option<Bytes>,
+    pub(crate) show: ShowCommand,
+}
+
+/// The latest digests of a member. Its state machine writes them, and its node reads them.
+pub(crate) struct RecentDigests {
+    /// How long the digests of single commands may take between two checks.
+    trace_time_max: Duration,
+    shared: Mutex<Digests>,
+}
+
+#[derive(Default)]
+struct Digests {
+    by_index: BTreeMap<LogIndex, MemberDigest>,
+    /// The states of the latest checks, which are recorded if the members agree on them.
+    candidates: BTreeMap<LogIndex, RecordedState>,
+    /// How long the last digest took. `None` if it has failed.
+    cost: Option<Duration>,
+    steady_cost: Duration,
+    traced: Vec<TracedCommand>,
+}
+
+impl RecentDigests {
+    pub(crate) fn new(trace_time_max: Duration) -> Self {
+        Self { trace_time_max, shared: Mutex::new(Digests { cost: Some(Duration::ZERO), ..Digests::default() }) }
+    }
+
+    pub(crate) fn at(&self, index: LogIndex) -> Option<MemberDigest> {
+        self.lock().by_index.get(&index).copied()
+    }
+
+    /// Returns how long the last digest took, or `None` if it has failed.
+    pub(crate) fn cost(&self) -> Option<Duration> {
+        self.lock().cost
+    }
+
+    /// Like [`cost`](Self::cost), but it rises only step by step. A digest has a low priority, so a busy machine can make one of a small
+    /// state take long, and that must not postpone the next check by minutes.
+    pub(crate) fn steady_cost(&self) -> Option<Duration> {
+        let all = self.lock();
+        all.cost.map(|_| all.steady_cost)
+    }
+
+    /// Returns the traced commands between the last agreement and this entry.
+    pub(crate) fn traced_before(&self, index: LogIndex) -> Vec<TracedCommand> {
+        self.lock().traced.iter().take_while(|command| command.digest.index < index).cloned().collect()
+    }
+
+    pub(crate) fn note_agreement(&self, index: LogIndex) {
+        self.lock().traced.retain(|command| command.digest.index > index);
+    }
+
+    /// Gives a state of an earlier run as the one that this build should have had.
+    pub(super) fn recall(&self, recorded: &RecordedState, build: u64) {
+        self.lock().by_index.insert(recorded.position.index, MemberDigest::Ready { build, hash: recorded.hash.whole });
+    }
+
+    /// Records that a digest is being computed. Returns false if too many are.
+    fn begin(&self, index: LogIndex) -> bool {
+        let Digests { by_index, candidates, .. } = &mut *self.lock();
+        let oldest_done =
+            by_index.iter().find(|(_, digest)| **digest != MemberDigest::Pending).map(|(index, _)| *index);
+        if let Some(oldest) = oldest_done.filter(|_| by_index.len() >= REMEMBERED_MAX) {
+            by_index.remove(&oldest);
+            candidates.remove(&oldest);
+        }
+        let has_capacity = by_index.values().filter(|digest| **digest == MemberDigest::Pending).count() < COMPUTING_MAX;
+        by_index.insert(index, if has_capacity { MemberDigest::Pending } else { MemberDigest::Missing });
+        has_capacity
+    }
+
+    fn finish(&self, position: LogPosition, computed: Option<(u64, StateHash)>, cost: Duration) {
+        let mut all = self.lock();
+        all.cost = computed.as_ref().map(|_| cost);
+        all.steady_cost = cost.min(4 * all.steady_cost.max(Duration::from_millis(1)));
+        let digest = computed.map_or(MemberDigest::Missing, |(build, hash)| {
+            let digest = MemberDigest::Ready { build, hash: hash.whole };
+            all.candidates.insert(position.index, RecordedState { position, hash });
+            digest
+        });
+        all.by_index.insert(position.index, digest);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Digests> {
+        // No user code runs under this lock, so continue with a poisoned mutex.
+        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The digests of single commands, which show the first one that members apply differently.
+pub(super) struct Trace {
+    /// How long they may still take before the next check.
+    time_left: Duration,
+    /// The last command, or an entry after it.
+    pub(super) previous: LogIndex,
+}
+
+impl Trace {
+    pub(super) fn new(setup: &GuardSetup, applied: LogIndex) -> Self {
+        let time_left = setup.digests.as_ref().map_or(Duration::ZERO, |digests| digests.trace_time_max);
+        Self { time_left, previous: applied }
+    }
+}
+
+impl StateGuard {
+    pub(crate) fn traces_commands(&self) -> bool {
+        self.setup.digests.as_ref().is_some_and(|digests| !digests.trace_time_max.is_zero())
+    }
+
+    /// Takes a digest after this command, unless the time or the space for that is used up.
+    pub(crate) fn trace_command(&mut self, machine: &mut dyn Guarded, command: &[u8]) -> Result<(), MachineError> {
+        let index = machine.covered().position.index;
+        let previous = std::mem::replace(&mut self.trace.previous, index);
+        let has_room = |digests: &&Arc<RecentDigests>| {
+            let all = digests.lock();
+            all.traced.len() < TRACED_MAX && all.cost.is_some_and(|cost| cost < self.trace.time_left)
+        };
+        let Some(digests) = self.setup.digests.as_ref().filter(has_room) else { return Ok(()) };
+        let began = self.setup.clock.now();
+        machine.commit()?;
+        let (digest, _) = machine.digest();
+        let show = digest.show_command;
+        if let Ok(hash) = digest.compute(&|| true) {
+            let bytes = (command.len() <= TRACED_BYTES_MAX).then(|| Bytes::copy_from_slice(command));
+            digests.lock().traced.push(TracedCommand {
+                digest: CommandDigest { index, previous, hash: hash.whole },
+                bytes,
+                show,
+            });
+        }
+        self.trace.time_left = self.trace.time_left.saturating_sub(self.setup.clock.now().since(began));
+        Ok(())
+    }
+
+    /// Begins to compute the digest of the present state, at the entry of a check. Returns whether the check is a new one, because
+    /// no member waits for one that is replayed.
+    pub(crate) fn begin_check(&mut self, machine: &mut dyn Guarded) -> Result<bool, MachineError> {
+        let position = machine.covered().position;
+        let Some(digests) = self.setup.digests.clone().filter(|_| position.index > self.setup.replays_through) else {
+            return Ok(false);
+        };
+        machine.commit()?;
+        self.trace.time_left = digests.trace_time_max;
+        let has_begun = digests.begin(position.index);
+        self.notify(GuardNotice::CheckReached(position.index));
+        if !has_begun {
+            return Ok(true);
+        }
+        let clock = self.setup.clock.clone();
+        let node = self.setup.notices.clone();
+        let build = self.setup.build;
+        let began = clock.now();
+        let (digest, exists) = machine.digest();
+        let pause = clock.now().since(began);
+        let work = move || {
+            let began = clock.now();
+            let index = position.index;
+            let hash = digest.compute(&|| node.is_running());
+            if let Some(error) = hash.as_ref().err().filter(|_| node.is_running()) {
+                tracing::warn!(%index, %error, "the digest of the state cannot be computed, so this member is not compared");
+            }
+            digests.finish(
+                position,
+                build.map(|build| build.number()).zip(hash.ok()),
+                pause + clock.now().since(began),
+            );
+            drop(exists);
+        };
+        if self.setup.may_start_threads {
+            start_in_background(Box::new(work))
+        } else {
+            work()
+        }
+        Ok(true)
+    }
+
+    /// Returns why this member must not serve, if a check has found it apart from a majority.
+    pub(crate) fn divergence(&self) -> Option<UndecodableEntry> {
+        let (index, reason) =
+            self.record.diverged.as_ref().filter(|_| self.setup.is_strict && self.setup.digests.is_some())?;
+        Some(UndecodableEntry::new(CannotApplyCause::Diverged, *index, reason.as_str()))
+    }
+
+    pub(crate) fn on_verdict(&mut self, machine: &dyn Guarded, index: LogIndex, verdict: Verdict) {
+        if index < self.judged_through || self.replay.is_running() {
+            return;
+        }
+        self.judged_through = index;
+        let is_disputed = verdict == Verdict::Disputed;
+        // Without a majority, the operator chooses the state to keep. So a strict member keeps its own across a stop.
+        self.has_diverged =
+            if is_disputed && self.setup.is_strict { self.has_diverged } else { verdict != Verdict::Agreed };
+        if verdict != Verdict::Agreed && self.setup.file.as_ref().is_some_and(|file| file.has_failed()) {
+            // Otherwise a restart would forget that this member has diverged.
+            self.store_record();
+        }
+        match verdict {
+            Verdict::Agreed => self.record_agreement(machine, index),
+            Verdict::Outvoted(reason) if self.setup.is_strict => {
+                if self.record.diverged.is_none() {
+                    self.record.diverged = Some((index, reason));
+                    self.store_record();
+                }
+            }
+            Verdict::Disputed if self.setup.is_strict => {}
+            // This program may store what differs from run to run. Its members have then agreed only by chance.
+            Verdict::Outvoted(_) | Verdict::Disputed => {
+                if !std::mem::take(&mut self.record.states).is_empty() {
+                    self.store_record();
+                }
+            }
+        }
+    }
+
+    fn record_agreement(&mut self, machine: &dyn Guarded, index: LogIndex) {
+        let agreed = self.setup.digests.as_ref().and_then(|digests| digests.lock().candidates.remove(&index));
+        let agreed = agreed.filter(|_| self.setup.is_in_memory);
+        let has_new_state = agreed.is_some();
+        let covered = machine.snapshots().newest().map_or(LogIndex::ZERO, |newest| newest.id().position.index);
+        self.record.states.retain(|state| state.position.index > covered);
+        if let Some(agreed) = agreed {
+            self.record.add(agreed);
+        }
+        match &self.setup.file {
+            _ if self.record.diverged.take().is_some() => self.store_record(),
+            Some(file) if has_new_state && self.setup.may_start_threads => file.store_soon(&self.record),
+            Some(file) if has_new_state => file.writer.store(&self.record),
+            Some(_) | None => {}
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! The runner's access to the guard.
+
+use raft_actor_core::{GroupId, LogIndex, NodeId};
+use tracing::span::EnteredSpan;
+
+use super::{Guarded, StateGuard};
+use crate::callers::UndecodableEntry;
+use crate::encoding::skipped::take_skipped;
+use crate::state_machine::api::on_disk::MachineError;
+
+/// The guard, with a copy of all that an ordinary write needs of it. So such a write does not read the guard's memory.
+pub(crate) struct GuardLink {
+    guard: Box<StateGuard>,
+    group: GroupId,
+    node: Option<NodeId>,
+    replays_through: LogIndex,
+    /// The end of the entries that another build may have applied.
+    inherited_through: LogIndex,
+    traces_commands: bool,
+    /// See [`StateGuard::next_comparison`].
+    next_comparison: Option<LogIndex>,
+    /// Whether the state has changed since the last check.
+    is_unchecked: bool,
+    /// Whether the guard has asked for a snapshot since the last report.
+    ends_replay: bool,
+}
+
+impl GuardLink {
+    pub(crate) fn new(guard: Box<StateGuard>, group: GroupId) -> Self {
+        let replays_through = guard.setup.replays_through;
+        Self {
+            group,
+            node: guard.setup.node,
+            replays_through,
+            inherited_through: if guard.follows_other_build { replays_through } else { LogIndex::ZERO },
+            traces_commands: guard.traces_commands(),
+            next_comparison: guard.next_comparison(),
+            is_unchecked: guard.starts_unchecked(),
+            ends_replay: false,
+            guard,
+        }
+    }
+
+    pub(crate) fn get(&self) -> &StateGuard {
+        &self.guard
+    }
+
+    /// Lets the guard work, and renews the copy.
+    pub(crate) fn with<R>(&mut self, work: impl FnOnce(&mut StateGuard) -> R) -> R {
+        let _span = self.enter_guard_span();
+        let result = work(&mut self.guard);
+        self.next_comparison = self.guard.next_comparison();
+        self.ends_replay |= std::mem::take(&mut self.guard.ends_replay);
+        result
+    }
+
+    fn enter_guard_span(&self) -> EnteredSpan {
+        tracing::error_span!("state", node = self.node.map(NodeId::get), group = self.group.get()).entered()
+    }
+
+    /// Notes that a command is about to change the state, and returns the span of the lines that it logs. The span has the highest
+    /// level, so that no filter by level shows such a line without it.
+    pub(crate) fn begin_command(&mut self, index: LogIndex) -> EnteredSpan {
+        self.is_unchecked = true;
+        let node = self.node.map(NodeId::get);
+        let group = self.group.get();
+        let replay = index <= self.replays_through;
+        tracing::error_span!(target: "raft_actor::apply", "apply", node, group, index = index.get(), replay).entered()
+    }
+
+    /// Notes that the state has changed without a command.
+    pub(crate) fn note_change(&mut self) {
+        self.is_unchecked = true;
+    }
+
+    #[inline]
+    pub(crate) fn is_unchecked(&self) -> bool {
+        self.is_unchecked
+    }
+
+    #[inline]
+    pub(crate) fn take_ends_replay(&mut self) -> bool {
+        std::mem::take(&mut self.ends_replay)
+    }
+
+    /// Returns whether another build may have applied this entry.
+    #[inline]
+    pub(crate) fn is_inherited(&self, index: LogIndex) -> bool {
+        index <= self.inherited_through
+    }
+
+    /// Returns whether the guard takes a digest after each command.
+    #[inline]
+    pub(crate) fn traces_commands(&self) -> bool {
+        self.traces_commands
+    }
+
+    /// Returns the next entry after which [`compare_replay`](Self::compare_replay) has to be called.
+    #[inline]
+    pub(crate) fn next_comparison(&self) -> Option<LogIndex> {
+        self.next_comparison
+    }
+
+    /// See [`StateGuard::is_unproven`].
+    #[inline]
+    pub(crate) fn is_unproven(&self, applied: LogIndex) -> bool {
+        self.next_comparison.is_some() && self.guard.is_unproven(applied)
+    }
+
+    /// Compares the replayed state with the recorded one. Fails if the member must halt.
+    pub(crate) fn compare_replay(&mut self, machine: &mut dyn Guarded) -> Result<(), UndecodableEntry> {
+        let has_unchecked = self.is_unchecked;
+        let is_confirmed = self.with(|guard| guard.compare_replay(machine, has_unchecked))?;
+        if is_confirmed {
+            self.is_unchecked = false;
+        }
+        Ok(())
+    }
+
+    /// Applies the entry of a check.
+    pub(crate) fn begin_check(&mut self, machine: &mut dyn Guarded) -> Result<(), MachineError> {
+        let is_new = self.with(|guard| guard.begin_check(machine))?;
+        if is_new {
+            self.is_unchecked = false;
+        }
+        Ok(())
+    }
+
+    /// The machine has loaded the snapshot of another member, which ends at this entry.
+    pub(crate) fn on_state_replaced(&mut self, index: LogIndex) {
+        self.with(|guard| guard.on_state_replaced(index));
+        self.is_unchecked = false;
+    }
+
+    /// Warns of the fields that this thread has skipped while it applied the entries after `before` and through `applied`.
+    pub(crate) fn warn_of_skipped(&mut self, before: LogIndex, applied: LogIndex) {
+        let names = take_skipped();
+        if !names.is_empty() {
+            self.with(|guard| guard.warn_of_skipped(names, before.next(), applied));
+        }
+    }
+}

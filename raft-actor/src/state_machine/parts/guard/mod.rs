@@ -1,0 +1,262 @@
+//! Guards a member's state against mistakes in the user's code.
+//!
+//! | file | guards against | by |
+//! |---|---|---|
+//! | `first_state` | a changed `Default` | the first state in the log |
+//! | `checks` | an `apply` that is not deterministic | digests, which the members compare; a strict member that differs serves nothing |
+//! | `record` | | the file with the digests on which the members have agreed, the *recorded states* |
+//! | `replay` | a changed rule | a comparison of each replay with the recorded states; `replay_decision` says what a comparison means |
+//! | `at_stop` | | the state of a clean stop, which is loaded only if the replay differs |
+//! | `skipped_fields` | a renamed field | a warning, and a note for the build that reads the field again |
+//! | `repair` | | the entry at which all members take the state of one |
+//! | `link` | | the runner's access to all this |
+//!
+//! A false alarm is worse than the fault, so only a proven difference stops a member. A start that goes well loads nothing that it
+//! would not load otherwise, because `load` wipes the fields that serde skips.
+//!
+//! The functions here see the state machine as a [`Guarded`], so that they are compiled once.
+
+use std::collections::BTreeMap;
+use std::io::{self, Read};
+use std::sync::{Arc, Weak};
+
+use actix::prelude::Message;
+use raft_actor_core::{LogIndex, LogPosition, NodeId, SnapshotMeta};
+
+use super::sessions::Sessions;
+use crate::callers::UndecodableEntry;
+use crate::clock::Clock;
+use crate::executable::Build;
+use crate::member_recipient::MemberRecipient;
+use crate::state_machine::api::digest::Digest;
+use crate::state_machine::api::initial_state::InitialState;
+use crate::state_machine::api::on_disk::MachineError;
+use crate::state_machine::formats::snapshots::{SnapshotError, SnapshotStore};
+
+mod at_stop;
+mod checks;
+mod first_state;
+mod link;
+mod record;
+mod repair;
+mod replay;
+mod replay_decision;
+mod replay_refusal;
+pub(crate) mod skipped_fields;
+
+pub(crate) use at_stop::{STOP_WAIT_MAX, SaveAtStop, warn_of_large_state, warn_of_unsaved_state};
+pub(crate) use checks::{RecentDigests, TracedCommand, Verdict};
+pub(crate) use link::GuardLink;
+pub(crate) use record::{EarlierStates, RecordFile};
+pub(crate) use replay::ReplayMode;
+
+/// Writes the sessions and the state that were frozen together.
+pub(crate) type WriteState = Box<dyn FnOnce(&mut dyn io::Write) -> io::Result<()> + Send>;
+
+/// What the guard needs of a state machine with its sessions.
+pub(crate) trait Guarded {
+    fn covered(&self) -> &SnapshotMeta;
+    fn snapshots(&self) -> &SnapshotStore;
+    /// Returns the digest of the present state, and a value that a stopping group waits for.
+    fn digest(&self) -> (Digest, Box<dyn Send>);
+    /// Lets a state machine on disk commit, because its read transactions see only what is committed.
+    fn commit(&mut self) -> Result<(), MachineError>;
+    /// Returns the version of the snapshot's format, and the function that writes its content.
+    fn freeze(&self) -> Result<(u32, WriteState), SnapshotError>;
+    /// Returns the function that reads such content back, as for every snapshot.
+    fn check_of_saved(&self) -> fn(&mut dyn Read) -> Result<(), SnapshotError>;
+    /// Loads the content of a snapshot into another machine, and returns its digest. Only a state that serde saves can do that.
+    fn digest_of_saved(&self, body: &mut dyn Read) -> Option<io::Result<Digest>>;
+    /// Loads the state of a snapshot, and returns its sessions.
+    fn load(&mut self, body: &mut dyn Read) -> Result<Sessions, SnapshotError>;
+    /// Takes the rest of a snapshot whose state was loaded.
+    fn continue_from(&mut self, covered: SnapshotMeta, sessions: Sessions);
+    fn describe_initial_state(&self) -> InitialState;
+    fn adopt_initial_state(&mut self, saved: &[u8]) -> io::Result<()>;
+}
+
+/// What the host tells the guard of a member.
+pub(crate) struct GuardSetup {
+    /// `None` if entries are applied without a member.
+    pub(crate) node: Option<NodeId>,
+    /// `None` if the executable cannot be read.
+    pub(crate) build: Option<Build>,
+    pub(crate) is_strict: bool,
+    /// The name of the build whose results the operator gives up.
+    pub(crate) accepts_replay_of: Option<Arc<str>>,
+    /// The end of the log when the member started. It may have applied the entries up to there before.
+    pub(crate) replays_through: LogIndex,
+    /// `None` if the state machine gives no digests.
+    pub(crate) digests: Option<Arc<RecentDigests>>,
+    /// `None` if the member has no data directory.
+    pub(crate) file: Option<RecordFile>,
+    /// Keeps the version of the host's directory from rising while it has an owner.
+    pub(crate) version_holders: Option<Weak<()>>,
+    /// Whether the state machine is rebuilt from the log at each start.
+    pub(crate) is_in_memory: bool,
+    pub(crate) may_start_threads: bool,
+    pub(crate) notices: MemberRecipient<GuardNotice>,
+    pub(crate) clock: Clock,
+}
+
+impl GuardSetup {
+    /// Returns the setup for entries that are applied without a member.
+    pub(crate) fn without_member(clock: Clock) -> Self {
+        Self {
+            node: None,
+            build: None,
+            is_strict: false,
+            accepts_replay_of: None,
+            replays_through: LogIndex::new(u64::MAX),
+            digests: None,
+            file: None,
+            version_holders: None,
+            is_in_memory: true,
+            may_start_threads: false,
+            notices: MemberRecipient::absent(),
+            clock,
+        }
+    }
+
+    /// Returns whether a replay can be compared with recorded states at all.
+    fn can_compare(&self) -> bool {
+        self.digests.is_some() && self.build.is_some() && self.is_in_memory
+    }
+
+    /// Returns whether another build may have applied the log. Without a record, any build may have.
+    fn may_have_new_build(&self, record: &record::StateRecord) -> bool {
+        self.can_compare() && self.file.is_some() && self.build != Some(record.build)
+    }
+}
+
+/// What the guard tells the node.
+pub(crate) enum GuardNotice {
+    /// The state machine has reached the entry of a check.
+    CheckReached(LogIndex),
+    /// The state machine goes on applying, but must not serve.
+    Diverged(UndecodableEntry),
+    /// It may serve again.
+    Agrees,
+    /// Its first state differs from the one in the log, which the other members have to know.
+    KeepsFirstState,
+    /// It is about to stop at the entry of a repair from this member.
+    AwaitsStateOf(NodeId),
+    /// It has stopped waiting for a repair, and continues after this entry.
+    Resumed(LogPosition),
+    /// It has refused a migration for this reason. `None` ends an earlier refusal.
+    RefusedMigration(Option<Box<str>>),
+}
+
+/// What the node tells the guard.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(crate) enum GuardOrder {
+    /// The check at this index has a result for this member.
+    Judged(LogIndex, Verdict),
+    /// Serve again with the present state, because the operator has chosen it. Has the index at which the member has stopped serving.
+    Resume(LogIndex),
+    /// The member has stopped cleanly.
+    SaveAtStop,
+}
+
+/// The guard of one member's state.
+pub(crate) struct StateGuard {
+    setup: GuardSetup,
+    record: record::StateRecord,
+    replay: replay::ReplayPhase,
+    trace: checks::Trace,
+    /// Checks before this index say nothing of the present state.
+    judged_through: LogIndex,
+    /// Whether the last check has found this member apart from a majority, or in a program that is not strict, apart from any.
+    has_diverged: bool,
+    /// The entry of a repair that does not stop this member.
+    passes_repair: LogIndex,
+    /// Whether the log up to the present state has to be replaced by a snapshot, because a replay would give another state.
+    ends_replay: bool,
+    /// Whether another build than this one may have applied the log before.
+    follows_other_build: bool,
+    /// Whether there is a record, and it names another build.
+    has_new_build: bool,
+    /// The fields of which this member has warned, each with the first entry that may have it.
+    skipped_fields: BTreeMap<String, LogIndex>,
+}
+
+impl StateGuard {
+    /// `applied`: the last entry of the state that the machine has loaded.
+    pub(crate) fn new(mut setup: GuardSetup, applied: LogIndex) -> Box<Self> {
+        let mut record = setup.file.as_mut().map(RecordFile::take_found).unwrap_or_default();
+        record.states.retain(|state| state.position.index > applied);
+        let follows_other_build = setup.build != Some(record.build);
+        let has_new_build = setup.may_have_new_build(&record) && record.build != Build::default();
+        let replay = replay::ReplayPhase::begin(&setup, &mut record, applied);
+        let mut guard = Box::new(Self {
+            follows_other_build,
+            has_new_build,
+            skipped_fields: BTreeMap::new(),
+            has_diverged: record.diverged.is_some(),
+            trace: checks::Trace::new(&setup, applied),
+            setup,
+            record,
+            replay,
+            judged_through: applied,
+            passes_repair: LogIndex::ZERO,
+            ends_replay: false,
+        });
+        if !guard.replay.is_running() {
+            guard.forget_stop_state();
+        }
+        guard
+    }
+
+    pub(crate) fn has_new_build(&self) -> bool {
+        self.has_new_build
+    }
+
+    /// Returns whether the state comes from a database, which another program may have changed since the last run.
+    pub(crate) fn starts_unchecked(&self) -> bool {
+        !self.setup.is_in_memory && self.judged_through > LogIndex::ZERO
+    }
+
+    /// The others take this member's state at this entry. Its recorded states stay, because they guard the replay until it has a snapshot.
+    pub(crate) fn on_state_chosen(&mut self, index: LogIndex) {
+        self.forget_checks(index);
+        if self.record.diverged.take().is_some() {
+            self.store_record();
+        }
+    }
+
+    fn forget_checks(&mut self, through: LogIndex) {
+        self.judged_through = self.judged_through.max(through);
+        self.has_diverged = false;
+        self.forget_traced(through);
+    }
+
+    fn forget_traced(&mut self, through: LogIndex) {
+        self.setup.digests.iter().for_each(|digests| digests.note_agreement(through));
+        self.trace.previous = through;
+    }
+
+    /// The state is that of another member from this entry on. So earlier checks and recorded states no longer count.
+    fn on_state_replaced(&mut self, index: LogIndex) {
+        self.forget_checks(index);
+        self.replay = replay::ReplayPhase::Over;
+        let had_record = !self.record.states.is_empty() || self.record.diverged.is_some();
+        self.record.states = Vec::new();
+        self.record.diverged = None;
+        // The replay may not have ended, and the next recorded states are those of this build.
+        self.record.build = self.setup.build.unwrap_or_default();
+        self.forget_stop_state();
+        if had_record {
+            self.store_record();
+        }
+    }
+
+    pub(crate) fn notify(&self, notice: GuardNotice) {
+        self.setup.notices.do_send(notice);
+    }
+
+    /// Returns when the record is durable, or has failed to become so.
+    fn store_record(&self) {
+        self.setup.file.iter().for_each(|file| file.writer.store(&self.record));
+    }
+}

@@ -1,0 +1,150 @@
+//! Writes the state and its sessions to a snapshot, and loads them.
+
+use std::any::Any;
+use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::Pin;
+
+use raft_actor_core::SnapshotMeta;
+
+use super::background::run_at_low_priority;
+use super::guard::skipped_fields::while_loading;
+use super::sessions::Sessions;
+use crate::clock::{Clock, SimulatedWork};
+use crate::state_machine::api::machine::StateMachine;
+use crate::state_machine::api::panics::panic_message;
+use crate::state_machine::api::snapshot::Snapshot;
+use crate::state_machine::api::variants::{ProbeDecoder, Tally, TallyingReader, UnknownCommand};
+use crate::state_machine::formats::snapshots::{LoadedState, SnapshotError, SnapshotStore};
+use crate::tasks::start_blocking;
+
+/// A future that writes a snapshot. Resolves to what the snapshot covers, or to the error.
+pub(crate) type SnapshotFuture = Pin<Box<dyn Future<Output = Result<SnapshotMeta, SnapshotError>>>>;
+
+type SaveJob = Box<dyn FnOnce() -> Result<SnapshotMeta, SnapshotError> + Send>;
+
+pub(crate) fn save_inline(save: SaveJob, clock: Clock) -> SnapshotFuture {
+    let duration = clock.duration_of(SimulatedWork::Save);
+    Box::pin(async move {
+        if !duration.is_zero() {
+            clock.sleep(duration).await;
+        }
+        save()
+    })
+}
+
+pub(crate) fn save_in_background(save: SaveJob) -> SnapshotFuture {
+    let saved = start_blocking(move || run_at_low_priority(save));
+    Box::pin(async move { saved.await.unwrap_or(Err(SnapshotError::Over { reason: "its thread has ended" })) })
+}
+
+/// Calls the user's `freeze`, which returns a read-only copy of the state. Turns a panic in it into an error.
+pub(crate) fn freeze<S: Snapshot>(machine: &S) -> Result<S::Frozen, SnapshotError> {
+    // `freeze` borrows the state machine immutably, so a panic in it cannot have changed the state.
+    catch_unwind(AssertUnwindSafe(|| machine.freeze())).map_err(|panic| panicked("freeze", &*panic))
+}
+
+/// Writes a frozen state and reads it back, because the log will be compacted through it. Turns a panic in the user's code
+/// into an error.
+pub(crate) fn save<S: StateMachine>(
+    snapshots: &SnapshotStore,
+    meta: SnapshotMeta,
+    sessions: &Sessions,
+    frozen: S::Frozen,
+) -> Result<SnapshotMeta, SnapshotError> {
+    let written = AssertUnwindSafe(|| {
+        let fill = |out: &mut dyn io::Write| {
+            sessions.save(out)?;
+            S::save(frozen, out)
+        };
+        snapshots.write_checked(&meta, sessions.snapshot_format(), fill, check::<S>)
+    });
+    catch_unwind(written).unwrap_or_else(|panic| Err(panicked("save", &*panic)))?;
+    Ok(meta)
+}
+
+/// Verifies what [`save`] wrote by reading it back. Does not use the running state machine.
+pub(crate) fn check<S: StateMachine>(saved: &mut dyn io::Read) -> Result<(), SnapshotError> {
+    if !S::checks_snapshots() {
+        return Ok(());
+    }
+    let action = "read back";
+    let checked = AssertUnwindSafe(|| Sessions::load(saved).and_then(|_| S::check_saved(saved)));
+    match catch_unwind(checked) {
+        Ok(checked) => checked.map_err(|source| SnapshotError::Machine { action, source }),
+        Err(panic) => Err(panicked(action, &*panic)),
+    }
+}
+
+/// Loads a state, and returns the sessions that were saved with it. Turns a panic in the user's code into an error.
+///
+/// # Errors
+/// If the snapshot cannot be loaded, if the group uses a later version of commands than `known`, the newest that the
+/// state machine understands, or if the state has applied a [command that this build must not pass](super::variants).
+/// The state machine must not be used after an error.
+pub(crate) fn load<S: StateMachine>(
+    machine: &mut S,
+    known: u32,
+    body: &mut dyn io::Read,
+) -> Result<Sessions, SnapshotError> {
+    load_past(machine, known, body, None, None)
+}
+
+/// Loads the state of a snapshot into a new state machine, without any of the checks of [`load`].
+pub(crate) fn preload<S: StateMachine>(body: &mut dyn io::Read) -> io::Result<LoadedState> {
+    let load = S::loader_of_new_state().ok_or(io::ErrorKind::Unsupported)?;
+    Sessions::load(body)?;
+    Ok(Box::new(while_loading(|| load(body))?))
+}
+
+/// Like [`load`]. `undecodable`: why the state machine has stopped at a command that the snapshot covers, if it has.
+/// `preloaded`: what [`preload`] has made of the same snapshot.
+pub(crate) fn load_past<S: StateMachine>(
+    machine: &mut S,
+    known: u32,
+    body: &mut dyn io::Read,
+    undecodable: Option<String>,
+    preloaded: Option<Box<S>>,
+) -> Result<Sessions, SnapshotError> {
+    let unusable = |source| SnapshotError::Machine { action: "load", source };
+    let mut sessions = Sessions::load(body).map_err(unusable)?;
+    sessions.versions().check(known).map_err(|why| unusable(io::Error::other(why)))?;
+    let version = sessions.variants.latest_version().max(sessions.version());
+    let unknown = sessions.variants.remove_unknown(&ProbeDecoder::of((const { S::HOOKS.command_decoder })(machine)));
+    let unknown = unknown.or(undecodable.map(|error| UnknownCommand { error, version }));
+    let loaded = catch_unwind(AssertUnwindSafe(|| match unknown.filter(|unknown| unknown.version >= known) {
+        None => preloaded.map(|state| *machine = *state).map_or_else(|| while_loading(|| machine.load(body)), Ok),
+        // A state machine on disk shows a loaded state only after its commit, which cannot be taken back.
+        Some(unknown) if unknown.version > known || machine.on_disk().is_some() => Err(unknown.refusal()),
+        Some(unknown) if machine.durable_through().is_some() => Err(unknown.refusal()),
+        Some(unknown) => load_without_loss(machine, body)?.then_some(()).ok_or_else(|| unknown.refusal()),
+    }));
+    match loaded {
+        Ok(loaded) => loaded.map(|()| sessions).map_err(unusable),
+        Err(panic) => Err(panicked("load", &*panic)),
+    }
+}
+
+/// Loads a state, and returns whether the state machine saves the same again.
+fn load_without_loss<S: Snapshot>(machine: &mut S, body: &mut dyn io::Read) -> io::Result<bool> {
+    let mut read = TallyingReader(body, Tally::default());
+    let mut written = Tally::default();
+    machine.load(&mut read)?;
+    io::copy(&mut read, &mut io::sink())?;
+    S::save(machine.freeze(), &mut written)?;
+    Ok(read.1 == written)
+}
+
+/// Fails if a state machine on disk holds a state that this build must not continue with. Its database keeps what this
+/// build does not read, so an unknown command only counts if a build with a later version has applied it.
+pub(crate) fn check_stored<S: StateMachine>(machine: &S, sessions: &mut Sessions) -> io::Result<()> {
+    let known = machine.version();
+    sessions.versions().check(known).map_err(|why| io::Error::other(why + ": use a newer build"))?;
+    let unknown = sessions.variants.remove_unknown(&ProbeDecoder::of((const { S::HOOKS.command_decoder })(machine)));
+    unknown.filter(|unknown| unknown.version > known).map_or(Ok(()), |unknown| Err(unknown.refusal()))
+}
+
+pub(crate) fn panicked(action: &'static str, panic: &(dyn Any + Send)) -> SnapshotError {
+    let source = io::Error::other(format!("it panicked: {}", panic_message(panic)));
+    SnapshotError::Machine { action, source }
+}

@@ -1,0 +1,99 @@
+//! Keeps a rehearsal out of the program's output, and learns the place of its panic.
+
+use std::any::Any;
+use std::cell::{Cell, RefCell};
+use std::fmt::{Debug, Write};
+use std::panic::{self, AssertUnwindSafe};
+use std::sync::LazyLock;
+
+use tracing::field::{Field, Visit};
+use tracing::level_filters::LevelFilter;
+use tracing::span::{Attributes, Id, Record};
+use tracing::subscriber::Interest;
+use tracing::{Dispatch, Event, Metadata, Subscriber};
+
+use crate::state_machine::api::panics::panic_message;
+
+thread_local! {
+    static IS_REHEARSING: Cell<bool> = const { Cell::new(false) };
+    /// Whether the program has a subscriber for the line with which the leader reports a panic.
+    static IS_REPORTED: Cell<bool> = const { Cell::new(false) };
+    static PLACE: RefCell<Option<String>> = const { RefCell::new(None) };
+}
+
+/// Only the hook of a process sees the place of a panic. It passes all other panics to the hook that was there before.
+static SILENCE: LazyLock<Dispatch> = LazyLock::new(|| {
+    let earlier = panic::take_hook();
+    panic::set_hook(Box::new(move |info| {
+        if is_rehearsing() {
+            PLACE.set(info.location().map(ToString::to_string));
+        }
+        // A panic that cannot unwind ends the process, and these are its last words.
+        if !is_rehearsing() || !IS_REPORTED.get() || cfg!(panic = "abort") {
+            earlier(info);
+        }
+    }));
+    Dispatch::new(NoOutput)
+});
+
+pub(crate) fn is_rehearsing() -> bool {
+    IS_REHEARSING.get()
+}
+
+/// The text of a panic, and its place unless the program has replaced the hook.
+pub(super) type CaughtPanic = (String, Option<String>);
+
+pub(super) fn silently<T>(work: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
+    IS_REPORTED.set(tracing::enabled!(tracing::Level::ERROR));
+    tracing::dispatcher::with_default(&SILENCE, || {
+        IS_REHEARSING.set(true);
+        let outcome = panic::catch_unwind(AssertUnwindSafe(work));
+        IS_REHEARSING.set(false);
+        outcome.map_err(|panic| describe(&*panic)).inspect(|_| PLACE.set(None))
+    })
+}
+
+/// Describes the last panic of this thread.
+pub(super) fn describe(panic: &(dyn Any + Send)) -> CaughtPanic {
+    (panic_message(panic).to_owned(), PLACE.take())
+}
+
+/// Formats the lines that another subscriber wants, because their arguments can panic too, and discards them.
+struct NoOutput;
+
+impl Subscriber for NoOutput {
+    fn register_callsite(&self, _: &'static Metadata<'static>) -> Interest {
+        Interest::never()
+    }
+
+    fn enabled(&self, line: &Metadata<'_>) -> bool {
+        line.target() != "raft_actor::apply"
+    }
+
+    fn max_level_hint(&self) -> Option<LevelFilter> {
+        Some(LevelFilter::OFF)
+    }
+
+    fn new_span(&self, span: &Attributes<'_>) -> Id {
+        span.record(&mut Self);
+        Id::from_u64(1)
+    }
+
+    fn record(&self, _: &Id, values: &Record<'_>) {
+        values.record(&mut Self);
+    }
+
+    fn event(&self, event: &Event<'_>) {
+        event.record(&mut Self);
+    }
+
+    fn record_follows_from(&self, _: &Id, _: &Id) {}
+    fn enter(&self, _: &Id) {}
+    fn exit(&self, _: &Id) {}
+}
+
+impl Visit for NoOutput {
+    fn record_debug(&mut self, _: &Field, value: &dyn Debug) {
+        _ = write!(String::new(), "{value:?}");
+    }
+}

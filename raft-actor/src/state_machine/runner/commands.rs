@@ -1,0 +1,142 @@
+//! Applies the commands of the application, each at most once if it has a session or an idempotency key.
+
+use std::any::type_name;
+
+use raft_actor_core::{LogIndex, LogPosition};
+
+use super::halt_reason::HaltReason;
+use super::machine_runner::MachineRunner;
+use crate::callers::{Failure, Refusal};
+use crate::encoding::bytes_to_remember;
+use crate::encoding::skipped::note_lost_fields;
+use crate::revision;
+use crate::state_machine::api::machine::StateMachine;
+use crate::state_machine::api::needs::Needs;
+use crate::state_machine::formats::entry::{Command, CommandKey, Deduplication, StampedSession, Tick};
+use crate::state_machine::parts::replies::{BatchReplies, CommandOutcome, encode_response};
+use crate::state_machine::parts::sessions::DuplicateCheck;
+
+impl<S: StateMachine> MachineRunner<S> {
+    pub(super) fn apply_command(
+        &mut self,
+        position: LogPosition,
+        command: &Command<'_>,
+        replies: &mut BatchReplies<S>,
+    ) -> Result<(), HaltReason> {
+        if !self.supervision.begin_command(position.index, command.bytes, type_name::<S>()) {
+            return Ok(());
+        }
+        let outcome = match &command.deduplication {
+            Deduplication::None => self.apply_plain(position, command.bytes)?,
+            Deduplication::Session(session) => {
+                self.apply_in_session(position, command.bytes, session, replies.has_callers())?
+            }
+            Deduplication::Key { key, tick } => self.apply_keyed(position, command.bytes, key, tick)?,
+        };
+        if self.guard.traces_commands() {
+            self.guard.with(|guard| guard.trace_command(&mut self.state, command.bytes))?;
+        }
+        replies.reply_to(position.index, outcome);
+        Ok(())
+    }
+
+    fn apply_plain(&mut self, position: LogPosition, bytes: &[u8]) -> Result<CommandOutcome<S>, HaltReason> {
+        let command = self.decode_command(position.index, bytes)?;
+        let response = self.apply_to_machine(position, command)?;
+        self.state.commit_after_command()?;
+        Ok(CommandOutcome::Response(response, None))
+    }
+
+    /// Applies a command of a session, unless it was applied before. `is_awaited`: whether a caller may wait for it.
+    fn apply_in_session(
+        &mut self,
+        position: LogPosition,
+        bytes: &[u8],
+        session: &StampedSession<'_>,
+        is_awaited: bool,
+    ) -> Result<CommandOutcome<S>, HaltReason> {
+        let command = self.decode_command(position.index, bytes)?;
+        let outcome = match self.state.sessions.look_up(session) {
+            DuplicateCheck::New => {
+                let mut response = self.apply_to_machine(position, command)?;
+                let answer = encode_response::<S>(&mut response);
+                let for_caller = answer.as_ref().ok().filter(|_| is_awaited).cloned();
+                // An answer that cannot be encoded cannot be repeated. A client that retries is told that the outcome
+                // is unknown.
+                let answer = bytes_to_remember(&mut response, answer);
+                let needs = self.state.sessions.remember(session, answer);
+                self.news.needs.add(needs);
+                CommandOutcome::Response(response, for_caller)
+            }
+            DuplicateCheck::Answered(answer) => CommandOutcome::repeated(&answer, Failure::Unknown),
+            DuplicateCheck::Forgotten => CommandOutcome::Failed(Failure::SessionExpired),
+        };
+        self.state.commit_after_command()?;
+        Ok(outcome)
+    }
+
+    /// Applies a command unless its key is known.
+    fn apply_keyed(
+        &mut self,
+        position: LogPosition,
+        bytes: &[u8],
+        key: &CommandKey,
+        tick: &Tick<'_>,
+    ) -> Result<CommandOutcome<S>, HaltReason> {
+        self.state.sessions.tick(tick);
+        if let Some(outcome) = self.refuse_before_revision().or_else(|| self.look_up_key(key)) {
+            self.state.commit_if_alone()?;
+            return Ok(outcome);
+        }
+        let command = self.decode_command(position.index, bytes)?;
+        let mut response = self.apply_to_machine(position, command)?;
+        let encoded = encode_response::<S>(&mut response).ok();
+        let bytes_max = self.backlog.key_limits().bytes_max;
+        self.state.sessions.shared().lock().remember_key(key, encoded.as_deref().unwrap_or_default(), bytes_max);
+        self.state.commit_after_command()?;
+        Ok(CommandOutcome::Response(response, encoded))
+    }
+
+    /// Returns the outcome of a command with a key, if the group's revision has no keys yet. A member of an earlier build applies nothing
+    /// either, and gives the same answer.
+    fn refuse_before_revision(&mut self) -> Option<CommandOutcome<S>> {
+        if self.state.sessions.versions().revision >= revision::IDEMPOTENCY_KEYS {
+            return None;
+        }
+        self.news.needs.add(Needs::rules_of(revision::IDEMPOTENCY_KEYS));
+        Some(CommandOutcome::Failed(Failure::SessionExpired))
+    }
+
+    /// Returns the outcome of a command that its key keeps from being applied.
+    pub(super) fn look_up_key(&self, key: &CommandKey) -> Option<CommandOutcome<S>> {
+        let first = self.state.sessions.shared().lock().look_up_key(key);
+        match first {
+            Ok(first) => Some(CommandOutcome::repeated(&first?, Failure::Refused(Refusal::ResultErased))),
+            Err(refusal) => Some(CommandOutcome::Failed(Failure::Refused(refusal))),
+        }
+    }
+
+    pub(super) fn apply_keep_alive(&mut self, session: &StampedSession<'_>) -> CommandOutcome<S> {
+        if self.state.sessions.keep_alive(session) {
+            CommandOutcome::KeptAlive(session.stamp)
+        } else {
+            CommandOutcome::Failed(Failure::SessionExpired)
+        }
+    }
+
+    /// Decodes the command from the log's bytes even on the node that encoded it. If the encoding loses something, all members then still
+    /// apply the same command.
+    fn decode_command(&self, index: LogIndex, bytes: &[u8]) -> Result<S::Command, HaltReason> {
+        let decode = (const { S::HOOKS.command_decoder })(&self.state.machine);
+        let command = decode(bytes).map_err(|error| HaltReason::undecodable(index, error))?;
+        if self.guard.is_inherited(index) {
+            note_lost_fields(bytes, &command);
+        }
+        Ok(command)
+    }
+
+    fn apply_to_machine(&mut self, position: LogPosition, command: S::Command) -> Result<S::Response, HaltReason> {
+        let _span = self.guard.begin_command(position.index);
+        self.state.apply(position, command, self.supervision.supervisor(), &mut self.news.needs)
+    }
+}

@@ -1,0 +1,124 @@
+//! Applies the entries that the library writes for itself. The runner's position is already that of the entry.
+
+use std::io::ErrorKind;
+
+use raft_actor_core::{LogIndex, NodeId};
+
+use super::halt_reason::HaltReason;
+use super::machine_runner::MachineRunner;
+use crate::history::HistoryId;
+use crate::revision;
+use crate::state_machine::api::machine::StateMachine;
+use crate::state_machine::api::on_disk::MachineError;
+use crate::state_machine::formats::entry::{PreambleEntry, Tick};
+use crate::state_machine::formats::versions::Versions;
+use crate::state_machine::parts::disk_commits::erase_derived;
+use crate::state_machine::parts::replies::CommandOutcome;
+
+impl<S: StateMachine> MachineRunner<S> {
+    pub(super) fn apply_tick(&mut self, tick: &Tick<'_>) -> CommandOutcome<S> {
+        let has_extended_session = self.state.sessions.tick(tick);
+        if has_extended_session { CommandOutcome::KeptAlive(tick.stamp()) } else { CommandOutcome::Done }
+    }
+
+    /// Continues from the saved state, unless commands may have come before, which that would undo.
+    pub(super) fn apply_initial_state(
+        &mut self,
+        tick: &Tick<'_>,
+        saved: &[u8],
+    ) -> Result<CommandOutcome<S>, HaltReason> {
+        if !self.state.sessions.has_time_begun()
+            && let Err(error) = self.state.machine.adopt_initial_state(saved)
+        {
+            let reason =
+                format!("the group's initial state cannot be loaded ({error}); new fields need #[serde(default)]");
+            return Err(HaltReason::undecodable(self.applied(), reason));
+        }
+        Ok(self.apply_tick(tick))
+    }
+
+    /// Like [`apply_initial_state`](Self::apply_initial_state), but the guard decides whether to load the state.
+    pub(super) fn apply_first_state(
+        &mut self,
+        tick: &Tick<'_>,
+        encoded: &[u8],
+    ) -> Result<CommandOutcome<S>, HaltReason> {
+        if !self.state.sessions.has_time_begun() {
+            let adopted = self.guard.with(|guard| guard.adopt_first_state(&mut self.state, encoded));
+            adopted.map_err(|reason| HaltReason::undecodable(self.applied(), reason))?;
+        }
+        Ok(self.apply_tick(tick))
+    }
+
+    pub(super) fn apply_own_first_state(&mut self, tick: &Tick<'_>) -> CommandOutcome<S> {
+        let outcome = self.apply_tick(tick);
+        self.guard.with(|guard| guard.on_own_first_state());
+        outcome
+    }
+
+    pub(super) fn apply_check(&mut self, tick: &Tick<'_>) -> Result<CommandOutcome<S>, HaltReason> {
+        let outcome = self.apply_tick(tick);
+        self.guard.begin_check(&mut self.state)?;
+        Ok(outcome)
+    }
+
+    /// Fails if this build does not understand these versions.
+    pub(super) fn raise_versions(&mut self, versions: Versions, history: HistoryId) -> Result<(), HaltReason> {
+        versions
+            .check(self.state.machine.version())
+            .map_err(|reason| HaltReason::undecodable(self.applied(), reason))?;
+        let sessions = &mut self.state.sessions;
+        if sessions.raise_versions(versions) {
+            self.waiters.wake_topics(None);
+        }
+        if sessions.history().is_unnamed() && versions.revision >= revision::HISTORIES {
+            sessions.name_history(history);
+            self.state.commits.rewrite_records();
+        }
+        self.news.had_commands_at_raise |= sessions.has_time_begun();
+        Ok(())
+    }
+
+    pub(super) fn apply_preamble(&mut self, entry: &PreambleEntry<'_>) -> Result<(), HaltReason> {
+        let index = self.applied();
+        let Some(disk) = self.state.machine.on_disk() else { return Err(HaltReason::unknown_entry(index)) };
+        let revision_only = Versions { commands: 0, ..entry.versions };
+        revision_only.check(0).map_err(|reason| HaltReason::undecodable(index, reason))?;
+        let sessions = &self.state.sessions;
+        let preamble = entry.at(index, !sessions.has_time_begun(), sessions.versions().revision);
+        let outcome = disk.apply_preamble(&preamble).map_err(|source| match source.kind() {
+            ErrorKind::Unsupported => HaltReason::undecodable(index, source.to_string()),
+            _ => HaltReason::Failed(MachineError::Apply { index, source }),
+        })?;
+        let reached = Versions { commands: outcome.version, ..entry.versions };
+        self.raise_versions(reached, HistoryId::draw(&entry.seed[..8], 0))?;
+        self.news.ends_replay |= outcome.ends_replay;
+        self.state.sessions.tick(&Tick::at(entry.time_ms));
+        Ok(self.state.commit()?)
+    }
+
+    /// Erases what the state keeps of its past.
+    ///
+    /// A purge writes two entries into the log of each group. The first has the index 0, and erases nothing: it lets the consumers of
+    /// feeds move on. The second has the index of the first, and erases the history up to there, and all kept responses. The sequence
+    /// numbers of those stay, so no retry is applied again.
+    pub(super) fn apply_purge(&mut self, through: LogIndex) -> Result<(), HaltReason> {
+        let ctx = self.state.query_context();
+        (const { S::HOOKS.erase_history })(&mut self.state.machine, &ctx, through);
+        self.guard.note_change();
+        self.waiters.wake_topics(None);
+        if through > LogIndex::ZERO {
+            self.state.sessions.shared().lock().erase_answers();
+            self.state.machine.on_disk().map_or(Ok(()), erase_derived)?;
+        }
+        Ok(self.state.commit()?)
+    }
+
+    /// Passes the entry of a repair if this member has the state of its source, and halts otherwise.
+    pub(super) fn apply_repair(&mut self, source: NodeId) -> Result<(), HaltReason> {
+        let index = self.applied();
+        self.follow_guard(|guard, _| guard.apply_repair(index, source))?;
+        self.guard.note_change();
+        Ok(())
+    }
+}

@@ -1,0 +1,87 @@
+//! Whether a member's state machine serves, and why not.
+
+use crate::callers::{CannotApplyCause, Failure, StopReason, UndecodableEntry};
+
+/// What a state machine still does. Unless it has failed, its member votes and stores the log in every state.
+///
+/// | state | applies entries | answers callers | serves again after |
+/// |---|---|---|---|
+/// | `Serving` | yes | yes | |
+/// | `Diverged` | yes | no | a check that agrees, a repair, or a snapshot |
+/// | `AwaitsRepair` | no | no | the snapshot of the repair, or the operator's choice of this member's state |
+/// | `Halted` | no | no | a snapshot that covers the entry, or a restart with another build |
+/// | `Failed` | no | no | a restart |
+#[derive(Debug)]
+pub(crate) enum ServiceState {
+    Serving,
+    /// A check has found that most voters have another state.
+    Diverged(Box<UndecodableEntry>),
+    /// It has stopped before the entry of a repair. The state before that entry is sound.
+    AwaitsRepair(Box<UndecodableEntry>),
+    /// It cannot decode an entry, a handler has panicked, or its replay differs. The `cause` says which.
+    Halted(Box<UndecodableEntry>),
+    /// Its storage has failed, or it has panicked without supervision. The group stops on this node.
+    Failed(Box<StopReason>),
+}
+
+impl ServiceState {
+    /// Returns the state of a machine that applies entries. `divergence`: why the guard does not let it serve.
+    pub(super) fn running(divergence: Option<UndecodableEntry>) -> Self {
+        divergence.map_or(Self::Serving, |entry| Self::Diverged(Box::new(entry)))
+    }
+
+    /// Returns the state of a machine that cannot go past this entry.
+    pub(super) fn stopped_at(entry: UndecodableEntry) -> Self {
+        match entry.cause {
+            CannotApplyCause::AwaitsRepair => Self::AwaitsRepair(Box::new(entry)),
+            CannotApplyCause::Undecodable
+            | CannotApplyCause::Panicked
+            | CannotApplyCause::ReplayDiffers
+            | CannotApplyCause::Diverged => Self::Halted(Box::new(entry)),
+        }
+    }
+
+    #[inline]
+    pub(crate) fn serves(&self) -> bool {
+        matches!(self, Self::Serving)
+    }
+
+    #[inline]
+    pub(crate) fn applies_entries(&self) -> bool {
+        match self {
+            Self::Serving | Self::Diverged(_) => true,
+            Self::AwaitsRepair(_) | Self::Halted(_) | Self::Failed(_) => false,
+        }
+    }
+
+    /// If the state machine has halted at an entry, loading a snapshot shows whether it may continue. If it has failed, its group is
+    /// stopping anyway.
+    pub(crate) fn may_load_snapshot(&self) -> bool {
+        match self {
+            Self::Serving | Self::Diverged(_) | Self::AwaitsRepair(_) | Self::Halted(_) => true,
+            Self::Failed(_) => false,
+        }
+    }
+
+    /// Returns the error that every caller gets, unless the state machine serves.
+    pub(crate) fn refusal(&self) -> Option<Failure> {
+        match self {
+            Self::Serving => None,
+            Self::Diverged(entry) | Self::AwaitsRepair(entry) | Self::Halted(entry) => Some(entry.failure(true)),
+            Self::Failed(reason) => {
+                Some(Failure::NodeStopped { reason: StopReason::clone(reason), maybe_applied: true })
+            }
+        }
+    }
+
+    /// Like [`refusal`](Self::refusal), but only if the state machine applies no more entries.
+    pub(super) fn halt_failure(&self) -> Option<Failure> {
+        if self.applies_entries() { None } else { self.refusal() }
+    }
+
+    /// Returns the error of the decoder, if the state machine has halted at a command that it cannot decode.
+    pub(super) fn decoder_error(&self) -> Option<String> {
+        let Self::Halted(entry) = self else { return None };
+        (entry.cause == CannotApplyCause::Undecodable).then(|| entry.reason.to_string())
+    }
+}

@@ -1,0 +1,153 @@
+//! Takes snapshots of the state, loads the snapshots of other members, and erases deleted data from a database.
+
+use std::io;
+use std::sync::Arc;
+
+use raft_actor_core::LogPosition;
+
+use super::machine_runner::MachineRunner;
+use super::service_state::ServiceState;
+use crate::callers::StopReason;
+use crate::state_machine::api::machine::StateMachine;
+use crate::state_machine::api::on_disk::{MachineError, cannot_erase};
+use crate::state_machine::formats::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore};
+use crate::state_machine::parts::guard::Guarded;
+use crate::state_machine::parts::saving::SnapshotFuture;
+use crate::state_machine::parts::streaming::{self, CheckState, StreamedSnapshot};
+use crate::state_machine::parts::{disk_commits, saving};
+
+const HAS_HALTED: SnapshotError = SnapshotError::Over { reason: "the state machine applies nothing any more" };
+const IS_UNPROVEN: SnapshotError = SnapshotError::Over { reason: "the replay of the log has not been checked yet" };
+
+impl<S: StateMachine> MachineRunner<S> {
+    /// Takes a read-only copy of the current state for a snapshot. Entries that are applied later are not part of it.
+    pub(super) fn start_saving(&mut self, in_memory: Option<SnapshotStore>) -> Result<SnapshotFuture, SnapshotError> {
+        let machine = &mut self.state.machine;
+        if in_memory.is_some() && (machine.on_disk().is_some() || machine.durable_through().is_some()) {
+            return Err(SnapshotError::Over { reason: "a state on disk is not copied into memory" });
+        }
+        let may_save = match self.service {
+            ServiceState::Serving | ServiceState::Diverged(_) => true,
+            // A member that waits for one repair may be the only one with the state of an earlier repair.
+            ServiceState::AwaitsRepair(_) => in_memory.is_none(),
+            ServiceState::Halted(_) | ServiceState::Failed(_) => false,
+        };
+        if !may_save {
+            return Err(HAS_HALTED);
+        }
+        // Once the snapshot is written, the log is compacted up to it. But after a restart, a state machine on disk
+        // continues from its own state and needs all later entries. So its state has to be durable first.
+        if let Some(Err(error)) = self.state.machine.on_disk().map(disk_commits::sync) {
+            self.fail(error);
+            return Err(HAS_HALTED);
+        }
+        if self.is_unproven() {
+            return Err(IS_UNPROVEN);
+        }
+        let frozen = saving::freeze(&self.state.machine)?;
+        let snapshots = in_memory.unwrap_or_else(|| self.state.snapshots.clone());
+        let meta = self.state.covered.clone();
+        let sessions = self.state.sessions.shared().frozen();
+        let save = Box::new(move || saving::save::<S>(&snapshots, meta, &sessions, frozen));
+        Ok(if self.saves_here {
+            saving::save_inline(save, self.clock.clone())
+        } else {
+            saving::save_in_background(save)
+        })
+    }
+
+    /// Freezes the state, and begins to write it on another thread. That thread drops `guard` when it has dropped the
+    /// state.
+    pub(super) fn start_streaming(&mut self, guard: Box<dyn Send>) -> Result<StreamedSnapshot, SnapshotError> {
+        if !self.service.applies_entries() {
+            return Err(HAS_HALTED);
+        }
+        if self.is_unproven() {
+            return Err(IS_UNPROVEN);
+        }
+        let (format, write) = Guarded::freeze(&self.state)?;
+        let check = S::checks_snapshots().then_some(saving::check::<S> as CheckState);
+        // A frozen state may keep a database open that the next state machine needs.
+        let guard = Box::new((guard, Arc::clone(&self.state.exists)));
+        let group = self.state.snapshots.group();
+        let meta = self.state.covered.clone();
+        let bytes: Box<dyn io::Read + Send> = if self.saves_here {
+            Box::new(io::Cursor::new(streaming::write_to_memory((group, &meta, format), write, check)?))
+        } else {
+            Box::new(streaming::stream(self.state.snapshots.clone(), (meta.clone(), format), write, check, guard))
+        };
+        Ok(StreamedSnapshot { group, meta, format, bytes })
+    }
+
+    /// Makes a received snapshot the newest one of this member, and loads it into the state machine. This takes longer
+    /// for a larger state, but ends early if the group stops.
+    pub(super) fn adopt(&mut self, mut received: ReceivedSnapshot) -> Result<LogPosition, StopReason> {
+        let unusable = |error| StopReason::Snapshot(Arc::new(error));
+        let known = self.state.machine.version();
+        let preloaded = received.take_preloaded().and_then(|state| state.downcast().ok());
+        let (file, sessions) = if let Some(error) = self.service.decoder_error() {
+            // The snapshot may not list the command at which this member has stopped. So adopt the file only if this
+            // build may pass that command, because the next start would not know of it.
+            let file = self.state.snapshots.open_received(&received).map_err(unusable)?;
+            let sessions = saving::load_past(
+                &mut self.state.machine,
+                known,
+                &mut self.state.snapshots.body(&file),
+                Some(error),
+                preloaded,
+            );
+            drop(file);
+            let sessions = sessions.map_err(unusable)?;
+            (self.state.snapshots.adopt(received).map_err(unusable)?, sessions)
+        } else {
+            // Adopt the file before loading it. If the process crashes in between, the next start loads it.
+            let file = self.state.snapshots.adopt(received).map_err(unusable)?;
+            let sessions = saving::load_past(
+                &mut self.state.machine,
+                known,
+                &mut self.state.snapshots.body(&file),
+                None,
+                preloaded,
+            );
+            (file, sessions.map_err(unusable)?)
+        };
+        self.state.continue_from(file.meta().clone(), sessions);
+        self.commit_loaded_state().map_err(|error| StopReason::Machine(Arc::new(error)))?;
+        Ok(self.state.covered.position)
+    }
+
+    /// If the state machine is on disk, commits the state that it has loaded, and makes it durable.
+    fn commit_loaded_state(&mut self) -> Result<(), MachineError> {
+        // The state machine may have replaced its files, and its records with them.
+        self.state.commits.rewrite_records();
+        self.state.commit()?;
+        // Without this sync, a crash could bring back an older state, while the entries after it may already be compacted
+        // from the log.
+        self.state.machine.on_disk().map_or(Ok(()), disk_commits::sync)
+    }
+
+    /// Serves again, whatever has stopped it, because the state of another member has replaced its own.
+    pub(super) fn continue_after_snapshot(&mut self, position: LogPosition) {
+        if !self.advance_limit(position) {
+            return;
+        }
+        self.service = ServiceState::Serving;
+        self.guard.on_state_replaced(position.index);
+        self.waiters.state_replaced();
+        self.publish_state();
+        self.feedback.restored(position);
+    }
+
+    pub(super) fn erase_files(&mut self) -> io::Result<()> {
+        let is_durable = self.state.machine.durable_through().is_some();
+        let Some(disk) = self.state.machine.on_disk() else {
+            return if is_durable { Err(cannot_erase()) } else { Ok(()) };
+        };
+        // A view may hold a transaction that keeps old pages. The next query publishes another one.
+        self.publisher.withdraw();
+        disk_commits::erase_deleted(disk).unwrap_or_else(|panic| {
+            self.fail(panic);
+            Err(io::Error::other("it has panicked"))
+        })
+    }
+}

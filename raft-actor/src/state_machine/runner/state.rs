@@ -1,0 +1,143 @@
+//! The user's state machine, with all else that a snapshot of it covers.
+
+use std::io::{self, Read};
+use std::sync::Arc;
+
+use raft_actor_core::{LogIndex, LogPosition, SnapshotMeta};
+use tokio::sync::watch;
+
+use super::halt_reason::HaltReason;
+use crate::state_machine::api::digest::Digest;
+use crate::state_machine::api::initial_state::InitialState;
+use crate::state_machine::api::machine::StateMachine;
+use crate::state_machine::api::needs::Needs;
+use crate::state_machine::api::nesting::HandlerSupervisor;
+use crate::state_machine::api::on_disk::MachineError;
+use crate::state_machine::api::panics::catch_panic;
+use crate::state_machine::api::query_context::QueryContext;
+use crate::state_machine::api::variants::VariantRecorder;
+use crate::state_machine::formats::snapshots::{SnapshotError, SnapshotStore};
+use crate::state_machine::parts::disk_commits::DiskCommits;
+use crate::state_machine::parts::guard::{Guarded, WriteState};
+use crate::state_machine::parts::saving;
+use crate::state_machine::parts::sessions::{CachedSessions, Sessions};
+
+/// The replicated state of one member. The guard sees only this part of the runner.
+pub(super) struct MachineState<S: StateMachine> {
+    pub(super) machine: S,
+    /// What a snapshot taken now would cover. Its position is that of the last entry applied or currently being applied.
+    pub(super) covered: SnapshotMeta,
+    pub(super) sessions: CachedSessions,
+    pub(super) variants: VariantRecorder,
+    pub(super) commits: DiskCommits,
+    pub(super) snapshots: SnapshotStore,
+    /// A group that stops waits until this and all its clones are dropped.
+    pub(super) exists: Arc<watch::Sender<()>>,
+}
+
+impl<S: StateMachine> MachineState<S> {
+    pub(super) fn applied(&self) -> LogIndex {
+        self.covered.position.index
+    }
+
+    pub(super) fn query_context(&self) -> QueryContext {
+        self.sessions.query_context(self.applied())
+    }
+
+    /// Calls the user's `apply`, whose panic propagates. Adds the revisions that the command has asked for to `needs`.
+    pub(super) fn apply(
+        &mut self,
+        position: LogPosition,
+        command: S::Command,
+        supervisor: Option<&mut (dyn HandlerSupervisor + 'static)>,
+        needs: &mut Needs,
+    ) -> Result<S::Response, HaltReason> {
+        self.variants.record(&command);
+        self.commits.begin_command(position.index);
+        let mut ctx = self.sessions.apply_context(position);
+        ctx.nesting.variants = Some(&mut self.variants);
+        ctx.nesting.handlers = supervisor;
+        let response = self.machine.apply(&mut ctx, command);
+        needs.add(ctx.unmet_needs());
+        match ctx.nesting.failed {
+            None => Ok(response),
+            Some(source) => Err(HaltReason::of_apply(position.index, source)),
+        }
+    }
+
+    /// Lets a state machine on disk commit the applied entries.
+    pub(super) fn commit(&mut self) -> Result<(), MachineError> {
+        let Some(disk) = self.machine.on_disk() else { return Ok(()) };
+        self.commits.commit(disk, &self.covered, self.sessions.shared())
+    }
+
+    /// Commits after an entry that has not reached the machine, if the entry must not share a commit with later ones.
+    pub(super) fn commit_if_alone(&mut self) -> Result<(), MachineError> {
+        if self.commits.commits_alone(self.applied()) { self.commit() } else { Ok(()) }
+    }
+
+    /// Commits after a command, unless that can wait for the end of the batch.
+    pub(super) fn commit_after_command(&mut self) -> Result<(), MachineError> {
+        if self.commits.commits_alone(self.applied()) {
+            return self.commit();
+        }
+        if self.commits.commits_each_command()
+            && let Some(disk) = self.machine.on_disk()
+        {
+            return self.commits.commit_or_defer(disk, &self.covered, self.sessions.shared());
+        }
+        Ok(())
+    }
+}
+
+impl<S: StateMachine> Guarded for MachineState<S> {
+    fn covered(&self) -> &SnapshotMeta {
+        &self.covered
+    }
+
+    fn snapshots(&self) -> &SnapshotStore {
+        &self.snapshots
+    }
+
+    fn digest(&self) -> (Digest, Box<dyn Send>) {
+        (Digest::of_machine(&self.machine), Box::new(Arc::clone(&self.exists)))
+    }
+
+    fn commit(&mut self) -> Result<(), MachineError> {
+        Self::commit(self)
+    }
+
+    fn freeze(&self) -> Result<(u32, WriteState), SnapshotError> {
+        let frozen = saving::freeze(&self.machine)?;
+        let sessions = self.sessions.shared().frozen();
+        Ok((sessions.snapshot_format(), Box::new(move |out| sessions.save(out).and_then(|()| S::save(frozen, out)))))
+    }
+
+    fn check_of_saved(&self) -> fn(&mut dyn Read) -> Result<(), SnapshotError> {
+        saving::check::<S>
+    }
+
+    fn digest_of_saved(&self, body: &mut dyn Read) -> Option<io::Result<Digest>> {
+        let load = S::loader_of_new_state()?;
+        Some(catch_panic(|| Sessions::load(body).and_then(|_| Ok(Digest::of_machine(&load(body)?)))).flatten())
+    }
+
+    fn load(&mut self, body: &mut dyn Read) -> Result<Sessions, SnapshotError> {
+        let known = self.machine.version();
+        saving::load(&mut self.machine, known, body)
+    }
+
+    fn continue_from(&mut self, covered: SnapshotMeta, sessions: Sessions) {
+        self.covered = covered;
+        self.sessions.replace(sessions);
+        self.variants.reset();
+    }
+
+    fn describe_initial_state(&self) -> InitialState {
+        InitialState::of(&self.machine)
+    }
+
+    fn adopt_initial_state(&mut self, saved: &[u8]) -> io::Result<()> {
+        catch_panic(|| self.machine.adopt_initial_state(saved))?
+    }
+}
