@@ -294,7 +294,12 @@ impl SnapshotStore {
         meta: &SnapshotMeta,
         fill: impl FnOnce(&mut dyn Write) -> io::Result<()>,
     ) -> Result<SnapshotFile, SnapshotError> {
-        self.write_checked(meta, format_version_for(crate::state_machine::Versions::default()), fill, |_| Ok(()))
+        self.write_checked(
+            meta,
+            format_version_for(crate::state_machine::formats::versions::Versions::default()),
+            fill,
+            |_| Ok(()),
+        )
     }
 
     /// Writes a snapshot. `fill` writes the state machine's part, and `check` reads it back before the snapshot
