@@ -18,6 +18,8 @@
 //! | `keys` | 1 | idempotency keys in a snapshot, in the log, and in the records of a state machine on disk |
 //! | `jobs` | 1 | a shard with jobs, changes and idempotency keys, and its backup |
 //! | `fatal_entry` | 1 and 2 | apply records; node 1 has stopped at an entry, and has the evidence of node 2 |
+//! | `guard` | 1 | first states, the snapshot of a repair, a failed command, state records and the states of a stop |
+//! | `entry_kinds` | 1 | the entries of revision 5, and the snapshot that their replay has to give; the process was killed |
 //! | `sqlite` | a process of `sqlite_service` | a database, a snapshot and a backup; the process was killed; see [`NotesService`] |
 //! | `actor_log`, `actor_snapshot`, `actor_restored` | 1 | a replicated actor with timers, an outbox and a feed; see [`ActorScenario`] |
 //! | `kv` | a process of `raft-kv` | times to live and a history, in a snapshot and the log after it; see [`KvView`] |
@@ -33,6 +35,7 @@ mod client_answers;
 mod data_dir_contents;
 mod disk_archive;
 mod entity_fixture;
+mod entry_kinds_fixture;
 mod example_fixture;
 mod fatal_entry_fixture;
 mod grown_cluster_fixtures;
@@ -46,13 +49,15 @@ mod sample_messages;
 mod shared_groups_fixture;
 mod shop;
 mod single_group_fixture;
+mod snapshot_contents;
 mod sqlite_fixture;
 
 pub use actor_fixture::{ActorScenario, ActorView};
 pub use client_answers::{AnyRegister, ClientView};
-pub use data_dir_contents::{contents, is_within};
+pub use data_dir_contents::{commands, contents, is_within};
 pub use disk_archive::{pack, unpack, unpack_directory};
 pub use entity_fixture::continue_entities;
+pub use entry_kinds_fixture::continue_entry_kinds;
 pub use example_fixture::{continue_examples, write_examples};
 pub use fatal_entry_fixture::continue_past_fatal_entry;
 pub use grown_cluster_fixtures::{IN_BACKUP, restore_backup};
@@ -95,11 +100,13 @@ pub enum Scenario {
     FatalEntry,
     /// One host with first states, a repair, marks and the states of a stop.
     Guard,
+    /// One host with ordered calls, keys with lifetimes, failed handlers, a state check, a purge and a repair in its logs.
+    EntryKinds,
 }
 
 impl Scenario {
     /// All scenarios for which data directories are written.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::Members,
         Self::Groups,
         Self::Grown,
@@ -111,6 +118,7 @@ impl Scenario {
         Self::Jobs,
         Self::FatalEntry,
         Self::Guard,
+        Self::EntryKinds,
     ];
 
     /// Returns the name of the scenario's files, without `.pack` and `.json`.
@@ -127,6 +135,7 @@ impl Scenario {
             Self::Jobs => "jobs",
             Self::FatalEntry => "fatal_entry",
             Self::Guard => "guard",
+            Self::EntryKinds => "entry_kinds",
         }
     }
 
@@ -144,6 +153,7 @@ impl Scenario {
             Self::Jobs => (jobs_fixture::write().await, BTreeMap::new()),
             Self::FatalEntry => (fatal_entry_fixture::write().await, BTreeMap::new()),
             Self::Guard => (guard_fixture::write().await, BTreeMap::new()),
+            Self::EntryKinds => (entry_kinds_fixture::write().await, BTreeMap::new()),
         };
         let contents = disks.iter().map(|(node, disk)| (*node, contents(disk))).collect();
         (disks, Expected { contents, told })

@@ -2,7 +2,7 @@
 
 use raft_actor::log_storage::sim_disk::SimDisk;
 use raft_actor::log_storage::{DataDirectory, LogReader, LogStorage, Payload, RecoveredGroup, Wal, WalOptions};
-use raft_actor::{GroupId, LogPosition};
+use raft_actor::{Bytes, GroupId, LogPosition};
 use serde_json::{Value as Json, json};
 
 /// The data directory of the hosts in these scenarios.
@@ -13,11 +13,7 @@ pub(super) const DATA: &str = "/data";
 /// # Panics
 /// If the directory cannot be opened.
 pub fn contents(disk: &SimDisk) -> Json {
-    let copy = disk.fork();
-    let process = copy.process();
-    let directory = DataDirectory::open_on(process.clone(), DATA).expect("the directory opens");
-    let options = WalOptions { create: false, repair: false, ..WalOptions::default() };
-    let mut wal = Wal::open_on(process, directory.wal_path(), options).expect("the log opens");
+    let (directory, mut wal) = open_copy(disk);
     let groups: serde_json::Map<_, _> = wal
         .groups()
         .into_iter()
@@ -27,6 +23,35 @@ pub fn contents(disk: &SimDisk) -> Json {
         })
         .collect();
     json!({ "identity": directory.identity().expect("there is a log"), "groups": groups })
+}
+
+/// Returns the bytes of each entry in a group's log, except no-ops and configurations. The disk is not changed.
+///
+/// # Panics
+/// If the directory cannot be opened, or lacks the group.
+pub fn commands(disk: &SimDisk, group: u64) -> Vec<Bytes> {
+    let (_directory, mut wal) = open_copy(disk);
+    let group = GroupId::new(group);
+    let log = wal.recover(group).expect("the group is there").log;
+    let mut commands = Vec::new();
+    let mut next = log.first_index();
+    while next <= log.last().index {
+        for entry in wal.reader().read(group, next, log.last().index, 1 << 20).expect("the log can be read").iter() {
+            next = next.next();
+            if let Payload::Command(command) = entry.payload {
+                commands.push(command);
+            }
+        }
+    }
+    commands
+}
+
+fn open_copy(disk: &SimDisk) -> (DataDirectory, Wal) {
+    let process = disk.fork().process();
+    let directory = DataDirectory::open_on(process.clone(), DATA).expect("the directory opens");
+    let options = WalOptions { create: false, repair: false, ..WalOptions::default() };
+    let wal = Wal::open_on(process, directory.wal_path(), options).expect("the log opens");
+    (directory, wal)
 }
 
 fn group_contents(group: GroupId, recovered: &RecoveredGroup, reader: &dyn LogReader) -> Json {

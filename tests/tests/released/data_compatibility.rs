@@ -8,8 +8,8 @@ use raft_actor::OnDisk;
 use raft_tests::register::DiskRegister;
 use raft_tests::released::{
     ClientView, Disks, Expected, IN_BACKUP, RunningGroups, RunningHosts, Scenario, contents, continue_entities,
-    continue_guarded, continue_jobs, continue_keys, continue_past_fatal_entry, continue_shared_groups, is_within, pack,
-    restore_backup, unpack,
+    continue_entry_kinds, continue_guarded, continue_jobs, continue_keys, continue_past_fatal_entry,
+    continue_shared_groups, is_within, pack, restore_backup, unpack,
 };
 
 /// Returns the directories of all builds whose data is kept.
@@ -55,6 +55,7 @@ async fn continue_cluster(scenario: Scenario, mut disks: Disks, mut expected: Ex
         Scenario::Jobs => return continue_jobs(&disks).await,
         Scenario::FatalEntry => return continue_past_fatal_entry(&disks).await,
         Scenario::Guard => return continue_guarded(&disks).await,
+        Scenario::EntryKinds => return continue_entry_kinds(&disks).await,
         Scenario::Members | Scenario::Grown | Scenario::Restored | Scenario::Recovered => {}
     }
     let told = expected.told.get_mut(&1).expect("the only group");
@@ -155,6 +156,11 @@ async fn released_first_states_and_states_of_a_stop_keep_their_results() {
 }
 
 #[actix_rt::test]
+async fn released_entries_replay_to_the_same_state_sessions_and_keys() {
+    assert_fixture_resumes(Scenario::EntryKinds).await;
+}
+
+#[actix_rt::test]
 async fn released_grown_cluster_survives_replaced_disk() {
     assert_fixture_resumes(Scenario::Grown).await;
 }
@@ -199,7 +205,7 @@ fn fixtures_cover_every_snapshot_and_record_version() {
 /// These formats are written only under a condition, so a scenario could lose them without failing.
 #[test]
 fn fixtures_cover_the_later_formats_of_shards_and_sqlite_and_the_apply_record() {
-    let formats: [(&str, &[u8]); 7] = [
+    let formats: [(&str, &[u8]); 14] = [
         ("entities.pack", b"\xa4Live\xa5depot"),
         ("jobs.pack", b"\xa7outside"),
         ("sqlite.pack", b"raft_sqlite_settings"),
@@ -207,6 +213,13 @@ fn fixtures_cover_the_later_formats_of_shards_and_sqlite_and_the_apply_record() 
         ("fatal_entry.pack", b"raft-ev\n"),
         ("guard.pack", b"raft-st\n"),
         ("guard.pack", b"\0first"),
+        ("guard.pack", b"written-state-at-stop"),
+        ("entry_kinds.pack", b"\xa5marks\x91"),
+        ("entry_kinds.pack", b"\0check"),
+        ("entry_kinds.pack", b"\0key"),
+        ("entry_kinds.pack", b"\0own"),
+        ("entry_kinds.pack", b"\x1a\0>"),
+        ("kv.pack", b"raft-an\n"),
     ];
     for (name, mark) in formats {
         let has_mark = |file: &PathBuf| fs::read(file).expect("it is there").windows(mark.len()).any(|at| at == mark);

@@ -3,4 +3,5 @@
 mod actor_compatibility;
 mod api;
 mod data_compatibility;
+mod entry_bytes;
 mod wire_compatibility;

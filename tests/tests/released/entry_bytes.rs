@@ -1,0 +1,105 @@
+//! This build writes its entries with the bytes that the released builds have written for the same calls.
+//!
+//! The offsets are those in `docs/internals/DISK_FORMAT.md`, so that the test does not depend on the library's decoder.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::ops::Range;
+
+use raft_tests::released::{Disks, Scenario, commands, unpack};
+
+use crate::data_compatibility::files;
+
+/// The groups of the scenario.
+const GROUPS: [u64; 3] = [1, 2, 3];
+
+/// The first bytes of the entries with parts that differ from run to run.
+const STAMPED: u8 = 1;
+const VERSION: u8 = 2;
+const PURGE: u8 = 5;
+const FAILED: u8 = 7;
+
+/// The parts of a stamped entry.
+const TIME: Range<usize> = 1..9;
+const FLAGS_AT: usize = 13;
+const NAME_LENGTH_AT: usize = 30;
+const NAME_AT: usize = 31;
+/// The bits of the flags that do not say how far the leader had committed.
+const FLAG_BITS: u8 = 0b11;
+/// The revision and the history id in an entry with a version.
+const REVISION_AND_HISTORY: Range<usize> = 5..17;
+
+/// Overwrites all that depends on the clock, on chance, on the compiler or on the newest revision.
+fn blank_variable_parts(entry: &mut [u8]) {
+    match entry[0] {
+        STAMPED => blank_stamped(entry),
+        VERSION => entry[REVISION_AND_HISTORY].fill(0),
+        // Its index depends on the number of timestamps before it.
+        PURGE => entry[1..].fill(0),
+        FAILED => {
+            let handlers = usize::from(u16::from_le_bytes([entry[1], entry[2]]));
+            blank_variable_parts(&mut entry[3 + 2 * handlers..]);
+        }
+        _ => {}
+    }
+}
+
+fn blank_stamped(entry: &mut [u8]) {
+    entry[TIME].fill(0);
+    entry[FLAGS_AT] &= FLAG_BITS;
+    let name_bytes = usize::from(entry[NAME_LENGTH_AT]);
+    let (name, rest) = entry[NAME_AT..].split_at_mut(name_bytes);
+    if name == b"\0first" {
+        blank_type_hashes(rest);
+    }
+    // A session has a random name, after a prefix if it is ordered. The library's other names begin with a zero.
+    match name {
+        [0, b'>', random @ ..] => random.fill(b'*'),
+        [0, ..] => {}
+        random => random.fill(b'*'),
+    }
+}
+
+/// A first state has two hashes of the names of types, which the compiler chooses.
+fn blank_type_hashes(first_state: &mut [u8]) {
+    for field in [&b"\xa7machine\xcf"[..], b"\xa5types\xcf"] {
+        let field_at = first_state.windows(field.len()).position(|bytes| bytes == field).expect("it has this hash");
+        first_state[field_at + field.len()..][..8].fill(0);
+    }
+}
+
+/// Returns the entries of the scenario's groups as text, without their variable parts. Timestamps are left out, because
+/// the speed of a run decides whether it has any.
+fn entries(disks: &Disks) -> BTreeSet<String> {
+    let mut entries = BTreeSet::new();
+    for group in GROUPS {
+        for command in commands(&disks[&1], group).iter().filter(|command| !command.ends_with(b"\0clock")) {
+            let mut entry = command.to_vec();
+            blank_variable_parts(&mut entry);
+            entries.insert(format!("group {group}: {}", entry.escape_ascii()));
+        }
+    }
+    entries
+}
+
+#[actix_rt::test]
+async fn released_entries_keep_their_bytes() {
+    let (disks, _) = Scenario::EntryKinds.write().await;
+    let written = entries(&disks);
+    for file in files("entry_kinds.pack") {
+        let released = entries(&unpack(&fs::read(&file).expect("it is there")));
+        // A slow run writes more, such as the retry of a call.
+        let missing = Vec::from_iter(released.difference(&written));
+        assert!(missing.is_empty(), "{} has {missing:#?}\nthis build writes {written:#?}", file.display());
+    }
+}
+
+/// A snapshot can replace entries, so the scenario could lose them without failing. Only SQLite's data has the kind 3, a preamble.
+#[test]
+fn released_logs_have_each_kind_of_entry() {
+    for file in files("entry_kinds.pack") {
+        let disks = unpack(&fs::read(file).expect("it is there"));
+        let entries = GROUPS.into_iter().flat_map(|group| commands(&disks[&1], group));
+        assert_eq!(BTreeSet::from_iter(entries.map(|entry| entry[0])), BTreeSet::from([0, 1, 2, 5, 6, 7]));
+    }
+}
