@@ -5,11 +5,11 @@ use crate::source::{find_forbidden_words, manifest_keys, read};
 
 /// For each package, the features that a release had.
 const RELEASED: [(&str, &str); 9] = [
-    ("raft-actor", "actix-web explore sim"),
+    ("raft-actor", "actix-web explore operator-client sim"),
     ("raft-actor/core", "explore"),
     ("raft-actor/ctl", "tls"),
     ("raft-actor/entities", "actix-web sim"),
-    ("raft-actor/server", "entities tls tower"),
+    ("raft-actor/server", "entities operator-client tls tower"),
     ("raft-examples", "bench etcd openraft redb sqlite tls"),
     ("raft-examples/bench", "etcd openraft sqlite tls"),
     ("raft-examples/kv", "tls"),

@@ -14,6 +14,8 @@ macro_rules! implements {
 }
 
 mod a7a3dc3d;
+#[path = "0a4a1d99/mod.rs"]
+mod added_in_0a4a1d99;
 #[path = "5cf14c36/mod.rs"]
 mod added_in_5cf14c36;
 mod b9f0d041;
