@@ -49,15 +49,15 @@ const REMOVED: u8 = 1;
 const STOP: &[u8] = b"stop";
 
 /// The bit in the id of a group that marks the requests which a host sends as a client, and their replies.
-const CLIENT_MARK: u64 = 1 << 63;
+const CLIENT_BIT: u64 = 1 << 63;
 
 pub(crate) fn has_client_bit(group: GroupId) -> bool {
-    group.get() & CLIENT_MARK != 0
+    group.get() & CLIENT_BIT != 0
 }
 
 /// Encodes a host's request as a client, or the reply, for a peer that has not announced the carrier.
 pub(crate) fn encode_for_client(group: GroupId, message: Carried) -> (GroupId, Body) {
-    let marked = GroupId::new(group.get() | CLIENT_MARK);
+    let marked = GroupId::new(group.get() | CLIENT_BIT);
     match message {
         Carried::ClientRequest(forward) => (marked, Body::Forward(forward)),
         Carried::ClientReply(reply) => (marked, Body::ForwardReply(reply)),
@@ -67,7 +67,7 @@ pub(crate) fn encode_for_client(group: GroupId, message: Carried) -> (GroupId, B
 
 /// Returns the group and the message that were sent with the client's bit, or `None` if no client sends such a body.
 pub(crate) fn decode_for_client(marked: GroupId, body: Body) -> Option<(GroupId, Carried)> {
-    let group = GroupId::new(marked.get() & !CLIENT_MARK);
+    let group = GroupId::new(marked.get() & !CLIENT_BIT);
     match body {
         Body::Forward(forward) => Some((group, Carried::ClientRequest(forward))),
         Body::ForwardReply(reply) => Some((group, Carried::ClientReply(reply))),

@@ -19,7 +19,7 @@ use dashmap::DashMap;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
 pub(crate) use bounds::{Creation, IdentityBounds, ProcessSetup};
-use process::{Event, Mark, Packet, Process};
+use process::{Event, Label, Packet, Process};
 
 use super::require;
 use crate::cluster::{Budget, Cost, Interner, Spent, Story, spend};
@@ -37,7 +37,7 @@ pub(crate) struct World {
     delayed: Option<u32>,
     spent: Spent,
     /// The committed entries of the two groups, from entry 2 on.
-    committed: [[Option<Mark>; ENTRIES_MAX]; 2],
+    committed: [[Option<Label>; ENTRIES_MAX]; 2],
 }
 
 /// An event at the process at some place.
@@ -53,7 +53,7 @@ type Route = (u32, Vec<usize>);
 struct ProcessStep {
     next: u32,
     replies: Vec<Route>,
-    committed: Vec<Mark>,
+    committed: Vec<Label>,
 }
 
 /// What may happen next at one process.
@@ -64,7 +64,7 @@ struct Choices {
     term: u64,
     awaited_terms: Range<u64>,
     /// The log of the process, if it leads.
-    leads_with: Option<Vec<Mark>>,
+    leads_with: Option<Vec<Label>>,
 }
 
 /// The steps that one thread has used, so that it needs no locks for them.
@@ -88,21 +88,21 @@ impl World {
         Self { processes: [ENDED; PROCESSES_MAX], delayed: None, spent: 0, committed: [[None; ENTRIES_MAX]; 2] };
 
     /// Records the entries that a process regards as committed.
-    fn commit(&mut self, marks: &[Mark]) -> Result<(), Violation> {
-        let mut marks = marks.iter().enumerate();
-        let agree = marks.all(|(at, mark)| self.committed[mark.group()][at].get_or_insert(*mark) == mark);
+    fn commit(&mut self, labels: &[Label]) -> Result<(), Violation> {
+        let mut labels = labels.iter().enumerate();
+        let agree = labels.all(|(at, label)| self.committed[label.group()][at].get_or_insert(*label) == label);
         require(agree, "state_machine_safety", "only one entry is committed at an index")
     }
 
-    fn lacks_committed_entry(&self, log: &[Mark]) -> bool {
+    fn lacks_committed_entry(&self, log: &[Label]) -> bool {
         let committed = log.first().into_iter().flat_map(|first| self.committed[first.group()].iter().flatten());
-        committed.enumerate().any(|(at, mark)| log.get(at) != Some(mark))
+        committed.enumerate().any(|(at, label)| log.get(at) != Some(label))
     }
 }
 
 /// Checks the last entries of all processes that lead.
-fn check_leaders(ends: impl Iterator<Item = Mark> + Clone) -> Result<(), Violation> {
-    let is_alone = |end: Mark| ends.clone().all(|other| other == end || !other.has_group_and_term_of(end));
+fn check_leaders(ends: impl Iterator<Item = Label> + Clone) -> Result<(), Violation> {
+    let is_alone = |end: Label| ends.clone().all(|other| other == end || !other.has_group_and_term_of(end));
     require(ends.clone().all(is_alone), "election_safety", "a term has at most one leader")
 }
 
@@ -235,8 +235,8 @@ impl Model for Identities {
 
     fn fingerprint(&self, World { processes, delayed, spent, committed }: &World) -> u128 {
         let mut bytes = [0; 4 * (PROCESSES_MAX + 2) + 2 * ENTRIES_MAX];
-        let (marks, numbers) = bytes.split_at_mut(2 * ENTRIES_MAX);
-        marks.iter_mut().zip(committed.as_flattened()).for_each(|(byte, mark)| *byte = mark.map_or(0, Mark::get));
+        let (labels, numbers) = bytes.split_at_mut(2 * ENTRIES_MAX);
+        labels.iter_mut().zip(committed.as_flattened()).for_each(|(byte, label)| *byte = label.map_or(0, Label::get));
         let values = processes.iter().copied().chain([delayed.unwrap_or(u32::MAX), *spent]);
         numbers.as_chunks_mut().0.iter_mut().zip(values).for_each(|(bytes, value)| *bytes = value.to_le_bytes());
         xxhash_rust::xxh3::xxh3_128(&bytes)

@@ -57,9 +57,10 @@ impl ClusterRecords {
         // A crash may keep only the hard state of a tombstone.
         let is_there = disk.base() == TOMBSTONE || disk.hard_state().term == TOMBSTONE.term;
         if self.allows_moves && !member.tombstone.is_destroyed() {
-            // A tombstone may come and go between two readings. It then leaves a new mark whose highest bits are 001.
-            let new_mark = disk.hard_state().damage.filter(|mark| Some(*mark) != member.durable.hard_state.damage);
-            if is_there || (member.run.is_none() && new_mark.is_some_and(|mark| mark.0 >> 61 == 1)) {
+            // A tombstone may come and go between two readings. It then leaves a new damage id whose highest bits are 001.
+            let new_damage =
+                disk.hard_state().damage.filter(|damage| Some(*damage) != member.durable.hard_state.damage);
+            if is_there || (member.run.is_none() && new_damage.is_some_and(|damage| damage.0 >> 61 == 1)) {
                 self.record_destruction(id, member);
             }
         }

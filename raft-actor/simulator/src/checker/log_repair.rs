@@ -14,12 +14,12 @@ impl ClusterRecords {
     /// The entries that remain are then checked as if they were newly written.
     pub(super) fn check_damage_id(&mut self, id: NodeId, member: &mut MemberRecord, disk: &dyn DurableData) -> Verdict {
         let is_expected = member.may_have_lost && member.run.is_none();
-        let mark = disk.hard_state().damage;
+        let damage = disk.hard_state().damage;
         ensure!(
             "what_is_durable_stays",
             id,
             is_expected,
-            "the disk of n{id} is marked as damaged ({mark:?}), but was not damaged"
+            "the disk of n{id} is marked as damaged ({damage:?}), but was not damaged"
         );
         let base = disk.base();
         member.durable.log.reset(base, self.configurations_through(base.index));
@@ -46,7 +46,7 @@ impl ClusterRecords {
             is_back,
             "n{id} reports a complete repair, but lacks {last}, which it once held"
         );
-        // The write that removes the mark may have been unsynced when its process died. It becomes durable when the
+        // The write that removes the damage id may have been unsynced when its process died. It becomes durable when the
         // next process opens the log.
         let is_removed = |write: &PendingWrite| write.hard_state.is_some_and(|hard_state| hard_state.damage.is_none());
         ensure!(
@@ -64,7 +64,7 @@ impl ClusterRecords {
     /// entry just before. Such a voter does not vote until it is repaired, so a new leader needs the votes of other
     /// members, and one of those holds the entry.
     pub(super) fn counts_for_commit(&self, id: NodeId, position: LogPosition, disks: &dyn Disks) -> bool {
-        // The mark in a tombstone is that of the next member. The destroyed member's entries are recorded as wiped.
+        // The damage id in a tombstone is that of the next member. The destroyed member's entries are recorded as wiped.
         let hard_state = disks.disk(id).map(|disk| disk.hard_state());
         let is_marked = hard_state
             .is_some_and(|state| state.damage.is_some() && state.term != super::destroyed_groups::TOMBSTONE.term);

@@ -87,7 +87,7 @@ impl LogTime {
         for run in entries.runs() {
             let first = run.first().index;
             if let SameTermRun::Commands(_, commands) = run
-                && commands.iter().any(|framed| !matches!(DecodedEntry::decode(framed), DecodedEntry::Version { .. }))
+                && commands.iter().any(counts_as_command)
             {
                 self.last_command = self.last_command.max(first.plus(commands.len() as u64).prev());
             }
@@ -253,6 +253,25 @@ fn tick_entry(stamp: LeaderStamp, uncommitted: u64) -> [u8; entry::TICK_BYTES] {
 
 fn is_member(raft: &Raft, node: NodeId) -> bool {
     raft.leader() == Some(node) || raft.log().configuration().is_member(node)
+}
+
+/// A leader may raise the versions before the group's first command, so only that entry does not count.
+fn counts_as_command(framed: &[u8]) -> bool {
+    match DecodedEntry::decode(framed) {
+        DecodedEntry::Version { .. } => false,
+        DecodedEntry::Command(_)
+        | DecodedEntry::KeepAlive(_)
+        | DecodedEntry::Tick(_)
+        | DecodedEntry::InitialState { .. }
+        | DecodedEntry::FirstState { .. }
+        | DecodedEntry::OwnFirstState(_)
+        | DecodedEntry::Check(_)
+        | DecodedEntry::Preamble(_)
+        | DecodedEntry::Purge { .. }
+        | DecodedEntry::Repair { .. }
+        | DecodedEntry::Marked { .. }
+        | DecodedEntry::Unknown => true,
+    }
 }
 
 #[cfg(test)]

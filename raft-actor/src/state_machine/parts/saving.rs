@@ -80,7 +80,7 @@ pub(crate) fn check<S: StateMachine>(saved: &mut dyn io::Read) -> Result<(), Sna
 ///
 /// # Errors
 /// If the snapshot cannot be loaded, if the group uses a later version of commands than `known`, the newest that the
-/// state machine understands, or if the state has applied a [command that this build must not pass](super::variants).
+/// state machine understands, or if the state has applied a [command that this build must not pass](crate::state_machine::api::variants).
 /// The state machine must not be used after an error.
 pub(crate) fn load<S: StateMachine>(
     machine: &mut S,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use raft_actor_core::{Entries, LogIndex, LogPosition};
 
-use super::halt_reason::HaltReason;
+use super::entry_error::EntryError;
 use super::machine_runner::MachineRunner;
 use super::messages::{Applied, Apply};
 use crate::callers::{StopReason, UndecodableEntry};
@@ -49,14 +49,14 @@ impl<S: StateMachine> MachineRunner<S> {
     pub(super) fn apply_batch(&mut self, Apply { entries, answers }: Apply) -> Option<Applied> {
         let mut replies = BatchReplies::new(answers, self.holds_back_replies());
         if !self.service.serves() {
-            self.refuse(&mut replies);
+            self.fail_waiting_callers(&mut replies);
         }
         if !self.service.applies_entries() {
             return None;
         }
         let report = self.apply_and_conclude(&entries, &mut replies);
         if report.is_none() {
-            self.refuse(&mut replies);
+            self.fail_waiting_callers(&mut replies);
         }
         report
     }
@@ -69,8 +69,10 @@ impl<S: StateMachine> MachineRunner<S> {
     }
 
     /// Tells the callers that have no answer why the state machine does not serve.
-    fn refuse(&self, replies: &mut BatchReplies<S>) {
-        if let Some(failure) = self.service.refusal() {
+    fn fail_waiting_callers(&self, replies: &mut BatchReplies<S>) {
+        // A member that has diverged says so, even if it has halted since.
+        let divergence = self.guard.get().divergence().map(|entry| entry.failure(true));
+        if let Some(failure) = divergence.or_else(|| self.service.refusal()) {
             replies.fail_rest(&failure);
         }
     }
@@ -90,23 +92,24 @@ impl<S: StateMachine> MachineRunner<S> {
         // After a panic or a failure, the batch's note is not ended, so that it keeps naming its entry.
         let reached = self.state.covered.position;
         match outcome {
-            BatchOutcome::Applied => return self.reveal_all(&mut batch),
+            BatchOutcome::Applied => return self.answer_whole_batch(&mut batch),
             BatchOutcome::Halted(entry) => {
-                let kept = self.reveal_part(&mut batch, reached)?;
+                let kept = self.answer_kept_entries(&mut batch, reached)?;
                 self.end_notes(&batch, kept.index);
                 self.halt_at(*entry);
             }
             BatchOutcome::Panicked(message) => {
-                let kept = self.reveal_part(&mut batch, LogPosition::new(reached.term, reached.index.prev()))?;
+                let kept =
+                    self.answer_kept_entries(&mut batch, LogPosition::new(reached.term, reached.index.prev()))?;
                 self.on_panic(reached.index, kept, message);
             }
             BatchOutcome::ApplyFailed(error) => {
-                self.reveal_part(&mut batch, reached)?;
+                self.answer_kept_entries(&mut batch, reached)?;
                 self.record_stop(reached.index.next(), &error.to_string());
                 self.fail(error);
             }
             BatchOutcome::CommitFailed(error) => {
-                self.reveal_part(&mut batch, before)?;
+                self.answer_kept_entries(&mut batch, before)?;
                 self.record_stop(reached.index, &error.to_string());
                 self.fail(error);
             }
@@ -121,9 +124,9 @@ impl<S: StateMachine> MachineRunner<S> {
         }));
         let if_committed = match applied {
             Ok(Ok(())) => BatchOutcome::Applied,
-            Ok(Err(HaltReason::CannotPass(entry))) => BatchOutcome::Halted(entry),
+            Ok(Err(EntryError::CannotPass(entry))) => BatchOutcome::Halted(entry),
             // Never commit a batch that failed in part, because it is unknown which part took effect.
-            Ok(Err(HaltReason::Failed(error))) => return BatchOutcome::ApplyFailed(error),
+            Ok(Err(EntryError::Storage(error))) => return BatchOutcome::ApplyFailed(error),
             Err(panic) => return BatchOutcome::Panicked(panic_message(&*panic).into()),
         };
         match self.state.commit() {
@@ -138,7 +141,7 @@ impl<S: StateMachine> MachineRunner<S> {
         entries: &Entries,
         notes: &BatchNotes,
         replies: &mut BatchReplies<S>,
-    ) -> Result<(), HaltReason> {
+    ) -> Result<(), EntryError> {
         loop {
             let applied = self.applied();
             let entry = entries.range(applied.next(), applied.next());
@@ -156,7 +159,7 @@ impl<S: StateMachine> MachineRunner<S> {
     /// Lets the effects of a whole batch be seen, and returns the report for the node. Returns `None` if the group has to stop instead.
     ///
     /// Every caller waits for one of these entries, so all callers get their answers here or have them already.
-    fn reveal_all(&mut self, batch: &mut Batch<'_, S>) -> Option<Applied> {
+    fn answer_whole_batch(&mut self, batch: &mut Batch<'_, S>) -> Option<Applied> {
         let reached = self.state.covered.position;
         if !self.advance_limit(reached) {
             return None;
@@ -168,9 +171,9 @@ impl<S: StateMachine> MachineRunner<S> {
         Some(self.report())
     }
 
-    /// Answers the callers of a batch that has ended early, as far as their entries stay applied. `reached`: the last entry that has not
-    /// failed. Returns the last entry that stays, or `None` if the group has to stop instead.
-    fn reveal_part(&mut self, batch: &mut Batch<'_, S>, reached: LogPosition) -> Option<LogPosition> {
+    /// Answers the callers of a batch that has ended early, as far as their entries stay applied. `reached`: the last entry that the
+    /// failure does not concern. Returns the last entry that stays, or `None` if the group has to stop instead.
+    fn answer_kept_entries(&mut self, batch: &mut Batch<'_, S>, reached: LogPosition) -> Option<LogPosition> {
         let mut kept = reached;
         if self.state.commits.is_on_disk() {
             // A database loses its open transaction.

@@ -4,7 +4,7 @@ use std::any::type_name;
 
 use raft_actor_core::{LogIndex, LogPosition};
 
-use super::halt_reason::HaltReason;
+use super::entry_error::EntryError;
 use super::machine_runner::MachineRunner;
 use crate::callers::{Failure, Refusal};
 use crate::encoding::bytes_to_remember;
@@ -22,7 +22,7 @@ impl<S: StateMachine> MachineRunner<S> {
         position: LogPosition,
         command: &Command<'_>,
         replies: &mut BatchReplies<S>,
-    ) -> Result<(), HaltReason> {
+    ) -> Result<(), EntryError> {
         if !self.supervision.begin_command(position.index, command.bytes, type_name::<S>()) {
             return Ok(());
         }
@@ -40,7 +40,7 @@ impl<S: StateMachine> MachineRunner<S> {
         Ok(())
     }
 
-    fn apply_plain(&mut self, position: LogPosition, bytes: &[u8]) -> Result<CommandOutcome<S>, HaltReason> {
+    fn apply_plain(&mut self, position: LogPosition, bytes: &[u8]) -> Result<CommandOutcome<S>, EntryError> {
         let command = self.decode_command(position.index, bytes)?;
         let response = self.apply_to_machine(position, command)?;
         self.state.commit_after_command()?;
@@ -54,7 +54,7 @@ impl<S: StateMachine> MachineRunner<S> {
         bytes: &[u8],
         session: &StampedSession<'_>,
         is_awaited: bool,
-    ) -> Result<CommandOutcome<S>, HaltReason> {
+    ) -> Result<CommandOutcome<S>, EntryError> {
         let command = self.decode_command(position.index, bytes)?;
         let outcome = match self.state.sessions.look_up(session) {
             DuplicateCheck::New => {
@@ -82,7 +82,7 @@ impl<S: StateMachine> MachineRunner<S> {
         bytes: &[u8],
         key: &CommandKey,
         tick: &Tick<'_>,
-    ) -> Result<CommandOutcome<S>, HaltReason> {
+    ) -> Result<CommandOutcome<S>, EntryError> {
         self.state.sessions.tick(tick);
         if let Some(outcome) = self.refuse_before_revision().or_else(|| self.look_up_key(key)) {
             self.state.commit_if_alone()?;
@@ -93,7 +93,8 @@ impl<S: StateMachine> MachineRunner<S> {
         let encoded = encode_response::<S>(&mut response).ok();
         let bytes_max = self.backlog.key_limits().bytes_max;
         self.state.sessions.shared().lock().remember_key(key, encoded.as_deref().unwrap_or_default(), bytes_max);
-        self.state.commit_after_command()?;
+        self.state.offer_commit()?;
+        self.state.commit_if_alone()?;
         Ok(CommandOutcome::Response(response, encoded))
     }
 
@@ -126,16 +127,16 @@ impl<S: StateMachine> MachineRunner<S> {
 
     /// Decodes the command from the log's bytes even on the node that encoded it. If the encoding loses something, all members then still
     /// apply the same command.
-    fn decode_command(&self, index: LogIndex, bytes: &[u8]) -> Result<S::Command, HaltReason> {
+    fn decode_command(&self, index: LogIndex, bytes: &[u8]) -> Result<S::Command, EntryError> {
         let decode = (const { S::HOOKS.command_decoder })(&self.state.machine);
-        let command = decode(bytes).map_err(|error| HaltReason::undecodable(index, error))?;
+        let command = decode(bytes).map_err(|error| EntryError::undecodable(index, error))?;
         if self.guard.is_inherited(index) {
             note_lost_fields(bytes, &command);
         }
         Ok(command)
     }
 
-    fn apply_to_machine(&mut self, position: LogPosition, command: S::Command) -> Result<S::Response, HaltReason> {
+    fn apply_to_machine(&mut self, position: LogPosition, command: S::Command) -> Result<S::Response, EntryError> {
         let _span = self.guard.begin_command(position.index);
         self.state.apply(position, command, self.supervision.supervisor(), &mut self.news.needs)
     }

@@ -2,7 +2,7 @@
 
 use raft_actor_core::{Entries, LogIndex, LogPosition, SameTermRun};
 
-use super::halt_reason::HaltReason;
+use super::entry_error::EntryError;
 use super::machine_runner::MachineRunner;
 use crate::state_machine::api::machine::StateMachine;
 use crate::state_machine::formats::entry::DecodedEntry;
@@ -11,7 +11,7 @@ use crate::state_machine::parts::replies::BatchReplies;
 impl<S: StateMachine> MachineRunner<S> {
     /// Applies the entries in order, and stops at the first one that cannot be applied. A panic in the user's code
     /// propagates to the caller.
-    pub(super) fn apply_entries(&mut self, entries: &Entries, replies: &mut BatchReplies<S>) -> Result<(), HaltReason> {
+    pub(super) fn apply_entries(&mut self, entries: &Entries, replies: &mut BatchReplies<S>) -> Result<(), EntryError> {
         // Skip earlier entries. A state machine on disk or a loaded snapshot already contains them, or they were sent
         // twice.
         let next = self.applied().next();
@@ -49,7 +49,7 @@ impl<S: StateMachine> MachineRunner<S> {
         position: LogPosition,
         framed: &[u8],
         replies: &mut BatchReplies<S>,
-    ) -> Result<(), HaltReason> {
+    ) -> Result<(), EntryError> {
         let index = position.index;
         let outcome = match DecodedEntry::decode(framed) {
             DecodedEntry::Command(command) => return self.apply_command(position, &command, replies),
@@ -66,7 +66,7 @@ impl<S: StateMachine> MachineRunner<S> {
             DecodedEntry::Preamble(preamble) => return self.apply_preamble(&preamble),
             DecodedEntry::Purge { through } => return self.apply_purge(through),
             DecodedEntry::Repair { source } => return self.apply_repair(source),
-            DecodedEntry::Unknown => return Err(HaltReason::unknown_entry(index)),
+            DecodedEntry::Unknown => return Err(EntryError::unknown_entry(index)),
         };
         self.state.commit_if_alone()?;
         replies.reply_to(index, outcome);

@@ -2,7 +2,7 @@
 
 use raft_actor_core::{Entries, LogIndex};
 
-use super::halt_reason::HaltReason;
+use super::entry_error::EntryError;
 use super::machine_runner::MachineRunner;
 use super::service_state::ServiceState;
 use crate::encoding::skipped::take_skipped;
@@ -18,7 +18,7 @@ impl<S: StateMachine> MachineRunner<S> {
         &mut self,
         entries: &Entries,
         replies: &mut BatchReplies<S>,
-    ) -> Result<(), HaltReason> {
+    ) -> Result<(), EntryError> {
         let before = self.applied();
         take_skipped();
         let is_in_batch = |index: &LogIndex| entries.last_position().is_some_and(|last| *index <= last.index);
@@ -38,14 +38,14 @@ impl<S: StateMachine> MachineRunner<S> {
     }
 
     /// Applies entries before a comparison. If a changed build fails at one of them, the rest is skipped, and the guard loads a later state.
-    fn replay(&mut self, entries: &Entries, replies: &mut BatchReplies<S>) -> Result<(), HaltReason> {
+    fn replay(&mut self, entries: &Entries, replies: &mut BatchReplies<S>) -> Result<(), EntryError> {
         match self.guard.get().replay_mode() {
             ReplayMode::Apply => return self.apply_entries(entries, replies),
             ReplayMode::CatchFailure => {
                 let before = self.state.covered.position;
                 let (index, what) = match catch_panic(|| self.apply_entries(entries, replies)) {
                     Err(panic) => (self.applied(), format!("apply has panicked: {panic}")),
-                    Ok(Err(HaltReason::Failed(MachineError::Apply { index, source }))) => (index, source.to_string()),
+                    Ok(Err(EntryError::Storage(MachineError::Apply { index, source }))) => (index, source.to_string()),
                     Ok(outcome) => return outcome,
                 };
                 self.state.covered.position = before;

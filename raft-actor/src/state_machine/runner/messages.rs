@@ -45,7 +45,7 @@ pub(crate) struct Applied {
     pub(crate) alarm_ms: Option<u64>,
 }
 
-/// Tells the node, at most once, that no more entries are applied.
+/// Tells the node that the state machine has stopped applying entries.
 #[derive(Debug, Clone, Message)]
 #[rtype(result = "()")]
 pub(crate) enum StateMachineStopped {

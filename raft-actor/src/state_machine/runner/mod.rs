@@ -15,9 +15,9 @@
 mod batch;
 mod commands;
 mod entries;
+mod entry_error;
 pub(super) mod erased;
 mod guarded;
-mod halt_reason;
 pub(super) mod machine_runner;
 pub(super) mod messages;
 mod own_entries;

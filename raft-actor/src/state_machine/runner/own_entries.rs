@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 
 use raft_actor_core::{LogIndex, NodeId};
 
-use super::halt_reason::HaltReason;
+use super::entry_error::EntryError;
 use super::machine_runner::MachineRunner;
 use crate::history::HistoryId;
 use crate::revision;
@@ -16,6 +16,8 @@ use crate::state_machine::parts::disk_commits::erase_derived;
 use crate::state_machine::parts::replies::CommandOutcome;
 
 impl<S: StateMachine> MachineRunner<S> {
+    /// Moves the log time on. The outcome is `Done`, unless a client has [taken the entry's name](Tick::as_keep_alive). The entry then is
+    /// only that client's keep-alive.
     pub(super) fn apply_tick(&mut self, tick: &Tick<'_>) -> CommandOutcome<S> {
         let has_extended_session = self.state.sessions.tick(tick);
         if has_extended_session { CommandOutcome::KeptAlive(tick.stamp()) } else { CommandOutcome::Done }
@@ -26,13 +28,13 @@ impl<S: StateMachine> MachineRunner<S> {
         &mut self,
         tick: &Tick<'_>,
         saved: &[u8],
-    ) -> Result<CommandOutcome<S>, HaltReason> {
+    ) -> Result<CommandOutcome<S>, EntryError> {
         if !self.state.sessions.has_time_begun()
             && let Err(error) = self.state.machine.adopt_initial_state(saved)
         {
             let reason =
                 format!("the group's initial state cannot be loaded ({error}); new fields need #[serde(default)]");
-            return Err(HaltReason::undecodable(self.applied(), reason));
+            return Err(EntryError::undecodable(self.applied(), reason));
         }
         Ok(self.apply_tick(tick))
     }
@@ -42,31 +44,35 @@ impl<S: StateMachine> MachineRunner<S> {
         &mut self,
         tick: &Tick<'_>,
         encoded: &[u8],
-    ) -> Result<CommandOutcome<S>, HaltReason> {
+    ) -> Result<CommandOutcome<S>, EntryError> {
         if !self.state.sessions.has_time_begun() {
             let adopted = self.guard.with(|guard| guard.adopt_first_state(&mut self.state, encoded));
-            adopted.map_err(|reason| HaltReason::undecodable(self.applied(), reason))?;
+            adopted.map_err(|reason| EntryError::undecodable(self.applied(), reason))?;
         }
         Ok(self.apply_tick(tick))
     }
 
     pub(super) fn apply_own_first_state(&mut self, tick: &Tick<'_>) -> CommandOutcome<S> {
         let outcome = self.apply_tick(tick);
-        self.guard.with(|guard| guard.on_own_first_state());
+        if let CommandOutcome::Done = outcome {
+            self.guard.with(|guard| guard.on_own_first_state());
+        }
         outcome
     }
 
-    pub(super) fn apply_check(&mut self, tick: &Tick<'_>) -> Result<CommandOutcome<S>, HaltReason> {
+    pub(super) fn apply_check(&mut self, tick: &Tick<'_>) -> Result<CommandOutcome<S>, EntryError> {
         let outcome = self.apply_tick(tick);
-        self.guard.begin_check(&mut self.state)?;
+        if let CommandOutcome::Done = outcome {
+            self.guard.begin_check(&mut self.state)?;
+        }
         Ok(outcome)
     }
 
     /// Fails if this build does not understand these versions.
-    pub(super) fn raise_versions(&mut self, versions: Versions, history: HistoryId) -> Result<(), HaltReason> {
+    pub(super) fn raise_versions(&mut self, versions: Versions, history: HistoryId) -> Result<(), EntryError> {
         versions
             .check(self.state.machine.version())
-            .map_err(|reason| HaltReason::undecodable(self.applied(), reason))?;
+            .map_err(|reason| EntryError::undecodable(self.applied(), reason))?;
         let sessions = &mut self.state.sessions;
         if sessions.raise_versions(versions) {
             self.waiters.wake_topics(None);
@@ -79,16 +85,16 @@ impl<S: StateMachine> MachineRunner<S> {
         Ok(())
     }
 
-    pub(super) fn apply_preamble(&mut self, entry: &PreambleEntry<'_>) -> Result<(), HaltReason> {
+    pub(super) fn apply_preamble(&mut self, entry: &PreambleEntry<'_>) -> Result<(), EntryError> {
         let index = self.applied();
-        let Some(disk) = self.state.machine.on_disk() else { return Err(HaltReason::unknown_entry(index)) };
+        let Some(disk) = self.state.machine.on_disk() else { return Err(EntryError::unknown_entry(index)) };
         let revision_only = Versions { commands: 0, ..entry.versions };
-        revision_only.check(0).map_err(|reason| HaltReason::undecodable(index, reason))?;
+        revision_only.check(0).map_err(|reason| EntryError::undecodable(index, reason))?;
         let sessions = &self.state.sessions;
         let preamble = entry.at(index, !sessions.has_time_begun(), sessions.versions().revision);
         let outcome = disk.apply_preamble(&preamble).map_err(|source| match source.kind() {
-            ErrorKind::Unsupported => HaltReason::undecodable(index, source.to_string()),
-            _ => HaltReason::Failed(MachineError::Apply { index, source }),
+            ErrorKind::Unsupported => EntryError::undecodable(index, source.to_string()),
+            _ => EntryError::Storage(MachineError::Apply { index, source }),
         })?;
         let reached = Versions { commands: outcome.version, ..entry.versions };
         self.raise_versions(reached, HistoryId::draw(&entry.seed[..8], 0))?;
@@ -102,7 +108,7 @@ impl<S: StateMachine> MachineRunner<S> {
     /// A purge writes two entries into the log of each group. The first has the index 0, and erases nothing: it lets the consumers of
     /// feeds move on. The second has the index of the first, and erases the history up to there, and all kept responses. The sequence
     /// numbers of those stay, so no retry is applied again.
-    pub(super) fn apply_purge(&mut self, through: LogIndex) -> Result<(), HaltReason> {
+    pub(super) fn apply_purge(&mut self, through: LogIndex) -> Result<(), EntryError> {
         let ctx = self.state.query_context();
         (const { S::HOOKS.erase_history })(&mut self.state.machine, &ctx, through);
         self.guard.note_change();
@@ -115,7 +121,7 @@ impl<S: StateMachine> MachineRunner<S> {
     }
 
     /// Passes the entry of a repair if this member has the state of its source, and halts otherwise.
-    pub(super) fn apply_repair(&mut self, source: NodeId) -> Result<(), HaltReason> {
+    pub(super) fn apply_repair(&mut self, source: NodeId) -> Result<(), EntryError> {
         let index = self.applied();
         self.follow_guard(|guard, _| guard.apply_repair(index, source))?;
         self.guard.note_change();

@@ -20,7 +20,7 @@ pub(crate) enum ServiceState {
     AwaitsRepair(Box<UndecodableEntry>),
     /// It cannot decode an entry, a handler has panicked, or its replay differs. The `cause` says which.
     Halted(Box<UndecodableEntry>),
-    /// Its storage has failed, or it has panicked without supervision. The group stops on this node.
+    /// Its storage has failed, or it has panicked and is either on disk or not supervised. The group stops on this node.
     Failed(Box<StopReason>),
 }
 

@@ -29,7 +29,7 @@ impl<S: StateMachine> MachineRunner<S> {
         let may_save = match self.service {
             ServiceState::Serving | ServiceState::Diverged(_) => true,
             // A member that waits for one repair may be the only one with the state of an earlier repair.
-            ServiceState::AwaitsRepair(_) => in_memory.is_none(),
+            ServiceState::AwaitsRepair(_) => in_memory.is_none() && !self.is_unproven(),
             ServiceState::Halted(_) | ServiceState::Failed(_) => false,
         };
         if !may_save {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use raft_actor_core::{LogIndex, LogPosition, SnapshotMeta};
 use tokio::sync::watch;
 
-use super::halt_reason::HaltReason;
+use super::entry_error::EntryError;
 use crate::state_machine::api::digest::Digest;
 use crate::state_machine::api::initial_state::InitialState;
 use crate::state_machine::api::machine::StateMachine;
@@ -51,7 +51,7 @@ impl<S: StateMachine> MachineState<S> {
         command: S::Command,
         supervisor: Option<&mut (dyn HandlerSupervisor + 'static)>,
         needs: &mut Needs,
-    ) -> Result<S::Response, HaltReason> {
+    ) -> Result<S::Response, EntryError> {
         self.variants.record(&command);
         self.commits.begin_command(position.index);
         let mut ctx = self.sessions.apply_context(position);
@@ -61,7 +61,7 @@ impl<S: StateMachine> MachineState<S> {
         needs.add(ctx.unmet_needs());
         match ctx.nesting.failed {
             None => Ok(response),
-            Some(source) => Err(HaltReason::of_apply(position.index, source)),
+            Some(source) => Err(EntryError::of_apply(position.index, source)),
         }
     }
 
@@ -71,22 +71,24 @@ impl<S: StateMachine> MachineState<S> {
         self.commits.commit(disk, &self.covered, self.sessions.shared())
     }
 
-    /// Commits after an entry that has not reached the machine, if the entry must not share a commit with later ones.
+    /// Commits if the present entry must not share a commit with later ones.
     pub(super) fn commit_if_alone(&mut self) -> Result<(), MachineError> {
         if self.commits.commits_alone(self.applied()) { self.commit() } else { Ok(()) }
     }
 
-    /// Commits after a command, unless that can wait for the end of the batch.
-    pub(super) fn commit_after_command(&mut self) -> Result<(), MachineError> {
-        if self.commits.commits_alone(self.applied()) {
-            return self.commit();
-        }
+    /// Offers a commit to a machine that wants one after each command.
+    pub(super) fn offer_commit(&mut self) -> Result<(), MachineError> {
         if self.commits.commits_each_command()
             && let Some(disk) = self.machine.on_disk()
         {
             return self.commits.commit_or_defer(disk, &self.covered, self.sessions.shared());
         }
         Ok(())
+    }
+
+    /// Commits after a command, unless that can wait for the end of the batch.
+    pub(super) fn commit_after_command(&mut self) -> Result<(), MachineError> {
+        if self.commits.commits_alone(self.applied()) { self.commit() } else { self.offer_commit() }
     }
 }
 

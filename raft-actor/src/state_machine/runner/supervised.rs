@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use raft_actor_core::{Entries, LogPosition};
 
-use super::halt_reason::HaltReason;
+use super::entry_error::EntryError;
 use super::machine_runner::MachineRunner;
 use super::setup::LoadedMachineProgress;
 use crate::callers::{Failure, Refusal};
@@ -25,7 +25,7 @@ impl<S: StateMachine> MachineRunner<S> {
         mark: Mark<'_>,
         unmarked: &[u8],
         replies: &mut BatchReplies<S>,
-    ) -> Result<(), HaltReason> {
+    ) -> Result<(), EntryError> {
         let outcome = match mark {
             Mark::Failed => self.skip_failed(&DecodedEntry::decode(unmarked)),
             Mark::Refused => self.skip_refused(&DecodedEntry::decode(unmarked)),
@@ -109,5 +109,65 @@ impl<S: StateMachine> Fork for MachineRunner<S> {
 
     fn type_name(&self) -> &'static str {
         std::any::type_name::<S>()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::panic::{AssertUnwindSafe, catch_unwind};
+
+    use raft_actor_core::{Commands, Configuration, GroupId, LogIndex, SnapshotMeta, Term};
+    use serde::{Deserialize, Serialize};
+
+    use super::*;
+    use crate::clock::Clock;
+    use crate::state_machine::snapshots::SnapshotStore;
+    use crate::state_machine::{ApplyContext, Sessions, StateOwner, entry};
+
+    /// Each command has the handlers 0 and 1, which list their numbers here. The command says whether handler 1 panics.
+    #[derive(Clone, Default, Serialize, Deserialize)]
+    struct TwoHandlers(Vec<u16>);
+
+    impl StateMachine for TwoHandlers {
+        type Command = bool;
+        type Response = ();
+        type Query = ();
+        type Answer = ();
+
+        fn apply(&mut self, ctx: &mut ApplyContext<'_>, panics: bool) {
+            for number in [0, 1] {
+                if ctx.nesting.begin_handler(number, &String::new) {
+                    assert!(!(panics && number == 1), "it was asked to");
+                    self.0.push(number);
+                }
+            }
+        }
+
+        fn query(&self, (): ()) {}
+    }
+
+    /// A runner goes on after a panic once a repair, a snapshot or the state of a stop has replaced its state.
+    #[test]
+    fn mark_of_an_entry_that_has_panicked_skips_no_later_handler() {
+        let group = GroupId::new(1);
+        let covered = SnapshotMeta {
+            position: LogPosition::ZERO,
+            configuration: Configuration::default(),
+            configured_at: LogPosition::ZERO,
+        };
+        let loaded = LoadedMachineProgress { covered, sessions: Sessions::default(), stored: None };
+        let owner = StateOwner { cluster: "tests".into(), group };
+        let setup = loaded.into_replay_setup(owner, SnapshotStore::in_memory(group), Clock::start());
+        let mut runner = MachineRunner::new(TwoHandlers::default(), Arc::new(Views::new()), setup);
+        let at = |index, framed| {
+            Entries::of_commands(LogPosition::new(Term::new(1), LogIndex::new(index)), Commands::from(vec![framed]))
+        };
+
+        let marked = at(1, entry::failed_handlers_entry(&[0], &entry::plain(&true)));
+        assert!(catch_unwind(AssertUnwindSafe(|| Fork::apply(&mut runner, &marked))).is_err());
+        assert!(runner.state.machine.0.is_empty(), "the mark skips handler 0");
+
+        assert!(Fork::apply(&mut runner, &at(2, entry::plain(&false))));
+        assert_eq!(runner.state.machine.0, [0, 1]);
     }
 }

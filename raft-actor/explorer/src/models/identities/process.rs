@@ -15,9 +15,9 @@ use crate::search::{self, Violation, Witnesses};
 
 /// Tells entries with the same index apart: by their group, their term, and the process that has created them.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) struct Mark(NonZeroU8);
+pub(super) struct Label(NonZeroU8);
 
-impl Mark {
+impl Label {
     fn new(is_of_earlier_group: bool, term: Term, author: usize) -> Self {
         let bits = u8::from(is_of_earlier_group) << 7 | (term.get() as u8) << 3 | author as u8;
         Self(NonZeroU8::new(bits).expect("no entry has term 0"))
@@ -61,9 +61,9 @@ pub(super) struct Packet {
     message: Option<Message>,
     /// With a message, this arrives only if the receiver asks for it. So each core knows as little as it can work with.
     introduction: Option<Introduction>,
-    /// The sender's group, and the mark of the entry in the message. Only the checks see these.
+    /// The sender's group, and the label of the entry in the message. Only the checks see these.
     is_of_earlier_group: Option<bool>,
-    mark: Option<Mark>,
+    label: Option<Label>,
 }
 
 #[derive(Clone)]
@@ -72,8 +72,8 @@ pub(super) struct Process {
     raft: Raft,
     now: Time,
     disk: Disk,
-    /// The marks of the log's entries, from entry 2 on.
-    marks: Vec<Mark>,
+    /// The labels of the log's entries, from entry 2 on.
+    labels: Vec<Label>,
     /// The group for which this member was created, unless it has joined.
     was_created_for_earlier_group: Option<bool>,
     /// The requests of the present role that have no reply yet, by receiver and then in order.
@@ -126,7 +126,7 @@ impl Process {
             was_created_for_earlier_group: (!matches!(setup.creation, Creation::Join))
                 .then_some(setup.is_of_earlier_group),
             disk,
-            marks: Vec::new(),
+            labels: Vec::new(),
             unanswered: Vec::new(),
             disk_changes: 0,
         };
@@ -151,12 +151,12 @@ impl Process {
 
     /// Returns a value that is equal for processes that behave alike.
     pub(super) fn key(&self) -> u128 {
-        let Self { me, raft, now: _, disk, marks, was_created_for_earlier_group, unanswered, disk_changes } = self;
+        let Self { me, raft, now: _, disk, labels, was_created_for_earlier_group, unanswered, disk_changes } = self;
         search::fingerprint(&(
             me,
             raft.state_key(TIMEOUT),
             disk,
-            marks,
+            labels,
             was_created_for_earlier_group,
             unanswered,
             disk_changes,
@@ -165,15 +165,15 @@ impl Process {
 
     /// Returns to which group the entries of this member belong, if it has any besides the first.
     pub(super) fn is_of_earlier_group(&self) -> Option<bool> {
-        self.marks.first().map(|mark| mark.group() == 1)
+        self.labels.first().map(|label| label.group() == 1)
     }
 
-    pub(super) fn committed(&self) -> &[Mark] {
-        &self.marks[..(self.raft.commit().get() as usize).saturating_sub(1)]
+    pub(super) fn committed(&self) -> &[Label] {
+        &self.labels[..(self.raft.commit().get() as usize).saturating_sub(1)]
     }
 
-    pub(super) fn leads_with(&self) -> Option<Vec<Mark>> {
-        (self.raft.role() == Role::Leader).then(|| self.marks.clone())
+    pub(super) fn leads_with(&self) -> Option<Vec<Label>> {
+        (self.raft.role() == Role::Leader).then(|| self.labels.clone())
     }
 
     /// Returns the packets of this process that may arrive now. Entries arrive in order, and other requests may overtake
@@ -187,14 +187,14 @@ impl Process {
     pub(super) fn packet(&self, to: NodeId, message: Option<Message>) -> Packet {
         let index =
             if let Some(Message::AppendEntries(append)) = &message { append.entries.first_index() } else { None };
-        let mark = index.and_then(|index| (index.get() as usize).checked_sub(2)).map(|at| self.marks[at]);
+        let label = index.and_then(|index| (index.get() as usize).checked_sub(2)).map(|at| self.labels[at]);
         Packet {
             from: self.me,
             to,
             message,
             introduction: self.raft.introduction(to),
             is_of_earlier_group: self.is_of_earlier_group(),
-            mark,
+            label,
         }
     }
 
@@ -253,7 +253,7 @@ impl Process {
             Event::Crash | Event::Rejoin => {
                 if event == Event::Rejoin {
                     self.disk.rejoin();
-                    self.marks = Vec::new();
+                    self.labels = Vec::new();
                     self.was_created_for_earlier_group = None;
                 }
                 self.raft = start_core(self.me, &mut self.disk, context.bounds);
@@ -294,7 +294,7 @@ impl Process {
         }
         // A member without a vote joins the group before it takes its first entries from a leader.
         let takes_entries = carries_entries(&message) && self.raft.objection_to_message(from, &message).is_none();
-        if takes_entries && self.marks.is_empty() && self.raft.objection_to(self.raft.id()).is_some() {
+        if takes_entries && self.labels.is_empty() && self.raft.objection_to(self.raft.id()).is_some() {
             self.disk.has_joined = true;
             self.report_disk(context)?;
         }
@@ -324,7 +324,7 @@ impl Process {
             match effect {
                 Effect::Persist { seq, hard_state, log } => {
                     if let Some(LogWrite::Append(entries) | LogWrite::Replace(entries)) = &log {
-                        entries.iter().for_each(|entry| self.mark_entry(entry.position.index, context.packet));
+                        entries.iter().for_each(|entry| self.label_entry(entry.position.index, context.packet));
                     }
                     self.disk.write(&(hard_state, log));
                     written = Some(seq);
@@ -345,13 +345,13 @@ impl Process {
         written.map_or(Ok(()), |seq| self.step(Input::Persisted(seq), context))
     }
 
-    /// Marks an entry that this member has got with the packet, or else has created.
-    fn mark_entry(&mut self, index: LogIndex, packet: Option<&Packet>) {
+    /// Labels an entry that this member has got with the packet, or else has created.
+    fn label_entry(&mut self, index: LogIndex, packet: Option<&Packet>) {
         let Some(at) = (index.get() as usize).checked_sub(2) else { return };
         let group = self.is_of_earlier_group().or(self.was_created_for_earlier_group).unwrap_or(false);
-        let received = packet.and_then(|packet| packet.mark).filter(|_| self.raft.role() != Role::Leader);
-        self.marks.truncate(at);
-        self.marks.push(received.unwrap_or_else(|| Mark::new(group, self.raft.term(), self.me)));
+        let received = packet.and_then(|packet| packet.label).filter(|_| self.raft.role() != Role::Leader);
+        self.labels.truncate(at);
+        self.labels.push(received.unwrap_or_else(|| Label::new(group, self.raft.term(), self.me)));
     }
 
     fn send(&mut self, to: NodeId, message: Message, context: &mut EventContext<'_>) {

@@ -14,8 +14,8 @@
 //! | 7 | a [mark], then an entry of kind 0 or 1 |
 //!
 //! Six kinds are stored as the keep-alive of a client with a reserved name, so that older builds take the time from them and skip the
-//! rest: the five of [`ticks`], and the command with an [idempotency key](keyed). The decoder tells them apart, so other modules see no
-//! such client.
+//! rest: the five of [`ticks`], and the command with an [idempotency key](keyed). The decoder gives each its own variant, so no other
+//! module knows these names.
 //!
 //! Times are in milliseconds, and numbers are little-endian.
 

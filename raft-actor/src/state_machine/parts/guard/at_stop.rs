@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::record::RecordedState;
-use super::replay::Replay;
+use super::replay::ReplayProgress;
 use super::{Guarded, StateGuard};
 use crate::encoding::skipped::take_skipped;
 use crate::encoding::{Comparison, StateHash};
@@ -84,7 +84,7 @@ impl StateGuard {
     pub(super) fn return_to_stop_state(
         &mut self,
         machine: &mut dyn Guarded,
-        replay: &mut Replay,
+        replay: &mut ReplayProgress,
         replayed: &StateHash,
         comparison: Comparison,
     ) -> StopStateOutcome {
@@ -114,7 +114,7 @@ impl StateGuard {
     fn replace_wrong_replay(
         &mut self,
         machine: &mut dyn Guarded,
-        replay: &mut Replay,
+        replay: &mut ReplayProgress,
         file: SnapshotFile,
         replayed: &StateHash,
         saved: Option<&StateHash>,
@@ -137,7 +137,7 @@ impl StateGuard {
     pub(super) fn replace_failed_replay(
         &mut self,
         machine: &mut dyn Guarded,
-        replay: &mut Replay,
+        replay: &mut ReplayProgress,
     ) -> Result<(), Box<dyn Error>> {
         let recorded = &replay.last;
         let id = self.record.at_stop.filter(|id| id.position == machine.covered().position);
@@ -155,7 +155,7 @@ impl StateGuard {
     fn continue_from_stop_state(
         &mut self,
         machine: &mut dyn Guarded,
-        replay: &mut Replay,
+        replay: &mut ReplayProgress,
         file: SnapshotFile,
         sessions: Sessions,
     ) -> Result<(), Box<dyn Error>> {

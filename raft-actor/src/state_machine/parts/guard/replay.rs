@@ -23,10 +23,10 @@ const DIGEST_TIME_MAX: Duration = Duration::from_millis(100);
 /// How far the check of the replay has come. It moves only downwards in this list.
 pub(super) enum ReplayPhase {
     /// Recorded states lie ahead, and the replay is compared with each.
-    Comparing(Replay),
+    Comparing(ReplayProgress),
     /// This build has failed at an entry that the earlier one has applied. The entries up to the last recorded state are skipped, and
     /// that state is then loaded from the file of the last stop.
-    Skipping { replay: Replay, failure: String },
+    Skipping { replay: ReplayProgress, failure: String },
     /// The replay is wrong, and the member has halted. The earlier build must still be able to return.
     Refused { _version_hold: Option<Arc<()>> },
     /// Another build may have applied the entries after this one, but no state is recorded for them.
@@ -36,7 +36,7 @@ pub(super) enum ReplayPhase {
 }
 
 /// A replay that has not passed its last recorded state.
-pub(super) struct Replay {
+pub(super) struct ReplayProgress {
     /// The recorded states before the last one that the replay has yet to reach.
     earlier: VecDeque<RecordedState>,
     pub(super) last: RecordedState,
@@ -81,7 +81,7 @@ impl ReplayPhase {
             }
             return if has_unrecorded_end { Self::Unrecorded { after: applied } } else { Self::Over };
         };
-        Self::Comparing(Replay {
+        Self::Comparing(ReplayProgress {
             earlier,
             last,
             confirmed: Vec::new(),
@@ -94,7 +94,7 @@ impl ReplayPhase {
         })
     }
 
-    fn running(&self) -> Option<&Replay> {
+    fn running(&self) -> Option<&ReplayProgress> {
         match self {
             Self::Comparing(replay) | Self::Skipping { replay, .. } => Some(replay),
             Self::Refused { .. } | Self::Unrecorded { .. } | Self::Over => None,
@@ -107,7 +107,7 @@ impl ReplayPhase {
     }
 }
 
-impl Replay {
+impl ReplayProgress {
     fn next_index(&self) -> LogIndex {
         self.earlier.front().unwrap_or(&self.last).position.index
     }
@@ -229,7 +229,7 @@ impl StateGuard {
     fn compare_with(
         &self,
         machine: &dyn Guarded,
-        replay: &mut Replay,
+        replay: &mut ReplayProgress,
         recorded: &RecordedState,
     ) -> (Comparison, Option<StateHash>) {
         let began = self.setup.clock.now();
@@ -262,7 +262,8 @@ impl StateGuard {
             return comparison;
         }
         match self.hash_of_stop_state(machine, recorded) {
-            // Only the replay has the values of a renamed field.
+            // If this build skips a stored field, that field may have been renamed. The stored state then lacks values that the
+            // replay has rebuilt, so a difference proves nothing.
             Ok(Some(saved)) if take_skipped().is_empty() => saved.compare(replayed, true),
             _ if shares_fields => Comparison::Same,
             _ => Comparison::Unknown,
@@ -272,7 +273,7 @@ impl StateGuard {
     fn compare_with_last(
         &mut self,
         machine: &mut dyn Guarded,
-        mut replay: Replay,
+        mut replay: ReplayProgress,
         has_unchecked: bool,
     ) -> Result<bool, UndecodableEntry> {
         let last = replay.last.clone();
@@ -282,48 +283,48 @@ impl StateGuard {
             let refusal = self.refusal(machine, &replay, None, None);
             return self.end_replay(replay, Err(refusal)).map(|()| false);
         }
-        let findings = Findings {
+        let mut findings = Findings {
             comparison,
             has_digest: replayed.is_some(),
-            has_no_results: !has_unchecked && replay.right_at == LogIndex::ZERO,
+            has_applied_no_command: !has_unchecked && replay.right_at == LogIndex::ZERO,
             is_strict: self.setup.is_strict,
             is_binding: replay.is_binding,
             is_accepted: self.is_replay_accepted(),
             regains_field: self.regained_field(&replay).is_some(),
-            has_tried_stop_state: false,
         };
-        let outcome = self.act_on(findings, machine, &mut replay, replayed.as_ref(), None);
+        let mut problem = None;
+        if let Some(replayed) = &replayed
+            && findings.needs_stop_state()
+        {
+            match self.return_to_stop_state(machine, &mut replay, replayed, comparison) {
+                StopStateOutcome::Right => return self.end_replay(replay, Ok(())).map(|()| false),
+                StopStateOutcome::Useless { proves_difference, problem: why } => {
+                    problem = why;
+                    if proves_difference {
+                        findings.comparison = Comparison::Differs;
+                    }
+                }
+            }
+        }
+        let outcome = self.carry_out(decide(findings), machine, &replay, replayed.as_ref(), problem);
         self.end_replay(replay, outcome).map(|()| comparison == Comparison::Same)
     }
 
-    /// Carries out the [decision](decide) on the last comparison. `problem`: why the state of the stop is of no use, once it was tried.
-    fn act_on(
-        &mut self,
-        mut findings: Findings,
-        machine: &mut dyn Guarded,
-        replay: &mut Replay,
+    /// `problem`: why the state of the stop is of no use, if it was tried.
+    fn carry_out(
+        &self,
+        decision: Decision,
+        machine: &dyn Guarded,
+        replay: &ReplayProgress,
         replayed: Option<&StateHash>,
         problem: Option<String>,
     ) -> Result<(), UndecodableEntry> {
         let index = replay.last.position.index;
         let entries = replay.wrong_entries();
-        match decide(findings) {
+        match decision {
             Decision::Continue => {
                 if replayed.is_some_and(|replayed| replay.last.suggests_rename_in(replayed)) {
                     warn_of_rename(index);
-                }
-            }
-            Decision::TryStopState => {
-                let replayed = replayed.expect("only a replay with a digest is compared with the state of the stop");
-                match self.return_to_stop_state(machine, replay, replayed, findings.comparison) {
-                    StopStateOutcome::Right => {}
-                    StopStateOutcome::Useless { proves_difference, problem } => {
-                        findings.has_tried_stop_state = true;
-                        if proves_difference {
-                            findings.comparison = Comparison::Differs;
-                        }
-                        return self.act_on(findings, machine, replay, Some(replayed), problem);
-                    }
                 }
             }
             Decision::Refuse => return Err(self.refuse(machine, replay, None, problem)),
@@ -345,7 +346,11 @@ impl StateGuard {
 
     /// Enters the phase after the last recorded state, and passes `outcome` on. Unless the replay is refused, this build becomes that of
     /// the record.
-    fn end_replay(&mut self, replay: Replay, outcome: Result<(), UndecodableEntry>) -> Result<(), UndecodableEntry> {
+    fn end_replay(
+        &mut self,
+        replay: ReplayProgress,
+        outcome: Result<(), UndecodableEntry>,
+    ) -> Result<(), UndecodableEntry> {
         if outcome.is_err() {
             self.replay = ReplayPhase::Refused { _version_hold: replay.version_hold };
             return outcome;

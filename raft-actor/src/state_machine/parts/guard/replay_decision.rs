@@ -1,4 +1,4 @@
-//! Decides what the comparison of a replay with its last recorded state means. The decision is a pure function.
+//! Decides what the comparison of a replay with its last recorded state means. These functions are pure.
 
 use crate::encoding::Comparison;
 
@@ -9,8 +9,8 @@ pub(super) struct Findings {
     pub(super) comparison: Comparison,
     /// Whether the replayed state has a digest. Without one, the comparison is unknown.
     pub(super) has_digest: bool,
-    /// Whether the member has applied no command at all.
-    pub(super) has_no_results: bool,
+    /// Whether the state is still the one before the group's first command.
+    pub(super) has_applied_no_command: bool,
     pub(super) is_strict: bool,
     /// Whether a difference stops the member, because the program is strict or the build has changed.
     pub(super) is_binding: bool,
@@ -18,16 +18,12 @@ pub(super) struct Findings {
     pub(super) is_accepted: bool,
     /// Whether this build reads a field of the replayed commands that the earlier build has skipped.
     pub(super) regains_field: bool,
-    /// Whether the state of the last stop has turned out to be missing or useless.
-    pub(super) has_tried_stop_state: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Decision {
     /// The replay has changed no result.
     Continue,
-    /// Continue from the state of the last stop. If that is impossible, decide again.
-    TryStopState,
     /// Halt, and leave all files as they are.
     Refuse,
     /// Continue with a warning, because nothing proves a difference.
@@ -38,21 +34,36 @@ pub(super) enum Decision {
     ContinueLeniently,
 }
 
+impl Findings {
+    /// Before the first command, there is no result to keep. Loading the state of the stop would even do harm: it holds the first state of
+    /// the earlier build, which a member that is not strict would then prefer to the first state that the leader writes into the log.
+    fn has_nothing_to_keep(self) -> bool {
+        self.has_applied_no_command && !self.is_strict
+    }
+
+    fn must_keep_results(self) -> bool {
+        self.is_binding && self.has_digest && !self.is_accepted && !self.has_nothing_to_keep()
+    }
+
+    /// Returns whether the member should continue from the state of its last stop. Only if it cannot, [`decide`] says how to go on.
+    pub(super) fn needs_stop_state(self) -> bool {
+        match self.comparison {
+            Comparison::Same => false,
+            // The state of the stop lacks the values of a regained field, and would replace the log that has them.
+            Comparison::Differs => self.must_keep_results() && !self.regains_field,
+            Comparison::Unknown => self.must_keep_results(),
+        }
+    }
+}
+
+/// Decides how a member goes on that has only its replayed state.
 pub(super) fn decide(findings: Findings) -> Decision {
-    // Before the first command there is no result to keep. A member that is not strict would take the earlier build's first state for
-    // its own, and keep it against the one that the log is yet to get.
-    let has_nothing_to_keep = findings.has_no_results && !findings.is_strict;
-    let must_keep_results = findings.is_binding && !findings.is_accepted && findings.has_digest;
-    let may_try_stop_state = must_keep_results && !findings.has_tried_stop_state;
     match findings.comparison {
         Comparison::Same => Decision::Continue,
-        Comparison::Differs | Comparison::Unknown if has_nothing_to_keep => Decision::Continue,
-        // The state of the stop lacks the values of a regained field, and would replace the log that has them.
-        Comparison::Differs if may_try_stop_state && !findings.regains_field => Decision::TryStopState,
-        Comparison::Differs if must_keep_results => Decision::Refuse,
+        Comparison::Differs | Comparison::Unknown if findings.has_nothing_to_keep() => Decision::Continue,
+        Comparison::Differs if findings.must_keep_results() => Decision::Refuse,
         Comparison::Differs if findings.is_accepted => Decision::ContinueAsAccepted,
         Comparison::Differs => Decision::ContinueLeniently,
-        Comparison::Unknown if may_try_stop_state => Decision::TryStopState,
         // A false alarm is worse than the fault, so only a proven difference stops a member.
         Comparison::Unknown => Decision::ContinueUnchecked,
     }
@@ -66,47 +77,50 @@ mod tests {
     const DIFFERS: Findings = Findings {
         comparison: Comparison::Differs,
         has_digest: true,
-        has_no_results: false,
+        has_applied_no_command: false,
         is_strict: false,
         is_binding: true,
         is_accepted: false,
         regains_field: false,
-        has_tried_stop_state: false,
     };
     const UNKNOWN: Findings = Findings { comparison: Comparison::Unknown, ..DIFFERS };
 
+    /// Returns whether the state of the stop is tried, and what happens without it.
+    fn judge(findings: Findings) -> (bool, Decision) {
+        (findings.needs_stop_state(), decide(findings))
+    }
+
     #[test]
     fn equal_state_continues() {
-        assert_eq!(decide(Findings { comparison: Comparison::Same, ..DIFFERS }), Decision::Continue);
+        assert_eq!(judge(Findings { comparison: Comparison::Same, ..DIFFERS }), (false, Decision::Continue));
     }
 
     #[test]
     fn difference_is_refused_unless_the_state_of_the_stop_helps() {
-        assert_eq!(decide(DIFFERS), Decision::TryStopState);
-        assert_eq!(decide(Findings { has_tried_stop_state: true, ..DIFFERS }), Decision::Refuse);
+        assert_eq!(judge(DIFFERS), (true, Decision::Refuse));
     }
 
     #[test]
     fn state_of_the_stop_never_replaces_the_values_of_a_regained_field() {
-        assert_eq!(decide(Findings { regains_field: true, ..DIFFERS }), Decision::Refuse);
+        assert_eq!(judge(Findings { regains_field: true, ..DIFFERS }), (false, Decision::Refuse));
     }
 
     #[test]
     fn accepted_or_lenient_difference_continues() {
-        assert_eq!(decide(Findings { is_accepted: true, ..DIFFERS }), Decision::ContinueAsAccepted);
-        assert_eq!(decide(Findings { is_binding: false, ..DIFFERS }), Decision::ContinueLeniently);
+        assert_eq!(judge(Findings { is_accepted: true, ..DIFFERS }), (false, Decision::ContinueAsAccepted));
+        assert_eq!(judge(Findings { is_binding: false, ..DIFFERS }), (false, Decision::ContinueLeniently));
     }
 
     #[test]
     fn unknown_comparison_never_stops_a_member() {
-        assert_eq!(decide(UNKNOWN), Decision::TryStopState);
-        assert_eq!(decide(Findings { has_tried_stop_state: true, ..UNKNOWN }), Decision::ContinueUnchecked);
-        assert_eq!(decide(Findings { has_digest: false, ..UNKNOWN }), Decision::ContinueUnchecked);
+        assert_eq!(judge(UNKNOWN), (true, Decision::ContinueUnchecked));
+        assert_eq!(judge(Findings { has_digest: false, ..UNKNOWN }), (false, Decision::ContinueUnchecked));
     }
 
     #[test]
-    fn only_a_strict_member_keeps_a_state_without_results() {
-        assert_eq!(decide(Findings { has_no_results: true, ..DIFFERS }), Decision::Continue);
-        assert_eq!(decide(Findings { has_no_results: true, is_strict: true, ..DIFFERS }), Decision::TryStopState);
+    fn only_a_strict_member_keeps_the_state_before_the_first_command() {
+        let unused = Findings { has_applied_no_command: true, ..DIFFERS };
+        assert_eq!(judge(unused), (false, Decision::Continue));
+        assert_eq!(judge(Findings { is_strict: true, ..unused }), (true, Decision::Refuse));
     }
 }

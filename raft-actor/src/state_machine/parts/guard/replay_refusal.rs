@@ -2,7 +2,7 @@
 
 use raft_actor_core::LogIndex;
 
-use super::replay::Replay;
+use super::replay::ReplayProgress;
 use super::{Guarded, StateGuard};
 use crate::callers::{CannotApplyCause, UndecodableEntry};
 use crate::remedy::Remedy;
@@ -18,7 +18,7 @@ impl StateGuard {
     }
 
     /// Returns a field of the replayed commands that the earlier build has skipped, and this one reads.
-    pub(super) fn regained_field(&self, replay: &Replay) -> Option<&String> {
+    pub(super) fn regained_field(&self, replay: &ReplayProgress) -> Option<&String> {
         if !self.follows_other_build {
             return None;
         }
@@ -32,7 +32,7 @@ impl StateGuard {
     pub(super) fn refuse(
         &self,
         machine: &dyn Guarded,
-        replay: &Replay,
+        replay: &ReplayProgress,
         failure: Option<&str>,
         problem: Option<String>,
     ) -> UndecodableEntry {
@@ -48,7 +48,7 @@ impl StateGuard {
     pub(super) fn refusal(
         &self,
         machine: &dyn Guarded,
-        replay: &Replay,
+        replay: &ReplayProgress,
         failure: Option<&str>,
         problem: Option<String>,
     ) -> UndecodableEntry {

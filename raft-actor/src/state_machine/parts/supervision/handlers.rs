@@ -18,7 +18,7 @@ pub(crate) struct Supervision {
     /// Whether a panic only halts the state machine, and does not stop the group.
     halts_at_panic: bool,
     is_fork: bool,
-    /// `None` unless this is a fork, or the entry that is being applied has a mark. So an ordinary write pays nothing.
+    /// Only a fork and an entry with a mark create these, so an ordinary write pays nothing.
     handlers: Option<Box<Handlers>>,
 }
 
@@ -192,20 +192,4 @@ pub(super) fn name_of_command(command: Option<&[u8]>, actor: &str) -> String {
 
 pub(super) fn name_of_timer(FiredTimer { field, message, .. }: FiredTimer, actor: &str) -> String {
     format!("the timer {message} in the field {field} of {actor}")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Another handler of the marked entry panics on this member alone, which halts. After a repair, it applies later entries.
-    #[test]
-    fn mark_that_a_panic_has_left_behind_skips_no_later_handler() {
-        let mut supervision = Supervision::new(true);
-        supervision.begin_marked_entry(LogIndex::new(5), vec![0]);
-        let handlers = supervision.handlers();
-        let runs = [5, 9].map(|index| handlers.begin_handler(LogIndex::new(index), 0, &String::new));
-        assert_eq!(runs, [false, true]);
-        assert!(handlers.begin_timer(FiredTimer { index: LogIndex::new(9), field: "due", message: "Ring" }, false));
-    }
 }

@@ -6,14 +6,14 @@ use crate::callers::{CannotApplyCause, UndecodableEntry};
 use crate::state_machine::api::nesting::UnknownInnerCommand;
 use crate::state_machine::api::on_disk::MachineError;
 
-pub(super) enum HaltReason {
+pub(super) enum EntryError {
     /// The state machine must not go past this entry, but its member goes on.
     CannotPass(Box<UndecodableEntry>),
     /// The state machine's own storage failed.
-    Failed(MachineError),
+    Storage(MachineError),
 }
 
-impl HaltReason {
+impl EntryError {
     pub(super) fn undecodable(index: LogIndex, error: String) -> Self {
         UndecodableEntry::new(CannotApplyCause::Undecodable, index, error).into()
     }
@@ -25,19 +25,19 @@ impl HaltReason {
     pub(super) fn of_apply(index: LogIndex, error: std::io::Error) -> Self {
         match error.downcast::<UnknownInnerCommand>() {
             Ok(unknown) => Self::undecodable(index, unknown.to_string()),
-            Err(source) => Self::Failed(MachineError::Apply { index, source }),
+            Err(source) => Self::Storage(MachineError::Apply { index, source }),
         }
     }
 }
 
-impl From<UndecodableEntry> for HaltReason {
+impl From<UndecodableEntry> for EntryError {
     fn from(entry: UndecodableEntry) -> Self {
         Self::CannotPass(Box::new(entry))
     }
 }
 
-impl From<MachineError> for HaltReason {
+impl From<MachineError> for EntryError {
     fn from(error: MachineError) -> Self {
-        Self::Failed(error)
+        Self::Storage(error)
     }
 }
