@@ -142,18 +142,21 @@ impl ClusterRecords {
     ///
     /// A promotion is ignored from the moment at which a committed entry has ruled it out. That is safe:
     ///
-    /// 1. A promotion is a joint configuration. Its outgoing voters are those of the committed configuration before it,
-    ///    and the promoted server is not among them (`one_change_at_a_time`, `majorities_overlap`).
+    /// 1. A promotion is a joint configuration. One of its two sets of voters is that of the committed configuration
+    ///    before it, the outgoing voters, and the promoted server is not among them (`majorities_overlap`).
     /// 2. Every election and every commit under the promotion therefore needs a majority of the outgoing voters too.
     ///    That majority alone would have been enough without the promotion, so no decision rests on the lost disk.
     /// 3. The lost disk begins to matter only when the incoming voters decide alone. A leader appends that
-    ///    configuration only after the promotion is committed (`one_change_at_a_time`).
+    ///    configuration only after the promotion is committed (`one_change_at_a_time`, and the specification).
     /// 4. A promotion that is ruled out is never committed (`committed_is_immutable`). So the server has lost no more
     ///    than a learner, and no removal of its vote will ever be committed, because it has none.
     ///
     /// It is not enough that some logs have overwritten the promotion, because a server that still holds it may be
     /// elected and commit it (Figure 8). And if the server was a voter before the configuration that is ruled out, this
     /// function returns the earlier configuration, so the server still has to be removed.
+    ///
+    /// A promotion after the wipe is that of a wiped learner: the lost disk cannot have acknowledged it. It counts again
+    /// if the server loses its next disk too.
     fn last_configuration_relying_on_lost_disk(&self, id: NodeId) -> Option<LogPosition> {
         let last_with_vote = *self.forgetful.get(&id)?;
         let before_wipe = self.written.configurations().rev().skip_while(|at| *at > last_with_vote);

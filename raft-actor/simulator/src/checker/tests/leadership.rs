@@ -160,11 +160,17 @@ fn wiped_learner_may_be_promoted() {
 /// Returns a cluster with the voters n1 to n3, whose leader n1 has begun to promote n4. Only n1 and n4 have stored
 /// that joint configuration, and then server `wiped` has lost its disk. The position is that of the promotion.
 fn cluster_wiped_during_promotion(wiped: u64) -> (ModelCluster, LogPosition) {
+    cluster_wiped_during_promotion_after(&[], wiped)
+}
+
+/// The same, with these uncommitted commands before the promotion.
+fn cluster_wiped_during_promotion_after(commands: &[&str], wiped: u64) -> (ModelCluster, LogPosition) {
     let mut world = ModelCluster::with(3, 4, Settings::default());
     world.elect(1);
     world.change_members(1, &[1, 2, 3], &[4]).unwrap();
     world.deliver_all().unwrap();
     world.cut = vec![node(2), node(3)];
+    commands.iter().for_each(|command| world.write(1, &[command]));
     world.change_members(1, &[1, 2, 3, 4], &[]).unwrap();
     world.deliver_all().unwrap();
     assert!(world.raft(4).log().configuration().is_voter(node(4)));
@@ -225,6 +231,32 @@ fn wiped_server_may_vote_once_its_promotion_is_ruled_out() {
     assert_eq!(world.checker.committed().index, promotion.index);
     assert!(!world.checker.is_committed(promotion));
     world.fake_vote_pre_vote_and_campaign(4).into_iter().for_each(Result::unwrap);
+}
+
+#[test]
+fn commit_of_a_later_term_rules_out_a_promotion_with_a_higher_index() {
+    let (mut world, promotion) = cluster_wiped_during_promotion_after(&["a", "b"], 4);
+    world.elect_leader_without_promotion();
+    world.assert_may_not_vote(4);
+    world.deliver_all().unwrap();
+    assert!(world.checker.committed().index < promotion.index);
+    world.fake_vote_pre_vote_and_campaign(4).into_iter().for_each(Result::unwrap);
+}
+
+#[test]
+fn second_promotion_counts_when_the_second_disk_is_lost() {
+    let (mut world, _) = cluster_wiped_during_promotion(4);
+    world.elect_leader_without_promotion();
+    world.deliver_all().unwrap();
+    world.cut = vec![node(1)];
+    world.tick(2);
+    world.change_members(2, &[1, 2, 3, 4], &[]).unwrap();
+    world.deliver_all().unwrap();
+    assert!(world.raft(4).log().configuration().is_voter(node(4)));
+    world.crash(4, 0, 0).unwrap();
+    world.wipe(4);
+    world.start(4).unwrap();
+    world.assert_may_not_vote(4);
 }
 
 /// n1 is a voter in the configuration that is ruled out, but also in the committed one before it.
