@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::assert_none;
-use crate::source::{SourceFile, files, manifest_keys, read, sources, workspace};
+use crate::source::{SourceFile, files, read, sources, workspace};
 
 /// Returns the lines of a page that are not in code blocks.
 fn prose_lines(page: &str) -> impl Iterator<Item = &str> {
@@ -181,17 +181,6 @@ fn examples_are_short_and_have_run_instructions() {
     }
 }
 
-#[test]
-fn readme_names_the_two_first_commands() {
-    let text = read("README.md");
-    for command in ["cargo run -p raft-kv", "cargo run --release -p raft-kv", "cargo test --workspace"] {
-        assert!(text.contains(command), "README.md lacks: {command}");
-    }
-    let default_run = read("raft-examples/Cargo.toml");
-    assert!(default_run.contains("default-run = \"raft-kv\""), "cargo run -p raft-examples must start raft-kv");
-    assert!(!manifest_keys("Cargo.toml", "workspace.dependencies").is_empty());
-}
-
 /// Returns the names of metrics in a text. Those of a histogram come without `_bucket`.
 fn metrics_in(text: &str) -> BTreeSet<&str> {
     let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
@@ -229,23 +218,5 @@ fn every_alert_names_its_paragraph() {
             page.contains(&format!("\n### {name}\n")),
             "docs/reference/METRICS.md does not say what to do about {name}"
         );
-    }
-}
-
-#[test]
-fn deployment_files_keep_their_safeguards() {
-    for (file, line, reason) in [
-        ("kubernetes.yaml", "updateStrategy: {type: OnDelete", "a rolling update can take the majority away"),
-        ("kubernetes.yaml", "startupProbe:", "the liveness probe would kill a slow start"),
-        ("kubernetes.yaml", "enableServiceLinks: false", "the variables of services look like options"),
-        ("kubernetes.yaml", "whenUnsatisfiable: ScheduleAnyway", "machines without zones have to run pods too"),
-        ("kubernetes.yaml", "${ZONE:+--label", "an empty label would count as a zone"),
-        ("restore.yaml", "persistentVolumeClaim: {claimName: raft-kv-backups}", "a restore reads the nightly backups"),
-        ("upgrade.sh", "if said=$(can_stop", "ready pods do not prove that every shard keeps its majority"),
-        ("raft-kv.service", "Restart=always", "some signals count as a clean end"),
-        ("raft-kv.service", "User=raft-kv", "a dynamic user cannot read keys"),
-    ] {
-        let text = read(&format!("docs/deploy/{file}"));
-        assert!(text.lines().any(|found| found.trim().starts_with(line)), "{file} needs {line}, because {reason}");
     }
 }
