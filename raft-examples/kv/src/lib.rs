@@ -20,6 +20,8 @@ pub mod http;
 mod json_text;
 pub mod state_machine;
 pub mod store;
+#[cfg(test)]
+mod tests;
 
 pub use embedding::{config, dev, node, options};
 use history_limits::HistoryOptions;

@@ -11,6 +11,7 @@ mod licences;
 mod old_rules;
 mod source;
 mod text_searches;
+mod tiers;
 
 use source::{find_forbidden_words, manifest_keys, read, sources};
 
