@@ -47,11 +47,7 @@ async fn salvage_applies_the_whole_log_of_a_host_that_has_restarted_alone() -> O
     for member in old.admin(1).host().admins() {
         member.with_timeout(PATIENCE).read_barrier().await?;
     }
-    wait_until(|| {
-        let directory = old.admin(1).directory().status();
-        directory.snapshot_index.get() > 0 && directory.snapshot_index.get() + 2 >= directory.last_applied.get()
-    })
-    .await;
+    old.admin(1).directory().with_timeout(PATIENCE).snapshot().await?;
     old.stop(2).await;
     old.stop(3).await;
     old.restart(1).await?;
@@ -133,11 +129,7 @@ async fn salvage_sets_the_message_aside_that_has_stopped_its_receiver() -> Outco
 async fn salvage_at_a_host_that_has_missed_moves_finds_the_later_replicas() -> Outcome {
     let mut old = Cluster::start(3, EntityOptions::new(2).rebuild_after(Duration::from_secs(2))).await?;
     view_when(old.admin(3), is_healthy).await;
-    wait_until(|| {
-        let directory = old.admin(3).directory().status();
-        directory.snapshot_index.get() > 0 && directory.snapshot_index.get() + 2 >= directory.last_applied.get()
-    })
-    .await;
+    old.admin(3).directory().with_timeout(PATIENCE).snapshot().await?;
     old.stop(3).await;
     old.add_host(4).await?;
     view_when(old.admin(4), |view| {
