@@ -149,6 +149,8 @@ impl WorkspaceCopy {
             .env("CARGO_PROFILE_RELEASE_LTO", "off")
             .env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "s")
             .env("CARGO_PROFILE_RELEASE_CODEGEN_UNITS", "256")
+            // The workspace's setting for this package would take precedence over that variable.
+            .args(["--config", "profile.release.package.raft-tests.codegen-units=256"])
             .env("CARGO_INCREMENTAL", "1")
             .output()
             .map_err(WorkspaceCopyError::Cargo)?;
