@@ -108,9 +108,14 @@ async fn machine_of_another_history_is_refused_by_name() {
     // Create a different log. Each start leads to an election, so its entries have other terms at the same indexes.
     let other = SimDisk::new(2);
     let mut another = SessionClient::default();
-    run_host(&other, &mut another, 0).await;
-    run_host(&other, &mut another, 0).await;
-    run_host(&other, &mut another, 2).await;
+    for writes in [0, 0, 10] {
+        // This host takes no snapshot, because a snapshot that is newer than the state machine would simply replace it.
+        let process = other.process();
+        let raft = single_host(Arc::clone(&process)).start(DiskRegister::open(process)).await.expect("starts");
+        raft.read(Get(0)).await.expect("it leads");
+        another.write_many(&raft, writes).await;
+        kill(&other, raft).await;
+    }
     replace_machine_file(&other, &read_machine_file(&disk));
     let error = start_error(&other).await;
     assert!(matches!(error, StartError::MachineDiverges { .. }), "{error}");
