@@ -100,8 +100,10 @@ pub(super) fn judge_host(
     let all_hosts = |has: fn(&HostReport) -> bool| {
         others.clone().all(|host| !host.answers || findings.report(host.id).is_some_and(has))
     };
-    let all_lack_share =
-        others.clone().any(|host| host.answers) && others.clone().all(|host| !host.answers || host.lacks_share);
+    // A host that has held its share is ready, although it lacks it for a moment whenever a shard changes its leader.
+    let all_lack_share = others.clone().any(|host| host.answers)
+        && others.clone().all(|host| !host.answers || host.lacks_share)
+        && all_hosts(|other| other.share != Share::Held);
     let detail = own.detail.as_deref().unwrap_or_default();
     if may_be_cut_off && (serving == 0 || (reached == 0 && serving < view.shards.len())) {
         not_ready(

@@ -228,6 +228,21 @@ fn new_disk_is_unready_until_all_shards_are_rebuilt() {
     }
 }
 
+/// While a shard changes its leader, no host can show that it has caught up.
+#[test]
+fn election_in_one_shard_makes_no_restarted_host_ready() {
+    let mut findings = cluster("...", &[&[1, 2], &[1, 2, 3]]);
+    Arc::make_mut(&mut findings.directory).is_balanced = false;
+    findings.host(3).share = Share::Restarted;
+    findings.member(1, 1).leader = None;
+    assert!(findings.view().hosts.iter().all(|host| host.lacks_share));
+    assert_eq!([1, 2, 3].map(|host| findings.unready(host)), [None, None, Some("rebuilding")]);
+
+    findings.host(1).share = Share::Restarted;
+    findings.host(2).share = Share::Restarted;
+    assert_eq!(findings.unready(3), None, "no host would be left");
+}
+
 #[test]
 fn removal_that_leaves_too_few_hosts_is_refused() {
     let remaining = |findings: &Findings, host: u64| match check_removal(findings, &findings.view(), &[host.into()]) {
