@@ -70,5 +70,9 @@ pub const SQL_FUNCTIONS: u32 = 5;
 /// Since 0.1.4. Members keep the calls to an [address](crate::Gateway) in order, so that many can be in flight.
 pub const ORDERED_CALLS: u32 = 5;
 
+/// Since 0.1.5. A SQLite function that panics in a [supervised](crate::HostBuilder::supervised) program fails only its call, and a call
+/// that comes before its migration leaves its idempotency key unused.
+pub const FAILED_FUNCTIONS: u32 = 6;
+
 /// The newest revision that this version of the library understands. It rises with later versions.
-pub const NEWEST: u32 = 5;
+pub const NEWEST: u32 = 6;
