@@ -1,16 +1,23 @@
 //! Tells builds of a program apart.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::fs::File;
 use std::io::{self, Read};
 
+use raft_actor_core::NodeId;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use crate::registry::Registry;
 
 /// Number of bytes at the beginning of the file that are hashed. They hold the linker's id of the build.
 const HEAD_BYTES: u64 = 256 << 10;
 /// The end of the head of the note with that id, in a file of Linux. Other systems always write an id.
 const BUILD_ID_NOTE: &[u8] = b"\x03\0\0\0GNU\0";
+
+/// Maximum number of hosts in [`PeerExecutables`], except for members.
+const HOSTS_MAX: usize = 1 << 10;
 
 /// Returns a hash of this process's executable file, or `None` if that cannot be read.
 pub(crate) fn executable_hash() -> Option<u64> {
@@ -35,6 +42,54 @@ fn read_hash() -> io::Result<u64> {
     Ok(hash)
 }
 
+/// The hash of an executable file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub(crate) struct Executable(u64);
+
+impl Executable {
+    /// The executable of a host that names none, because it runs 0.1.4 or an earlier release.
+    const UNNAMED: Self = Self(u64::MAX);
+
+    pub(crate) const fn new(hash: u64) -> Self {
+        Self(hash)
+    }
+}
+
+/// The executables that other hosts have named when they last connected. Any thread may use this.
+#[derive(Debug, Default)]
+pub(crate) struct PeerExecutables {
+    own: Option<Executable>,
+    others: Registry<NodeId, Executable>,
+}
+
+impl PeerExecutables {
+    pub(crate) fn new(own: Option<u64>) -> Self {
+        Self { own: own.map(Executable::new), others: Registry::default() }
+    }
+
+    pub(crate) fn own(&self) -> Option<Executable> {
+        self.own
+    }
+
+    /// Returns the executable of a host, if it is known to differ from this one's. A transport without credentials shows no difference.
+    pub(crate) fn other_than_own(&self, host: NodeId) -> Option<Executable> {
+        let own = self.own?;
+        self.others.get(&host).filter(|executable| *executable != own)
+    }
+
+    /// Records what an admitted host has named. `members` returns the members of all groups, which are kept if there are too many hosts.
+    pub(crate) fn record(&self, host: NodeId, named: Option<Executable>, members: impl FnOnce() -> BTreeSet<NodeId>) {
+        if self.others.len() >= HOSTS_MAX {
+            let members = members();
+            for (other, _) in self.others.entries().iter().filter(|(other, _)| !members.contains(other)) {
+                self.others.remove(other);
+            }
+        }
+        self.others.insert(host, named.unwrap_or(Executable::UNNAMED));
+    }
+}
+
 /// The code that applies a log.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Build {
@@ -46,6 +101,10 @@ pub(crate) struct Build {
 impl Build {
     pub(crate) fn new(executable: u64, type_name: &str, version: u32) -> Self {
         Self { executable, machine: xxh3_64_with_seed(type_name.as_bytes(), version.into()) }
+    }
+
+    pub(crate) fn executable(self) -> Executable {
+        Executable::new(self.executable)
     }
 
     /// Returns the number by which other members know this build.

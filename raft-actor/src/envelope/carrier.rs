@@ -16,7 +16,7 @@ use bytes::Bytes;
 use raft_actor_core::{ClockReading, FollowerNotice, Introduction, LogIndex, NodeId, Term};
 use serde::{Deserialize, Serialize};
 
-use super::{Body, Forward, ForwardError, ForwardKind, ForwardReply};
+use super::{Body, Forward, ForwardError, ForwardKind, ForwardReply, Standing};
 use crate::encoding::{decode_record, encode_to_bytes};
 use crate::registry::Registry;
 
@@ -88,6 +88,13 @@ pub(crate) enum Carried {
     Repair(Box<super::repair::RepairMessage>),
     /// The sender shuts down when its workers have finished. This also replaces its answer to [`PeerQuestion::CanApply`].
     Stopping,
+    /// The sender has refused its replay, and asks whether the receiver's state could take its place.
+    AsksStanding,
+    /// The answer to [`AsksStanding`](Self::AsksStanding).
+    Standing {
+        serves: bool,
+        standing: Standing,
+    },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -170,13 +177,18 @@ pub(crate) enum MemberDigest {
     /// The member has none, for example because its build knows no digests, or a snapshot took it past the index.
     Missing,
     /// Only hashes of the same build can be compared, because another build may have other fields.
-    Ready { build: u64, hash: u64 },
+    Ready {
+        build: u64,
+        hash: u64,
+        #[serde(default, skip_serializing_if = "Standing::is_default")]
+        standing: Standing,
+    },
 }
 
 impl MemberDigest {
     /// Returns the build and the hash.
     pub(crate) fn ready(self) -> Option<(u64, u64)> {
-        if let Self::Ready { build, hash } = self { Some((build, hash)) } else { None }
+        if let Self::Ready { build, hash, .. } = self { Some((build, hash)) } else { None }
     }
 }
 
@@ -297,12 +309,15 @@ mod tests {
         vec![
             (Carried::Question { id: 7, question: PeerQuestion::Digest, timeout: time },
                 b"\x81\xa8Question\x83\xa2id\x07\xa8question\xa6Digest\xa7timeout\x05"),
-            (Carried::Answer { id: 7, answer: PeerAnswer::Digest(MemberDigest::Ready { build: 1, hash: 2 }) },
+            (Carried::Answer { id: 7, answer: PeerAnswer::Digest(MemberDigest::Ready { build: 1, hash: 2, standing: Standing::default() }) },
                 b"\x81\xa6Answer\x82\xa2id\x07\xa6answer\x81\xa6Digest\x81\xa5Ready\x82\xa5build\x01\xa4hash\x02"),
             (Carried::LogTime(ClockReading { time, valid_through: index }), b"\x81\xa7LogTime\x92\x05\x09"),
             (Carried::RecordLogTime, b"\xadRecordLogTime"),
             (Carried::CommitNotice(term, index), b"\x81\xacCommitNotice\x92\x03\x09"),
             (Carried::Stopping, b"\xa8Stopping"),
+            (Carried::AsksStanding, b"\xacAsksStanding"),
+            (Carried::Standing { serves: true, standing: Standing::default() },
+                b"\x81\xa8Standing\x82\xa6serves\xc3\xa8standing\x82\xa5trust\xa9Confirmed\xachas_answered\xc2"),
             (Carried::HasWaiters, b"\xaaHasWaiters"),
             (Carried::Speed(SpeedReport { disk: time, ..SpeedReport::default() }),
                 b"\x81\xa5Speed\x83\xa4disk\x05\xa7machine\x00\xacdeclines_for\x00"),

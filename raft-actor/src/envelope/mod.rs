@@ -17,12 +17,14 @@ pub(crate) mod purge;
 pub(crate) mod released_forms;
 pub(crate) mod repair;
 mod snapshot;
+mod standing;
 
 pub(crate) use carrier::{Carried, CarrierReaders, CommandDigest, MemberDigest, PeerAnswer, PeerQuestion, SpeedReport};
 pub use keep_alive::Pulse;
 pub(crate) use peer_message::{CompactMessage, PeerMessage};
 pub(crate) use released_forms::ID_COUNTER_BITS;
 pub use snapshot::{SnapshotChunk, SnapshotId, SnapshotOutcome, SnapshotReply};
+pub(crate) use standing::{Standing, Trust};
 
 /// A message on its way from one host to another.
 #[derive(Debug, Clone, PartialEq)]

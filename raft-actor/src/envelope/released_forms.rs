@@ -141,7 +141,7 @@ impl PeerAnswer {
             Self::CanApply(can_apply) => vec![if can_apply { b"yes".to_vec() } else { b"no".to_vec() }],
             Self::Digest(MemberDigest::Pending) => vec![b"pending".to_vec()],
             Self::Digest(MemberDigest::Missing) => vec![Vec::new()],
-            Self::Digest(MemberDigest::Ready { build, hash }) => vec![[build, hash].map(u64::to_le_bytes).concat()],
+            Self::Digest(MemberDigest::Ready { build, hash, .. }) => vec![[build, hash].map(u64::to_le_bytes).concat()],
         }
     }
 
@@ -159,7 +159,9 @@ impl PeerAnswer {
             (CAN_APPLY_ANSWER, answer) => Self::CanApply(answer != Some(b"no")),
             (DIGEST_ANSWER, Some(b"pending")) => Self::Digest(MemberDigest::Pending),
             (DIGEST_ANSWER, Some(mut bytes)) if bytes.len() == 16 => {
-                Self::Digest(MemberDigest::Ready { build: bytes.get_u64_le(), hash: bytes.get_u64_le() })
+                let build = bytes.get_u64_le();
+                let hash = bytes.get_u64_le();
+                Self::Digest(MemberDigest::Ready { build, hash, standing: super::Standing::default() })
             }
             (DIGEST_ANSWER, _) => Self::Digest(MemberDigest::Missing),
             _ => return None,

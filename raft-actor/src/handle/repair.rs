@@ -235,10 +235,11 @@ fn may_begin(
         let reason = format!("node {source} cannot apply the log ({why})");
         if *awaits_repair { needs_force(reason)? } else { return refused(reason) }
     }
-    let is_in_majority = check.iter().flatten().any(|check| check.majority.contains(&source));
-    if described.get(&source).is_some_and(|its| its.is_outvoted) && !is_in_majority {
+    let is_right = check.iter().flatten().any(|check| check.preferred().contains(&source));
+    if described.get(&source).is_some_and(|its| its.is_outvoted) && !is_right {
         needs_force(format!(
-            "a check has found that most voters have another state than node {source}, which would replace it"
+            "a check has found that most voters have another state than node {source}, or that clients have seen another one, which \
+             the repair would replace"
         ))?;
     }
     if let Some(silent) = members.iter().find(|member| !described.contains_key(member)) {
@@ -254,8 +255,11 @@ fn may_begin(
     };
     let is_unknown =
         |(id, its): &(&NodeId, &MemberForRepair)| !its.awaits_repair && check.not_compared.contains_key(id);
-    match (check.majority.first(), described.iter().find(is_unknown)) {
-        (Some(_), _) if check.majority.contains(&source) => Ok(()),
+    match (check.preferred().first(), described.iter().find(is_unknown)) {
+        (Some(_), _) if is_right => Ok(()),
+        (Some(member), _) if check.acknowledged.contains(member) => {
+            needs_force(format!("clients have seen the state of node {member}, and node {source} would replace it"))
+        }
         (Some(member), _) => {
             needs_force(format!("most voters have the state of node {member}, and node {source} would replace it"))
         }

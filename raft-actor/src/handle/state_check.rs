@@ -5,9 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use raft_actor_core::{Configuration, LogIndex, NodeId};
 use serde::Serialize;
 
+use self::right_state::{SharedState, only_acknowledged, states_of};
 use super::{DirectRequest, RaftAdmin, ReadError};
-use crate::envelope::MemberDigest;
+use crate::envelope::{MemberDigest, Standing, Trust};
 use crate::state_machine::guard::Verdict;
+
+mod advice;
+mod right_state;
 
 /// The result of comparing the states of all members. It serializes to the JSON of `POST /raft/check`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -20,13 +24,18 @@ pub struct StateCheck {
     pub digests: BTreeMap<NodeId, String>,
     /// Whether all members were compared, and none has diverged.
     pub agree: bool,
-    /// The members that differ from the majority of those with the same build. Without such a majority, all of them.
+    /// The members that differ from the [`acknowledged`](Self::acknowledged) ones, or else from the majority of those with the same
+    /// build. Without such a majority, all of them.
     pub diverged: BTreeSet<NodeId>,
     /// The members of which the check says nothing.
     pub not_compared: BTreeMap<NodeId, NotCompared>,
     /// The members with the state that more than half of all voters have. Empty if no state has so many.
     #[serde(default)]
     pub majority: BTreeSet<NodeId>,
+    /// The members with the only state that has answered writes, if that is not the majority's. The others have applied these
+    /// writes with another build.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub acknowledged: BTreeSet<NodeId>,
     /// Where this node's state began to differ from that of another member.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub first_difference: Option<FirstDifference>,
@@ -90,7 +99,7 @@ impl StateCheck {
         let count = |wanted: &dyn Fn(u64, u64) -> bool| {
             members
                 .values()
-                .filter(|digest| matches!(digest, MemberDigest::Ready { build, hash } if wanted(*build, *hash)))
+                .filter(|digest| matches!(digest, MemberDigest::Ready { build, hash, .. } if wanted(*build, *hash)))
                 .count()
         };
         let with_hash = |wanted: u64| {
@@ -104,7 +113,7 @@ impl StateCheck {
             Vec::from_iter(majority.iter().filter_map(|id| members[id].ready()).map(|(build, _)| build));
         let mut check = Self { index, majority, ..Self::default() };
         for (&id, &digest) in members {
-            let MemberDigest::Ready { build, hash } = digest else {
+            let MemberDigest::Ready { build, hash, .. } = digest else {
                 let reason =
                     if digest == MemberDigest::Pending { NotCompared::NoAnswer } else { NotCompared::NoDigest };
                 check.not_compared.insert(id, reason);
@@ -127,11 +136,37 @@ impl StateCheck {
             let apart = members.keys().filter(|id| !check.majority.contains(id));
             check.not_compared.extend(apart.map(|id| (*id, NotCompared::OtherBuild)));
         }
+        let states = states_of(members);
+        if let Some(right) = only_acknowledged(&states).filter(|right| right.members != check.majority) {
+            check.follow_acknowledged(right, members);
+        }
         Self { agree: check.diverged.is_empty() && check.not_compared.is_empty(), ..check }
     }
 
-    /// Adds where the states began to differ, and the advice. That never gives up the state of a majority.
-    pub(crate) fn explained(self, first_difference: Option<FirstDifference>) -> Self {
+    /// Judges the members by this state, and not by that of the majority.
+    fn follow_acknowledged(&mut self, right: &SharedState, digests: &BTreeMap<NodeId, MemberDigest>) {
+        self.acknowledged.clone_from(&right.members);
+        for (&id, digest) in digests {
+            let Some((build, _)) = digest.ready() else { continue };
+            self.diverged.remove(&id);
+            self.not_compared.remove(&id);
+            if right.members.contains(&id) {
+                continue;
+            }
+            if right.builds.contains(&build) {
+                self.diverged.insert(id);
+            } else {
+                self.not_compared.insert(id, NotCompared::OtherBuild);
+            }
+        }
+    }
+
+    /// Adds where the states began to differ, and the advice.
+    pub(crate) fn explained(
+        self,
+        first_difference: Option<FirstDifference>,
+        digests: &BTreeMap<NodeId, MemberDigest>,
+    ) -> Self {
         if self.diverged.is_empty() {
             return self;
         }
@@ -145,19 +180,8 @@ impl StateCheck {
             }
             None => String::new(),
         };
-        let remedy = match self.majority.first() {
-            Some(member) => format!("give all members the state of the majority: raftctl repair --from {member}"),
-            None if !self.not_compared.is_empty() => format!(
-                "check again when the nodes {:?} run the same build and answer, because they may show which state has a majority",
-                Vec::from_iter(self.not_compared.keys().map(|id| id.get()))
-            ),
-            None => "choose the state to keep, because none has a majority: raftctl repair --from ID".to_owned(),
-        };
-        let advice = format!(
-            "the state has diverged on the nodes {nodes:?}.{place} Probably apply is not deterministic: it reads a clock, a random \
-             number, a file or a setting, or depends on the order of a HashMap or HashSet. Or it was changed without a new version, \
-             or another program has changed the data. Correct that, and then {remedy}; see docs/operate/RECOVERY.md#a-diverged-member"
-        );
+        let advice = advice::for_divergence(&self, &states_of(digests));
+        let advice = format!("the state has diverged on the nodes {nodes:?}.{place} {advice}");
         Self { first_difference, advice: Some(advice), ..self }
     }
 
@@ -169,18 +193,43 @@ impl StateCheck {
         configuration: &Configuration,
         has_ended: bool,
     ) -> Option<Verdict> {
-        if self.majority.contains(&member) {
-            Some(Verdict::Agreed)
-        } else if self.outvotes(member, digests, configuration) {
-            // The member stores this text, where no purge would find the command.
-            let place = self.first_difference.clone().map(|first| FirstDifference { command: None, ..first });
-            let advice = self.explained(place).advice.unwrap_or_default();
-            Some(Verdict::Outvoted(format!(
-                "this node serves nothing, because most voters have another state: {advice}"
-            )))
+        let states = states_of(digests);
+        let own = states.iter().find(|state| state.members.contains(&member))?.standing;
+        let is_in_majority = self.majority.contains(&member);
+        let is_outvoted = self.outvotes(member, digests, configuration);
+        let is_majority_confirmed = self.state_of_majority(&states).is_some_and(|state| state.standing.is_confirmed());
+        if !is_majority_confirmed && !has_ended {
+            // A member that has yet to answer may have the only state that clients have seen.
+            None
+        } else if !self.acknowledged.is_empty() {
+            let finding = "this node serves nothing, because clients have seen another state";
+            self.diverged.contains(&member).then(|| Verdict::Refuted(self.stored_reason(finding, digests)))
+        } else if self.agree {
+            // No member has a state that could be better.
+            Some(Verdict::Agreed(Standing { trust: Trust::Confirmed, ..own }))
+        } else if is_in_majority {
+            Some(Verdict::Agreed(own))
+        } else if is_outvoted {
+            let finding = "this node serves nothing, because most voters have another state";
+            Some(Verdict::Outvoted(self.stored_reason(finding, digests)))
         } else {
             (has_ended && self.diverged.contains(&member)).then_some(Verdict::Disputed)
         }
+    }
+
+    /// Returns the text that a member stores, where no purge would find a command.
+    fn stored_reason(self, finding: &str, digests: &BTreeMap<NodeId, MemberDigest>) -> String {
+        let place = self.first_difference.clone().map(|first| FirstDifference { command: None, ..first });
+        format!("{finding}: {}", self.explained(place, digests).advice.unwrap_or_default())
+    }
+
+    /// Returns the members from which a repair needs no force.
+    pub(super) fn preferred(&self) -> &BTreeSet<NodeId> {
+        if self.acknowledged.is_empty() { &self.majority } else { &self.acknowledged }
+    }
+
+    fn state_of_majority<'a>(&self, states: &'a [SharedState]) -> Option<&'a SharedState> {
+        states.iter().find(|state| state.members == self.majority)
     }
 
     /// Returns whether more than half of all voters have one state that differs from this member's, all with its build.
@@ -192,7 +241,11 @@ impl StateCheck {
     ) -> bool {
         let build_of = |id: &NodeId| digests.get(id).and_then(|digest| digest.ready()).map(|(build, _)| build);
         let alike = self.majority.iter().filter(|id| build_of(id) == build_of(&member)).copied().collect();
-        !self.majority.contains(&member) && is_majority(configuration, &alike)
+        let states = states_of(digests);
+        let own = states.iter().find(|state| state.members.contains(&member));
+        let is_better =
+            self.state_of_majority(&states).zip(own).is_some_and(|(majority, own)| majority.may_outvote(own));
+        !self.majority.contains(&member) && is_majority(configuration, &alike) && is_better
     }
 }
 
@@ -226,10 +279,14 @@ mod tests {
 
     /// Judges a group with this many voters. Further members are learners.
     fn check(voters: u64, builds_and_hashes: &[(u64, u64)]) -> (StateCheck, Vec<u64>) {
-        let digests = builds_and_hashes.iter().map(|&(build, hash)| MemberDigest::Ready { build, hash });
+        let digests = builds_and_hashes.iter().map(|&(build, hash)| MemberDigest::Ready {
+            build,
+            hash,
+            standing: Standing::default(),
+        });
         let digests: BTreeMap<_, _> = (1..).map(NodeId::new).zip(digests).collect();
         let configuration = Configuration::of_voters((1..=voters).map(|id| (NodeId::new(id), "")));
-        let check = StateCheck::of(LogIndex::new(1), &digests, &configuration).explained(None);
+        let check = StateCheck::of(LogIndex::new(1), &digests, &configuration).explained(None, &digests);
         let outvoted =
             digests.keys().filter(|id| check.outvotes(**id, &digests, &configuration)).map(|id| id.get()).collect();
         (check, outvoted)
@@ -274,5 +331,55 @@ mod tests {
         assert_eq!(judge(&[(1, 7), (2, 8), (1, 7)]), (vec![], vec![2]));
         assert_eq!(judge(&[(1, 7), (2, 7), (3, 7)]), (vec![], vec![]));
         assert_eq!(judge(&[(1, 7), (2, 8), (2, 9)]), (vec![2, 3], vec![1]));
+    }
+
+    const CONFIRMED: Standing = Standing { trust: Trust::Confirmed, has_answered: false };
+    const UNCONFIRMED: Standing = Standing { trust: Trust::Unconfirmed, has_answered: false };
+
+    const fn answered(standing: Standing) -> Standing {
+        Standing { has_answered: true, ..standing }
+    }
+
+    /// Judges three voters with one build, of which the first has a state of its own. Returns the advice, and the members that stop.
+    fn judge_apart(first: Standing, others: Standing) -> (String, Vec<u64>) {
+        let digests = [(7, first), (8, others), (8, others)].map(|(hash, standing)| MemberDigest::Ready {
+            build: 1,
+            hash,
+            standing,
+        });
+        let digests: BTreeMap<_, _> = (1..).map(NodeId::new).zip(digests).collect();
+        let configuration = Configuration::of_voters((1..=3).map(|id| (NodeId::new(id), "")));
+        let check = StateCheck::of(LogIndex::new(1), &digests, &configuration).explained(None, &digests);
+        let stops = |id: &u64| {
+            let verdict = check.clone().verdict_on(NodeId::new(*id), &digests, &configuration, true);
+            matches!(verdict, Some(Verdict::Outvoted(_) | Verdict::Refuted(_)))
+        };
+        let stopped = (1..=3).filter(stops).collect();
+        (check.advice.unwrap(), stopped)
+    }
+
+    #[test]
+    fn member_that_has_answered_the_writes_wins_against_a_majority_with_another_rule() {
+        let (advice, stopped) = judge_apart(answered(CONFIRMED), UNCONFIRMED);
+        assert_eq!(stopped, [2, 3]);
+        assert!(advice.contains("raftctl repair --from 1;"), "{advice}");
+    }
+
+    #[test]
+    fn unconfirmed_majority_stops_no_member_that_clients_may_have_seen() {
+        for first in [CONFIRMED, answered(UNCONFIRMED)] {
+            let (advice, stopped) = judge_apart(first, UNCONFIRMED);
+            assert_eq!(stopped, [0; 0]);
+            assert!(advice.contains("cannot know"), "{advice}");
+        }
+    }
+
+    #[test]
+    fn advice_leaves_the_choice_to_the_operator_if_the_outvoted_member_has_answered() {
+        for others in [CONFIRMED, answered(UNCONFIRMED)] {
+            let (advice, stopped) = judge_apart(answered(CONFIRMED), others);
+            assert_eq!(stopped, [1]);
+            assert!(advice.contains("cannot know") && advice.contains("#which-state-is-right"), "{advice}");
+        }
     }
 }

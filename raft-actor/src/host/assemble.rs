@@ -59,7 +59,8 @@ pub(super) fn assemble(
     let StoredGroups { states, addresses } = find_groups(&mut opened, only_group, &gate)?;
     let labels = KnownLabels::new(std::mem::take(&mut builder.labels), Some(builder.program.clone()));
     let groups = Arc::new(GroupTable::new(states));
-    let inbound = Arc::new(HostInbound::new(gate, clock.clone(), labels, Arc::clone(&groups)));
+    let executable = builder.executable.or_else(executable_hash);
+    let inbound = Arc::new(HostInbound::new(gate, clock.clone(), labels, executable, Arc::clone(&groups)));
     let mut threads = OwnedThreads::default();
     let group_threads = GroupThreads::start(&placement, node, &mut threads)?;
     threads.others.extend(own_thread);
@@ -88,7 +89,7 @@ pub(super) fn assemble(
         program_name: builder.program_name,
         disk_check: opened.home.disk_check(),
         data_dir: opened.home.path.clone().map(|path| (Arc::clone(&opened.home.disk), path)),
-        executable: builder.executable.or_else(executable_hash),
+        executable,
         groups,
     };
     let mut handle = None;

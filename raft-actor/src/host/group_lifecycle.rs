@@ -145,7 +145,7 @@ impl HostActor {
         let GroupToStart {
             group, opened, loaded, apply_limit, mut notes, config, traits, record, seed, lifetime, ..
         } = new;
-        let OpenedGroup { machine, owner, recovered, snapshots } = opened;
+        let OpenedGroup { machine, owner, recovered, snapshots, is_emptied } = opened;
         let is_new = loaded.covered.position == LogPosition::ZERO;
         let (machine, queue) = machine.prepare(config.queue_limits, self.resources.clock.clone(), is_new);
         let queues = (queue, Arc::clone(&machine.queue.queue));
@@ -183,6 +183,11 @@ impl HostActor {
             tracing::warn!(node = %resources.node, %group,
                 "this state is on disk or has no Snapshot::fork, so its commands cannot be rehearsed, and a panic in apply ends the service");
         }
+        let may_take_snapshots =
+            traits.has_digest || config.settings.snapshot_entries > 0 || config.settings.snapshot_bytes > 0;
+        // Shards hold the version of their directory. Any other group holds its own, for as long as its guard keeps this.
+        let own_version_hold = config.version_holders.is_none().then(|| Arc::new(()));
+        let own_version_holders = own_version_hold.as_ref().map(Arc::downgrade);
         let guard = GuardSetup {
             node: Some(resources.node),
             build,
@@ -191,18 +196,25 @@ impl HostActor {
             replays_through: raft.log().last().index,
             digests: digests.clone(),
             file: record,
-            version_holders: config.version_holders.clone().filter(|_| config.follows_versions),
+            version_holders: config
+                .version_holders
+                .clone()
+                .filter(|_| config.follows_versions)
+                .or(own_version_holders.clone()),
             is_in_memory: traits.is_in_memory,
+            is_emptied,
+            may_take_snapshots,
             may_start_threads: !resources.is_on_one_thread,
             notices: address.recipient(),
             clock: clock.clone(),
         };
         let guard = StateGuard::new(guard, raft.applied());
+        drop(own_version_hold);
         let divergence = guard.divergence();
         let unproven_before = guard.unproven_before();
         let is_unchecked = guard.starts_unchecked();
         let has_unchecked_replay = guard.has_unchecked_replay();
-        let has_new_build = guard.has_new_build();
+        let inherited_through = guard.inherited_through(raft.applied());
         status.has_unchecked_replay = has_unchecked_replay;
         // The thread of a node writes no notes while it serves, because a write may wait for the disk.
         if let Some(notes) = notes.as_mut().filter(|_| machines.is_some()) {
@@ -226,6 +238,7 @@ impl HostActor {
         let host = host.clone();
         let storage = self.storage.clone();
         let inbound = Arc::clone(&self.inbound);
+        let executables = Arc::clone(&inbound.executables);
         let configured = gate.configuration_index(group);
         let apply_times = Arc::clone(&latencies.apply);
         let commit_times = Arc::clone(&latencies.commit);
@@ -295,6 +308,7 @@ impl HostActor {
                 needs,
                 follows_versions: config.follows_versions,
                 version_holders: config.version_holders.clone().filter(|_| config.is_directory()),
+                own_version_holders: own_version_holders.filter(|holders| holders.strong_count() > 0),
                 budget: Arc::clone(&resources.budget),
                 initial_state_entry: initial_state_entry.map(Into::into),
                 preamble_note,
@@ -311,7 +325,9 @@ impl HostActor {
                 unproven_before,
                 is_unchecked,
                 has_unchecked_replay,
-                has_new_build,
+                inherited_through,
+                may_take_snapshots,
+                executables,
                 is_supervised,
                 data_dir: resources.data_dir.clone(),
                 run: seed,

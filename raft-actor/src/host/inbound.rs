@@ -19,6 +19,7 @@ use super::operator_labels::KnownLabels;
 use super::purge::PurgeEvent;
 use crate::clock::Clock;
 use crate::envelope::{Body, Carried, CarrierReaders, Envelope, ForwardError, PeerMessage, released_forms};
+use crate::executable::PeerExecutables;
 use crate::handle::{JoiningNode, StopReason};
 use crate::node::{JoiningHost, MemberAddress, PeerExited, PeerMessageReceived, PeerMoved, RemoteClientRequest};
 use crate::registry::Registry;
@@ -92,6 +93,7 @@ pub(crate) struct HostInbound {
     pub(super) conflicts: Arc<ClusterConflicts>,
     labels: KnownLabels,
     pub(super) carrier_readers: Arc<CarrierReaders>,
+    pub(super) executables: Arc<PeerExecutables>,
     group_table: Arc<GroupTable>,
     /// Limits log messages about other hosts that this one refuses.
     refusing: RefusalLogThrottles,
@@ -156,7 +158,13 @@ impl LossReportThrottle {
 }
 
 impl HostInbound {
-    pub(super) fn new(gate: AdmissionGate, clock: Clock, labels: KnownLabels, group_table: Arc<GroupTable>) -> Self {
+    pub(super) fn new(
+        gate: AdmissionGate,
+        clock: Clock,
+        labels: KnownLabels,
+        executable: Option<u64>,
+        group_table: Arc<GroupTable>,
+    ) -> Self {
         let refusing = RefusalLogThrottles::new();
         let refused = RefusalLogThrottles::new();
         let groups = Registry::default();
@@ -170,6 +178,7 @@ impl HostInbound {
             conflicts,
             labels,
             carrier_readers: Arc::default(),
+            executables: Arc::new(PeerExecutables::new(executable)),
             group_table,
             refusing,
             refused,
@@ -311,6 +320,9 @@ impl HostInbound {
         self.conflicts.record_verdict(hello, credentials, &verdict, || (self.gate.hello(), self.gate.credentials()));
         if verdict.is_ok() {
             self.carrier_readers.record(hello.node, credentials.carrier, || self.gate.others());
+            if let Some(presented) = presented {
+                self.executables.record(hello.node, presented.executable, || self.gate.others());
+            }
             self.labels.record(hello.node, credentials, || self.gate.others());
             if !orders.update_groups {
                 for (group, node) in self.groups.entries() {
@@ -359,7 +371,7 @@ impl Inbound for HostInbound {
     }
 
     fn credentials(&self) -> MembershipClaims {
-        self.labels.add_to(self.gate.credentials())
+        self.labels.add_to(MembershipClaims { executable: self.executables.own(), ..self.gate.credentials() })
     }
 
     fn admit_with(&self, hello: &Hello, credentials: &MembershipClaims) -> Result<(), Refusal> {

@@ -59,7 +59,7 @@ impl OpenedGroup {
             }
             None => (self, loaded, committed) = self.apply_kept_log(home, reader, clock)?,
         }
-        let Self { machine, owner, recovered, snapshots } = &mut self;
+        let Self { machine, owner, recovered, snapshots, .. } = &mut self;
         let configuration = recovered.log.configuration().clone();
         let configured_at = recovered.log.configured_at();
         let last = loaded.covered.position.index.max(configured_at.index);
@@ -94,7 +94,7 @@ impl OpenedGroup {
         if !self.has_discarded_entries() {
             return Ok(None);
         }
-        let Self { machine, owner, recovered, snapshots } = self;
+        let Self { machine, owner, recovered, snapshots, .. } = self;
         let held = stored_state(machine, owner)?;
         let applied = match &held {
             Some(held) => held.covered.position.index,
@@ -131,7 +131,7 @@ impl OpenedGroup {
         clock: Clock,
     ) -> Result<(Self, LoadedMachineProgress, LogIndex), StartError> {
         let loaded = self.load()?;
-        let Self { machine, owner, recovered, snapshots } = self;
+        let Self { machine, owner, recovered, snapshots, .. } = self;
         let group = owner.group;
         let last = recovered.log.last().index;
         // A state machine on disk may have applied uncommitted entries in an earlier attempt, so it proves nothing.
@@ -158,7 +158,7 @@ impl OpenedGroup {
             }
             Ok(Some(entries))
         })?;
-        Ok((Self { machine, owner, recovered, snapshots }, loaded, committed))
+        Ok((Self { machine, owner, recovered, snapshots, is_emptied: false }, loaded, committed))
     }
 }
 

@@ -86,6 +86,8 @@ pub(super) struct OpenedGroup {
     pub(super) owner: StateOwner,
     pub(super) recovered: RecoveredGroup,
     pub(super) snapshots: SnapshotStore,
+    /// Whether [`load`](Self::load) has found the state machine empty, or older than the snapshot.
+    pub(super) is_emptied: bool,
 }
 
 impl OpenedGroup {
@@ -94,7 +96,7 @@ impl OpenedGroup {
     ///
     /// Returns whether it saved one. If so, [`recover`] the log again.
     pub(super) fn snapshot_lost_entries(&mut self) -> Result<bool, StartError> {
-        let Self { machine, owner, recovered, snapshots } = self;
+        let Self { machine, owner, recovered, snapshots, .. } = self;
         if recovered.hard_state.damage.is_none() {
             return Ok(false);
         }
@@ -115,7 +117,7 @@ impl OpenedGroup {
     /// Fails if the log does not contain the entries that the state machine needs next.
     pub(super) fn load(&mut self) -> Result<LoadedMachineProgress, StartError> {
         let has_given_up = self.has_discarded_entries();
-        let Self { machine, owner, recovered, snapshots } = self;
+        let Self { machine, owner, recovered, snapshots, is_emptied } = self;
         let newest = snapshots.newest();
         let snapshot = newest.as_ref().map(SnapshotFile::meta);
         let snapshot_index = snapshot.map_or(LogIndex::ZERO, |snapshot| snapshot.position.index);
@@ -125,6 +127,7 @@ impl OpenedGroup {
             Some(held) => held.covered.position.index,
             None => machine.durable_through().unwrap_or(LogIndex::ZERO),
         };
+        *is_emptied = applied < snapshot_index || applied == LogIndex::ZERO;
         let (held, sessions) = held.map(|StoredState { covered, sessions }| (covered, sessions)).unzip();
         let mut sessions = sessions.unwrap_or_default();
         if machine.on_disk().is_some() {

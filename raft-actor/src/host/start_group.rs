@@ -52,7 +52,7 @@ impl RaftHost {
             self.run_blocking(may_block, move || home.snapshots(group)).await?.map_err(StartError::from)?
         };
         let recovered = self.recover(group, &snapshots).await?;
-        let mut opened = OpenedGroup { machine, owner: home.owner(group), recovered, snapshots };
+        let mut opened = OpenedGroup { machine, owner: home.owner(group), recovered, snapshots, is_emptied: false };
         let (mut opened, claim, loaded) = if opened.is_just_recovered(home) {
             let home = home.clone();
             let reader = self.run_on_log(|log| log.reader()).await?;

@@ -123,6 +123,8 @@ pub(super) enum Order {
     SnapshotRequested,
     /// Replace the log through this entry by a snapshot.
     CompactThrough(LogIndex),
+    /// Give the operator this text in place of the earlier one for the refused replay.
+    Advise(Box<UndecodableEntry>),
 }
 
 impl<'a> PartContext<'a> {

@@ -17,6 +17,7 @@
 //! | `snapshots` | takes, sends and installs snapshots, and frees disk space with them |
 //! | `time` | the timer, late heartbeats, the log time, the state machine's alarm, and leases |
 //! | `speed` | finds what is slow, and keeps the leadership away from it |
+//! | `replay_advice` | what a member that has refused its replay tells the operator |
 //! | `state_checks` | compare the states of the members |
 //! | `commit_notices` | tell followers of a commit before the next heartbeat |
 //! | `status`, `shutdown` | what a member reports, and how it stops in order |
@@ -50,6 +51,7 @@ mod membership;
 mod messages;
 mod parts;
 mod repairs;
+mod replay_advice;
 mod requests;
 mod setup;
 mod shutdown;

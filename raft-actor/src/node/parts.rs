@@ -12,7 +12,8 @@ use raft_actor_core::{LogIndex, NodeId, Role, Term, Time};
 use super::context::PartContext;
 use super::status::StatusPublisher;
 use super::{
-    MemberSetup, MembersChanged, membership, repairs, requests, shutdown, snapshots, speed, state_checks, time,
+    MemberSetup, MembersChanged, membership, repairs, replay_advice, requests, shutdown, snapshots, speed,
+    state_checks, time,
 };
 use crate::handle::{ClientQueue, StopReason};
 use crate::transport::Outbound;
@@ -207,5 +208,7 @@ parts! {
     leader_spread: membership::leader_spread::LeaderSpread => run(),
     state_checks: state_checks::StateChecks => run(queue, status),
     repairs: repairs::Repairs => run(apply),
+    replay_advice: replay_advice::ReplayAdvice => run(),
+    new_members: snapshots::new_members::NewMembers,
     shutdown: shutdown::Shutdown,
 }

@@ -95,6 +95,8 @@ pub(crate) struct MemberSetup {
     pub(crate) follows_versions: bool,
     /// The member offers no new version while this has an owner.
     pub(crate) version_holders: Option<Weak<()>>,
+    /// The same for a group that decides its version alone. The owner is its guard, until that has checked the replay.
+    pub(crate) own_version_holders: Option<Weak<()>>,
     pub(crate) budget: Arc<crate::state_machine::HostBudget>,
     /// The entry with the state machine's initial state, if the log of a new group should begin with it.
     pub(crate) initial_state_entry: Option<bytes::Bytes>,
@@ -125,8 +127,11 @@ pub(crate) struct MemberSetup {
     pub(crate) is_unchecked: bool,
     /// See [`Status::has_unchecked_replay`](crate::handle::Status::has_unchecked_replay).
     pub(crate) has_unchecked_replay: bool,
-    /// Whether the record of the member's states names another build.
-    pub(crate) has_new_build: bool,
+    /// The last entry that has to leave the log, because an earlier build has applied it and this one has not checked it.
+    pub(crate) inherited_through: LogIndex,
+    /// Whether the member may take a snapshot that the program has not asked for.
+    pub(crate) may_take_snapshots: bool,
+    pub(crate) executables: Arc<crate::executable::PeerExecutables>,
     /// Whether the member rehearses commands while it leads.
     pub(crate) is_supervised: bool,
     pub(crate) data_dir: Option<(Arc<dyn crate::log_storage::disk::Disk>, std::path::PathBuf)>,

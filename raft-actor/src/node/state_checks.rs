@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Recipient;
-use raft_actor_core::{LogIndex, NodeId, Time};
+use raft_actor_core::{LogIndex, NodeId, Role, Time};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use super::context::PartContext;
@@ -17,6 +17,7 @@ use super::parts::{Part, RoleChange};
 use super::status::StatusPublisher;
 use super::{MemberSetup, MembersChanged};
 use crate::envelope::{Carried, CommandDigest, ID_COUNTER_BITS, MemberDigest, PeerQuestion};
+use crate::executable::PeerExecutables;
 use crate::handle::{ClientQueue, ReadError, StateCheck, StateCheckError, StopReason};
 use crate::latency::Histogram;
 use crate::state_machine::guard::{GuardOrder, RecentDigests};
@@ -71,6 +72,7 @@ pub(crate) struct StateChecks {
     equal_at: BTreeMap<NodeId, LogIndex>,
     prompt: PromptChecks,
     guard: Recipient<GuardOrder>,
+    executables: Arc<PeerExecutables>,
 }
 
 struct RunningCheck {
@@ -213,7 +215,7 @@ impl StateChecks {
         let own = self.own.as_ref().filter(|_| !result.diverged.is_empty());
         let first = own
             .and_then(|own| first_difference::find(cx.node(), check, &own.traced_before(check.index), &self.equal_at));
-        result.explained(first)
+        result.explained(first, &check.digests)
     }
 
     /// Tells the state machine what the check says of this member, once no further answer can change that.
@@ -310,6 +312,7 @@ impl Part for StateChecks {
             equal_at: BTreeMap::new(),
             prompt: PromptChecks::new(setup),
             guard: setup.machine.actor.clone().recipient(),
+            executables: Arc::clone(&setup.executables),
         }
     }
 
@@ -328,6 +331,12 @@ impl Part for StateChecks {
     fn on_role_change(&mut self, change: &RoleChange) {
         self.due_at = change.now.after(self.first_delay);
         self.agreed_at_commits = None;
+        let Some((own, leader)) = self.own.as_ref().zip(change.leader) else { return };
+        if change.role == Role::Leader {
+            own.note_election(change.term);
+        } else {
+            own.note_leader(change.term, self.executables.other_than_own(leader));
+        }
     }
 
     fn on_stop(&mut self, _: &StopReason) {

@@ -304,6 +304,7 @@ impl CommandVersions {
             hold: setup
                 .version_holders
                 .clone()
+                .or(setup.own_version_holders.clone())
                 .filter(|_| has_history && own.commands > in_use.commands)
                 .map(VersionHold::new),
             ..Self::new((setup.links.streams.node, setup.links.streams.group), own, in_use)

@@ -293,6 +293,9 @@ pub struct MembershipClaims {
     /// Whether the host reads the carrier of messages. 0.1.2 and earlier releases do not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) carrier: bool,
+    /// The hash of the host's executable. 0.1.4 and earlier releases send none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) executable: Option<crate::executable::Executable>,
 }
 
 impl MembershipClaims {

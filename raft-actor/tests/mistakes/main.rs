@@ -4,6 +4,7 @@ mod changed_builds;
 mod divergence;
 mod false_alarms;
 mod long_logs;
+mod mixed_builds;
 mod ordered_calls;
 mod panics;
 mod renamed_fields;

@@ -90,19 +90,30 @@ impl Data {
 
     /// Returns what a power failure would leave of an idle cluster, once each node has recorded a state by itself.
     pub(crate) async fn crash_after_check<S: StateMachine>(&self, cluster: LocalCluster<S>) -> Self {
-        let has_record = |node| self.state_files(node).iter().any(|(name, _)| name == "written-state-record.tmp");
         eventually_async("each node records the state", async || {
-            cluster.running().all(|raft| has_record(raft.status().node_id.get())).then_some(())
+            cluster.running().all(|raft| self.has_record(raft.status().node_id.get())).then_some(())
         })
         .await;
         self.crash(cluster).await
     }
 
     pub(crate) async fn crash<S: StateMachine>(&self, cluster: LocalCluster<S>) -> Self {
-        let left = Self::new();
-        copy(self.0.path(), left.0.path());
+        let left = self.copy();
         cluster.shutdown().await;
         left
+    }
+
+    /// Returns what a power failure would leave of idle nodes.
+    pub(crate) fn copy(&self) -> Self {
+        let left = Self::new();
+        copy(self.0.path(), left.0.path());
+        left
+    }
+
+    /// Returns whether a node has recorded a state.
+    pub(crate) fn has_record(&self, node: u64) -> bool {
+        let has_state = |bytes: &[u8]| bytes.windows(5).any(|word| word == b"whole");
+        self.state_files(node).iter().any(|(name, bytes)| name == "written-state-record.tmp" && has_state(bytes))
     }
 }
 

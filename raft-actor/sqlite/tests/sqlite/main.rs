@@ -13,6 +13,7 @@ mod functions;
 mod generated;
 mod idempotency_keys;
 mod migrations;
+mod new_builds;
 mod parameters;
 mod reads;
 mod refusals;

@@ -17,6 +17,7 @@ const NOTHING: MembershipClaims = MembershipClaims {
     program: None,
     ancestry: None,
     carrier: false,
+    executable: None,
 };
 
 impl AdmissionGate {

@@ -32,6 +32,11 @@ impl Member {
                 .handles
                 .queue
                 .write_unanswered(entry::own_first_state_entry().into(), turn.now.after(DEFAULT_TIMEOUT)),
+            GuardNotice::RefusedReplay(refused) => self.parts.replay_advice().begin(refused),
+            GuardNotice::NeedsSnapshot(index) => {
+                let cx = context!(self, turn);
+                self.parts.repairs().await_state(cx, index);
+            }
             GuardNotice::AwaitsStateOf(source) => self.parts.repairs().set_source(source),
             GuardNotice::RefusedMigration(reason) => self.status.set_refused_migration(reason),
             GuardNotice::Resumed(position) => self.continue_after_repair(position, turn),
@@ -66,6 +71,15 @@ impl Member {
         self.status.mark_urgent();
         // If no other member can lead, requests that wait for a leader must fail.
         self.parts.forwarding().retry_soon(cx.now);
+    }
+
+    /// The member still serves nothing for the same cause, but there is another way on.
+    pub(super) fn change_advice(&mut self, entry: UndecodableEntry) {
+        let node = self.links.streams.node;
+        let group = self.links.streams.group;
+        tracing::error!(%node, %group, index = %entry.index, remedy = entry.remedy().map(Remedy::logged), "{}", entry.reason);
+        self.change_condition().cannot_apply = Some(entry);
+        self.status.mark_urgent();
     }
 
     /// The state machine has loaded a snapshot, from the leader or for a repair.

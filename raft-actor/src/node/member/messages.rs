@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use raft_actor_core::{Input, InstallSnapshot, LocalChange, Message as RaftMessage, NodeId, SenderObjection};
+use raft_actor_core::{
+    AppendOutcome, Input, InstallSnapshot, LocalChange, Message as RaftMessage, NodeId, SenderObjection,
+};
 
 use super::Member;
 use crate::envelope::{Carried, CompactMessage, Forward, ForwardKind, PeerAnswer, PeerMessage, PeerQuestion};
@@ -214,6 +216,12 @@ impl Member {
             }
             Carried::Repair(message) => self.parts.repairs().receive(cx, &mut self.machine.progress, from, *message),
             Carried::Stopping => self.parts.changes().successors.on_stopping(cx, from),
+            Carried::AsksStanding => {
+                let is_unproven = cx.raft.applied() < self.machine.progress.unproven_before();
+                let is_replaying = is_unproven || self.proposals.has_unapplied_noop();
+                self.parts.replay_advice().answer(cx, from, is_replaying && !cx.condition.is_halted());
+            }
+            Carried::Standing { serves, standing } => self.parts.replay_advice().on_answer(cx, from, serves, standing),
             Carried::HasWaiters => self.commit_notices.record_follower_waiters(cx, from),
             Carried::Speed(report) => self.parts.speeds().on_report(cx, from, report),
         }
@@ -249,6 +257,15 @@ impl Member {
             }
         }
         let cx = context!(self, turn);
+        if let RaftMessage::AppendEntriesReply(reply) = &message
+            && matches!(reply.outcome, AppendOutcome::Conflict { hint, .. } if hint.index.get() <= 1)
+            && cx.is_leader()
+            && reply.term == cx.raft.term()
+            && self.log_time.has_commands()
+            && !self.parts.new_members().may_catch_up(cx, from, self.proposals.has_unapplied_noop())
+        {
+            return;
+        }
         self.log_time.count_time_if_quiescent(cx.raft, cx.now);
         // Send the reading first, so that a candidate has it before the vote.
         self.log_time.send_reading_if_needed(cx, from, &message);

@@ -61,6 +61,7 @@ impl Member {
             }
             Order::SnapshotRequested => self.parts.snapshots().answer_covered_callers(cx),
             Order::CompactThrough(index) => self.parts.snapshots().purge_with_tail(cx, index),
+            Order::Advise(entry) => self.change_advice(*entry),
         }
     }
 
@@ -152,6 +153,7 @@ impl Member {
         }
         if applied.ends_replay || self.versions.ends_rules_by_bytes(applied) {
             self.parts.snapshots().purge_through(applied.through);
+            self.parts.new_members().on_replay_ended(applied.through);
         }
         if applied.through >= self.machine.measures_log_at {
             self.machine.measures_log_at = self.parts.snapshots().warn_of_long_log(cx, applied.through);

@@ -26,6 +26,7 @@ impl Member {
     pub(super) fn on_other_disk(&mut self, peer: NodeId, directory: DirectoryId, turn: &mut Turn) {
         self.versions.forget_peer(peer);
         self.parts.introductions().on_peer_connected(peer);
+        self.parts.new_members().forget(peer);
         context!(self, turn).input(Input::Met { peer, directory });
         self.work(turn);
     }

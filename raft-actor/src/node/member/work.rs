@@ -167,6 +167,7 @@ impl Member {
                 | Order::HandOver(..)
                 | Order::SpreadTo(_)
                 | Order::CompactThrough(_)
+                | Order::Advise(_)
                 | Order::SnapshotRequested => {}
             }
         }

@@ -22,6 +22,7 @@ use crate::state_machine::{Applied, RestoreSnapshot, SharedSessions, StreamedSna
 use crate::tasks::start_blocking;
 
 pub(super) mod disk_space;
+pub(super) mod new_members;
 pub(super) mod transfers;
 mod turns;
 
@@ -71,7 +72,8 @@ pub(crate) struct Snapshots {
     space: SpaceRecovery,
     /// The entry through which the log has to be compacted, and when to try that next.
     purge: Option<(LogIndex, Time)>,
-    has_new_build: bool,
+    /// See [`MemberSetup::inherited_through`].
+    inherited_through: LogIndex,
     store: SnapshotStore,
     /// Whether the log and the snapshots are read without accessing a disk.
     reader_is_fast: bool,
@@ -124,7 +126,7 @@ impl Part for Snapshots {
             turns: SnapshotTurns::new(setup.machine.actor.clone().recipient(), setup.staggers_snapshots_from_bytes),
             space: SpaceRecovery::default(),
             purge: None,
-            has_new_build: setup.has_new_build,
+            inherited_through: setup.inherited_through,
             store: setup.links.streams.snapshots.clone(),
             reader_is_fast: setup.links.streams.reader_is_fast,
             restore: setup.machine.actor.clone().recipient(),
@@ -240,11 +242,10 @@ impl Snapshots {
         }
     }
 
-    /// A new build checks no entry that its snapshot covers. So another member must get the snapshot, and not apply them by new rules.
+    /// A new build checks no entry that its snapshot or its database covers. So another member must get a snapshot, and not apply them
+    /// by new rules.
     pub(super) fn drop_inherited_tail(&mut self, cx: &mut PartContext<'_>) {
-        if let Some(snapshot) = cx.raft.snapshot().filter(|_| self.has_new_build) {
-            self.purge_with_tail(cx, snapshot.position.index);
-        }
+        self.purge_with_tail(cx, self.inherited_through);
     }
 
     fn purge_if_wanted(&mut self, cx: &mut PartContext<'_>) {

@@ -1,4 +1,4 @@
-//! Keeps a host's new version of commands back until the groups that follow it have checked their replays.
+//! Keeps a new version of commands back until the member, or the groups that follow its group, have checked their replays.
 //!
 //! A member that refuses its replay needs the earlier build, which could not start once the version has risen.
 

@@ -23,6 +23,7 @@ impl<S: StateMachine> MachineRunner<S> {
         command: &Command<'_>,
         replies: &mut BatchReplies<S>,
     ) -> Result<(), EntryError> {
+        self.guard.admit_command(position).map_err(EntryError::CannotPass)?;
         if !self.supervision.begin_command(position.index, command.bytes, type_name::<S>()) {
             return Ok(());
         }

@@ -40,7 +40,10 @@ pub(super) enum StopStateOutcome {
 
 impl StateGuard {
     /// Freezes the state, and returns the work that stores it. Returns `None` if the next start has no use for it.
-    pub(crate) fn freeze_at_stop(&self, machine: &dyn Guarded) -> Option<SaveAtStop> {
+    pub(crate) fn freeze_at_stop(&mut self, machine: &dyn Guarded) -> Option<SaveAtStop> {
+        if self.current_record().origin.standing() != self.record.origin.standing() {
+            self.store_record();
+        }
         let meta = machine.covered().clone();
         let cost = self.setup.digests.as_ref()?.cost()?;
         let covered = machine.snapshots().newest().map(|newest| newest.id().position.index).unwrap_or_default();
@@ -53,7 +56,7 @@ impl StateGuard {
             warn_of_large_state();
             return None;
         }
-        let mut record = self.record.clone();
+        let mut record = self.current_record();
         let (digest, _) = machine.digest();
         let frozen = machine.freeze();
         let check = machine.check_of_saved();
@@ -162,12 +165,20 @@ impl StateGuard {
         let meta = file.meta().clone();
         machine.snapshots().adopt_stop_state(file)?;
         machine.continue_from(meta, sessions);
-        tracing::warn!(
-            "this build applies {} differently than they were applied before. The node continues from the state with which it \
-             stopped at entry {}, so the change acts on later commands only. Loading that state has reset any field that serde skips",
-            replay.wrong_entries(),
-            machine.covered().position.index
-        );
+        let entries = replay.wrong_entries();
+        let index = machine.covered().position.index;
+        if self.follows_other_build {
+            tracing::warn!(
+                "this build applies {entries} differently than they were applied before. The node continues from the state with which it \
+                 stopped at entry {index}, so the change acts on later commands only. Loading that state has reset any field that serde skips"
+            );
+        } else {
+            tracing::warn!(
+                "the same executable applies {entries} differently than before, so apply depends on a clock, a random number, a setting or \
+                 the order of a HashMap. Correct that, because after a crash this node would serve nothing. It continues from the state \
+                 with which it stopped at entry {index}. Loading that state has reset any field that serde skips"
+            );
+        }
         replay.confirmed.clear();
         self.forget_traced(machine.covered().position.index);
         self.ends_replay = true;

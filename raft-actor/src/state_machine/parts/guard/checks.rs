@@ -5,13 +5,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_actor_core::{LogIndex, LogPosition};
+use raft_actor_core::{LogIndex, LogPosition, Term};
 
+use super::origin::Origin;
 use super::record::RecordedState;
 use super::{GuardNotice, GuardSetup, Guarded, StateGuard};
 use crate::callers::{CannotApplyCause, UndecodableEntry};
 use crate::encoding::StateHash;
-use crate::envelope::{CommandDigest, MemberDigest};
+use crate::envelope::{CommandDigest, MemberDigest, Standing, Trust};
+use crate::executable::Executable;
 use crate::state_machine::api::digest::ShowCommand;
 use crate::state_machine::api::on_disk::MachineError;
 use crate::state_machine::parts::background::start_in_background;
@@ -28,10 +30,12 @@ const TRACED_BYTES_MAX: usize = 4096;
 /// What a check says of one member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    /// More than half of all voters have this member's state.
-    Agreed,
+    /// More than half of all voters have this member's state, which has this standing.
+    Agreed(Standing),
     /// More than half of all voters have one other state, with the same build. The text is for the operator.
     Outvoted(String),
+    /// Another state has answered the commands that this member has applied by another rule. The text is for the operator.
+    Refuted(String),
     /// The member differs from others, and no state has a majority.
     Disputed,
 }
@@ -61,6 +65,7 @@ struct Digests {
     cost: Option<Duration>,
     steady_cost: Duration,
     traced: Vec<TracedCommand>,
+    origin: Origin,
 }
 
 impl RecentDigests {
@@ -95,7 +100,35 @@ impl RecentDigests {
 
     /// Gives a state of an earlier run as the one that this build should have had.
     pub(super) fn recall(&self, recorded: &RecordedState, build: u64) {
-        self.lock().by_index.insert(recorded.position.index, MemberDigest::Ready { build, hash: recorded.hash.whole });
+        let standing = Standing { trust: Trust::Recalled, has_answered: false };
+        let digest = MemberDigest::Ready { build, hash: recorded.hash.whole, standing };
+        self.lock().by_index.insert(recorded.position.index, digest);
+    }
+
+    /// Returns the standing of the present state.
+    pub(crate) fn standing(&self) -> Standing {
+        self.lock().origin.standing()
+    }
+
+    /// Another member leads in this term. `executable` is `None` if it has this member's build.
+    pub(crate) fn note_leader(&self, term: Term, executable: Option<Executable>) {
+        self.lock().origin.on_leader(term, executable);
+    }
+
+    /// This member leads in this term.
+    pub(crate) fn note_election(&self, term: Term) {
+        self.lock().origin.on_elected(term);
+    }
+
+    pub(super) fn origin(&self) -> Origin {
+        self.lock().origin
+    }
+
+    /// Returns the origin after the change.
+    pub(super) fn change_origin(&self, change: impl FnOnce(&mut Origin)) -> Origin {
+        let mut all = self.lock();
+        change(&mut all.origin);
+        all.origin
     }
 
     /// Records that a digest is being computed. Returns false if too many are.
@@ -112,12 +145,12 @@ impl RecentDigests {
         has_capacity
     }
 
-    fn finish(&self, position: LogPosition, computed: Option<(u64, StateHash)>, cost: Duration) {
+    fn finish(&self, position: LogPosition, computed: Option<(u64, StateHash)>, standing: Standing, cost: Duration) {
         let mut all = self.lock();
         all.cost = computed.as_ref().map(|_| cost);
         all.steady_cost = cost.min(4 * all.steady_cost.max(Duration::from_millis(1)));
         let digest = computed.map_or(MemberDigest::Missing, |(build, hash)| {
-            let digest = MemberDigest::Ready { build, hash: hash.whole };
+            let digest = MemberDigest::Ready { build, hash: hash.whole, standing };
             all.candidates.insert(position.index, RecordedState { position, hash });
             digest
         });
@@ -192,6 +225,7 @@ impl StateGuard {
         let clock = self.setup.clock.clone();
         let node = self.setup.notices.clone();
         let build = self.setup.build;
+        let standing = digests.standing();
         let began = clock.now();
         let (digest, exists) = machine.digest();
         let pause = clock.now().since(began);
@@ -205,6 +239,7 @@ impl StateGuard {
             digests.finish(
                 position,
                 build.map(|build| build.number()).zip(hash.ok()),
+                standing,
                 pause + clock.now().since(began),
             );
             drop(exists);
@@ -229,17 +264,26 @@ impl StateGuard {
             return;
         }
         self.judged_through = index;
+        match verdict {
+            Verdict::Agreed(shared) => self.change_origin(|origin| origin.on_agreement(index, shared)),
+            Verdict::Refuted(_) => self.change_origin(Origin::refute),
+            Verdict::Outvoted(_) | Verdict::Disputed => {}
+        }
+        let is_agreed = matches!(verdict, Verdict::Agreed(_));
+        if is_agreed && self.setup.digests.as_ref().is_some_and(|digests| digests.standing().trust == Trust::Refuted) {
+            // The members with the right state are absent.
+            return;
+        }
         let is_disputed = verdict == Verdict::Disputed;
         // Without a majority, the operator chooses the state to keep. So a strict member keeps its own across a stop.
-        self.has_diverged =
-            if is_disputed && self.setup.is_strict { self.has_diverged } else { verdict != Verdict::Agreed };
-        if verdict != Verdict::Agreed && self.setup.file.as_ref().is_some_and(|file| file.has_failed()) {
+        self.has_diverged = if is_disputed && self.setup.is_strict { self.has_diverged } else { !is_agreed };
+        if !is_agreed && self.setup.file.as_ref().is_some_and(|file| file.has_failed()) {
             // Otherwise a restart would forget that this member has diverged.
             self.store_record();
         }
         match verdict {
-            Verdict::Agreed => self.record_agreement(machine, index),
-            Verdict::Outvoted(reason) if self.setup.is_strict => {
+            Verdict::Agreed(_) => self.record_agreement(machine, index),
+            Verdict::Outvoted(reason) | Verdict::Refuted(reason) if self.setup.is_strict => {
                 if self.record.diverged.is_none() {
                     self.record.diverged = Some((index, reason));
                     self.store_record();
@@ -247,7 +291,7 @@ impl StateGuard {
             }
             Verdict::Disputed if self.setup.is_strict => {}
             // This program may store what differs from run to run. Its members have then agreed only by chance.
-            Verdict::Outvoted(_) | Verdict::Disputed => {
+            Verdict::Outvoted(_) | Verdict::Refuted(_) | Verdict::Disputed => {
                 if !std::mem::take(&mut self.record.states).is_empty() {
                     self.store_record();
                 }
@@ -264,11 +308,10 @@ impl StateGuard {
         if let Some(agreed) = agreed {
             self.record.add(agreed);
         }
-        match &self.setup.file {
-            _ if self.record.diverged.take().is_some() => self.store_record(),
-            Some(file) if has_new_state && self.setup.may_start_threads => file.store_soon(&self.record),
-            Some(file) if has_new_state => file.writer.store(&self.record),
-            Some(_) | None => {}
+        if self.record.diverged.take().is_some() {
+            self.store_record();
+        } else if has_new_state {
+            self.store_record_soon();
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The runner's access to the guard.
 
-use raft_actor_core::{GroupId, LogIndex, NodeId};
+use raft_actor_core::{GroupId, LogIndex, LogPosition, NodeId, Term};
 use tracing::span::EnteredSpan;
 
 use super::{Guarded, StateGuard};
@@ -17,6 +17,8 @@ pub(crate) struct GuardLink {
     /// The end of the entries that another build may have applied.
     inherited_through: LogIndex,
     traces_commands: bool,
+    /// The term whose commands the guard need not hear of again until it next works, which it does at each check.
+    admitted_term: Option<Term>,
     /// See [`StateGuard::next_comparison`].
     next_comparison: Option<LogIndex>,
     /// Whether the state has changed since the last check.
@@ -34,6 +36,7 @@ impl GuardLink {
             replays_through,
             inherited_through: if guard.follows_other_build { replays_through } else { LogIndex::ZERO },
             traces_commands: guard.traces_commands(),
+            admitted_term: None,
             next_comparison: guard.next_comparison(),
             is_unchecked: guard.starts_unchecked(),
             ends_replay: false,
@@ -49,6 +52,7 @@ impl GuardLink {
     pub(crate) fn with<R>(&mut self, work: impl FnOnce(&mut StateGuard) -> R) -> R {
         let _span = self.enter_guard_span();
         let result = work(&mut self.guard);
+        self.admitted_term = None;
         self.next_comparison = self.guard.next_comparison();
         self.ends_replay |= std::mem::take(&mut self.guard.ends_replay);
         result
@@ -56,6 +60,19 @@ impl GuardLink {
 
     fn enter_guard_span(&self) -> EnteredSpan {
         tracing::error_span!("state", node = self.node.map(NodeId::get), group = self.group.get()).entered()
+    }
+
+    /// Fails if this member must not apply the command at this position.
+    #[inline]
+    pub(crate) fn admit_command(&mut self, position: LogPosition) -> Result<(), Box<UndecodableEntry>> {
+        if self.admitted_term == Some(position.term) { Ok(()) } else { self.admit_first_command(position) }
+    }
+
+    #[cold]
+    fn admit_first_command(&mut self, position: LogPosition) -> Result<(), Box<UndecodableEntry>> {
+        self.with(|guard| guard.admit_command(position))?;
+        self.admitted_term = Some(position.term);
+        Ok(())
     }
 
     /// Notes that a command is about to change the state, and returns the span of the lines that it logs. The span has the highest

@@ -8,6 +8,8 @@
 //! | `replay` | a changed rule | a comparison of each replay with the recorded states; `replay_decision` says what a comparison means |
 //! | `at_stop` | | the state of a clean stop, which is loaded only if the replay differs |
 //! | `skipped_fields` | a renamed field | a warning, and a note for the build that reads the field again |
+//! | `origin` | a majority with a changed rule | a note of the builds that have answered the commands in the state |
+//! | `inherited_log` | a changed rule on a database | a snapshot at the first start of another build |
 //! | `repair` | | the entry at which all members take the state of one |
 //! | `link` | | the runner's access to all this |
 //!
@@ -36,7 +38,9 @@ use crate::state_machine::formats::snapshots::{SnapshotError, SnapshotStore};
 mod at_stop;
 mod checks;
 mod first_state;
+mod inherited_log;
 mod link;
+mod origin;
 mod record;
 mod repair;
 mod replay;
@@ -49,6 +53,7 @@ pub(crate) use checks::{RecentDigests, TracedCommand, Verdict};
 pub(crate) use link::GuardLink;
 pub(crate) use record::{EarlierStates, RecordFile};
 pub(crate) use replay::ReplayMode;
+pub(crate) use replay_refusal::{RefusedReplay, WayOn};
 
 /// Writes the sessions and the state that were frozen together.
 pub(crate) type WriteState = Box<dyn FnOnce(&mut dyn io::Write) -> io::Result<()> + Send>;
@@ -94,6 +99,10 @@ pub(crate) struct GuardSetup {
     pub(crate) version_holders: Option<Weak<()>>,
     /// Whether the state machine is rebuilt from the log at each start.
     pub(crate) is_in_memory: bool,
+    /// Whether a state on disk was empty or older than the snapshot, so that the log has to fill it again.
+    pub(crate) is_emptied: bool,
+    /// Whether the guard may ask for a snapshot that the program has not asked for. A program that needs none may save nothing.
+    pub(crate) may_take_snapshots: bool,
     pub(crate) may_start_threads: bool,
     pub(crate) notices: MemberRecipient<GuardNotice>,
     pub(crate) clock: Clock,
@@ -112,6 +121,8 @@ impl GuardSetup {
             file: None,
             version_holders: None,
             is_in_memory: true,
+            is_emptied: false,
+            may_take_snapshots: false,
             may_start_threads: false,
             notices: MemberRecipient::absent(),
             clock,
@@ -121,6 +132,18 @@ impl GuardSetup {
     /// Returns whether a replay can be compared with recorded states at all.
     fn can_compare(&self) -> bool {
         self.digests.is_some() && self.build.is_some() && self.is_in_memory
+    }
+
+    /// Gives the node the origin of the recorded state, as this build sees it. Without a record, the leaders count as this build.
+    fn share_origin(&self, record: &record::StateRecord) {
+        let Some((digests, own)) = self.digests.as_ref().zip(self.build) else { return };
+        let has_other_build = record.build != own && record.build != Build::default();
+        let origin = if has_other_build {
+            record.origin.for_another_build(record.build.executable(), own.executable())
+        } else {
+            record.origin
+        };
+        digests.change_origin(|shared| *shared = origin);
     }
 
     /// Returns whether another build may have applied the log. Without a record, any build may have.
@@ -139,6 +162,10 @@ pub(crate) enum GuardNotice {
     Agrees,
     /// Its first state differs from the one in the log, which the other members have to know.
     KeepsFirstState,
+    /// It is about to halt, because another build has applied the log differently.
+    RefusedReplay(Box<RefusedReplay>),
+    /// It is about to halt at this entry, and continues from any member's snapshot that covers it.
+    NeedsSnapshot(LogIndex),
     /// It is about to stop at the entry of a repair from this member.
     AwaitsStateOf(NodeId),
     /// It has stopped waiting for a repair, and continues after this entry.
@@ -177,6 +204,10 @@ pub(crate) struct StateGuard {
     follows_other_build: bool,
     /// Whether there is a record, and it names another build.
     has_new_build: bool,
+    /// Whether the member has returned to the build that has answered all commands meanwhile.
+    is_rolled_back: bool,
+    /// The last entry that an earlier build may have applied to a database that is empty now.
+    foreign_through: Option<LogIndex>,
     /// The fields of which this member has warned, each with the first entry that may have it.
     skipped_fields: BTreeMap<String, LogIndex>,
 }
@@ -188,10 +219,15 @@ impl StateGuard {
         record.states.retain(|state| state.position.index > applied);
         let follows_other_build = setup.build != Some(record.build);
         let has_new_build = setup.may_have_new_build(&record) && record.build != Build::default();
+        let found = record.clone();
+        let is_rolled_back = setup.build.is_some_and(|build| record.origin.is_rollback_to(build.executable()));
+        setup.share_origin(&record);
         let replay = replay::ReplayPhase::begin(&setup, &mut record, applied);
         let mut guard = Box::new(Self {
             follows_other_build,
             has_new_build,
+            is_rolled_back,
+            foreign_through: None,
             skipped_fields: BTreeMap::new(),
             has_diverged: record.diverged.is_some(),
             trace: checks::Trace::new(&setup, applied),
@@ -205,11 +241,39 @@ impl StateGuard {
         if !guard.replay.is_running() {
             guard.forget_stop_state();
         }
+        guard.begin_on_disk(&found, applied);
         guard
     }
 
-    pub(crate) fn has_new_build(&self) -> bool {
-        self.has_new_build
+    /// Notes which build has answered a command, and fails if this member must not apply it.
+    fn admit_command(&mut self, position: LogPosition) -> Result<(), UndecodableEntry> {
+        self.refuse_foreign_command(position.index)?;
+        // The record has the origin of the commands before its last state.
+        if !self.replay.is_running() {
+            self.change_origin(|origin| origin.on_command(position));
+        }
+        Ok(())
+    }
+
+    /// Changes the origin of the state, and stores it if a crash must not undo the change.
+    fn change_origin(&mut self, change: impl FnOnce(&mut origin::Origin)) {
+        let Some(origin) = self.setup.digests.as_ref().map(|digests| digests.change_origin(change)) else { return };
+        if origin.has_outdated(&self.record.origin) && self.is_own_record() {
+            self.record.origin = origin.for_record();
+            self.store_record_soon();
+        }
+    }
+
+    /// Returns whether this build has taken the record over. Until then, the record stays as the earlier build needs it.
+    fn is_own_record(&self) -> bool {
+        self.setup.build == Some(self.record.build)
+    }
+
+    /// Returns the record with the present origin of the state.
+    fn current_record(&self) -> record::StateRecord {
+        let own = self.setup.digests.as_ref().filter(|_| self.is_own_record());
+        let origin = own.map_or(self.record.origin, |digests| digests.origin().for_record());
+        record::StateRecord { origin, ..self.record.clone() }
     }
 
     /// Returns whether the state comes from a database, which another program may have changed since the last run.
@@ -220,6 +284,7 @@ impl StateGuard {
     /// The others take this member's state at this entry. Its recorded states stay, because they guard the replay until it has a snapshot.
     pub(crate) fn on_state_chosen(&mut self, index: LogIndex) {
         self.forget_checks(index);
+        self.change_origin(origin::Origin::on_state_accepted);
         if self.record.diverged.take().is_some() {
             self.store_record();
         }
@@ -244,7 +309,14 @@ impl StateGuard {
         self.record.states = Vec::new();
         self.record.diverged = None;
         // The replay may not have ended, and the next recorded states are those of this build.
-        self.record.build = self.setup.build.unwrap_or_default();
+        if self.foreign_through.is_none() {
+            self.record.build = self.setup.build.unwrap_or_default();
+        }
+        self.on_database_reached(index);
+        self.change_origin(|origin| {
+            origin.on_state_accepted();
+            origin.on_log_replaced();
+        });
         self.forget_stop_state();
         if had_record {
             self.store_record();
@@ -256,7 +328,17 @@ impl StateGuard {
     }
 
     /// Returns when the record is durable, or has failed to become so.
-    fn store_record(&self) {
+    fn store_record(&mut self) {
+        self.record = self.current_record();
         self.setup.file.iter().for_each(|file| file.writer.store(&self.record));
+    }
+
+    /// Stores the record without waiting for the disk, if the member may start threads.
+    fn store_record_soon(&mut self) {
+        if !self.setup.may_start_threads {
+            return self.store_record();
+        }
+        self.record = self.current_record();
+        self.setup.file.iter().for_each(|file| file.store_soon(&self.record));
     }
 }

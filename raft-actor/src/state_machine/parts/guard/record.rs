@@ -11,6 +11,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use raft_actor_core::{DirectoryId, GroupId, LogIndex, LogPosition};
 use serde::{Deserialize, Serialize};
 
+use super::inherited_log::InheritedLog;
+use super::origin::Origin;
 use crate::encoding::StateHash;
 use crate::executable::Build;
 use crate::log_storage::SealedFile;
@@ -42,6 +44,10 @@ pub(super) struct StateRecord {
     /// The fields of replayed commands that the build has not read, each with the first entry that may have it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) skipped: BTreeMap<String, LogIndex>,
+    #[serde(default, skip_serializing_if = "Origin::is_default")]
+    pub(super) origin: Origin,
+    #[serde(default, skip_serializing_if = "InheritedLog::is_default")]
+    pub(super) inherited: InheritedLog,
 }
 
 /// The hash of a state on which a majority of the voters has agreed, or with which this member has stopped.

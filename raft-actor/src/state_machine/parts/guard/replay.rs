@@ -290,6 +290,7 @@ impl StateGuard {
             is_strict: self.setup.is_strict,
             is_binding: replay.is_binding,
             is_accepted: self.is_replay_accepted(),
+            is_rolled_back: self.is_rolled_back,
             regains_field: self.regained_field(&replay).is_some(),
         };
         let mut problem = None;
@@ -306,7 +307,11 @@ impl StateGuard {
                 }
             }
         }
-        let outcome = self.carry_out(decide(findings), machine, &replay, replayed.as_ref(), problem);
+        let decision = decide(findings);
+        if decision == Decision::ContinueAsAccepted {
+            self.change_origin(|origin| origin.on_results_changed(last.position.index));
+        }
+        let outcome = self.carry_out(decision, machine, &replay, replayed.as_ref(), problem);
         self.end_replay(replay, outcome).map(|()| comparison == Comparison::Same)
     }
 
@@ -332,6 +337,10 @@ impl StateGuard {
                 problem,
                 "the replay of the log up to entry {index} cannot be checked: the digest has failed, or \
                 it covers other fields or bytes than in the earlier build"
+            ),
+            Decision::ContinueAfterRollback => tracing::warn!(
+                "the build that this node has run last has applied {entries} differently. This build has answered these commands, so the \
+                 node continues with its results"
             ),
             Decision::ContinueAsAccepted => tracing::warn!(
                 "the replay of {entries} gives another state than before, and this node continues with it, as it was told to"

@@ -16,6 +16,9 @@ pub(super) struct Findings {
     pub(super) is_binding: bool,
     /// Whether the operator has given up the earlier results.
     pub(super) is_accepted: bool,
+    /// Whether the member has returned to the build that has answered the commands. The recorded state is then one that no client was
+    /// given, and the replay is the right one.
+    pub(super) is_rolled_back: bool,
     /// Whether this build reads a field of the replayed commands that the earlier build has skipped.
     pub(super) regains_field: bool,
 }
@@ -28,6 +31,8 @@ pub(super) enum Decision {
     Refuse,
     /// Continue with a warning, because nothing proves a difference.
     ContinueUnchecked,
+    /// Continue with a warning, because the replay has undone what the other build had computed.
+    ContinueAfterRollback,
     /// Continue with a warning, because the operator has accepted the difference.
     ContinueAsAccepted,
     /// Continue with a warning, because the program may store what differs from run to run.
@@ -42,7 +47,8 @@ impl Findings {
     }
 
     fn must_keep_results(self) -> bool {
-        self.is_binding && self.has_digest && !self.is_accepted && !self.has_nothing_to_keep()
+        let are_given_up = self.is_accepted || self.is_rolled_back;
+        self.is_binding && self.has_digest && !are_given_up && !self.has_nothing_to_keep()
     }
 
     /// Returns whether the member should continue from the state of its last stop. Only if it cannot, [`decide`] says how to go on.
@@ -62,6 +68,7 @@ pub(super) fn decide(findings: Findings) -> Decision {
         Comparison::Same => Decision::Continue,
         Comparison::Differs | Comparison::Unknown if findings.has_nothing_to_keep() => Decision::Continue,
         Comparison::Differs if findings.must_keep_results() => Decision::Refuse,
+        Comparison::Differs if findings.is_rolled_back => Decision::ContinueAfterRollback,
         Comparison::Differs if findings.is_accepted => Decision::ContinueAsAccepted,
         Comparison::Differs => Decision::ContinueLeniently,
         // A false alarm is worse than the fault, so only a proven difference stops a member.
@@ -81,6 +88,7 @@ mod tests {
         is_strict: false,
         is_binding: true,
         is_accepted: false,
+        is_rolled_back: false,
         regains_field: false,
     };
     const UNKNOWN: Findings = Findings { comparison: Comparison::Unknown, ..DIFFERS };
@@ -109,6 +117,11 @@ mod tests {
     fn accepted_or_lenient_difference_continues() {
         assert_eq!(judge(Findings { is_accepted: true, ..DIFFERS }), (false, Decision::ContinueAsAccepted));
         assert_eq!(judge(Findings { is_binding: false, ..DIFFERS }), (false, Decision::ContinueLeniently));
+    }
+
+    #[test]
+    fn rollback_keeps_the_replay() {
+        assert_eq!(judge(Findings { is_rolled_back: true, ..DIFFERS }), (false, Decision::ContinueAfterRollback));
     }
 
     #[test]

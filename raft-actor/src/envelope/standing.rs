@@ -1,0 +1,44 @@
+//! What a member says of its state beside a digest. It travels in the carrier, so its names never change.
+
+use serde::{Deserialize, Serialize};
+
+/// Whether a state is the one that clients have seen. An older release sends none, which counts as the default.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Standing {
+    pub(crate) trust: Trust,
+    /// Whether a leader has answered a write from this state since a majority last confirmed it.
+    pub(crate) has_answered: bool,
+}
+
+/// Where several members have one state, the last of their variants counts.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Trust {
+    /// The member has applied a command that a leader with another build has answered, and no check has confirmed the result.
+    Unconfirmed,
+    /// A check has found another state that has answered those commands.
+    Refuted,
+    /// The member had this state in an earlier run, and its present build cannot replay it.
+    Recalled,
+    /// Each command was applied by the build that has answered it, or a check has found the state equal to such a one.
+    #[default]
+    Confirmed,
+}
+
+impl Standing {
+    pub(crate) fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+
+    pub(crate) fn is_confirmed(self) -> bool {
+        match self.trust {
+            Trust::Confirmed | Trust::Recalled => true,
+            Trust::Unconfirmed | Trust::Refuted => false,
+        }
+    }
+
+    /// Returns the standing of a state that two members have.
+    pub(crate) fn merged(self, other: Self) -> Self {
+        Self { trust: self.trust.max(other.trust), has_answered: self.has_answered || other.has_answered }
+    }
+}

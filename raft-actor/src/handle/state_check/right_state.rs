@@ -1,0 +1,68 @@
+//! Decides which of the states in a check is the right one. These functions are pure.
+//!
+//! Members that apply a command by another rule than its leader agree with each other, however many they are. So a majority decides only
+//! if its state is confirmed, or if clients have seen it too. `state_machine/parts/guard/origin.rs` says how a member knows that.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use raft_actor_core::NodeId;
+
+use crate::envelope::{MemberDigest, Standing, Trust};
+
+/// The members that have one digest.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct SharedState {
+    pub(super) members: BTreeSet<NodeId>,
+    pub(super) builds: BTreeSet<u64>,
+    pub(super) standing: Standing,
+}
+
+impl SharedState {
+    /// Returns whether the two states may be compared, because one build has computed both digests.
+    pub(super) fn shares_build_with(&self, other: &Self) -> bool {
+        !self.builds.is_disjoint(&other.builds)
+    }
+
+    /// Returns whether this state, which most voters have, may stop a member with the `other` one.
+    pub(super) fn may_outvote(&self, other: &Self) -> bool {
+        self.standing.is_confirmed() || self.standing.has_answered || !other.is_in_use()
+    }
+
+    /// Returns whether clients have seen this state, or it is one that they may have seen.
+    fn is_in_use(&self) -> bool {
+        self.standing.is_confirmed() || self.standing.has_answered
+    }
+}
+
+/// Groups the members that have given a digest by their states.
+pub(super) fn states_of(digests: &BTreeMap<NodeId, MemberDigest>) -> Vec<SharedState> {
+    let mut states = BTreeMap::new();
+    for (&member, &digest) in digests {
+        let MemberDigest::Ready { build, hash, standing } = digest else { continue };
+        let state =
+            states.entry(hash).or_insert(SharedState { members: BTreeSet::new(), builds: BTreeSet::new(), standing });
+        state.members.insert(member);
+        state.builds.insert(build);
+        state.standing = state.standing.merged(standing);
+    }
+    states.into_values().collect()
+}
+
+/// Returns the state that is right whatever most voters have. It alone has answered writes, and each other state comes from commands that
+/// were applied by another build than the one that has answered them.
+pub(super) fn only_acknowledged(states: &[SharedState]) -> Option<&SharedState> {
+    let mut in_use = states.iter().filter(|state| state.is_in_use());
+    let state = in_use.next().filter(|_| in_use.next().is_none())?;
+    // A crash lets a member forget that it has answered. The refuted members then remember it.
+    let has_refuted = states.iter().any(|other| other.standing.trust == Trust::Refuted);
+    let has_rival = states.iter().any(|other| other != state && other.shares_build_with(state));
+    let has_answered = state.standing.has_answered || has_refuted;
+    (state.standing.trust == Trust::Confirmed && has_answered && has_rival).then_some(state)
+}
+
+/// Returns whether a repair from the state of the `majority` keeps all that clients have seen.
+pub(super) fn is_majority_right(majority: &SharedState, states: &[SharedState]) -> bool {
+    let has_answering_rival = states.iter().any(|other| other != majority && other.standing.has_answered);
+    let has_confirmed_rival = states.iter().any(|other| other != majority && other.standing.is_confirmed());
+    !has_answering_rival && (majority.standing.is_confirmed() || (majority.is_in_use() && !has_confirmed_rival))
+}

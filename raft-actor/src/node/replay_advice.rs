@@ -1,0 +1,125 @@
+//! Keeps the advice of a member that has refused its replay true while the cluster changes.
+//!
+//! The earlier build is the way back only while no other build has answered writes, because it would apply those by its own rules. So the
+//! member asks the leader for its standing, and advises a repair if the leader serves with another build.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use raft_actor_core::{NodeId, Time};
+
+use super::MemberSetup;
+use super::context::{Order, PartContext};
+use super::parts::{Part, RoleChange};
+use crate::envelope::{Carried, Standing};
+use crate::executable::PeerExecutables;
+use crate::handle::CannotApplyCause;
+use crate::state_machine::guard::{RecentDigests, RefusedReplay, WayOn};
+
+const ASK_EVERY: Duration = Duration::from_secs(1);
+
+pub(crate) struct ReplayAdvice {
+    refused: Option<Box<RefusedReplay>>,
+    way_on: WayOn,
+    ask_at: Time,
+    own: Option<Arc<RecentDigests>>,
+    executables: Arc<PeerExecutables>,
+}
+
+/// Returns the way on, given the answer of the member `peer`. `is_earlier_build`: whether it runs the build that the replay needs.
+fn choose(peer: NodeId, is_earlier_build: bool, serves: bool, standing: Standing) -> WayOn {
+    if is_earlier_build {
+        WayOn::EarlierBuild
+    } else if serves && standing.is_confirmed() {
+        WayOn::RepairFrom(peer)
+    } else if serves || standing.has_answered {
+        WayOn::LookAt(peer)
+    } else {
+        WayOn::EarlierBuild
+    }
+}
+
+impl ReplayAdvice {
+    pub(super) fn begin(&mut self, refused: Box<RefusedReplay>) {
+        self.refused = Some(refused);
+        self.way_on = WayOn::EarlierBuild;
+        self.ask_at = Time::ZERO;
+    }
+
+    /// Tells a member that has refused its replay whether this one serves. `is_replaying`: whether that is still open.
+    pub(super) fn answer(&self, cx: &PartContext<'_>, asker: NodeId, is_replaying: bool) {
+        if let Some(own) = self.own.as_ref().filter(|_| !is_replaying) {
+            cx.send(asker, Carried::Standing { serves: cx.condition.cannot_apply.is_none(), standing: own.standing() });
+        }
+    }
+
+    pub(super) fn on_answer(&mut self, cx: &mut PartContext<'_>, from: NodeId, serves: bool, standing: Standing) {
+        let Some(refused) = self.refused.as_ref().filter(|_| self.is_needed(cx)) else { return };
+        // A member that the advice names keeps that place until it says otherwise itself, or another one serves.
+        if !serves && self.way_on.member().is_some_and(|named| named != from) {
+            return;
+        }
+        let executable = self.executables.other_than_own(from);
+        let way_on = choose(from, executable == Some(refused.earlier), serves, standing);
+        if std::mem::replace(&mut self.way_on, way_on) != way_on {
+            cx.order(Order::Advise(Box::new(refused.with_advice(way_on))));
+        }
+    }
+
+    fn is_needed(&self, cx: &PartContext<'_>) -> bool {
+        let cause = cx.condition.cannot_apply.as_ref().map(|entry| entry.cause);
+        self.refused.is_some() && cause == Some(CannotApplyCause::ReplayDiffers)
+    }
+
+    pub(super) fn run(&mut self, cx: &PartContext<'_>) {
+        if !self.is_needed(cx) || cx.now < self.ask_at {
+            return;
+        }
+        self.ask_at = cx.now.after(ASK_EVERY);
+        let members = cx.raft.log().configuration();
+        let named = self.way_on.member().filter(|named| members.is_member(*named));
+        let leader = cx.raft.leader().filter(|leader| *leader != cx.node() && Some(*leader) != named);
+        for member in leader.into_iter().chain(named) {
+            cx.send(member, Carried::AsksStanding);
+        }
+    }
+}
+
+impl Part for ReplayAdvice {
+    fn from_setup(setup: &MemberSetup) -> Self {
+        Self {
+            refused: None,
+            way_on: WayOn::EarlierBuild,
+            ask_at: Time::ZERO,
+            own: setup.digests.clone(),
+            executables: Arc::clone(&setup.executables),
+        }
+    }
+
+    fn next_deadline(&self, cx: &PartContext<'_>) -> Time {
+        if self.is_needed(cx) { self.ask_at } else { Time::NEVER }
+    }
+
+    fn on_role_change(&mut self, _: &RoleChange) {
+        self.ask_at = Time::ZERO;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::envelope::Trust;
+
+    const PEER: NodeId = NodeId::new(3);
+
+    #[test]
+    fn earlier_build_is_advised_only_if_no_other_build_has_answered() {
+        let confirmed = Standing::default();
+        let unconfirmed = Standing { trust: Trust::Unconfirmed, has_answered: false };
+        assert_eq!(choose(PEER, true, true, confirmed), WayOn::EarlierBuild);
+        assert_eq!(choose(PEER, false, true, confirmed), WayOn::RepairFrom(PEER));
+        assert_eq!(choose(PEER, false, true, unconfirmed), WayOn::LookAt(PEER));
+        assert_eq!(choose(PEER, false, false, unconfirmed), WayOn::EarlierBuild);
+        assert_eq!(choose(PEER, false, false, Standing { has_answered: true, ..unconfirmed }), WayOn::LookAt(PEER));
+    }
+}

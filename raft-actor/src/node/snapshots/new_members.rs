@@ -1,0 +1,86 @@
+//! Lets a new member begin with a snapshot if its replay could give another state than the group has.
+//!
+//! A leader's own build gets the leader's state from the leader's snapshot and log, once the entries that an earlier build has applied have
+//! left that log. Nothing says so of another build. So the leader first compacts its log, and ignores the member's request for the first
+//! entries until then. To the core, that is a loss in the network. A member with the leader's build causes no snapshot, because a later
+//! start would load it, and so reset the fields that serde skips.
+
+use std::sync::Arc;
+
+use litemap::LiteMap;
+use raft_actor_core::{LogIndex, NodeId};
+
+use crate::executable::PeerExecutables;
+use crate::node::context::{Order, PartContext};
+use crate::node::parts::{Part, RoleChange};
+use crate::node::{MemberSetup, MembersChanged};
+
+pub(crate) struct NewMembers {
+    executables: Arc<PeerExecutables>,
+    may_take_snapshots: bool,
+    /// The last entry that not even this build may replay.
+    unreplayable_through: LogIndex,
+    /// For each new member with another build, the last entry that it must not replay. It does not rise, so that the wait ends.
+    joined_at: LiteMap<NodeId, LogIndex>,
+}
+
+impl NewMembers {
+    /// A replay through this entry would give another state than this member has.
+    pub(in crate::node) fn on_replay_ended(&mut self, through: LogIndex) {
+        self.unreplayable_through = self.unreplayable_through.max(through);
+    }
+
+    /// The node has another disk, which may be new too.
+    pub(in crate::node) fn forget(&mut self, peer: NodeId) {
+        self.joined_at.remove(&peer);
+    }
+
+    /// Returns whether this leader may hear that `peer` has no commands yet. If not, it compacts its log, and the peer says so again.
+    /// `has_unapplied_noop`: whether the leader has yet to apply the entries of its predecessors.
+    pub(in crate::node) fn may_catch_up(
+        &mut self,
+        cx: &mut PartContext<'_>,
+        peer: NodeId,
+        has_unapplied_noop: bool,
+    ) -> bool {
+        if !self.may_take_snapshots {
+            return true;
+        }
+        if has_unapplied_noop {
+            // A voter without entries is a late founder, and the no-op may need its vote.
+            return cx.raft.log().configuration().voter_sets().any(|voters| voters.contains(&peer));
+        }
+        if self.executables.other_than_own(peer).is_some() && !self.joined_at.contains_key(&peer) {
+            tracing::info!(node = %cx.node(), group = %cx.group(),
+                "node {peer} is new and runs another build, so it gets a snapshot in place of the log");
+            self.joined_at.insert(peer, cx.raft.commit());
+        }
+        let through = self.joined_at.get(&peer).copied().unwrap_or_default().max(self.unreplayable_through);
+        if cx.raft.log().base().index >= through {
+            return true;
+        }
+        if cx.raft.applied() >= through {
+            cx.order(Order::CompactThrough(through));
+        }
+        false
+    }
+}
+
+impl Part for NewMembers {
+    fn from_setup(setup: &MemberSetup) -> Self {
+        Self {
+            executables: Arc::clone(&setup.executables),
+            may_take_snapshots: setup.may_take_snapshots,
+            unreplayable_through: setup.inherited_through,
+            joined_at: LiteMap::new(),
+        }
+    }
+
+    fn on_role_change(&mut self, _: &RoleChange) {
+        self.joined_at = LiteMap::new();
+    }
+
+    fn on_members_change(&mut self, change: &MembersChanged) {
+        self.joined_at.retain(|peer, _| !change.left.contains(peer));
+    }
+}

@@ -1,0 +1,231 @@
+//! Whether a member's state is the one that clients have seen. This is pure code.
+//!
+//! The leader answers a write, so clients see what the leader's build computes. A member that applies the command with another build may
+//! get another state, and so may any number of members. Their equal digests then prove nothing. So each member notes whether it has
+//! applied such a command, and whether it has answered one itself. A check compares these [standings](Standing) beside the digests.
+//!
+//! A member that misses a term takes its leader for the last one that it has known. If that is wrong, the member has not answered these
+//! commands either, so its state cannot win against one that has.
+
+use raft_actor_core::{LogIndex, LogPosition, Term};
+use serde::{Deserialize, Serialize};
+
+use crate::envelope::{Standing, Trust};
+use crate::executable::Executable;
+
+/// What a member knows about the builds that have answered the commands in its state. It is a part of the member's record.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Origin {
+    /// The executable of the leaders from the term `since` on. `None` stands for the member's own build.
+    leader: Option<Executable>,
+    since: Term,
+    /// The same for the leaders before that term.
+    earlier_leader: Option<Executable>,
+    /// The earlier executable of this member, as long as no other one has answered a command. Its replay gives what clients have seen.
+    rolls_back_to: Option<Executable>,
+    /// A command that another build has answered, unless a later check has confirmed the state.
+    unconfirmed_at: Option<LogIndex>,
+    /// A command that a member with this state has answered, unless a later check has confirmed the state.
+    answered_at: Option<LogIndex>,
+    /// Whether a check has found that another state has answered the commands.
+    is_refuted: bool,
+    /// The last term in which this member has led, in this run.
+    #[serde(skip)]
+    led: Option<Term>,
+}
+
+impl Origin {
+    pub(super) fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// Returns what is worth storing.
+    pub(super) fn for_record(self) -> Self {
+        Self { led: None, ..self }
+    }
+
+    /// Returns whether a crash must not bring back `stored`. The other differences would cost a write for each check.
+    pub(super) fn has_outdated(&self, stored: &Self) -> bool {
+        let essence = |origin: &Self| (origin.leader, origin.rolls_back_to, origin.standing().trust);
+        let has_lost_answer = stored.answered_at.is_some() && self.answered_at.is_none();
+        let has_new_answer = stored.answered_at.is_none() && self.answered_at.is_some();
+        essence(self) != essence(stored) || has_lost_answer || (has_new_answer && self.unconfirmed_at.is_some())
+    }
+
+    pub(super) fn standing(&self) -> Standing {
+        let trust = if self.is_refuted {
+            Trust::Refuted
+        } else if self.unconfirmed_at.is_some() {
+            Trust::Unconfirmed
+        } else {
+            Trust::Confirmed
+        };
+        Standing { trust, has_answered: self.answered_at.is_some() }
+    }
+
+    /// Returns whether this executable has answered all commands since the member last ran it.
+    pub(super) fn is_rollback_to(&self, executable: Executable) -> bool {
+        self.rolls_back_to == Some(executable)
+    }
+
+    /// Returns the origin for a run of the build `own`, which follows one of the build `earlier`.
+    pub(super) fn for_another_build(self, earlier: Executable, own: Executable) -> Self {
+        let renamed = |leader: Option<Executable>| match leader {
+            None => Some(earlier),
+            Some(other) => (other != own).then_some(other),
+        };
+        let rolls_back_to = if self.is_rollback_to(own) {
+            None
+        } else if self.rolls_back_to.is_some() && self.rolls_back_to == self.leader {
+            self.rolls_back_to
+        } else {
+            // Two builds in one executable differ only in their types, which other members do not learn.
+            (earlier != own).then_some(earlier)
+        };
+        Self { leader: renamed(self.leader), earlier_leader: renamed(self.earlier_leader), rolls_back_to, ..self }
+    }
+
+    /// Another member leads in this term. `executable` is `None` if it has this member's build.
+    pub(super) fn on_leader(&mut self, term: Term, executable: Option<Executable>) {
+        if executable != self.leader {
+            self.earlier_leader = self.leader;
+            self.leader = executable;
+            self.since = term;
+        }
+    }
+
+    pub(super) fn on_elected(&mut self, term: Term) {
+        self.on_leader(term, None);
+        self.led = Some(term);
+    }
+
+    /// The member applies a command that no recorded state covers. Further ones of this term need no call until the next check.
+    pub(super) fn on_command(&mut self, position: LogPosition) {
+        let answerer = if position.term >= self.since { self.leader } else { self.earlier_leader };
+        if answerer.is_some() {
+            self.unconfirmed_at = Some(position.index);
+        }
+        if answerer != self.rolls_back_to {
+            self.rolls_back_to = None;
+        }
+        if self.led == Some(position.term) {
+            self.answered_at = Some(position.index);
+        }
+    }
+
+    /// Most voters had this member's state at the check with this index. `shared` is the standing of that state.
+    pub(super) fn on_agreement(&mut self, check: LogIndex, shared: Standing) {
+        if shared.is_confirmed() {
+            self.unconfirmed_at.take_if(|index| *index < check);
+            self.answered_at.take_if(|index| *index < check);
+            self.is_refuted = false;
+        } else if shared.has_answered {
+            // The member that has answered may be absent from a later check.
+            self.answered_at.get_or_insert(check);
+        }
+    }
+
+    /// The operator has accepted other results for the commands through this entry. No client has seen those.
+    pub(super) fn on_results_changed(&mut self, through: LogIndex) {
+        self.unconfirmed_at = Some(through);
+        self.answered_at = None;
+    }
+
+    pub(super) fn refute(&mut self) {
+        self.is_refuted = true;
+    }
+
+    /// The operator has chosen the present state, or it comes from a snapshot of another member.
+    pub(super) fn on_state_accepted(&mut self) {
+        self.unconfirmed_at = None;
+        self.answered_at = None;
+        self.is_refuted = false;
+    }
+
+    /// A snapshot has replaced the log, so a later replay has only commands of the present leader and of later ones.
+    pub(super) fn on_log_replaced(&mut self) {
+        self.rolls_back_to = self.leader;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const OLD: Executable = Executable::new(1);
+    const NEW: Executable = Executable::new(2);
+    const CONFIRMED: Standing = Standing { trust: Trust::Confirmed, has_answered: false };
+    const UNCONFIRMED: Standing = Standing { trust: Trust::Unconfirmed, has_answered: false };
+
+    fn at(term: u64, index: u64) -> LogPosition {
+        LogPosition::new(Term::new(term), LogIndex::new(index))
+    }
+
+    /// A follower was upgraded, and has applied a command of the old leader.
+    fn upgraded_follower() -> Origin {
+        let mut origin = Origin::default().for_another_build(OLD, NEW);
+        origin.on_leader(Term::new(2), Some(OLD));
+        origin.on_command(at(2, 10));
+        origin
+    }
+
+    #[test]
+    fn one_build_leaves_nothing_to_store() {
+        let mut origin = Origin::default();
+        origin.on_leader(Term::new(2), None);
+        origin.on_command(at(2, 10));
+        assert!(origin.is_default());
+    }
+
+    #[test]
+    fn command_of_another_build_needs_a_confirmed_state_to_agree() {
+        let mut origin = upgraded_follower();
+        origin.on_agreement(LogIndex::new(11), UNCONFIRMED);
+        assert_eq!(origin.standing(), UNCONFIRMED);
+        origin.on_agreement(LogIndex::new(9), CONFIRMED);
+        assert_eq!(origin.standing(), UNCONFIRMED, "that check came before the command");
+        origin.on_agreement(LogIndex::new(11), CONFIRMED);
+        assert_eq!(origin.standing(), CONFIRMED);
+    }
+
+    #[test]
+    fn command_of_an_earlier_term_belongs_to_the_earlier_leader() {
+        let mut origin = Origin::default().for_another_build(OLD, NEW);
+        origin.on_elected(Term::new(3));
+        origin.on_command(at(2, 10));
+        assert_eq!(origin.standing(), UNCONFIRMED);
+    }
+
+    #[test]
+    fn rollback_ends_when_the_new_build_answers_a_command() {
+        let mut origin = upgraded_follower();
+        origin.on_elected(Term::new(3));
+        assert!(origin.is_rollback_to(OLD), "an election answers nothing");
+        origin.on_command(at(3, 12));
+        assert!(!origin.is_rollback_to(OLD));
+        assert!(origin.standing().has_answered);
+    }
+
+    #[test]
+    fn rollback_passes_a_second_upgrade() {
+        let corrected = upgraded_follower().for_another_build(NEW, Executable::new(3));
+        assert!(corrected.is_rollback_to(OLD));
+    }
+
+    #[test]
+    fn after_a_rollback_the_old_leader_has_the_own_build() {
+        let mut origin = upgraded_follower().for_another_build(NEW, OLD);
+        origin.on_agreement(LogIndex::new(11), CONFIRMED);
+        origin.on_command(at(2, 12));
+        assert_eq!(origin.standing(), CONFIRMED);
+    }
+
+    #[test]
+    fn refuted_members_do_not_confirm_each_other() {
+        let mut origin = upgraded_follower();
+        origin.refute();
+        origin.on_agreement(LogIndex::new(11), Standing { trust: Trust::Refuted, has_answered: false });
+        assert_eq!(origin.standing().trust, Trust::Refuted);
+    }
+}
