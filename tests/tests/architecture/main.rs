@@ -99,7 +99,7 @@ fn framework_does_not_depend_on_its_transports() {
 }
 
 /// The modules of the framework, from the bottom to the top.
-const MODULE_ORDER: &str = "revision remedy manual group tasks executable latency metrics clock registry busy_poll encoding member_recipient events envelope observer \
+const MODULE_ORDER: &str = "revision remedy manual group tasks registry executable latency metrics clock busy_poll encoding member_recipient events envelope observer \
     transport log_storage machine_errors history callers state_machine messages collections attributes client recovery backup \
     handle replication node host remote extension local_cluster test_counter web prelude";
 

@@ -2,9 +2,7 @@
 
 use std::sync::Arc;
 
-use raft_actor_core::{
-    AppendOutcome, Input, InstallSnapshot, LocalChange, Message as RaftMessage, NodeId, SenderObjection,
-};
+use raft_actor_core::{Input, InstallSnapshot, LocalChange, Message as RaftMessage, NodeId, SenderObjection};
 
 use super::Member;
 use crate::envelope::{Carried, CompactMessage, Forward, ForwardKind, PeerAnswer, PeerMessage, PeerQuestion};
@@ -257,10 +255,7 @@ impl Member {
             }
         }
         let cx = context!(self, turn);
-        if let RaftMessage::AppendEntriesReply(reply) = &message
-            && matches!(reply.outcome, AppendOutcome::Conflict { hint, .. } if hint.index.get() <= 1)
-            && cx.is_leader()
-            && reply.term == cx.raft.term()
+        if cx.raft.is_request_for_whole_log(&message)
             && self.log_time.has_commands()
             && !self.parts.new_members().may_catch_up(cx, from, self.proposals.has_unapplied_noop())
         {

@@ -48,7 +48,7 @@ impl NewMembers {
         }
         if has_unapplied_noop {
             // A voter without entries is a late founder, and the no-op may need its vote.
-            return cx.raft.log().configuration().voter_sets().any(|voters| voters.contains(&peer));
+            return !cx.raft.log().configuration().learners.contains(&peer);
         }
         if self.executables.other_than_own(peer).is_some() && !self.joined_at.contains_key(&peer) {
             tracing::info!(node = %cx.node(), group = %cx.group(),
