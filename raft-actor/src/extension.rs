@@ -34,6 +34,7 @@ pub use crate::state_machine::backlog::Backlog;
 pub use crate::state_machine::hooks::{Declaration, Hooks};
 pub use crate::state_machine::key_table::{FirstUse, KeyTable};
 pub use crate::state_machine::nesting::Nesting;
+pub use crate::state_machine::rollback::Rollback;
 pub use crate::state_machine::variants::is_unknown_variant;
 
 /// Encodes a value that a command carries as binary data. An idempotency key and the command `log` then see the value, not its bytes.
@@ -48,4 +49,9 @@ pub fn nest<T: Serialize + DeserializeOwned + Send>(mut value: T) -> Result<Byte
 /// Returns the encoded value in what [`nest`] has returned.
 pub fn nested(data: &[u8]) -> Option<&[u8]> {
     encoding::split_nested(data).map(|(_, encoded)| encoded)
+}
+
+/// Returns the name of a `HashMap` or a `HashSet` among the parts of this type. Its order differs each time that it is decoded.
+pub fn hash_table_within<T: DeserializeOwned>() -> Option<&'static str> {
+    crate::attributes::hash_table_within::<T>()
 }

@@ -1,19 +1,22 @@
 //! Runs the calls of [Rust functions](crate::Function).
 //!
 //! **The log decides whether a function runs.** Each leader's note lists its functions. All members refuse the call of any other one.
-//! A member that lacks a listed function, or cannot decode its arguments, halts. Nothing catches a panic, because a corrected build
-//! would replay that call with success.
+//! A member that lacks a listed function, or cannot decode its arguments, halts. [`builds`](crate::builds) has these rules.
+//!
+//! **A panic in a supervised program is a refusal**, like an error that the function returns. So its correction is a changed rule. A member
+//! that is not supervised stops instead, and has committed nothing of the call.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use raft_actor::Bytes;
 use raft_actor::remote::Malformed;
 use rusqlite::{Connection, Result, ffi};
 
 use crate::connection::{GuardedConnection, RESULT_BYTES_MAX};
-use crate::errors::{SqlError, error, unless_refused};
+use crate::errors::{Cause, SqlError, error, unless_refused};
 use crate::functions::BYTES_PER_STEP;
 use crate::{Rows, Statement, Value};
 
@@ -28,6 +31,9 @@ pub(crate) type Returned = Result<Result<Bytes, Bytes>, Malformed>;
 /// A function without its types.
 pub(crate) trait Callable: Send + Sync + std::panic::RefUnwindSafe {
     fn since(&self) -> u32;
+    fn only_deletes(&self) -> bool;
+    /// Searches the type of the arguments, which is slow.
+    fn hash_table(&self) -> Option<&'static str>;
     fn takes(&self, arguments: &[u8]) -> bool;
     fn call(&self, transaction: &mut Transaction<'_>, arguments: &[u8]) -> Returned;
 }
@@ -44,6 +50,8 @@ pub struct Transaction<'a> {
     /// The error that has ended the transaction, and what the function was told of it.
     ended: Option<(rusqlite::Error, SqlError)>,
     late_statements: u32,
+    /// Whether the function could not parse some rows.
+    has_misfit: Arc<AtomicBool>,
 }
 
 /// Unwinds a function that ignores the end of its transaction.
@@ -72,7 +80,8 @@ impl Transaction<'_> {
             ..SqlError::of(error)
         };
         match result {
-            Ok(result) => result.map_err(|error| describe(&error)),
+            Ok(Ok(rows)) => Ok(Rows { has_misfit: Some(Arc::clone(&self.has_misfit)), ..rows }),
+            Ok(Err(error)) => Err(describe(&error)),
             Err(error) => {
                 let refusal = describe(&error);
                 self.ended = Some((error, refusal.clone()));
@@ -95,13 +104,18 @@ impl std::fmt::Debug for Transaction<'_> {
 
 /// The functions of this build.
 #[derive(Clone, Default)]
-pub(crate) struct Functions(pub(crate) Arc<BTreeMap<&'static str, Arc<dyn Callable>>>);
+pub(crate) struct Functions {
+    pub(crate) by_name: Arc<BTreeMap<&'static str, Arc<dyn Callable>>>,
+    /// Whether a panic fails only its call.
+    pub(crate) undoes_panics: bool,
+}
 
 impl Functions {
     /// Fails if a statement calls one of these functions with arguments that it does not take.
     pub(crate) fn check_arguments(&self, statements: &[Statement]) -> Result<(), String> {
         let mut calls = statements.iter().filter_map(Statement::as_call);
-        match calls.find(|(name, arguments)| self.0.get(name).is_some_and(|function| !function.takes(arguments))) {
+        match calls.find(|(name, arguments)| self.by_name.get(name).is_some_and(|function| !function.takes(arguments)))
+        {
             Some((name, _)) => Err(format!(
                 "this build cannot decode the arguments of the function {name}. Check their serde attributes; a new field needs #[serde(default)]"
             )),
@@ -116,17 +130,32 @@ impl Functions {
         (name, arguments): (&str, &[u8]),
         run: RunStatement<'_>,
     ) -> Result<Rows> {
-        let function = self.0.get(name).ok_or_else(|| error(ffi::SQLITE_ERROR, unknown(name, "this build")))?;
+        let function = self.by_name.get(name).ok_or_else(|| error(ffi::SQLITE_ERROR, unknown(name, "this build")))?;
         let version = version_of(&connection.db)?;
-        let mut transaction = Transaction { connection, run, version, statements: 0, ended: None, late_statements: 0 };
+        let has_misfit = Arc::default();
+        let mut transaction =
+            Transaction { connection, run, version, statements: 0, ended: None, late_statements: 0, has_misfit };
+        // The framework logs the panics of a supervised program.
         let returned = catch_unwind(AssertUnwindSafe(|| function.call(&mut transaction, arguments)));
+        let misses_schema = transaction.has_misfit.load(Relaxed);
+        if misses_schema {
+            connection.hooks.lock().details.cause = Some(Cause::FunctionMissesSchema);
+        }
         // All members that get here have ended at the same statement, or will run the function again. So nothing after it counts,
         // not even the panic of an `unwrap`.
         if let Some((error, refusal)) = transaction.ended {
             connection.hooks.lock().details.statement = refusal.statement;
             return Err(error);
         }
-        match returned.unwrap_or_else(|panic| resume_unwind(panic)) {
+        let returned = match returned {
+            Ok(returned) => returned,
+            Err(panic) if !self.undoes_panics => resume_unwind(panic),
+            Err(_) => {
+                connection.hooks.lock().details.cause = Some(Cause::Panic { misses_schema });
+                return Err(error(ffi::SQLITE_CONSTRAINT_FUNCTION, format!("the function {name} has panicked")));
+            }
+        };
+        match returned {
             Err(reason) => {
                 Err(error(ffi::SQLITE_MISMATCH, format!("a value of the function {name} is refused: {reason}")))
             }
@@ -134,7 +163,8 @@ impl Functions {
                 Err(error(ffi::SQLITE_TOOBIG, format!("the result of the function {name} takes more than 16 MiB")))
             }
             Ok(Ok(blob)) => {
-                Ok(Rows { columns: vec!["result".to_owned()], rows: vec![vec![Value::Blob { blob }]], changed: 0 })
+                let rows = vec![vec![Value::Blob { blob }]];
+                Ok(Rows { columns: vec!["result".to_owned()], rows, changed: 0, has_misfit: None })
             }
             Ok(Err(returned)) => {
                 connection.hooks.lock().details.returned = Some(returned);

@@ -14,6 +14,7 @@ use rusqlite::{Batch, Connection, ErrorCode, OpenFlags, Result, ffi};
 use crate::errors::{ErrorDetails, error, may_be_local, refusal, unless_refused};
 use crate::functions::Inputs;
 use crate::guard::{Guard, Mode, StatementFacts};
+use crate::hash_order::GivenIds;
 use crate::large_values::{LargeValues, RUNNING};
 use crate::{Rows, Statement, Value, catalog, math};
 
@@ -40,6 +41,7 @@ pub(crate) struct Hooks {
     /// How many more rows the statements may change, if they have a limit. It is negative once they have exceeded that.
     pub(crate) rows_left: Option<i64>,
     pub(crate) details: ErrorDetails,
+    pub(crate) given_ids: GivenIds,
     pub(crate) caller: Option<ReadCaller>,
     /// The tables that hold the largest rowid without `AUTOINCREMENT`, and those in which a statement has written it.
     pub(crate) full_tables: BTreeSet<String>,
@@ -181,6 +183,7 @@ impl GuardedConnection {
             columns,
             rows,
             changed: if self.db.total_changes() == changed_before { 0 } else { self.db.changes() },
+            has_misfit: None,
         })
     }
 

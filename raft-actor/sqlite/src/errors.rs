@@ -20,6 +20,20 @@ pub struct SqlError {
     /// The encoded error that a function has returned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) returned: Option<Bytes>,
+    /// Only the state machine sees this. It takes the value out before it returns the error.
+    #[serde(skip)]
+    pub(crate) cause: Option<Cause>,
+}
+
+/// Why a command that was refused may succeed later.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Cause {
+    /// A statement of the command does not fit the tables, for example because it names a missing column.
+    StatementMissesSchema,
+    /// A statement of a function does not fit the tables, or its rows do not fit the function's type. Another build may run other code.
+    FunctionMissesSchema,
+    /// A function has panicked, perhaps because it has missed the schema.
+    Panic { misses_schema: bool },
 }
 
 impl fmt::Display for SqlError {
@@ -41,15 +55,16 @@ impl From<SqlError> for String {
 pub(crate) struct ErrorDetails {
     pub(crate) statement: Option<String>,
     pub(crate) returned: Option<Bytes>,
+    pub(crate) cause: Option<Cause>,
 }
 
 impl SqlError {
     pub(crate) fn new(code: i32, message: String) -> Self {
-        Self { code, message, statement: None, returned: None }
+        Self { code, message, statement: None, returned: None, cause: None }
     }
 
-    pub(crate) fn with(self, ErrorDetails { statement, returned }: ErrorDetails) -> Self {
-        Self { statement, returned, ..self }
+    pub(crate) fn with(self, ErrorDetails { statement, returned, cause }: ErrorDetails) -> Self {
+        Self { statement, returned, cause, ..self }
     }
 
     pub(crate) fn of(error: &Error) -> Self {

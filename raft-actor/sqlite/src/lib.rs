@@ -19,6 +19,7 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
+mod builds;
 mod calls;
 mod catalog;
 mod connection;
@@ -28,6 +29,7 @@ mod errors;
 mod exchange;
 mod functions;
 mod guard;
+mod hash_order;
 mod large_values;
 mod machine;
 mod math;

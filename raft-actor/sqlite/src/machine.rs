@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use raft_actor::extension::Rollback;
 use raft_actor::revision;
 use raft_actor::state_machine::{DamageReporter, MachineStart, Preamble, PreambleOutcome, Reader};
 use raft_actor::{ApplyContext, Digest, OnDisk, Records, Snapshot, StateMachine};
@@ -14,6 +15,7 @@ use rusqlite::{Connection, OpenFlags, OptionalExtension, Result, ffi};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::calls::Callable;
 use crate::connection::open_plain;
 use crate::damage::DamageWatch;
 use crate::errors::{Failure, error};
@@ -27,9 +29,8 @@ use crate::readers::Readers;
 use crate::rules::Transaction;
 use crate::settings::{Note, Settings, applied_migrations};
 use crate::space::Space;
-use crate::sql_text::only_deletes;
 use crate::writer::{Plan, Setup, Writer};
-use crate::{Function, Rows, SqlError, Statement, calls, catalog, digest};
+use crate::{Function, Rows, SqlError, Statement, catalog, digest};
 
 pub(crate) const FILE: &str = "state.db";
 pub(crate) const WAL_FILE: &str = "state.db-wal";
@@ -50,7 +51,7 @@ const DEFERRED_MAX: usize = 64;
 /// [`OnDisk`] itself, it must pass on all methods: without preambles, its group keeps the rules of version 0.1.2. Each of its commands
 /// has a commit of its own, and can apply one list of statements. A query in its `apply` sees all earlier commands, but not this one.
 pub struct Sqlite {
-    readers: Arc<Readers>,
+    pub(crate) readers: Arc<Readers>,
     pub(crate) writer: Writer,
     pub(crate) directory: PathBuf,
     pub(crate) damage: DamageWatch,
@@ -58,7 +59,12 @@ pub struct Sqlite {
     pub(crate) own: Note,
     /// `None` in a database of version 0.1.2.
     pub(crate) settings: Option<Settings>,
+    /// Whether the next commit has to write the settings.
+    pub(crate) has_unwritten_settings: bool,
     pub(crate) applied_migrations: usize,
+    pub(crate) is_supervised: bool,
+    /// The functions whose arguments have a hash table.
+    unordered_functions: Vec<&'static str>,
     /// Each snapshot or digest in progress has a clone.
     pub(crate) frozen: Arc<()>,
     /// The writer's generation when the readers were renewed.
@@ -116,7 +122,10 @@ impl Sqlite {
             damage,
             own: Note { schema: Some(schema.to_owned()), flags: flags_in(schema), ..Note::default() },
             settings: None,
+            has_unwritten_settings: false,
             applied_migrations: 0,
+            is_supervised: false,
+            unordered_functions: Vec::new(),
             frozen: Arc::default(),
             readers_generation: 0,
             commits: 0,
@@ -159,8 +168,7 @@ impl Sqlite {
             self.own.engine.functions.insert(name.to_owned(), since).is_none(),
             "two functions have the name {name}"
         );
-        Arc::make_mut(&mut self.writer.functions.0).insert(name, Arc::new(function));
-        self.readers.set_functions(self.writer.functions.clone());
+        self.add_function(name, Arc::new(function));
         self
     }
 
@@ -179,6 +187,18 @@ impl Sqlite {
     pub fn with_compatible_sqlite(mut self, version: &str) -> Self {
         self.own.engine.accepted.push(version.to_owned());
         self
+    }
+
+    fn add_function(&mut self, name: &'static str, function: Arc<dyn Callable>) {
+        if let Some(table) = function.hash_table() {
+            tracing::warn!(
+                "the function {name} takes {table}, whose order differs between members. If it goes through the entries, let it take a \
+                 BTreeMap or a BTreeSet"
+            );
+            self.unordered_functions.push(name);
+        }
+        Arc::make_mut(&mut self.writer.functions.by_name).insert(name, function);
+        self.readers.set_functions(self.writer.functions.clone());
     }
 
     fn check_migrations(&self) -> io::Result<()> {
@@ -248,32 +268,6 @@ impl Sqlite {
         self.readers.set_pending_migration((next <= self.own.migrations.len()).then(|| refusal.unwrap_or_else(waits)));
     }
 
-    /// Returns why all members refuse the calls among these statements, if they do. Fails if only this build cannot run the command.
-    fn judge_build(&self, ctx: &ApplyContext<'_>, statements: &[Statement]) -> Result<Option<String>, String> {
-        let leader = self.settings.as_ref().and_then(|settings| settings.leader.as_ref()).unwrap_or(&self.own.engine);
-        self.own.engine.check_fits(leader)?;
-        let mut calls = statements.iter().filter_map(Statement::as_call);
-        let refusal = calls.clone().find_map(|(name, arguments)| match leader.functions.get(name) {
-            _ if !old_rules::has_functions(ctx.revision()) => Some(
-                "a function needs all members to run version 0.1.4 or later, with no limit on the version of commands; see \
-                 docs/operate/UPGRADING.md"
-                    .to_owned(),
-            ),
-            Some(_) if arguments.is_empty() => {
-                Some(format!("the arguments of {name} cannot be encoded; check their serde attributes"))
-            }
-            Some(&since) => (since as usize > self.applied_migrations).then(|| self.readers.too_early(name, since)),
-            None => Some(calls::unknown(name, "the leader's build")),
-        });
-        if refusal.is_some() {
-            return Ok(refusal);
-        }
-        match calls.find(|(name, _)| !self.own.engine.functions.contains_key(*name)) {
-            Some((name, _)) => Err(calls::unknown(name, "this build")),
-            None => self.writer.functions.check_arguments(statements).map(|()| None),
-        }
-    }
-
     fn run_command(&mut self, ctx: &ApplyContext<'_>, statements: Vec<Statement>) -> Result<Vec<Rows>, Failure> {
         // A shared transaction may have to run again after its responses are known, which a function could notice.
         let has_call = statements.iter().any(|statement| statement.as_call().is_some());
@@ -281,6 +275,8 @@ impl Sqlite {
             self.commit_transaction().map_err(Failure::Local)?;
         }
         self.writer.revision = ctx.revision();
+        let has_failed_functions = old_rules::has_failed_functions(ctx.revision());
+        self.writer.functions.undoes_panics = self.is_supervised && has_failed_functions;
         let rules = RuleSet::of(ctx.revision());
         let of_tests = Settings::default();
         let settings = self.settings.as_ref().unwrap_or(&of_tests);
@@ -294,7 +290,10 @@ impl Sqlite {
             self.writer.use_setup(rules, &settings.flags);
         }
         let is_old_database = !rules.has_settings() && settings.is_provisional;
-        let scarce_bytes = settings.scarce_bytes.filter(|_| Self::frees_space(&statements));
+        let is_deletion = || Self::frees_space(&statements) && (has_failed_functions || !has_call);
+        let scarce_bytes = settings.scarce_bytes.filter(|_| is_deletion());
+        let mut called = statements.iter().filter_map(Statement::as_call).map(|(name, _)| name);
+        let unordered = called.find(|name| has_failed_functions && self.unordered_functions.contains(name));
         let work = |transaction: &mut Transaction<'_>| {
             if let Some(free_bytes) = scarce_bytes {
                 return transaction.delete_within(free_bytes, &statements);
@@ -306,7 +305,10 @@ impl Sqlite {
         };
         let results = match self.extend_batch(plan, &work)? {
             Some(results) => results,
-            None => self.writer.transact(plan, &work)?,
+            None => match unordered {
+                Some(function) => self.writer.transact_in_any_order(plan, function, &work)?,
+                None => self.writer.transact(plan, &work)?,
+            },
         };
         if is_old_database {
             self.settings = None;
@@ -355,6 +357,9 @@ impl Sqlite {
     /// Writes the records of the deferred commands, and then these. Most commands replace the same ones, so only the last value is written.
     fn write_records(&self, records: Option<&Records>) -> Result<()> {
         let db = begin_unless_open(self.writer.db())?;
+        if let Some(settings) = self.settings.as_ref().filter(|_| self.has_unwritten_settings) {
+            settings.write(db)?;
+        }
         let mut latest = BTreeMap::new();
         latest.extend(self.deferred.iter().map(|(.., records)| records).chain(records).flat_map(Records::iter));
         for (key, value) in latest {
@@ -377,6 +382,7 @@ impl Sqlite {
         self.write_records(records).inspect_err(|_| self.writer.drop_uncommitted())?;
         let last_deferred = self.deferred.pop().map(|(.., records)| records);
         (self.deferred, self.last_command) = Default::default();
+        self.has_unwritten_settings = false;
         let db = self.writer.db();
         self.space.measure(db)?;
         db.prepare_cached("COMMIT")?.execute([]).inspect_err(|_| self.writer.drop_uncommitted())?;
@@ -464,11 +470,19 @@ impl StateMachine for Sqlite {
         let judged = self
             .judge_build(ctx, &statements)
             .inspect_err(|reason| ctx.nesting.halt_at_unknown_command(reason.clone()));
-        if let Ok(Some(reason)) | Err(reason) = judged {
+        // The command of an enclosing state machine may apply further statements after a refusal.
+        ctx.nesting.report_rollback(None);
+        let of_newer_builds = || self.find_call_of_newer_builds(&statements);
+        let refusal = match judged {
+            Ok(Some(reason)) | Err(reason) => Some(reason),
+            Ok(None) => of_newer_builds().inspect(|reason| ctx.nesting.halt_until_snapshot(reason.clone())),
+        };
+        if let Some(reason) = refusal {
+            ctx.nesting.report_rollback(Some(Rollback::TooEarly));
             return Err(SqlError::new(ffi::SQLITE_ERROR, reason));
         }
         self.run_command(ctx, statements).map_err(|failure| match failure {
-            Failure::Refused(refusal) => self.readers.explain(refusal),
+            Failure::Refused(refusal) => self.conclude_refusal(ctx, refusal),
             Failure::Local(error) => {
                 let refusal = SqlError::of(&error);
                 ctx.fail(self.damage.describe(error));
@@ -491,7 +505,7 @@ impl StateMachine for Sqlite {
     }
 
     fn frees_space(statements: &Vec<Statement>) -> bool {
-        !statements.is_empty() && statements.iter().all(|statement| only_deletes(&statement.sql))
+        !statements.is_empty() && statements.iter().all(Statement::frees_space)
     }
 
     fn digest(&self) -> Option<Digest> {
@@ -531,8 +545,8 @@ impl OnDisk for Sqlite {
     }
 
     fn on_start(&mut self, start: &mut MachineStart) {
-        let functions = self.writer.functions.clone();
-        start.check_commands(move |statements: &Vec<Statement>| functions.check_arguments(statements));
+        self.is_supervised = start.offer_to_undo_panics();
+        self.announce_functions(start);
         start.need_revision(revision::SQL_FUNCTIONS);
         self.shares_commits = start.is_machine::<Self>();
         self.space.announce(start);
@@ -544,9 +558,7 @@ impl OnDisk for Sqlite {
     }
 
     fn preamble_note(&self) -> Option<Vec<u8>> {
-        let is_provisional = self.settings.as_ref().is_some_and(|settings| settings.is_provisional);
-        let note = Note { schema: self.own.schema.clone().filter(|_| is_provisional), ..self.own.clone() };
-        Some(rmp_serde::to_vec_named(&note).expect("a note has only texts and numbers"))
+        Some(self.encode_note(false))
     }
 
     fn apply_preamble(&mut self, preamble: &Preamble<'_>) -> io::Result<PreambleOutcome> {

@@ -13,6 +13,11 @@ pub(crate) fn has_functions(revision: u32) -> bool {
     revision >= revision::SQL_FUNCTIONS
 }
 
+/// Returns whether a function's panic can be a refusal, and the [other rules](revision::FAILED_FUNCTIONS) hold that version 0.1.4 lacks.
+pub(crate) fn has_failed_functions(revision: u32) -> bool {
+    revision >= revision::FAILED_FUNCTIONS
+}
+
 /// The rules of the connection that writes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct RuleSet {

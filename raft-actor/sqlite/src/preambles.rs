@@ -19,7 +19,7 @@ use crate::guard::Mode;
 use crate::machine::{COPIES, FILE};
 use crate::old_rules::RuleSet;
 use crate::rules::Transaction;
-use crate::settings::{CREATE_RECORDS, Note, STEPS_MAX, Settings};
+use crate::settings::{CREATE_RECORDS, KnownBuilds, Note, STEPS_MAX, Settings};
 use crate::writer::{Plan, Setup, Writer};
 use crate::{Sqlite, catalog, digest};
 
@@ -99,7 +99,8 @@ impl Sqlite {
         next.scarce_bytes = preamble.scarce_bytes;
         next.revision = preamble.revision;
         self.writer.revision = preamble.revision;
-        if let Some(Note { engine, schema, flags, migrations }) = note {
+        if let Some(Note { engine, schema, flags, migrations, has_older_build }) = note {
+            next.builds = Some(KnownBuilds { migrations: migrations.len(), has_older_build });
             let schema =
                 schema.filter(|_| preamble.is_first && self.settings.as_ref().is_none_or(|own| own.is_provisional));
             let wanted = migrations.len().min(preamble.version as usize);

@@ -79,7 +79,7 @@ impl Readers {
     pub(crate) fn query(&self, statement: &Statement, caller: Option<&ReadCaller>) -> Result<Rows, SqlError> {
         let mut details = ErrorDetails::default();
         self.run(statement, caller, &mut details).map_err(|error| {
-            let mut refusal = SqlError::of(&error).with(details);
+            let mut refusal = SqlError::of(&error).with(ErrorDetails { cause: None, ..details });
             match error.sqlite_error_code() {
                 _ if shows_damage(&error) => refusal.message = self.damage.stop_if_damaged(error).to_string(),
                 Some(ErrorCode::ReadOnly) => {
@@ -122,7 +122,7 @@ impl Readers {
     fn call(&self, connection: &GuardedConnection, call @ (name, _): (&str, &[u8])) -> Result<Rows> {
         let functions = self.lock().functions.clone();
         connection.db.execute_batch("BEGIN")?;
-        let since = functions.0.get(name).map_or(0, |function| function.since());
+        let since = functions.by_name.get(name).map_or(0, |function| function.since());
         if since > calls::version_of(&connection.db)? {
             return Err(error(ffi::SQLITE_ERROR, self.too_early(name, since)));
         }

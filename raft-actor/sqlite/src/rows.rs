@@ -1,6 +1,8 @@
 //! The result of a statement, and how its rows become the application's types.
 
-use std::fmt::Display;
+use std::fmt::{self, Display};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use rusqlite::ffi;
 use serde::de::value::{BorrowedBytesDeserializer, Error, MapDeserializer, SeqDeserializer};
@@ -10,7 +12,7 @@ use serde::{Deserialize, Serialize, forward_to_deserialize_any};
 use crate::{SqlError, Value};
 
 /// The result of a [`Statement`](crate::Statement).
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Rows {
     /// The names of the columns.
@@ -19,13 +21,30 @@ pub struct Rows {
     pub rows: Vec<Vec<Value>>,
     /// The number of rows that the statement has inserted, updated or deleted, without those of triggers.
     pub changed: u64,
+    /// Tells the function that has read these rows that they do not fit its type, as when `SELECT *` lacks a new column.
+    #[serde(skip)]
+    pub(crate) has_misfit: Option<Arc<AtomicBool>>,
+}
+
+impl PartialEq for Rows {
+    fn eq(&self, other: &Self) -> bool {
+        self.columns == other.columns && self.rows == other.rows && self.changed == other.changed
+    }
+}
+
+impl fmt::Debug for Rows {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { columns, rows, changed, has_misfit: _ } = self;
+        f.debug_struct("Rows").field("columns", columns).field("rows", rows).field("changed", changed).finish()
+    }
 }
 
 impl Rows {
     /// Converts each row to a struct by the names of the columns, or to a tuple by their order. A row with one column can also
     /// become a number or a text.
     ///
-    /// `NULL` needs an `Option`. An integer can become a `bool`, a text the variant of an enum, and a blob a `Vec<u8>`.
+    /// `NULL` needs an `Option`. An integer can become a `bool`, a text the variant of an enum, and a blob a `Vec<u8>`. A text of JSON,
+    /// as [`Value::of`] writes it, can become a list, a map or a struct. If it is the only column, put its type into a tuple: `(Vec<String>,)`.
     ///
     /// # Errors
     /// If a row does not fit. The error names the row and the column, and has the code `SQLITE_MISMATCH` (20).
@@ -43,12 +62,15 @@ impl Rows {
 
     fn parse_row<'a, T: Deserialize<'a>>(&'a self, number: usize) -> Result<T, SqlError> {
         let columns = Columns { left: self.columns.iter().zip(&self.rows[number]), next: None };
-        T::deserialize(columns).map_err(|error| mismatch(number, &error))
+        T::deserialize(columns).map_err(|error| self.mismatch(number, &error))
     }
-}
 
-fn mismatch(number: usize, error: &dyn Display) -> SqlError {
-    SqlError::new(ffi::SQLITE_MISMATCH, format!("row {}: {:.1000}", number + 1, error.to_string()))
+    fn mismatch(&self, number: usize, error: &dyn Display) -> SqlError {
+        if let Some(has_misfit) = &self.has_misfit {
+            has_misfit.store(true, Relaxed);
+        }
+        SqlError::new(ffi::SQLITE_MISMATCH, format!("row {}: {:.1000}", number + 1, error.to_string()))
+    }
 }
 
 /// The columns of a row that have not been read yet.
@@ -148,6 +170,15 @@ impl<'a> Deserializer<'a> for Columns<'a> {
 /// The value of one column.
 struct Cell<'a>(&'a Value);
 
+type Json<'a> = serde_json::Deserializer<serde_json::de::StrRead<'a>>;
+
+/// Reads a whole text as JSON.
+fn read_json<'a, T>(text: &'a str, read: impl FnOnce(&mut Json<'a>) -> serde_json::Result<T>) -> Result<T, Error> {
+    let mut json = Json::from_str(text);
+    let value = read(&mut json).and_then(|value| json.end().map(|()| value));
+    value.map_err(|error| Error::custom(format!("the text is not the expected JSON: {error}")))
+}
+
 impl<'a> Deserializer<'a> for Cell<'a> {
     type Error = Error;
 
@@ -197,8 +228,24 @@ impl<'a> Deserializer<'a> for Cell<'a> {
     }
 
     fn deserialize_seq<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
-        let Value::Blob { blob } = self.0 else { return self.deserialize_any(visitor) };
-        SeqDeserializer::new(blob.iter().copied()).deserialize_any(visitor)
+        match self.0 {
+            Value::Blob { blob } => SeqDeserializer::new(blob.iter().copied()).deserialize_any(visitor),
+            Value::Text(text) => read_json(text, |json| json.deserialize_seq(visitor)),
+            Value::Null | Value::Integer(_) | Value::Real(_) => self.deserialize_any(visitor),
+        }
+    }
+
+    fn deserialize_map<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
+        let Value::Text(text) = self.0 else { return self.deserialize_any(visitor) };
+        read_json(text, |json| json.deserialize_map(visitor))
+    }
+
+    fn deserialize_struct<V: Visitor<'a>>(self, _: &str, _: &[&str], visitor: V) -> Result<V::Value, Error> {
+        self.deserialize_map(visitor)
+    }
+
+    fn deserialize_tuple_struct<V: Visitor<'a>>(self, _: &str, _: usize, visitor: V) -> Result<V::Value, Error> {
+        self.deserialize_seq(visitor)
     }
 
     fn deserialize_tuple<V: Visitor<'a>>(self, _: usize, visitor: V) -> Result<V::Value, Error> {
@@ -209,12 +256,21 @@ impl<'a> Deserializer<'a> for Cell<'a> {
         visitor.visit_newtype_struct(self)
     }
 
-    fn deserialize_enum<V: Visitor<'a>>(self, _: &str, _: &[&str], visitor: V) -> Result<V::Value, Error> {
+    fn deserialize_enum<V: Visitor<'a>>(
+        self,
+        name: &'static str,
+        variants: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Error> {
         let Value::Text(text) = self.0 else { return self.deserialize_any(visitor) };
+        let has_content = text.starts_with('{') && !variants.contains(&text.as_str());
+        if has_content {
+            return read_json(text, |json| json.deserialize_enum(name, variants, visitor));
+        }
         visitor.visit_enum(text.as_str().into_deserializer())
     }
 
     forward_to_deserialize_any! {
-        <W: Visitor<'a>> i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char unit unit_struct tuple_struct map struct identifier ignored_any
+        <W: Visitor<'a>> i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char unit unit_struct identifier ignored_any
     }
 }

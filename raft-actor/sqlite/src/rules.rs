@@ -10,7 +10,7 @@ use rusqlite::{Batch, Connection, ErrorCode, Result, config::DbConfig, ffi};
 use crate::calls::Functions;
 use crate::catalog::{self, Table};
 use crate::connection::{GuardedConnection, Hooks, RESULT_BYTES_MAX, VALUE_BYTES_MAX};
-use crate::errors::{error, may_be_local, refusal, unless_refused};
+use crate::errors::{Cause, SqlError, error, may_be_local, refusal, unless_refused};
 use crate::functions::DATE_FUNCTIONS;
 use crate::guard::{Mode, StatementFacts, is_library_table};
 use crate::large_values::RUNNING;
@@ -126,16 +126,31 @@ impl<'a> Transaction<'a> {
             let fits = self.result_bytes <= RESULT_BYTES_MAX;
             return if fits { Ok(rows) } else { Err(error(ffi::SQLITE_TOOBIG, "the results take more than 16 MiB")) };
         }
-        let (prepared, facts) = self.connection.prepare(mode, statement)?;
+        let (prepared, facts) = self.prepare(mode, statement, Cause::StatementMissesSchema)?;
         if self.has_functions() {
             statement.check_numbers(&prepared)?;
         }
         self.run(mode, prepared, facts)
     }
 
+    /// Prepares a statement. If SQLite cannot compile it, the command's error gets the cause `otherwise`.
+    fn prepare(
+        &self,
+        mode: Mode,
+        statement: &Statement,
+        otherwise: Cause,
+    ) -> Result<(rusqlite::Statement<'a>, StatementFacts)> {
+        let connection = self.connection;
+        connection.prepare(mode, statement).inspect_err(|error| {
+            if SqlError::of(error).code == ffi::SQLITE_ERROR {
+                connection.hooks.lock().details.cause.get_or_insert(otherwise);
+            }
+        })
+    }
+
     /// The inner error is one after which the function may go on: all members get it, and it has left nothing that a check would refuse.
     fn run_for_function(&mut self, statement: &Statement) -> Result<Result<Rows>> {
-        let (prepared, facts) = self.connection.prepare(Mode::Command, statement)?;
+        let (prepared, facts) = self.prepare(Mode::Command, statement, Cause::FunctionMissesSchema)?;
         statement.check_numbers(&prepared)?;
         let changes_schema = facts.changes_schema;
         let reads_catalog = facts.reads_catalog || facts.reads_catalog_rowid;
@@ -151,7 +166,13 @@ impl<'a> Transaction<'a> {
             ));
         }
         self.result_bytes = 0;
-        self.run(Mode::Command, prepared, facts).map(Ok).or_else(|error| {
+        let rowid_before = self.db().last_insert_rowid();
+        let rows = self.run(Mode::Command, prepared, facts);
+        let rowid = self.db().last_insert_rowid();
+        if rowid != rowid_before {
+            self.connection.hooks.lock().given_ids.add(statement, rowid);
+        }
+        rows.map(Ok).or_else(|error| {
             let is_harmless = error.sqlite_error_code() == Some(ErrorCode::ConstraintViolation)
                 && !changes_schema
                 && !self.db().is_autocommit()

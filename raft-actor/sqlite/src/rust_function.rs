@@ -3,7 +3,7 @@
 use std::fmt;
 use std::marker::PhantomData;
 
-use raft_actor::extension::nest;
+use raft_actor::extension::{hash_table_within, nest};
 use raft_actor::messages::{HandlesCommand, HandlesQuery};
 use raft_actor::remote::{decode_answer, encode_answer};
 use serde::Serialize;
@@ -19,13 +19,14 @@ use crate::{Rows, SqlError, Sqlite, Statement, Value};
 pub struct Function<A, T, E = SqlError> {
     pub(crate) name: &'static str,
     pub(crate) since: u32,
+    frees_space: bool,
     run: fn(&mut Transaction<'_>, A) -> Result<T, E>,
 }
 
 impl<A, T, E> Function<A, T, E> {
     /// Gives a function the name under which the log holds its calls. [`Sqlite::with_function`] has to list it.
     pub const fn new(name: &'static str, run: fn(&mut Transaction<'_>, A) -> Result<T, E>) -> Self {
-        Self { name, since: 0, run }
+        Self { name, since: 0, frees_space: false, run }
     }
 
     /// Refuses calls until the database has had this many [migrations](Sqlite::with_migrations), and so all members have the function.
@@ -35,12 +36,23 @@ impl<A, T, E> Function<A, T, E> {
         self
     }
 
+    /// Declares that the function only deletes. A leader whose disk is nearly full then still takes its calls,
+    /// [as it takes a `DELETE`](raft_actor::manual::reference::sqlite#disk-space).
+    #[must_use]
+    pub const fn frees_space(mut self) -> Self {
+        self.frees_space = true;
+        self
+    }
+
     /// Returns a call with these arguments. Send it with `call`, or with `ask` if the function only reads.
     pub fn with(&self, arguments: A) -> FunctionCall<T, E>
     where
         A: Serialize + DeserializeOwned + Send,
     {
-        FunctionCall { statement: Statement::call(self.name, nest(arguments).ok()), result: PhantomData }
+        FunctionCall {
+            statement: Statement::call(self.name, nest(arguments).ok(), self.frees_space),
+            result: PhantomData,
+        }
     }
 }
 
@@ -58,6 +70,14 @@ where
 {
     fn since(&self) -> u32 {
         self.since
+    }
+
+    fn only_deletes(&self) -> bool {
+        self.frees_space
+    }
+
+    fn hash_table(&self) -> Option<&'static str> {
+        hash_table_within::<A>()
     }
 
     fn takes(&self, arguments: &[u8]) -> bool {

@@ -71,6 +71,18 @@ pub(crate) struct Note {
     #[serde(default)]
     pub(crate) flags: Vec<String>,
     pub(crate) migrations: Vec<String>,
+    /// Whether a member that is connected to the leader may lack one of these migrations.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_older_build: bool,
+}
+
+/// What the last note has said of the builds that apply the next commands.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct KnownBuilds {
+    /// The number of migrations that the leader lists.
+    pub(crate) migrations: usize,
+    /// See [`Note::has_older_build`].
+    pub(crate) has_older_build: bool,
 }
 
 /// The one row of `raft_sqlite_settings`, as MessagePack.
@@ -94,6 +106,12 @@ pub(crate) struct Settings {
     /// The leader's free space, if deletions need a limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) scarce_bytes: Option<u64>,
+    /// `None` if version 0.1.4 has applied the last note.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) builds: Option<KnownBuilds>,
+    /// The number of applied migrations when a call was last refused because it needs the next ones.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) early_call_at: Option<usize>,
 }
 
 impl Default for Settings {
@@ -107,6 +125,8 @@ impl Default for Settings {
             leader: None,
             refusal: None,
             scarce_bytes: None,
+            builds: None,
+            early_call_at: None,
             revision: revision::NEWEST,
         }
     }

@@ -10,11 +10,14 @@ use rusqlite::{Result, ffi};
 use serde::{Deserialize, Serialize};
 
 use crate::errors::{SqlError, error};
+use crate::sql_text::only_deletes;
 
 /// The characters with which the name of a parameter begins.
 const NAME_PREFIXES: [char; 3] = [':', '@', '$'];
 /// How the call of a Rust function begins. It is no SQL, so builds without functions refuse it.
 const CALL: &str = "CALL ";
+/// The named value that marks the call of a function which only deletes. Version 0.1.4 ignores it.
+const FREES_SPACE: &str = "frees_space";
 
 /// One SQL statement with the values of its parameters. In JSON: `{"sql":"SELECT * FROM notes WHERE id = ?","params":[7]}`, or
 /// `{"sql":"SELECT * FROM notes WHERE id = :id","named":{"id":7}}`.
@@ -50,8 +53,14 @@ impl Statement {
     }
 
     /// Returns the call of a function. Arguments that could not be encoded are empty.
-    pub(crate) fn call(name: &str, arguments: Option<Bytes>) -> Self {
-        Self::new([CALL, name].concat()).bind(arguments.unwrap_or_default())
+    pub(crate) fn call(name: &str, arguments: Option<Bytes>, frees_space: bool) -> Self {
+        let call = Self::new([CALL, name].concat()).bind(arguments.unwrap_or_default());
+        if frees_space { call.bind_named(FREES_SPACE, true) } else { call }
+    }
+
+    /// Returns whether this is a deletion, or the call of a function that only deletes.
+    pub(crate) fn frees_space(&self) -> bool {
+        if self.as_call().is_some() { self.named.contains_key(FREES_SPACE) } else { only_deletes(&self.sql) }
     }
 
     /// Returns the name and the encoded arguments, if this is the call of a function.
@@ -179,7 +188,7 @@ impl<T: Into<Self>> From<Option<T>> for Value {
 
 impl Value {
     /// Converts a value as serde writes it in JSON. A UUID, a date or a plain variant of an enum becomes its text, and a `u64` an integer.
-    /// A list or a struct becomes a text of JSON.
+    /// A list or a struct becomes a text of JSON, which [`Rows::parse`](crate::Rows::parse) reads back.
     ///
     /// # Errors
     /// If it has no JSON, or is an integer above `i64::MAX`.

@@ -51,6 +51,8 @@
 pub mod support;
 mod type_search;
 
+pub(crate) use type_search::hash_table_within;
+
 /// Marks the state of an actor. It implements `Clone`, `Serialize` and `Deserialize`, so write it above any `#[derive]`. The attributes of
 /// serde work as usual.
 ///

@@ -31,6 +31,11 @@ pub(super) fn find_type(is_wanted: fn(&str) -> bool, run: fn(&mut Search)) -> Op
     None
 }
 
+pub(crate) fn hash_table_within<T: de::DeserializeOwned>() -> Option<&'static str> {
+    let names_hash_table = |name: &str| ["::HashMap<", "::HashSet<"].iter().any(|table| name.contains(table));
+    find_type(names_hash_table, |search: &mut Search| drop(search.enter(std::marker::PhantomData::<T>)))
+}
+
 /// One run.
 #[derive(Default)]
 pub(super) struct Search {

@@ -37,6 +37,15 @@ pub enum CannotApplyCause {
     AwaitsRepair,
     /// It is [supervised](crate::HostBuilder::supervised), and a handler has panicked that the leader has not marked as failed.
     Panicked,
+    /// Its build needs a pending migration for a command that another build may apply. It waits for the snapshot of such a member.
+    AwaitsSnapshot,
+}
+
+impl CannotApplyCause {
+    /// Returns whether the member's state is right, although it ends before the entry. Another member may then take that state.
+    pub(crate) fn leaves_sound_state(self) -> bool {
+        matches!(self, Self::AwaitsRepair | Self::AwaitsSnapshot)
+    }
 }
 
 impl UndecodableEntry {

@@ -396,7 +396,7 @@ fn disk_full(free_bytes: Option<u64>) -> String {
     format!(
         "the disks of too many voters are nearly full{free}: no command is taken until there is space, and reads work. \
          The nodes free their logs by themselves. If this lasts, free some space or enlarge the disks, or delete data and \
-         take a snapshot"
+         take a snapshot. Only a command that is marked with frees_space, or a plain deletion, is taken for that"
     )
 }
 

@@ -155,6 +155,9 @@ pub(crate) enum PeerAnswer {
     Version {
         commands: u32,
         revision: u32,
+        /// The number of migrations that its database lists, if the operator's limit keeps `commands` below that.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        migrations: Option<u32>,
     },
     /// The index of the configuration without the asker, if the sender knows that the asker was removed.
     Membership {

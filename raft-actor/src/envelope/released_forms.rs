@@ -134,7 +134,9 @@ impl PeerAnswer {
     fn encode(self) -> Vec<Vec<u8>> {
         match self {
             // Builds that know no revisions read only the first outcome, and require it to have four bytes.
-            Self::Version { commands, revision } => [commands, revision].map(|n| n.to_le_bytes().to_vec()).into(),
+            Self::Version { commands, revision, migrations } => {
+                [commands, revision].into_iter().chain(migrations).map(|n| n.to_le_bytes().to_vec()).collect()
+            }
             Self::Membership { removed_at: None } | Self::SnapshotTurn { may_write: None } => vec![Vec::new()],
             Self::Membership { removed_at: Some(index) } => vec![[&[REMOVED][..], &index.get().to_le_bytes()].concat()],
             Self::SnapshotTurn { may_write: Some(may_write) } => vec![vec![may_write.into()]],
@@ -147,9 +149,13 @@ impl PeerAnswer {
 
     /// Returns `None` if the id of the reply belongs to no question.
     fn decode(reply: &ForwardReply) -> Option<Self> {
-        let number = |at| outcome(reply, at).and_then(|bytes| bytes.try_into().ok()).map_or(0, u32::from_le_bytes);
+        let number = |at| outcome(reply, at).and_then(|bytes| bytes.try_into().ok()).map(u32::from_le_bytes);
         Some(match (reply.id >> ID_COUNTER_BITS, outcome(reply, 0)) {
-            (VERSION_ANSWER, _) => Self::Version { commands: number(0), revision: number(1) },
+            (VERSION_ANSWER, _) => Self::Version {
+                commands: number(0).unwrap_or(0),
+                revision: number(1).unwrap_or(0),
+                migrations: number(2),
+            },
             (MEMBERSHIP_ANSWER, Some([REMOVED, index @ ..])) => {
                 Self::Membership { removed_at: index.try_into().ok().map(u64::from_le_bytes).map(LogIndex::new) }
             }
@@ -270,7 +276,8 @@ mod tests {
         let reading = ClockReading { time: Duration::from_millis(5), valid_through: LogIndex::new(9) };
         let notice = Carried::CommitNotice(Term::new(5), LogIndex::new(9));
         let removed = PeerAnswer::Membership { removed_at: Some(LogIndex::new(7)) };
-        let version = PeerAnswer::Version { commands: 3, revision: 1 };
+        let version = PeerAnswer::Version { commands: 3, revision: 1, migrations: None };
+        let held = PeerAnswer::Version { commands: 3, revision: 0, migrations: Some(4) };
         let [disk, machine, declines_for] = [5, 0, 9].map(Duration::from_millis);
         let mut forms = vec![
             (Carried::Speed(SpeedReport { disk, machine, declines_for }), reply(u64::MAX - 4, &[&five_and_nine[..12]])),
@@ -279,6 +286,7 @@ mod tests {
             (notice, reply(u64::MAX - 1, &[five_and_nine])),
             (Carried::HasWaiters, reply(u64::MAX - 2, &[])),
             answer(PeerQuestion::Version, version, &[&[3, 0, 0, 0], &[1, 0, 0, 0]]),
+            answer(PeerQuestion::Version, held, &[&[3, 0, 0, 0], &[0; 4], &[4, 0, 0, 0]]),
             answer(PeerQuestion::Membership, removed, &[&[1, 7, 0, 0, 0, 0, 0, 0, 0]]),
             answer(PeerQuestion::Membership, PeerAnswer::Membership { removed_at: None }, &[&[]]),
             answer(PeerQuestion::SnapshotTurn, PeerAnswer::SnapshotTurn { may_write: Some(false) }, &[&[0]]),
@@ -328,7 +336,7 @@ mod tests {
     #[test]
     fn build_that_knows_no_question_gives_harmless_answer() {
         for (question, answer) in [
-            (PeerQuestion::Version, PeerAnswer::Version { commands: 0, revision: 0 }),
+            (PeerQuestion::Version, PeerAnswer::Version { commands: 0, revision: 0, migrations: None }),
             (PeerQuestion::Membership, PeerAnswer::Membership { removed_at: None }),
             (PeerQuestion::SnapshotTurn, PeerAnswer::SnapshotTurn { may_write: None }),
             (PeerQuestion::CanApply, PeerAnswer::CanApply(true)),
@@ -343,8 +351,11 @@ mod tests {
 
     #[test]
     fn version_without_revision_means_revision_0() {
-        let (message, body) =
-            answer(PeerQuestion::Version, PeerAnswer::Version { commands: 3, revision: 0 }, &[&[3, 0, 0, 0]]);
+        let (message, body) = answer(
+            PeerQuestion::Version,
+            PeerAnswer::Version { commands: 3, revision: 0, migrations: None },
+            &[&[3, 0, 0, 0]],
+        );
         assert_eq!(PeerMessage::decode(body), Some(message.into()));
     }
 

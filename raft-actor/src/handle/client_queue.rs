@@ -60,6 +60,27 @@ pub(crate) struct WriteBatch {
     pub(crate) waiting: WaitingCallers,
 }
 
+impl WriteBatch {
+    /// Returns the commands that are kept, if there are any. The callers of the others get the failure.
+    pub(crate) fn keep_only(self, is_kept: &dyn Fn(&[u8]) -> bool, failure: Failure) -> Option<Self> {
+        let Self { commands, mut waiting } = self;
+        let mut taken = CommandPacker::default();
+        let mut their_callers = waiting.split_to(0);
+        let mut refused = 0;
+        for command in commands.iter() {
+            if is_kept(command) {
+                waiting.split_to(std::mem::take(&mut refused)).fail(failure.clone());
+                their_callers.append(waiting.split_to(1));
+                taken.copy(command);
+            } else {
+                refused += 1;
+            }
+        }
+        waiting.fail(failure);
+        (!taken.is_empty()).then(|| Self { commands: taken.take(), waiting: their_callers })
+    }
+}
+
 impl ClientQueue {
     pub(crate) fn new(queue: Arc<dyn TypeErasedQueue>) -> Self {
         Self { queue, staged: Mutex::default() }

@@ -42,6 +42,8 @@ pub(super) trait UnstartedMachine: Send {
         meta: SnapshotMeta,
         sessions: &Sessions,
     ) -> Result<SnapshotMeta, SnapshotError>;
+    /// Lets a machine on disk undo panics during a [`replay`](Self::replay), as it did when it first applied the entries.
+    fn supervise_replay(&mut self);
     /// Applies entries without a node.
     fn replay(
         self: Box<Self>,
@@ -50,7 +52,13 @@ pub(super) trait UnstartedMachine: Send {
     ) -> Result<(AnyMachine, LoadedMachineProgress), StartError>;
     fn into_any(self: Box<Self>) -> Box<dyn Any>;
     /// Creates the client queue, and also returns its callers' side. `is_new`: whether nothing has been applied.
-    fn prepare(self: Box<Self>, limits: QueueLimits, clock: Clock, is_new: bool) -> (MachineToStart, AnyQueue);
+    fn prepare(
+        self: Box<Self>,
+        limits: QueueLimits,
+        clock: Clock,
+        is_new: bool,
+        is_supervised: bool,
+    ) -> (MachineToStart, AnyQueue);
 }
 
 /// What the guard of a state has to know of its machine.
@@ -78,6 +86,8 @@ pub(super) struct MachineToStart {
     /// The machine's own digest of that.
     pub(super) initial_digest: Option<Digest>,
     pub(super) preamble_note: Option<Bytes>,
+    pub(super) migration_hooks: crate::state_machine::MigrationHooks,
+    pub(super) undoes_panics: bool,
     pub(super) space: Option<MachineSpace>,
     pub(super) queue: ClientQueue,
     pub(super) into_actor: Box<dyn FnOnce(MachineActorSetup) -> StateMachineActor + Send>,
@@ -148,6 +158,10 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
         save::<S>(snapshots, meta, sessions, freeze(&self.0)?)
     }
 
+    fn supervise_replay(&mut self) {
+        crate::state_machine::MachineStart::run_in_program(&mut self.0, true);
+    }
+
     fn replay(
         self: Box<Self>,
         setup: MachineActorSetup,
@@ -165,7 +179,13 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
         Box::new(self.0)
     }
 
-    fn prepare(self: Box<Self>, limits: QueueLimits, clock: Clock, is_new: bool) -> (MachineToStart, AnyQueue) {
+    fn prepare(
+        self: Box<Self>,
+        limits: QueueLimits,
+        clock: Clock,
+        is_new: bool,
+        is_supervised: bool,
+    ) -> (MachineToStart, AnyQueue) {
         let mut machine = self.0;
         let (queue, node_queue) = RequestQueue::<S>::new(limits, clock);
         let version = machine.version();
@@ -192,7 +212,7 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
         if preamble_note.is_some() {
             initial = InitialState { needs: Needs::rules_of(revision::PREAMBLES), ..InitialState::default() };
         }
-        let start = crate::state_machine::MachineStart::run(&mut machine);
+        let start = crate::state_machine::MachineStart::run_in_program(&mut machine, is_supervised);
         initial.needs.add(Needs::rules_of(start.revision));
         if let Some(check) = start.command_check {
             queue.command_check.get_or_init(|| check);
@@ -208,6 +228,8 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
                 initial,
                 initial_digest,
                 preamble_note,
+                migration_hooks: start.migration_hooks,
+                undoes_panics: start.undoes_panics,
                 space: start.space,
                 queue: node_queue,
                 into_actor,

@@ -147,7 +147,8 @@ impl HostActor {
         } = new;
         let OpenedGroup { machine, owner, recovered, snapshots, is_emptied } = opened;
         let is_new = loaded.covered.position == LogPosition::ZERO;
-        let (machine, queue) = machine.prepare(config.queue_limits, self.resources.clock.clone(), is_new);
+        let (machine, queue) =
+            machine.prepare(config.queue_limits, self.resources.clock.clone(), is_new, config.is_supervised);
         let queues = (queue, Arc::clone(&machine.queue.queue));
         self.liveness.add_group(&config.settings, self.resources.clock.now());
         let resources = Arc::clone(&self.resources);
@@ -179,7 +180,7 @@ impl HostActor {
         let digests = traits.has_digest.then(|| Arc::new(RecentDigests::new(config.command_comparison_time)));
         let halts_at_panic = config.is_supervised && traits.is_in_memory;
         let is_supervised = config.is_supervised && traits.can_fork;
-        if config.is_supervised && !is_supervised && !config.is_directory() {
+        if config.is_supervised && !is_supervised && !machine.undoes_panics && !config.is_directory() {
             tracing::warn!(node = %resources.node, %group,
                 "this state is on disk or has no Snapshot::fork, so its commands cannot be rehearsed, and a panic in apply ends the service");
         }
@@ -210,6 +211,14 @@ impl HostActor {
         };
         let guard = StateGuard::new(guard, raft.applied());
         drop(own_version_hold);
+        if config.is_supervised
+            && machine.undoes_panics
+            && revision_max.max(status.revision) < machine.initial.needs.revision()
+        {
+            tracing::warn!(node = %resources.node, %group, remedy = crate::remedy::Remedy::LiftVersionLimit.logged(),
+                "this node limits the version of commands, so its group cannot rise to revision 6, and one panic in a function stops \
+                 all members. Lift the limit when you no longer need a rollback");
+        }
         let divergence = guard.divergence();
         let unproven_before = guard.unproven_before();
         let is_unchecked = guard.starts_unchecked();
@@ -277,6 +286,7 @@ impl HostActor {
             let initial_state_entry =
                 entry::initial_state_entry(machine.initial, build, initial_digest.map(|hash| hash.whole));
             let preamble_note = machine.preamble_note;
+            let migration_hooks = Rc::new(machine.migration_hooks);
             let machine = start_machine(Box::new(|| (machine.into_actor)(parts)), machines.as_ref());
             storage.do_send(LogReplyRecipients { group, failed: node.recipient(), space_notices: node.recipient() });
             let links = MemberLinks {
@@ -312,6 +322,8 @@ impl HostActor {
                 budget: Arc::clone(&resources.budget),
                 initial_state_entry: initial_state_entry.map(Into::into),
                 preamble_note,
+                migration_hooks,
+                machine_version: versions.1,
                 sessions,
                 waiter_limit: limit,
                 session_lifetime: config.session_lifetime,

@@ -357,7 +357,7 @@ macro_rules! member_option_setters {
         /// Makes the program [strict](Self::strict) and *supervised*: a handler that panics fails its own call, and changes nothing.
         ///
         /// The leader first runs each command on a clone of the state. So a handler must change nothing outside the state, and clones
-        /// must share no mutable data. See [STATE_MACHINES](crate::manual::guide::state_machines#supervision).
+        /// must share no mutable data. SQLite rolls back instead. See [STATE_MACHINES](crate::manual::guide::state_machines#supervision).
         pub fn supervised(mut self) -> Self {
             self.member.is_supervised = true;
             self.strict()

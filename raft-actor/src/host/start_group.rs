@@ -54,6 +54,9 @@ impl RaftHost {
         let recovered = self.recover(group, &snapshots).await?;
         let mut opened = OpenedGroup { machine, owner: home.owner(group), recovered, snapshots, is_emptied: false };
         let (mut opened, claim, loaded) = if opened.is_just_recovered(home) {
+            if config.is_supervised {
+                opened.machine.supervise_replay();
+            }
             let home = home.clone();
             let reader = self.run_on_log(|log| log.reader()).await?;
             let clock = self.run_on_host(|host, _| host.resources.clock.clone()).await?;

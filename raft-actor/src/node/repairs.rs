@@ -27,6 +27,7 @@ use crate::state_machine::snapshots::ReceivedSnapshot;
 use crate::state_machine::{RestoreSnapshot, StateMachineActor};
 use crate::transport::FlowControlCredit;
 
+mod common_halt;
 mod old_state;
 
 use old_state::OldState;
@@ -83,6 +84,8 @@ struct AwaitedState {
     ask_at: Time,
     attempts: usize,
     reception: Option<SnapshotReceiverHandle>,
+    /// The members that have asked for the state after the same entry.
+    also_waiting: Vec<NodeId>,
 }
 
 fn send(cx: &PartContext<'_>, to: NodeId, message: RepairMessage) {
@@ -129,6 +132,7 @@ impl Repairs {
                     self.resume_as_source(cx);
                 }
                 self.offer_state(cx, from, first, through);
+                self.resume_if_all_wait(cx, apply, from, first);
             }
         }
     }
@@ -257,7 +261,8 @@ impl Repairs {
 impl Repairs {
     /// The state machine goes on only with a snapshot that covers this entry.
     pub(super) fn await_state(&mut self, cx: &PartContext<'_>, index: LogIndex) {
-        self.awaited = Some(AwaitedState { index, ask_at: cx.now, attempts: 0, reception: None });
+        self.awaited =
+            Some(AwaitedState { index, ask_at: cx.now, attempts: 0, reception: None, also_waiting: Vec::new() });
     }
 
     pub(super) fn set_source(&mut self, source: NodeId) {
@@ -278,7 +283,9 @@ impl Repairs {
         awaited.attempts += 1;
         awaited.reception = None;
         let others = Vec::from_iter(cx.raft.log().configuration().members().into_iter().filter(|id| *id != cx.node()));
-        if let Some(&member) = others.get(awaited.attempts % others.len().max(1)).filter(|_| self.loading.is_none()) {
+        // An only member asks itself, and so learns that all members wait.
+        let member = others.get(awaited.attempts % others.len().max(1)).copied().unwrap_or(cx.node());
+        if self.loading.is_none() {
             send(
                 cx,
                 member,
@@ -289,8 +296,7 @@ impl Repairs {
 
     fn offer_state(&mut self, cx: &mut PartContext<'_>, peer: NodeId, from: LogIndex, through: LogIndex) {
         // If a member that waits for a later repair gave nothing, the sources of two repairs would wait for each other.
-        let is_unfit =
-            cx.condition.cannot_apply.as_ref().is_some_and(|its| its.cause != CannotApplyCause::AwaitsRepair);
+        let is_unfit = cx.condition.cannot_apply.as_ref().is_some_and(|its| !its.cause.leaves_sound_state());
         if is_unfit || cx.raft.applied() < from {
             return;
         }
@@ -389,6 +395,11 @@ impl Part for Repairs {
 
     fn watches(&self, _: &PartContext<'_>) -> bool {
         self.proposal.as_ref().is_some_and(|proposal| proposal.position.is_some())
+    }
+
+    fn on_peer_lost(&mut self, _: NodeId) {
+        // The peer may return with another build, and give its state to those that have waited.
+        self.awaited.iter_mut().for_each(|awaited| awaited.also_waiting.clear());
     }
 
     fn on_members_change(&mut self, change: &super::MembersChanged) {

@@ -102,6 +102,9 @@ pub(crate) struct MemberSetup {
     pub(crate) initial_state_entry: Option<bytes::Bytes>,
     /// The state machine's note, if it wants preambles.
     pub(crate) preamble_note: Option<bytes::Bytes>,
+    pub(crate) migration_hooks: Rc<crate::state_machine::MigrationHooks>,
+    /// The version that the state machine understands, whatever limit the operator has set.
+    pub(crate) machine_version: u32,
     /// The sessions that the state machine has applied.
     pub(crate) sessions: SharedSessions,
     pub(crate) waiter_limit: WaiterLimit,

@@ -46,6 +46,7 @@ use crate::revision;
 use crate::state_machine::{Applied, Needs, Versions};
 
 mod hold;
+mod migrations;
 
 use hold::VersionHold;
 
@@ -83,6 +84,10 @@ pub(super) struct CommandVersions {
     /// Half of the minimum election timeout.
     first_wait_max: Duration,
     has_preambles: bool,
+    /// The number of migrations that this member's database lists, whatever limit the operator has set. 0 without preambles.
+    migrations: u32,
+    /// The members whose last answer has listed fewer migrations.
+    older_builds: Vec<NodeId>,
     /// Whether the log time is still 0, so that no command has been applied.
     is_unused: bool,
     /// The last entry with a version that this leader has proposed. Reads that are held wait for its commit.
@@ -129,6 +134,8 @@ impl CommandVersions {
             first_waits_until: Time::NEVER,
             first_wait_max: Duration::ZERO,
             has_preambles: false,
+            migrations: 0,
+            older_builds: Vec::new(),
             is_unused: false,
             proposed_at: LogIndex::ZERO,
         }
@@ -179,7 +186,8 @@ impl CommandVersions {
 
     /// Returns this member's answer to [`PeerQuestion::Version`].
     fn answer(&self) -> PeerAnswer {
-        PeerAnswer::Version { commands: self.own.commands, revision: self.own.revision }
+        let migrations = Some(self.migrations).filter(|listed| *listed > self.own.commands);
+        PeerAnswer::Version { commands: self.own.commands, revision: self.own.revision, migrations }
     }
 
     /// Records a member's version of commands, if this leader waits for its answer to the question with this id.
@@ -294,6 +302,7 @@ impl CommandVersions {
         Self {
             first_wait_max,
             has_preambles: setup.preamble_note.is_some(),
+            migrations: if setup.preamble_note.is_some() { setup.machine_version } else { 0 },
             is_unused: time_ms == 0,
             needs: setup.needs,
             needs_history_at_once: is_plain
@@ -343,7 +352,7 @@ impl CommandVersions {
         self.leader_changed();
         reads.release_held_reads(cx);
         let is_first = self.has_preambles || self.in_use == Versions::default();
-        let waits = change.role == Role::Leader && is_first && self.can_upgrade();
+        let waits = change.role == Role::Leader && is_first && self.needs_answers();
         if waits && self.has_preambles {
             reads.hold_reads();
         }
@@ -449,7 +458,7 @@ impl CommandVersions {
         let has_answered = |id| id == cx.node() || matches!(self.others.get(&id), Some(PeerVersion::Understands(_)));
         let is_decided = !self.must_check && cx.raft.log().configuration().members().into_iter().all(has_answered);
         let has_begun = !self.has_preambles && log_time.has_commands();
-        if is_decided || !self.can_upgrade() || has_begun || cx.now >= self.first_waits_until {
+        if is_decided || !self.needs_answers() || has_begun || cx.now >= self.first_waits_until {
             // A new group must not begin by the old rules only because a member is slow, if it has a database, is supervised, or gives out
             // ids. If that member has an older build, it applies nothing until it is upgraded.
             if insists && self.is_unused && !is_decided && !has_unapplied_noop {
@@ -467,7 +476,7 @@ impl CommandVersions {
     /// Asks a member which version of commands it understands, if this leader needs to know that. Called when the
     /// member has just sent a message.
     pub(super) fn ask_if_needed(&mut self, cx: &mut PartContext<'_>, member: NodeId) {
-        if !cx.is_leader() || !self.can_upgrade() || self.followed.is_some() || !self.must_ask(member, cx.now) {
+        if !cx.is_leader() || !self.needs_answers() || self.followed.is_some() || !self.must_ask(member, cx.now) {
             return;
         }
         let question = PeerQuestion::Version;

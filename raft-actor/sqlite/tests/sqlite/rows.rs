@@ -63,6 +63,35 @@ fn rows_become_structs_tuples_and_single_values() {
 }
 
 #[test]
+fn converted_lists_maps_structs_and_variants_are_read_back() {
+    #[derive(Debug, PartialEq, serde::Serialize, Deserialize)]
+    enum Payment {
+        Cash,
+        Card { digits: (u8, u8) },
+    }
+    #[derive(Debug, PartialEq, serde::Serialize, Deserialize)]
+    struct Address {
+        floor: Option<u8>,
+    }
+    let tags = vec!["a\"b".to_owned()];
+    let row = (
+        tags,
+        BTreeMap::from([(1, 2)]),
+        Some(Address { floor: None }),
+        Payment::Cash,
+        Payment::Card { digits: (4, 2) },
+    );
+    let values = [Value::of(&row.0), Value::of(&row.1), Value::of(&row.2), Value::of(&row.3), Value::of(&row.4)];
+    let select_values = values.into_iter().flatten().fold(Statement::new("SELECT ?, ?, ?, ?, ?"), Statement::bind);
+    assert_eq!(query(select_values).expect("valid").parse(), Ok(vec![row]));
+    assert_eq!(select("SELECT '[1]'").parse(), Ok(vec![("[1]",)]));
+    assert_refused(
+        select("SELECT '[1] and more' tags").parse::<(Vec<u8>,)>(),
+        "column tags: the text is not the expected JSON",
+    );
+}
+
+#[test]
 fn row_that_does_not_fit_is_named_with_its_column() {
     assert_refused(
         select("SELECT 1 id UNION ALL SELECT -1").parse::<(u32,)>(),

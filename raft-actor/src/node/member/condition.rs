@@ -39,6 +39,10 @@ impl Member {
             }
             GuardNotice::AwaitsStateOf(source) => self.parts.repairs().set_source(source),
             GuardNotice::RefusedMigration(reason) => self.status.set_refused_migration(reason),
+            GuardNotice::UndonePanic => {
+                let cx = context!(self, turn);
+                self.parts.rehearsals().failing.count_undone_panic(cx);
+            }
             GuardNotice::Resumed(position) => self.continue_after_repair(position, turn),
         }
     }
@@ -57,7 +61,7 @@ impl Member {
             CannotApplyCause::ReplayDiffers | CannotApplyCause::Diverged | CannotApplyCause::Panicked => {
                 tracing::error!(%node, %group, %index, remedy = entry.remedy().map(Remedy::logged), "{explanation}")
             }
-            CannotApplyCause::AwaitsRepair => {
+            CannotApplyCause::AwaitsRepair | CannotApplyCause::AwaitsSnapshot => {
                 tracing::warn!(%node, %group, %index, "{explanation}");
                 self.parts.repairs().await_state(cx, index);
             }

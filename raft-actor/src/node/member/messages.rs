@@ -178,7 +178,10 @@ impl Member {
                 cx.send(from, Carried::Answer { id, answer });
             }
             Carried::Answer { id, answer } => match answer {
-                PeerAnswer::Version { commands, revision } => self.versions.on_answer(from, id, commands, revision),
+                PeerAnswer::Version { commands, revision, migrations } => {
+                    self.versions.note_migrations_of(from, id, migrations.unwrap_or(commands));
+                    self.versions.on_answer(from, id, commands, revision);
+                }
                 PeerAnswer::Membership { removed_at } => {
                     self.parts.removal().on_answer(cx, &mut self.status, from, id, removed_at)
                 }

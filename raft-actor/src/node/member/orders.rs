@@ -129,10 +129,13 @@ impl Member {
     }
 
     /// Proposes the commands of callers. Returns them if this leader cannot take them at the moment.
-    fn propose(&mut self, batch: WriteBatch, only_in: Option<Term>, turn: &mut Turn) -> Option<WriteBatch> {
+    fn propose(&mut self, mut batch: WriteBatch, only_in: Option<Term>, turn: &mut Turn) -> Option<WriteBatch> {
         let cx = context!(self, turn);
         if self.proposals.must_wait(cx, &self.links.handles.queue, &batch) || self.versions.delays_first_command() {
             return Some(batch);
+        }
+        if self.versions.has_preambles() {
+            batch = self.proposals.prepare_for_database(cx, &self.versions, batch)?;
         }
         if self.proposals.are_rehearsed(&self.versions) {
             self.parts.rehearsals().add_batch(batch, only_in);

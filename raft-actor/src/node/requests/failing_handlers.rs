@@ -73,6 +73,11 @@ impl FailingHandlers {
         }
     }
 
+    /// A database has rolled back a command whose handler has panicked. Each member does that, so only the leader counts it.
+    pub(in crate::node) fn count_undone_panic(&mut self, cx: &PartContext<'_>) {
+        self.count += u64::from(cx.is_leader());
+    }
+
     /// The alarm has another deadline, so a command may have cancelled the timer.
     pub(in crate::node) fn on_alarm_moved(&mut self) {
         self.timer = None;

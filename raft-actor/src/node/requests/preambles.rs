@@ -1,8 +1,8 @@
 //! Decides when a leader writes a [preamble](crate::state_machine::Preamble).
 //!
 //! A database computes the date of a command from the last preamble and the log time. The log time stands still without a leader,
-//! so each leader writes a preamble before its first command. It writes another one when its clock has been set, or
-//! its disk has become so low that deletions need a limit.
+//! so each leader writes a preamble before its first command. It writes another one when its clock has been set, when
+//! its disk has become so low that deletions need a limit, and when an older build has come or gone.
 
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use bytes::Bytes;
 use raft_actor_core::Time;
 
 use crate::clock::Clock;
+use crate::node::MemberSetup;
 use crate::node::context::PartContext;
 use crate::node::snapshots::disk_space;
 use crate::node::time::log_time::LogTime;
@@ -26,6 +27,9 @@ const SEED_LIFETIME: Duration = Duration::from_secs(60);
 /// The preambles of a group whose state machine wants them.
 pub(super) struct Preambles {
     note: Bytes,
+    /// The note while a member may have an older build, and whether one may.
+    note_beside_older_builds: Option<Bytes>,
+    has_older_build: bool,
     clock: Clock,
     snapshots: SnapshotStore,
     revision: u32,
@@ -38,8 +42,28 @@ pub(super) struct Preambles {
 }
 
 impl Preambles {
-    pub(super) fn new(note: Bytes, clock: Clock, snapshots: SnapshotStore, in_use: Versions) -> Self {
-        Self { note, clock, snapshots, revision: in_use.revision, scarcity: 0, has_appended: false, last: None }
+    /// Returns `None` if the state machine wants no preambles.
+    pub(super) fn new(setup: &MemberSetup) -> Option<Self> {
+        let (_, in_use) = setup.sessions.time_and_version();
+        Some(Self {
+            note: setup.preamble_note.clone()?,
+            note_beside_older_builds: setup.migration_hooks.note_beside_older_builds.clone(),
+            has_older_build: false,
+            clock: setup.links.streams.clock.clone(),
+            snapshots: setup.links.streams.snapshots.clone(),
+            revision: in_use.revision,
+            scarcity: 0,
+            has_appended: false,
+            last: None,
+        })
+    }
+
+    /// Chooses the note for the next commands. If it is another one, they need a preamble.
+    pub(super) fn choose_note(&mut self, has_older_build: bool) {
+        if self.note_beside_older_builds.is_some() && self.has_older_build != has_older_build {
+            self.has_older_build = has_older_build;
+            self.last = None;
+        }
     }
 
     /// Returns the preamble that must precede the next commands, if they need one.
@@ -78,7 +102,8 @@ impl Preambles {
         let clock = &self.clock;
         let time_ms = log_time.stamp_own_entry(cx.now);
         let unix_ms = clock.unix_ms();
-        let note = if has_note { &self.note[..] } else { &[] };
+        let note = self.note_beside_older_builds.as_ref().filter(|_| self.has_older_build).unwrap_or(&self.note);
+        let note = if has_note { &note[..] } else { &[] };
         self.last = Some((unix_ms.saturating_sub(time_ms), cx.now));
         PreambleEntry { versions, time_ms, unix_ms, scarcity: self.scarcity, seed: clock.seed(), note }.encode()
     }

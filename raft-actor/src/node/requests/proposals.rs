@@ -10,6 +10,7 @@ use bytes::Bytes;
 use raft_actor_core::{Commands, Input, LogIndex, LogPosition, NodeId, ProposalId, ProposalOutcome, Role, Term, Time};
 
 use super::commit_times::CommitLatencyTracker;
+use super::early_keys::EarlyKeys;
 use super::new_sessions::UnappliedSessionStarts;
 use super::preambles::Preambles;
 use crate::callers::{Failure, WaitingCallers};
@@ -35,6 +36,7 @@ pub(in crate::node) struct Proposals {
     /// The entry with the initial state, as long as the group may still need it.
     initial_state: Option<Bytes>,
     preambles: Option<Box<Preambles>>,
+    early_keys: EarlyKeys,
     /// Whether this node has appended a command or the time since it was elected.
     has_appended: bool,
     new_sessions: UnappliedSessionStarts,
@@ -67,16 +69,9 @@ pub(in crate::node) enum Proposer {
 
 impl Proposals {
     pub(in crate::node) fn new(setup: &MemberSetup) -> Self {
-        let (_, in_use) = setup.sessions.time_and_version();
         Self {
-            preambles: setup.preamble_note.clone().map(|note| {
-                Box::new(Preambles::new(
-                    note,
-                    setup.links.streams.clock.clone(),
-                    setup.links.streams.snapshots.clone(),
-                    in_use,
-                ))
-            }),
+            preambles: Preambles::new(setup).map(Box::new),
+            early_keys: EarlyKeys::new(setup),
             proposing: None,
             unapplied_noop: None,
             initial_state: setup.initial_state_entry.clone(),
@@ -116,6 +111,19 @@ impl Proposals {
         self.has_unapplied_noop()
             && !cx.condition.is_halted()
             && (!disk_space::is_full(cx) || batch.commands.iter().any(frees_space))
+    }
+
+    /// Does what only the commands of a database need before they are proposed. Returns those that are not refused.
+    pub(in crate::node) fn prepare_for_database(
+        &mut self,
+        cx: &PartContext<'_>,
+        versions: &CommandVersions,
+        batch: WriteBatch,
+    ) -> Option<WriteBatch> {
+        if let Some(preambles) = &mut self.preambles {
+            preambles.choose_note(versions.has_older_build(cx));
+        }
+        self.early_keys.refuse(batch, versions.version_of_next_entry(cx))
     }
 
     /// Proposes the commands of callers, except those that there is no space for.

@@ -4,7 +4,7 @@
 
 use std::sync::atomic::Ordering;
 
-use raft_actor_core::{CommandPacker, DiskSpace, Input, LocalChange, Time};
+use raft_actor_core::{DiskSpace, Input, LocalChange, Time};
 
 use crate::callers::Failure;
 use crate::envelope::ForwardError;
@@ -104,21 +104,7 @@ pub(in crate::node) fn refuse_if_full(
     batch: WriteBatch,
 ) -> Option<WriteBatch> {
     let Some(failure) = disk_full_failure(cx, counters) else { return Some(batch) };
-    let WriteBatch { commands, mut waiting } = batch;
-    let mut taken = CommandPacker::default();
-    let mut their_callers = waiting.split_to(0);
-    let mut refused = 0;
-    for command in commands.iter() {
-        if is_accepted_when_full(cx, queue, command) {
-            waiting.split_to(std::mem::take(&mut refused)).fail(failure.clone());
-            their_callers.append(waiting.split_to(1));
-            taken.copy(command);
-        } else {
-            refused += 1;
-        }
-    }
-    waiting.fail(failure);
-    (!taken.is_empty()).then(|| WriteBatch { commands: taken.take(), waiting: their_callers })
+    batch.keep_only(&|command| is_accepted_when_full(cx, queue, command), failure)
 }
 
 /// Returns a "disk full" failure for commands that the leader has refused as overloaded, if this node's disk is

@@ -17,6 +17,7 @@ pub(crate) mod on_disk;
 pub(crate) mod panics;
 pub(crate) mod query_context;
 pub(crate) mod reader;
+pub(crate) mod rollback;
 pub(crate) mod snapshot;
 pub(crate) mod topics;
 pub(crate) mod variants;

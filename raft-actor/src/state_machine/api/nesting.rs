@@ -10,6 +10,7 @@ use raft_actor_core::LogIndex;
 use serde::Serialize;
 
 use super::apply_context::ApplyContext;
+use super::rollback::Rollback;
 use super::variants::VariantRecorder;
 
 /// The part of an [`ApplyContext`] for a state machine that contains others.
@@ -27,6 +28,8 @@ pub struct Nesting<'a> {
     /// The last id that any outbox has given. It stays 0 if each outbox counts for itself.
     last_outbox_id: AtomicU64,
     pub(crate) has_stepped_outbox: bool,
+    pub(crate) rollback: Option<Rollback>,
+    pub(crate) ends_replay: bool,
 }
 
 /// Decides which handlers of a command run, and learns of those that panic. The methods of [`Nesting`] with the same names explain these.
@@ -66,6 +69,8 @@ impl Nesting<'_> {
             drops_timer: false,
             last_outbox_id: AtomicU64::new(0),
             has_stepped_outbox: false,
+            rollback: None,
+            ends_replay: false,
         }
     }
 

@@ -54,6 +54,7 @@ impl<S: StateMachine> MachineRunner<S> {
         if !self.service.applies_entries() {
             return None;
         }
+        self.state.rollbacks.has_diverged = !self.service.serves();
         let report = self.apply_and_conclude(&entries, &mut replies);
         if report.is_none() {
             self.fail_waiting_callers(&mut replies);

@@ -12,7 +12,9 @@ use crate::encoding::skipped::note_lost_fields;
 use crate::revision;
 use crate::state_machine::api::machine::StateMachine;
 use crate::state_machine::api::needs::Needs;
+use crate::state_machine::api::rollback::Rollback;
 use crate::state_machine::formats::entry::{Command, CommandKey, Deduplication, StampedSession, Tick};
+use crate::state_machine::parts::guard::GuardNotice;
 use crate::state_machine::parts::replies::{BatchReplies, CommandOutcome, encode_response};
 use crate::state_machine::parts::sessions::DuplicateCheck;
 
@@ -45,7 +47,21 @@ impl<S: StateMachine> MachineRunner<S> {
         let command = self.decode_command(position.index, bytes)?;
         let response = self.apply_to_machine(position, command)?;
         self.state.commit_after_command()?;
+        if self.has_undone_panic() {
+            return Ok(self.fail_undone_command());
+        }
         Ok(CommandOutcome::Response(response, None))
+    }
+
+    /// Returns whether the state machine has rolled back the last command, because its handler has panicked.
+    fn has_undone_panic(&self) -> bool {
+        self.state.rollbacks.last == Some(Rollback::Panicked)
+    }
+
+    #[cold]
+    fn fail_undone_command(&self) -> CommandOutcome<S> {
+        self.guard.get().notify(GuardNotice::UndonePanic);
+        CommandOutcome::Failed(Failure::Refused(Refusal::Panicked))
     }
 
     /// Applies a command of a session, unless it was applied before. `is_awaited`: whether a caller may wait for it.
@@ -60,6 +76,11 @@ impl<S: StateMachine> MachineRunner<S> {
         let outcome = match self.state.sessions.look_up(session) {
             DuplicateCheck::New => {
                 let mut response = self.apply_to_machine(position, command)?;
+                if self.has_undone_panic() {
+                    self.state.sessions.remember(session, Refusal::Panicked.encode());
+                    self.state.commit_after_command()?;
+                    return Ok(self.fail_undone_command());
+                }
                 let answer = encode_response::<S>(&mut response);
                 let for_caller = answer.as_ref().ok().filter(|_| is_awaited).cloned();
                 // An answer that cannot be encoded cannot be repeated. A client that retries is told that the outcome
@@ -93,9 +114,16 @@ impl<S: StateMachine> MachineRunner<S> {
         let mut response = self.apply_to_machine(position, command)?;
         let encoded = encode_response::<S>(&mut response).ok();
         let bytes_max = self.backlog.key_limits().bytes_max;
-        self.state.sessions.shared().lock().remember_key(key, encoded.as_deref().unwrap_or_default(), bytes_max);
+        let may_succeed_later = self.state.rollbacks.last.is_some()
+            && self.state.sessions.versions().revision >= revision::FAILED_FUNCTIONS;
+        if !may_succeed_later {
+            self.state.sessions.shared().lock().remember_key(key, encoded.as_deref().unwrap_or_default(), bytes_max);
+        }
         self.state.offer_commit()?;
         self.state.commit_if_alone()?;
+        if self.has_undone_panic() {
+            return Ok(self.fail_undone_command());
+        }
         Ok(CommandOutcome::Response(response, encoded))
     }
 

@@ -5,6 +5,7 @@ use raft_actor_core::LogIndex;
 use crate::callers::{CannotApplyCause, UndecodableEntry};
 use crate::state_machine::api::nesting::UnknownInnerCommand;
 use crate::state_machine::api::on_disk::MachineError;
+use crate::state_machine::api::rollback::others_may_apply;
 
 pub(super) enum EntryError {
     /// The state machine must not go past this entry, but its member goes on.
@@ -23,6 +24,13 @@ impl EntryError {
     }
 
     pub(super) fn of_apply(index: LogIndex, error: std::io::Error) -> Self {
+        if others_may_apply(&error) {
+            let reason = format!(
+                "this node cannot apply entry {index} as an earlier build may: {error}. It serves again by itself, with the snapshot of \
+                 another member. If it keeps waiting, start all stopped members, or start one member with the earlier build"
+            );
+            return UndecodableEntry::new(CannotApplyCause::AwaitsSnapshot, index, reason).into();
+        }
         match error.downcast::<UnknownInnerCommand>() {
             Ok(unknown) => Self::undecodable(index, unknown.to_string()),
             Err(source) => Self::Storage(MachineError::Apply { index, source }),

@@ -7,7 +7,7 @@ use raft_actor_core::{LogIndex, LogPosition};
 use super::messages::{Applied, MachineReportRecipients, StateMachineStopped};
 use super::service_state::ServiceState;
 use super::setup::MachineActorSetup;
-use super::state::MachineState;
+use super::state::{MachineState, Rollbacks};
 use crate::callers::{CannotApplyCause, StopReason, UndecodableEntry};
 use crate::clock::Clock;
 use crate::latency::Histogram;
@@ -84,7 +84,16 @@ impl<S: StateMachine> MachineRunner<S> {
         let publisher = ViewPublisher::new(views, setup.exists);
         let exists = publisher.existence_guard();
         Self {
-            state: MachineState { machine, covered, sessions, variants, commits, snapshots, exists },
+            state: MachineState {
+                machine,
+                covered,
+                sessions,
+                variants,
+                commits,
+                snapshots,
+                exists,
+                rollbacks: Rollbacks::default(),
+            },
             service: ServiceState::running(setup.guard.divergence()),
             guard: GuardLink::new(setup.guard, group),
             supervision: Supervision::new(setup.halts_at_panic),
@@ -126,6 +135,7 @@ impl<S: StateMachine> MachineRunner<S> {
 
     pub(super) fn report(&mut self) -> Applied {
         let has_preamble_ended_replay = std::mem::take(&mut self.news.ends_replay);
+        let has_command_ended_replay = std::mem::take(&mut self.state.rollbacks.ends_replay);
         let has_guard_ended_replay = self.guard.take_ends_replay();
         Applied {
             through: self.applied(),
@@ -133,7 +143,7 @@ impl<S: StateMachine> MachineRunner<S> {
             version: self.state.sessions.versions(),
             needs: self.news.needs,
             had_commands_at_raise: self.news.had_commands_at_raise,
-            ends_replay: has_preamble_ended_replay || has_guard_ended_replay,
+            ends_replay: has_preamble_ended_replay || has_command_ended_replay || has_guard_ended_replay,
             is_unchecked: self.guard.is_unchecked(),
             alarm_ms: alarm::deadline_ms(&self.state.machine, &self.state.query_context()),
         }

@@ -16,7 +16,7 @@ pub(crate) enum ServiceState {
     Serving,
     /// A check has found that most voters have another state.
     Diverged(Box<UndecodableEntry>),
-    /// It has stopped before the entry of a repair. The state before that entry is sound.
+    /// It has stopped before the entry of a repair, or before a command that only another build may apply. The state before that entry is sound.
     AwaitsRepair(Box<UndecodableEntry>),
     /// It cannot decode an entry, a handler has panicked, or its replay differs. The `cause` says which.
     Halted(Box<UndecodableEntry>),
@@ -33,7 +33,7 @@ impl ServiceState {
     /// Returns the state of a machine that cannot go past this entry.
     pub(super) fn stopped_at(entry: UndecodableEntry) -> Self {
         match entry.cause {
-            CannotApplyCause::AwaitsRepair => Self::AwaitsRepair(Box::new(entry)),
+            CannotApplyCause::AwaitsRepair | CannotApplyCause::AwaitsSnapshot => Self::AwaitsRepair(Box::new(entry)),
             CannotApplyCause::Undecodable
             | CannotApplyCause::Panicked
             | CannotApplyCause::ReplayDiffers

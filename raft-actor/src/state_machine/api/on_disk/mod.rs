@@ -19,8 +19,8 @@ pub use crate::machine_errors::on_disk::{MachineError, StateOwner};
 pub use contract::check_on_disk;
 pub(crate) use last_commit::LastCommit;
 pub use preamble::{Preamble, PreambleOutcome};
-pub(crate) use start::CommandCheck;
 pub use start::MachineStart;
+pub(crate) use start::{CommandCheck, MigrationHooks};
 
 /// Storage of a state machine that keeps its state in a database or in files of its own.
 ///
@@ -176,7 +176,8 @@ pub trait OnDisk {
     /// As for [`commit`](OnDisk::commit).
     fn sync(&mut self) -> io::Result<()>;
 
-    /// Tells the machine how it is used, and takes what it needs of its group. Called once, before the first command.
+    /// Tells the machine how it is used, and takes what it needs of its group. Called before the first command. A supervised
+    /// program that has just been [recovered](crate::recovery::recover) calls it twice, because it first replays its log.
     fn on_start(&mut self, start: &mut MachineStart) {
         let _ = start;
     }

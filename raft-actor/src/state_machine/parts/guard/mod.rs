@@ -172,6 +172,8 @@ pub(crate) enum GuardNotice {
     Resumed(LogPosition),
     /// It has refused a migration for this reason. `None` ends an earlier refusal.
     RefusedMigration(Option<Box<str>>),
+    /// It has rolled back a command whose handler has panicked.
+    UndonePanic,
 }
 
 /// What the node tells the guard.

@@ -1,0 +1,126 @@
+//! Decides what the call of a function does while the members run different builds.
+//!
+//! The log has the name of a function, and not its code. So if a function misses a column of a pending migration, a member that lacks
+//! that migration has other code, which may succeed. The leader's note says how many migrations the leader lists, and whether a connected
+//! member may list fewer. A member whose function misses the schema compares that with its own list:
+//!
+//! | this member lists | it |
+//! |---|---|
+//! | no pending migration | refuses the call, whose code is wrong in any build |
+//! | the leader's pending migrations, as all connected members do | refuses the call, as they all do |
+//! | any other pending migrations, or the leader has seen an older build | halts, and takes the snapshot of a member that has applied the call |
+//!
+//! **Progress.** The last case always has a member with an older build, unless that is upgraded before it applies the call. All members
+//! then halt at the same entry, notice that, and refuse it.
+//!
+//! **Absent members.** In the second case, a stopped member may return with the older build, and apply the refused call. So the first such
+//! refusal replaces the log by a snapshot, and is stored in the settings. An older build that finds it there runs no call which was meant
+//! for the newer builds alone, and takes a snapshot instead.
+
+use raft_actor::extension::Rollback;
+use raft_actor::state_machine::MachineStart;
+use raft_actor::{ApplyContext, revision};
+
+use crate::errors::Cause;
+use crate::settings::{KnownBuilds, Note};
+use crate::{SqlError, Sqlite, Statement, calls, old_rules};
+
+/// Returns whether all connected members list this many migrations, by the leader's note.
+fn is_shared_by_all(listed: usize, builds: Option<KnownBuilds>) -> bool {
+    builds.is_some_and(|builds| builds.migrations == listed && !builds.has_older_build)
+}
+
+/// Returns whether all members that were connected to the leader list more than this many migrations.
+fn is_older_than_all(listed: usize, builds: Option<KnownBuilds>) -> bool {
+    builds.is_some_and(|builds| builds.migrations > listed && !builds.has_older_build)
+}
+
+impl Sqlite {
+    /// Tells the framework which calls must not enter the log, and what the functions need.
+    pub(crate) fn announce_functions(&self, start: &mut MachineStart) {
+        let functions = self.writer.functions.clone();
+        start.check_commands(move |statements: &Vec<Statement>| functions.check_arguments(statements));
+        let since = self.own.engine.functions.clone();
+        start.refuse_early_keys(move |statements: &Vec<Statement>, version| {
+            let mut calls = statements.iter().filter_map(Statement::as_call);
+            calls.any(|(name, _)| since.get(name).is_none_or(|since| *since > version))
+        });
+        start.set_note_beside_older_builds(self.encode_note(true));
+        let mut listed = self.writer.functions.by_name.values();
+        if listed.any(|function| self.is_supervised || function.only_deletes()) {
+            start.need_revision(revision::FAILED_FUNCTIONS);
+        }
+    }
+
+    pub(crate) fn encode_note(&self, has_older_build: bool) -> Vec<u8> {
+        let is_provisional = self.settings.as_ref().is_some_and(|settings| settings.is_provisional);
+        let schema = self.own.schema.clone().filter(|_| is_provisional);
+        let note = Note { schema, has_older_build, ..self.own.clone() };
+        rmp_serde::to_vec_named(&note).expect("a note has only texts and numbers")
+    }
+
+    /// Returns why all members refuse the calls among these statements, if they do. Fails if only this build cannot run the command.
+    pub(crate) fn judge_build(
+        &self,
+        ctx: &ApplyContext<'_>,
+        statements: &[Statement],
+    ) -> Result<Option<String>, String> {
+        let leader = self.settings.as_ref().and_then(|settings| settings.leader.as_ref()).unwrap_or(&self.own.engine);
+        self.own.engine.check_fits(leader)?;
+        let mut calls = statements.iter().filter_map(Statement::as_call);
+        let refusal = calls.clone().find_map(|(name, arguments)| match leader.functions.get(name) {
+            _ if !old_rules::has_functions(ctx.revision()) => Some(
+                "a function needs all members to run version 0.1.4 or later, with no limit on the version of commands; see \
+                 docs/operate/UPGRADING.md"
+                    .to_owned(),
+            ),
+            Some(_) if arguments.is_empty() => {
+                Some(format!("the arguments of {name} cannot be encoded; check their serde attributes"))
+            }
+            Some(&since) => (since as usize > self.applied_migrations).then(|| self.readers.too_early(name, since)),
+            None => Some(calls::unknown(name, "the leader's build")),
+        });
+        if refusal.is_some() {
+            return Ok(refusal);
+        }
+        match calls.find(|(name, _)| !self.own.engine.functions.contains_key(*name)) {
+            Some((name, _)) => Err(calls::unknown(name, "this build")),
+            None => self.writer.functions.check_arguments(statements).map(|()| None),
+        }
+    }
+
+    /// Returns why this member must not run the calls among these statements, if the newer builds may have refused them.
+    pub(crate) fn find_call_of_newer_builds(&self, statements: &[Statement]) -> Option<String> {
+        let settings = self.settings.as_ref()?;
+        let (name, _) = statements.iter().find_map(Statement::as_call)?;
+        let has_refused_early_call = settings.early_call_at == Some(self.applied_migrations);
+        (has_refused_early_call && is_older_than_all(self.own.migrations.len(), settings.builds)).then(|| {
+            format!("the other members may have refused {name}, because it needs a migration that this build lacks")
+        })
+    }
+
+    /// Tells the framework what a refusal means, and returns the error for the caller.
+    pub(crate) fn conclude_refusal(&mut self, ctx: &mut ApplyContext<'_>, mut refusal: SqlError) -> SqlError {
+        let cause = refusal.cause.take();
+        let refusal = self.readers.explain(refusal);
+        ctx.nesting.report_rollback(cause.map(|cause| match cause {
+            Cause::StatementMissesSchema | Cause::FunctionMissesSchema => Rollback::TooEarly,
+            Cause::Panic { .. } => Rollback::Panicked,
+        }));
+        let listed = self.own.migrations.len();
+        let misses_schema = matches!(cause, Some(Cause::FunctionMissesSchema | Cause::Panic { misses_schema: true }));
+        let may_need_migration = misses_schema && listed > self.applied_migrations;
+        let Some(settings) = self.settings.as_mut().filter(|_| may_need_migration) else { return refusal };
+        if !is_shared_by_all(listed, settings.builds) {
+            let next = self.applied_migrations + 1;
+            ctx.nesting.halt_until_snapshot(format!(
+                "a function does not fit the tables before migration {next}, and has to test db.version() ({refusal})"
+            ));
+        } else if settings.early_call_at != Some(self.applied_migrations) {
+            settings.early_call_at = Some(self.applied_migrations);
+            self.has_unwritten_settings = true;
+            ctx.nesting.end_replay();
+        }
+        refusal
+    }
+}

@@ -1,0 +1,45 @@
+//! What a database tells the framework of a command that it has rolled back.
+
+use std::io;
+
+use super::nesting::Nesting;
+
+/// Why a state machine on disk has rolled a command back, if the command may succeed later. From
+/// [revision 6](crate::revision::FAILED_FUNCTIONS) on, its idempotency key then stays unused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Rollback {
+    /// The command needs a later build or a later migration. Its caller gets the response.
+    TooEarly,
+    /// Its handler has panicked. Its caller gets [`Panicked`](crate::WriteError::Panicked) in place of the response.
+    Panicked,
+}
+
+/// The error of [`Nesting::halt_until_snapshot`].
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct OthersMayApply(String);
+
+/// For a state machine on disk, which can roll a command back.
+impl Nesting<'_> {
+    /// Says why this command has changed nothing. All members must say the same. `None` withdraws an earlier report.
+    pub fn report_rollback(&mut self, rollback: Option<Rollback>) {
+        self.rollback = rollback;
+    }
+
+    /// Reports that this build has refused the command, although another build may apply it. The member then serves nothing, until it
+    /// gets the snapshot of a member that has passed the command. If all members halt here, `apply` runs again, and its response counts.
+    /// The state must be unchanged.
+    pub fn halt_until_snapshot(&mut self, reason: String) {
+        self.failed.get_or_insert_with(|| io::Error::other(OthersMayApply(reason)));
+    }
+
+    /// Lets the member replace its log by a snapshot, because another build may apply this command in another way.
+    pub fn end_replay(&mut self) {
+        self.ends_replay = true;
+    }
+}
+
+pub(crate) fn others_may_apply(error: &io::Error) -> bool {
+    error.get_ref().is_some_and(|inner| inner.is::<OthersMayApply>())
+}
