@@ -2,7 +2,8 @@
 # Replaces the pods of the StatefulSet raft-kv that do not run its present template. Arguments go to kubectl, such as -n shop.
 #
 # A pod goes only if raftctl can-stop agrees, because ready pods do not prove that every shard keeps its majority. The script
-# evicts the pod, and never deletes it, so the PodDisruptionBudget has to agree too. It can be interrupted and run again.
+# evicts the pod, so the PodDisruptionBudget has to agree too. It deletes only a pod that is not ready anyway; see may_delete. It can be
+# interrupted and run again.
 #
 #   RAFTCTL_OPTIONS            options for raftctl inside the pods, such as --token-file FILE
 #   UPGRADE_SKIP_CAN_STOP=1    leaves the decision to the budget alone
@@ -27,6 +28,23 @@ can_stop() {
   kubectl "$@" exec "${asked:-$pod}" -c raft-kv -- raftctl ${RAFTCTL_OPTIONS:-} can-stop $((${pod##*-} + 1))
 }
 
+# Succeeds if the pod in $pod may go without the budget, after can_stop has agreed. Halted nodes vote but are not ready, so the budget
+# would keep all of them from their correction. An up-to-date pod that is not ready stops this, because its build may be the fault.
+may_delete() {
+  [ "${UPGRADE_SKIP_CAN_STOP:-}" != 1 ] || return 1
+  [ "$status" = true,False ] || return 1
+  pods=$(kubectl "$@" get pods -l "app=raft-kv,controller-revision-hash=$revision" -o jsonpath='{range .items[*]}{.metadata.name} {.status.conditions[?(@.type=="Ready")].status}{"\n"}{end}') || return 1
+  [ "$(echo "$pods" | grep -c ' True$')" = "${updated:-0}" ]
+}
+
+# Replaces the pod in $pod, or says why it has to wait.
+replace() {
+  can_stop "$@" || return 1
+  eviction="{\"apiVersion\":\"policy/v1\",\"kind\":\"Eviction\",\"metadata\":{\"name\":\"$pod\"}}"
+  echo "$eviction" | kubectl "$@" create --raw "/api/v1/namespaces/$namespace/pods/$pod/eviction" -f - && return 0
+  may_delete "$@" && kubectl "$@" delete pod "$pod"
+}
+
 give_up_at=$(($(date +%s) + ${UPGRADE_TIMEOUT_SECONDS:-3600}))
 while :; do
   state=$(kubectl "$@" get statefulset raft-kv -o jsonpath='{.metadata.namespace},{.metadata.generation},{.status.observedGeneration},{.status.updateRevision},{.spec.replicas},{.status.updatedReplicas},{.status.readyReplicas}')
@@ -41,9 +59,7 @@ END
       exit 0
     fi
     for pod in $(kubectl "$@" get pods -l "app=raft-kv,controller-revision-hash!=$revision" -o jsonpath='{.items[*].metadata.name}'); do
-      eviction="{\"apiVersion\":\"policy/v1\",\"kind\":\"Eviction\",\"metadata\":{\"name\":\"$pod\"}}"
-      if said=$(can_stop "$@" 2>&1) &&
-        said=$(echo "$eviction" | kubectl "$@" create --raw "/api/v1/namespaces/$namespace/pods/$pod/eviction" -f - 2>&1); then
+      if said=$(replace "$@" 2>&1); then
         echo "$pod is being replaced"
         break
       fi

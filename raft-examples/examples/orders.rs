@@ -7,6 +7,8 @@
 //! curl '127.0.0.1:8103/orders?state=paid'
 //! ```
 
+use std::time::Duration;
+
 use actix_web::web::{self, Json, Query};
 use futures_util::TryStreamExt;
 use raft_actor_entities::{Done, EntityRef, Job, ScanCursor, call_with_json, prelude::*};
@@ -55,13 +57,17 @@ struct Shop {
 async fn charge(url: String, job: Job<shop::Charge>) -> Result<bool, Retry> {
     let body = json!({ "order": job.key, "cents": job.message.cents }).to_string();
     let request = ureq::post(url).header("Idempotency-Key", job.id.to_string()).content_type("application/json");
-    let request = request.config().timeout_global(Some(std::time::Duration::from_secs(8))).max_redirects(0).build();
-    match web::block(move || request.send(body)).await {
+    let config = request.config().timeout_global(Some(Duration::from_secs(8))).max_redirects(0);
+    let request = config.http_status_as_error(false).build();
+    let outcome = web::block(move || request.send(body)).await;
+    let retry_after = match &outcome {
         Ok(Ok(response)) if response.status() == 200 => return Ok(true),
-        Ok(Err(ureq::Error::StatusCode(402))) => return Ok(false),
-        other => tracing::warn!(order = ?job.key, job.attempt, ?other, "a payment has failed, and will be tried again"),
-    }
-    Err(Retry)
+        Ok(Ok(response)) if response.status() == 402 => return Ok(false),
+        Ok(Ok(response)) => response.headers().get("Retry-After").and_then(|value| value.to_str().ok()?.parse().ok()),
+        Ok(Err(_)) | Err(_) => None,
+    };
+    tracing::warn!(order = ?job.key, job.attempt, ?outcome, "a payment has failed, and will be tried again");
+    Err(retry_after.map_or(Retry, |seconds| job.retry.all_after(Duration::from_secs(seconds))))
 }
 
 #[derive(serde::Deserialize)]

@@ -4,18 +4,17 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError};
 
-use futures_util::future::try_join_all;
 use raft_actor::transport::Transport;
 use raft_actor::{HostBuilder, RaftAdmin, StopReason};
 use raft_transport::Tcp;
 use serde::Deserialize;
 use tokio::sync::{Mutex, watch};
 
-use super::application::Application;
-use super::failure::{BoxError, Failure};
+use super::application::{Application, Task};
+use super::failure::Failure;
 use super::fault_switch::FaultSwitch;
 use super::history::History;
-use super::service::{ApplicationPort, Founding, NodePlace, StartedNode};
+use super::service::{ApplicationPort, Founding, NodePlace, StartedNode, TaskFuture};
 use crate::http::bodies::NodeCondition;
 
 /// A fault that a user can cause or undo on a node, for demonstrations and tests.
@@ -162,9 +161,12 @@ impl NodeSlot {
         self.place.port.clone()
     }
 
-    /// Runs the application's tasks. Ends with the first error, or when all have ended.
-    pub(super) async fn run_tasks(&self, node: &StartedNode) -> Result<(), BoxError> {
-        try_join_all(self.application.tasks.iter().map(|task| task(node, &self.place))).await.map(drop)
+    pub(super) fn tasks(&self) -> &[Box<Task>] {
+        &self.application.tasks
+    }
+
+    pub(super) fn start_task(&self, task: &Task, node: &StartedNode) -> TaskFuture {
+        task(node, &self.place)
     }
 
     pub(super) fn started(&self) -> Option<StartedNode> {

@@ -185,6 +185,9 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     /// Adds a task that runs on each node, such as the [worker of an outbox](raft_actor::RaftClient::deliver_to). It begins when the
     /// node starts, which may be long before there is a leader. If it fails or panics, the program ends.
     ///
+    /// But a member that [cannot apply the log](raft_actor::Status::cannot_apply) still has to vote. So a task that fails during that
+    /// time begins again when the node serves.
+    ///
     /// When the node restarts, the task is dropped and begins again with the new handle. When the program ends, the node stops
     /// first, and the task then has one second to finish.
     pub fn task<F, E>(mut self, task: impl Fn(RunningNode<S, O>) -> F + Send + Sync + 'static) -> Self

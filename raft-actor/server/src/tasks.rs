@@ -1,18 +1,31 @@
 //! Runs the application's tasks, once for each start of a node.
 
+use std::error::Error;
+use std::iter::successors;
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use futures_util::future::try_join_all;
+use raft_actor::client::FollowError;
+use raft_actor::{RaftHost, ReadError, WriteError};
+use raft_actor_entities::EntityError;
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::sleep;
 
-use crate::failure::Failure;
+use crate::failure::{BoxError, Failure};
 use crate::node_slot::NodeSlot;
-use crate::service::StartedNode;
+use crate::service::{StartedNode, TaskFuture};
 
-/// How long a node may take to stop after a task has failed because of that.
-const STOPS_WITHIN: Duration = Duration::from_secs(1);
+#[cfg(test)]
+mod tests;
+
+/// How long a node may take to stop, or to show that it has halted, after a task has failed because of that.
+const CAUSE_SHOWS_WITHIN: Duration = Duration::from_secs(1);
+/// How often the members are checked during that time.
+const HALT_CHECK_INTERVAL: Duration = Duration::from_millis(10);
+/// Minimum time between the failure of a task and its next start.
+const RESTART_PAUSE: Duration = Duration::from_secs(1);
 
 /// Runs the tasks until one fails, or until they have ended after `is_ending` was set.
 pub(crate) async fn run(slot: &NodeSlot, mut is_ending: watch::Receiver<bool>) -> Result<(), Failure> {
@@ -25,7 +38,8 @@ pub(crate) async fn run(slot: &NodeSlot, mut is_ending: watch::Receiver<bool>) -
         }
         let until_the_end = async {
             if let Some(node) = node {
-                run_once(slot, node).await.map_err(|reason| Failure::Task { id: slot.id(), reason })?;
+                let tasks = slot.tasks().iter().map(|task| run_task(&node, || slot.start_task(&**task, &node)));
+                try_join_all(tasks).await.map_err(|reason| Failure::Task { id: slot.id(), reason })?;
             }
             // An error also means that the process ends.
             let _ = is_ending.wait_for(|is_ending| *is_ending).await;
@@ -39,9 +53,72 @@ pub(crate) async fn run(slot: &NodeSlot, mut is_ending: watch::Receiver<bool>) -
     }
 }
 
-async fn run_once(slot: &NodeSlot, node: StartedNode) -> Result<(), String> {
-    let outcome = AssertUnwindSafe(slot.run_tasks(&node)).catch_unwind().await;
-    let Err(error) = outcome.unwrap_or_else(|_| Err("it has panicked".into())) else { return Ok(()) };
-    // The requests of a task fail when its node stops. The node's own reason counts then.
-    timeout(STOPS_WITHIN, node.admin.stopped()).await.map(drop).map_err(|_| error.to_string())
+/// Runs one task. If it fails because a member has halted, it begins again, so that the process keeps the member's vote.
+async fn run_task(node: &StartedNode, start: impl Fn() -> TaskFuture) -> Result<(), String> {
+    let mut failures = 0_u64;
+    loop {
+        let outcome = AssertUnwindSafe(async { start().await }).catch_unwind().await;
+        let Err(error) = outcome.unwrap_or_else(|_| Err("it has panicked".into())) else { return Ok(()) };
+        match find_cause(node, &error).await {
+            Cause::NodeStopped => return Ok(()),
+            Cause::Task => return Err(error.to_string()),
+            Cause::MemberHalted => {}
+        }
+        failures += 1;
+        if failures.is_power_of_two() {
+            tracing::warn!(node = %node.admin.status().node_id, %error, failures,
+                "a task has failed while a member cannot apply the log, so it begins again as soon as this node serves");
+        }
+        let serves_again = async {
+            sleep(RESTART_PAUSE).await;
+            node.admin.watch().wait_for(|status| status.cannot_apply.is_none()).await
+        };
+        tokio::select! {
+            biased;
+            _ = node.admin.stopped() => return Ok(()),
+            Ok(_) = serves_again => {}
+        }
+    }
+}
+
+/// Why a task has failed.
+enum Cause {
+    /// The requests of a task fail when its node stops. The node's own reason counts then.
+    NodeStopped,
+    MemberHalted,
+    Task,
+}
+
+/// The error does not always tell, because a task may turn it into a text, or unwrap it.
+async fn find_cause(node: &StartedNode, error: &BoxError) -> Cause {
+    if is_error_of_halt(&**error) {
+        return Cause::MemberHalted;
+    }
+    let member_halts = async {
+        while !has_halted_member(node) {
+            sleep(HALT_CHECK_INTERVAL).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        _ = node.admin.stopped() => Cause::NodeStopped,
+        () = member_halts => Cause::MemberHalted,
+        () = sleep(CAUSE_SHOWS_WITHIN) => Cause::Task,
+    }
+}
+
+fn has_halted_member(node: &StartedNode) -> bool {
+    let members = node.host.as_ref().map_or_else(|| vec![node.admin.clone()], RaftHost::admins);
+    members.iter().any(|member| member.status().cannot_apply.is_some())
+}
+
+/// The status would miss a halt that is over already, and that of a shard on other hosts.
+fn is_error_of_halt(error: &(dyn Error + 'static)) -> bool {
+    successors(Some(error), |&error| error.source()).any(|error| {
+        matches!(error.downcast_ref(), Some(WriteError::CannotApply { .. }))
+            || matches!(error.downcast_ref(), Some(ReadError::CannotApply { .. }))
+            || matches!(error.downcast_ref(), Some(FollowError::Read(ReadError::CannotApply { .. })))
+            || matches!(error.downcast_ref(), Some(EntityError::CannotApply { .. }))
+            || matches!(error.downcast_ref(), Some(FollowError::Read(EntityError::CannotApply { .. })))
+    })
 }

@@ -34,12 +34,15 @@ use crate::state_machine::panic_message;
 mod any_outbox;
 mod host;
 mod options;
+mod pause;
 mod worker;
 
-use any_outbox::{AnyOutbox, Claimed, Failed, TypedOutbox};
+use any_outbox::{AnyOutbox, Claimed, Failed, TypedOutbox, stored_name};
 pub(crate) use host::FinishCalls;
 pub use host::{DeliveryHost, HostedJob, Workers};
 pub use options::DeliveryOptions;
+use options::WAIT_LIMITS;
+use pause::PauseGuard;
 use worker::Attempt;
 pub(super) use worker::Worker;
 
@@ -92,6 +95,8 @@ struct Deliverer {
     attempts: Mutex<Attempts>,
     /// Whether the last attempt that a loop has waited for has outlasted its claim.
     is_worker_silent: AtomicBool,
+    /// The pauses that attempts have begun, with their durations. No attempt begins during a pause, so there are few.
+    pauses: mpsc::UnboundedSender<(PauseGuard, Duration)>,
 }
 
 pub(super) async fn run<S, C, M>(client: C, worker: Worker<M>, options: DeliveryOptions) -> Result<(), C::ReadError>
@@ -101,7 +106,8 @@ where
     M: Send + 'static,
 {
     let host = client.delivery_host();
-    let outbox = Box::new(TypedOutbox { client, worker, host: Arc::clone(&host), machine: PhantomData });
+    let stored_name = stored_name::<S, M>();
+    let outbox = Box::new(TypedOutbox { client, worker, host: Arc::clone(&host), stored_name, machine: PhantomData });
     run_any(outbox, host, options)
         .await
         .map_err(|failed| *failed.error.downcast().expect("only a read ends a delivery"))
@@ -114,8 +120,9 @@ fn run_any(
 ) -> BoxFuture<'static, Result<(), Failed>> {
     let (idle_turn, attempts, is_worker_silent) = Default::default();
     let name = host.job_name().map_or_else(|| outbox.name(), str::to_owned);
-    let this = Deliverer { name, outbox, host, options, idle_turn, attempts, is_worker_silent };
-    Box::pin(async move { this.run().await })
+    let (pauses, begun_pauses) = mpsc::unbounded_channel();
+    let this = Deliverer { name, outbox, host, options, idle_turn, attempts, is_worker_silent, pauses };
+    Box::pin(async move { select(pin!(this.run()), pin!(this.end_pauses(begun_pauses))).await.factor_first().0 })
 }
 
 /// Gives up a place in the host's limit when a job has its result, because a shard without a majority never takes that. Never returns.
@@ -152,6 +159,32 @@ impl Deliverer {
              deliver_to, which survives panics"
         );
         Ok(())
+    }
+
+    /// Ends each pause when its time is over. This runs beside the loops, because a report may take longer than that. Never returns.
+    async fn end_pauses<T>(&self, mut begun: mpsc::UnboundedReceiver<(PauseGuard, Duration)>) -> T {
+        let end = |(guard, duration)| self.outbox.sleep(duration).map(move |()| drop(guard));
+        poll_fn(|cx| begun.poll_recv(cx)).for_each_concurrent(None, end).await;
+        pending().await
+    }
+
+    /// Begins the pause that an attempt has asked for, if any.
+    fn begin_pause(&self, running: &Running) {
+        let Some(duration) = running.delivery.retry.pause() else { return };
+        if !self.options.pause.is_on() {
+            tracing::info!(id = %running.name, ?duration, "this worker pauses, as an attempt has asked");
+        }
+        // The receiver lives as long as the loops.
+        let _ = self.pauses.send((self.options.pause.begin(), duration.min(WAIT_LIMITS.1)));
+    }
+
+    /// Waits until the workers do not pause. The read meanwhile notices if the client is of no further use.
+    async fn pause_ends(&self) -> Result<(), Failed> {
+        if !self.options.pause.is_on() {
+            return Ok(());
+        }
+        let is_over = pin!(self.options.pause.until_over().map(Ok));
+        select(is_over, self.outbox.wait(None, &|_| false)).await.factor_first().0
     }
 
     /// Claims and delivers one message at a time, until the worker stops.
@@ -193,7 +226,8 @@ impl Deliverer {
     }
 
     fn may_claim(&self) -> bool {
-        self.is_open() && self.outbox.has_worker_stopped() != Some(true) && self.is_responsible()
+        let is_paused = self.options.pause.is_on();
+        !is_paused && self.is_open() && self.outbox.has_worker_stopped() != Some(true) && self.is_responsible()
     }
 
     async fn worker_stops(&self) {
@@ -211,7 +245,11 @@ impl Deliverer {
         let is_done = |status: &OutboxStatus| (status.ready > 0 && self.is_open()) || !self.is_responsible();
         for failures in 1_u64.. {
             self.host.until_responsible().await;
-            let Err(failed) = self.outbox.wait(None, &is_done).await else { break };
+            let waited = async {
+                self.pause_ends().await?;
+                self.outbox.wait(None, &is_done).await
+            };
+            let Err(failed) = waited.await else { break };
             if !failed.is_temporary {
                 return Err(failed);
             }
@@ -236,8 +274,10 @@ impl Deliverer {
             Err(failed) => failed,
         };
         tracing::warn!(outbox = self.name, error = %failed.error, "cannot claim or finish a message of the outbox; trying again");
+        // The end of a halt may need the restart for which this host stops.
+        let delays_stop = failed.is_halt() && !self.host.workers().is_open();
         // Without the report, the message is delivered again. After a final error, the next wait tells why.
-        *finished = report.filter(|_| failed.is_temporary);
+        *finished = report.filter(|_| failed.is_temporary && !delays_stop);
         self.outbox.sleep(PAUSE_AFTER_ERROR).await;
         None
     }
@@ -342,6 +382,7 @@ impl Deliverer {
                 None
             }
         };
+        self.begin_pause(running);
         let Attempts { claimed, overdue, successes, .. } = &mut *self.lock_attempts();
         let has_succeeded = answer == Some(Ok(()));
         for list in [claimed, overdue] {

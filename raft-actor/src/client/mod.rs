@@ -289,8 +289,8 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
     /// attempts. The node's shutdown [waits for running attempts](crate::HostBuilder::stop_grace), so keep this future until then.
     ///
     /// The futures of `work` run within this one, so they must not block the thread. It needs a tokio runtime with timers.
-    /// It continues through elections and outages, and only ends with an error when this client is of no further use,
-    /// for example because its node was shut down.
+    /// It continues through elections and outages, and waits while its node [cannot apply the log](crate::Status::cannot_apply). It only
+    /// ends with an error when this client is of no further use, for example because its node was shut down.
     ///
     /// ```
     /// use raft_actor::prelude::*;
@@ -377,12 +377,12 @@ impl RequestError for WriteError {
             | Self::SessionExpired {}
             | Self::TooManyKeys {}
             | Self::KeysNeedUpgrade {}
+            | Self::CannotApply { .. }
             | Self::Unknown {} => true,
             Self::ShuttingDown {}
             | Self::NodeStopped { .. }
             | Self::BadRequest { .. }
             | Self::TooLarge { .. }
-            | Self::CannotApply { .. }
             | Self::NotLeading { .. }
             | Self::UnsafeRetry {}
             | Self::KeyReused {}
@@ -407,11 +407,9 @@ impl RequestError for ReadError {
         match self {
             // A node that is no member may wait to be added.
             Self::NoLeader { .. } | Self::Overloaded {} | Self::TimedOut {} | Self::TooManyWaiters { .. } => true,
-            Self::ShuttingDown {}
-            | Self::NodeStopped { .. }
-            | Self::BadRequest {}
-            | Self::CannotApply { .. }
-            | Self::QueryPanicked {} => false,
+            // The member serves again after a repair or a snapshot.
+            Self::CannotApply { .. } => true,
+            Self::ShuttingDown {} | Self::NodeStopped { .. } | Self::BadRequest {} | Self::QueryPanicked {} => false,
         }
     }
 

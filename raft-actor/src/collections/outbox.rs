@@ -65,7 +65,8 @@ struct Stamp(u64, u64);
 impl<M> PendingMessage<M> {
     fn delivery<'a, N>(&'a self, id: u64, convert: fn(&'a M) -> N) -> Delivery<N> {
         let Self(message, attempt, Stamp(origin, _)) = self;
-        Delivery { id, attempt: *attempt, message: convert(message), origin: *origin, retry: RetryTime::default() }
+        let retry = RetryTime::default();
+        Delivery { id, attempt: *attempt, message: convert(message), origin: *origin, retry, outbox: None }
     }
 }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 use actix::Message;
 use bytes::Bytes;
 use futures_core::future::BoxFuture;
+use futures_util::FutureExt;
 use futures_util::future::{Either, select};
 use raft_actor_core::{Commands, Term};
 use tokio::sync::oneshot;
@@ -18,20 +19,37 @@ use crate::callers::observation::{LastSeenAnswer, ObservedAnswer, ObservedReads}
 use crate::callers::permits::RequestCountAndBytes;
 use crate::callers::{Failure, RequestKind, WaitingCallers};
 use crate::client::{DeliveryHost, RaftClient, Workers};
+use crate::clock::Clock;
 use crate::messages::HandlesCommand;
 use crate::state_machine::waiters::{Waiter, WaiterReply};
 use crate::state_machine::{StateMachine, WriteRequests};
 
+/// How often the deliveries of a halted member look whether it serves again. A watch of the status would wake them in a random order,
+/// and a simulation would not repeat.
+const HALT_CHECK_INTERVAL: Duration = Duration::from_millis(200);
+
 /// The host of the deliveries that use a member's handle.
-struct MemberHost(RaftAdmin);
+struct MemberHost {
+    member: RaftAdmin,
+    clock: Clock,
+}
 
 impl DeliveryHost for MemberHost {
     fn workers(&self) -> &Workers {
-        &self.0.node.workers
+        &self.member.node.workers
+    }
+
+    /// A halted member still forwards writes, so its workers could claim messages. They leave those to the members that serve.
+    fn until_responsible(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            while self.member.status().cannot_apply.is_some() && self.member.stopped().now_or_never().is_none() {
+                self.clock.sleep(HALT_CHECK_INTERVAL).await;
+            }
+        })
     }
 
     fn was_removed(&self) -> bool {
-        self.0.status().was_removed
+        self.member.status().was_removed
     }
 }
 
@@ -64,7 +82,7 @@ impl<S: StateMachine> RaftClient<S> for RaftHandle<S> {
     }
 
     fn delivery_host(&self) -> Arc<dyn DeliveryHost> {
-        Arc::new(MemberHost(self.admin()))
+        Arc::new(MemberHost { member: self.admin(), clock: self.queue().clock().clone() })
     }
 
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {

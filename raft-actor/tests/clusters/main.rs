@@ -22,6 +22,7 @@ mod message_forms;
 mod no_caller_hangs;
 mod on_disk_contract;
 mod outbox_workers;
+mod provider_limits;
 mod rejoin;
 mod released;
 mod replicated_actors;

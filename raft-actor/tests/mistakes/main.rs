@@ -3,6 +3,7 @@
 mod changed_builds;
 mod divergence;
 mod false_alarms;
+mod halted_members;
 mod long_logs;
 mod mixed_builds;
 mod ordered_calls;

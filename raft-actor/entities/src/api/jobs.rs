@@ -60,7 +60,8 @@ pub struct Job<M> {
     pub key: String,
     /// What its handler has passed to `start`.
     pub message: M,
-    /// Names the delay before the next attempt: `Err(job.retry.after(delay))`.
+    /// Names the delay before the next attempt: `Err(job.retry.after(delay))`. With [`all_after`](RetryTime::all_after), the
+    /// worker's other jobs on this host wait too.
     pub retry: RetryTime,
 }
 

@@ -62,6 +62,11 @@ pub(crate) struct MemberReport {
     /// Whether the cause of that is the member's state, and not a command that its build does not know.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) has_wrong_state: bool,
+    /// These two tell causes apart that earlier releases know only as a wrong state.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) has_panicked: bool,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) awaits_repair: bool,
     pub(crate) applied: LogIndex,
     pub(crate) last: LogIndex,
     /// For how long the member has applied nothing, although it has more entries or knows no leader.
@@ -74,7 +79,30 @@ pub(crate) struct MemberReport {
     pub(crate) leader: Option<LeaderReport>,
 }
 
+/// Why a member serves nothing, although it votes and stores the log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Halt {
+    UnknownCommand,
+    Panicked,
+    AwaitsRepair,
+    WrongState,
+}
+
 impl MemberReport {
+    pub(crate) fn halt(&self) -> Option<Halt> {
+        if !self.cannot_apply || self.failure.is_some() {
+            None
+        } else if self.has_panicked {
+            Some(Halt::Panicked)
+        } else if self.awaits_repair {
+            Some(Halt::AwaitsRepair)
+        } else if self.has_wrong_state {
+            Some(Halt::WrongState)
+        } else {
+            Some(Halt::UnknownCommand)
+        }
+    }
+
     pub(crate) fn has_data(&self) -> bool {
         self.last > LogIndex::ZERO || self.failure.is_some()
     }

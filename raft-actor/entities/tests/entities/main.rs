@@ -3,6 +3,7 @@
 
 mod backups;
 mod builds;
+mod corrections;
 mod formats;
 mod handlers;
 mod incidents;

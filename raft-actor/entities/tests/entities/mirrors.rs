@@ -155,6 +155,42 @@ async fn mirror_gets_bounded_parts_and_scans_again_for_a_foreign_history() -> Ou
     Ok(())
 }
 
+/// The store marks its rows. Its first scan is interrupted after one part, and an entity of that part is gone before the second.
+#[actix_rt::test]
+async fn scan_hides_no_live_row_and_deletes_the_others_at_its_end() -> Outcome {
+    #[derive(Default)]
+    struct Marked {
+        position: MirrorPosition,
+        scan_ids: BTreeMap<String, u64>,
+        /// The keys of the rows after each update.
+        seen: Vec<String>,
+    }
+
+    let (_cluster, pages) = start().await?;
+    let scan_ids = ["a", "b", "c", "d", "e", "x"].map(|key| (key.to_owned(), 0)).into();
+    let database = Arc::new(Mutex::new(Marked { scan_ids, ..Marked::default() }));
+    let reader = Arc::clone(&database);
+    let writer = Arc::clone(&database);
+    let position = move |_| ready(Ok(reader.lock().expect("no panic").position));
+    let store = move |update: MirrorUpdate<Visits<1>>| {
+        let Marked { position, scan_ids, seen } = &mut *writer.lock().expect("no panic");
+        *position = MirrorPosition::new(update.new_history, update.new_position);
+        scan_ids.extend(update.events.into_iter().map(|(key, _)| (key, update.scan_id)));
+        if seen.is_empty() {
+            scan_ids.insert("y".to_owned(), update.scan_id);
+        }
+        if update.ends_scan {
+            scan_ids.retain(|_, scan_id| *scan_id == update.scan_id);
+        }
+        seen.push(scan_ids.keys().cloned().collect());
+        ready(if seen.len() == 1 { Err("the answer is lost".into()) } else { Ok(()) })
+    };
+    actix_rt::spawn(pages.mirror_in_parts(2, |page: Page<1>| Visits::<1>(page.0), position, store));
+    wait_until(|| database.lock().expect("no panic").position.position > 0).await;
+    assert_eq!(database.lock().expect("no panic").seen, ["abcdexy", "abcdexy", "abcdexy", "abcde"]);
+    Ok(())
+}
+
 #[actix_rt::test]
 async fn failing_mirror_is_reported_as_stalled_until_it_stores() -> Outcome {
     let (cluster, pages) = start().await?;

@@ -171,6 +171,28 @@ async fn host_concurrency_limits_all_shards_before_they_claim() -> Outcome {
     Ok(())
 }
 
+#[actix_rt::test]
+async fn retry_after_for_all_jobs_pauses_all_shards_of_its_worker() -> Outcome {
+    let (cluster, shop) = start(3).await?;
+    let order = |shard| shop.entity::<Order>(key_in(shard, 3));
+    actix_rt::spawn(
+        shop.work(DeliveryOptions::default(), async |job: Job<Charge>| {
+            Err::<u32, _>(job.retry.all_after(10 * PATIENCE))
+        }),
+    );
+    order(0).call(Place).await?;
+    let has_failed = async || cluster.admin(1).jobs(0).await.ok()?.pop().filter(|report| report.failing == 1);
+    eventually_async("the first job is refused", has_failed).await;
+    try_join_all([1, 2].map(|shard| order(shard).call(Place))).await?;
+    for shard in [1, 2] {
+        let has_waited =
+            async || cluster.admin(1).jobs(shard).await.ok()?.pop().filter(|report| report.age_seconds > 0);
+        let report = eventually_async("the job waits", has_waited).await;
+        assert_eq!((report.ready, report.failing), (1, 0));
+    }
+    Ok(())
+}
+
 /// The healthy shard is in a second cluster, whose worker shares the limit.
 #[actix_rt::test]
 async fn result_without_a_majority_leaves_the_limit_to_other_shards() -> Outcome {

@@ -10,16 +10,24 @@ use futures_core::future::BoxFuture;
 
 use super::host::{DeliveryHost, HostedJob};
 use super::worker::{Attempt, Worker};
+use crate::callers::WriteError;
 use crate::client::waiting_read::encode_query;
 use crate::client::{RaftClient, RequestError};
 use crate::collections::{AskOutbox, Delivery, OutboxStatus, OutboxStep};
-use crate::encoding::variant_of;
+use crate::encoding::{encode_request, variant_of, write_to_exact_buffer};
 use crate::messages::{HandlesCommand, HandlesQuery};
 
 /// The error of any client.
 pub(super) struct Failed {
     pub(super) is_temporary: bool,
     pub(super) error: Box<dyn Error + Send + Sync>,
+}
+
+impl Failed {
+    /// Returns whether a write has failed because the client's member has halted, and no other member has taken it.
+    pub(super) fn is_halt(&self) -> bool {
+        matches!(self.error.downcast_ref(), Some(WriteError::CannotApply { .. }))
+    }
 }
 
 fn erase(error: impl RequestError) -> Failed {
@@ -51,7 +59,16 @@ pub(super) struct TypedOutbox<S, C, M: Send> {
     pub(super) client: C,
     pub(super) worker: Worker<M>,
     pub(super) host: Arc<dyn DeliveryHost>,
+    /// See [`stored_name`].
+    pub(super) stored_name: Option<Arc<str>>,
     pub(super) machine: PhantomData<fn() -> S>,
+}
+
+/// Returns the variant of the command with the steps of an outbox. The log stores it, so all builds have the same one.
+pub(super) fn stored_name<S: HandlesCommand<OutboxStep<M>>, M: 'static>() -> Option<Arc<str>> {
+    let command = S::wrap_command(OutboxStep::<M>::new(None, None));
+    let encoded = write_to_exact_buffer(|out| encode_request(command, out)).ok()?;
+    variant_of(&encoded).map(Arc::from)
 }
 
 impl<S, C, M> AnyOutbox for TypedOutbox<S, C, M>
@@ -71,7 +88,7 @@ where
             Ok(response.await.map_err(erase)?.map(|delivery| Claimed {
                 delivery: delivery.without_message(),
                 job: self.host.job_of(&delivery.message),
-                attempt: self.worker.attempt(delivery),
+                attempt: self.worker.attempt(Delivery { outbox: self.stored_name.clone(), ..delivery }),
             }))
         })
     }

@@ -6,19 +6,23 @@ use std::time::Duration;
 
 use tokio::sync::Semaphore;
 
+use super::pause::Pause;
 use crate::clock::{deadline_millis, millis};
 use crate::collections::RetryDelays;
 
 /// Minimum and maximum time to wait for a worker, whatever the claim is. Without a minimum, a claim of zero would let the
 /// loops take all messages at once.
-const WAIT_LIMITS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(365 * 86_400));
+pub(super) const WAIT_LIMITS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(365 * 86_400));
 
 /// How [`deliver_to`](crate::RaftClient::deliver_to) and [`deliver_with`](crate::RaftClient::deliver_with) pass messages to a worker.
+///
+/// Clones share the pause of [`RetryTime::all_after`](crate::collections::RetryTime::all_after), so create the options anew for each provider.
 #[derive(Debug, Clone)]
 #[must_use]
 pub struct DeliveryOptions {
     pub(super) concurrency: usize,
     pub(super) total: Option<Arc<AssertUnwindSafe<Semaphore>>>,
+    pub(super) pause: Arc<Pause>,
     pub(super) claim_for: Duration,
     pub(super) renews_up_to: Duration,
     pub(super) retry_delays: RetryDelays,
@@ -29,6 +33,7 @@ impl Default for DeliveryOptions {
         Self {
             concurrency: 1,
             total: None,
+            pause: Arc::default(),
             renews_up_to: Duration::ZERO,
             claim_for: Duration::from_secs(10),
             retry_delays: RetryDelays::default(),

@@ -1,7 +1,7 @@
 //! The messages between an outbox, its workers and its operator.
 
 use std::marker::PhantomData;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use actix::Message;
@@ -12,7 +12,7 @@ use super::{NO_ATTEMPT, is_default};
 use crate::clock::deadline_millis;
 
 /// A message of an outbox on its way to a worker. The worker returns `Ok(())` when it is done with it, or gives up on it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Delivery<M> {
     /// Identifies the message in its outbox, and is the same in every attempt. Other clusters have the same ids, so give a provider
@@ -30,25 +30,47 @@ pub struct Delivery<M> {
     /// Names the delay before the next attempt: `Err(delivery.retry.after(delay))`.
     #[serde(skip)]
     pub retry: RetryTime,
+    /// The name of the outbox, once the message is on its way to a worker.
+    #[serde(skip)]
+    pub(crate) outbox: Option<Arc<str>>,
 }
+
+/// Compares only what the outbox stores.
+impl<M: PartialEq> PartialEq for Delivery<M> {
+    fn eq(&self, other: &Self) -> bool {
+        let Self { id, attempt, message, origin, retry: _, outbox: _ } = self;
+        *id == other.id && *attempt == other.attempt && *message == other.message && *origin == other.origin
+    }
+}
+
+impl<M: Eq> Eq for Delivery<M> {}
 
 impl<M> Delivery<M> {
     /// Returns an idempotency key for a provider: the id, and the origin if there is one. Two outboxes of one actor can give the same
-    /// key, so put a name before it if they share a provider.
+    /// key, so use [`named_key`](Self::named_key) if they share a provider.
     pub fn key(&self) -> String {
         if self.origin == 0 { self.id.to_string() } else { format!("{}-{:x}", self.id, self.origin) }
     }
 
+    /// Returns the [`key`](Self::key) after the name of the outbox, such as `mail-17-11e1f2998dda1c`. So it also differs between the outboxes
+    /// of one actor. Change from `key` to this only while the outbox is empty, or a repeated job reaches its provider with another key.
+    ///
+    /// The name is the one that the log stores for the outbox's commands. Without a name, this returns the plain key: in a delivery that no
+    /// worker has got, and if a handwritten state machine has no variant for its [`OutboxStep`].
+    pub fn named_key(&self) -> String {
+        self.outbox.as_ref().map_or_else(|| self.key(), |name| format!("{name}-{}", self.key()))
+    }
+
     pub(crate) fn without_message(&self) -> Delivery<()> {
         let Self { id, attempt, origin, .. } = *self;
-        Delivery { id, attempt, origin, message: (), retry: self.retry.clone() }
+        Delivery { id, attempt, origin, message: (), retry: self.retry.clone(), outbox: None }
     }
 }
 
 impl Delivery<()> {
     pub(crate) fn report(&self, answer: Result<(), Retry>, delays: RetryDelays) -> FinishedAttempt {
         let Self { id, attempt, origin, .. } = *self;
-        let named = *self.retry.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let named = self.retry.lock().of_message;
         let (delay_ms, share) = named.map_or((delays.after(attempt), 2), |delay| (deadline_millis(delay), 8));
         let retry_ms =
             answer.err().map(|Retry| delay_ms.saturating_add(jitter(id ^ origin, attempt, delay_ms / share)));
@@ -58,14 +80,49 @@ impl Delivery<()> {
 
 /// Lets an attempt name the delay before the next one, such as a provider's `Retry-After`.
 #[derive(Debug, Clone, Default)]
-pub struct RetryTime(Arc<Mutex<Option<Duration>>>);
+pub struct RetryTime(Arc<Mutex<NamedDelays>>);
+
+#[derive(Debug, Default)]
+struct NamedDelays {
+    of_message: Option<Duration>,
+    of_worker: Option<Duration>,
+}
 
 impl RetryTime {
-    /// Returns the error after which the next attempt waits for this much log time, and for up to an eighth more.
+    /// Returns the error after which the next attempt waits for this much log time, and for up to an eighth more. The worker goes on
+    /// with other messages meanwhile.
     #[must_use = "return it as the error of the attempt"]
     pub fn after(&self, delay: Duration) -> Retry {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(delay);
+        self.lock().of_message = Some(delay);
         Retry
+    }
+
+    /// Like [`after`](Self::after), and the worker also claims no other message for this long. Use it for a provider's rate limit.
+    ///
+    /// The pause begins when this attempt ends. It covers all shards of this host, and all workers with clones of the same
+    /// [`DeliveryOptions`](crate::client::DeliveryOptions). Attempts that have their claims go on, and so do the workers of other hosts.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # use raft_actor::prelude::*;
+    /// # async fn post(_: &str) -> Result<(), Duration> { Ok(()) }
+    /// async fn send(mail: Delivery<String>) -> Result<(), Retry> {
+    ///     post(&mail.message).await.map_err(|retry_after| mail.retry.all_after(retry_after))
+    /// }
+    /// ```
+    #[must_use = "return it as the error of the attempt"]
+    pub fn all_after(&self, delay: Duration) -> Retry {
+        self.lock().of_worker = Some(delay);
+        self.after(delay)
+    }
+
+    /// Returns for how long the attempt has asked its worker to pause.
+    pub(crate) fn pause(&self) -> Option<Duration> {
+        self.lock().of_worker
+    }
+
+    fn lock(&self) -> MutexGuard<'_, NamedDelays> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

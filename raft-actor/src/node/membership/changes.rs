@@ -71,6 +71,8 @@ impl Change {
 pub(crate) struct Changes {
     /// Requests for which this leader checks which members are present. Nothing of them is in the log.
     checking: Vec<(PresenceCheck, Box<Change>)>,
+    /// Questions whether a member can stop, for which this halted member asks the voters, each with the end of that check.
+    checking_halts: Vec<(Time, Box<Change>)>,
     /// The change that was passed to the core, until the core accepts or refuses it.
     proposing: Option<Box<Change>>,
     /// Changes that were forwarded to a leader whose answer will not come, with the term of that leader. The log of the
@@ -84,7 +86,7 @@ pub(crate) struct Changes {
 
 impl Changes {
     fn len(&self) -> usize {
-        self.checking.len() + self.in_doubt.len() + self.begun.len()
+        self.checking.len() + self.checking_halts.len() + self.in_doubt.len() + self.begun.len()
     }
 
     /// Waits for the end of a change whose first configuration is at this position.
@@ -104,6 +106,18 @@ impl Changes {
         let begun = self.begun.extract_if(.., |(_, change)| change.deadline <= cx.now).map(|(_, change)| change);
         in_doubt.chain(begun).for_each(|change| change.time_out(cx.raft.log().configuration()));
         self.continue_checks(cx);
+        self.continue_halt_checks(cx);
+    }
+
+    /// Permits a stop if all voters have halted. Otherwise only a leader can say whether the member is needed.
+    fn continue_halt_checks(&mut self, cx: &mut PartContext<'_>) {
+        for (until, change) in std::mem::take(&mut self.checking_halts) {
+            match self.successors.have_all_halted(cx) {
+                Some(true) => change.answer(Ok(cx.raft.log().configured_at())),
+                None if cx.now < until => self.checking_halts.push((until, change)),
+                Some(false) | None => cx.order(Order::Dispatch(LeaderRequest::Change(change))),
+            }
+        }
     }
 }
 
@@ -121,6 +135,7 @@ impl Part for Changes {
         let checking = self.checking.iter().map(|(check, change)| check.deadline().min(change.deadline));
         in_doubt
             .chain(checking)
+            .chain(self.checking_halts.iter().map(|(until, _)| *until))
             .chain(self.begun.iter().map(|(_, change)| change.deadline))
             .min()
             .unwrap_or(Time::NEVER)
@@ -131,7 +146,9 @@ impl Part for Changes {
     }
 
     fn on_stop(&mut self, reason: &StopReason) {
-        for (_, change) in self.checking.drain(..) {
+        let checking = self.checking.drain(..).map(|(_, change)| change);
+        let checking_halts = self.checking_halts.drain(..).map(|(_, change)| change);
+        for change in checking.chain(checking_halts) {
             change.answer(Err(MembershipError::NodeStopped { reason: reason.clone(), maybe_applied: false }));
         }
         let in_doubt = self.in_doubt.drain(..).map(|(_, change)| change);
@@ -144,7 +161,7 @@ impl Part for Changes {
 
 impl Changes {
     pub(in crate::node) fn accept(
-        &self,
+        &mut self,
         cx: &mut PartContext<'_>,
         request: ChangeMembership,
         waiting_for_leader: usize,
@@ -157,8 +174,17 @@ impl Changes {
         if waiting_for_leader + self.len() >= CHANGES_MAX {
             return responder.answer(Err(MembershipError::InProgress {}));
         }
-        let change = Change { wanted, instead_of, purpose, deadline: cx.now.after(timeout), responder };
-        cx.order(Order::Dispatch(LeaderRequest::Change(Box::new(change))));
+        let change = Box::new(Change { wanted, instead_of, purpose, deadline: cx.now.after(timeout), responder });
+        let latest = cx.raft.log().configuration();
+        let asks_to_stop = matches!(purpose, ChangePurpose::AskToStop(id) if latest.is_member(id));
+        // A halted member does not campaign, so it still names a leader that has long stepped down.
+        if asks_to_stop && !cx.raft.can_apply() && !cx.is_leader() {
+            let until = cx.now.after(timeout.min(cx.raft.settings().election_timeout_min()));
+            self.successors.ask_voters(cx);
+            self.checking_halts.push((until, change));
+            return self.continue_halt_checks(cx);
+        }
+        cx.order(Order::Dispatch(LeaderRequest::Change(change)));
     }
 
     /// Serves a request about the members. Only called on the leader.

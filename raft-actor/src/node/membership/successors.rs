@@ -3,6 +3,10 @@
 //! A voter whose state machine cannot apply the log still acknowledges entries, so its leader does not notice that. The
 //! leader therefore asks all voters whenever it has to say whether a member can be stopped.
 //!
+//! If no voter applies the log, there is no leader to ask, and a correction has to begin with the stop of one of them. That stop costs
+//! nothing, because the group serves nothing. So a halted member first asks the voters itself. All of them have to answer,
+//! which keeps a second member from stopping before the first one is back.
+//!
 //! A member whose stop waits for its workers acknowledges entries, too. It announces its stop, and repeats that in place of an answer.
 //! It counts as absent until it answers again, which it does after its restart.
 
@@ -14,7 +18,7 @@ use raft_actor_core::NodeId;
 use crate::envelope::{Carried, PeerQuestion};
 use crate::node::context::PartContext;
 
-/// The latest question of this leader, and the answers so far.
+/// The latest question of this member, and the answers so far.
 #[derive(Default)]
 pub(crate) struct Successors {
     asked: Option<u64>,
@@ -41,6 +45,16 @@ impl Successors {
     /// Returns whether a voter applies the log. `None` if it has not answered the latest question.
     pub(super) fn can_apply(&self, cx: &PartContext<'_>, voter: NodeId) -> Option<bool> {
         if voter == cx.node() { Some(cx.raft.can_apply()) } else { self.can_apply.get(&voter).copied() }
+    }
+
+    /// Returns whether all voters have halted, or `None` while that depends on answers that have not arrived.
+    pub(super) fn have_all_halted(&self, cx: &PartContext<'_>) -> Option<bool> {
+        let latest = cx.raft.log().configuration();
+        let answers = || latest.voters.iter().map(|voter| self.can_apply(cx, *voter));
+        if latest.is_joint() || answers().any(|can_apply| can_apply == Some(true)) {
+            return Some(false);
+        }
+        answers().all(|can_apply| can_apply.is_some()).then_some(true)
     }
 
     pub(in crate::node) fn on_answer(&mut self, from: NodeId, id: u64, can_apply: bool) {

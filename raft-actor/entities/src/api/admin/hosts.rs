@@ -23,6 +23,7 @@ fn check_not_down<'a>(shards: impl Iterator<Item = &'a ShardView>) -> Result<(),
 impl EntityAdmin {
     /// Checks that the directory and all shards keep their majorities if this host is stopped now. The answer reserves nothing, so stop
     /// one host at a time. A shard loses nothing by a member that has failed, so a handler that panics keeps no host from its upgrade.
+    /// A member that cannot apply the log counts for the majority, but one that can has to remain.
     ///
     /// # Errors
     /// If stopping the host is not safe, or not known to be. [`AdminError::OlderBuild`] if one of its shards is led by a host that
@@ -111,6 +112,7 @@ pub(crate) fn check_stop(findings: &Findings, view: &ClusterView, host: NodeId) 
     let mut leaderless = Vec::new();
     let mut at_risk = Vec::new();
     let mut absent = Hosts::new();
+    let mut without_successor = Vec::new();
     for shard in &view.shards {
         let sets = findings.leader_of(shard.group).map(|(_, leader)| &leader.voter_sets[..]);
         let is_named = shard
@@ -123,7 +125,7 @@ pub(crate) fn check_stop(findings: &Findings, view: &ClusterView, host: NodeId) 
             .report(host)
             .and_then(|own| own.members.get(&shard.group))
             .is_some_and(|own| own.failure.is_some());
-        if !is_named || (has_failed && !shard.present.contains(&host)) {
+        if !is_named || (has_failed && !shard.present.contains(&host)) || have_all_halted(findings, shard) {
             continue;
         }
         if let Some(host) = findings.older_leader_of(shard.group) {
@@ -137,6 +139,7 @@ pub(crate) fn check_stop(findings: &Findings, view: &ClusterView, host: NodeId) 
                 at_risk.push(shard.shard);
                 absent.extend(voters.difference(&others).filter(|other| **other != host));
             }
+            Some(None) if others.is_disjoint(&shard.applying) => without_successor.push(shard.shard),
             Some(None) => {}
         }
     }
@@ -152,9 +155,24 @@ pub(crate) fn check_stop(findings: &Findings, view: &ClusterView, host: NodeId) 
             format!("Members are missing on {}", named("host", absent))
         };
         needed(format!("the others would be no majority in {}. {cause}", named("shard", at_risk)))
+    } else if !without_successor.is_empty() {
+        needed(format!(
+            "no other member could lead {}, because they cannot apply the log. Correct their hosts first",
+            named("shard", without_successor)
+        ))
     } else {
         Ok(())
     }
+}
+
+/// Such a shard serves nothing until a host restarts, so that costs nothing. All hosts have to report, which keeps a second one from
+/// stopping before the first one is back.
+fn have_all_halted(findings: &Findings, shard: &ShardView) -> bool {
+    let has_halted = |host: &NodeId| {
+        let report = findings.report(*host).filter(|report| !report.is_stopping);
+        report.and_then(|report| report.members.get(&shard.group)).is_some_and(|member| !member.works())
+    };
+    shard.leader_id.is_none() && !shard.voters.is_empty() && shard.voters.iter().all(has_halted)
 }
 
 pub(crate) fn check_removal(findings: &Findings, view: &ClusterView, hosts: &[NodeId]) -> Result<(), AdminError> {

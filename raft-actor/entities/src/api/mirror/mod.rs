@@ -46,8 +46,9 @@ impl<T: EntityTypes> Entities<T> {
 
     /// Like [`mirror`](Self::mirror), but an update has at most `part_size` events, from 1 to 4 096, unless one handler has published more.
     ///
-    /// Store a history beside each position. A scan comes in several updates, of which the first has `replaces_all`, and only the last
-    /// has a position above 0. An entity can be in two of them.
+    /// Store a history beside each position. A scan comes in several updates, and only the last has a position above 0. An entity can be
+    /// in two of them. Store the update's [`scan_id`](MirrorUpdate::scan_id) with each row, and delete the shard's other rows at
+    /// [`ends_scan`](MirrorUpdate::ends_scan). So all live rows stay visible during a scan.
     ///
     /// # Errors
     /// When this host has stopped, and at once in a remote client.
@@ -84,7 +85,8 @@ where
         part_size,
         position: Box::new(move |shard| Box::pin(position(shard))),
         store: Box::new(move |update, rows| {
-            let MirrorUpdate { shard, old_position, new_position, old_history, new_history, replaces_all, .. } = update;
+            let MirrorUpdate { shard, old_position, new_position, old_history, new_history, .. } = update;
+            let MirrorUpdate { replaces_all, scan_id, ends_scan, .. } = update;
             let mut events = Vec::with_capacity(update.events.len());
             for (key, value) in update.events {
                 events
@@ -97,6 +99,8 @@ where
                 old_history,
                 new_history,
                 replaces_all,
+                scan_id,
+                ends_scan,
                 events,
             })))
         }),

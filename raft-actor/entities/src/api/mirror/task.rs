@@ -5,6 +5,9 @@
 //!
 //! **Two tasks of a shard do no harm.** Each update names the position that it builds on, and the store refuses it if that has moved. Half
 //! a copy has the position 0, in a history of its own. So it never counts as current, and the parts of two scans never mix.
+//!
+//! **A scan hides no live row.** It marks the rows that it has seen with its id, and its last part deletes the others. A row that was
+//! deleted during the scan may stay until its event follows. The rows of an interrupted scan have another id than those of the next.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,8 +42,12 @@ const SCAN_PAUSE_SECONDS_MAX: u64 = 60;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Rows {
     Events,
-    FirstEntities,
-    MoreEntities,
+    /// A part of the scan with this id.
+    Entities {
+        scan_id: u64,
+        is_first: bool,
+        is_last: bool,
+    },
 }
 
 type Store = dyn Fn(MirrorUpdate<Bytes>, Rows) -> Outcome<BoxFuture<'static, Outcome>> + Send + Sync;
@@ -181,9 +188,10 @@ impl Task {
         if records_scans && status.version < own_version {
             self.record_scan(Some(status.version)).await?;
         }
-        let half = MirrorPosition::new(xxhash_rust::xxh3::xxh3_64(self.router.new_session_name().as_bytes()) >> 11, 0);
+        let scan_id = (xxhash_rust::xxh3::xxh3_64(self.router.new_session_name().as_bytes()) >> 11).max(1);
+        let half = MirrorPosition::new(scan_id, 0);
         let mut cursor = ScanCursor::of_shard(shard);
-        let mut rows = Rows::FirstEntities;
+        let mut is_first = true;
         let mut entities = BTreeMap::new();
         loop {
             let (page, next) =
@@ -192,14 +200,15 @@ impl Task {
             let Some(next) = next.filter(|next| next.shard() == shard) else { break };
             cursor = next;
             if part_size.is_some() {
+                let rows = Rows::Entities { scan_id, is_first, is_last: false };
                 self.store(stored, half, rows, Vec::from_iter(std::mem::take(&mut entities))).await?;
-                rows = Rows::MoreEntities;
+                is_first = false;
             }
         }
         self.store(
             stored,
             MirrorPosition::new(self.number_of(history), position.get()),
-            rows,
+            Rows::Entities { scan_id, is_first, is_last: true },
             Vec::from_iter(entities),
         )
         .await?;
@@ -271,13 +280,19 @@ impl Task {
         rows: Rows,
         events: Vec<(Key, Bytes)>,
     ) -> Outcome {
+        let (scan_id, replaces_all, ends_scan) = match rows {
+            Rows::Events => (0, false, false),
+            Rows::Entities { scan_id, is_first, is_last } => (scan_id, is_first, is_last),
+        };
         let update = MirrorUpdate {
             shard: self.shard,
             old_history: stored.history,
             old_position: stored.position,
             new_history: new.history,
             new_position: new.position,
-            replaces_all: rows == Rows::FirstEntities,
+            replaces_all,
+            scan_id,
+            ends_scan,
             events: events.into_iter().map(|(key, value)| (key.into(), value)).collect(),
         };
         (self.mirror.store)(update, rows)?.await?;

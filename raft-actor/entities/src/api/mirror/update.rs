@@ -36,7 +36,12 @@ pub struct MirrorUpdate<C> {
     /// The history to store beside the position.
     pub new_history: u64,
     /// Whether all rows of the shard must be deleted first. The events then stand for all its entities, or for their first part.
+    /// That hides live rows until the last part, so a store in parts should use `scan_id` and `ends_scan` instead.
     pub replaces_all: bool,
+    /// The number to store with each row of this update. Each scan has its own, which fits a `BIGINT`. It is 0 outside of a scan.
+    pub scan_id: u64,
+    /// Whether this is the last update of a scan. After its events, delete the rows of the shard that have another `scan_id`.
+    pub ends_scan: bool,
     /// The events in their order, each with the key of its entity.
     pub events: Vec<(String, C)>,
 }

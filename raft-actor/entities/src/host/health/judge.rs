@@ -15,7 +15,7 @@ use crate::directory::foresight::look_ahead;
 use crate::directory::plan::{Health, HostStatus};
 use crate::directory::room::Room;
 use crate::directory::{Directory, Placement};
-use crate::protocol::{EntityOptions, HostReport, Hosts, LeaderReport, MemberReport, Share, named};
+use crate::protocol::{EntityOptions, Halt, HostReport, Hosts, LeaderReport, MemberReport, Share, named};
 use crate::routing::Router;
 
 // These times are in election timeouts.
@@ -26,8 +26,29 @@ const DOWN_AFTER: u32 = 10;
 const OLD_MESSAGE_AFTER: u32 = 30;
 const OLD_MOVE_AFTER: u32 = 600;
 
-pub(super) const WRONG_STATE: &str =
-    "its state may be wrong, so it serves nothing. The log of that host says what to do";
+/// Returns why a member serves nothing, and what to do.
+pub(super) fn explain(halt: Halt) -> &'static str {
+    match halt {
+        Halt::UnknownCommand => "its build does not know a command in the log. Upgrade that host",
+        Halt::Panicked => {
+            "a handler has panicked, so it only votes and stores the log. Give that host a corrected build"
+        }
+        Halt::AwaitsRepair => "it waits for the state of a repair",
+        Halt::WrongState => "its state may be wrong, so it serves nothing. The log of that host says what to do",
+    }
+}
+
+/// Returns whether a member that does not work, in a shard that serves, should make its host unready.
+///
+/// A corrected leader halts the members of all older builds at once, and so does a repair. Their hosts still serve all calls, and the
+/// upgrade has to go on. But a build that cannot get through the log at its start is unready, so that its upgrade goes no further.
+fn is_fault_of_host(member: &MemberReport, share: Share) -> bool {
+    match member.halt() {
+        Some(Halt::Panicked | Halt::AwaitsRepair) => false,
+        Some(Halt::UnknownCommand) => share != Share::Held,
+        Some(Halt::WrongState) | None => true,
+    }
+}
 
 struct Judge<'a> {
     findings: &'a Findings,
@@ -103,6 +124,8 @@ impl Judge<'_> {
         let summary = leader.and_then(|leader| leader.summary.as_ref());
         let hosts = placement.members.iter().chain(leader.into_iter().flat_map(|leader| &leader.in_step));
         let present: Hosts = hosts.copied().filter(|host| self.is_present(*host, &reports)).collect();
+        let applies = |host: &NodeId| reports.members.get(host).is_none_or(|member| member.works());
+        let applying: Hosts = present.iter().copied().filter(applies).collect();
         // A move that is complete has no need of the member that it has replaced.
         let is_needed =
             |host: &&NodeId| leader.is_none_or(|leader| leader.voter_sets.iter().any(|set| set.contains(host)));
@@ -114,7 +137,7 @@ impl Judge<'_> {
             group,
             leader_id: reports.leader.map(|(host, _)| host),
             voters: placement.members.iter().copied().collect(),
-            missing: placement.members.difference(&present).filter(is_needed).copied().collect(),
+            missing: placement.members.difference(&applying).filter(is_needed).copied().collect(),
             zones: Vec::from_iter(BTreeSet::from_iter(placement.members.iter().filter_map(zone))),
             moving_to: placement.target.as_ref().map(|target| target.iter().copied().collect()),
             moving_for: placement.target.as_ref().map(|_| moving_for.unwrap_or_default()),
@@ -129,12 +152,13 @@ impl Judge<'_> {
             problems: Vec::new(),
             detail: None,
             present,
+            applying,
             is_down: false,
         };
         let outage = self.outage(&view, &reports);
         let is_leaderless = outage.as_ref().is_some_and(|(problem, _)| *problem <= ShardProblem::Stalled);
         let is_stuck = view
-            .present
+            .applying
             .iter()
             .all(|host| reports.members.get(host).is_none_or(|member| member.stuck_for >= self.unit * DOWN_AFTER));
         view.is_down =
@@ -145,15 +169,15 @@ impl Judge<'_> {
     }
 
     fn is_present(&self, host: NodeId, reports: &ShardReports<'_>) -> bool {
-        let works = match self.findings.report(host) {
+        let votes = match self.findings.report(host) {
             Some(report) => {
                 !report.is_disk_full
                     && !report.disk_hangs
-                    && reports.members.get(&host).is_some_and(|member| member.works() && member.has_data())
+                    && reports.members.get(&host).is_some_and(|member| member.failure.is_none() && member.has_data())
             }
             None => !self.findings.is_silent(host),
         };
-        works
+        votes
             && !reports.placement.lost.contains(&host)
             && reports.leader.is_none_or(|(_, leader)| leader.in_step.contains(&host))
     }
@@ -197,16 +221,12 @@ impl Judge<'_> {
         ShardReports { members, placement, .. }: &ShardReports<'_>,
     ) -> (ShardProblem, String) {
         let failure = members.iter().find_map(|(host, member)| Some((host, member.failure.as_ref()?)));
+        let halts = members.iter().filter_map(|(host, member)| Some((host, member.halt()?)));
         let is_gone = |host: &&NodeId| placement.lost.contains(host);
         if let Some((host, reason)) = failure {
             (ShardProblem::Stopped, format!("it has stopped on host {host}: {reason}"))
-        } else if let Some((host, _)) = members.iter().find(|(_, member)| member.has_wrong_state) {
-            (ShardProblem::CannotApply, format!("on host {host}, {WRONG_STATE}"))
-        } else if let Some((host, _)) = members.iter().find(|(_, member)| member.cannot_apply) {
-            (
-                ShardProblem::CannotApply,
-                format!("the build of host {host} does not know a command in its log. Upgrade its hosts"),
-            )
+        } else if let Some((host, halt)) = halts.min_by_key(|(_, halt)| *halt != Halt::WrongState) {
+            (ShardProblem::CannotApply, format!("on host {host}, {}", explain(halt)))
         } else if view.voters.iter().all(|host| self.findings.report(*host).is_some())
             && !members.values().any(|member| member.has_data())
         {
@@ -247,7 +267,7 @@ impl Judge<'_> {
             let hosts = named("host", &view.missing);
             flaws.push((
                 ShardProblem::MemberMissing,
-                format!("its member is silent, lost, stopped or far behind on {hosts}"),
+                format!("its member is silent, lost, stopped, halted or far behind on {hosts}"),
             ));
         } else if is_short && self.findings.directory.is_balanced {
             let detail =
@@ -289,20 +309,21 @@ impl Judge<'_> {
         let findings = self.findings;
         let report = self.findings.report(id);
         let lack = report.and_then(|report| self.lack_of_share(id, report, shards, has_directory));
-        let failure = report.into_iter().flat_map(|report| {
+        let failures = report.into_iter().flat_map(|report| {
             shards.iter().filter(|shard| shard.available && shard.voters.contains(&id)).filter_map(|shard| {
                 let member = report.members.get(&shard.group).filter(|member| !member.works())?;
-                let cause =
-                    if member.has_wrong_state { WRONG_STATE } else { "its build does not know a command in the log" };
-                let reason = member.failure.as_deref().unwrap_or(cause);
-                Some(format!("its member of shard {} has failed: {reason}", shard.shard))
+                let reason = member.failure.as_deref().or(member.halt().map(explain))?;
+                let detail = format!("its member of shard {} has failed: {reason}", shard.shard);
+                Some((is_fault_of_host(member, report.share), detail))
             })
         });
+        let failure = failures.min_by_key(|(is_own_fault, _)| !is_own_fault);
+        let has_own_fault = failure.as_ref().is_some_and(|(is_own_fault, _)| *is_own_fault);
         let problems = [
             findings
                 .is_silent(id)
                 .then(|| (HostProblem::Silent, "it does not answer. Start it, or remove it".to_owned())),
-            failure.map(|detail| (HostProblem::MemberFailed, detail)).next(),
+            failure.map(|(_, detail)| (HostProblem::MemberFailed, detail)),
             report
                 .filter(|report| report.disk_hangs)
                 .map(|_| (HostProblem::DiskHangs, "its disk does not confirm writes".to_owned())),
@@ -330,6 +351,7 @@ impl Judge<'_> {
             problem,
             detail,
             lacks_share: lack.is_some(),
+            has_own_fault,
         }
     }
 
@@ -353,8 +375,10 @@ impl Judge<'_> {
         }
         let holds = |shard: &ShardView| {
             let settled = self.findings.leader_of(shard.group).map(|(_, leader)| leader.settled);
-            let has_caught_up =
-                report.members.get(&shard.group).zip(settled).is_some_and(|(own, settled)| own.applied >= settled);
+            let has_caught_up = report.members.get(&shard.group).zip(settled).is_some_and(|(own, settled)| {
+                // A member that has panicked gets no further with this build. It is present only if it has stored the log.
+                own.halt() == Some(Halt::Panicked) || (own.works() && own.applied >= settled)
+            });
             has_caught_up && shard.voters.contains(&id) && shard.present.contains(&id)
         };
         let movable = shards.iter().filter(|shard| !shard.is_down);

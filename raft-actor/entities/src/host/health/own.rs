@@ -186,10 +186,13 @@ async fn report_member(member: &RaftAdmin, router: &Router) -> (GroupId, MemberR
     });
     let stuck_since =
         history.filter(|history| history.applied == status.last_applied).and_then(|history| history.stuck_since);
+    let cause = status.cannot_apply.as_ref().map(|entry| entry.cause);
     let report = MemberReport {
         failure: None,
-        cannot_apply: status.cannot_apply.is_some(),
-        has_wrong_state: status.cannot_apply.as_ref().is_some_and(|entry| entry.cause != CannotApplyCause::Undecodable),
+        cannot_apply: cause.is_some(),
+        has_wrong_state: cause.is_some_and(|cause| cause != CannotApplyCause::Undecodable),
+        has_panicked: cause == Some(CannotApplyCause::Panicked),
+        awaits_repair: cause == Some(CannotApplyCause::AwaitsRepair),
         applied: status.last_applied,
         last: status.last_log_index,
         stuck_for: stuck_since.map_or(Duration::ZERO, |since| now.since(since)),

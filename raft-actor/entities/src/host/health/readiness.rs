@@ -3,6 +3,9 @@
 //! **A host is unready only for what is wrong with itself.** Any host takes any request, so a shard that is down is no reason to prefer
 //! another host. And if all hosts have the same fault, a load balancer that left them all out would only cut off the calls that still work.
 //!
+//! A member that has halted at a panic is no such fault while its shard serves, because its host passes the calls on. If no shard
+//! serves, a host with a halted member is unready.
+//!
 //! **It is unready until it has held its share**, so that a supervisor stops no other host while shards are short of a member. That
 //! counts once for each start. Otherwise a rebuild after the death of another host would take this one out of service, too.
 
@@ -13,10 +16,11 @@ use raft_actor::extension::ErrorCode;
 use raft_actor::handle::CannotApplyCause;
 use raft_actor::{NodeId, RaftHost, Status};
 
+use super::judge::explain;
 use super::own::members_of;
 use super::survey::{Findings, PATIENCE};
 use super::view::{ClusterView, HostProblem};
-use crate::protocol::{HostReport, NotReady, Share};
+use crate::protocol::{HostReport, MemberReport, NotReady, Share};
 use crate::routing::Router;
 
 pub(crate) fn not_ready(code: ErrorCode, detail: &str) -> Result<(), NotReady> {
@@ -114,12 +118,10 @@ pub(super) fn judge_host(
         not_ready(ErrorCode::Disk, "the disk of its data directory does not confirm writes")
     } else if report.is_disk_full && !all_hosts(|other| other.is_disk_low) {
         not_ready(ErrorCode::DiskFull, "its disk is full, so it takes no entries and falls behind. Free some space")
-    } else if own.problem == Some(HostProblem::MemberFailed)
-        && !others.clone().all(|host| !host.answers || host.problem == own.problem)
-    {
+    } else if own.has_own_fault && !others.clone().all(|host| !host.answers || host.has_own_fault) {
         not_ready(ErrorCode::MemberFailed, detail)
-    } else if serving == 0 && report.members.values().any(|member| member.has_wrong_state) {
-        not_ready(ErrorCode::MemberFailed, super::judge::WRONG_STATE)
+    } else if let Some(halt) = report.members.values().find_map(MemberReport::halt).filter(|_| serving == 0) {
+        not_ready(ErrorCode::MemberFailed, explain(halt))
     } else if own.lacks_share && (report.share == Share::New || (report.share == Share::Restarted && !all_lack_share)) {
         not_ready(
             ErrorCode::Rebuilding,

@@ -95,12 +95,12 @@ impl Findings {
     /// successor has not heard from its followers yet.
     async fn ask_again_after_hand_overs(&mut self, router: &Router) {
         let is_in_doubt = |placement: &&Placement| {
-            let working = self
-                .members_of(placement.group)
-                .filter(|(host, member)| member.works() && placement.members.contains(host));
-            let working: Hosts = working.map(|(host, _)| host).collect();
-            2 * working.len() > placement.members.len()
-                && self.leader_of(placement.group).is_none_or(|(_, leader)| !working.is_subset(&leader.in_step))
+            let members = || self.members_of(placement.group).filter(|(host, _)| placement.members.contains(host));
+            let voting: Hosts =
+                members().filter(|(_, member)| member.failure.is_none()).map(|(host, _)| host).collect();
+            2 * voting.len() > placement.members.len()
+                && members().any(|(_, member)| member.works())
+                && self.leader_of(placement.group).is_none_or(|(_, leader)| !voting.is_subset(&leader.in_step))
         };
         let groups: Vec<_> =
             self.directory.shards.iter().filter(is_in_doubt).map(|placement| placement.group).collect();

@@ -11,7 +11,9 @@ use super::survey::Findings;
 use super::view::{ClusterView, HostProblem, ShardProblem};
 use crate::api::admin::hosts::{check_removal, check_stop};
 use crate::directory::{Directory, HostRecord, Placement};
-use crate::protocol::{AdminError, EntityOptions, HostReport, Hosts, LeaderReport, MemberReport, ShardSummary, Share};
+use crate::protocol::{
+    AdminError, EntityOptions, Halt, HostReport, Hosts, LeaderReport, MemberReport, ShardSummary, Share,
+};
 use crate::routing::host_requests::NoAnswer;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -261,4 +263,51 @@ fn removal_that_leaves_too_few_hosts_is_refused() {
         [Some(2), None],
         "no host could take the shard of host 1"
     );
+}
+
+impl MemberReport {
+    fn halt_by(&mut self, halt: Halt) {
+        self.cannot_apply = true;
+        self.has_wrong_state = halt != Halt::UnknownCommand;
+        self.has_panicked = halt == Halt::Panicked;
+        self.awaits_repair = halt == Halt::AwaitsRepair;
+        self.applied = LogIndex::new(5);
+        self.leader = None;
+    }
+}
+
+#[test]
+fn halted_member_counts_for_the_majority_but_not_as_a_leader() {
+    let failed = Some("member_failed");
+    for (halt, while_running, after_a_start) in [
+        (Halt::Panicked, None, None),
+        (Halt::AwaitsRepair, None, Some("rebuilding")),
+        (Halt::UnknownCommand, None, failed),
+        (Halt::WrongState, failed, failed),
+    ] {
+        let mut findings = cluster("...", &[&[3, 1, 2]]);
+        (1..=2).for_each(|host| findings.member(host, 0).halt_by(halt));
+        assert_eq!([1, 2, 3].map(|host| findings.can_stop(host)), [true, true, false], "{halt:?}");
+        assert_eq!([1, 2, 3].map(|host| findings.unready(host)), [while_running, while_running, None], "{halt:?}");
+        assert_eq!(findings.problems(), [Some(ShardProblem::MemberMissing)]);
+        assert_eq!(findings.view().hosts[0].problem, Some(HostProblem::MemberFailed));
+        findings.host(1).share = Share::Restarted;
+        assert_eq!(findings.unready(1), after_a_start, "{halt:?}");
+        findings.silence(1);
+        assert!(!findings.can_stop(2), "{halt:?}");
+    }
+}
+
+#[test]
+fn hosts_of_a_shard_that_has_halted_everywhere_stop_one_at_a_time() {
+    for halt in [Halt::Panicked, Halt::UnknownCommand, Halt::WrongState] {
+        let mut findings = cluster("...", &[&[1, 2, 3]]);
+        (1..=3).for_each(|host| findings.member(host, 0).halt_by(halt));
+        assert_eq!([1, 2, 3].map(|host| findings.can_stop(host)), [true; 3]);
+        assert_eq!([1, 2, 3].map(|host| findings.unready(host)), [Some("member_failed"); 3], "nothing serves");
+        findings.member(1, 0).cannot_apply = false;
+        assert!(!findings.can_stop(2), "host 1 needs votes");
+        findings.silence(1);
+        assert!(!findings.can_stop(2));
+    }
 }

@@ -70,6 +70,9 @@ pub struct HostView {
     /// Whether it has yet to receive a shard, or to catch up with one.
     #[serde(skip)]
     pub(crate) lacks_share: bool,
+    /// Whether it has a failed member for which clients and upgrades should avoid it.
+    #[serde(skip)]
+    pub(crate) has_own_fault: bool,
 }
 
 /// What is wrong with a host, the worst first.
@@ -79,7 +82,7 @@ pub struct HostView {
 pub enum HostProblem {
     /// It answers neither directly nor through another host.
     Silent,
-    /// Its member of a shard has stopped or cannot start, while the shard serves on other hosts.
+    /// Its member of a shard has stopped, cannot start or cannot apply the log, while the shard serves on other hosts.
     MemberFailed,
     /// Its disk does not confirm writes.
     DiskHangs,
@@ -101,7 +104,7 @@ pub struct ShardView {
     pub leader_id: Option<NodeId>,
     /// The hosts that hold it by the plan.
     pub voters: Vec<NodeId>,
-    /// Those of them whose member is silent, lost, stopped or far behind.
+    /// Those of them whose member is silent, lost, stopped, halted or far behind.
     pub missing: Vec<NodeId>,
     /// The zones of its hosts, each once.
     pub zones: Vec<String>,
@@ -131,9 +134,12 @@ pub struct ShardView {
     pub problems: Vec<ShardProblem>,
     /// A sentence about the worst one. It may contain the message of a panic.
     pub detail: Option<String>,
-    /// The hosts whose members count towards a majority now.
+    /// The hosts whose members count towards a majority now. A halted one does.
     #[serde(skip)]
     pub(crate) present: Hosts,
+    /// Those of them whose members apply the log, so that they could lead.
+    #[serde(skip)]
+    pub(crate) applying: Hosts,
     /// Whether it is without a leader for more than an election, so that it cannot move.
     #[serde(skip)]
     pub(crate) is_down: bool,
