@@ -12,6 +12,7 @@
 
 use std::cell::Cell;
 use std::io::Write;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use bytes::Bytes;
 use rmp_serde::{decode, encode};
@@ -163,6 +164,12 @@ pub(crate) fn decode_record<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, deco
 /// If the value cannot be encoded, or if plain MessagePack may lose it and no other form keeps it.
 pub(crate) fn encode_answer(answer: &mut dyn Encodable) -> Result<Bytes, encode::Error> {
     with_encoded_answer(answer, Bytes::copy_from_slice)
+}
+
+/// Like [`encode_answer`], but a panic in the user's `Serialize` is an error too.
+pub(crate) fn encode_for_caller(answer: &mut dyn Encodable) -> Result<Bytes, encode::Error> {
+    let panicked = |_| Err(encode::Error::Syntax("its Serialize has panicked".to_owned()));
+    catch_unwind(AssertUnwindSafe(|| encode_answer(answer))).unwrap_or_else(panicked)
 }
 
 /// Like [`encode_answer`], but only lends the bytes to `look`.
@@ -406,6 +413,12 @@ pub(crate) fn decode<T: DeserializeOwned + Send>(bytes: &[u8]) -> Result<T, deco
         Ok(())
     })?;
     Ok(value.expect("it was decoded"))
+}
+
+/// Like [`decode`], but a panic in the user's `Deserialize` is an error too.
+pub(crate) fn decode_for_caller<T: DeserializeOwned + Send>(answer: &[u8]) -> Result<T, decode::Error> {
+    let panicked = |_| Err(decode::Error::Syntax("its Deserialize has panicked".to_owned()));
+    catch_unwind(|| decode(answer)).unwrap_or_else(panicked)
 }
 
 /// Returns whether the stack of any thread is known to be large enough for decoding these bytes.

@@ -46,6 +46,11 @@ pub fn nest<T: Serialize + DeserializeOwned + Send>(mut value: T) -> Result<Byte
     Ok([encoding::NESTED, &hash.to_le_bytes(), &encode_request(value)?].concat().into())
 }
 
+/// Returns whether a value can be encoded in at most this many bytes. It stops at that size, so a large value costs little.
+pub fn is_encoded_size_at_most(value: &impl Serialize, bytes_max: usize) -> bool {
+    encoding::is_encoded_size_at_most(value, bytes_max)
+}
+
 /// Returns the encoded value in what [`nest`] has returned.
 pub fn nested(data: &[u8]) -> Option<&[u8]> {
     encoding::split_nested(data).map(|(_, encoded)| encoded)

@@ -32,10 +32,12 @@ pub use log_filter::{LogFilter, LogLevel, LogLevelError};
 const WAITING_BYTES_MAX: usize = 1 << 20;
 /// How long a program that ends waits for a reader that has not taken the last lines.
 const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long an error of an application that embeds its node waits for the reader.
+/// How long a line waits for the reader if the process may end next, as after an error of an application that embeds its node.
 const ERROR_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long to wait before writing again, if the pipe is full and in non-blocking mode.
 const TRY_AGAIN_AFTER: Duration = Duration::from_millis(10);
+
+type PanicHook = Box<dyn Fn(&PanicHookInfo<'_>) + Send + Sync>;
 
 /// An output of this program, with the thread that writes it. Dropping it waits until the last lines have been written,
 /// for at most two seconds.
@@ -81,15 +83,52 @@ struct LineQueue {
 /// Sends the log of this program and the messages of its panics to standard error. The variable `RUST_LOG` selects what
 /// is logged, for example `info` or `warn,raft_actor=debug`. Without it, `default_filter` applies.
 ///
+/// If the program has installed a panic hook, that is still called.
+///
 /// # Panics
 /// If the program already has a logger.
 pub fn log_to_stderr(default_filter: &str) -> Output {
     let output = start_log(default_filter);
     let lines = output.lines();
     if lines.filter().is_some() {
-        std::panic::set_hook(Box::new(move |panic| lines.push_line(panic_message(panic))));
+        log_panics(lines);
     }
     output
+}
+
+/// Installs a panic hook that writes to the queue, and then calls the program's own hook.
+fn log_panics(lines: LineSender) {
+    let own_hook = take_own_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        lines.push_line(panic_message(panic));
+        let may_be_last = own_hook.is_some() || cfg!(panic = "abort");
+        if may_be_last {
+            lines.wait_for_reader(lines.shared.lock_queue());
+        }
+        if let Some(own_hook) = &own_hook {
+            own_hook(panic);
+        }
+    }));
+}
+
+/// Removes the panic hook, and returns it unless it is the default one. That would repeat each message, and wait for a slow reader.
+fn take_own_hook() -> Option<PanicHook> {
+    let hook = std::panic::take_hook();
+    // The first call has left the default hook. Pointers to trait objects are equal only if their methods are.
+    let default = std::panic::take_hook();
+    (!std::ptr::eq(&raw const *hook, &raw const *default)).then_some(hook)
+}
+
+/// Returns the text that the default panic hook prints. It does not go through `tracing`, because the panic may have
+/// happened there.
+fn panic_message(panic: &PanicHookInfo<'_>) -> String {
+    let thread = thread::current();
+    let message = format!("thread '{}' {panic}", thread.name().unwrap_or("<unnamed>"));
+    let backtrace = Backtrace::capture();
+    match backtrace.status() {
+        BacktraceStatus::Captured => format!("{message}\nstack backtrace:\n{backtrace}"),
+        _ => message,
+    }
 }
 
 /// Starts the log of an application with its own `main`. It stays open, and leaves the panic hook to the application.
@@ -130,18 +169,6 @@ fn subscriber(
         .event_format(line_format::LineFormat)
         .with_writer(LogWriter { lines, may_be_last: false });
     (filter, apply_span::WithApplySpans(tracing_subscriber::registry().with(selects).with(layer)))
-}
-
-/// Returns the text that the default panic hook prints. It does not go through `tracing`, because the panic may have
-/// happened there.
-fn panic_message(panic: &PanicHookInfo<'_>) -> String {
-    let thread = thread::current();
-    let message = format!("thread '{}' {panic}", thread.name().unwrap_or("<unnamed>"));
-    let backtrace = Backtrace::capture();
-    match backtrace.status() {
-        BacktraceStatus::Captured => format!("{message}\nstack backtrace:\n{backtrace}"),
-        _ => message,
-    }
 }
 
 impl Output {
@@ -185,7 +212,14 @@ impl LineSender {
 
     fn wait_after_error(&self) {
         let queue = self.shared.lock_queue();
-        if queue.awaits_errors && !queue.is_reader_behind {
+        if queue.awaits_errors {
+            self.wait_for_reader(queue);
+        }
+    }
+
+    /// Waits briefly until the queue is empty, because the process may end next.
+    fn wait_for_reader(&self, queue: MutexGuard<'_, LineQueue>) {
+        if !queue.is_reader_behind {
             self.wait_until_empty(queue, ERROR_TIMEOUT);
         }
     }

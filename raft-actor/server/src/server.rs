@@ -241,6 +241,12 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
         self.host(|host, _| host.supervised())
     }
 
+    /// Also [passes](HostBuilder::pass_panics_to_hook) the first panic of a supervised handler at each place to the panic hook that the
+    /// program has installed before [`main`](Self::main). That hook gets all other panics anyway.
+    pub fn pass_panics_to_hook(self) -> Self {
+        self.host(|host, _| host.pass_panics_to_hook())
+    }
+
     /// Changes the settings of each node, after the options have been applied. Leave its id, directory and transport as they are.
     pub fn host(mut self, adjust: impl Fn(HostBuilder, &O) -> HostBuilder + Send + Sync + 'static) -> Self {
         self.adjust_host.push(Box::new(adjust));

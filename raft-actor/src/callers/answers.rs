@@ -11,7 +11,7 @@ use super::observation::{self, ObservedReads};
 use super::request::RequestKind;
 use super::slot_range::{CallersOfSlots, SlotRange, SlotRanges, TypeErasedSlotPage};
 use super::slots::{PagesWithReturnedQueries, SlotPage};
-use crate::encoding::{decode, encode_answer};
+use crate::encoding::{decode, encode_for_caller};
 use crate::envelope::ForwardError;
 
 /// Maximum number of answers for callers at another node that are sent in one message.
@@ -114,7 +114,7 @@ impl AnswerSink {
                 Some(page) => page.settle(segment.start, || Ok(output)),
                 None => segment.fail_one(segment.start, &Failure::Unknown),
             },
-            CallersOfSlots::Remote(_) => return self.answer_encoded(encode_answer(&mut output)),
+            CallersOfSlots::Remote(_) => return self.answer_encoded(encode_for_caller(&mut output)),
             CallersOfSlots::Gone => {}
         }
         self.advance();

@@ -11,7 +11,7 @@ use super::Failure;
 use super::refusal::Refusal;
 use super::request::RequestKind;
 use super::slots::SlotPage;
-use crate::encoding::decode;
+use crate::encoding::decode_for_caller;
 use crate::envelope::{ForwardError, ForwardReply};
 
 /// A page of slots in which callers wait, as the node uses it. The node does not know the type of the requests.
@@ -52,7 +52,7 @@ impl<R: RequestKind> TypeErasedSlotPage for SlotPage<R> {
     }
 
     fn settle_encoded(&self, index: usize, answer: &[u8]) {
-        let outcome = match Refusal::check(answer).map(decode::<R::Output>) {
+        let outcome = match Refusal::check(answer).map(decode_for_caller::<R::Output>) {
             Ok(Ok(output)) => Ok(output),
             Ok(Err(error)) => Err(Failure::of_undecodable_answer(&error).into()),
             Err(refusal) => Err(Failure::Refused(refusal).into()),

@@ -184,6 +184,12 @@ impl HostActor {
             tracing::warn!(node = %resources.node, %group,
                 "this state is on disk or has no Snapshot::fork, so its commands cannot be rehearsed, and a panic in apply ends the service");
         }
+        let is_limited = config.commands_version_max != u32::MAX;
+        if config.is_supervised && traits.is_in_memory && is_limited && status.revision < crate::revision::SUPERVISION {
+            tracing::warn!(node = %resources.node, %group, remedy = crate::remedy::Remedy::LiftVersionLimit.logged(),
+                "this node limits the version of commands, so its group cannot begin supervision. While the status shows a revision \
+                 below 5, one panic in a handler halts all members. Lift the limit when you no longer need a rollback");
+        }
         let may_take_snapshots =
             traits.has_digest || config.settings.snapshot_entries > 0 || config.settings.snapshot_bytes > 0;
         // Shards hold the version of their directory. Any other group holds its own, for as long as its guard keeps this.
@@ -271,6 +277,7 @@ impl HostActor {
                 notes,
                 halts_at_panic,
                 failing_handlers: config.failing_handlers.clone(),
+                panic_output: config.panic_output(),
                 feedback: MachineReportRecipients { applied, stopped, snapshots: node.recipient() },
                 snapshots,
                 saves_here: resources.is_on_one_thread,

@@ -14,6 +14,7 @@ use crate::client::engine::DEFAULT_LIFETIME;
 use crate::handle::QueueLimits;
 use crate::revision;
 use crate::state_machine::KeyLimits;
+use crate::state_machine::supervision::PanicOutput;
 use crate::state_machine::waiters::DEFAULT_WAITERS_MAX;
 
 /// How many bytes of its newest log entries a group keeps in memory, if it is the only one of its host.
@@ -47,6 +48,7 @@ pub(crate) struct MemberOptions {
     pub(crate) check_state_every: Option<Duration>,
     pub(crate) is_strict: bool,
     pub(crate) is_supervised: bool,
+    pub(crate) passes_panics_to_hook: bool,
     pub(crate) accepts_replay_of: Option<Arc<str>>,
     pub(crate) failing_handlers: Option<Arc<str>>,
     pub(crate) command_comparison_time: Option<Duration>,
@@ -93,6 +95,7 @@ pub(super) struct MemberConfig {
     pub(super) check_state_every: Option<Duration>,
     pub(super) is_strict: bool,
     pub(super) is_supervised: bool,
+    passes_panics_to_hook: bool,
     pub(super) accepts_replay_of: Option<Arc<str>>,
     pub(super) failing_handlers: Option<Arc<str>>,
     pub(super) command_comparison_time: Duration,
@@ -133,6 +136,7 @@ impl MemberOptions {
             check_state_every: self.check_state_every.or(host.check_state_every),
             is_strict: self.is_strict || host.is_strict,
             is_supervised: self.is_supervised || host.is_supervised,
+            passes_panics_to_hook: self.passes_panics_to_hook || host.passes_panics_to_hook,
             accepts_replay_of: self.accepts_replay_of.clone().or_else(|| host.accepts_replay_of.clone()),
             failing_handlers: self.failing_handlers.clone().or_else(|| host.failing_handlers.clone()),
             command_comparison_time: self.command_comparison_time.or(host.command_comparison_time),
@@ -182,6 +186,7 @@ impl MemberOptions {
             check_state_every: self.check_state_every,
             is_strict: self.is_strict,
             is_supervised: self.is_supervised,
+            passes_panics_to_hook: self.passes_panics_to_hook,
             accepts_replay_of: self.accepts_replay_of.clone(),
             failing_handlers: self.failing_handlers.clone(),
             command_comparison_time: self.command_comparison_time.unwrap_or_default(),
@@ -220,6 +225,14 @@ impl MemberConfig {
     /// Returns whether this is an extension's own group, whose versions the others follow.
     pub(super) fn is_directory(&self) -> bool {
         self.version_holders.is_some() && !self.follows_versions
+    }
+
+    pub(super) fn panic_output(&self) -> PanicOutput {
+        match (self.is_supervised, self.passes_panics_to_hook) {
+            (false, _) => PanicOutput::Hook,
+            (true, false) => PanicOutput::Log,
+            (true, true) => PanicOutput::LogAndHook,
+        }
     }
 
     /// Returns the revision that these options need.
@@ -361,6 +374,16 @@ macro_rules! member_option_setters {
         pub fn supervised(mut self) -> Self {
             self.member.is_supervised = true;
             self.strict()
+        }
+
+        /// Passes the first panic of a [supervised](Self::supervised) handler at each place to the program's panic hook, for example to
+        /// report it to an error tracker. By default, only the log gets such panics.
+        ///
+        /// Install the hook before the node starts. Calls wait while it runs. **A hook that exits ends the leader**, and then each next
+        /// leader at which the call is retried.
+        pub fn pass_panics_to_hook(mut self) -> Self {
+            self.member.passes_panics_to_hook = true;
+            self
         }
 
         /// Lets the member go on if its replay of the log gives another state than the build with this name had. **The results of past
@@ -533,54 +556,4 @@ macro_rules! member_option_setters {
 pub(crate) use member_option_setters;
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn inverted_election_timeout_range_is_refused() {
-        let check = |election_timeout_ms_max| {
-            let settings = Settings { election_timeout_ms_min: 300, election_timeout_ms_max, ..Settings::default() };
-            MemberOptions { settings: Some(settings), ..MemberOptions::default() }.for_only_group().check(u64::MAX)
-        };
-        assert!(check(0).is_ok(), "twice the minimum");
-        assert!(check(300).is_ok() && check(301).is_ok() && check(1000).is_ok());
-        let refused = check(299).expect_err("refused").to_string();
-        assert!(refused.contains("largest election timeout"), "{refused}");
-    }
-
-    #[test]
-    fn group_inherits_unset_options_from_host() {
-        let settings = |election_timeout_ms_min| Settings { election_timeout_ms_min, ..Settings::default() };
-        let host = MemberOptions {
-            settings: Some(settings(2000)),
-            snapshot_entries: Some(7),
-            lease_drift_percent_max: Some(Some(10)),
-            log_cache_bytes: Some(1),
-            session_lifetime: Some(Duration::from_secs(1)),
-            ..MemberOptions::default()
-        };
-        let inherited = MemberOptions::default().for_one_of_many(&host);
-        assert_eq!((inherited.settings.election_timeout_ms_min, inherited.settings.snapshot_entries), (2000, 7));
-        assert_eq!((inherited.settings.rest_after_ms, inherited.log_cache_bytes), (4000, 1));
-        assert_eq!(inherited.lease_reads.map(|lease| lease.election_timeout_ms_min), Some(2000));
-        assert_eq!(inherited.session_lifetime, DEFAULT_LIFETIME);
-        let own = MemberOptions {
-            settings: Some(settings(500)),
-            snapshot_bytes: Some(8),
-            quiesce_after: Some(Duration::ZERO),
-            lease_drift_percent_max: Some(None),
-            ..MemberOptions::default()
-        };
-        let own = own.for_one_of_many(&host);
-        assert_eq!((own.settings.snapshot_entries, own.settings.snapshot_bytes), (0, 8), "its settings replace all");
-        assert_eq!((own.settings.rest_after_ms, own.lease_reads), (0, None));
-    }
-
-    #[test]
-    fn single_group_quiesces_only_if_configured() {
-        assert_eq!(MemberOptions::default().for_only_group().settings.rest_after_ms, 0);
-        let settings = Settings { rest_after_ms: 5, ..Settings::default() };
-        let options = MemberOptions { settings: Some(settings), ..MemberOptions::default() };
-        assert_eq!(options.for_only_group().settings.rest_after_ms, 5);
-    }
-}
+mod tests;

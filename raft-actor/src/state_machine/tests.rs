@@ -234,6 +234,7 @@ fn parts(node: &Addr<FakeNode>, applied: LogIndex, snapshots: SnapshotStore) -> 
         notes: None,
         halts_at_panic: false,
         failing_handlers: None,
+        panic_output: supervision::PanicOutput::Hook,
         snapshots,
         saves_here: false,
         feedback,

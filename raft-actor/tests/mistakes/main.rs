@@ -8,7 +8,9 @@ mod long_logs;
 mod mixed_builds;
 mod ordered_calls;
 mod panics;
+mod panics_beside_handlers;
 mod renamed_fields;
+mod sieve;
 mod support;
 #[path = "../clusters/warnings.rs"]
 mod warnings;

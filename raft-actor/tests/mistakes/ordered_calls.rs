@@ -205,7 +205,7 @@ async fn burst_of_panics_fails_no_other_call_of_the_address() {
     cluster.node(1).with_timeout(PATIENCE).count(false).await.unwrap();
     let address = cluster.node(1).addr();
     let outcomes = join_all((0..60).map(|at| address.send(Call(large::Count { is_bad: at % 4 != 0 })))).await;
-    let good =
-        outcomes.into_iter().map(Result::unwrap).filter(|outcome| !matches!(outcome, Err(WriteError::Panicked { .. })));
+    let has_failed = |error: &WriteError| matches!(error, WriteError::Panicked { .. } | WriteError::Overloaded { .. });
+    let good = outcomes.into_iter().map(Result::unwrap).filter(|outcome| !outcome.as_ref().is_err_and(has_failed));
     assert_eq!(Vec::from_iter(good.map(Result::unwrap)), Vec::from_iter(2..=16));
 }

@@ -281,6 +281,50 @@ async fn call_that_has_timed_out_in_its_rehearsal_does_not_reach_the_next_leader
     }
 }
 
+/// Its timer always panics. The second attempt first blocks its thread until the test lets go of [`TIMER_GATE`].
+#[replicated]
+#[derive(Default)]
+struct Bell {
+    rings: Timers<bell::Ring>,
+}
+
+/// Tells the test that the handler runs, and lets the handler wait for the test.
+static TIMER_GATE: Mutex<Option<(tokio::sync::oneshot::Sender<()>, std::sync::mpsc::Receiver<()>)>> = Mutex::new(None);
+
+#[handlers]
+impl Bell {
+    fn set(&mut self, ctx: &mut ApplyContext<'_>) {
+        self.rings.set(bell::Ring, Duration::ZERO, ctx);
+    }
+
+    fn ring(&mut self) {
+        let gate = TIMER_GATE.lock().unwrap().take();
+        if let Some((runs, gate)) = gate {
+            runs.send(()).expect("the test waits");
+            _ = gate.recv();
+        }
+        panic!("the bell is cracked");
+    }
+}
+
+#[actix_rt::test]
+async fn timer_is_dropped_although_the_order_comes_during_its_rehearsal() {
+    let raft = alone().start(Bell::default()).await.expect("starts").with_timeout(PATIENCE);
+    raft.set().await.expect("served");
+    wait_until(|| raft.status().failing_timer.is_some()).await;
+    let (runs, is_running) = tokio::sync::oneshot::channel();
+    let (opens, gate) = std::sync::mpsc::channel();
+    *TIMER_GATE.lock().unwrap() = Some((runs, gate));
+    is_running.await.expect("the timer is tried again");
+    let admin = raft.admin();
+    let orders = [admin.drop_failing_timer(), admin.drop_failing_timer()].map(Box::pin);
+    // The node refuses one order because it has the other.
+    let (refused, _, waiting) = futures_util::future::select_all(orders).await;
+    assert!(matches!(refused, Err(DropTimerError::Unknown { .. })), "{refused:?}");
+    drop(opens);
+    assert!(matches!(join_all(waiting).await[..], [Ok(_)]));
+}
+
 /// Stands for a large state.
 #[derive(Default, Serialize, Deserialize)]
 struct Vault(u64);

@@ -129,9 +129,10 @@ fn modules_use_only_lower_modules() {
 /// The files that may have thread-local state: a buffer and a stack that are empty between uses, whether the thread
 /// polls for work, the key of the entity that is answering, and the span of the command that is being applied. The simulated
 /// program with mistakes also reaches its observer in this way, and SQLite's progress handler its connection.
-const THREAD_LOCAL_FILES: [&str; 9] = [
+const THREAD_LOCAL_FILES: [&str; 10] = [
     "raft-actor/sqlite/src/large_values.rs",
     "tests/src/raft_sim/mistakes/observer.rs",
+    "raft-actor/src/state_machine/parts/supervision/panic_log.rs",
     "raft-actor/src/state_machine/parts/supervision/silence.rs",
     "raft-actor/src/encoding/skipped.rs",
     "raft-actor/server/src/output/apply_span.rs",

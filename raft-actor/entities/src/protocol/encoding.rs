@@ -22,6 +22,11 @@ pub(crate) fn decode<V: DeserializeOwned + Send>(answer: &[u8]) -> Result<V, Ent
     remote::decode_answer(answer).map_err(|_| UNEXPECTED)
 }
 
+/// Decodes the results of calls. Other calls share the task or the entry, so a panic in the user's `Deserialize` is only an error.
+pub(crate) fn decode_results<V: DeserializeOwned + Send>(encoded: &[u8]) -> Option<V> {
+    std::panic::catch_unwind(|| remote::decode_answer(encoded).ok()).ok()?
+}
+
 pub(crate) fn check_size(bytes: usize) -> Result<(), EntityError> {
     if bytes > REQUEST_BYTES_MAX { Err(EntityError::TooLarge { bytes, bytes_max: REQUEST_BYTES_MAX }) } else { Ok(()) }
 }

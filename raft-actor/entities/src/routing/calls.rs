@@ -23,7 +23,7 @@ use tokio::task::unconstrained;
 
 use super::{NOT_YET_PAUSE, Router};
 use crate::protocol::batch::{BYTES_MAX, MESSAGES_MAX, batch_length, join};
-use crate::protocol::{EntityError, Key, KeyHash, Refusal, Reply, ShardCommand, ShardResponse, encode};
+use crate::protocol::{EntityError, Key, KeyHash, Refusal, Reply, ShardCommand, ShardResponse, decode_results, encode};
 use crate::shard::old_rules::OldRule;
 
 /// Maximum timeout of a call.
@@ -156,7 +156,7 @@ fn write_batch(
 
 /// Decodes each result of a batch alone, so that one that this build cannot read fails only its own call.
 fn decode_singly<R: DeserializeOwned + Send>(response: &[u8]) -> Option<Reply<ShardResponse<R>>> {
-    let decode = |result: &Vec<u8>| remote::decode_answer(result).unwrap_or(Err(Refusal::BadResult));
+    let decode = |result: &Vec<u8>| decode_results(result).unwrap_or(Err(Refusal::BadResult));
     Some(Reply(Ok(ShardResponse::Calls(split_results(response)?.iter().map(decode).collect()))))
 }
 
@@ -305,8 +305,7 @@ impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
         let count = calls.len();
         of_shard.in_flight -= 1;
         let response = response.inspect(|response| of_shard.waiting.record_results(count, response.len()));
-        match response.map(|response| remote::decode_answer(&response).or_else(|_| decode_singly(&response).ok_or(())))
-        {
+        match response.map(|response| decode_results(&response).or_else(|| decode_singly(&response)).ok_or(())) {
             Ok(Ok(Reply(Ok(ShardResponse::Calls(results))))) if results.len() == count => {
                 self.router.count_failed_calls(results.iter().filter(|result| result.is_err()).count());
                 calls.iter_mut().zip(results).for_each(|(call, result)| call.answer(result.map_err(Into::into)));

@@ -17,6 +17,7 @@ use super::cut::Exporter;
 use super::queues::Cause;
 use super::schedule::{Schedule, Slot};
 use super::state::{Contents, ShardState};
+use super::undo::PanicUndo;
 use crate::protocol::{EntityId, JOB_BYTES_MAX, Key, Refusal, Stage};
 
 /// What a member tells the tasks beside it.
@@ -60,6 +61,7 @@ pub(super) struct ShardCore {
     pub(super) repeats: BTreeMap<EntityId, u32>,
     pub(super) exporter: Exporter,
     pub(super) failing: FailingWork,
+    pub(super) undo: PanicUndo,
     pub(super) signals: Arc<Signals>,
     /// The number of calls that this member has applied since its start.
     pub(super) calls: u64,
@@ -84,6 +86,7 @@ impl ShardCore {
             repeats: BTreeMap::new(),
             exporter,
             failing: FailingWork::default(),
+            undo: PanicUndo::default(),
             signals,
             calls: 0,
             own_key_limits: KeyLimits::default(),
@@ -94,7 +97,7 @@ impl ShardCore {
 
     /// Returns a copy for rehearsals. It tells no task anything, and needs no schedule, because it chooses no timers.
     pub(super) fn fork(&self) -> Self {
-        Self { state: self.state.clone(), ..Self::new(self.types, Arc::default(), false) }
+        Self { state: self.state.clone(), undo: self.undo.fork(), ..Self::new(self.types, Arc::default(), false) }
     }
 
     pub(super) fn report_backlog(&self, ctx: &QueryContext, backlog: &mut Backlog) {

@@ -38,4 +38,5 @@ mod timers;
 pub(crate) mod turn;
 pub(crate) mod typed;
 pub(crate) mod types;
+mod undo;
 pub(crate) mod upkeep;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor::collections::CollectionsWithin;
-use raft_actor::extension::{Backlog, Declaration};
+use raft_actor::extension::{Backlog, Declaration, is_encoded_size_at_most};
 use raft_actor::state_machine::decode_command;
 use raft_actor::{LogIndex, QueryContext, Snapshot, remote};
 use serde::ser::SerializeSeq;
@@ -51,6 +51,10 @@ impl<E: Entity> AnyEntity for E {
 
     fn state_hash(&self) -> Option<u64> {
         remote::fingerprint_in_order(self).ok()
+    }
+
+    fn is_at_most(&self, bytes_max: usize) -> bool {
+        is_encoded_size_at_most(self, bytes_max)
     }
 
     fn collections(&self) -> CollectionsWithin {
@@ -205,8 +209,13 @@ impl Turn<'_, '_> {
     pub fn handle<E: Entity>(&mut self, key: &str, command: E::Command) -> Result<E::Response, Refusal> {
         let mut command = Some(command);
         let mut response = None;
+        let tries_response = self.is_rehearsed_call();
         self.run(E::NAME, key, &mut |entity, ctx| {
             response = command.take().map(|command| entity.downcast_mut::<E>().expect(SAME_TYPE).apply(ctx, command));
+            // The responses of an entry are encoded together, where a panic in one `Serialize` would fail all their calls.
+            if let Some(response) = response.as_ref().filter(|_| tries_response) {
+                is_encoded_size_at_most(response, usize::MAX);
+            }
         })?;
         Ok(response.expect("the handler has run"))
     }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use raft_actor::{ApplyContext, QueryContext};
 
-use super::any_table::{AnyTable, Place, SharedEntity, table_number};
+use super::any_table::{AnyTable, Place, SharedEntity, place_of, table_number};
 use super::blank::Blank;
 use super::jobs::DueJob;
 use super::lives::{Deletion, bucket_topic};
@@ -21,6 +21,7 @@ use super::member::ShardCore;
 use super::old_rules::OldRule;
 use super::queues::Cause;
 use super::scope::HandlerScope;
+use super::undo::{Condition, HandlerRun};
 use crate::protocol::{EntityId, Obstacle, Part, Refusal};
 
 /// The decoded messages of an entry, for any entity types.
@@ -99,21 +100,75 @@ impl<'a, 'b> Turn<'a, 'b> {
         let drops_timer = std::mem::take(&mut self.drops_timer);
         let mut ctx = self.begin(name, key, drops_timer)?;
         let entity = self.find_or_create(name, key)?;
-        let undoes_panic = self.entry.nesting.undoes_panics() && !drops_timer;
+        let is_fork = self.shard.undo.is_fork;
+        if is_fork {
+            self.replace_if_spoiled(&entity)?;
+        }
+        let undoes_panic = is_fork && !drops_timer;
         let may_refuse = self.may_refuse(&entity);
         let place = entity.place;
-        let needs_copy = !entity.is_new && (undoes_panic || may_refuse);
+        let needs_copy = !entity.is_new && (may_refuse || (undoes_panic && self.may_panic_again(&entity)));
         let before = needs_copy.then(|| self.table(place).share(place.position));
         let blank = entity.is_new.then(|| Blank::at(place, &self.shard.state)).flatten();
         let outcome = self.call(&entity, handler, &mut ctx, undoes_panic);
         let scope = HandlerScope::of(&mut ctx);
         let outcome = outcome.and_then(|()| self.check_room(&entity, scope, may_refuse));
-        if outcome.is_err() || blank.is_some_and(|blank| !scope.has_effects() && blank.has_stayed(&self.shard.state)) {
+        let can_undo = entity.is_new || needs_copy;
+        if outcome.is_err() && !can_undo {
+            // A full queue refuses no handler without a copy, so this one has panicked on a fork.
+            self.shard.undo.spoil(self.last_run(entity.id));
+        } else if outcome.is_err()
+            || blank.is_some_and(|blank| !scope.has_effects() && blank.has_stayed(&self.shard.state))
+        {
             self.undo(place, before);
         } else {
             self.finish(ctx, &entity);
         }
         outcome
+    }
+
+    pub(super) fn is_rehearsed_call(&self) -> bool {
+        self.shard.undo.is_fork && self.cause == Cause::Call
+    }
+
+    /// Identifies the handler that has begun last, which belongs to this entity.
+    fn last_run(&self, id: EntityId) -> HandlerRun {
+        (self.entry.index(), self.handled - 1, id)
+    }
+
+    fn may_panic_again(&mut self, &Receiver { id, place, .. }: &Receiver<'_>) -> bool {
+        let entity = self.shard.state.contents.tables[place.table].get(place.position);
+        self.shard.undo.needs_clone(id, entity, self.entry.time())
+    }
+
+    /// Gives a fork the true state of an entity that a panic has [spoiled](super::undo). Without that state, no handler may run.
+    fn replace_if_spoiled(&mut self, &Receiver { id, place, .. }: &Receiver<'_>) -> Result<(), Refusal> {
+        match self.shard.undo.take_condition(id) {
+            Condition::Exact => Ok(()),
+            Condition::Replaceable(entity) => {
+                let spoiled = self.table(place).share(place.position);
+                self.table(place).put(place.position, entity);
+                // A panic in the `Drop` of the half-changed entity must not fail this handler.
+                _ = catch_unwind(AssertUnwindSafe(|| drop(spoiled)));
+                Ok(())
+            }
+            Condition::Spoiled => {
+                self.entry.nesting.restart_rehearsal();
+                Err(Refusal::Panicked)
+            }
+        }
+    }
+
+    /// Skips the handler that has begun last, because it has panicked in the leader's rehearsal.
+    #[cold]
+    fn skip(&mut self, name: &str, key: &str) -> Refusal {
+        let id = EntityId::of(name, key);
+        self.shard.undo.record_panic(id, self.entry.time());
+        let tables = &self.shard.state.contents.tables;
+        if let Some(place) = place_of(tables, name, key).filter(|_| !self.shard.undo.is_fork) {
+            self.shard.undo.offer(self.last_run(id), || tables[place.table].share(place.position));
+        }
+        Refusal::Panicked
     }
 
     /// Returns the context of the next handler, unless that has panicked in the leader's rehearsal.
@@ -127,7 +182,7 @@ impl<'a, 'b> Turn<'a, 'b> {
         match self.entry.nesting.begin_handler(number as u16, &work) {
             true => {}
             false if drops_timer => ctx.nesting.drop_next_timer(),
-            false => return Err(Refusal::Panicked),
+            false => return Err(self.skip(name, key)),
         }
         if !state.follows(OldRule::NoLives) {
             *ctx.nesting.last_outbox_id_mut() = state.contents.last_job.max(1);
@@ -171,7 +226,7 @@ impl<'a, 'b> Turn<'a, 'b> {
     /// Calls a handler. A panic that is not undone stops the member, and gets the entity into its message.
     fn call(
         &mut self,
-        &Receiver { name, key, place, .. }: &Receiver<'_>,
+        &Receiver { name, key, id, place, .. }: &Receiver<'_>,
         handler: &mut Handler<'_>,
         ctx: &mut ApplyContext<'_>,
         undoes_panic: bool,
@@ -183,6 +238,7 @@ impl<'a, 'b> Turn<'a, 'b> {
         };
         if undoes_panic {
             self.entry.nesting.report_undone_panic(&*panic);
+            self.shard.undo.record_panic(id, self.entry.time());
             return Err(Refusal::Panicked);
         }
         *self.shard.signals.panicked() = Some((name, key.into(), self.cause));

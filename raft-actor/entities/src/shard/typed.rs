@@ -24,7 +24,7 @@ use super::snapshot::{self, FrozenShard};
 use super::turn::{Messages, Turn};
 use super::types::EntityTypes;
 use crate::protocol::batch::{INDEXES_PER_ENTRY, MESSAGES_MAX, split, take_message};
-use crate::protocol::{Key, Refusal, Reply, ShardAnswer, ShardCommand, ShardQuery, ShardResponse};
+use crate::protocol::{Key, Refusal, Reply, ShardAnswer, ShardCommand, ShardQuery, ShardResponse, decode_results};
 
 pub(crate) struct Shard<T>(ShardCore, PhantomData<T>);
 
@@ -99,8 +99,7 @@ impl<T: EntityTypes> Messages for TypedMessages<T> {
     }
 
     fn add_result(&mut self, encoded: Result<&[u8], Refusal>) {
-        self.results
-            .push(encoded.and_then(|encoded| remote::decode_answer(encoded).unwrap_or(Err(Refusal::BadResult))));
+        self.results.push(encoded.and_then(|encoded| decode_results(encoded).unwrap_or(Err(Refusal::BadResult))));
     }
 }
 
@@ -145,7 +144,7 @@ impl<T: EntityTypes> Shard<T> {
         let Reply(Ok(ShardResponse::Calls(results))) = response else { return };
         let encode = |result| {
             let encoded = remote::encode_answer(result).ok()?;
-            remote::decode_answer::<Result<T::Response, Refusal>>(&encoded).is_ok().then_some(encoded.len())
+            decode_results::<Result<T::Response, Refusal>>(&encoded).map(|_| encoded.len())
         };
         for at in faulty_results(&mut results.iter_mut().map(encode), bytes_max) {
             results[at] = Err(Refusal::BadResult);

@@ -17,6 +17,7 @@ mod mistakes;
 mod moves;
 mod office;
 mod outside;
+mod panic_costs;
 mod panics;
 mod remote_clients;
 mod results;

@@ -25,6 +25,10 @@ impl Member {
             Leader { proposals: &mut self.proposals, log_time: &mut self.log_time, queue: &self.links.handles.queue };
         if self.parts.rehearsals().on_rehearsed(cx, leader, rehearsed).is_some() {
             self.parts.machine_alarm().on_failed(cx.now);
+            // The operator's order has come during this rehearsal.
+            if self.parts.rehearsals().failing.is_dropping() {
+                self.parts.machine_alarm().retry_at_once();
+            }
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Reports the panics of a leader's rehearsals, and lets the operator drop the timer of a plain actor that fails.
 
 use std::collections::BTreeSet;
+use std::sync::PoisonError;
 use std::time::Duration;
 
 use raft_actor_core::{LogIndex, Time};
@@ -31,10 +32,23 @@ pub(in crate::node) struct FailingHandlers {
 
 struct TimerToDrop {
     name: String,
+    /// Whether a rehearsal has got the order. One that was running already knows nothing of it.
+    is_sent: bool,
     /// The last entry of the alarm that drops it, once that is proposed.
     index: Option<LogIndex>,
     deadline: Time,
     answer: Answer,
+}
+
+/// A panic poisons each lock that its handler holds, and the library cannot reach a lock outside the state. Only the text of a later
+/// panic shows that.
+fn advice_for(panic_text: &str) -> &'static str {
+    if panic_text.contains(&format!("{:?}", PoisonError::new(()))) {
+        "An earlier panic has poisoned a lock, so this call may be healthy. Restart this node to clear the lock, and let the handler \
+         ignore the poison with unwrap_or_else(PoisonError::into_inner)"
+    } else {
+        "Correct it"
+    }
 }
 
 impl FailingHandlers {
@@ -43,6 +57,7 @@ impl FailingHandlers {
         if is_alarm {
             self.timer.clone_from(&rehearsed.failing_timer);
             match &mut self.dropping {
+                Some(TimerToDrop { is_sent: false, .. }) => {}
                 Some(dropping) if rehearsed.has_dropped_timer => {
                     dropping.index = Some(cx.raft.log().last().index.plus(rehearsed.commands.len() as u64));
                 }
@@ -68,8 +83,8 @@ impl FailingHandlers {
             && self.logged.insert(xxh3_64_with_seed(name.as_bytes(), of_place))
         {
             tracing::error!(node = %cx.node(), group = %cx.group(), %index, panic = ?format!("{text:.1000}"),
-                "the handler of {name} has panicked at {place}, and has changed nothing. Correct it; see \
-                 docs/guide/STATE_MACHINES.md#supervision");
+                "the handler of {name} has panicked at {place}, and has changed nothing. {}; see \
+                 docs/guide/STATE_MACHINES.md#supervision", advice_for(text));
         }
     }
 
@@ -92,13 +107,21 @@ impl FailingHandlers {
             None => drop(answer.send(Err(DropTimerError::NoneFails {}))),
             Some(_) if self.dropping.is_some() => drop(answer.send(Err(DropTimerError::Unknown {}))),
             Some(name) => {
-                self.dropping = Some(TimerToDrop { name, index: None, deadline: cx.now.after(timeout), answer })
+                self.dropping =
+                    Some(TimerToDrop { name, is_sent: false, index: None, deadline: cx.now.after(timeout), answer })
             }
         }
     }
 
-    pub(super) fn timer_to_drop(&self) -> Option<String> {
-        self.dropping.as_ref().map(|dropping| dropping.name.clone())
+    pub(in crate::node) fn is_dropping(&self) -> bool {
+        self.dropping.is_some()
+    }
+
+    /// Returns the name of the timer that the next rehearsal of an alarm has to drop.
+    pub(super) fn send_timer_to_drop(&mut self) -> Option<String> {
+        let dropping = self.dropping.as_mut()?;
+        dropping.is_sent = true;
+        Some(dropping.name.clone())
     }
 
     fn end_drop(&mut self, error: DropTimerError) {

@@ -186,7 +186,7 @@ impl Rehearsals {
             first: LogPosition::new(cx.raft.term(), last.index.next()),
             commands: running.stamped.clone(),
             purpose: if running.alarm.is_some() {
-                Purpose::Alarm { dropped: self.failing.timer_to_drop() }
+                Purpose::Alarm { dropped: self.failing.send_timer_to_drop() }
             } else {
                 Purpose::Calls
             },
@@ -252,7 +252,7 @@ impl Part for Rehearsals {
     }
 
     fn watches(&self, _: &PartContext<'_>) -> bool {
-        !self.is_empty() || self.failing.timer_to_drop().is_some()
+        !self.is_empty() || self.failing.is_dropping()
     }
 
     fn on_role_change(&mut self, _: &RoleChange) {

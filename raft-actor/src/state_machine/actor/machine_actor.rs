@@ -15,7 +15,7 @@ use crate::clock::{Clock, SimulatedWork};
 use crate::state_machine::api::machine::StateMachine;
 use crate::state_machine::parts::alarm::DueAlarm;
 use crate::state_machine::parts::background::HostBudget;
-use crate::state_machine::parts::supervision::Rehearser;
+use crate::state_machine::parts::supervision::{PanicLog, Rehearser};
 use crate::state_machine::parts::views::Views;
 use crate::state_machine::runner::erased::TypeErasedMachine;
 use crate::state_machine::runner::machine_runner::MachineRunner;
@@ -64,6 +64,7 @@ pub(crate) struct StateMachineActor {
     /// The task of a snapshot that waits for its place in the budget.
     pub(super) waiting_snapshot: Option<SpawnHandle>,
     pub(super) rehearser: Rehearser,
+    pub(super) panic_log: PanicLog,
     /// The fork has to see all entries, so the node must not bypass this actor.
     takes_only_messages: bool,
 }
@@ -96,6 +97,12 @@ impl StateMachineActor {
         let budget = Arc::clone(&parts.budget);
         let takes_only_messages = parts.halts_at_panic;
         let rehearser = Rehearser::new(parts.failing_handlers.clone());
+        let panic_log = PanicLog {
+            output: parts.panic_output,
+            budget: Arc::clone(&budget),
+            may_start_threads: !saves_here,
+            exists: parts.exists.clone(),
+        };
         let mut owned = Box::new(MachineRunner::new(machine, views, parts));
         owned.publish_state();
         Self {
@@ -107,6 +114,7 @@ impl StateMachineActor {
             budget,
             waiting_snapshot: None,
             rehearser,
+            panic_log,
             takes_only_messages,
         }
     }
@@ -146,8 +154,10 @@ impl Handler<Apply> for StateMachineActor {
             return;
         }
         self.simulate_delay(SimulatedWork::Apply { entries: apply.entries.len() }, ctx);
-        self.rehearser.follow(&apply.entries);
-        let applied = self.owned.apply_now(apply);
+        let applied = self.panic_log.record(|| {
+            self.rehearser.follow(&apply.entries, &self.clock);
+            self.owned.apply_now(apply)
+        });
         if let Some(applied) = applied {
             self.feedback.applied.do_send(applied);
         }

@@ -16,7 +16,7 @@ impl Handler<Rehearse> for StateMachineActor {
         self.simulate_delay(SimulatedWork::Apply { entries: request.commands.len() }, ctx);
         let mut slot = self.owned.borrow_mut();
         let Some(real) = slot.as_deref_mut() else { return };
-        match self.rehearser.rehearse(real, &request, &self.budget, &self.clock) {
+        match self.panic_log.record(|| self.rehearser.rehearse(real, &request, &self.budget, &self.clock)) {
             Ok(rehearsed) => request.reply_to.do_send(rehearsed),
             Err(error) => real.stop_group(StopReason::Machine(Arc::new(error))),
         }

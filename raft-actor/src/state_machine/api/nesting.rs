@@ -38,6 +38,7 @@ pub(crate) trait HandlerSupervisor: Debug + Send + Sync {
     fn identify_next_handler(&mut self, work: &dyn Fn() -> Option<Bytes>);
     fn undoes_panics(&self) -> bool;
     fn report_undone_panic(&mut self, panic: &(dyn Any + Send));
+    fn restart_rehearsal(&mut self);
     fn name_failed_handler(&mut self, name: String);
     fn begin_timer(&mut self, timer: FiredTimer, is_dropped: bool) -> bool;
 }
@@ -146,10 +147,19 @@ impl Nesting<'_> {
         self.handlers.as_deref().is_some_and(|handlers| handlers.undoes_panics())
     }
 
-    /// See [`undoes_panics`](Self::undoes_panics).
+    /// Reports that the last handler has panicked on a [fork](crate::Snapshot::fork), and that no later handler will see its changes. See
+    /// [`undoes_panics`](Self::undoes_panics).
     pub fn report_undone_panic(&mut self, panic: &(dyn Any + Send)) {
         if let Some(handlers) = &mut self.handlers {
             handlers.report_undone_panic(panic);
+        }
+    }
+
+    /// Lets the rehearsal begin again on a new fork, because this handler needs a part of the state that a
+    /// [reported](Self::report_undone_panic) panic has left half changed. Do not run the handler.
+    pub fn restart_rehearsal(&mut self) {
+        if let Some(handlers) = &mut self.handlers {
+            handlers.restart_rehearsal();
         }
     }
 

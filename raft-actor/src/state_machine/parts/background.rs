@@ -4,9 +4,10 @@
 //! processors are in use, clients would wait for that work. At the low priority, a snapshot takes up to ten times as
 //! long on busy processors, even if an operator waits for it.
 
+use std::collections::BTreeSet;
 use std::panic::resume_unwind;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{Builder, scope};
 use std::time::Duration;
 
@@ -29,6 +30,8 @@ pub(crate) struct HostBudget {
     notes_spent_us: AtomicU64,
     /// The same for the digests around rehearsals.
     watch_spent_us: AtomicU64,
+    /// The places in the code at which a supervised state machine has panicked.
+    panic_places: Mutex<BTreeSet<String>>,
 }
 
 impl HostBudget {
@@ -44,6 +47,14 @@ impl HostBudget {
     const WATCH_SAVED_MAX: Duration = Duration::from_secs(30);
     /// The most that one digest costs, so that a group with a large state leaves time for the others.
     const WATCH_COST_MAX: Duration = Duration::from_secs(10);
+    /// Maximum number of places whose first panic gets a backtrace.
+    const PANIC_PLACES_MAX: usize = 1_024;
+
+    /// Records a panic, and returns whether it is this host's first one at that place.
+    pub(crate) fn is_first_panic_at(&self, place: &str) -> bool {
+        let mut places = self.panic_places.lock().unwrap_or_else(PoisonError::into_inner);
+        places.len() < Self::PANIC_PLACES_MAX && places.insert(place.to_owned())
+    }
 
     /// Returns whether a leader may check now that a rehearsal leaves its real state alone.
     pub(crate) fn may_watch(&self, now: Time) -> bool {
@@ -82,7 +93,7 @@ impl Default for HostBudget {
     fn default() -> Self {
         let [snapshots, checks, stops] = [2, 1, 8].map(|permits| Arc::new(Semaphore::new(permits)));
         let [next_check_us, notes_spent_us, watch_spent_us] = Default::default();
-        Self { snapshots, checks, stops, next_check_us, notes_spent_us, watch_spent_us }
+        Self { snapshots, checks, stops, next_check_us, notes_spent_us, watch_spent_us, panic_places: Mutex::default() }
     }
 }
 

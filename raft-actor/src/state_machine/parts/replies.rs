@@ -6,7 +6,7 @@ use smallvec::SmallVec;
 
 use super::requests::WriteRequests;
 use crate::callers::{AnswerSink, Failure, Refusal};
-use crate::encoding::{decode, encode_answer, encode_to_bytes};
+use crate::encoding::{decode_for_caller, encode_answer, encode_to_bytes};
 use crate::state_machine::api::machine::StateMachine;
 use crate::state_machine::formats::entry::{LeaderStamp, REPLY_TO_TICK};
 
@@ -33,7 +33,7 @@ impl<S: StateMachine> CommandOutcome<S> {
     /// Returns a remembered response, or `otherwise` if this build cannot decode it.
     pub(crate) fn repeated(remembered: &[u8], otherwise: Failure) -> Self {
         let response = Refusal::check(remembered).map_err(Failure::Refused);
-        let response = response.and_then(|response| decode(response).map_err(|_| otherwise));
+        let response = response.and_then(|response| decode_for_caller(response).map_err(|_| otherwise));
         response.map_or_else(Self::Failed, |response| Self::Response(response, None))
     }
 }

@@ -18,6 +18,7 @@ use crate::state_machine::parts::backlog::SharedBacklog;
 use crate::state_machine::parts::disk_commits::StoredRecordTracker;
 use crate::state_machine::parts::guard::{GuardSetup, StateGuard};
 use crate::state_machine::parts::sessions::{Sessions, SharedSessions};
+use crate::state_machine::parts::supervision::PanicOutput;
 
 /// Everything that the actor needs besides the state machine.
 pub(crate) struct MachineActorSetup {
@@ -38,6 +39,7 @@ pub(crate) struct MachineActorSetup {
     pub(crate) halts_at_panic: bool,
     /// See [`HostBuilder::fail_handler`](crate::HostBuilder::fail_handler).
     pub(crate) failing_handlers: Option<Arc<str>>,
+    pub(crate) panic_output: PanicOutput,
     /// The group's snapshots.
     pub(crate) snapshots: SnapshotStore,
     /// Whether snapshots are written on this actor's thread, because no other thread may be started.
@@ -88,6 +90,7 @@ impl LoadedMachineProgress {
             notes: None,
             halts_at_panic: false,
             failing_handlers: None,
+            panic_output: PanicOutput::Hook,
             snapshots,
             saves_here: true,
             guard,

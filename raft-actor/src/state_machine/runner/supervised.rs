@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use raft_actor_core::{Entries, LogPosition};
+use raft_actor_core::{Entries, LogIndex, LogPosition};
 
 use super::entry_error::EntryError;
 use super::machine_runner::MachineRunner;
@@ -103,6 +103,10 @@ impl<S: StateMachine> Fork for MachineRunner<S> {
         self.state.covered.position
     }
 
+    fn move_to(&mut self, index: LogIndex) {
+        self.state.covered.position.index = index;
+    }
+
     fn handlers(&mut self) -> &mut Handlers {
         self.supervision.handlers()
     }
@@ -116,7 +120,7 @@ impl<S: StateMachine> Fork for MachineRunner<S> {
 mod tests {
     use std::panic::{AssertUnwindSafe, catch_unwind};
 
-    use raft_actor_core::{Commands, Configuration, GroupId, LogIndex, SnapshotMeta, Term};
+    use raft_actor_core::{Commands, Configuration, GroupId, SnapshotMeta, Term};
     use serde::{Deserialize, Serialize};
 
     use super::*;

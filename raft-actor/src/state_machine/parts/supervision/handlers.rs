@@ -86,6 +86,8 @@ pub(crate) struct Handlers {
     /// Whether the state machine should undo a handler that panics. That costs a copy for each handler, but saves a fork.
     pub(super) undoes_panics: bool,
     undone: Vec<(HandlerId, CaughtPanic)>,
+    /// Whether the state machine has found its fork unfit. No further handler runs then.
+    pub(super) needs_restart: bool,
     /// The last timer of a plain actor that has fired.
     timer: Option<FiredTimer>,
     /// Set while new commands are rehearsed, if their handlers need names.
@@ -137,13 +139,19 @@ impl Handlers {
     pub(super) fn take_names(&mut self) -> BTreeMap<HandlerId, String> {
         self.names.drain(..).collect()
     }
+
+    /// Forgets the names and the undone panics.
+    pub(super) fn clear_reports(&mut self) {
+        self.names.clear();
+        self.undone.clear();
+    }
 }
 
 impl HandlerSupervisor for Handlers {
     fn begin_handler(&mut self, index: LogIndex, number: u16, name: &dyn Fn() -> String) -> bool {
         let id = (index, number);
         self.last = Some(id);
-        if self.marked.contains(&id) {
+        if self.needs_restart || self.marked.contains(&id) {
             return false;
         }
         let Some(panic) = self.watch.as_mut().and_then(|watch| watch.begin(&name())) else { return true };
@@ -165,6 +173,10 @@ impl HandlerSupervisor for Handlers {
         if let Some(id) = self.last {
             self.undone.push((id, silence::describe(panic)));
         }
+    }
+
+    fn restart_rehearsal(&mut self) {
+        self.needs_restart = true;
     }
 
     fn name_failed_handler(&mut self, name: String) {

@@ -1,14 +1,10 @@
 //! The request for a rehearsal, and its result: the commands, with a mark wherever a handler has panicked.
 
-use std::collections::BTreeSet;
-
 use actix::prelude::Message;
 use bytes::Bytes;
 use raft_actor_core::{Commands, Entries, LogIndex, LogPosition};
 
-use super::fork::Fork;
 use super::handlers::{FailedWork, HandlerId, name_of_command, name_of_timer};
-use super::silence::silently;
 use crate::member_recipient::MemberRecipient;
 use crate::state_machine::formats::entry::{self, DecodedEntry, Mark};
 
@@ -57,8 +53,8 @@ pub(crate) struct HandlerPanic {
 pub(super) enum Marking {
     /// The panic has failed this handler alone.
     Handler(HandlerId),
-    /// The panic has failed its whole command.
-    Command,
+    /// The panic has failed its whole command, which now has this entry.
+    Command(Bytes),
     /// No mark can avoid the panic, so the rehearsal ends.
     Impossible,
 }
@@ -116,41 +112,8 @@ impl Rehearsed {
                 return Marking::Impossible;
             }
         };
-        self.commands.append(Commands::from(vec![marked]));
+        self.commands.append(Commands::from(vec![marked.clone()]));
         self.commands.append(rest.split_off(1));
-        handler.map_or(Marking::Command, |number| Marking::Handler((index, number)))
+        handler.map_or(Marking::Command(marked), |number| Marking::Handler((index, number)))
     }
-
-    /// Refuses the remaining commands that panic on a fork which a panic has left half changed.
-    ///
-    /// Each exact verdict costs a clone of the state, and all other calls wait for it. A panic on this fork proves nothing, so these
-    /// commands do not fail, and their callers may repeat them. The others are then rehearsed on a new fork.
-    ///
-    /// This fork skips the calls that follow the panic in an ordered session. So those are refused too, and their address sends them again.
-    pub(super) fn refuse_suspects(&mut self, first: LogPosition, fork: &mut dyn Fork) {
-        let entries = Entries::of_commands(first, self.commands.clone());
-        let mut suspects = BTreeSet::new();
-        let panicked = fork.position().index.get();
-        let mut rest = (first.index.get()..).zip(self.commands.each()).skip_while(|(index, _)| *index < panicked);
-        if let Some(session) = rest.next().and_then(|(_, entry)| ordered_session(&entry)) {
-            suspects.extend(
-                rest.by_ref()
-                    .filter(|(_, entry)| ordered_session(entry).as_ref() == Some(&session))
-                    .map(|(index, _)| index),
-            );
-        }
-        drop(rest);
-        while silently(|| fork.apply(&entries)).is_err() && suspects.insert(fork.position().index.get()) {}
-        let refuse = |(index, framed): (u64, Bytes)| {
-            let is_suspect = suspects.contains(&index) && DecodedEntry::split_mark(&framed).0.is_none();
-            if is_suspect { entry::refused_entry(&framed) } else { framed }
-        };
-        self.commands = Commands::from(Vec::from_iter((first.index.get()..).zip(self.commands.each()).map(refuse)));
-    }
-}
-
-fn ordered_session(framed: &[u8]) -> Option<String> {
-    let (_, unmarked) = DecodedEntry::split_mark(framed);
-    let header = DecodedEntry::decode(unmarked).stored_session()?.header;
-    header.is_ordered().then(|| header.client.to_owned())
 }

@@ -4,8 +4,8 @@
 //! would differ from a corrected build, which replays the same command with success.
 //!
 //! 1. Before the leader appends commands, it [rehearses](rehearsal) them on a *fork*, which is a copy of its state and its sessions.
-//! 2. If a handler panics there, the leader [marks](marking) it in the entry, and continues with a new fork. For a
-//!    while, a state machine with several handlers then undoes further panics on the fork itself.
+//! 2. If a handler panics there, the leader [marks](marking) it in the entry, and continues with a new fork. If that takes
+//!    too much of its time, a [sieve] refuses further such calls. A state machine with several handlers can undo a panic on the fork itself.
 //! 3. No member ever runs a marked handler, whatever its build or its options.
 //!
 //! **Safety.** The state stays a function of the committed log. A command and its mark are committed or lost together, so a failover, an
@@ -18,12 +18,15 @@
 mod fork;
 mod handlers;
 mod marking;
+mod panic_log;
 mod rehearsal;
+mod sieve;
 mod silence;
 mod watch;
 
 pub(crate) use fork::{Fork, Original};
 pub(crate) use handlers::{Handlers, Supervision};
 pub(crate) use marking::{HandlerPanic, Purpose, Rehearse, Rehearsed};
+pub(crate) use panic_log::{PanicLog, PanicOutput, warn_if_panics_abort};
 pub(crate) use rehearsal::Rehearser;
 pub(crate) use silence::is_rehearsing;

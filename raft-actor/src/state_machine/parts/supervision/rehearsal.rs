@@ -4,11 +4,13 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use raft_actor_core::{Entries, LogIndex, Term, Time};
 
-use super::fork::{Fork, Original};
+use super::fork::{Attempt, Fork, Original, OwnedFork};
 use super::handlers::{FailedWork, HandlerId};
 use super::marking::{Marking, Purpose, Rehearse, Rehearsed};
+use super::sieve::Sieve;
 use super::silence::{CaughtPanic, silently};
 use super::watch::HandlerWatch;
 use crate::clock::Clock;
@@ -20,28 +22,42 @@ use crate::state_machine::parts::background::HostBudget;
 const RENEW_AFTER: u32 = 1_000;
 /// How long after a panic the fork undoes further ones.
 const UNDOES_FOR: Duration = Duration::from_secs(1);
-/// A rehearsal has met a burst of panics when it has found this many, and has taken this long.
-const BURST_PANICS: usize = 4;
-const BURST_TIME: Duration = Duration::from_millis(500);
+/// How long a clone may take before a warning is logged.
+const SLOW_FORK: Duration = Duration::from_millis(10);
+/// How long the same trouble with clones is not logged again.
+const REPORTED_FOR: Duration = Duration::from_secs(3_600);
 /// The rehearsals of the entries before this one are checked for changes of the real state, for at most this long in all.
 const WATCHED_BEFORE: LogIndex = LogIndex::new(1_000);
 const WATCH_TIME_MAX: Duration = Duration::from_millis(100);
 
-/// How one attempt to apply the commands to a fork has ended.
-enum Attempt {
-    /// The fork has applied all commands, and can serve the next rehearsal.
-    Applied,
-    /// The fork has met an entry that it cannot apply. The state machine will halt there too.
-    Stuck,
-    /// The fork may be half changed, and must not be used again.
-    Panicked(FailedWork),
-}
-
 struct CurrentFork {
-    machine: Box<dyn Fork>,
+    machine: OwnedFork,
     term: Term,
     rehearsals: u32,
     renew_at: Time,
+}
+
+/// The rehearsal of one request, which may take several attempts.
+struct Rehearsal<'a> {
+    request: &'a Rehearse,
+    result: Rehearsed,
+    /// The handler of each panic, unless its whole command has failed.
+    failed: Vec<Option<HandlerId>>,
+    watch: Option<HandlerWatch>,
+}
+
+/// What follows an attempt.
+enum NextStep {
+    End,
+    /// Another attempt, on a new fork.
+    Repeat,
+    /// The same, because the call with this entry has panicked at this place. `fork` may be half changed.
+    RepeatAfterCall {
+        fork: OwnedFork,
+        index: LogIndex,
+        framed: Bytes,
+        place: Option<String>,
+    },
 }
 
 /// Keeps the fork of a leader.
@@ -49,9 +65,11 @@ struct CurrentFork {
 pub(crate) struct Rehearser {
     failing: Option<Arc<str>>,
     fork: Option<CurrentFork>,
+    sieve: Sieve,
     watch_time: Duration,
     undoes_until: Time,
     reports_failed_fork_at: Time,
+    reports_slow_fork_at: Time,
 }
 
 impl Rehearser {
@@ -61,12 +79,10 @@ impl Rehearser {
     }
 
     /// Gives the fork the entries that run no handler and so were not rehearsed. An entry of another term ends the leadership.
-    pub(crate) fn follow(&mut self, entries: &Entries) {
-        let Some((fork, last)) = self.fork.as_mut().zip(entries.last_position()) else { return };
-        let is_behind = fork.machine.position().index < last.index;
-        if last.term > fork.term || (is_behind && silently(|| fork.machine.apply(entries)) != Ok(true)) {
-            self.fork = None;
-        }
+    pub(crate) fn follow(&mut self, entries: &Entries, clock: &Clock) {
+        let Some(last) = entries.last_position() else { return };
+        self.fork.take_if(|fork| last.term > fork.term || !fork.machine.catch_up(entries));
+        self.sieve.follow(entries, last.term, clock);
     }
 
     /// Returns a fork at the end of the log, unless the log has an entry that this build cannot apply.
@@ -74,20 +90,30 @@ impl Rehearser {
         let term = request.first.term;
         let now = clock.now();
         let is_fit = |fork: &CurrentFork| fork.term == term && (fork.rehearsals < RENEW_AFTER || now < fork.renew_at);
-        let mut fork = self.fork.take().filter(is_fit).or_else(|| {
-            let machine = silently(|| real.fork()).map_err(|panic| self.report_failed_fork(panic, now)).ok()??;
-            let renew_at = now.after((clock.now().since(now) * RENEW_AFTER).max(Duration::from_secs(1)));
-            Some(CurrentFork { machine, term, rehearsals: 0, renew_at })
-        })?;
-        let is_behind = fork.machine.position().index.next() < request.first.index;
-        let is_current = !is_behind || silently(|| fork.machine.apply(&request.unapplied)) == Ok(true);
-        fork.machine.handlers().take_names();
-        is_current.then_some(fork)
+        let mut fork = self.fork.take().filter(is_fit).or_else(|| self.new_fork(real, term, clock))?;
+        fork.machine.catch_up(&request.unapplied).then_some(fork)
+    }
+
+    fn new_fork(&mut self, real: &dyn Original, term: Term, clock: &Clock) -> Option<CurrentFork> {
+        let began = clock.now();
+        let machine = silently(|| real.fork()).map_err(|panic| self.report_failed_fork(panic, began)).ok()??;
+        let took = clock.now().since(began);
+        if took >= SLOW_FORK && self.reports_slow_fork_at <= began {
+            self.reports_slow_fork_at = began.after(REPORTED_FOR);
+            tracing::warn!(
+                state = machine.type_name(),
+                ?took,
+                "a clone of the state is slow, and all calls wait for one after each election and each panic. Keep large collections in \
+                 a type whose clones share their data, such as imbl::OrdMap; see docs/guide/STATE_MACHINES.md#what-a-snapshot-costs"
+            );
+        }
+        let renew_at = began.after((took * RENEW_AFTER).max(Duration::from_secs(1)));
+        Some(CurrentFork { machine: OwnedFork::new(machine), term, rehearsals: 0, renew_at })
     }
 
     fn report_failed_fork(&mut self, (text, place): CaughtPanic, now: Time) {
         if self.reports_failed_fork_at <= now {
-            self.reports_failed_fork_at = now.after(Duration::from_secs(3_600));
+            self.reports_failed_fork_at = now.after(REPORTED_FOR);
             tracing::error!(panic = ?format!("{text:.1000}"), place,
                 "a clone of the state has panicked, so commands are not rehearsed, and a panic in apply halts all members. Correct it");
         }
@@ -119,59 +145,87 @@ impl Rehearser {
 
     /// Applies the commands to a fork. After each panic, marks it and begins again with a new fork.
     fn run(&mut self, real: &mut dyn Original, request: &Rehearse, clock: &Clock) -> Rehearsed {
-        let mut result = Rehearsed { commands: request.commands.clone(), ..Rehearsed::default() };
-        // The handler of each panic, unless its whole command has failed.
-        let mut failed: Vec<Option<HandlerId>> = Vec::new();
         if request.is_fork_wrong {
             self.fork = None;
         }
         let notes = real.note_rehearsal();
         let failing = self.failing.clone();
-        let mut watch =
-            (notes.is_some() || failing.is_some()).then_some(HandlerWatch { notes, failing, next_work: None });
-        let mut first_panic_at = None;
-        while let Some(mut fork) = self.take_fork(real, request, clock) {
-            let actor = fork.machine.type_name();
-            let entries = Entries::of_commands(request.first, result.commands.clone());
-            let undoes_panics = !failed.is_empty() || clock.now() < self.undoes_until;
-            let attempt = attempt(&mut *fork.machine, &entries, &mut watch, undoes_panics);
-            for work in fork.machine.handlers().take_undone() {
-                match result.mark(request, actor, work) {
-                    Marking::Handler(id) => failed.push(Some(id)),
-                    Marking::Command => failed.push(None),
-                    Marking::Impossible => {}
-                }
+        let watch = (notes.is_some() || failing.is_some()).then_some(HandlerWatch { notes, failing, next_work: None });
+        let result = Rehearsed { commands: request.commands.clone(), ..Rehearsed::default() };
+        let mut rehearsal = Rehearsal { request, result, failed: Vec::new(), watch };
+        let mut to_sift = Some(request.first.index);
+        // Since when the rehearsal has done only work that a call's panic has made necessary.
+        let mut wasted_since = None;
+        while let Some(fork) = self.take_fork(real, request, clock) {
+            if let Some(since) = &mut wasted_since {
+                let now = clock.now();
+                self.sieve.add_debt(*since, now);
+                *since = now;
             }
-            let work = match attempt {
-                Attempt::Applied => {
-                    name_failed_handlers(&mut result, &failed, &mut *fork.machine);
-                    self.fork = Some(CurrentFork { rehearsals: fork.rehearsals.saturating_add(1), ..fork });
-                    break;
+            if let Some(from) = to_sift.take() {
+                self.sift(&mut rehearsal, from, clock);
+            }
+            match self.attempt(fork, &mut rehearsal, clock) {
+                NextStep::End => break,
+                NextStep::Repeat => {}
+                NextStep::RepeatAfterCall { fork, index, framed, place } => {
+                    let now = clock.now();
+                    wasted_since.get_or_insert(now);
+                    self.sieve.on_panic(fork, &framed, place.as_deref(), now);
+                    to_sift = Some(index);
                 }
-                Attempt::Stuck => {
-                    name_failed_handlers(&mut result, &failed, &mut *fork.machine);
-                    break;
-                }
-                Attempt::Panicked(work) => work,
-            };
-            let handler = match result.mark(request, actor, work) {
-                Marking::Handler(id) => Some(id),
-                Marking::Command => None,
-                Marking::Impossible => break,
-            };
-            failed.push(handler);
-            let spent = clock.now().since(*first_panic_at.get_or_insert(clock.now()));
-            let is_call = handler.is_none() && matches!(request.purpose, Purpose::Calls);
-            if is_call && failed.len() >= BURST_PANICS && spent >= BURST_TIME {
-                fork.machine.handlers().watch = watch.take();
-                result.refuse_suspects(request.first, &mut *fork.machine);
-                watch = fork.machine.handlers().watch.take();
             }
         }
-        if !failed.is_empty() {
+        if !rehearsal.failed.is_empty() {
             self.undoes_until = clock.now().after(UNDOES_FOR);
         }
-        result
+        rehearsal.result
+    }
+
+    /// Refuses the calls from this index on that would probably cost another fork.
+    fn sift(&mut self, Rehearsal { request, result, watch, .. }: &mut Rehearsal<'_>, from: LogIndex, clock: &Clock) {
+        self.sieve.follow(&request.unapplied, request.first.term, clock);
+        match request.purpose {
+            Purpose::Calls => self.sieve.sift(&mut result.commands, request.first, from, watch),
+            // An alarm has no caller who could repeat it.
+            Purpose::Alarm { .. } => {}
+        }
+    }
+
+    /// Applies the commands once, and marks the panics. Keeps the fork if it has applied all commands.
+    fn attempt(&mut self, mut fork: CurrentFork, rehearsal: &mut Rehearsal<'_>, clock: &Clock) -> NextStep {
+        let request = rehearsal.request;
+        let actor = fork.machine.type_name();
+        let marks_before = rehearsal.failed.len();
+        let entries = Entries::of_commands(request.first, rehearsal.result.commands.clone());
+        let undoes_panics = marks_before > 0 || clock.now() < self.undoes_until;
+        let attempt = fork.machine.attempt(&entries, &mut rehearsal.watch, undoes_panics);
+        for work in fork.machine.handlers().take_undone() {
+            rehearsal.mark(actor, work);
+        }
+        match attempt {
+            Attempt::Applied => {
+                rehearsal.name_failed_handlers(&mut *fork.machine);
+                self.fork = Some(CurrentFork { rehearsals: fork.rehearsals.saturating_add(1), ..fork });
+                NextStep::End
+            }
+            Attempt::Stuck => {
+                rehearsal.name_failed_handlers(&mut *fork.machine);
+                NextStep::End
+            }
+            // Without a further mark, a new fork would end in the same way.
+            Attempt::Restart if fork.rehearsals == 0 && rehearsal.failed.len() == marks_before => NextStep::End,
+            Attempt::Restart => NextStep::Repeat,
+            Attempt::Panicked(work) => {
+                let index = work.index;
+                let (_, place) = work.panic.clone();
+                match rehearsal.mark(actor, work) {
+                    Marking::Handler(_) => NextStep::Repeat,
+                    Marking::Command(framed) => NextStep::RepeatAfterCall { fork: fork.machine, index, framed, place },
+                    Marking::Impossible => NextStep::End,
+                }
+            }
+        }
     }
 
     /// Returns the digest of the real state, and pays for it.
@@ -185,31 +239,24 @@ impl Rehearser {
     }
 }
 
-/// Applies the entries to the fork once, and lends it the watch meanwhile.
-fn attempt(fork: &mut dyn Fork, entries: &Entries, watch: &mut Option<HandlerWatch>, undoes_panics: bool) -> Attempt {
-    fork.handlers().undoes_panics = undoes_panics;
-    fork.handlers().watch = watch.take();
-    let outcome = silently(|| fork.apply(entries));
-    let index = fork.position().index;
-    let handlers = fork.handlers();
-    *watch = handlers.watch.take();
-    handlers.undoes_panics = false;
-    if let Some(refused) = handlers.take_refused() {
-        return Attempt::Panicked(refused);
+impl Rehearsal<'_> {
+    fn mark(&mut self, actor: &str, work: FailedWork) -> Marking {
+        let marking = self.result.mark(self.request, actor, work);
+        match marking {
+            Marking::Handler(id) => self.failed.push(Some(id)),
+            Marking::Command(_) => self.failed.push(None),
+            Marking::Impossible => {}
+        }
+        marking
     }
-    match outcome {
-        Ok(true) => Attempt::Applied,
-        Ok(false) => Attempt::Stuck,
-        Err(panic) => Attempt::Panicked(handlers.blame(index, panic)),
-    }
-}
 
-/// Gives each panic of a single handler the name that the state machine has reported when it skipped that handler.
-fn name_failed_handlers(result: &mut Rehearsed, failed: &[Option<HandlerId>], fork: &mut dyn Fork) {
-    let mut names = fork.handlers().take_names();
-    for (panic, handler) in result.panics.iter_mut().zip(failed) {
-        if let Some(name) = handler.and_then(|id| names.remove(&id)) {
-            panic.name = name;
+    /// Gives each panic of a single handler the name that the state machine has reported when it skipped that handler.
+    fn name_failed_handlers(&mut self, fork: &mut dyn Fork) {
+        let mut names = fork.handlers().take_names();
+        for (panic, handler) in self.result.panics.iter_mut().zip(&self.failed) {
+            if let Some(name) = handler.and_then(|id| names.remove(&id)) {
+                panic.name = name;
+            }
         }
     }
 }

@@ -9,32 +9,17 @@ use std::sync::LazyLock;
 use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
 use tracing::span::{Attributes, Id, Record};
-use tracing::subscriber::Interest;
-use tracing::{Dispatch, Event, Metadata, Subscriber};
+use tracing::subscriber::{Interest, NoSubscriber};
+use tracing::{Dispatch, Event, Metadata, Subscriber, dispatcher};
 
 use crate::state_machine::api::panics::panic_message;
 
 thread_local! {
     static IS_REHEARSING: Cell<bool> = const { Cell::new(false) };
-    /// Whether the program has a subscriber for the line with which the leader reports a panic.
-    static IS_REPORTED: Cell<bool> = const { Cell::new(false) };
     static PLACE: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
-/// Only the hook of a process sees the place of a panic. It passes all other panics to the hook that was there before.
-static SILENCE: LazyLock<Dispatch> = LazyLock::new(|| {
-    let earlier = panic::take_hook();
-    panic::set_hook(Box::new(move |info| {
-        if is_rehearsing() {
-            PLACE.set(info.location().map(ToString::to_string));
-        }
-        // A panic that cannot unwind ends the process, and these are its last words.
-        if !is_rehearsing() || !IS_REPORTED.get() || cfg!(panic = "abort") {
-            earlier(info);
-        }
-    }));
-    Dispatch::new(NoOutput)
-});
+static SILENCE: LazyLock<Dispatch> = LazyLock::new(|| Dispatch::new(NoOutput));
 
 pub(crate) fn is_rehearsing() -> bool {
     IS_REHEARSING.get()
@@ -43,14 +28,22 @@ pub(crate) fn is_rehearsing() -> bool {
 /// The text of a panic, and its place unless the program has replaced the hook.
 pub(super) type CaughtPanic = (String, Option<String>);
 
+/// Runs work on a fork, without its lines for the log, and catches its panic.
 pub(super) fn silently<T>(work: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
-    IS_REPORTED.set(tracing::enabled!(tracing::Level::ERROR));
-    tracing::dispatcher::with_default(&SILENCE, || {
-        IS_REHEARSING.set(true);
-        let outcome = panic::catch_unwind(AssertUnwindSafe(work));
-        IS_REHEARSING.set(false);
-        outcome.map_err(|panic| describe(&*panic)).inspect(|_| PLACE.set(None))
-    })
+    // Once any thread has set a subscriber, tracing no longer falls back to the crate `log`, in the whole process.
+    let has_subscriber = !dispatcher::get_default(Dispatch::is::<NoSubscriber>);
+    let _silenced = has_subscriber.then(|| dispatcher::set_default(&SILENCE));
+    IS_REHEARSING.set(true);
+    let outcome = panic::catch_unwind(AssertUnwindSafe(work));
+    IS_REHEARSING.set(false);
+    outcome.map_err(|panic| describe(&*panic)).inspect(|_| PLACE.set(None))
+}
+
+/// The panic hook calls this for each panic.
+pub(super) fn note_place(place: &str) {
+    if is_rehearsing() {
+        PLACE.set(Some(place.to_owned()));
+    }
 }
 
 /// Describes the last panic of this thread.
