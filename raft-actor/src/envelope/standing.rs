@@ -14,6 +14,9 @@ pub(crate) struct Standing {
 /// Where several members have one state, the last of their variants counts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Trust {
+    /// The state comes from a snapshot, or has commands of a leader that the member has never met. It confirms no other member, but
+    /// counts as confirmed while no member with this state knows better. So a cluster with one build always follows its majority.
+    Secondhand,
     /// The member has applied a command that a leader with another build has answered, and no check has confirmed the result.
     Unconfirmed,
     /// A check has found another state that has answered those commands.
@@ -32,9 +35,14 @@ impl Standing {
 
     pub(crate) fn is_confirmed(self) -> bool {
         match self.trust {
-            Trust::Confirmed | Trust::Recalled => true,
+            Trust::Confirmed | Trust::Recalled | Trust::Secondhand => true,
             Trust::Unconfirmed | Trust::Refuted => false,
         }
+    }
+
+    /// Returns whether the state is confirmed, whatever further members with this state say.
+    pub(crate) fn is_settled(self) -> bool {
+        self.trust >= Trust::Recalled
     }
 
     /// Returns the standing of a state that two members have.

@@ -197,10 +197,12 @@ impl StateCheck {
         let own = states.iter().find(|state| state.members.contains(&member))?.standing;
         let is_in_majority = self.majority.contains(&member);
         let is_outvoted = self.outvotes(member, digests, configuration);
-        let is_majority_confirmed = self.state_of_majority(&states).is_some_and(|state| state.standing.is_confirmed());
-        if !is_majority_confirmed && !has_ended {
+        let is_majority_settled = self.state_of_majority(&states).is_some_and(|state| state.standing.is_settled());
+        if !is_majority_settled && !has_ended {
             // A member that has yet to answer may have the only state that clients have seen.
             None
+        } else if self.acknowledged.contains(&member) {
+            Some(Verdict::Acknowledged)
         } else if !self.acknowledged.is_empty() {
             let finding = "this node serves nothing, because clients have seen another state";
             self.diverged.contains(&member).then(|| Verdict::Refuted(self.stored_reason(finding, digests)))
@@ -212,8 +214,12 @@ impl StateCheck {
         } else if is_outvoted {
             let finding = "this node serves nothing, because most voters have another state";
             Some(Verdict::Outvoted(self.stored_reason(finding, digests)))
+        } else if self.diverged.contains(&member) {
+            has_ended.then_some(Verdict::Disputed)
         } else {
-            (has_ended && self.diverged.contains(&member)).then_some(Verdict::Disputed)
+            let has_other_builds =
+                self.diverged.is_empty() && states.iter().any(|state| !state.members.contains(&member));
+            (has_ended && has_other_builds && own.is_confirmed() && own.has_answered).then_some(Verdict::Acknowledged)
         }
     }
 

@@ -190,15 +190,16 @@ impl HostActor {
                 "this node limits the version of commands, so its group cannot begin supervision. While the status shows a revision \
                  below 5, one panic in a handler halts all members. Lift the limit when you no longer need a rollback");
         }
+        let is_strict = config.is_strict || traits.is_strict;
         let may_take_snapshots =
-            traits.has_digest || config.settings.snapshot_entries > 0 || config.settings.snapshot_bytes > 0;
+            is_strict || config.settings.snapshot_entries > 0 || config.settings.snapshot_bytes > 0;
         // Shards hold the version of their directory. Any other group holds its own, for as long as its guard keeps this.
         let own_version_hold = config.version_holders.is_none().then(|| Arc::new(()));
         let own_version_holders = own_version_hold.as_ref().map(Arc::downgrade);
         let guard = GuardSetup {
             node: Some(resources.node),
             build,
-            is_strict: config.is_strict || traits.is_strict,
+            is_strict,
             accepts_replay_of: config.accepts_replay_of.clone(),
             replays_through: raft.log().last().index,
             digests: digests.clone(),

@@ -176,6 +176,46 @@ async fn rollback_returns_to_the_results_that_the_old_leader_has_answered() {
 }
 
 #[actix_rt::test]
+async fn rollback_also_corrects_the_writes_that_a_follower_has_missed() {
+    let mut site = Site::founded().await;
+    site.stop(2).await;
+    assert_eq!(site.pay(1, 10).await, 1_100);
+    site.run(2, Build::New).await;
+    assert_eq!(site.sum(2).await, 1_050);
+    eventually_async("the log is compacted", async || (site.admin(2).status().snapshot_index.get() > 0).then_some(()))
+        .await;
+    site.run(2, Build::Old).await;
+    assert_eq!(site.sum(2).await, 1_100);
+}
+
+#[actix_rt::test]
+async fn leader_without_a_majority_of_its_build_records_its_answers() {
+    let site = Site::half_upgraded().await;
+    let record = || site.data.state_files(1).into_iter().find(|(name, _)| name.contains("state-record"));
+    let before = record();
+    let is_recorded = async || {
+        site.admin(1).check_state().await.expect("served");
+        (record() != before).then_some(())
+    };
+    eventually_async("the leader records a state", is_recorded).await;
+}
+
+#[actix_rt::test]
+async fn replaced_disk_with_another_build_gets_a_snapshot() {
+    let mut site = Site::founded().await;
+    site.stop(3).await;
+    site.admin(1).change_membership(DesiredMembership::of_voters([1, 2])).await.expect("served");
+    std::fs::remove_dir_all(site.data.of_node(3)).expect("it exists");
+    site.admin(1)
+        .change_membership(DesiredMembership::of_voters([1, 2]).learners([3]).address(3, "local:3"))
+        .await
+        .expect("served");
+    let raft = host(&site.data, &site.network, 3, 2).join().start(Till::default()).await.expect("starts");
+    site.nodes.insert(3, Node::New(raft.with_timeout(PATIENCE)));
+    assert_eq!(site.sum(3).await, 100);
+}
+
+#[actix_rt::test]
 async fn rollback_keeps_the_results_that_the_new_build_has_answered() {
     let mut site = Site::founded().await;
     for id in [2, 3, 1] {

@@ -57,7 +57,8 @@ pub(super) fn only_acknowledged(states: &[SharedState]) -> Option<&SharedState> 
     let has_refuted = states.iter().any(|other| other.standing.trust == Trust::Refuted);
     let has_rival = states.iter().any(|other| other != state && other.shares_build_with(state));
     let has_answered = state.standing.has_answered || has_refuted;
-    (state.standing.trust == Trust::Confirmed && has_answered && has_rival).then_some(state)
+    let is_served = state.standing.is_confirmed() && state.standing.trust != Trust::Recalled;
+    (is_served && has_answered && has_rival).then_some(state)
 }
 
 /// Returns whether a repair from the state of the `majority` keeps all that clients have seen.

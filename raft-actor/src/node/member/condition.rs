@@ -32,6 +32,10 @@ impl Member {
                 .handles
                 .queue
                 .write_unanswered(entry::own_first_state_entry().into(), turn.now.after(DEFAULT_TIMEOUT)),
+            GuardNotice::AdoptedStopState(meta) => {
+                self.parts.new_members().on_replay_ended(meta.position.index);
+                self.parts.snapshots().on_stop_state_adopted(context!(self, turn), *meta);
+            }
             GuardNotice::RefusedReplay(refused) => self.parts.replay_advice().begin(refused),
             GuardNotice::NeedsSnapshot(index) => {
                 let cx = context!(self, turn);

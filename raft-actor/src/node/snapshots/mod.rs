@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use actix::Recipient;
 use litemap::LiteMap;
-use raft_actor_core::{Input, LocalChange, LogIndex, LogPosition, Time};
+use raft_actor_core::{Input, LocalChange, LogIndex, LogPosition, SnapshotMeta, Time};
 use tokio::sync::oneshot;
 
 use super::MemberSetup;
@@ -225,6 +225,18 @@ impl Snapshots {
     /// Replaces the log through this entry by a snapshot. So no later build applies these entries, here or on a new member.
     pub(super) fn purge_through(&mut self, index: LogIndex) {
         self.purge = Some((index, Time::ZERO));
+    }
+
+    /// The state machine has made the state of its last stop the newest snapshot. A further snapshot would hold what this build makes of
+    /// later commands, which a rollback could then not apply again.
+    pub(super) fn on_stop_state_adopted(&mut self, cx: &mut PartContext<'_>, meta: SnapshotMeta) {
+        let index = meta.position.index;
+        let is_busy = cx.raft.is_taking_snapshot() || cx.raft.installing().is_some();
+        if is_busy || !cx.raft.log().contains(meta.position) {
+            return self.purge_through(index);
+        }
+        cx.input(Input::SnapshotTaken(meta));
+        cx.order(Order::CompactThrough(index));
     }
 
     /// Like [`purge_through`](Self::purge_through), but also if a snapshot covers the entry already. The caller repeats this until

@@ -8,7 +8,7 @@
 use std::sync::Arc;
 
 use litemap::LiteMap;
-use raft_actor_core::{LogIndex, NodeId};
+use raft_actor_core::{LogIndex, NodeId, Time};
 
 use crate::executable::PeerExecutables;
 use crate::node::context::{Order, PartContext};
@@ -22,12 +22,21 @@ pub(crate) struct NewMembers {
     unreplayable_through: LogIndex,
     /// For each new member with another build, the last entry that it must not replay. It does not rise, so that the wait ends.
     joined_at: LiteMap<NodeId, LogIndex>,
+    elected_at: Time,
 }
 
 impl NewMembers {
     /// A replay through this entry would give another state than this member has.
     pub(in crate::node) fn on_replay_ended(&mut self, through: LogIndex) {
         self.unreplayable_through = self.unreplayable_through.max(through);
+    }
+
+    /// Returns whether `peer` is a voter, and the other voters have not committed the no-op in half an election timeout.
+    fn needs_late_founder(&self, cx: &PartContext<'_>, peer: NodeId) -> bool {
+        let is_committed = cx.raft.log().term_at(cx.raft.commit()) == Some(cx.raft.term());
+        let has_waited = cx.now.since(self.elected_at) >= cx.raft.settings().election_timeout_min() / 2;
+        let has_own_build = self.executables.other_than_own(peer).is_none();
+        !cx.raft.log().configuration().learners.contains(&peer) && !is_committed && (has_waited || has_own_build)
     }
 
     /// The node has another disk, which may be new too.
@@ -47,8 +56,7 @@ impl NewMembers {
             return true;
         }
         if has_unapplied_noop {
-            // A voter without entries is a late founder, and the no-op may need its vote.
-            return !cx.raft.log().configuration().learners.contains(&peer);
+            return self.needs_late_founder(cx, peer);
         }
         if self.executables.other_than_own(peer).is_some() && !self.joined_at.contains_key(&peer) {
             tracing::info!(node = %cx.node(), group = %cx.group(),
@@ -73,10 +81,12 @@ impl Part for NewMembers {
             may_take_snapshots: setup.may_take_snapshots,
             unreplayable_through: setup.inherited_through,
             joined_at: LiteMap::new(),
+            elected_at: Time::ZERO,
         }
     }
 
-    fn on_role_change(&mut self, _: &RoleChange) {
+    fn on_role_change(&mut self, change: &RoleChange) {
+        self.elected_at = change.now;
         self.joined_at = LiteMap::new();
     }
 

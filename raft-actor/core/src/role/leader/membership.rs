@@ -179,11 +179,11 @@ impl Leader {
 
     /// Restarts replication to a peer that has come back with a different disk. What it acknowledged before no longer
     /// counts.
-    pub(crate) fn on_peer_disk_changed(&mut self, peer: NodeId) {
+    pub(crate) fn on_peer_disk_changed(&mut self, peer: NodeId, last: LogIndex) {
         self.forget_removed(peer);
         let last_round = self.rounds.last();
         if let Some(progress) = self.peer_progress_mut(peer) {
-            progress.reset_for_new_disk(last_round);
+            progress.reset_for_new_disk(last, last_round);
         }
     }
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use super::record::RecordedState;
 use super::replay::ReplayProgress;
-use super::{Guarded, StateGuard};
+use super::{GuardNotice, Guarded, StateGuard};
 use crate::encoding::skipped::take_skipped;
 use crate::encoding::{Comparison, StateHash};
 use crate::state_machine::api::panics::catch_panic;
@@ -164,7 +164,7 @@ impl StateGuard {
     ) -> Result<(), Box<dyn Error>> {
         let meta = file.meta().clone();
         machine.snapshots().adopt_stop_state(file)?;
-        machine.continue_from(meta, sessions);
+        machine.continue_from(meta.clone(), sessions);
         let entries = replay.wrong_entries();
         let index = machine.covered().position.index;
         if self.follows_other_build {
@@ -181,7 +181,8 @@ impl StateGuard {
         }
         replay.confirmed.clear();
         self.forget_traced(machine.covered().position.index);
-        self.ends_replay = true;
+        self.record.inherited.end_at(index);
+        self.notify(GuardNotice::AdoptedStopState(Box::new(meta)));
         Ok(())
     }
 

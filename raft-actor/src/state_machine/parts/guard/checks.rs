@@ -36,6 +36,8 @@ pub(crate) enum Verdict {
     Outvoted(String),
     /// Another state has answered the commands that this member has applied by another rule. The text is for the operator.
     Refuted(String),
+    /// The member lacks a majority only because of other builds, and has answered writes from a confirmed state.
+    Acknowledged,
     /// The member differs from others, and no state has a majority.
     Disputed,
 }
@@ -265,6 +267,7 @@ impl StateGuard {
         }
         self.judged_through = index;
         match verdict {
+            Verdict::Acknowledged => return self.record_acknowledged(machine, index),
             Verdict::Agreed(shared) => self.change_origin(|origin| origin.on_agreement(index, shared)),
             Verdict::Refuted(_) => self.change_origin(Origin::refute),
             Verdict::Outvoted(_) | Verdict::Disputed => {}
@@ -289,6 +292,7 @@ impl StateGuard {
                     self.store_record();
                 }
             }
+            Verdict::Acknowledged => {}
             Verdict::Disputed if self.setup.is_strict => {}
             // This program may store what differs from run to run. Its members have then agreed only by chance.
             Verdict::Outvoted(_) | Verdict::Refuted(_) | Verdict::Disputed => {
@@ -296,6 +300,14 @@ impl StateGuard {
                     self.store_record();
                 }
             }
+        }
+    }
+
+    /// Otherwise the leader of a long upgrade would record nothing, and a new build could change all its answers after a crash. The state
+    /// of a program that is not strict may differ from run to run, so only a majority shows that it can be replayed.
+    fn record_acknowledged(&mut self, machine: &dyn Guarded, index: LogIndex) {
+        if self.setup.is_strict && self.record.diverged.is_none() {
+            self.record_agreement(machine, index);
         }
     }
 

@@ -12,7 +12,7 @@ use crate::callers::{CannotApplyCause, UndecodableEntry};
 use crate::executable::Build;
 use crate::remedy::Remedy;
 
-/// What the record of a state on disk says of the earlier builds.
+/// What a record says of the entries whose results come from earlier builds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct InheritedLog {
@@ -25,6 +25,11 @@ pub(super) struct InheritedLog {
 impl InheritedLog {
     pub(super) fn is_default(&self) -> bool {
         *self == Self::default()
+    }
+
+    /// The results through this entry come from earlier builds.
+    pub(super) fn end_at(&mut self, index: LogIndex) {
+        self.through = index;
     }
 }
 
@@ -68,7 +73,7 @@ impl StateGuard {
         self.record.build = self.setup.build.unwrap_or_default();
         self.record.inherited.is_rebuilding = false;
         if self.follows_other_build {
-            self.record.inherited.through = applied;
+            self.record.inherited.end_at(applied);
         }
     }
 

@@ -162,6 +162,8 @@ pub(crate) enum GuardNotice {
     Agrees,
     /// Its first state differs from the one in the log, which the other members have to know.
     KeepsFirstState,
+    /// The state of its last stop has become its newest snapshot, because the log before it gives another state.
+    AdoptedStopState(Box<SnapshotMeta>),
     /// It is about to halt, because another build has applied the log differently.
     RefusedReplay(Box<RefusedReplay>),
     /// It is about to halt at this entry, and continues from any member's snapshot that covers it.
@@ -286,7 +288,7 @@ impl StateGuard {
     /// The others take this member's state at this entry. Its recorded states stay, because they guard the replay until it has a snapshot.
     pub(crate) fn on_state_chosen(&mut self, index: LogIndex) {
         self.forget_checks(index);
-        self.change_origin(origin::Origin::on_state_accepted);
+        self.change_origin(origin::Origin::on_state_chosen);
         if self.record.diverged.take().is_some() {
             self.store_record();
         }
@@ -315,10 +317,7 @@ impl StateGuard {
             self.record.build = self.setup.build.unwrap_or_default();
         }
         self.on_database_reached(index);
-        self.change_origin(|origin| {
-            origin.on_state_accepted();
-            origin.on_log_replaced();
-        });
+        self.change_origin(|origin| origin.on_state_replaced(index));
         self.forget_stop_state();
         if had_record {
             self.store_record();

@@ -4,8 +4,8 @@
 //! get another state, and so may any number of members. Their equal digests then prove nothing. So each member notes whether it has
 //! applied such a command, and whether it has answered one itself. A check compares these [standings](Standing) beside the digests.
 //!
-//! A member that misses a term takes its leader for the last one that it has known. If that is wrong, the member has not answered these
-//! commands either, so its state cannot win against one that has.
+//! A member that misses a term takes its leader for the last one that it has known. That may be wrong, and so may a snapshot. Such a
+//! state is *secondhand*: it takes the standing of the members that share it, and confirms none of them.
 
 use raft_actor_core::{LogIndex, LogPosition, Term};
 use serde::{Deserialize, Serialize};
@@ -26,6 +26,8 @@ pub(super) struct Origin {
     rolls_back_to: Option<Executable>,
     /// A command that another build has answered, unless a later check has confirmed the state.
     unconfirmed_at: Option<LogIndex>,
+    /// A command of a leader that the member has not met, or the end of a snapshot, unless a later check has agreed.
+    secondhand_at: Option<LogIndex>,
     /// A command that a member with this state has answered, unless a later check has confirmed the state.
     answered_at: Option<LogIndex>,
     /// Whether a check has found that another state has answered the commands.
@@ -33,24 +35,32 @@ pub(super) struct Origin {
     /// The last term in which this member has led, in this run.
     #[serde(skip)]
     led: Option<Term>,
+    /// The last two terms whose leaders it has met in this run.
+    #[serde(skip)]
+    met: [Option<Term>; 2],
 }
 
 impl Origin {
     pub(super) fn is_default(&self) -> bool {
-        *self == Self::default()
+        self.for_record() == Self::default()
     }
 
     /// Returns what is worth storing.
     pub(super) fn for_record(self) -> Self {
-        Self { led: None, ..self }
+        Self { led: None, met: [None; 2], ..self }
     }
 
     /// Returns whether a crash must not bring back `stored`. The other differences would cost a write for each check.
     pub(super) fn has_outdated(&self, stored: &Self) -> bool {
-        let essence = |origin: &Self| (origin.leader, origin.rolls_back_to, origin.standing().trust);
+        let essence =
+            |origin: &Self| (origin.leader, origin.rolls_back_to, origin.unconfirmed_at.is_some(), origin.is_refuted);
         let has_lost_answer = stored.answered_at.is_some() && self.answered_at.is_none();
+        let is_firsthand_again = stored.secondhand_at.is_some() && self.secondhand_at.is_none();
         let has_new_answer = stored.answered_at.is_none() && self.answered_at.is_some();
-        essence(self) != essence(stored) || has_lost_answer || (has_new_answer && self.unconfirmed_at.is_some())
+        essence(self) != essence(stored)
+            || has_lost_answer
+            || is_firsthand_again
+            || (has_new_answer && self.unconfirmed_at.is_some())
     }
 
     pub(super) fn standing(&self) -> Standing {
@@ -58,6 +68,8 @@ impl Origin {
             Trust::Refuted
         } else if self.unconfirmed_at.is_some() {
             Trust::Unconfirmed
+        } else if self.secondhand_at.is_some() {
+            Trust::Secondhand
         } else {
             Trust::Confirmed
         };
@@ -88,6 +100,9 @@ impl Origin {
 
     /// Another member leads in this term. `executable` is `None` if it has this member's build.
     pub(super) fn on_leader(&mut self, term: Term, executable: Option<Executable>) {
+        if self.met[0] != Some(term) {
+            self.met = [Some(term), self.met[0]];
+        }
         if executable != self.leader {
             self.earlier_leader = self.leader;
             self.leader = executable;
@@ -106,6 +121,9 @@ impl Origin {
         if answerer.is_some() {
             self.unconfirmed_at = Some(position.index);
         }
+        if !self.met.contains(&Some(position.term)) {
+            self.secondhand_at = Some(position.index);
+        }
         if answerer != self.rolls_back_to {
             self.rolls_back_to = None;
         }
@@ -119,9 +137,13 @@ impl Origin {
         if shared.is_confirmed() {
             self.unconfirmed_at.take_if(|index| *index < check);
             self.answered_at.take_if(|index| *index < check);
+            self.secondhand_at.take_if(|index| *index < check);
             self.is_refuted = false;
-        } else if shared.has_answered {
-            // The member that has answered may be absent from a later check.
+            return;
+        }
+        // The members that know this may be absent from a later check.
+        self.unconfirmed_at.get_or_insert(check);
+        if shared.has_answered {
             self.answered_at.get_or_insert(check);
         }
     }
@@ -136,15 +158,19 @@ impl Origin {
         self.is_refuted = true;
     }
 
-    /// The operator has chosen the present state, or it comes from a snapshot of another member.
-    pub(super) fn on_state_accepted(&mut self) {
+    /// The operator has chosen the present state.
+    pub(super) fn on_state_chosen(&mut self) {
+        self.secondhand_at = None;
         self.unconfirmed_at = None;
         self.answered_at = None;
         self.is_refuted = false;
     }
 
-    /// A snapshot has replaced the log, so a later replay has only commands of the present leader and of later ones.
-    pub(super) fn on_log_replaced(&mut self) {
+    /// The snapshot of another member, which ends at this entry, has replaced the state.
+    pub(super) fn on_state_replaced(&mut self, index: LogIndex) {
+        self.on_state_chosen();
+        self.secondhand_at = Some(index);
+        // A later replay has only commands of the present leader and of later ones.
         self.rolls_back_to = self.leader;
     }
 }
@@ -219,6 +245,24 @@ mod tests {
         origin.on_agreement(LogIndex::new(11), CONFIRMED);
         origin.on_command(at(2, 12));
         assert_eq!(origin.standing(), CONFIRMED);
+    }
+
+    #[test]
+    fn secondhand_state_takes_the_standing_of_its_source() {
+        let mut origin = Origin::default();
+        origin.on_state_replaced(LogIndex::new(10));
+        let shared = origin.standing().merged(UNCONFIRMED);
+        assert_eq!(shared, UNCONFIRMED);
+        origin.on_agreement(LogIndex::new(11), shared);
+        assert_eq!(origin.standing(), UNCONFIRMED);
+    }
+
+    #[test]
+    fn command_of_a_missed_term_is_secondhand() {
+        let mut origin = Origin::default();
+        origin.on_leader(Term::new(5), None);
+        origin.on_command(at(4, 10));
+        assert_eq!(origin.standing().trust, Trust::Secondhand);
     }
 
     #[test]

@@ -59,7 +59,7 @@ impl RefusedReplay {
                  ones. To keep the earlier results, take a snapshot under the earlier build"
             ),
             (Cause::ChangedRule, WayOn::EarlierBuild) => "This build applies them differently. First start all members that are down, \
-                 because this advice changes if one of them serves with this build. Start the earlier build, which finds its data; stop \
+                 because this advice changes if one of them leads with this build. Start the earlier build, which finds its data; stop \
                  that cleanly, and this build keeps the earlier results"
                 .to_owned(),
             (Cause::ChangedRule, WayOn::RepairFrom(member)) => format!(
