@@ -318,10 +318,7 @@ impl Drop for HostActor {
         if !has_threads {
             return take_down();
         }
-        let dispatch = tracing::dispatcher::get_default(Clone::clone);
-        let undertaker = std::thread::Builder::new().name("raft-undertaker".to_owned());
-        let spawned = undertaker.spawn(move || tracing::dispatcher::with_default(&dispatch, take_down));
-        if let Err(error) = spawned {
+        if let Err(error) = crate::tasks::spawn_detached("raft-undertaker", Box::new(take_down)) {
             tracing::error!(%error, "no thread to take the host down with; its threads end by themselves");
         }
     }

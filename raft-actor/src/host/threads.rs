@@ -11,7 +11,7 @@ use actix_rt::ArbiterHandle;
 use tokio::sync::oneshot;
 
 use super::StartError;
-use crate::tasks::spawn_detached;
+use crate::tasks::{InheritedSubscriber, spawn_detached};
 
 /// Stack size of a thread that may run state machines. Deeply nested commands are applied, cloned and dropped there,
 /// and a debug build needs about a kilobyte for each level of nesting. Only the part that is used takes memory.
@@ -26,7 +26,7 @@ pub(super) const JOIN_MAX: Duration = Duration::from_secs(10);
 /// By default every host has one for itself. Give the same thread to several hosts with
 /// [`Placement::on_thread`](super::Placement::on_thread). It ends when the last clone is dropped.
 ///
-/// The thread uses the tracing subscriber of the thread that spawned it.
+/// The thread uses the tracing subscriber of the thread that spawned it, or a global one that is installed later.
 #[derive(Debug, Clone)]
 pub struct NodeThread {
     inner: Arc<ThreadState>,
@@ -46,10 +46,10 @@ impl NodeThread {
     /// If the operating system cannot start another thread.
     pub fn spawn(name: &str) -> io::Result<Self> {
         let (started, ready) = mpsc::channel();
-        let dispatch = tracing::dispatcher::get_default(Clone::clone);
+        let subscriber = InheritedSubscriber::of_this_thread();
         let builder = std::thread::Builder::new().name(name.to_owned()).stack_size(STACK_BYTES);
         let thread = builder.spawn(move || {
-            let _subscriber = tracing::dispatcher::set_default(&dispatch);
+            let _subscriber = subscriber.install();
             let runner = System::new();
             // Sending fails only if the spawning thread has ended.
             let _ = started.send((Arbiter::current(), System::current()));
@@ -145,10 +145,10 @@ fn wait_for(join: Box<dyn FnOnce() + Send>) {
 /// Starts an arbiter whose thread uses the caller's tracing subscriber. Call this on a node thread.
 pub(super) fn spawn_arbiter() -> Arbiter {
     let arbiter = Arbiter::new();
-    let dispatch = tracing::dispatcher::get_default(Clone::clone);
+    let subscriber = InheritedSubscriber::of_this_thread();
     arbiter.spawn_fn(move || {
         // Keep the subscriber until the thread ends together with the arbiter.
-        std::mem::forget(tracing::dispatcher::set_default(&dispatch));
+        std::mem::forget(subscriber.install());
     });
     arbiter
 }

@@ -106,7 +106,7 @@ pub(crate) fn start_in_background(work: Box<dyn FnOnce() + Send>) {
 /// thread can be started, runs it on this one.
 pub(crate) fn run_at_low_priority<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     // The user's code finds the same subscriber and runtime there as on this thread.
-    let dispatch = tracing::dispatcher::get_default(Clone::clone);
+    let subscriber = crate::tasks::InheritedSubscriber::of_this_thread();
     let runtime = Handle::try_current().ok();
     let mut work = Some(work);
     let mut run = || work.take().map(|work| work());
@@ -114,7 +114,8 @@ pub(crate) fn run_at_low_priority<T: Send>(work: impl FnOnce() -> T + Send) -> T
         let thread = Builder::new().name("raft-snapshot".to_owned()).spawn_scoped(scope, || {
             lower_priority();
             let _runtime = runtime.as_ref().map(Handle::enter);
-            tracing::dispatcher::with_default(&dispatch, &mut run)
+            let _subscriber = subscriber.install();
+            run()
         });
         thread.ok().map(|thread| thread.join().unwrap_or_else(|panic| resume_unwind(panic)))
     });
