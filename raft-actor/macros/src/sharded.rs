@@ -12,7 +12,7 @@ use crate::handler::Handler;
 use crate::message::{Message, declare_module, module_name};
 use crate::syntax::{Mistakes, at, in_own_scope, is_one_of, stored_name, take_attributes, text_of};
 
-/// The methods that `Entities` has anyway.
+/// The methods that `Entities` has anyway. This list never grows, because a released program may have a field with any other name.
 const TAKEN: &str =
     "at_leaders clone entity into mirror mirror_in_parts scan shards wait_for_version with_timeout work";
 

@@ -235,6 +235,7 @@ fn library_names_no_option_of_the_server() {
         "--commands-version",
         "--accept-replay",
         "--fail-handler",
+        "--fresh",
     ];
     let files = ["raft-actor/src", "raft-transport/src", "raft-actor/entities/src", "raft-actor/sqlite/src"]
         .into_iter()
@@ -251,13 +252,31 @@ fn scanner_finds_nested_paths_and_hidden_items() {
     assert_eq!(hidden_items(code), [("fn", "a"), ("use", "c"), ("use", "E")]);
 }
 
+/// The names that 0.1.4 refuses for a handler, and for an entity type. A released program may use any other one.
+const RELEASED_CLIENT_METHODS: &str = "addr admin apply_once ask ask_lease ask_local ask_stamped ask_until call call_as_leader call_stamped \
+    change_membership clone connected_to deliver deliver_to deliver_with delivery_host events follow follow_batches follow_from group \
+    if_exists into key log_counts observe observe_feed once read read_lease read_local read_stamped session shutdown sleep snapshot \
+    status stopped subscribe transfer_leadership version wait_for wait_for_version watch with_timeout without_session write \
+    write_as_leader write_many write_once write_sequenced";
+const RELEASED_ENTITIES_METHODS: &str =
+    "at_leaders clone entity into mirror mirror_in_parts scan shards wait_for_version with_timeout work";
+
+#[test]
+fn attributes_refuse_only_the_released_names() {
+    let macros: String = code_in("raft-actor/macros/src").into_values().collect();
+    for (constant, released) in
+        [("const CLIENT_METHODS", RELEASED_CLIENT_METHODS), ("const TAKEN", RELEASED_ENTITIES_METHODS)]
+    {
+        let list = macros.split_once(constant).and_then(|(_, rest)| rest.split('"').nth(1)).expect("the list exists");
+        assert_eq!(Vec::from_iter(names(list)), Vec::from_iter(names(released)), "{constant}");
+    }
+}
+
 /// A client's own method hides the typed method of a handler with its name. So a new one can change what a released program calls.
 #[test]
-fn attributes_refuse_the_names_of_all_methods_of_clients() {
-    let macros: String = code_in("raft-actor/macros/src").into_values().collect();
-    let list = |name| macros.split_once(name).and_then(|(_, rest)| rest.split(';').next()).expect("the list exists");
-    let of_clients = list("const CLIENT_METHODS");
-    let of_entities = list("const TAKEN");
+fn clients_gain_no_method() {
+    let of_clients = RELEASED_CLIENT_METHODS;
+    let of_entities = RELEASED_ENTITIES_METHODS;
     let code: String = ["raft-actor/src", "raft-actor/entities/src", "raft-transport/src"]
         .into_iter()
         .flat_map(code_in)
@@ -282,8 +301,5 @@ fn attributes_refuse_the_names_of_all_methods_of_clients() {
         found
             .extend(methods.into_iter().filter(|method| !names(refused).any(|name| name == *method)).map(String::from));
     }
-    assert_none(
-        found,
-        "give the method to `RaftAdmin`, or choose a name that no handler would have and add it to the list",
-    );
+    assert_none(found, "give the method to `RaftAdmin`, to options, or to a new trait that no prelude has");
 }
