@@ -28,6 +28,7 @@ use serde::de::DeserializeOwned;
 pub use crate::callers::ErrorCode;
 pub use crate::client::delivery::{DeliveryHost, HostedJob, Workers};
 use crate::encoding;
+use crate::host::HostBuilder;
 pub use crate::remedy::Remedy;
 use crate::remote::{Malformed, encode_request};
 pub use crate::state_machine::backlog::Backlog;
@@ -36,6 +37,14 @@ pub use crate::state_machine::key_table::{FirstUse, KeyTable};
 pub use crate::state_machine::nesting::Nesting;
 pub use crate::state_machine::rollback::Rollback;
 pub use crate::state_machine::variants::is_unknown_variant;
+
+/// Lets a host for development go on after any edit of the rules, as the command `dev` of a service does. Where a member would refuse
+/// its replay of the log, it warns instead. **The results of past commands then change, and the members may differ.** A member that can
+/// keep its results by the state of a clean stop still does so.
+pub fn accept_any_replay(mut host: HostBuilder) -> HostBuilder {
+    host.member.accepts_any_replay = true;
+    host
+}
 
 /// Encodes a value that a command carries as binary data. An idempotency key and the command `log` then see the value, not its bytes.
 ///

@@ -49,12 +49,22 @@ mod tests {
         let reason =
             raft_actor::StopReason::ApplyPanicked { index: raft_actor::LogIndex::new(57), message: "no".into() };
         let failure = Failure::Stopped { id: 1, reason };
-        let of_dev = failure.last_message(None);
+        let of_dev = failure.last_message_of_dev("Run dev with another --data-dir");
         assert!(
             of_dev.ends_with("with another --data-dir") && of_dev.contains("57: no") && !of_dev.contains("raftctl")
         );
-        let message = failure.last_message(Some("/data/it's".as_ref()));
+        let message = failure.last_message_of_node("/data/it's".as_ref());
         assert!(message.ends_with(r"raftctl recover --fatal-entry --data-dir '/data/it'\''s'"), "{message}");
+    }
+
+    #[test]
+    fn dev_names_a_fresh_start_only_if_the_data_may_be_the_cause() {
+        let message = |source| Failure::Start { id: 1, source }.last_message_of_dev("Use --fresh");
+        let lost = message(raft_actor::StartError::LogMissing { path: "wal".into(), node: 1.into() });
+        assert!(lost.ends_with("Use --fresh") && !lost.contains("--join"), "{lost}");
+        assert!(!message(raft_actor::log_storage::LogError::Locked { path: "1".into() }.into()).contains("--fresh"));
+        let migration = Failure::Machine { id: 1, source: "migration 1 has changed".into() };
+        assert!(migration.last_message_of_dev("Use --fresh").ends_with("has changed. Use --fresh"));
     }
 
     #[test]

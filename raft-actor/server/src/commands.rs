@@ -51,14 +51,19 @@ pub(crate) fn run_program(
             return code;
         }
         let log = log_to_stderr(&default_filter(matches!(config.command, Command::Dev(_)), log_target));
-        let data_dir = match &config.command {
-            Command::Node(options) => Some(options.data_dir.clone()),
-            Command::Dev(_) => None,
+        let (data_dir, fresh_start) = match &config.command {
+            Command::Node(options) => (options.data_dir.clone(), None),
+            Command::Dev(options) => {
+                (options.data_dir.clone(), Some(dev::fresh_start::advice(&application, &options.data_dir)))
+            }
         };
         match run(config, application, Some(log.lines())).await {
             Ok(()) => ExitCode::SUCCESS,
             Err(failure) => {
-                let message = failure.last_message(data_dir.as_deref());
+                let message = match fresh_start {
+                    Some(advice) => failure.last_message_of_dev(&advice),
+                    None => failure.last_message_of_node(&data_dir),
+                };
                 log.lines().push_line(format_args!("{name}: {message}"));
                 ExitCode::from(failure.exit_code())
             }

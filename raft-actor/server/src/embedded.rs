@@ -340,7 +340,7 @@ pub struct EmbeddedError {
 
 impl EmbeddedError {
     fn at(data_dir: &std::path::Path, failure: &Failure) -> Self {
-        Self { message: failure.last_message(Some(data_dir)), exit_code: failure.exit_code() }
+        Self { message: failure.last_message_of_node(data_dir), exit_code: failure.exit_code() }
     }
 
     /// Returns the exit code that a [`Server`] would have: 2 if the options are wrong, otherwise 1.

@@ -151,26 +151,56 @@ impl Failure {
         if is_wrong_option { 2 } else { 1 }
     }
 
-    /// Returns the last message of the node with this data directory, or of `dev`. They get past a fatal entry in different ways.
-    pub(crate) fn last_message(&self, data_dir: Option<&Path>) -> String {
-        let (id, reason) = match self {
-            Self::Stopped { id, reason } if reason.remedy() == Some(Remedy::DropFatalEntry) => (id, reason),
-            _ => return self.to_string(),
-        };
-        if let Some(data_dir) = data_dir {
-            // The operator's shell may be in another directory than the node.
-            let path = std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.to_owned());
-            return format!("{self} --data-dir '{}'", path.to_string_lossy().replace('\'', r"'\''"));
+    /// Returns the last message of the command `node`, which has this data directory.
+    pub(crate) fn last_message_of_node(&self, data_dir: &Path) -> String {
+        if !matches!(self, Self::Stopped { reason, .. } if reason.remedy() == Some(Remedy::DropFatalEntry)) {
+            return self.to_string();
         }
-        // A recovery leaves a cluster of one node, which `dev` cannot continue.
-        let cause = match reason {
-            StopReason::ApplyPanicked { index, message } => format!("panicked while applying entry {index}: {message}"),
-            StopReason::Machine(error) => format!("failed: {error}"),
+        // The operator's shell may be in another directory than the node.
+        let path = std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.to_owned());
+        format!("{self} --data-dir '{}'", path.to_string_lossy().replace('\'', r"'\''"))
+    }
+
+    /// Returns the last message of the command `dev`. If the stored data may be the cause, it ends with the advice for a fresh start.
+    /// `dev` can neither let a node join nor continue after a recovery, which leaves a cluster of one node.
+    pub(crate) fn last_message_of_dev(&self, fresh_start: &str) -> String {
+        const CORRECT: &str = "The entry stays in the log. To keep the data, correct the program, and start it again";
+        let what = match self {
+            Self::Stopped { id, reason: StopReason::ApplyPanicked { index, message } } => {
+                format!(
+                    "node {id} stopped: the state machine panicked while applying entry {index}: {message}. {CORRECT}"
+                )
+            }
+            Self::Stopped { id, reason: reason @ StopReason::Machine(error) }
+                if reason.remedy() == Some(Remedy::DropFatalEntry) =>
+            {
+                format!("node {id} stopped: the state machine failed: {error}. {CORRECT}")
+            }
+            Self::Stopped { id, reason } if stop_concerns_data(reason) => format!("node {id} stopped: {reason}"),
+            Self::Start { id, source } if start_concerns_data(source) && owner_advice(source).is_none() => {
+                format!("node {id} cannot load its data: {source}")
+            }
+            Self::Machine { .. } => self.to_string(),
             _ => return self.to_string(),
         };
-        let advice = "Correct the program and start it again, or begin anew with another --data-dir";
-        format!("node {id} stopped: the state machine {cause}. The entry stays in the log. {advice}")
+        format!("{what}. {fresh_start}")
     }
+}
+
+/// Returns whether a node with an empty directory would not have stopped for this reason.
+fn stop_concerns_data(reason: &StopReason) -> bool {
+    matches!(reason, StopReason::Snapshot(_) | StopReason::Machine(_)) || reason.remedy() == Some(Remedy::Join)
+}
+
+/// Returns whether a node with an empty directory would not have had this error.
+fn start_concerns_data(error: &StartError) -> bool {
+    !matches!(
+        error,
+        StartError::Settings { .. }
+            | StartError::Transport { .. }
+            | StartError::Thread(_)
+            | StartError::Log(LogError::Locked { .. } | LogError::Foreign { .. } | LogError::Io { .. })
+    )
 }
 
 /// Returns advice for an address that cannot be opened.

@@ -113,7 +113,8 @@ pub(super) async fn start(
         );
     }
     tokio::spawn(report.report_leaders(slot.watch_node()));
-    let node = ServedNode { slot: Arc::new(slot), listener, page, certificates, host_names };
+    let has_front_ends = !options.readers.allowed_origins.is_empty();
+    let node = ServedNode { slot: Arc::new(slot), listener, page, certificates, host_names, has_front_ends };
     Serving::new(&application, vec![node], log, guard, http_options, signals).map(Some)
 }
 

@@ -59,6 +59,8 @@ pub(super) struct NodeSlot {
     pub(super) history: Arc<History>,
     /// The messages to the recipients of an embedded node that have reached no gateway.
     pub(super) dropped_messages: AtomicU64,
+    /// How to begin with new data. Only a node of `dev` has that advice.
+    pub(super) fresh_start_advice: Option<Arc<str>>,
 }
 
 impl NodeSlot {
@@ -83,6 +85,7 @@ impl NodeSlot {
             turn: Mutex::default(),
             history: Arc::default(),
             dropped_messages: AtomicU64::new(0),
+            fresh_start_advice: None,
         }
     }
 

@@ -43,6 +43,8 @@ pub(super) struct ServedNode {
     pub(super) page: PageOptions,
     pub(super) certificates: Certificates,
     pub(super) host_names: HostNames,
+    /// Whether `--allow-origin` names any origin.
+    pub(super) has_front_ends: bool,
 }
 
 /// Takes over the signals, and raises the limit of open files. Also makes sure that the process survives if a file reaches
@@ -134,7 +136,7 @@ impl Serving {
         let slots: Vec<Arc<NodeSlot>> = nodes.iter().map(|node| Arc::clone(&node.slot)).collect();
         let certificates = nodes.iter().map(|node| node.certificates.clone()).collect();
         let mut ports = Vec::new();
-        for ServedNode { slot, listener, page, certificates, host_names } in nodes {
+        for ServedNode { slot, listener, page, certificates, host_names, has_front_ends } in nodes {
             let recorded = Arc::clone(&slot);
             background.spawn(super::history::record(Arc::clone(&slot.history), move || recorded.node(), log.clone()));
             let history = Arc::clone(&slot.history);
@@ -163,6 +165,7 @@ impl Serving {
                     answers: answers.clone(),
                     stalled: stalled.clone(),
                     application_port,
+                    varies_by_origin: has_front_ends && application.has_default_cors,
                 };
                 ports.push(HttpPort { listener, https: https.clone(), data });
             }

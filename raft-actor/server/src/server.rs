@@ -175,8 +175,14 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
 
     /// Lets actix-cors on a scope decide its preflights, also with `--tokens` or in an embedded node. Otherwise the node answers those.
     ///
-    /// The middleware of all scopes then gets preflights, which have no token and may lack the node's handle. It must not discard the
-    /// body of one that it passes on, or the handler runs. [SERVICES](raft_actor::manual::guide::services) has the rules.
+    /// Prefer to [embed](Self::embed) the node, with `Cors` around the whole `App`, as [SERVICES](raft_actor::manual::guide::services)
+    /// shows. After this call, the middleware of every scope gets preflights, and has these limits:
+    ///
+    /// - It must answer within `Service::call`, and not in its future. actix-cors 0.7.2 does so, but does not promise it. Otherwise, or if
+    ///   an `async` middleware (`from_fn`) comes first, the node answers by `--allow-origin`, which may allow more.
+    /// - It must not expect a token or the node's handle.
+    /// - It must not discard the body of a request that it passes on at once. The node takes that for an answer, and the handler runs.
+    /// - A `Service` of your own counts as middleware, so it must do its work in its future, and not in `call`.
     pub fn pass_preflights(mut self) -> Self {
         self.passes_preflights = true;
         self

@@ -45,7 +45,7 @@ pub struct HostBuilder {
     pub(super) labels: Labels,
     pub(super) program: ProgramInfo,
     pub(super) program_name: Option<Arc<str>>,
-    pub(super) member: MemberOptions,
+    pub(crate) member: MemberOptions,
     pub(super) placement: Placement,
     seed: Option<u64>,
     pub(super) clock: Option<Clock>,

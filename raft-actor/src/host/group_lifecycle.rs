@@ -201,6 +201,7 @@ impl HostActor {
             build,
             is_strict,
             accepts_replay_of: config.accepts_replay_of.clone(),
+            accepts_any_replay: config.accepts_any_replay,
             replays_through: raft.log().last().index,
             digests: digests.clone(),
             file: record,
@@ -232,6 +233,8 @@ impl HostActor {
         let has_unchecked_replay = guard.has_unchecked_replay();
         let inherited_through = guard.inherited_through(raft.applied());
         status.has_unchecked_replay = has_unchecked_replay;
+        let results_kept_through = guard.results_kept_through(raft.applied());
+        status.results_kept_through = results_kept_through;
         // The thread of a node writes no notes while it serves, because a write may wait for the disk.
         if let Some(notes) = notes.as_mut().filter(|_| machines.is_some()) {
             notes.set_budget(Arc::clone(&resources.budget));
@@ -348,6 +351,7 @@ impl HostActor {
                 inherited_through,
                 may_take_snapshots,
                 executables,
+                results_kept_through,
                 is_supervised,
                 data_dir: resources.data_dir.clone(),
                 run: seed,

@@ -135,6 +135,8 @@ pub(crate) struct MemberSetup {
     /// Whether the member may take a snapshot that the program has not asked for.
     pub(crate) may_take_snapshots: bool,
     pub(crate) executables: Arc<crate::executable::PeerExecutables>,
+    /// See [`Status::results_kept_through`](crate::handle::Status::results_kept_through).
+    pub(crate) results_kept_through: Option<LogIndex>,
     /// Whether the member rehearses commands while it leads.
     pub(crate) is_supervised: bool,
     pub(crate) data_dir: Option<(Arc<dyn crate::log_storage::disk::Disk>, std::path::PathBuf)>,

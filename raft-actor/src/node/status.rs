@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_actor_core::{LogPosition, NodeId, Role, Term, Time};
+use raft_actor_core::{LogIndex, LogPosition, NodeId, Role, Term, Time};
 
 use super::context::PartContext;
 use super::parts::RoleChange;
@@ -35,6 +35,7 @@ pub(super) struct StatusPublisher {
     refused_migration: Option<Box<str>>,
     was_removed: bool,
     has_unchecked_replay: bool,
+    results_kept_through: Option<LogIndex>,
     /// The core numbers each case in which another member has lost entries. This is the last one that was reported.
     losses_reported: u64,
     slow: Vec<Slowness>,
@@ -54,6 +55,7 @@ impl StatusPublisher {
         in_use: Versions,
         commands_version_max: u32,
         has_unchecked_replay: bool,
+        results_kept_through: Option<LogIndex>,
     ) -> Self {
         Self {
             writer,
@@ -67,6 +69,7 @@ impl StatusPublisher {
             refused_migration: None,
             was_removed: false,
             has_unchecked_replay,
+            results_kept_through,
             losses_reported: 0,
             slow: Vec::new(),
             diverged: Box::default(),
@@ -229,6 +232,7 @@ impl StatusPublisher {
         status.cannot_apply = cx.condition.cannot_apply.clone();
         status.was_removed = self.was_removed;
         status.has_unchecked_replay = self.has_unchecked_replay;
+        status.results_kept_through = self.results_kept_through;
         status.slow.clone_from(&self.slow);
         status.diverged = self.diverged.to_vec();
         status.handler_panics = self.handler_panics;

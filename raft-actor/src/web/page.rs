@@ -8,12 +8,12 @@ use std::sync::Arc;
 use actix_web::body::MessageBody;
 use actix_web::dev::{ServiceRequest, ServiceResponse};
 use actix_web::http::header::{
-    ACCESS_CONTROL_ALLOW_ORIGIN, CACHE_CONTROL, CONTENT_SECURITY_POLICY, ETag, EntityTag, IfNoneMatch, ORIGIN, VARY,
-    X_CONTENT_TYPE_OPTIONS,
+    ACCESS_CONTROL_ALLOW_ORIGIN, CACHE_CONTROL, CONTENT_SECURITY_POLICY, ETag, EntityTag, Header, IfNoneMatch, ORIGIN,
+    VARY, X_CONTENT_TYPE_OPTIONS,
 };
 use actix_web::http::{Method, Uri, header::HeaderValue};
 use actix_web::middleware::Next;
-use actix_web::{Error, HttpMessage, HttpRequest, HttpResponse, Route, guard, web};
+use actix_web::{Error, HttpRequest, HttpResponse, Route, guard, web};
 use raft_actor_core::NodeId;
 
 /// The page with its style, its scripts and the lab, as one file.
@@ -182,10 +182,10 @@ async fn serve(request: HttpRequest) -> HttpResponse {
     let actions = options.actions.map(|path| format!(" data-actions=\"{path}\"")).unwrap_or_default();
     let page = PAGE.replacen(HEAD, &format!("{HEAD}\n<meta name=\"raft-node\" content=\"raft/\"{actions}>"), 1);
     let tag = EntityTag::new_strong(format!("{:x}-{:08x}", page.len(), crc32fast::hash(page.as_bytes())));
-    let is_known = match request.get_header::<IfNoneMatch>() {
-        Some(IfNoneMatch::Any) => true,
-        Some(IfNoneMatch::Items(known)) => known.iter().any(|known| known.weak_eq(&tag)),
-        None => false,
+    let is_known = match IfNoneMatch::parse(&request) {
+        Ok(IfNoneMatch::Any) => true,
+        Ok(IfNoneMatch::Items(known)) => known.iter().any(|known| known.weak_eq(&tag)),
+        Err(_) => false,
     };
     let mut response = if is_known { HttpResponse::NotModified() } else { HttpResponse::Ok() };
     response

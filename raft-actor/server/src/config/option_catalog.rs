@@ -127,6 +127,8 @@ pub(crate) fn variable_name(program: &str, option: &str) -> String {
 
 fn options_of<'a>(program: &'a Command, command: &str) -> impl Iterator<Item = &'a Arg> + use<'a> {
     let options = program.find_subcommand(command).into_iter().flat_map(Command::get_arguments);
+    // A forgotten variable or line of a file must not delete data at each start.
+    let options = options.filter(|option| option.get_id() != crate::options::FRESH_ID);
     options.filter(|option| option.get_long().is_some_and(|name| !TYPED_ONLY.contains(&name)))
 }
 

@@ -40,6 +40,8 @@ pub(crate) struct MoreOptions {
     key_lifetime: Option<Duration>,
     key_bytes_max: Option<u64>,
     pauses_jobs: bool,
+    /// Whether `dev` deletes its data before it starts.
+    pub(crate) is_fresh: bool,
     /// The number of threads of each node for shards.
     threads: usize,
     pub(crate) http: HttpOptions,
@@ -134,7 +136,11 @@ impl ValidatedConfig {
         };
         let all = parser.clone().try_get_matches_from(args).map_err(explained)?;
         let matches = all.subcommand().map_or(&all, |(_, matches)| matches);
-        let settings = origins.settings(known, matches);
+        let mut settings = origins.settings(known, matches);
+        if matches!(matches.try_get_one(options::FRESH_ID), Ok(Some(&true))) {
+            let values = vec![true.to_string()];
+            settings.push(Setting { name: options::FRESH.to_owned(), values, origin: Origin::CommandLine });
+        }
         let CommandLine { command, dev } = CommandLine::from_arg_matches(&all).map_err(explained)?;
         let command = command.unwrap_or(Command::Dev(dev));
         let has_tls_mode =
@@ -169,6 +175,7 @@ impl ValidatedConfig {
             key_lifetime: typed(options::KEY_TTL).map(time).transpose()?,
             key_bytes_max: typed(options::KEY_MEMORY_MIB).and_then(|mib| mib.parse().ok()).map(|mib: u64| mib << 20),
             pauses_jobs: typed(options::PAUSE_JOBS) == Some("true"),
+            is_fresh: typed(options::FRESH) == Some("true"),
             threads,
             http: HttpOptions {
                 // A program may create its shared data in the function of its routes, so that runs once by default.

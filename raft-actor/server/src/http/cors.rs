@@ -21,8 +21,52 @@ use super::paths::{EmbeddedAt, operator_path};
 use super::{access, chaos};
 use crate::application::Application;
 
+/// Marks a port on which the node lets the pages of `--allow-origin` read the application's answers.
+pub(super) struct VariesByOrigin;
+
+/// The CORS headers that the node adds to the answer to one request.
+#[derive(Clone)]
+pub(super) struct DefaultHeaders {
+    origin: Option<HeaderValue>,
+    /// Whether another origin would get other headers. A cache must learn that from every answer, or it gives a front end the one
+    /// that it has stored for a request without `Origin` (Fetch standard, "CORS protocol and HTTP caches").
+    varies: bool,
+}
+
+impl DefaultHeaders {
+    pub(super) fn of(request: &ServiceRequest) -> Self {
+        let varies = request.app_data::<VariesByOrigin>().is_some() && operator_path(request.request()).is_none();
+        Self { origin: default_origin(request), varies }
+    }
+
+    pub(super) fn add_to(self, headers: &mut HeaderMap) {
+        if let Some(origin) = self.origin {
+            allow(origin, headers);
+        }
+        if self.varies && !varies_by_origin(headers) {
+            headers.append(VARY, HeaderValue::from_static("Origin"));
+        }
+    }
+
+    /// Like [`add_to`](Self::add_to), for the error of a middleware.
+    pub(super) fn add_to_error(self, mut error: Error) -> Error {
+        if self.origin.is_some() || self.varies {
+            error.add_response_mapper(move |mut answer| {
+                self.clone().add_to(answer.headers_mut());
+                answer
+            });
+        }
+        error
+    }
+
+    /// Returns the headers for the answer to a preflight, which says by itself what it allows.
+    pub(super) fn for_preflight(self) -> Self {
+        Self { origin: None, ..self }
+    }
+}
+
 /// Returns `Access-Control-Allow-Origin` for a request to the application, if the node allows its origin in place of a middleware.
-pub(super) fn default_origin(request: &ServiceRequest) -> Option<HeaderValue> {
+fn default_origin(request: &ServiceRequest) -> Option<HeaderValue> {
     let origin = access::allowed_origin(request)?;
     let has_default = request.app_data::<Arc<Application>>()?.has_default_cors;
     // The middleware of an embedded `App` sees the answer later, and may allow cookies. Browsers never accept that beside `*`.
@@ -31,7 +75,7 @@ pub(super) fn default_origin(request: &ServiceRequest) -> Option<HeaderValue> {
 }
 
 /// Lets a page of this origin read an answer, unless a middleware has decided that.
-pub(super) fn allow(origin: HeaderValue, headers: &mut HeaderMap) {
+fn allow(origin: HeaderValue, headers: &mut HeaderMap) {
     if !is_decided(headers) {
         headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
         headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static("*"));
@@ -39,23 +83,16 @@ pub(super) fn allow(origin: HeaderValue, headers: &mut HeaderMap) {
     }
 }
 
-/// Like [`allow`], for the error of a middleware.
-pub(super) fn allow_error(origin: Option<HeaderValue>, mut error: Error) -> Error {
-    if let Some(origin) = origin {
-        error.add_response_mapper(move |mut answer| {
-            allow(origin.clone(), answer.headers_mut());
-            answer
-        });
-    }
-    error
-}
-
 /// A middleware that refuses an origin still says that its answer depends on the origin.
 fn is_decided(headers: &HeaderMap) -> bool {
-    let mut varying = headers.get_all(VARY).flat_map(|names| names.to_str().unwrap_or_default().split(','));
     headers.contains_key(ACCESS_CONTROL_ALLOW_ORIGIN)
         || headers.contains_key(ACCESS_CONTROL_ALLOW_CREDENTIALS)
-        || varying.any(|name| name.trim().eq_ignore_ascii_case("origin"))
+        || varies_by_origin(headers)
+}
+
+fn varies_by_origin(headers: &HeaderMap) -> bool {
+    let mut varying = headers.get_all(VARY).flat_map(|names| names.to_str().unwrap_or_default().split(','));
+    varying.any(|name| name.trim().eq_ignore_ascii_case("origin"))
 }
 
 /// Answers a preflight for a route of the application.

@@ -30,15 +30,19 @@ pub(crate) async fn check_request(
     mut request: ServiceRequest,
     next: Next<impl MessageBody + 'static>,
 ) -> Result<ServiceResponse<impl MessageBody>, Error> {
-    let _in_use = ConnectionInUse::of(request.request());
+    let connection = ConnectionInUse::of(request.request());
     let closes = connection_limit::is_over_limit(&request);
     let refusal = connection_limit::overload_response(&request)
         .or_else(|| check_headers(&request).err().map(|invalid| invalid.error_response()));
+    let cors_headers = cors::DefaultHeaders::of(&request);
     if refusal.is_none() && access::is_preflight(&request) && operator_path(request.request()).is_none() {
         // The box keeps the future of all other requests small.
-        return Ok(Box::pin(cors::answer_preflight(request, next)).await?.map_into_right_body());
+        let answer = Box::pin(cors::answer_preflight(request, next)).await;
+        let cors_headers = cors_headers.for_preflight();
+        let mut answer = answer.map_err(|error| cors_headers.clone().add_to_error(error))?;
+        cors_headers.add_to(answer.headers_mut());
+        return Ok(answer.map_into_right_body());
     }
-    let origin = cors::default_origin(&request);
     let refusal = refusal
         .or_else(|| access::denial_response(&request))
         .or_else(|| check_retry_headers(&request).err().map(|invalid| invalid.error_response()))
@@ -55,7 +59,7 @@ pub(crate) async fn check_request(
             request.into_response(refusal).map_into_right_body()
         }
         None => {
-            let answer = next.call(request).await.map_err(|error| cors::allow_error(origin.clone(), error))?;
+            let answer = next.call(request).await.map_err(|error| cors_headers.clone().add_to_error(error))?;
             if answers::is_long(answer.response().body()) {
                 let answer = answer.map_into_boxed_body();
                 let answer = match chaos::or_killed(access::revocation(answer.request()), answer.request()) {
@@ -72,10 +76,9 @@ pub(crate) async fn check_request(
             }
         }
     };
-    if let Some(origin) = origin {
-        cors::allow(origin, answer.headers_mut());
-    }
-    if closes {
+    cors_headers.add_to(answer.headers_mut());
+    let is_last = !answer.response().upgrade() && connection.announce_stop();
+    if closes || is_last {
         answer.response_mut().head_mut().set_connection_type(ConnectionType::Close);
     }
     Ok(answer)

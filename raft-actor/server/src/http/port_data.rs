@@ -10,6 +10,7 @@ use raft_actor::web::PageOptions;
 
 use super::answers::AnswerBudget;
 use super::chaos::NodeSlots;
+use super::cors::VariesByOrigin;
 use super::current_node::CurrentNode;
 use super::host_names::HostNames;
 use super::paths::EmbeddedAt;
@@ -35,6 +36,8 @@ pub(crate) struct PortData {
     pub(crate) stalled: StalledReaders,
     /// `None` for the port of `--http`.
     pub(crate) application_port: Option<Arc<ApplicationPort>>,
+    /// See [`VariesByOrigin`].
+    pub(crate) varies_by_origin: bool,
 }
 
 impl PortData {
@@ -50,11 +53,23 @@ impl PortData {
             InitError = (),
         > + use<>,
     > {
-        let Self { application, slots, page, log, certificates, guard, host_names, answers, stalled, application_port } =
-            self.clone();
+        let Self {
+            application,
+            slots,
+            page,
+            log,
+            certificates,
+            guard,
+            host_names,
+            answers,
+            stalled,
+            application_port,
+            ..
+        } = self.clone();
         let app = App::new().app_data(CurrentNode::from_slot(&slots.own)).app_data(slots).app_data(page).app_data(log);
         let app = app.app_data(certificates).app_data(guard).app_data(host_names).app_data(answers).app_data(stalled);
         let app = application.embedded_at.clone().map(EmbeddedAt).into_iter().fold(app, App::app_data);
+        let app = self.varies_by_origin.then_some(VariesByOrigin).into_iter().fold(app, App::app_data);
         app.app_data(application).wrap(from_fn(middleware::check_request)).configure(|config| match application_port {
             None => routes::add_all(config, &self.application),
             Some(port) => routes::add_application_port(config, port),

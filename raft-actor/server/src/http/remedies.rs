@@ -5,6 +5,7 @@ use actix_web::dev::ServiceResponse;
 use futures_util::FutureExt;
 use raft_actor::RaftAdmin;
 use raft_actor::extension::{ErrorCode, Remedy};
+use raft_actor::handle::CannotApplyCause;
 use serde_json::Value;
 
 use super::chaos::NodeSlots;
@@ -13,13 +14,16 @@ use crate::advice::options_for;
 /// An application may wrap the library's errors in its own. So most remedies follow from the code in the body and the state of the node.
 pub(super) fn add_to(answer: ServiceResponse) -> ServiceResponse {
     let Some(node) = answer.request().app_data::<NodeSlots>().and_then(|slots| slots.own.node()) else { return answer };
+    let fresh_start = answer.request().app_data::<NodeSlots>().and_then(|slots| slots.own.fresh_start_advice.clone());
     let of_cause = answer.response().extensions().get::<Remedy>().copied();
     let advise = |text: &[u8]| {
         let mut body: Value = serde_json::from_slice(text).ok()?;
         let code = ErrorCode::from_name(body["error"].as_str()?);
         let is_leaderless = code == Some(ErrorCode::NoLeader);
         let detail = body["detail"].as_str()?;
+        let fresh_start = fresh_start.as_ref().filter(|_| is_caused_by_state(code, &node));
         body["detail"] = Value::from(match of_cause.or_else(|| remedy_for(code?, &node)) {
+            _ if fresh_start.is_some() => format!("{detail}. {}", fresh_start?),
             None if is_leaderless && waits_to_be_added(&node) => format!(
                 "this node belongs to no cluster yet. Add it through a member: raftctl --node URL add {}=HOST:PORT. Only if the \
                  cluster is new, found it: raftctl init",
@@ -55,6 +59,14 @@ fn remedy_for(code: ErrorCode, node: &RaftAdmin) -> Option<Remedy> {
         ErrorCode::UpgradePending => Some(Remedy::LiftVersionLimit),
         _ => None,
     }
+}
+
+/// Returns whether a request has failed because a member has halted or diverged.
+fn is_caused_by_state(code: Option<ErrorCode>, node: &RaftAdmin) -> bool {
+    let is_repairing =
+        node.status().cannot_apply.as_ref().is_some_and(|its| its.cause == CannotApplyCause::AwaitsRepair);
+    let is_running = node.stopped().now_or_never().is_none();
+    matches!(code, Some(ErrorCode::CannotApply | ErrorCode::NodeStopped)) && is_running && !is_repairing
 }
 
 fn waits_to_be_added(node: &RaftAdmin) -> bool {

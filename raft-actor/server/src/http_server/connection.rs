@@ -1,4 +1,5 @@
-//! A connection of the HTTP port, which fails when its reader has stopped reading, and ends when it has been idle for long.
+//! A connection of the HTTP port, which fails when its reader has stopped reading, and ends when it has been idle for long, or when
+//! the server stops.
 
 use std::any::Any;
 use std::cell::Cell;
@@ -15,6 +16,7 @@ use std::time::{Duration, Instant};
 use actix_web::HttpRequest;
 use actix_web::dev::Extensions;
 use actix_web::rt::net::TcpStream;
+use futures_util::future::LocalBoxFuture;
 use raft_actor::web::Metrics;
 use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -78,6 +80,19 @@ impl StalledReaders {
     }
 }
 
+/// How far a connection is with the stop of its server.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum StopPhase {
+    #[default]
+    Serving,
+    /// The server stops, and the connection ends when the present answer is complete.
+    AwaitsAnswer,
+    /// That answer has `Connection: close`, so actix-http ends the connection.
+    Announced,
+    /// The connection takes no further request.
+    Ended,
+}
+
 /// What the body of an answer and its connection know of each other.
 #[derive(Default)]
 pub(crate) struct ConnectionState {
@@ -85,6 +100,7 @@ pub(crate) struct ConnectionState {
     resets: Cell<bool>,
     /// The number of its [`ConnectionInUse`].
     uses: Cell<usize>,
+    stop: Cell<StopPhase>,
 }
 
 impl ConnectionState {
@@ -102,6 +118,24 @@ impl ConnectionState {
     /// that was cut short for a complete one.
     pub(crate) fn reset_on_close(&self) {
         self.resets.set(true);
+    }
+
+    /// Returns whether the server stops. The caller must then give its answer the header `Connection: close`.
+    pub(crate) fn announce_stop(&self) -> bool {
+        let is_stopping = self.stop.get() != StopPhase::Serving;
+        if is_stopping {
+            self.stop.set(StopPhase::Announced);
+        }
+        is_stopping
+    }
+
+    /// Ends the connection if the server stops and no request is in progress. Returns whether this call has ended it.
+    fn end_if_unused(&self) -> bool {
+        let ends = self.stop.get() == StopPhase::AwaitsAnswer && self.uses.get() == 0;
+        if ends {
+            self.stop.set(StopPhase::Ended);
+        }
+        ends
     }
 }
 
@@ -142,19 +176,36 @@ pub(super) struct Connection {
     /// While the stream takes no byte: the running timer, and how many have expired before it.
     stall: Option<(Pin<Box<Sleep>>, u32)>,
     idle: IdleTimer,
+    /// Is ready when the server begins to stop. `None` after that.
+    stop_signal: Option<LocalBoxFuture<'static, ()>>,
 }
 
 impl Connection {
     pub(super) fn new(stream: impl ByteStream, stalled: &StalledReaders, idle: &IdleConnections) -> Self {
         let stalled = stalled.clone();
         let idle = IdleTimer::start(idle);
-        let connection = Self { stream: Box::new(stream), state: Rc::default(), stalled, stall: None, idle };
+        let connection =
+            Self { stream: Box::new(stream), state: Rc::default(), stalled, stall: None, idle, stop_signal: None };
         #[cfg(target_os = "linux")]
         if let Some(socket) = connection.socket() {
             // Without the option, the connection only needs more memory.
             let _ = SockRef::from(socket).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
         }
         connection
+    }
+
+    /// Lets the connection finish its present request after `stop_signal`, and take no further one.
+    pub(super) fn end_after(&mut self, stop_signal: impl Future<Output = ()> + 'static) {
+        self.stop_signal = Some(Box::pin(stop_signal));
+    }
+
+    /// Returns whether the stop of the server has ended this connection.
+    fn poll_stop(&mut self, context: &mut Context<'_>) -> bool {
+        if self.stop_signal.take_if(|signal| signal.as_mut().poll(context).is_ready()).is_some() {
+            self.state.stop.set(StopPhase::AwaitsAnswer);
+        }
+        self.state.end_if_unused();
+        self.state.stop.get() == StopPhase::Ended
     }
 
     pub(super) fn state(&self) -> Rc<ConnectionState> {
@@ -196,6 +247,10 @@ impl AsyncRead for Connection {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        // A read without bytes is the end of the stream, after which the server closes the connection in order.
+        if self.poll_stop(context) {
+            return Poll::Ready(Ok(()));
+        }
         // A client that sends requests and reads no answers would otherwise pile them up in the server's buffer.
         if self.state.is_blocked() {
             return Poll::Pending;
@@ -205,7 +260,6 @@ impl AsyncRead for Connection {
             self.idle.record_use();
             return read;
         }
-        // A read without bytes is the end of the stream, after which the server closes the connection in order.
         let has_request = self.state.uses.get() > 0;
         self.idle.poll_expired(context, has_request).map(Ok)
     }
@@ -221,6 +275,10 @@ impl AsyncWrite for Connection {
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let flushed = Pin::new(&mut self.stream).poll_flush(context);
         if flushed.is_ready() && self.state.is_blocked.replace(false) {
+            context.waker().wake_by_ref();
+        }
+        // The server flushes after the end of each answer, and has to read again to learn that the connection has ended.
+        if self.state.end_if_unused() {
             context.waker().wake_by_ref();
         }
         self.limit_stall(context, flushed)

@@ -19,6 +19,7 @@ use actix_web::rt::net::TcpStream;
 use super::connection_limit::ConnectionLimiter;
 use super::https;
 
+mod app_config;
 mod connection;
 mod idle;
 #[cfg(test)]
@@ -52,9 +53,7 @@ where
 {
     let server = Server::build().workers(threads).shutdown_timeout(SHUTDOWN_TIMEOUT_SECONDS).disable_signals();
     let shutdown = server.graceful_shutdown_signal();
-    // `url_for` takes its scheme from here. actix-web has no other constructor, and keeps this one for the crate actix-test.
-    let address = listener.local_addr()?;
-    let config = AppConfig::__priv_test_new(https.is_some(), address.to_string(), address);
+    let config = app_config::of_port(https.is_some(), listener.local_addr()?);
     let server = server.listen("http", listener, move || {
         let shutdown = shutdown.clone();
         let config = config.clone();
@@ -63,10 +62,6 @@ where
             // This turns the timer of actix-http off. Each connection has an `IdleTimer`.
             .keep_alive(KeepAlive::Os)
             .client_disconnect_timeout(DISCONNECT_TIMEOUT)
-            .graceful_shutdown_signal(move || {
-                let shutdown = shutdown.clone();
-                async move { shutdown.notified().await }
-            })
             .on_connect_ext(move |connection: &Connection, data| {
                 data.insert(connection.state());
                 if let Some(socket) = https::socket(connection.stream(), data) {
@@ -74,7 +69,9 @@ where
                 }
             })
             .finish(map_config(app().into_factory(), move |()| config.clone()));
-        let with_protocol = |connection: Connection| {
+        let with_protocol = move |mut connection: Connection| {
+            let shutdown = shutdown.clone();
+            connection.end_after(async move { shutdown.notified().await });
             let peer = connection.socket().and_then(|socket| socket.peer_addr().ok());
             (connection, Protocol::Http1, peer)
         };

@@ -103,3 +103,77 @@ async fn connection_is_closed_when_idle_but_not_during_a_silent_request() {
     assert!(answer.starts_with("HTTP/1.1 200") && answer.ends_with("bell") && !answer.contains("close"), "{answer}");
     handle.stop(true).await;
 }
+
+#[actix_rt::test]
+async fn handler_sees_the_address_of_its_port() {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let address = listener.local_addr().expect("an address");
+    let show = async |http: actix_web::HttpRequest| {
+        let config = http.app_config();
+        format!("{} {} {}", config.secure(), config.host(), config.local_addr())
+    };
+    let app = move || App::new().default_service(web::to(show));
+    let server = http_server(listener, None, StalledReaders::default(), patient(), 1, app).expect("a server");
+    let handle = server.handle();
+    actix_rt::spawn(server);
+
+    let mut client = TcpStream::connect(address).await.expect("it listens");
+    client.write_all(b"GET / HTTP/1.1\r\nHost: other\r\nConnection: close\r\n\r\n").await.expect("a socket");
+    let answer = read_through(&mut client, None).await;
+    assert!(answer.ends_with(&format!("false {address} {address}")), "{answer}");
+    assert!(app_config::of_port(true, address).secure());
+    handle.stop(true).await;
+}
+
+/// Reads until the text ends with `end`, or until the server closes the connection.
+async fn read_through(client: &mut (impl AsyncReadExt + Unpin), end: Option<&str>) -> String {
+    let mut bytes = Vec::new();
+    while end.is_none_or(|end| !bytes.ends_with(end.as_bytes())) {
+        if client.read_buf(&mut bytes).await.expect("the server closes the connection in order") == 0 {
+            break;
+        }
+    }
+    String::from_utf8(bytes).expect("text")
+}
+
+/// The server would end all connections after its timeout. So each step needs a connection that is still open after the step before.
+#[actix_rt::test]
+async fn stop_closes_each_connection_as_soon_as_it_has_no_request() {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let address = listener.local_addr().expect("an address");
+    let started = Arc::new(Semaphore::new(0));
+    let of_handler = Arc::clone(&started);
+    let echo = move |body: web::Payload| {
+        of_handler.add_permits(1);
+        async move { body.to_bytes().await }
+    };
+    let stream = async |body: web::Payload| HttpResponse::Ok().streaming(body);
+    let app = move || {
+        let routes = App::new().route("/stream", web::post().to(stream)).default_service(web::to(echo.clone()));
+        routes.wrap(from_fn(check_request))
+    };
+    let server = http_server(listener, None, StalledReaders::default(), patient(), 1, app).expect("a server");
+    let handle = server.handle();
+    actix_rt::spawn(server);
+    let send = async |path: &str, body: &str| {
+        let mut client = TcpStream::connect(address).await.expect("it listens");
+        let request = format!("POST {path} HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n{body}");
+        client.write_all(request.as_bytes()).await.expect("a socket");
+        client
+    };
+    let mut idle = send("/", "4\r\nidle\r\n0\r\n\r\n").await;
+    read_through(&mut idle, Some("idle")).await;
+    let mut streaming = send("/stream", "2\r\nbe\r\n").await;
+    read_through(&mut streaming, Some("be\r\n")).await;
+    let mut waiting = send("/", "2\r\nbe\r\n").await;
+    drop(started.acquire_many(2).await);
+
+    let stopped = handle.stop(true);
+    assert_eq!(read_through(&mut idle, None).await, "");
+    streaming.write_all(b"2\r\nll\r\n0\r\n\r\n").await.expect("a socket");
+    assert_eq!(read_through(&mut streaming, None).await, "2\r\nll\r\n0\r\n\r\n");
+    waiting.write_all(b"2\r\nll\r\n0\r\n\r\n").await.expect("a socket");
+    let answer = read_through(&mut waiting, None).await;
+    assert!(answer.contains("connection: close") && answer.ends_with("bell"), "{answer}");
+    stopped.await;
+}

@@ -12,11 +12,16 @@ use super::timing::SNAPSHOT_EVERY;
 use super::timing::Timing;
 use crate::browsers::CorsOptions;
 
+/// The name of the cluster.
+pub(crate) const DEV_CLUSTER: &str = "dev";
+/// Maximum number of nodes.
+pub(crate) const NODES_MAX: u16 = 9;
+
 /// Options of the command `dev`.
 #[derive(Debug, Clone, Args)]
 pub struct Dev {
     /// Number of nodes
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=i64::from(NODES_MAX)))]
     pub nodes: u16,
     /// Directory for the data, with a subdirectory for each node
     #[arg(long, default_value = "raft-data", value_name = "DIR")]

@@ -20,6 +20,7 @@ pub use access::AccessOptions;
 pub(crate) use address::{is_unknown_host, parse_listen_address};
 pub use config_source::ConfigSourceOptions;
 pub use dev::Dev;
+pub(crate) use dev::{DEV_CLUSTER, NODES_MAX};
 pub use error::OptionsError;
 pub use https::{Https, HttpsFiles};
 pub use joining::{JoinOptions, Peer};
@@ -60,6 +61,9 @@ pub(crate) const KEY_TTL: &str = "key-ttl";
 pub(crate) const KEY_MEMORY_MIB: &str = "key-memory-mib";
 pub(crate) const STOP_TIMEOUT: &str = "stop-timeout";
 pub(crate) const PAUSE_JOBS: &str = "pause-jobs";
+pub(crate) const FRESH: &str = "fresh";
+/// The id of `--fresh`. It tells this option from one of the application that has the same name.
+pub(crate) const FRESH_ID: &str = "raft-fresh-start";
 pub(crate) const APP: &str = "app";
 pub(crate) const APP_BASE: &str = "app-base";
 
@@ -154,19 +158,23 @@ pub(crate) fn command_line(
     let app = app.required(true).value_parser(parse_listen_address);
     let app_base = option(APP_BASE, "PORT", "The application's port of node 1; the other nodes use the ports after it");
     let app_base = app_base.default_value("9101").value_parser(value_parser!(u16).range(1..=65_526));
+    let fresh = Arg::new(FRESH_ID).long(FRESH).action(clap::ArgAction::SetTrue);
+    let fresh =
+        fresh.help("Delete the data that earlier runs of dev have left in --data-dir, and begin with an empty state");
+    let fresh = Some(fresh).filter(|_| own.iter().all(|name| name != FRESH));
     let complete = |command: clap::Command, port: &Arg, example: String| {
         // The description of a struct with options would replace that of the command.
         let about = command.get_about().cloned().unwrap_or_default();
         let command = command.arg(commands_version()).arg(&check).args(&later).args(program.port.map(|_| port));
         add_own(command.mut_args(adapt)).about(about).long_about(None).after_help(example)
     };
-    let command = CommandLine::command().name(program.name).about(program.about);
+    let command = CommandLine::command().name(program.name).about(program.about).args(&fresh);
     let command = complete(
         command.version(program.version.unwrap_or(env!("CARGO_PKG_VERSION"))),
         &app_base,
         dev_example(program),
     )
-    .mut_subcommand("dev", |dev| complete(dev, &app_base, dev_example(program)))
+    .mut_subcommand("dev", |dev| complete(dev.args(&fresh), &app_base, dev_example(program)))
     .mut_subcommand("node", |node| complete(node, &app, node_example(program)));
     crate::input::with_path_parsers(command)
 }

@@ -125,6 +125,7 @@ impl Member {
                 in_use,
                 setup.commands_version_max,
                 setup.has_unchecked_replay,
+                setup.results_kept_through,
             ),
             raft: setup.raft,
             links: setup.links,

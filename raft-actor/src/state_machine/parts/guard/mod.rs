@@ -11,6 +11,7 @@
 //! | `origin` | a majority with a changed rule | a note of the builds that have answered the commands in the state |
 //! | `inherited_log` | a changed rule on a database | a snapshot at the first start of another build |
 //! | `repair` | | the entry at which all members take the state of one |
+//! | `development` | | a changed replay that is accepted, because a developer has edited the program |
 //! | `link` | | the runner's access to all this |
 //!
 //! A false alarm is worse than the fault, so only a proven difference stops a member. A start that goes well loads nothing that it
@@ -37,6 +38,7 @@ use crate::state_machine::formats::snapshots::{SnapshotError, SnapshotStore};
 
 mod at_stop;
 mod checks;
+mod development;
 mod first_state;
 mod inherited_log;
 mod link;
@@ -89,6 +91,8 @@ pub(crate) struct GuardSetup {
     pub(crate) is_strict: bool,
     /// The name of the build whose results the operator gives up.
     pub(crate) accepts_replay_of: Option<Arc<str>>,
+    /// See [`accept_any_replay`](crate::extension::accept_any_replay).
+    pub(crate) accepts_any_replay: bool,
     /// The end of the log when the member started. It may have applied the entries up to there before.
     pub(crate) replays_through: LogIndex,
     /// `None` if the state machine gives no digests.
@@ -116,6 +120,7 @@ impl GuardSetup {
             build: None,
             is_strict: false,
             accepts_replay_of: None,
+            accepts_any_replay: false,
             replays_through: LogIndex::new(u64::MAX),
             digests: None,
             file: None,

@@ -10,6 +10,7 @@ use std::time::Duration;
 use raft_actor_core::LogIndex;
 
 use super::at_stop::StopStateOutcome;
+use super::development::warn_of_edit;
 use super::record::{RecordedState, StateRecord};
 use super::replay_decision::{Decision, Findings, decide};
 use super::{GuardSetup, Guarded, StateGuard};
@@ -307,7 +308,7 @@ impl StateGuard {
                 }
             }
         }
-        let decision = decide(findings);
+        let decision = self.accept_after_edit(decide(findings), machine, replayed.as_ref());
         if decision == Decision::ContinueAsAccepted {
             self.change_origin(|origin| origin.on_results_changed(last.position.index));
         }
@@ -342,6 +343,7 @@ impl StateGuard {
                 "the build that this node has run last has applied {entries} differently. This build has answered these commands, so the \
                  node continues with its results"
             ),
+            Decision::ContinueAsAccepted if self.setup.accepts_any_replay => warn_of_edit(&entries, problem),
             Decision::ContinueAsAccepted => tracing::warn!(
                 "the replay of {entries} gives another state than before, and this node continues with it, as it was told to"
             ),

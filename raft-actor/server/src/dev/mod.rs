@@ -5,9 +5,14 @@ use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
+use futures_util::future::select_all;
+use raft_actor::extension::accept_any_replay;
 use raft_actor::{HostBuilder, RaftHost};
 use serde_json::json;
+use tokio::sync::oneshot;
+use tokio::task::JoinSet;
 
 use super::access::ReloadableAccessList;
 use super::application::Application;
@@ -18,7 +23,7 @@ use super::failure::Failure;
 use super::http::host_names::HostNames;
 use super::node_slot::NodeSlot;
 use super::open_ports;
-use super::options::Dev;
+use super::options::{DEV_CLUSTER, Dev};
 use super::program::PortServer;
 use super::raft_transport_setup::bind;
 use super::serve::{ServedNode, Serving, check_start, listen, prepare_process};
@@ -26,21 +31,35 @@ use super::service::{ApplicationPort, NodePlace};
 use super::status_output::StatusPrinter;
 use crate::output::{LineSender, Output};
 
+pub(crate) mod fresh_start;
+mod one_state;
+mod problems;
+
+use problems::ProblemPrinter;
+
+/// How long requests wait after an edit for the nodes to have one state. The nodes then serve, and go on comparing.
+const HOLD_REQUESTS_MAX: Duration = Duration::from_secs(15);
 /// How long each node may spend on the digests of single commands between two state checks.
-const COMPARISON_TIME_MAX: std::time::Duration = std::time::Duration::from_millis(100);
+const COMPARISON_TIME_MAX: Duration = Duration::from_millis(100);
 
 /// Checks the options, and loads the files that they name.
-fn load_files(application: &Application, options: &Dev) -> Result<Option<Arc<ReloadableAccessList>>, Failure> {
+fn load_files(
+    application: &Application,
+    options: &Dev,
+    more: &MoreOptions,
+) -> Result<Option<Arc<ReloadableAccessList>>, Failure> {
     options.check()?;
     let program = application.record();
     (1..=options.nodes).try_for_each(|id| program.check_owns(&options.data_dir.join(id.to_string())))?;
-    check_node_count(&options.data_dir, options.nodes)?;
+    if !more.is_fresh {
+        check_node_count(&options.data_dir, options.nodes)?;
+    }
     Ok(options.access.load_access_list()?)
 }
 
 /// Checks what [`run`] does before the nodes read their logs.
 pub(super) fn check(application: &Application, options: &Dev, more: &MoreOptions) -> Result<(), Failure> {
-    load_files(application, options)?;
+    load_files(application, options, more)?;
     options.members().into_iter().try_for_each(|(id, raft, http)| {
         let others = [(http, "--http-base")].into_iter().chain(app_address(id, more).map(|app| (app, "--app-base")));
         check_start(id, host_builder(application, id, options, more), (raft, "--raft-base"), others)
@@ -59,7 +78,7 @@ pub(super) async fn run(
     more: MoreOptions,
     log: Option<LineSender>,
 ) -> Result<(), Failure> {
-    let guard = load_files(&application, &options)?;
+    let guard = load_files(&application, &options, &more)?;
     let signals = prepare_process()?.stopping_with_terminal();
     let out = Output::stdout();
     let report = StatusPrinter::new(&out, options.json);
@@ -79,6 +98,9 @@ pub(super) async fn run(
     let page =
         members.iter().fold(page, |page, (_, _, http)| page.allow_origin(format!("http://localhost:{}", http.port())));
 
+    let advice = Arc::<str>::from(fresh_start::advice(&application, &options.data_dir));
+    let has_front_ends = !options.readers.allowed_origins.is_empty();
+
     // Open all ports before starting the first node, so that a failed start leaves nothing behind.
     let mut ports = Vec::new();
     for (id, raft, http) in members {
@@ -93,9 +115,17 @@ pub(super) async fn run(
         let options = options.clone();
         let more = more.clone();
         let build = move || host_builder(&of_host, id, &options, &more);
-        let slot =
-            Arc::new(NodeSlot::new(Arc::clone(&application), place, true, move || bind(raft, "--raft-base"), build));
-        ports.push((slot.bind()?, ServedNode { slot, listener, page: page.clone(), certificates, host_names }, http));
+        let mut slot = NodeSlot::new(Arc::clone(&application), place, true, move || bind(raft, "--raft-base"), build);
+        slot.fresh_start_advice = Some(Arc::clone(&advice));
+        let transport = slot.bind()?;
+        let slot = Arc::new(slot);
+        let page = page.clone();
+        ports.push((transport, ServedNode { slot, listener, page, certificates, host_names, has_front_ends }, http));
+    }
+    if more.is_fresh {
+        fresh_start::delete_data(&application, &options.data_dir)?;
+        let sentence = "--fresh: the nodes begin without the data of earlier runs";
+        report.print(sentence, &json!({ "event": "fresh", "data_dir": options.data_dir }));
     }
     make_directories(&options.data_dir, options.nodes)?;
     let mut nodes = Vec::new();
@@ -117,9 +147,44 @@ pub(super) async fn run(
         );
     }
     report.print_hint(&example_commands(&application, &options, &more));
-    Serving::new(&application, nodes, log, guard, more.http, signals)?.run().await?;
+    let slots = Vec::from_iter(nodes.iter().map(|node| Arc::clone(&node.slot)));
+    let serving = Serving::new(&application, nodes, log, guard, more.http, signals)?;
+    let (compared, is_compared) = oneshot::channel();
+    // The task ends when this set is dropped.
+    let mut background = JoinSet::new();
+    background.spawn(watch_states(slots.clone(), report.clone(), advice, compared));
+    if let Some(serving) = serving.wait_for(hold_requests(&slots, is_compared)).await {
+        serving.run().await?;
+    }
     report.print("stopped; the data is kept", &json!({ "event": "stopped" }));
     Ok(())
+}
+
+/// Gives the nodes one state, and then prints their problems for as long as they run.
+async fn watch_states(
+    slots: Vec<Arc<NodeSlot>>,
+    report: StatusPrinter,
+    advice: Arc<str>,
+    compared: oneshot::Sender<()>,
+) {
+    one_state::restore(&slots, &report).await;
+    let mut problems = ProblemPrinter::new(report, advice);
+    problems.look_at(&slots);
+    // The requests may have stopped waiting.
+    let _ = compared.send(());
+    loop {
+        tokio::time::sleep(problems::LOOK_EVERY).await;
+        problems.look_at(&slots);
+    }
+}
+
+/// Waits until the nodes have compared their states, or one has stopped. Requests wait in the queues of the open ports meanwhile.
+async fn hold_requests(slots: &[Arc<NodeSlot>], is_compared: oneshot::Receiver<()>) {
+    tokio::select! {
+        _ = is_compared => {}
+        _ = select_all(slots.iter().map(|slot| Box::pin(slot.stopped()))) => {}
+        () = tokio::time::sleep(HOLD_REQUESTS_MAX) => {}
+    }
 }
 
 /// Returns example commands for a first-time user.
@@ -138,10 +203,10 @@ fn example_commands(application: &Application, options: &Dev, more: &MoreOptions
 
 /// Returns the settings of a node, except for its transport.
 fn host_builder(application: &Application, id: u64, options: &Dev, more: &MoreOptions) -> HostBuilder {
-    let host = options.timing.apply_to(RaftHost::builder());
+    let host = options.timing.apply_to(accept_any_replay(RaftHost::builder()));
     let host = host
         .node(id)
-        .cluster("dev")
+        .cluster(DEV_CLUSTER)
         .data_dir(options.data_dir.join(id.to_string()))
         .peers(options.members().into_iter().map(|(id, raft, _)| (id, raft.to_string())))
         .snapshot_every(options.snapshot_every)

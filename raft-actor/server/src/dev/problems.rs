@@ -1,0 +1,86 @@
+//! Tells the developer why nodes do not serve. The library's own advice is for production, where an earlier build and `raftctl` exist.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use raft_actor::Status;
+use raft_actor::handle::{CannotApplyCause, UndecodableEntry};
+use serde_json::json;
+
+use super::one_state::{is_halted, members_of};
+use crate::node_slot::NodeSlot;
+use crate::status_output::StatusPrinter;
+
+/// Time between two looks at the nodes.
+pub(super) const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+/// The kinds of problems. Each is printed once while it lasts, however many nodes and shards have it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Problem {
+    Halted,
+    Diverged,
+    RefusedMigration,
+}
+
+pub(super) struct ProblemPrinter {
+    report: StatusPrinter,
+    fresh_start: Arc<str>,
+    /// The problems of the last look. The nodes learn of a repair one after another, so a single look could show a difference that has ended.
+    suspected: BTreeSet<Problem>,
+    printed: BTreeSet<Problem>,
+}
+
+impl ProblemPrinter {
+    /// A halt is printed at the first look, so that it comes before the first request.
+    pub(super) fn new(report: StatusPrinter, fresh_start: Arc<str>) -> Self {
+        Self { report, fresh_start, suspected: BTreeSet::from([Problem::Halted]), printed: BTreeSet::new() }
+    }
+
+    pub(super) fn look_at(&mut self, slots: &[Arc<NodeSlot>]) {
+        let found = BTreeMap::from_iter(members_of(slots).iter().filter_map(|member| describe(&member.status())));
+        self.printed.retain(|problem| found.contains_key(problem));
+        for (problem, what) in &found {
+            if self.suspected.contains(problem) && self.printed.insert(*problem) {
+                let detail = format!("{what}. {}", self.fresh_start);
+                self.report.print(&detail, &json!({ "event": "problem", "detail": detail }));
+            }
+        }
+        self.suspected = found.into_keys().collect();
+    }
+}
+
+/// Returns the problem of a member, with what has happened and how to keep the data.
+fn describe(status: &Status) -> Option<(Problem, String)> {
+    if let Some(entry) = status.cannot_apply.as_ref().filter(|_| is_halted(status)) {
+        let what =
+            format!("{}. The log's advice on raftctl and earlier builds is for production", describe_halt(entry));
+        return Some((Problem::Halted, what));
+    }
+    let is_outvoted = status.cannot_apply.as_ref().is_some_and(|entry| entry.cause == CannotApplyCause::Diverged);
+    if is_outvoted || !status.diverged.is_empty() {
+        let what = "the nodes have different states, and the log has the likely causes. Correct the program, and start it again";
+        return Some((Problem::Diverged, what.to_owned()));
+    }
+    let reason = status.refused_migration.as_ref()?;
+    Some((Problem::RefusedMigration, format!("{reason}. Correct the script, and start the program again")))
+}
+
+fn describe_halt(entry: &UndecodableEntry) -> String {
+    let index = entry.index;
+    match entry.cause {
+        CannotApplyCause::Undecodable => format!(
+            "this build cannot load the data, so it serves nothing. It cannot decode entry {index}: {}. To keep the data, undo the \
+             edit, or give new fields #[serde(default)]",
+            entry.reason
+        ),
+        CannotApplyCause::Panicked => format!(
+            "a handler has panicked at entry {index}, so the node serves nothing. To keep the data, correct the handler, and start \
+             the program again"
+        ),
+        _ => format!(
+            "this build cannot load the data, so it serves nothing. The log says why it has stopped at entry {index}. To keep the \
+             data, correct or undo the edit"
+        ),
+    }
+}

@@ -1,0 +1,27 @@
+//! Builds what `HttpRequest::app_config` returns. `url_for` takes its scheme from there.
+//!
+//! This is the only place that uses a hidden item of actix. The public constructor, `AppConfig::default`, has placeholders for all three
+//! values. Otherwise only a running `HttpServer` builds an `AppConfig` with an address, and that would accept the port's connections.
+
+use std::net::SocketAddr;
+
+use actix_web::dev::AppConfig;
+
+pub(super) fn of_port(is_secure: bool, address: SocketAddr) -> AppConfig {
+    AppConfig::__priv_test_new(is_secure, address.to_string(), address)
+}
+
+/// Keeps this crate compiling if actix-web renames or removes its constructor, which is exempt from semantic versioning. Rust prefers
+/// a type's own function to that of a trait. An upper limit on the version would instead clash with the manifests of programs.
+#[allow(dead_code, reason = "the present actix-web has the constructor")]
+trait MissingConstructor {
+    fn __priv_test_new(_is_secure: bool, _host: String, _address: SocketAddr) -> AppConfig {
+        tracing::warn!(
+            "raft-actor-server does not know this version of actix-web, so app_config() has placeholders, and url_for takes HTTPS for \
+             HTTP. Upgrade raft-actor-server, or use actix-web 4.18"
+        );
+        AppConfig::default()
+    }
+}
+
+impl MissingConstructor for AppConfig {}

@@ -1,0 +1,247 @@
+//! What `dev` does after an edit of the program, and what it adds to answers. The services run in further processes of this test
+//! program. Variables stand for the edits, and a higher version of commands makes the library see a new build.
+
+use std::fs;
+
+use actix_web::{Result, web};
+use raft_actor::prelude::*;
+use raft_actor_entities::prelude::*;
+use raft_actor_server::Server;
+use raft_test_clusters::{PendingResponse, ProcessCluster, Program, eventually, service_args};
+use serde::{Deserialize, Serialize};
+
+const ELECTION_TIMEOUT_MS: u64 = 1000;
+const FRESH_START: &str = "run dev with --fresh";
+
+fn variable(name: &str) -> u32 {
+    std::env::var(name).map_or(0, |text| text.parse().expect("a number"))
+}
+
+/// An amount that a build with the variable `UNREADABLE` cannot decode.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(try_from = "u32")]
+struct Cents(u32);
+
+impl TryFrom<u32> for Cents {
+    type Error = &'static str;
+
+    fn try_from(cents: u32) -> Result<Self, Self::Error> {
+        if variable("UNREADABLE") == 0 { Ok(Self(cents)) } else { Err("an amount has another form now") }
+    }
+}
+
+#[replicated(version = variable("BUILD"))]
+#[derive(Default)]
+struct Till {
+    sum: u32,
+}
+
+#[handlers]
+impl Till {
+    fn pay(&mut self, cents: Cents) {
+        self.sum += cents.0 - variable("FEE");
+    }
+
+    fn sum(&self) -> u32 {
+        self.sum
+    }
+}
+
+#[sharded]
+struct Shop {
+    till: Till,
+}
+
+/// Runs the service, if this process is one.
+fn serve() -> bool {
+    let Some(args) = service_args() else { return false };
+    let log = raft_actor_server::output::log_to_stderr("warn");
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let variables = Vec::from_iter(std::env::vars_os());
+    let outcome = if variable("ENTITIES") == 1 {
+        let pay = async |shop: Entities<Shop>| -> Result<_> { Ok(web::Json(shop.till("a").pay(Cents(100)).await?)) };
+        let sum = async |shop: Entities<Shop>| -> Result<_> { Ok(web::Json(shop.till("a").sum().await?)) };
+        let server = Server::entities::<Shop>("till", EntityOptions::new(1));
+        let server = server.routes(move |app| app.service(web::resource("/till").post(pay).get(sum)));
+        let (config, ()) = server.read_config(args, variables).expect("valid");
+        runtime.block_on(server.run_config(config, (), Some(log.lines())))
+    } else {
+        let pay = async |raft: RaftHandle<Till>| -> Result<_> { Ok(web::Json(raft.pay(Cents(100)).await?)) };
+        let sum = async |raft: RaftHandle<Till>| -> Result<_> { Ok(web::Json(raft.sum().await?)) };
+        let server = Server::new("till", |_| Ok(Till::default()));
+        let server = server.routes(move |app| app.service(web::resource("/till").post(pay).get(sum)));
+        let (config, ()) = server.read_config(args, variables).expect("valid");
+        runtime.block_on(server.run_config(config, (), Some(log.lines())))
+    };
+    outcome.expect("it runs until it is stopped");
+    true
+}
+
+struct Dev(ProcessCluster);
+
+impl Dev {
+    /// Starts three nodes, and pays 100.
+    fn with_payment(test: &'static str, variables: &[(&str, u32)]) -> Self {
+        let mut dev = Self(ProcessCluster::new(Program::test(test), ELECTION_TIMEOUT_MS).with_dev(3));
+        dev.start(variables);
+        assert_eq!(dev.sums(), ["0"; 3]);
+        let paid = dev.0.clients[0].send("POST", "/till", b"").expect("an answer");
+        assert_eq!(paid.status, 200, "{}", paid.text);
+        assert_eq!(dev.sums(), ["100"; 3]);
+        dev
+    }
+
+    fn start(&mut self, variables: &[(&str, u32)]) {
+        let process = &mut self.0.nodes[0];
+        process.variables.extend(variables.iter().map(|(name, value)| ((*name).to_owned(), value.to_string())));
+        process.restart();
+    }
+
+    fn sums(&self) -> Vec<String> {
+        self.0.clients.iter().map(|node| node.served("GET", "/till", "", &[]).text).collect()
+    }
+
+    fn printed(&self) -> String {
+        self.0.nodes[0].printed()
+    }
+
+    fn await_line(&self, text: &str) {
+        eventually(text, || self.printed().contains(text).then_some(()));
+    }
+}
+
+#[test]
+fn changed_rule_keeps_the_results_of_a_clean_stop() {
+    if serve() {
+        return;
+    }
+    let mut dev = Dev::with_payment("changed_rule_keeps_the_results_of_a_clean_stop", &[]);
+    dev.0.terminate(0);
+    dev.start(&[("BUILD", 1), ("FEE", 1)]);
+    assert_eq!(dev.sums(), ["100"; 3]);
+    assert!(!dev.printed().contains(FRESH_START), "{}", dev.printed());
+}
+
+#[test]
+fn changed_replay_is_accepted_with_a_warning() {
+    if serve() {
+        return;
+    }
+    let mut dev = Dev::with_payment("changed_replay_is_accepted_with_a_warning", &[]);
+    dev.0.terminate(0);
+    // This leaves what a crash after a state check leaves: the recorded states, but no state of a stop.
+    for node in 1..=3 {
+        fs::remove_file(dev.0.path(format!("data/{node}/snapshots/1/written-state-at-stop.tmp"))).expect("a file");
+    }
+    dev.start(&[("BUILD", 1), ("FEE", 1)]);
+    assert_eq!(dev.sums(), ["99"; 3]);
+    dev.await_line("the results of past commands have changed");
+    assert!(!dev.printed().contains(FRESH_START), "{}", dev.printed());
+}
+
+/// Only node 3 has stored the result of the payment, so the two others get 99, and would outvote it.
+fn take_the_stored_result(test: &'static str, variables: &[(&str, u32)], group: &str) {
+    let mut dev = Dev::with_payment(test, variables);
+    assert_eq!(dev.0.clients[2].served("POST", &format!("/raft/check{group}"), "", &[]).status, 200);
+    assert_eq!(dev.0.clients[2].served("POST", &format!("/raft/snapshot{group}"), "", &[]).status, 200);
+    dev.0.nodes[0].kill();
+    dev.start(&[("BUILD", 1), ("FEE", 1)]);
+    assert_eq!(dev.sums(), ["100"; 3]);
+    dev.await_line("now all have that of node 3");
+    let check = dev.0.clients[0].served("POST", &format!("/raft/check{group}"), "", &[]);
+    assert_eq!(check.json()["agree"], true, "{}", check.text);
+}
+
+#[test]
+fn nodes_take_the_state_with_the_most_stored_results() {
+    if !serve() {
+        take_the_stored_result("nodes_take_the_state_with_the_most_stored_results", &[], "");
+    }
+}
+
+#[test]
+fn shard_takes_the_state_with_the_most_stored_results() {
+    if !serve() {
+        take_the_stored_result("shard_takes_the_state_with_the_most_stored_results", &[("ENTITIES", 1)], "?group=2");
+    }
+}
+
+#[test]
+fn unreadable_data_stays_until_a_fresh_start_is_typed() {
+    if serve() {
+        return;
+    }
+    let mut dev = Dev::with_payment("unreadable_data_stays_until_a_fresh_start_is_typed", &[]);
+    dev.0.nodes[0].kill();
+    dev.start(&[("BUILD", 1), ("UNREADABLE", 1), ("TILL_FRESH", 1)]);
+    dev.await_line(FRESH_START);
+    let refusal = dev.0.clients[0].send("GET", "/till", b"").expect("an answer");
+    assert!(refusal.status == 503 && refusal.text.contains(FRESH_START), "{}", refusal.text);
+
+    dev.0.terminate(0);
+    dev.start(&[("UNREADABLE", 0)]);
+    assert_eq!(dev.sums(), ["100"; 3]);
+
+    dev.0.terminate(0);
+    let own_files = ["data/notes.txt", "data/1/notes.txt"].map(|name| dev.0.path(name));
+    own_files.iter().for_each(|path| fs::write(path, "mine").expect("a file"));
+    dev.0.nodes[0].set("--nodes", 1).args.push("--fresh".to_owned());
+    dev.0.clients.truncate(1);
+    dev.start(&[]);
+    assert_eq!(dev.sums(), ["0"]);
+    assert!(own_files.iter().all(|path| path.exists()));
+    assert!(!dev.0.path("data/2").exists() && !dev.0.path("data/3").exists());
+}
+
+#[test]
+fn fresh_start_spares_running_nodes_and_other_clusters() {
+    const TEST: &str = "fresh_start_spares_running_nodes_and_other_clusters";
+    if serve() {
+        return;
+    }
+    let mut dev = Dev::with_payment(TEST, &[]);
+    let mut other = ProcessCluster::new(Program::test(TEST), ELECTION_TIMEOUT_MS).with_dev(3);
+    let fresh = other.nodes[0].set("--data-dir", dev.0.path("data").display());
+    fresh.args.push("--fresh".to_owned());
+    fresh.restart();
+    assert!(!fresh.exited().success() && fresh.printed().contains("Locked"), "{}", fresh.printed());
+    dev.0.terminate(0);
+
+    let mut production = ProcessCluster::new(Program::test(TEST), ELECTION_TIMEOUT_MS).with_founders(1, "").elected();
+    production.terminate(0);
+    fs::rename(production.data_dir(0), dev.0.path("data/4")).expect("both are temporary directories");
+    fresh.restart();
+    assert!(!fresh.exited().success() && fresh.printed().contains("Foreign"), "{}", fresh.printed());
+    fs::rename(dev.0.path("data/4"), production.data_dir(0)).expect("it is still there");
+    assert!(production.data_dir(0).join("wal").exists());
+    dev.start(&[]);
+    assert_eq!(dev.sums(), ["100"; 3]);
+}
+
+#[test]
+fn every_answer_of_the_application_varies_by_origin_if_one_is_allowed() {
+    const TEST: &str = "every_answer_of_the_application_varies_by_origin_if_one_is_allowed";
+    if serve() {
+        return;
+    }
+    let mut dev = Dev(ProcessCluster::new(Program::test(TEST), ELECTION_TIMEOUT_MS).with_dev(1));
+    let count_vary = |dev: &Dev, target: &str, header: &str| {
+        let request = format!("{target} HTTP/1.1\r\nHost: localhost\r\n{header}Connection: close\r\n\r\n");
+        PendingResponse::send(&dev.0.clients[0], &request).answer().matches("vary: Origin").count()
+    };
+    dev.start(&[]);
+    dev.sums();
+    assert_eq!(count_vary(&dev, "GET /till", ""), 0);
+
+    dev.0.terminate(0);
+    dev.0.nodes[0].set("--allow-origin", "http://shop.test");
+    dev.start(&[]);
+    dev.sums();
+    for header in ["", "Origin: http://shop.test\r\n", "Origin: http://other.test\r\n"] {
+        for target in ["GET /till", "GET /missing", "PUT /till"] {
+            assert_eq!(count_vary(&dev, target, header), 1, "{target} {header}");
+        }
+        let preflight = format!("{header}Access-Control-Request-Method: PUT\r\n");
+        assert_eq!(count_vary(&dev, "OPTIONS /till", &preflight), 1, "{header}");
+    }
+}
