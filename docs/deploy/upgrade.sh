@@ -2,13 +2,34 @@
 # Replaces the pods of the StatefulSet raft-kv that do not run its present template. Arguments go to kubectl, such as -n shop.
 #
 # A pod goes only if raftctl can-stop agrees, because ready pods do not prove that every shard keeps its majority. The script
-# evicts the pod, so the PodDisruptionBudget has to agree too. It deletes only a pod that is not ready anyway; see may_delete. It can be
-# interrupted and run again.
+# evicts the pod, so the PodDisruptionBudget has to agree too. It deletes only a pod that is not ready anyway; see may_delete. It waits
+# while the new build has a halted member; see new_build_works. It can be interrupted and run again.
 #
 #   RAFTCTL_OPTIONS            options for raftctl inside the pods, such as --token-file FILE
 #   UPGRADE_SKIP_CAN_STOP=1    leaves the decision to the budget alone
 #   UPGRADE_TIMEOUT_SECONDS    when to give up; 3600 by default
 set -eu
+
+# Succeeds if no up-to-date pod has a halted member. A host of entities stays ready with one, because it cannot know whether its build is
+# the faulty one. Halted members of the other pods do not count, because they wait for their correction.
+new_build_works() {
+  new_pods=$(kubectl "$@" get pods -l "app=raft-kv,controller-revision-hash=$revision" -o jsonpath='{.items[*].metadata.name}') || return 1
+  for new_pod in $new_pods; do
+    own=$(kubectl "$@" exec "$new_pod" -c raft-kv -- raftctl ${RAFTCTL_OPTIONS:-} --json status) || return 1
+    case $own in
+      *'"group":'[0-9]*) groups=$(kubectl "$@" exec "$new_pod" -c raft-kv -- raftctl ${RAFTCTL_OPTIONS:-} --json groups) || return 1 ;;
+      # A rollback may start a release that has no such command.
+      *) groups= ;;
+    esac
+    # The status covers a single group, or the directory. A shard lists the hosts of its halted members as missing. A shard that is lost
+    # or has stopped is down with any of its builds, so it holds up no upgrade.
+    halt="\"cannot_apply\":[{]|\"missing\":[[]([0-9]+,)*$((${new_pod##*-} + 1))[],]"
+    if printf '%s\n' "$own" "$groups" | grep -Ev '"problem":"(lost|stopped)"' | grep -Eq "$halt"; then
+      echo "$new_pod is up to date, but one of its members has halted or is behind. See raftctl status and raftctl groups in that pod"
+      return 1
+    fi
+  done
+}
 
 # Succeeds if the cluster can do without the pod in $pod. A check that could not be made is a refusal.
 can_stop() {
@@ -25,14 +46,15 @@ can_stop() {
     *) return 0 ;;
   esac
   # The options are split into words on purpose. The pods are numbered from 0, the nodes from 1.
-  kubectl "$@" exec "${asked:-$pod}" -c raft-kv -- raftctl ${RAFTCTL_OPTIONS:-} can-stop $((${pod##*-} + 1))
+  kubectl "$@" exec "${asked:-$pod}" -c raft-kv -- raftctl ${RAFTCTL_OPTIONS:-} can-stop $((${pod##*-} + 1)) || return 1
+  new_build_works "$@"
 }
 
 # Succeeds if the pod in $pod may go without the budget, after can_stop has agreed. Halted nodes vote but are not ready, so the budget
 # would keep all of them from their correction. An up-to-date pod that is not ready stops this, because its build may be the fault.
 may_delete() {
   [ "${UPGRADE_SKIP_CAN_STOP:-}" != 1 ] || return 1
-  [ "$status" = true,False ] || return 1
+  [ "${status#*,}" != True ] || return 1
   pods=$(kubectl "$@" get pods -l "app=raft-kv,controller-revision-hash=$revision" -o jsonpath='{range .items[*]}{.metadata.name} {.status.conditions[?(@.type=="Ready")].status}{"\n"}{end}') || return 1
   [ "$(echo "$pods" | grep -c ' True$')" = "${updated:-0}" ]
 }

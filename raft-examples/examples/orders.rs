@@ -67,7 +67,7 @@ async fn charge(url: String, job: Job<shop::Charge>) -> Result<bool, Retry> {
         Ok(Err(_)) | Err(_) => None,
     };
     tracing::warn!(order = ?job.key, job.attempt, ?outcome, "a payment has failed, and will be tried again");
-    Err(retry_after.map_or(Retry, |seconds| job.retry.all_after(Duration::from_secs(seconds))))
+    Err(retry_after.map_or(Retry, |seconds: u64| job.retry.all_after(Duration::from_secs(seconds.clamp(1, 3600)))))
 }
 
 #[derive(serde::Deserialize)]

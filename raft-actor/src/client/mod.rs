@@ -377,12 +377,12 @@ impl RequestError for WriteError {
             | Self::SessionExpired {}
             | Self::TooManyKeys {}
             | Self::KeysNeedUpgrade {}
-            | Self::CannotApply { .. }
             | Self::Unknown {} => true,
             Self::ShuttingDown {}
             | Self::NodeStopped { .. }
             | Self::BadRequest { .. }
             | Self::TooLarge { .. }
+            | Self::CannotApply { .. }
             | Self::NotLeading { .. }
             | Self::UnsafeRetry {}
             | Self::KeyReused {}
@@ -407,9 +407,11 @@ impl RequestError for ReadError {
         match self {
             // A node that is no member may wait to be added.
             Self::NoLeader { .. } | Self::Overloaded {} | Self::TimedOut {} | Self::TooManyWaiters { .. } => true,
-            // The member serves again after a repair or a snapshot.
-            Self::CannotApply { .. } => true,
-            Self::ShuttingDown {} | Self::NodeStopped { .. } | Self::BadRequest {} | Self::QueryPanicked {} => false,
+            Self::ShuttingDown {}
+            | Self::NodeStopped { .. }
+            | Self::BadRequest {}
+            | Self::CannotApply { .. }
+            | Self::QueryPanicked {} => false,
         }
     }
 

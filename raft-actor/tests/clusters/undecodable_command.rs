@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use raft_actor::client::RequestError;
 use raft_actor::consensus::{Configuration, Entry, HardState, LogIndex, LogPosition, LogWrite, Payload, Term};
 use raft_actor::log_storage::{GroupWrite, LogStorage, MemoryLog};
 use raft_actor::transport::LocalNetwork;
@@ -42,8 +43,10 @@ async fn node_unable_to_apply_fails_callers_at_once() {
     for _ in 0..40 {
         let error = host.write(note.clone()).await.expect_err("nothing is applied here");
         assert!(matches!(error, WriteError::CannotApply { index, .. } if index == LogIndex::new(2)), "{error}");
+        assert!(!error.is_temporary(), "a program's retry loop has to end");
         let error = host.read(()).await.expect_err("the state is out of date");
         assert!(matches!(error, ReadError::CannotApply { .. }), "{error}");
+        assert!(!error.is_temporary(), "a program's retry loop has to end");
     }
     host.watch().wait_for(|status| status.leader_id.is_none()).await.expect("it runs");
     let error = host.write(note).await.expect_err("nothing is applied here");

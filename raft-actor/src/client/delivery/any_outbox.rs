@@ -10,7 +10,7 @@ use futures_core::future::BoxFuture;
 
 use super::host::{DeliveryHost, HostedJob};
 use super::worker::{Attempt, Worker};
-use crate::callers::WriteError;
+use crate::callers::{ReadError, WriteError};
 use crate::client::waiting_read::encode_query;
 use crate::client::{RaftClient, RequestError};
 use crate::collections::{AskOutbox, Delivery, OutboxStatus, OutboxStep};
@@ -19,19 +19,23 @@ use crate::messages::{HandlesCommand, HandlesQuery};
 
 /// The error of any client.
 pub(super) struct Failed {
+    /// Whether the delivery should try again. It also outlasts a halt of its member, which a repair or a snapshot can end.
     pub(super) is_temporary: bool,
     pub(super) error: Box<dyn Error + Send + Sync>,
 }
 
 impl Failed {
-    /// Returns whether a write has failed because the client's member has halted, and no other member has taken it.
+    /// Returns whether the request has failed because the client's member has halted.
     pub(super) fn is_halt(&self) -> bool {
         matches!(self.error.downcast_ref(), Some(WriteError::CannotApply { .. }))
+            || matches!(self.error.downcast_ref(), Some(ReadError::CannotApply { .. }))
     }
 }
 
 fn erase(error: impl RequestError) -> Failed {
-    Failed { is_temporary: error.is_temporary(), error: Box::new(error) }
+    let mut failed = Failed { is_temporary: error.is_temporary(), error: Box::new(error) };
+    failed.is_temporary |= failed.is_halt();
+    failed
 }
 
 /// A message that belongs to this worker for a while.

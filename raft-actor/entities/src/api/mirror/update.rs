@@ -41,6 +41,7 @@ pub struct MirrorUpdate<C> {
     /// The number to store with each row of this update. Each scan has its own, which fits a `BIGINT`. It is 0 outside of a scan.
     pub scan_id: u64,
     /// Whether this is the last update of a scan. After its events, delete the rows of the shard that have another `scan_id`.
+    /// In SQL, declare that column `NOT NULL DEFAULT 0`, because `<>` matches no row with `NULL`.
     pub ends_scan: bool,
     /// The events in their order, each with the key of its entity.
     pub events: Vec<(String, C)>,

@@ -41,7 +41,8 @@ pub(super) fn explain(halt: Halt) -> &'static str {
 /// Returns whether a member that does not work, in a shard that serves, should make its host unready.
 ///
 /// A corrected leader halts the members of all older builds at once, and so does a repair. Their hosts still serve all calls, and the
-/// upgrade has to go on. But a build that cannot get through the log at its start is unready, so that its upgrade goes no further.
+/// upgrade has to go on. A host cannot know whether its build is the old or the new one, so a new build that panics stays ready too, and
+/// `docs/deploy/upgrade.sh` has to stop its upgrade. A build that meets an unknown command at its start is unready.
 fn is_fault_of_host(member: &MemberReport, share: Share) -> bool {
     match member.halt() {
         Some(Halt::Panicked | Halt::AwaitsRepair) => false,
