@@ -71,7 +71,7 @@ pub const SQL_FUNCTIONS: u32 = 5;
 pub const ORDERED_CALLS: u32 = 5;
 
 /// Since 0.1.5. A SQLite function that panics in a [supervised](crate::HostBuilder::supervised) program fails only its call, and a call
-/// that comes before its migration leaves its idempotency key unused. A call is refused if its rows follow the order of a hash table, and
+/// that comes before its migration leaves its idempotency key unused. A function can parse JSON from its rows, and
 /// a function that frees space has the limit of a deletion.
 pub const FAILED_FUNCTIONS: u32 = 6;
 

@@ -2,27 +2,28 @@
 //!
 //! The log has the name of a function, and not its code. So if a function misses a column of a pending migration, a member that lacks
 //! that migration has other code, which may succeed. The leader's note says how many migrations the leader lists, and whether a connected
-//! member may list fewer. A member whose function misses the schema compares that with its own list:
+//! member lists fewer. A function may have missed the schema if a statement does not compile, if rows do not parse, or if it panics. Its
+//! member then compares the note with its own list:
 //!
 //! | this member lists | it |
 //! |---|---|
-//! | no pending migration | refuses the call, whose code is wrong in any build |
-//! | the leader's pending migrations, as all connected members do | refuses the call, as they all do |
-//! | any other pending migrations, or the leader has seen an older build | halts, and takes the snapshot of a member that has applied the call |
+//! | no pending migration | keeps the outcome, because no migration can be the reason |
+//! | the leader's pending migrations, as all connected members do | keeps the outcome, as they all do |
+//! | any other pending migrations, or the leader has seen an older build | rolls back, halts, and takes the snapshot of a member that has applied the call |
 //!
-//! **Progress.** The last case always has a member with an older build, unless that is upgraded before it applies the call. All members
-//! then halt at the same entry, notice that, and refuse it.
+//! **Absent members.** In the second case, a stopped member may return with the older build. The log does not tell it which calls the
+//! others have refused. So it runs no call under a note that does not count it, and takes a snapshot instead. Version 0.1.4 lacks that
+//! rule, so the first such refusal also replaces the log by a snapshot.
 //!
-//! **Absent members.** In the second case, a stopped member may return with the older build, and apply the refused call. So the first such
-//! refusal replaces the log by a snapshot, and is stored in the settings. An older build that finds it there runs no call which was meant
-//! for the newer builds alone, and takes a snapshot instead.
+//! **Progress.** By the note, some member runs each call: an older one if the note counts one, and otherwise the leader. If those get
+//! another build before they apply the call, all members halt at the same entry. They notice that, and keep the outcome of their own code.
 
 use raft_actor::extension::Rollback;
 use raft_actor::state_machine::MachineStart;
 use raft_actor::{ApplyContext, revision};
 
 use crate::errors::Cause;
-use crate::settings::{KnownBuilds, Note};
+use crate::settings::{KnownBuilds, Note, Settings};
 use crate::{SqlError, Sqlite, Statement, calls, old_rules};
 
 /// Returns whether all connected members list this many migrations, by the leader's note.
@@ -31,8 +32,8 @@ fn is_shared_by_all(listed: usize, builds: Option<KnownBuilds>) -> bool {
 }
 
 /// Returns whether all members that were connected to the leader list more than this many migrations.
-fn is_older_than_all(listed: usize, builds: Option<KnownBuilds>) -> bool {
-    builds.is_some_and(|builds| builds.migrations > listed && !builds.has_older_build)
+fn is_older_than_all(listed: usize, builds: KnownBuilds) -> bool {
+    builds.migrations > listed && !builds.has_older_build
 }
 
 impl Sqlite {
@@ -46,8 +47,7 @@ impl Sqlite {
             calls.any(|(name, _)| since.get(name).is_none_or(|since| *since > version))
         });
         start.set_note_beside_older_builds(self.encode_note(true));
-        let mut listed = self.writer.functions.by_name.values();
-        if listed.any(|function| self.is_supervised || function.only_deletes()) {
+        if !self.own.engine.functions.is_empty() {
             start.need_revision(revision::FAILED_FUNCTIONS);
         }
     }
@@ -89,14 +89,34 @@ impl Sqlite {
         }
     }
 
-    /// Returns why this member must not run the calls among these statements, if the newer builds may have refused them.
-    pub(crate) fn find_call_of_newer_builds(&self, statements: &[Statement]) -> Option<String> {
-        let settings = self.settings.as_ref()?;
+    /// Halts at a call that the newer builds may have refused, and returns the reason.
+    pub(crate) fn halt_at_call_of_newer_builds(
+        &mut self,
+        ctx: &mut ApplyContext<'_>,
+        statements: &[Statement],
+    ) -> Option<String> {
+        let listed = self.own.migrations.len();
+        let builds = self.settings.as_mut()?.builds.as_mut().filter(|builds| is_older_than_all(listed, **builds))?;
         let (name, _) = statements.iter().find_map(Statement::as_call)?;
-        let has_refused_early_call = settings.early_call_at == Some(self.applied_migrations);
-        (has_refused_early_call && is_older_than_all(self.own.migrations.len(), settings.builds)).then(|| {
-            format!("the other members may have refused {name}, because it needs a migration that this build lacks")
-        })
+        if !ctx.nesting.may_await_snapshot() {
+            // No member has the note's build any more, so the further calls under this note need not wait either.
+            builds.has_older_build = true;
+            self.has_unwritten_settings = true;
+            return None;
+        }
+        let reason = format!("the members that list migration {} may have refused {name}", builds.migrations);
+        ctx.nesting.halt_until_snapshot(reason.clone());
+        Some(reason)
+    }
+
+    fn has_pending_migration(&self) -> bool {
+        self.own.migrations.len() > self.applied_migrations
+    }
+
+    /// Returns whether a function of this build may need a migration that another member's function does not need.
+    pub(crate) fn may_differ_from_other_builds(&self) -> bool {
+        let is_mixed = |settings: &Settings| !is_shared_by_all(self.own.migrations.len(), settings.builds);
+        self.has_pending_migration() && self.settings.as_ref().is_some_and(is_mixed)
     }
 
     /// Tells the framework what a refusal means, and returns the error for the caller.
@@ -105,16 +125,16 @@ impl Sqlite {
         let refusal = self.readers.explain(refusal);
         ctx.nesting.report_rollback(cause.map(|cause| match cause {
             Cause::StatementMissesSchema | Cause::FunctionMissesSchema => Rollback::TooEarly,
-            Cause::Panic { .. } => Rollback::Panicked,
+            Cause::Panic => Rollback::Panicked,
         }));
-        let listed = self.own.migrations.len();
-        let misses_schema = matches!(cause, Some(Cause::FunctionMissesSchema | Cause::Panic { misses_schema: true }));
-        let may_need_migration = misses_schema && listed > self.applied_migrations;
+        let may_miss_schema = matches!(cause, Some(Cause::FunctionMissesSchema | Cause::Panic));
+        let may_need_migration = may_miss_schema && self.has_pending_migration();
+        let may_differ = self.may_differ_from_other_builds();
         let Some(settings) = self.settings.as_mut().filter(|_| may_need_migration) else { return refusal };
-        if !is_shared_by_all(listed, settings.builds) {
+        if may_differ {
             let next = self.applied_migrations + 1;
             ctx.nesting.halt_until_snapshot(format!(
-                "a function does not fit the tables before migration {next}, and has to test db.version() ({refusal})"
+                "a function may not fit the tables before migration {next}, and then has to test db.version() ({refusal})"
             ));
         } else if settings.early_call_at != Some(self.applied_migrations) {
             settings.early_call_at = Some(self.applied_migrations);

@@ -18,6 +18,7 @@ use rusqlite::{Connection, Result, ffi};
 use crate::connection::{GuardedConnection, RESULT_BYTES_MAX};
 use crate::errors::{Cause, SqlError, error, unless_refused};
 use crate::functions::BYTES_PER_STEP;
+use crate::rows::JsonTexts;
 use crate::{Rows, Statement, Value};
 
 /// What each statement of a function counts beyond its steps, so that a loop of short ones ends too.
@@ -31,7 +32,6 @@ pub(crate) type Returned = Result<Result<Bytes, Bytes>, Malformed>;
 /// A function without its types.
 pub(crate) trait Callable: Send + Sync + std::panic::RefUnwindSafe {
     fn since(&self) -> u32;
-    fn only_deletes(&self) -> bool;
     /// Searches the type of the arguments, which is slow.
     fn hash_table(&self) -> Option<&'static str>;
     fn takes(&self, arguments: &[u8]) -> bool;
@@ -52,6 +52,7 @@ pub struct Transaction<'a> {
     late_statements: u32,
     /// Whether the function could not parse some rows.
     has_misfit: Arc<AtomicBool>,
+    json: JsonTexts,
 }
 
 /// Unwinds a function that ignores the end of its transaction.
@@ -80,7 +81,7 @@ impl Transaction<'_> {
             ..SqlError::of(error)
         };
         match result {
-            Ok(Ok(rows)) => Ok(Rows { has_misfit: Some(Arc::clone(&self.has_misfit)), ..rows }),
+            Ok(Ok(rows)) => Ok(Rows { has_misfit: Some(Arc::clone(&self.has_misfit)), json: self.json, ..rows }),
             Ok(Err(error)) => Err(describe(&error)),
             Err(error) => {
                 let refusal = describe(&error);
@@ -108,6 +109,9 @@ pub(crate) struct Functions {
     pub(crate) by_name: Arc<BTreeMap<&'static str, Arc<dyn Callable>>>,
     /// Whether a panic fails only its call.
     pub(crate) undoes_panics: bool,
+    /// Whether a call fails if its function could not parse some rows, even if the function has gone on.
+    pub(crate) refuses_misfits: bool,
+    pub(crate) json: JsonTexts,
 }
 
 impl Functions {
@@ -133,8 +137,16 @@ impl Functions {
         let function = self.by_name.get(name).ok_or_else(|| error(ffi::SQLITE_ERROR, unknown(name, "this build")))?;
         let version = version_of(&connection.db)?;
         let has_misfit = Arc::default();
-        let mut transaction =
-            Transaction { connection, run, version, statements: 0, ended: None, late_statements: 0, has_misfit };
+        let mut transaction = Transaction {
+            connection,
+            run,
+            version,
+            statements: 0,
+            ended: None,
+            late_statements: 0,
+            has_misfit,
+            json: self.json,
+        };
         // The framework logs the panics of a supervised program.
         let returned = catch_unwind(AssertUnwindSafe(|| function.call(&mut transaction, arguments)));
         let misses_schema = transaction.has_misfit.load(Relaxed);
@@ -151,7 +163,7 @@ impl Functions {
             Ok(returned) => returned,
             Err(panic) if !self.undoes_panics => resume_unwind(panic),
             Err(_) => {
-                connection.hooks.lock().details.cause = Some(Cause::Panic { misses_schema });
+                connection.hooks.lock().details.cause = Some(Cause::Panic);
                 return Err(error(ffi::SQLITE_CONSTRAINT_FUNCTION, format!("the function {name} has panicked")));
             }
         };
@@ -162,9 +174,18 @@ impl Functions {
             Ok(Ok(value) | Err(value)) if value.len() > RESULT_BYTES_MAX => {
                 Err(error(ffi::SQLITE_TOOBIG, format!("the result of the function {name} takes more than 16 MiB")))
             }
+            Ok(Ok(_)) if misses_schema && self.refuses_misfits => {
+                Err(error(ffi::SQLITE_MISMATCH, format!("the function {name} could not parse some rows")))
+            }
             Ok(Ok(blob)) => {
                 let rows = vec![vec![Value::Blob { blob }]];
-                Ok(Rows { columns: vec!["result".to_owned()], rows, changed: 0, has_misfit: None })
+                Ok(Rows {
+                    columns: vec!["result".to_owned()],
+                    rows,
+                    changed: 0,
+                    has_misfit: None,
+                    json: JsonTexts::Parsed,
+                })
             }
             Ok(Err(returned)) => {
                 connection.hooks.lock().details.returned = Some(returned);

@@ -14,8 +14,8 @@ use rusqlite::{Batch, Connection, ErrorCode, OpenFlags, Result, ffi};
 use crate::errors::{ErrorDetails, error, may_be_local, refusal, unless_refused};
 use crate::functions::Inputs;
 use crate::guard::{Guard, Mode, StatementFacts};
-use crate::hash_order::GivenIds;
 use crate::large_values::{LargeValues, RUNNING};
+use crate::rows::JsonTexts;
 use crate::{Rows, Statement, Value, catalog, math};
 
 /// Maximum size of the rows that a command or a query returns. They travel in one message.
@@ -41,7 +41,6 @@ pub(crate) struct Hooks {
     /// How many more rows the statements may change, if they have a limit. It is negative once they have exceeded that.
     pub(crate) rows_left: Option<i64>,
     pub(crate) details: ErrorDetails,
-    pub(crate) given_ids: GivenIds,
     pub(crate) caller: Option<ReadCaller>,
     /// The tables that hold the largest rowid without `AUTOINCREMENT`, and those in which a statement has written it.
     pub(crate) full_tables: BTreeSet<String>,
@@ -184,6 +183,7 @@ impl GuardedConnection {
             rows,
             changed: if self.db.total_changes() == changed_before { 0 } else { self.db.changes() },
             has_misfit: None,
+            json: JsonTexts::Parsed,
         })
     }
 

@@ -32,8 +32,8 @@ pub(crate) enum Cause {
     StatementMissesSchema,
     /// A statement of a function does not fit the tables, or its rows do not fit the function's type. Another build may run other code.
     FunctionMissesSchema,
-    /// A function has panicked, perhaps because it has missed the schema.
-    Panic { misses_schema: bool },
+    /// A function has panicked, perhaps because it has missed the schema, as with an index past the end of a row.
+    Panic,
 }
 
 impl fmt::Display for SqlError {

@@ -29,7 +29,6 @@ mod errors;
 mod exchange;
 mod functions;
 mod guard;
-mod hash_order;
 mod large_values;
 mod machine;
 mod math;

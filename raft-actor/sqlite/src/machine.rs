@@ -26,6 +26,7 @@ use crate::old_rules::{self, RuleSet};
 use crate::preambles::{check_keys, create, millis, unix_ms};
 use crate::purge::PurgeState;
 use crate::readers::Readers;
+use crate::rows::JsonTexts;
 use crate::rules::Transaction;
 use crate::settings::{Note, Settings, applied_migrations};
 use crate::space::Space;
@@ -63,8 +64,6 @@ pub struct Sqlite {
     pub(crate) has_unwritten_settings: bool,
     pub(crate) applied_migrations: usize,
     pub(crate) is_supervised: bool,
-    /// The functions whose arguments have a hash table.
-    unordered_functions: Vec<&'static str>,
     /// Each snapshot or digest in progress has a clone.
     pub(crate) frozen: Arc<()>,
     /// The writer's generation when the readers were renewed.
@@ -125,7 +124,6 @@ impl Sqlite {
             has_unwritten_settings: false,
             applied_migrations: 0,
             is_supervised: false,
-            unordered_functions: Vec::new(),
             frozen: Arc::default(),
             readers_generation: 0,
             commits: 0,
@@ -192,10 +190,10 @@ impl Sqlite {
     fn add_function(&mut self, name: &'static str, function: Arc<dyn Callable>) {
         if let Some(table) = function.hash_table() {
             tracing::warn!(
-                "the function {name} takes {table}, whose order differs between members. If it goes through the entries, let it take a \
-                 BTreeMap or a BTreeSet"
+                "the function {name} takes {table}, whose order differs between members. If its writes or its result depend on that order, \
+                 the members diverge. Another order is a changed rule, so add a function with another name that takes a BTreeMap or a \
+                 BTreeSet, and tie it to a new migration; see docs/guide/DATABASES.md#adding-or-changing-a-function"
             );
-            self.unordered_functions.push(name);
         }
         Arc::make_mut(&mut self.writer.functions.by_name).insert(name, function);
         self.readers.set_functions(self.writer.functions.clone());
@@ -277,6 +275,8 @@ impl Sqlite {
         self.writer.revision = ctx.revision();
         let has_failed_functions = old_rules::has_failed_functions(ctx.revision());
         self.writer.functions.undoes_panics = self.is_supervised && has_failed_functions;
+        self.writer.functions.refuses_misfits = self.may_differ_from_other_builds() && ctx.nesting.may_await_snapshot();
+        self.writer.functions.json = if has_failed_functions { JsonTexts::Parsed } else { JsonTexts::Kept };
         let rules = RuleSet::of(ctx.revision());
         let of_tests = Settings::default();
         let settings = self.settings.as_ref().unwrap_or(&of_tests);
@@ -292,8 +292,6 @@ impl Sqlite {
         let is_old_database = !rules.has_settings() && settings.is_provisional;
         let is_deletion = || Self::frees_space(&statements) && (has_failed_functions || !has_call);
         let scarce_bytes = settings.scarce_bytes.filter(|_| is_deletion());
-        let mut called = statements.iter().filter_map(Statement::as_call).map(|(name, _)| name);
-        let unordered = called.find(|name| has_failed_functions && self.unordered_functions.contains(name));
         let work = |transaction: &mut Transaction<'_>| {
             if let Some(free_bytes) = scarce_bytes {
                 return transaction.delete_within(free_bytes, &statements);
@@ -305,10 +303,7 @@ impl Sqlite {
         };
         let results = match self.extend_batch(plan, &work)? {
             Some(results) => results,
-            None => match unordered {
-                Some(function) => self.writer.transact_in_any_order(plan, function, &work)?,
-                None => self.writer.transact(plan, &work)?,
-            },
+            None => self.writer.transact(plan, &work)?,
         };
         if is_old_database {
             self.settings = None;
@@ -472,10 +467,9 @@ impl StateMachine for Sqlite {
             .inspect_err(|reason| ctx.nesting.halt_at_unknown_command(reason.clone()));
         // The command of an enclosing state machine may apply further statements after a refusal.
         ctx.nesting.report_rollback(None);
-        let of_newer_builds = || self.find_call_of_newer_builds(&statements);
         let refusal = match judged {
             Ok(Some(reason)) | Err(reason) => Some(reason),
-            Ok(None) => of_newer_builds().inspect(|reason| ctx.nesting.halt_until_snapshot(reason.clone())),
+            Ok(None) => self.halt_at_call_of_newer_builds(ctx, &statements),
         };
         if let Some(reason) = refusal {
             ctx.nesting.report_rollback(Some(Rollback::TooEarly));

@@ -24,6 +24,17 @@ pub struct Rows {
     /// Tells the function that has read these rows that they do not fit its type, as when `SELECT *` lacks a new column.
     #[serde(skip)]
     pub(crate) has_misfit: Option<Arc<AtomicBool>>,
+    #[serde(skip)]
+    pub(crate) json: JsonTexts,
+}
+
+/// What [`Rows::parse`] does with a text where it needs a list, a map, a struct or a variant with content.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum JsonTexts {
+    #[default]
+    Parsed,
+    /// It stays a text, as in version 0.1.4. A command's function keeps that rule before revision 6.
+    Kept,
 }
 
 impl PartialEq for Rows {
@@ -34,7 +45,7 @@ impl PartialEq for Rows {
 
 impl fmt::Debug for Rows {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { columns, rows, changed, has_misfit: _ } = self;
+        let Self { columns, rows, changed, has_misfit: _, json: _ } = self;
         f.debug_struct("Rows").field("columns", columns).field("rows", rows).field("changed", changed).finish()
     }
 }
@@ -45,6 +56,7 @@ impl Rows {
     ///
     /// `NULL` needs an `Option`. An integer can become a `bool`, a text the variant of an enum, and a blob a `Vec<u8>`. A text of JSON,
     /// as [`Value::of`] writes it, can become a list, a map or a struct. If it is the only column, put its type into a tuple: `(Vec<String>,)`.
+    /// In the function of a command, that needs [revision 6](raft_actor::revision::FAILED_FUNCTIONS).
     ///
     /// # Errors
     /// If a row does not fit. The error names the row and the column, and has the code `SQLITE_MISMATCH` (20).
@@ -61,7 +73,7 @@ impl Rows {
     }
 
     fn parse_row<'a, T: Deserialize<'a>>(&'a self, number: usize) -> Result<T, SqlError> {
-        let columns = Columns { left: self.columns.iter().zip(&self.rows[number]), next: None };
+        let columns = Columns { left: self.columns.iter().zip(&self.rows[number]), next: None, json: self.json };
         T::deserialize(columns).map_err(|error| self.mismatch(number, &error))
     }
 
@@ -78,20 +90,25 @@ struct Columns<'a> {
     left: std::iter::Zip<std::slice::Iter<'a, String>, std::slice::Iter<'a, Value>>,
     /// The column whose name has just been read.
     next: Option<(&'a String, &'a Value)>,
+    json: JsonTexts,
 }
 
 impl<'a> Columns<'a> {
     fn only_one(mut self) -> Result<Cell<'a>, Error> {
         match (self.left.len(), self.left.next()) {
-            (1, Some((_, value))) => Ok(Cell(value)),
+            (1, Some((_, value))) => Ok(Cell(value, self.json)),
             (count, _) => Err(Error::custom(format!("it has {count} columns, which need a struct or a tuple"))),
         }
     }
 }
 
-fn read_column<'a, S: DeserializeSeed<'a>>(seed: S, (name, value): (&String, &'a Value)) -> Result<S::Value, Error> {
+fn read_column<'a, S: DeserializeSeed<'a>>(
+    seed: S,
+    (name, value): (&String, &'a Value),
+    json: JsonTexts,
+) -> Result<S::Value, Error> {
     let advice = if *value == Value::Null { "; NULL needs an Option" } else { "" };
-    seed.deserialize(Cell(value)).map_err(|error| Error::custom(format!("column {name}: {error}{advice}")))
+    seed.deserialize(Cell(value, json)).map_err(|error| Error::custom(format!("column {name}: {error}{advice}")))
 }
 
 impl<'a> de::MapAccess<'a> for Columns<'a> {
@@ -103,7 +120,7 @@ impl<'a> de::MapAccess<'a> for Columns<'a> {
     }
 
     fn next_value_seed<S: DeserializeSeed<'a>>(&mut self, seed: S) -> Result<S::Value, Error> {
-        read_column(seed, self.next.take().ok_or_else(|| Error::custom("a value was read before its name"))?)
+        read_column(seed, self.next.take().ok_or_else(|| Error::custom("a value was read before its name"))?, self.json)
     }
 }
 
@@ -111,7 +128,7 @@ impl<'a> de::SeqAccess<'a> for Columns<'a> {
     type Error = Error;
 
     fn next_element_seed<S: DeserializeSeed<'a>>(&mut self, seed: S) -> Result<Option<S::Value>, Error> {
-        self.left.next().map(|column| read_column(seed, column)).transpose()
+        self.left.next().map(|column| read_column(seed, column, self.json)).transpose()
     }
 }
 
@@ -168,7 +185,15 @@ impl<'a> Deserializer<'a> for Columns<'a> {
 }
 
 /// The value of one column.
-struct Cell<'a>(&'a Value);
+struct Cell<'a>(&'a Value, JsonTexts);
+
+impl<'a> Cell<'a> {
+    /// Returns the text, if this is one that may be read as JSON.
+    fn json(&self) -> Option<&'a str> {
+        let Value::Text(text) = self.0 else { return None };
+        (self.1 == JsonTexts::Parsed).then_some(text)
+    }
+}
 
 type Json<'a> = serde_json::Deserializer<serde_json::de::StrRead<'a>>;
 
@@ -228,15 +253,15 @@ impl<'a> Deserializer<'a> for Cell<'a> {
     }
 
     fn deserialize_seq<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
-        match self.0 {
-            Value::Blob { blob } => SeqDeserializer::new(blob.iter().copied()).deserialize_any(visitor),
-            Value::Text(text) => read_json(text, |json| json.deserialize_seq(visitor)),
-            Value::Null | Value::Integer(_) | Value::Real(_) => self.deserialize_any(visitor),
+        if let Some(text) = self.json() {
+            return read_json(text, |json| json.deserialize_seq(visitor));
         }
+        let Value::Blob { blob } = self.0 else { return self.deserialize_any(visitor) };
+        SeqDeserializer::new(blob.iter().copied()).deserialize_any(visitor)
     }
 
     fn deserialize_map<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
-        let Value::Text(text) = self.0 else { return self.deserialize_any(visitor) };
+        let Some(text) = self.json() else { return self.deserialize_any(visitor) };
         read_json(text, |json| json.deserialize_map(visitor))
     }
 
@@ -245,7 +270,10 @@ impl<'a> Deserializer<'a> for Cell<'a> {
     }
 
     fn deserialize_tuple_struct<V: Visitor<'a>>(self, _: &str, _: usize, visitor: V) -> Result<V::Value, Error> {
-        self.deserialize_seq(visitor)
+        match self.1 {
+            JsonTexts::Parsed => self.deserialize_seq(visitor),
+            JsonTexts::Kept => self.deserialize_any(visitor),
+        }
     }
 
     fn deserialize_tuple<V: Visitor<'a>>(self, _: usize, visitor: V) -> Result<V::Value, Error> {
@@ -264,7 +292,7 @@ impl<'a> Deserializer<'a> for Cell<'a> {
     ) -> Result<V::Value, Error> {
         let Value::Text(text) = self.0 else { return self.deserialize_any(visitor) };
         let has_content = text.starts_with('{') && !variants.contains(&text.as_str());
-        if has_content {
+        if has_content && self.1 == JsonTexts::Parsed {
             return read_json(text, |json| json.deserialize_enum(name, variants, visitor));
         }
         visitor.visit_enum(text.as_str().into_deserializer())

@@ -166,13 +166,7 @@ impl<'a> Transaction<'a> {
             ));
         }
         self.result_bytes = 0;
-        let rowid_before = self.db().last_insert_rowid();
-        let rows = self.run(Mode::Command, prepared, facts);
-        let rowid = self.db().last_insert_rowid();
-        if rowid != rowid_before {
-            self.connection.hooks.lock().given_ids.add(statement, rowid);
-        }
-        rows.map(Ok).or_else(|error| {
+        self.run(Mode::Command, prepared, facts).map(Ok).or_else(|error| {
             let is_harmless = error.sqlite_error_code() == Some(ErrorCode::ConstraintViolation)
                 && !changes_schema
                 && !self.db().is_autocommit()

@@ -72,10 +72,6 @@ where
         self.since
     }
 
-    fn only_deletes(&self) -> bool {
-        self.frees_space
-    }
-
     fn hash_table(&self) -> Option<&'static str> {
         hash_table_within::<A>()
     }

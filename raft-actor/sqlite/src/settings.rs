@@ -71,7 +71,7 @@ pub(crate) struct Note {
     #[serde(default)]
     pub(crate) flags: Vec<String>,
     pub(crate) migrations: Vec<String>,
-    /// Whether a member that is connected to the leader may lack one of these migrations.
+    /// Whether a member that is connected to the leader lacks one of these migrations.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_older_build: bool,
 }

@@ -25,7 +25,6 @@ use crate::connection::GuardedConnection;
 use crate::errors::{ErrorDetails, Failure, SqlError, error, shows_damage};
 use crate::functions::{self, Inputs, Moment};
 use crate::guard::is_part_of;
-use crate::hash_order::GivenIds;
 use crate::large_values::LargeValues;
 use crate::old_rules::{self, RuleSet};
 use crate::rules::{self, Transaction};
@@ -68,8 +67,6 @@ pub(crate) struct Writer {
     /// The revision of the next transaction.
     pub(crate) revision: u32,
     pub(crate) functions: Functions,
-    /// Whether the next transactions record their [`GivenIds`].
-    pub(crate) watches_ids: bool,
     /// Number of times that the connection was opened again.
     pub(crate) generation: u64,
     wal_bytes_to_wait: u64,
@@ -145,7 +142,6 @@ impl Writer {
             setup,
             revision: 0,
             functions: Functions::default(),
-            watches_ids: false,
             generation: 0,
             wal_bytes_to_wait: WAL_BYTES_TO_WAIT,
         })
@@ -298,17 +294,6 @@ impl Writer {
         }
     }
 
-    /// Returns the ids that the functions of the last transaction have given to new rows.
-    pub(crate) fn given_ids(&self) -> GivenIds {
-        self.open.connection.hooks.lock().given_ids
-    }
-
-    /// Rolls back a transaction that has succeeded.
-    pub(crate) fn undo(&mut self) -> Result<()> {
-        self.open.connection.roll_back()?;
-        self.reopen_if_stale()
-    }
-
     /// Returns whether a further transaction could run within the open one as it would after a commit.
     pub(crate) fn can_extend(&self) -> bool {
         let is_plain = !self.open.is_stale && !self.open.may_defer_keys && !self.setup.rules.keeps_connection();
@@ -348,7 +333,6 @@ impl Writer {
         hooks.guard.are_keys_off = plan.are_keys_off;
         (hooks.tables_at_largest_rowid, hooks.rows_after_clock, hooks.details) = Default::default();
         hooks.guard.has_used_savepoint = false;
-        hooks.given_ids = GivenIds::new(self.watches_ids);
         hooks.large_values = large_values;
         drop(hooks);
         let db = &connection.db;

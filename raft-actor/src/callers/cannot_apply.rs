@@ -37,7 +37,7 @@ pub enum CannotApplyCause {
     AwaitsRepair,
     /// It is [supervised](crate::HostBuilder::supervised), and a handler has panicked that the leader has not marked as failed.
     Panicked,
-    /// Its build needs a pending migration for a command that another build may apply. It waits for the snapshot of such a member.
+    /// A migration is pending, and another build may apply a command in another way. It waits for the snapshot of such a member.
     AwaitsSnapshot,
 }
 

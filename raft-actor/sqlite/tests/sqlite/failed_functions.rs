@@ -1,15 +1,18 @@
-//! Functions that panic, or that depend on the order of a hash table.
+//! Functions that panic, or that need another rule of revision 6.
 
-#![allow(clippy::disallowed_types, reason = "these tests make that mistake")]
+#![allow(clippy::disallowed_types, reason = "a function may take a hash table if it sorts the entries")]
 
 use std::collections::HashMap;
 use std::path::Path;
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
+use raft_actor::messages::HandlesQuery;
 use raft_actor::prelude::*;
 use raft_actor::state_machine::Preamble;
-use raft_actor::{HostBuilder, OnDisk, StopReason, WriteError, revision};
-use raft_actor_sqlite::{Function, Sqlite, Statement, Transaction};
+use raft_actor::{HostBuilder, OnDisk, Placement, StopReason, WriteError, revision};
+use raft_actor_sqlite::{Function, FunctionCall, Rows, SqlError, Sqlite, Statement};
 use raft_test_support::wait::wait_until;
 
 use crate::cluster::{Alone, Cluster, assert_refused, command, count_to};
@@ -54,6 +57,31 @@ async fn panic_in_a_supervised_program_fails_only_its_call() {
     cluster.hosts.shut_down().await;
 }
 
+/// A hook belongs to the whole process, so this test runs again in a process of its own.
+#[actix_rt::test]
+async fn panic_on_the_thread_of_the_node_stays_away_from_the_hook() {
+    const IS_ALONE: &str = "RAFT_SQLITE_TEST_IS_ALONE";
+    static HAS_REACHED_HOOK: AtomicBool = AtomicBool::new(false);
+    if std::env::var_os(IS_ALONE).is_none() {
+        let name = "failed_functions::panic_on_the_thread_of_the_node_stays_away_from_the_hook";
+        let mut alone = Command::new(std::env::current_exe().expect("it has a path"));
+        let output = alone.args(["--exact", name]).env(IS_ALONE, "1").output().expect("it starts");
+        assert!(String::from_utf8_lossy(&output.stdout).contains("ok. 1 passed"), "{output:?}");
+        return;
+    }
+    std::panic::set_hook(Box::new(|panic| {
+        HAS_REACHED_HOOK.store(true, Relaxed);
+        eprintln!("{panic}");
+    }));
+    let mut cluster = Cluster::new(1);
+    cluster.adjust = |host| host.supervised().placement(Placement::current_thread().apply_inline());
+    cluster.restart_all(shop).await;
+    assert_eq!(cluster.any().call(REGISTER.with(7)).await.expect("served"), Ok(()));
+    assert!(matches!(cluster.any().call(REGISTER.with(7)).await, Err(WriteError::Panicked { .. })));
+    assert!(!HAS_REACHED_HOOK.load(Relaxed));
+    cluster.hosts.shut_down().await;
+}
+
 #[actix_rt::test]
 async fn recovery_replays_a_call_that_has_panicked() {
     let mut cluster = Cluster::new(2);
@@ -85,43 +113,60 @@ async fn upgraded_node(adjust: fn(HostBuilder) -> HostBuilder) -> Cluster {
 }
 
 #[actix_rt::test]
-async fn existing_group_rises_only_if_it_is_supervised_and_stops_at_a_panic_before() {
+async fn existing_group_rises_unless_it_is_held_and_survives_a_panic_only_if_supervised() {
     let cluster = upgraded_node(HostBuilder::supervised).await;
     assert!(matches!(cluster.any().call(REGISTER.with(7)).await, Err(WriteError::Panicked { .. })));
     assert_eq!(cluster.any().status().revision, revision::FAILED_FUNCTIONS);
     cluster.hosts.shut_down().await;
 
-    for adjust in [|host| host, |host: HostBuilder| host.supervised().commands_version_max(0)] {
+    let held: fn(HostBuilder) -> HostBuilder = |host| host.supervised().commands_version_max(0);
+    for (adjust, expected) in [(held, revision::SQL_FUNCTIONS), (|host| host, revision::FAILED_FUNCTIONS)] {
         let cluster = upgraded_node(adjust).await;
-        assert_eq!(cluster.any().status().revision, revision::SQL_FUNCTIONS);
+        assert_eq!(cluster.any().status().revision, expected);
         cluster.any().write(vec![REGISTER.with(7).into()]).await.expect_err("the node stops");
         assert!(matches!(cluster.any().stopped().await, StopReason::ApplyPanicked { .. }));
     }
 }
 
-type Cart = HashMap<u32, u32>;
-
-fn add_lines(db: &mut Transaction<'_>, lines: impl IntoIterator<Item = (u32, u32)>) -> Result<(), String> {
-    for (item, count) in lines {
-        db.run(Statement::new("INSERT INTO lines VALUES (?, ?)").bind(item).bind(count))?;
-    }
-    Ok(())
+#[test]
+fn call_with_a_hash_table_is_applied_in_whatever_order_it_inserts_its_own_ids() {
+    const ADD: Function<HashMap<u32, u32>, ()> = Function::new("add", |db, cart| {
+        let insert =
+            |(item, count)| Statement::new("INSERT INTO lines (rowid, count) VALUES (?, ?)").bind(item).bind(count);
+        Vec::from_iter(cart).into_iter().try_for_each(|line: (u32, u32)| db.run(insert(line)).map(drop))
+    });
+    let mut alone = Alone::new(revision::NEWEST, |directory: &Path| Ok(shop(directory)?.with_function(ADD)));
+    alone.apply(vec![ADD.with(HashMap::from([(0, 5), (1, 6), (2, 7)])).into()]).expect("each order gives these rows");
+    assert_eq!(alone.select("SELECT rowid, count FROM lines"), "0|5, 1|6, 2|7");
 }
 
 #[test]
-fn call_is_refused_if_its_rows_follow_the_order_of_a_hash_table() {
-    const UNSORTED: Function<Vec<Cart>, (), String> =
-        Function::new("unsorted", |db, carts| add_lines(db, carts.into_iter().flatten()));
-    const SORTED: Function<Cart, (), String> =
-        Function::new("sorted", |db, cart| add_lines(db, std::collections::BTreeMap::from_iter(cart)));
-    let build = |directory: &Path| Ok(shop(directory)?.with_function(UNSORTED).with_function(SORTED));
-    let cart = || Cart::from_iter((1..=4).map(|item| (item, 1)));
-    let mut alone = Alone::new(revision::NEWEST, build);
-    assert_refused(alone.apply(vec![UNSORTED.with(vec![cart()]).into()]), "take a BTreeMap");
-    alone.apply(vec![SORTED.with(cart()).into()]).expect("all members agree");
-    assert_eq!(alone.select("SELECT rowid, item FROM lines"), "1|1, 2|2, 3|3, 4|4");
-    let mut earlier = Alone::new(revision::SQL_FUNCTIONS, build);
-    earlier.apply(vec![UNSORTED.with(vec![cart()]).into()]).expect("an old log is replayed as before");
+fn function_of_a_command_parses_json_only_from_revision_6_on() {
+    #[derive(serde::Deserialize)]
+    struct Pair(u8, u8);
+    #[derive(serde::Deserialize)]
+    enum Payment {
+        Card(u8),
+    }
+    const COUNT: Function<(), usize> = Function::new("count", |db, ()| {
+        let list = db.run(Statement::new("SELECT '[1, 2]'"))?;
+        let map = db.run(Statement::new(r#"SELECT '{"Card": 1}'"#))?;
+        let are_parsed = [
+            list.parse::<(Vec<u8>,)>().is_ok(),
+            list.parse::<(Pair,)>().is_ok_and(|rows| matches!(rows[..], [(Pair(1, 2),)])),
+            map.parse::<(HashMap<String, u8>,)>().is_ok(),
+            map.parse::<Payment>().is_ok_and(|rows| matches!(rows[..], [Payment::Card(1)])),
+        ];
+        Ok(are_parsed.into_iter().filter(|is_parsed| *is_parsed).count())
+    });
+    let count = |rows: &Rows| <Sqlite as HandlesQuery<FunctionCall<usize, SqlError>>>::unwrap_answer(Ok(rows.clone()));
+    for (revision, expected) in [(revision::SQL_FUNCTIONS, 0), (revision::FAILED_FUNCTIONS, 4)] {
+        let mut alone = Alone::new(revision, |directory: &Path| Ok(shop(directory)?.with_function(COUNT)));
+        let results = alone.apply(vec![COUNT.with(()).into(), Statement::new("SELECT '[1]'")]).expect("valid");
+        assert_eq!(count(&results[0]), Some(Ok(expected)));
+        assert_eq!(results[1].parse(), Ok(vec![(vec![1_u8],)]), "a client parses it");
+        assert_eq!(count(&alone.db.query(COUNT.with(()).into()).expect("valid")), Some(Ok(4)), "so does a query");
+    }
 }
 
 #[test]

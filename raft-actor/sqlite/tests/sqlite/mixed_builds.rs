@@ -1,11 +1,13 @@
 //! A function meets the tables from before its migration, while some members may run the earlier build.
 
+use std::cell::Cell;
 use std::path::Path;
 use std::time::Duration;
 
 use raft_actor::handle::CannotApplyCause;
 use raft_actor::prelude::*;
-use raft_actor::{HostBuilder, WriteError, revision};
+use raft_actor::state_machine::Preamble;
+use raft_actor::{HostBuilder, OnDisk, WriteError, revision};
 use raft_actor_sqlite::{Function, Sqlite, Statement, Transaction};
 use raft_test_support::wait::wait_until;
 
@@ -24,6 +26,7 @@ const CHECKOUT: Checkout =
     Function::new("checkout", |db, ()| insert(db, "INSERT INTO orders (item) VALUES (1) RETURNING id"));
 const WITH_NOTE: Checkout =
     Function::new("checkout", |db, ()| insert(db, "INSERT INTO orders (item, note) VALUES (1, 'web') RETURNING id"));
+const STOPS: Checkout = Function::new("checkout", |_, ()| panic!("it has not applied the call"));
 const REFUND: Checkout = Function::new("refund", |db, ()| insert(db, "DELETE FROM orders RETURNING id")).since(1);
 
 fn old(directory: &Path) -> std::io::Result<Sqlite> {
@@ -38,6 +41,11 @@ fn with_migration(script: &'static str) -> impl Build + Copy {
 
 fn new(directory: &Path) -> std::io::Result<Sqlite> {
     with_migration(ADD_NOTE)(directory)
+}
+
+/// Has the migration, and a function that works without it.
+fn careful(directory: &Path) -> std::io::Result<Sqlite> {
+    old(directory)?.with_migrations([ADD_NOTE])
 }
 
 fn hold(host: HostBuilder) -> HostBuilder {
@@ -148,19 +156,133 @@ async fn stopped_member_applies_no_call_that_the_others_have_refused() {
     cluster.restart(1, new).await;
     cluster.restart(2, new).await;
     lead_with(&cluster, 1).await;
-    assert_refused(cluster.node(1).call(CHECKOUT.with(())).await.expect("served"), "note");
-    let first_refusal = cluster.node(1).status().last_log_index;
-    wait_until(|| cluster.node(1).status().first_log_index >= first_refusal).await;
     assert_all_refuse(&cluster).await;
     cluster.restart(3, old).await;
     assert_eq!(orders(&cluster).await, "1");
     cluster.hosts.shut_down().await;
 }
 
+#[test]
+fn older_build_runs_no_call_under_a_note_that_does_not_count_it() {
+    let leader = Alone::new(revision::NEWEST, old).reopen(new);
+    let note = leader.db.preamble_note().expect("it has one");
+    let mut absent = Alone::new(revision::NEWEST, old);
+    absent.db.apply_preamble(&Preamble::for_test(2, Duration::from_secs(1_800_000_000), 0, &note)).expect("valid");
+    absent.commit();
+    absent.apply(command("INSERT INTO orders VALUES (1, 1)")).expect("all members run the same statement");
+    let mut ctx = ApplyContext::for_test(9, Duration::ZERO);
+    absent.db.apply(&mut ctx, vec![CHECKOUT.with(()).into()]).expect_err("the others may have refused it");
+    assert!(ctx.nesting.take_failure().is_some());
+    absent.commit();
+    assert_eq!(absent.select("SELECT id FROM orders"), "1");
+}
+
+/// The older member needs a snapshot of the others, while those may already wait for its own.
+#[actix_rt::test]
+async fn members_agree_if_a_call_follows_the_return_of_an_older_build() {
+    let mut cluster = open_shop(3).await;
+    cluster.hosts.stop(3).await;
+    cluster.restart(1, new).await;
+    cluster.restart(2, new).await;
+    lead_with(&cluster, 1).await;
+    assert_all_refuse(&cluster).await;
+    cluster.restart(3, old).await;
+    // Only the older build applies a call, and the leader then halts.
+    while cluster.node(1).write(vec![CHECKOUT.with(()).into()]).await.is_ok() {}
+    assert_eq!(orders(&cluster).await, "1, 2");
+    cluster.hosts.shut_down().await;
+}
+
+#[actix_rt::test]
+async fn rollback_keeps_the_calls_that_a_member_has_missed() {
+    let mut cluster = open_shop(3).await;
+    cluster.adjust = hold;
+    cluster.restart_all(careful).await;
+    for id in 1..=3 {
+        cluster.hosts.stop(id).await;
+        assert_eq!(cluster.any().call(CHECKOUT.with(())).await.expect("served"), Ok(id.cast_signed() + 1));
+        cluster.restart(id, old).await;
+        orders(&cluster).await;
+    }
+    assert_eq!(orders(&cluster).await, "1, 2, 3, 4");
+    cluster.hosts.shut_down().await;
+}
+
+#[actix_rt::test]
+async fn older_build_applies_the_call_if_no_member_can_give_a_snapshot() {
+    for members in [1, 3] {
+        let mut cluster = open_shop(members).await;
+        cluster.adjust = hold;
+        let bad = |directory: &Path| Sqlite::open(directory, SCHEMA)?.with_function(STOPS).with_migrations([ADD_NOTE]);
+        cluster.restart_all(bad).await;
+        lead_with(&cluster, 1).await;
+        cluster.node(1).write(vec![CHECKOUT.with(()).into()]).await.expect_err("the leader stops");
+        for id in 1..=members {
+            cluster.hosts.stop(id).await;
+        }
+        cluster.restart_all(old).await;
+        assert_eq!(orders(&cluster).await, "1, 2");
+        cluster.hosts.shut_down().await;
+    }
+}
+
+#[actix_rt::test]
+async fn member_that_reconnects_with_the_same_build_halts_nothing() {
+    let mut cluster = open_shop(5).await;
+    cluster.hosts.stop(5).await;
+    for id in 1..=4 {
+        cluster.restart(id, new).await;
+    }
+    lead_with(&cluster, 1).await;
+    let leader = cluster.node(1).clone();
+    let has_reconnected = Cell::new(false);
+    let keep_calling = async || {
+        while !has_reconnected.get() {
+            assert_refused(leader.call(CHECKOUT.with(())).await.expect("no member halts"), "note");
+        }
+    };
+    let reconnect = async {
+        for _ in 0..3 {
+            cluster.restart(4, new).await;
+            assert_eq!(cluster.select("SELECT id FROM orders").await, "1");
+        }
+        has_reconnected.set(true);
+    };
+    futures_util::join!(reconnect, keep_calling(), keep_calling(), keep_calling());
+    assert_all_refuse(&cluster).await;
+    cluster.hosts.shut_down().await;
+}
+
+#[actix_rt::test]
+async fn function_that_hides_a_missing_column_gets_the_result_of_the_older_build() {
+    const IGNORES_ROWS: Checkout = Function::new("checkout", |db, ()| {
+        let rows = db.run(Statement::new("SELECT * FROM orders"))?;
+        let orders = rows.parse::<(i64, i64, Option<String>)>().unwrap_or_default();
+        insert(db, &format!("INSERT INTO orders (id) VALUES ({} + 100) RETURNING id", orders.len()))
+    });
+    const IGNORES_STATEMENT: Checkout =
+        Function::new("checkout", |db, ()| Ok(insert(db, "SELECT note FROM orders").unwrap_or_default()));
+    const PANICS: Checkout = Function::new("checkout", |db, ()| {
+        let rows = db.run(Statement::new("SELECT * FROM orders"))?;
+        Ok(i64::from(rows.rows[0][2] == raft_actor_sqlite::Value::Null))
+    });
+    let builds: [fn(Sqlite) -> Sqlite; 3] =
+        [|db| db.with_function(IGNORES_ROWS), |db| db.with_function(IGNORES_STATEMENT), |db| db.with_function(PANICS)];
+    for add_function in builds {
+        let mut cluster = open_shop(3).await;
+        cluster.adjust = HostBuilder::supervised;
+        let build = |directory: &Path| add_function(Sqlite::open(directory, SCHEMA)?).with_migrations([ADD_NOTE]);
+        cluster.restart(3, build).await;
+        lead_with(&cluster, 1).await;
+        assert_eq!(cluster.node(1).call(CHECKOUT.with(())).await.expect("served"), Ok(2));
+        assert_eq!(orders(&cluster).await, "1, 2");
+        cluster.hosts.shut_down().await;
+    }
+}
+
 /// The members of the new build wait for the only one that can have answered the call.
 #[actix_rt::test]
 async fn call_is_refused_once_all_members_have_halted_at_it() {
-    const STOPS: Checkout = Function::new("checkout", |_, ()| panic!("it has not applied the call"));
     for members in [1, 3] {
         let mut cluster = open_shop(members).await;
         for id in 2..=members {

@@ -1,10 +1,10 @@
 //! Ends the wait for a snapshot if no member can give one, because all have
 //! [halted](crate::extension::Nesting::halt_until_snapshot) at the same command.
 //!
-//! That happens if the last member of an earlier build is upgraded before it has applied the command.
+//! That happens if the last member of an earlier build is upgraded before it has applied the command, or if all are rolled back before that.
 //!
 //! **Safety.** A member asks for the state after an entry only while it has halted there. If all members do, none has a state with the
-//! command's effect, and each of their builds refuses it. So that refusal is the same on all members. A majority would not do, because an
+//! command's effect, so their builds now decide it, as they decide any other command. A majority would not do, because an
 //! absent member may have applied the command and answered its caller.
 
 use raft_actor_core::{LogIndex, NodeId};
@@ -16,7 +16,7 @@ use crate::node::context::PartContext;
 use crate::state_machine::guard::GuardOrder;
 
 impl Repairs {
-    /// Notes that `member` waits at the entry `index`. Lets the state machine refuse that entry if all members wait there.
+    /// Notes that `member` waits at the entry `index`. Lets the state machine decide that entry if all members wait there.
     pub(super) fn resume_if_all_wait(
         &mut self,
         cx: &PartContext<'_>,
@@ -38,7 +38,7 @@ impl Repairs {
         let is_loading = self.loading.is_some() || cx.raft.installing().is_some();
         if all_wait && !is_loading {
             tracing::warn!(node = %cx.node(), group = %cx.group(), %index,
-                "no member can apply entry {index}, so its command is refused, and this node serves again");
+                "no member has passed entry {index}, so this build decides its command, and this node serves again");
             self.awaited = None;
             apply.pause_for_snapshot();
             self.machine.do_send(GuardOrder::Resume(index));

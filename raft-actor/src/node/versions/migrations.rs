@@ -28,16 +28,15 @@ impl CommandVersions {
         }
     }
 
-    /// Returns whether a connected member may lack a pending migration of this leader. A member counts as long as it has not answered.
+    /// Returns whether a connected member has answered that it lacks a pending migration of this leader.
+    ///
+    /// A member that has not answered counts as absent. If it had the leader's build and counted as older, one call would halt all members.
     pub(in crate::node) fn has_older_build(&self, cx: &PartContext<'_>) -> bool {
-        let may_be_older = |(member, version): (&NodeId, &PeerVersion)| {
-            let lacks_it = match version {
-                PeerVersion::Asked { .. } => true,
-                PeerVersion::Understands(_) => self.older_builds.contains(member),
-            };
-            lacks_it && cx.raft.log().configuration().is_member(*member)
+        let is_connected = |member: &NodeId| {
+            let has_answered = matches!(self.others.get(member), Some(PeerVersion::Understands(_)));
+            has_answered && cx.raft.log().configuration().is_member(*member)
         };
-        self.has_pending_migration() && self.others.iter().any(may_be_older)
+        self.has_pending_migration() && self.older_builds.iter().any(is_connected)
     }
 
     /// Returns the highest version that the next entry may have. Until a proposed migration is applied, it may still succeed.

@@ -15,7 +15,7 @@ use crate::clock::{Clock, SimulatedWork};
 use crate::state_machine::api::machine::StateMachine;
 use crate::state_machine::parts::alarm::DueAlarm;
 use crate::state_machine::parts::background::HostBudget;
-use crate::state_machine::parts::supervision::{PanicLog, Rehearser};
+use crate::state_machine::parts::supervision::{PanicLog, PanicOutput, Rehearser};
 use crate::state_machine::parts::views::Views;
 use crate::state_machine::runner::erased::TypeErasedMachine;
 use crate::state_machine::runner::machine_runner::MachineRunner;
@@ -65,7 +65,7 @@ pub(crate) struct StateMachineActor {
     pub(super) waiting_snapshot: Option<SpawnHandle>,
     pub(super) rehearser: Rehearser,
     pub(super) panic_log: PanicLog,
-    /// The fork has to see all entries, so the node must not bypass this actor.
+    /// The fork has to see all entries, and the panic log all panics, so the node must not bypass this actor.
     takes_only_messages: bool,
 }
 
@@ -95,7 +95,7 @@ impl StateMachineActor {
         let clock = parts.clock.clone();
         let saves_here = parts.saves_here;
         let budget = Arc::clone(&parts.budget);
-        let takes_only_messages = parts.halts_at_panic;
+        let takes_only_messages = parts.halts_at_panic || parts.panic_output != PanicOutput::Hook;
         let rehearser = Rehearser::new(parts.failing_handlers.clone());
         let panic_log = PanicLog {
             output: parts.panic_output,

@@ -30,6 +30,7 @@ pub struct Nesting<'a> {
     pub(crate) has_stepped_outbox: bool,
     pub(crate) rollback: Option<Rollback>,
     pub(crate) ends_replay: bool,
+    pub(crate) may_await_snapshot: bool,
 }
 
 /// Decides which handlers of a command run, and learns of those that panic. The methods of [`Nesting`] with the same names explain these.
@@ -72,6 +73,7 @@ impl Nesting<'_> {
             has_stepped_outbox: false,
             rollback: None,
             ends_replay: false,
+            may_await_snapshot: true,
         }
     }
 

@@ -27,11 +27,17 @@ impl Nesting<'_> {
         self.rollback = rollback;
     }
 
-    /// Reports that this build has refused the command, although another build may apply it. The member then serves nothing, until it
-    /// gets the snapshot of a member that has passed the command. If all members halt here, `apply` runs again, and its response counts.
-    /// The state must be unchanged.
+    /// Reports that another build may apply this command in another way. The member then serves nothing, until it gets the snapshot of a
+    /// member that has passed the command. The state must be unchanged. Has no effect unless the member [may wait](Self::may_await_snapshot).
     pub fn halt_until_snapshot(&mut self, reason: String) {
-        self.failed.get_or_insert_with(|| io::Error::other(OthersMayApply(reason)));
+        if self.may_await_snapshot {
+            self.failed.get_or_insert_with(|| io::Error::other(OthersMayApply(reason)));
+        }
+    }
+
+    /// Returns `false` if this build has to decide the command, for example because all members have halted here, so that `apply` runs again.
+    pub fn may_await_snapshot(&self) -> bool {
+        self.may_await_snapshot
     }
 
     /// Lets the member replace its log by a snapshot, because another build may apply this command in another way.

@@ -26,8 +26,8 @@ impl EntryError {
     pub(super) fn of_apply(index: LogIndex, error: std::io::Error) -> Self {
         if others_may_apply(&error) {
             let reason = format!(
-                "this node cannot apply entry {index} as an earlier build may: {error}. It serves again by itself, with the snapshot of \
-                 another member. If it keeps waiting, start all stopped members, or start one member with the earlier build"
+                "this node cannot apply entry {index} as another build may: {error}. It serves again by itself, with the snapshot of \
+                 another member. If it keeps waiting, start all stopped members, or start one member with that build"
             );
             return UndecodableEntry::new(CannotApplyCause::AwaitsSnapshot, index, reason).into();
         }

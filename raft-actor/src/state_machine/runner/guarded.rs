@@ -71,7 +71,7 @@ impl<S: StateMachine> MachineRunner<S> {
         let awaits_this_repair = matches!(&self.service, ServiceState::AwaitsRepair(entry) if entry.index == index);
         if awaits_this_repair {
             // The entry is either that of a repair, or a command at which all members have halted.
-            self.state.rollbacks.refused_by_all = index;
+            self.state.rollbacks.halted_all_at = index;
             // A member that has diverged serves only when it has passed the entry of the repair.
             self.service = ServiceState::running(self.guard.get().divergence());
             self.guard.with(|guard| guard.pass_repair(index));

@@ -15,7 +15,7 @@ use crate::state_machine::api::nesting::HandlerSupervisor;
 use crate::state_machine::api::on_disk::MachineError;
 use crate::state_machine::api::panics::catch_panic;
 use crate::state_machine::api::query_context::QueryContext;
-use crate::state_machine::api::rollback::{Rollback, others_may_apply};
+use crate::state_machine::api::rollback::Rollback;
 use crate::state_machine::api::variants::VariantRecorder;
 use crate::state_machine::formats::snapshots::{SnapshotError, SnapshotStore};
 use crate::state_machine::parts::disk_commits::DiskCommits;
@@ -44,15 +44,15 @@ pub(super) struct Rollbacks {
     pub(super) last: Option<Rollback>,
     /// Whether a command has asked for a snapshot since the last report to the node.
     pub(super) ends_replay: bool,
-    /// The last entry at which all members have [halted](crate::extension::Nesting::halt_until_snapshot), so that its refusal counts.
-    pub(super) refused_by_all: LogIndex,
+    /// The last entry at which all members have [halted](crate::extension::Nesting::halt_until_snapshot), so that each build decides it.
+    pub(super) halted_all_at: LogIndex,
     /// Whether the guard has found this state wrong. Such a member does not halt, because the others would then take its snapshots.
     pub(super) has_diverged: bool,
 }
 
 impl Rollbacks {
-    fn accepts_refusal_at(&self, index: LogIndex) -> bool {
-        index == self.refused_by_all || self.has_diverged
+    fn may_await_snapshot_at(&self, index: LogIndex) -> bool {
+        index != self.halted_all_at && !self.has_diverged
     }
 }
 
@@ -78,15 +78,13 @@ impl<S: StateMachine> MachineState<S> {
         let mut ctx = self.sessions.apply_context(position);
         ctx.nesting.variants = Some(&mut self.variants);
         ctx.nesting.handlers = supervisor;
+        ctx.nesting.may_await_snapshot = self.rollbacks.may_await_snapshot_at(position.index);
         let response = self.machine.apply(&mut ctx, command);
         needs.add(ctx.unmet_needs());
         self.rollbacks.last = ctx.nesting.rollback;
         self.rollbacks.ends_replay |= ctx.nesting.ends_replay;
         match ctx.nesting.failed {
             None => Ok(response),
-            Some(source) if others_may_apply(&source) && self.rollbacks.accepts_refusal_at(position.index) => {
-                Ok(response)
-            }
             Some(source) => Err(EntryError::of_apply(position.index, source)),
         }
     }

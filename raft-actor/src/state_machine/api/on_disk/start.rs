@@ -91,7 +91,7 @@ impl MachineStart {
         self.is_supervised
     }
 
-    /// Sets the [note](crate::OnDisk::preamble_note) that this member writes as the leader while a connected member may lack one of its
+    /// Sets the [note](crate::OnDisk::preamble_note) that this member writes as the leader while a connected member lacks one of its
     /// pending migrations.
     pub fn set_note_beside_older_builds(&mut self, note: Vec<u8>) {
         self.migration_hooks.note_beside_older_builds = Some(note.into());
