@@ -33,6 +33,7 @@ mod reader;
 pub(crate) mod skipped;
 mod state_hash;
 mod stream;
+pub(crate) mod survey;
 #[cfg(test)]
 mod tests;
 mod tokens;
@@ -404,6 +405,7 @@ impl Write for LimitedSink {
 
 /// Reads a value that this build or an earlier one encoded.
 pub(crate) fn decode<T: DeserializeOwned + Send>(bytes: &[u8]) -> Result<T, decode::Error> {
+    skipped::show_to_survey(bytes);
     if is_plain_and_shallow(bytes) {
         return decode_on_this_stack(bytes, SHALLOW);
     }

@@ -37,7 +37,7 @@ enum ParseState {
     Bytes { left: u64, hash: u64, word: u64 },
 }
 
-const fn mix_hash(hash: u64, word: u64) -> u64 {
+pub(super) const fn mix_hash(hash: u64, word: u64) -> u64 {
     let product = (hash ^ 0x9e37_79b9_7f4a_7c15) as u128 * (word ^ 0xd1b5_4a32_d192_ed03) as u128;
     (product >> 64) as u64 ^ product as u64 ^ hash.rotate_left(23)
 }

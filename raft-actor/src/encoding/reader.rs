@@ -135,7 +135,9 @@ impl<'de, const OF_USER: bool> Deserializer<'de> for &mut Reader<'de, OF_USER> {
     }
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        self.visit(Wanted::by_visitor(type_name::<V>()), visitor)
+        let wanted = Wanted::by_visitor(type_name::<V>());
+        self.0.note_buffered(wanted);
+        self.visit(wanted, visitor)
     }
 
     fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {

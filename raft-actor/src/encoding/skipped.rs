@@ -2,19 +2,93 @@
 //!
 //! The decoder may run deep within the user's or another package's code, so it leaves the names with its thread.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::head::{ContentKind, EMPTY_LIST, EMPTY_MAP, EMPTY_TEXT, NIL, ValueHeader};
+use super::survey::Survey;
 use super::writer::{EncodingForm, Writable, write};
 use super::{NOT_PLAIN, SHALLOW};
 
 /// Maximum number of names that are noted, and their maximum size in bytes.
 pub(crate) const NAMES_MAX: usize = 64;
-const NAME_BYTES_MAX: usize = 128;
+pub(super) const NAME_BYTES_MAX: usize = 128;
 
 thread_local! {
     static SKIPPED: Cell<BTreeSet<String>> = const { Cell::new(BTreeSet::new()) };
+    static HAS_BUFFERED: Cell<bool> = const { Cell::new(false) };
+    /// Whether `SURVEY` has a value. Each command asks for that, and this one needs no destructor.
+    static IS_SURVEYING: Cell<bool> = const { Cell::new(false) };
+    static SURVEY: RefCell<Option<Survey>> = const { RefCell::new(None) };
+}
+
+/// What a decoder may not have read.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Unread {
+    pub(crate) skipped: BTreeSet<String>,
+    /// Whether serde has buffered values, as it does in a tagged enum and beside a flattened field. It skips fields unseen there.
+    pub(crate) has_buffered: bool,
+}
+
+impl Unread {
+    /// Returns what this thread has noted since the last call.
+    pub(crate) fn take() -> Self {
+        Self { skipped: take_skipped(), has_buffered: HAS_BUFFERED.take() }
+    }
+
+    /// Adds this to the notes of the thread.
+    pub(crate) fn note(&self) {
+        self.skipped.iter().for_each(|name| note(name.as_bytes(), None));
+        HAS_BUFFERED.set(HAS_BUFFERED.get() || self.has_buffered);
+    }
+
+    /// Runs `decode`, and returns what it has not read. The earlier notes of the thread stay.
+    pub(crate) fn during<T>(decode: impl FnOnce() -> T) -> (T, Self) {
+        let earlier = Self::take();
+        let decoded = decode();
+        let unread = Self::take();
+        earlier.note();
+        (decoded, unread)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.skipped.is_empty() && !self.has_buffered
+    }
+}
+
+/// Shows the survey all values that `decode` reads on this thread. `decode` must not panic.
+pub(crate) fn while_surveying<T>(survey: &mut Survey, decode: impl FnOnce() -> T) -> T {
+    SURVEY.set(Some(std::mem::take(survey)));
+    IS_SURVEYING.set(true);
+    let decoded = decode();
+    IS_SURVEYING.set(false);
+    *survey = SURVEY.take().unwrap_or_default();
+    decoded
+}
+
+#[inline]
+pub(super) fn is_surveying() -> bool {
+    IS_SURVEYING.get()
+}
+
+#[inline]
+pub(super) fn show_to_survey(encoded: &[u8]) {
+    if is_surveying() {
+        add_to_survey(encoded);
+    }
+}
+
+#[cold]
+fn add_to_survey(encoded: &[u8]) {
+    SURVEY.with_borrow_mut(|survey| survey.iter_mut().for_each(|survey| survey.add(encoded)));
+}
+
+/// See [`Survey::note_buffered`].
+pub(super) fn note_buffered(from_name: &[u8], rest: &[u8]) {
+    HAS_BUFFERED.set(true);
+    if is_surveying() {
+        SURVEY.with_borrow_mut(|survey| survey.iter_mut().for_each(|survey| survey.note_buffered(from_name, rest)));
+    }
 }
 
 /// Returns the names that this thread has noted since the last call.

@@ -1,7 +1,8 @@
 //! Hashes a value by what serde writes for it, so that members can compare their states.
 //!
 //! A `HashMap` or a `HashSet` has another order in each process, and serde writes a set like a list. So the order counts
-//! only where it is known to mean something: in tuples, arrays, slices, `Vec` and `VecDeque`.
+//! only where it is known to mean something: in tuples, arrays, slices, `Vec` and `VecDeque`. A program may still
+//! save a `HashMap` through a `Vec`, so a state has a second hash, in which the order of no list counts.
 
 use std::any::{type_name, type_name_of_val};
 use std::cell::Cell;
@@ -13,6 +14,7 @@ use serde::ser::{self, Error as _, Serialize, Serializer};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::field_hashes::{FieldHashes, SizeInBuild, Spot, StateHash};
+use super::fingerprint::mix_hash;
 use super::{DEPTH_MAX, on_large_stack};
 
 /// Number of items of a list or a map after which the hasher asks whether its result is still needed.
@@ -27,7 +29,11 @@ pub(crate) fn split_nested(data: &[u8]) -> Option<(u64, &[u8])> {
 
 /// Returns the hash of a value.
 pub(crate) fn hash_value(value: impl Serialize + Send) -> io::Result<u64> {
-    on_large_stack(move || value.serialize(ValueHasher::new(Purpose::State, &|| true)))?.map_err(io::Error::other)
+    exact(on_large_stack(move || value.serialize(ValueHasher::new(Purpose::State, &|| true)))?)
+}
+
+fn exact(hashes: Result<Hashes, Error>) -> io::Result<u64> {
+    hashes.map(|hashes| hashes.exact).map_err(io::Error::other)
 }
 
 /// Like [`hash_value`], with the hashes of the fields. Fails early once `is_needed` returns false.
@@ -44,7 +50,7 @@ pub(crate) fn hash_state(value: impl Serialize + Send, is_needed: &(dyn Fn() -> 
         } else {
             ""
         });
-        value.serialize(hasher).map(|whole| fields.finish(whole, types.get()))
+        value.serialize(hasher).map(|whole| fields.finish(whole.exact, whole.any_order, types.get()))
     };
     on_large_stack(hash)?.map_err(io::Error::other)
 }
@@ -57,15 +63,15 @@ pub(crate) fn hash_command(value: impl Serialize + Send) -> io::Result<u64> {
     if let Ok(hash) =
         value.serialize(ValueHasher { depth: DEPTH_MAX - 16, ..ValueHasher::new(Purpose::Command, &|| true) })
     {
-        return Ok(hash);
+        return Ok(hash.exact);
     }
     let hash = move || value.serialize(ValueHasher::new(Purpose::Command, &|| true));
-    on_large_stack(hash)?.map_err(io::Error::other)
+    exact(on_large_stack(hash)?)
 }
 
 /// Returns a hash in which the order counts, except in hash tables.
 pub(crate) fn hash_in_order(value: impl Serialize + Send) -> io::Result<u64> {
-    on_large_stack(move || ValueHasher::new(Purpose::Change, &|| true).nested(&value, 0))?.map_err(io::Error::other)
+    exact(on_large_stack(move || ValueHasher::new(Purpose::Change, &|| true).nested(&value, Hashes::ZERO))?)
 }
 
 fn is_hash_table(type_name: &str) -> bool {
@@ -94,6 +100,28 @@ fn hash_of_default(type_name: &str) -> Option<u64> {
     }))
 }
 
+#[derive(Clone, Copy)]
+struct Hashes {
+    exact: u64,
+    /// The order counts only in tuples and arrays.
+    any_order: u64,
+}
+
+impl Hashes {
+    const ZERO: Self = Self::both(0);
+
+    const fn both(hash: u64) -> Self {
+        Self { exact: hash, any_order: hash }
+    }
+
+    fn seeded(self, seed: Self) -> Self {
+        Self {
+            exact: xxh3_64_with_seed(&self.exact.to_le_bytes(), seed.exact),
+            any_order: mix_hash(seed.any_order, self.any_order),
+        }
+    }
+}
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Purpose {
     State,
@@ -120,9 +148,9 @@ struct ItemHasher<'a> {
     outer: ValueHasher<'a>,
     is_ordered: bool,
     count: u64,
-    sum: u64,
+    sum: Hashes,
     /// In a map, the hash of the key whose value comes next.
-    key: u64,
+    key: Hashes,
     /// What the next field would add to the sum if it had a value that does not count.
     skipped: Option<u64>,
     /// Where the next item is, and where the items after it are.
@@ -160,13 +188,13 @@ impl<'a> ValueHasher<'a> {
         self.types.iter().for_each(|sum| sum.set(sum.get().wrapping_add(xxh3_64(name.as_bytes()))));
     }
 
-    fn nested(self, value: &(impl Serialize + ?Sized), seed: u64) -> Result<u64, Error> {
+    fn nested(self, value: &(impl Serialize + ?Sized), seed: Hashes) -> Result<Hashes, Error> {
         self.note_name(type_name_of_val(value));
         if self.depth > DEPTH_MAX {
             return Err(Error::custom("the state is nested too deeply"));
         }
         let hash = value.serialize(Self { depth: self.depth + 1, ..self }.for_type(type_name_of_val(value)))?;
-        Ok(xxh3_64_with_seed(&hash.to_le_bytes(), seed))
+        Ok(hash.seeded(seed))
     }
 
     fn items(self, name: &str, is_ordered: bool) -> Result<ItemHasher<'a>, Error> {
@@ -178,8 +206,8 @@ impl<'a> ValueHasher<'a> {
             outer: self,
             is_ordered,
             count: 0,
-            sum,
-            key: 0,
+            sum: Hashes::both(sum),
+            key: Hashes::ZERO,
             skipped: None,
             next: spot,
             inner: spot,
@@ -201,13 +229,14 @@ impl<'a> ValueHasher<'a> {
 }
 
 impl ItemHasher<'_> {
-    /// Adds an item, and returns its own hash.
-    fn add(&mut self, value: &(impl Serialize + ?Sized)) -> Result<u64, Error> {
+    /// Adds an item, and returns its own hash. `position`: where it is in a tuple, or 0.
+    fn add(&mut self, value: &(impl Serialize + ?Sized), position: u64) -> Result<Hashes, Error> {
         self.count += 1;
         if self.count.is_multiple_of(ASK_EVERY) && !(self.outer.is_needed)() {
             return Err(Error::custom("the group has stopped"));
         }
-        let place = if self.is_ordered { self.count ^ self.key } else { self.key };
+        let exact = if self.is_ordered { self.count ^ self.key.exact } else { self.key.exact };
+        let place = Hashes { exact, any_order: position ^ self.key.any_order };
         let hash = self.outer.at(self.next).nested(value, place)?;
         self.add_hash(hash);
         Ok(hash)
@@ -216,43 +245,45 @@ impl ItemHasher<'_> {
     fn add_to_list(&mut self, value: &(impl Serialize + ?Sized)) -> Result<(), Error> {
         self.inner.add(1);
         self.next = self.inner.part(0).at(if self.is_ordered { self.count } else { 0 });
-        self.add(value).map(drop)
+        self.add(value, 0).map(drop)
     }
 
     /// The first element counts as the key of the others, because a list of pairs often stands for a map.
     fn add_to_tuple(&mut self, value: &(impl Serialize + ?Sized)) -> Result<(), Error> {
         self.next = self.inner.part(self.count);
         if self.count > 0 {
-            return self.add(value).map(drop);
+            return self.add(value, self.count).map(drop);
         }
         let before;
         (self.next, before) = self.next.begin_key();
-        self.add(value)?;
+        self.add(value, 0)?;
         self.inner = self.inner.at(self.inner.end_key(before));
         Ok(())
     }
 
     /// Adds the value of a field or a key. The other fields of a tagged enum belong to its variant, so their paths get the tag.
     fn add_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
-        let hash = self.add(value)?;
+        let hash = self.add(value, 0)?;
         if self.count == 1 && is_name(type_name::<T>()) {
-            self.inner = self.inner.part(hash);
+            self.inner = self.inner.part(hash.exact);
         }
         Ok(())
     }
 
-    fn add_hash(&mut self, hash: u64) {
-        if self.skipped != Some(hash) {
-            self.sum = self.sum.wrapping_add(hash);
+    fn add_hash(&mut self, hash: Hashes) {
+        if self.skipped != Some(hash.exact) {
+            self.sum.exact = self.sum.exact.wrapping_add(hash.exact);
+            self.sum.any_order = self.sum.any_order.wrapping_add(hash.any_order);
         }
     }
 
     fn begin_field(&mut self, name: &str, type_name: &str) {
         self.outer.note_name(name);
-        self.key = xxh3_64(name.as_bytes());
-        self.next = self.inner.field(self.key);
+        let key = xxh3_64(name.as_bytes());
+        self.key = Hashes::both(key);
+        self.next = self.inner.field(key);
         if self.outer.purpose == Purpose::Command {
-            self.skipped = hash_of_default(type_name).map(|hash| xxh3_64_with_seed(&hash.to_le_bytes(), self.key));
+            self.skipped = hash_of_default(type_name).map(|hash| xxh3_64_with_seed(&hash.to_le_bytes(), key));
         }
     }
 }
@@ -275,17 +306,17 @@ fn float_bits(value: impl Into<f64>) -> i128 {
 
 macro_rules! hash_numbers {
     ($widen:expr; $($method:ident: $number:ty),*) => {$(
-        fn $method(self, value: $number) -> Result<u64, Error> {
+        fn $method(self, value: $number) -> Result<Hashes, Error> {
             // A handwritten `Serialize` may change the width without any name.
             self.note_name(stringify!($number));
             self.spot.add_number($widen(value));
-            Ok(xxh3_64(&value.to_le_bytes()))
+            Ok(Hashes::both(xxh3_64(&value.to_le_bytes())))
         }
     )*};
 }
 
 impl<'a> Serializer for ValueHasher<'a> {
-    type Ok = u64;
+    type Ok = Hashes;
     type Error = Error;
     type SerializeSeq = ItemHasher<'a>;
     type SerializeTuple = ItemHasher<'a>;
@@ -300,53 +331,53 @@ impl<'a> Serializer for ValueHasher<'a> {
     hash_numbers!(u128::cast_signed; serialize_u128: u128);
     hash_numbers!(float_bits; serialize_f32: f32, serialize_f64: f64);
 
-    fn serialize_bool(self, value: bool) -> Result<u64, Error> {
+    fn serialize_bool(self, value: bool) -> Result<Hashes, Error> {
         self.serialize_u8(value.into())
     }
 
-    fn serialize_char(self, value: char) -> Result<u64, Error> {
+    fn serialize_char(self, value: char) -> Result<Hashes, Error> {
         self.serialize_u32(value.into())
     }
 
-    fn serialize_str(self, value: &str) -> Result<u64, Error> {
+    fn serialize_str(self, value: &str) -> Result<Hashes, Error> {
         self.serialize_bytes(value.as_bytes())
     }
 
-    fn serialize_bytes(self, value: &[u8]) -> Result<u64, Error> {
+    fn serialize_bytes(self, value: &[u8]) -> Result<Hashes, Error> {
         if self.purpose == Purpose::Command
             && let Some((hash, _)) = split_nested(value)
         {
-            return Ok(hash);
+            return Ok(Hashes::both(hash));
         }
         let hash = xxh3_64(value);
-        self.spot.add(if value.is_empty() { 0 } else { hash });
-        Ok(hash)
+        self.spot.add_scalar(if value.is_empty() { 0 } else { hash });
+        Ok(Hashes::both(hash))
     }
 
-    fn serialize_none(self) -> Result<u64, Error> {
-        self.spot.add(0);
-        Ok(0)
+    fn serialize_none(self) -> Result<Hashes, Error> {
+        self.spot.add_none();
+        Ok(Hashes::ZERO)
     }
 
-    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<u64, Error> {
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<Hashes, Error> {
         // The name of a plain option says all about its content, whether or not there is one.
-        Self { types: self.types.filter(|_| !self.is_plain_option), ..self }.nested(value, 0)
+        Self { types: self.types.filter(|_| !self.is_plain_option), ..self }.nested(value, Hashes::ZERO)
     }
 
-    fn serialize_unit(self) -> Result<u64, Error> {
-        Ok(0)
+    fn serialize_unit(self) -> Result<Hashes, Error> {
+        Ok(Hashes::ZERO)
     }
 
-    fn serialize_unit_struct(self, _: &'static str) -> Result<u64, Error> {
-        Ok(0)
+    fn serialize_unit_struct(self, _: &'static str) -> Result<Hashes, Error> {
+        Ok(Hashes::ZERO)
     }
 
-    fn serialize_unit_variant(self, _: &'static str, _: u32, variant: &'static str) -> Result<u64, Error> {
+    fn serialize_unit_variant(self, _: &'static str, _: u32, variant: &'static str) -> Result<Hashes, Error> {
         self.serialize_str(variant)
     }
 
-    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &'static str, value: &T) -> Result<u64, Error> {
-        if name == SizeInBuild::NAME { self.at(Spot::default()) } else { self }.nested(value, 0)
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &'static str, value: &T) -> Result<Hashes, Error> {
+        if name == SizeInBuild::NAME { self.at(Spot::default()) } else { self }.nested(value, Hashes::ZERO)
     }
 
     fn serialize_newtype_variant<T: Serialize + ?Sized>(
@@ -355,15 +386,15 @@ impl<'a> Serializer for ValueHasher<'a> {
         _: u32,
         variant: &str,
         value: &T,
-    ) -> Result<u64, Error> {
-        self.at(self.spot.variant(variant)).nested(value, xxh3_64(variant.as_bytes()))
+    ) -> Result<Hashes, Error> {
+        self.at(self.spot.variant(variant)).nested(value, Hashes::both(xxh3_64(variant.as_bytes())))
     }
 
     fn serialize_seq(self, _: Option<usize>) -> Result<ItemHasher<'a>, Error> {
         self.items("[", self.presumes_order)
     }
 
-    fn collect_seq<I: IntoIterator<Item: Serialize>>(self, list: I) -> Result<u64, Error> {
+    fn collect_seq<I: IntoIterator<Item: Serialize>>(self, list: I) -> Result<Hashes, Error> {
         let mut items = self.items("[", keeps_order::<I>() || self.for_type(type_name::<I>()).presumes_order)?;
         list.into_iter().try_for_each(|item| items.add_to_list(&item))?;
         Ok(items.sum)
@@ -386,7 +417,7 @@ impl<'a> Serializer for ValueHasher<'a> {
         Ok(ItemHasher { is_struct: length.is_none(), ..self.items("{", self.presumes_order)? })
     }
 
-    fn collect_map<K: Serialize, V: Serialize, I: IntoIterator<Item = (K, V)>>(self, map: I) -> Result<u64, Error> {
+    fn collect_map<K: Serialize, V: Serialize, I: IntoIterator<Item = (K, V)>>(self, map: I) -> Result<Hashes, Error> {
         let mut items = self.for_type(type_name::<I>()).serialize_map(None)?;
         map.into_iter().try_for_each(|(key, value)| ser::SerializeMap::serialize_entry(&mut items, &key, &value))?;
         Ok(items.sum)
@@ -408,7 +439,7 @@ impl<'a> Serializer for ValueHasher<'a> {
 macro_rules! hash_items {
     ($add:ident: $($kind:ident::$method:ident($($field:ident)?)),*) => {$(
         impl ser::$kind for ItemHasher<'_> {
-            type Ok = u64;
+            type Ok = Hashes;
             type Error = Error;
 
             fn $method<T: Serialize + ?Sized>(&mut self, $($field: &'static str,)? value: &T) -> Result<(), Error> {
@@ -417,11 +448,11 @@ macro_rules! hash_items {
             }
 
             $(fn skip_field(&mut self, $field: &'static str) -> Result<(), Error> {
-                self.inner.field(xxh3_64($field.as_bytes())).add(0);
+                self.inner.field(xxh3_64($field.as_bytes())).skip();
                 Ok(())
             })?
 
-            fn end(self) -> Result<u64, Error> {
+            fn end(self) -> Result<Hashes, Error> {
                 Ok(self.sum)
             }
         }
@@ -434,7 +465,7 @@ hash_items!(add_to_tuple: SerializeTupleVariant::serialize_field());
 hash_items!(add_value: SerializeStruct::serialize_field(field), SerializeStructVariant::serialize_field(field));
 
 impl ser::SerializeMap for ItemHasher<'_> {
-    type Ok = u64;
+    type Ok = Hashes;
     type Error = Error;
 
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Error> {
@@ -442,13 +473,14 @@ impl ser::SerializeMap for ItemHasher<'_> {
             // This is a struct with a flattened field.
             self.is_struct |= self.count == 0;
             let name = key.serialize(self.outer.at(Spot::default()))?;
-            self.key = self.outer.at(Spot::default()).nested(key, 0)?;
-            self.next = self.inner.field(name);
+            self.key = self.outer.at(Spot::default()).nested(key, Hashes::ZERO)?;
+            self.next = self.inner.field(name.exact);
+            self.next.count_flat_field(self.inner);
             return Ok(());
         }
         self.inner.add(1);
         let (spot, before) = self.inner.part(0).begin_key();
-        self.key = self.outer.at(spot).nested(key, 0)?;
+        self.key = self.outer.at(spot).nested(key, Hashes::ZERO)?;
         self.next = self.inner.part(1).at(self.inner.end_key(before));
         Ok(())
     }
@@ -457,8 +489,11 @@ impl ser::SerializeMap for ItemHasher<'_> {
         self.add_value(value)
     }
 
-    fn end(self) -> Result<u64, Error> {
+    fn end(self) -> Result<Hashes, Error> {
         self.outer.spot.add(self.is_struct.into());
+        if self.is_struct {
+            self.inner.count_flat_struct();
+        }
         Ok(self.sum)
     }
 }

@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use super::fingerprint::Fingerprint;
 use super::large_stack::{join, on_large_stack, spawn_with_large_stack};
 use super::reader::Reader;
-use super::skipped;
+use super::skipped::{self, Unread};
 use super::tokens::{Dialect, Loans, Tokens};
 use super::writer::{EncodingForm, Writable, write_stream};
 use super::{DEPTH_MAX, EXACT, Encodable, NOT_PLAIN, READABLE, ReadBackPolicy, SHALLOW, dialect_of, encode};
@@ -45,8 +45,11 @@ pub(crate) fn write_state(state: &mut dyn Encodable, out: &mut dyn Write) -> io:
 /// # Errors
 /// If `input` cannot be read, or does not contain a `T`.
 pub(crate) fn read_state<T: DeserializeOwned + Send>(input: &mut dyn Read) -> io::Result<T> {
-    let first = read_chunk(input)?;
-    if first.len() < PIECE_BYTES {
+    let mut first = read_chunk(input)?;
+    if skipped::is_surveying() {
+        input.read_to_end(&mut first)?;
+    }
+    if first.len() < PIECE_BYTES || skipped::is_surveying() {
         return super::decode(&first).map_err(io::Error::other);
     }
     let mut decoded = None;
@@ -58,13 +61,13 @@ pub(crate) fn read_state<T: DeserializeOwned + Send>(input: &mut dyn Read) -> io
 /// state has been read, so `decode` runs on a thread with a large stack. If none can be started, it runs on this one.
 fn decode_on_large_stack(first: Vec<u8>, input: &mut dyn Read, decode: &mut (dyn FnMut(&mut dyn Read) + Send)) {
     let (pieces, received) = sync_channel(PIECES_MAX);
-    let mut skipped = std::collections::BTreeSet::new();
+    let mut unread = Unread::default();
     let not_read = scope(|scope| {
         let decode = &mut *decode;
-        let skipped = &mut skipped;
+        let unread = &mut unread;
         let work = move || {
             decode(&mut ChunkReader { received, piece: Vec::new(), read: 0 });
-            *skipped = skipped::take_skipped();
+            *unread = Unread::take();
         };
         let Ok(reader) = spawn_with_large_stack(scope, Box::new(work)) else { return Some(first) };
         let mut next = Some(first);
@@ -80,7 +83,7 @@ fn decode_on_large_stack(first: Vec<u8>, input: &mut dyn Read, decode: &mut (dyn
         join(reader);
         None
     });
-    skipped.into_iter().for_each(|name: String| skipped::note(name.as_bytes(), None));
+    unread.note();
     if let Some(first) = not_read {
         decode(&mut first.as_slice().chain(input));
     }

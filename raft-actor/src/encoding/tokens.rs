@@ -188,6 +188,13 @@ impl<'de> Tokens<'de> {
         }
     }
 
+    /// Notes that the type takes any value, which serde does to buffer it.
+    pub(super) fn note_buffered(&self, wanted: Wanted) {
+        if wanted == Wanted::Any {
+            skipped::note_buffered(self.name.unwrap_or_default(), self.bytes);
+        }
+    }
+
     pub(super) fn is_human_readable(&self) -> bool {
         self.dialect == Dialect::Readable || self.level.items != Items::Values
     }

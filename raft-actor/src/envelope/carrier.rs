@@ -185,7 +185,24 @@ pub(crate) enum MemberDigest {
         hash: u64,
         #[serde(default, skip_serializing_if = "Standing::is_default")]
         standing: Standing,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        any_order: Option<AnyOrderDigest>,
     },
+}
+
+/// The hash of a state in which the order of no list counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct AnyOrderDigest {
+    pub(crate) hash: u64,
+    pub(crate) order: ListOrder,
+}
+
+/// Whether the lists of a state keep their order when it is saved and loaded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum ListOrder {
+    Untested,
+    Stable,
+    Varies,
 }
 
 impl MemberDigest {
@@ -312,7 +329,7 @@ mod tests {
         vec![
             (Carried::Question { id: 7, question: PeerQuestion::Digest, timeout: time },
                 b"\x81\xa8Question\x83\xa2id\x07\xa8question\xa6Digest\xa7timeout\x05"),
-            (Carried::Answer { id: 7, answer: PeerAnswer::Digest(MemberDigest::Ready { build: 1, hash: 2, standing: Standing::default() }) },
+            (Carried::Answer { id: 7, answer: PeerAnswer::Digest(MemberDigest::Ready { build: 1, hash: 2, standing: Standing::default(), any_order: None }) },
                 b"\x81\xa6Answer\x82\xa2id\x07\xa6answer\x81\xa6Digest\x81\xa5Ready\x82\xa5build\x01\xa4hash\x02"),
             (Carried::LogTime(ClockReading { time, valid_through: index }), b"\x81\xa7LogTime\x92\x05\x09"),
             (Carried::RecordLogTime, b"\xadRecordLogTime"),

@@ -19,7 +19,10 @@ pub(crate) mod repair;
 mod snapshot;
 mod standing;
 
-pub(crate) use carrier::{Carried, CarrierReaders, CommandDigest, MemberDigest, PeerAnswer, PeerQuestion, SpeedReport};
+pub(crate) use carrier::{
+    AnyOrderDigest, Carried, CarrierReaders, CommandDigest, ListOrder, MemberDigest, PeerAnswer, PeerQuestion,
+    SpeedReport,
+};
 pub use keep_alive::Pulse;
 pub(crate) use peer_message::{CompactMessage, PeerMessage};
 pub(crate) use released_forms::ID_COUNTER_BITS;

@@ -167,7 +167,7 @@ impl PeerAnswer {
             (DIGEST_ANSWER, Some(mut bytes)) if bytes.len() == 16 => {
                 let build = bytes.get_u64_le();
                 let hash = bytes.get_u64_le();
-                Self::Digest(MemberDigest::Ready { build, hash, standing: super::Standing::default() })
+                Self::Digest(MemberDigest::Ready { build, hash, standing: super::Standing::default(), any_order: None })
             }
             (DIGEST_ANSWER, _) => Self::Digest(MemberDigest::Missing),
             _ => return None,

@@ -289,6 +289,7 @@ mod tests {
             build,
             hash,
             standing: Standing::default(),
+            any_order: None,
         });
         let digests: BTreeMap<_, _> = (1..).map(NodeId::new).zip(digests).collect();
         let configuration = Configuration::of_voters((1..=voters).map(|id| (NodeId::new(id), "")));
@@ -352,6 +353,7 @@ mod tests {
             build: 1,
             hash,
             standing,
+            any_order: None,
         });
         let digests: BTreeMap<_, _> = (1..).map(NodeId::new).zip(digests).collect();
         let configuration = Configuration::of_voters((1..=3).map(|id| (NodeId::new(id), "")));

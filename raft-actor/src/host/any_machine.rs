@@ -9,13 +9,16 @@ use raft_actor_core::{Entries, LogIndex, SnapshotMeta};
 
 use super::StartError;
 use crate::clock::Clock;
+use crate::encoding::skipped::Unread;
+use crate::executable::Build;
 use crate::handle::{ClientQueue, HandleParts, NodeChannels, QueueLimits, RaftHandle, RequestQueue, SessionState};
 use crate::log_storage::machine_space::MachineSpace;
 use crate::revision;
+use crate::state_machine::guard::{AnyState, LossRules};
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::{
     Backlog, Declaration, Digest, InitialState, LoadedMachineProgress, MachineActorSetup, Needs, OnDisk, QueryContext,
-    Replay, Sessions, SnapshotError, StateMachine, StateMachineActor, check_stored, freeze, load, save,
+    Replay, Sessions, SnapshotError, StateMachine, StateMachineActor, check_stored, freeze, load_past, save,
 };
 
 /// A state machine of any type, whose group does not run yet.
@@ -30,11 +33,13 @@ pub(super) trait UnstartedMachine: Send {
     fn durable_through(&self) -> Option<LogIndex>;
     /// Call this before a state is loaded, because the machine's answer may be a copy of it.
     fn describe(&mut self) -> MachineTraits;
-    fn digest(&self) -> Digest;
+    fn state(&self) -> &dyn AnyState;
     /// See [`check_stored`].
     fn check_stored(&self, sessions: &mut Sessions) -> io::Result<()>;
-    /// See [`load`].
+    /// See [`load_past`].
     fn load(&mut self, body: &mut dyn io::Read) -> Result<Sessions, SnapshotError>;
+    /// Returns what the last load has left unread, if there was one.
+    fn unread(&self) -> Option<&Unread>;
     /// See [`save`].
     fn save(
         &self,
@@ -70,6 +75,20 @@ pub(super) struct MachineTraits {
     pub(super) is_in_memory: bool,
     pub(super) can_fork: bool,
     pub(super) declaration: Declaration,
+}
+
+impl MachineTraits {
+    /// Returns the rules for stored values that this build would lose.
+    pub(super) fn loss_rules(
+        &self,
+        executable: Option<u64>,
+        is_strict: bool,
+        accepts_replay_of: Option<Arc<str>>,
+    ) -> LossRules {
+        let build =
+            executable.map(|executable| Build::new(executable, self.type_name, self.version)).unwrap_or_default();
+        LossRules { is_binding: (is_strict || self.is_strict) && self.is_in_memory, build, accepts_replay_of }
+    }
 }
 
 /// The [`RequestQueue`] of any state machine.
@@ -108,10 +127,10 @@ impl StartedGroup {
 }
 
 pub(super) fn erase<S: StateMachine>(machine: S) -> AnyMachine {
-    Box::new(Typed(machine))
+    Box::new(Typed(machine, None))
 }
 
-struct Typed<S>(S);
+struct Typed<S>(S, Option<Unread>);
 
 impl<S: StateMachine> UnstartedMachine for Typed<S> {
     fn on_disk(&mut self) -> Option<&mut dyn OnDisk> {
@@ -136,8 +155,8 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
         }
     }
 
-    fn digest(&self) -> Digest {
-        Digest::of_machine(&self.0)
+    fn state(&self) -> &dyn AnyState {
+        &self.0
     }
 
     fn check_stored(&self, sessions: &mut Sessions) -> io::Result<()> {
@@ -146,7 +165,13 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
 
     fn load(&mut self, body: &mut dyn io::Read) -> Result<Sessions, SnapshotError> {
         let known = self.0.version();
-        load(&mut self.0, known, body)
+        let (sessions, unread) = load_past(&mut self.0, known, body, None, None)?;
+        self.1 = Some(unread);
+        Ok(sessions)
+    }
+
+    fn unread(&self) -> Option<&Unread> {
+        self.1.as_ref()
     }
 
     fn save(

@@ -32,7 +32,7 @@ use crate::latency::GroupLatencies;
 use crate::log_storage::{LogCache, LogReplyRecipients};
 use crate::node::{HandleChannels, MachineAddresses, MemberAddress, MemberLinks, MemberSetup, StartMember, StopMember};
 use crate::replication::{SnapshotSendLimits, StreamContext};
-use crate::state_machine::guard::{GuardSetup, RecentDigests, RecordFile, StateGuard};
+use crate::state_machine::guard::{GuardSetup, LossWatch, RecentDigests, RecordFile, StateGuard};
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::waiters::WaiterLimit;
 use crate::state_machine::{
@@ -51,6 +51,7 @@ pub(super) struct GroupToStart {
     pub(super) config: MemberConfig,
     pub(super) traits: MachineTraits,
     pub(super) record: Option<RecordFile>,
+    pub(super) losses: LossWatch,
     /// Seeds the group's random numbers, and distinguishes this run of the group from all others.
     pub(super) seed: u64,
     pub(super) lifetime: GroupLifetime,
@@ -143,7 +144,18 @@ impl HostActor {
     /// Starts a group's member on one of the host's nodes, and the actor of its state machine.
     fn start_node(&mut self, host: &Addr<Self>, new: GroupToStart) -> StartedNode {
         let GroupToStart {
-            group, opened, loaded, apply_limit, mut notes, config, traits, record, seed, lifetime, ..
+            group,
+            opened,
+            loaded,
+            apply_limit,
+            mut notes,
+            config,
+            traits,
+            record,
+            losses,
+            seed,
+            lifetime,
+            ..
         } = new;
         let OpenedGroup { machine, owner, recovered, snapshots, is_emptied } = opened;
         let is_new = loaded.covered.position == LogPosition::ZERO;
@@ -205,6 +217,7 @@ impl HostActor {
             replays_through: raft.log().last().index,
             digests: digests.clone(),
             file: record,
+            losses,
             version_holders: config
                 .version_holders
                 .clone()
@@ -227,7 +240,8 @@ impl HostActor {
                 "this node limits the version of commands, so its group cannot rise to revision 6, and one panic in a function stops \
                  all members. Lift the limit when you no longer need a rollback");
         }
-        let divergence = guard.divergence();
+        let divergence = guard.loss().or_else(|| guard.divergence());
+        let unproven_after = guard.unproven_after(raft.applied());
         let unproven_before = guard.unproven_before();
         let is_unchecked = guard.starts_unchecked();
         let has_unchecked_replay = guard.has_unchecked_replay();
@@ -345,6 +359,7 @@ impl HostActor {
                 digests,
                 check_state_every: config.check_state_every,
                 divergence,
+                unproven_after,
                 unproven_before,
                 is_unchecked,
                 has_unchecked_replay,

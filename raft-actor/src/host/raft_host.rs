@@ -72,6 +72,7 @@ pub(super) struct HostState {
     log: Recipient<RunOnLog>,
     /// Whether the host runs entirely on the caller's thread, and may start no other.
     pub(super) is_on_one_thread: bool,
+    pub(super) executable: Option<u64>,
     pub(super) defaults: GroupDefaults,
     /// Counts the groups that were started, so that each gets another seed.
     pub(super) starts: AtomicU64,
@@ -111,6 +112,7 @@ impl RaftHost {
             groups: Arc::clone(&host.resources.groups),
             log: host.storage.clone().recipient(),
             is_on_one_thread: host.resources.is_on_one_thread,
+            executable: host.resources.executable,
             defaults,
             starts: AtomicU64::new(0),
             hold: Arc::new(hold),

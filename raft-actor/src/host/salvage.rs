@@ -21,6 +21,7 @@ use crate::clock::Clock;
 use crate::encoding::{Comparison, StateHash};
 use crate::executable::Build;
 use crate::log_storage::LogReader;
+use crate::state_machine::guard::{AnyState, LossRules, StabilityTest};
 use crate::state_machine::snapshots::{SnapshotFile, SnapshotStore};
 use crate::state_machine::{LoadedMachineProgress, MachineError, StateMachine, StateOwner};
 
@@ -76,16 +77,15 @@ fn salvage<'a>(
     Box::pin(async move {
         let mut machine = new();
         let (mut stored, recorded) = StoredMember::open(host, group, &mut machine).await?;
+        if let Some((snapshot, rules)) = stored.snapshot.clone().zip(stored.loss_rules.take()) {
+            let empty = new();
+            let checked = host.run_blocking(true, move || rules.check_snapshot(empty.state(), &snapshot)).await?;
+            checked.map_err(|source| StartError::from(MachineError::Failed { action: "load its snapshot", source }))?;
+        }
         if let Some((position, hash)) = recorded {
             let replayed = Arc::new(stored.clone()).replay_on_thread(host, machine, position.index).await?;
             let differs = move || match replayed {
-                Ok((machine, end)) => {
-                    end == position
-                        && machine
-                            .digest()
-                            .compute(&|| true)
-                            .is_ok_and(|own| own.compare(&hash, false) == Comparison::Differs)
-                }
+                Ok((machine, end)) => end == position && differs_from(machine.state(), &hash),
                 Err(_) => true,
             };
             if host.run_blocking(true, differs).await? {
@@ -116,6 +116,15 @@ fn salvage<'a>(
     })
 }
 
+/// Returns whether a state is proven to differ from the one that another build has recorded.
+fn differs_from(state: &dyn AnyState, recorded: &StateHash) -> bool {
+    let differs = |own: &StateHash| own.compare(recorded, false) == Comparison::Differs;
+    let Some(mut own) = state.compared_digest().compute(&|| true).ok().filter(differs) else { return false };
+    let digest = |state: &dyn AnyState| state.compared_digest();
+    StabilityTest { digest, is_explained: &|own| !differs(own), is_needed: &|| true }.run(state.copy(), &mut own);
+    differs(&own)
+}
+
 /// A state machine and its last entry, or the entry that has failed and why.
 type Replayed = Result<(AnyMachine, LogPosition), (LogIndex, StartError)>;
 
@@ -127,6 +136,8 @@ struct StoredMember {
     reader: Arc<dyn LogReader>,
     clock: Clock,
     finish: Option<Bytes>,
+    /// `None` if this build has run the member, or the operator has accepted its results.
+    loss_rules: Option<LossRules>,
 }
 
 impl StoredMember {
@@ -180,7 +191,10 @@ impl StoredMember {
             |position: LogPosition| is_changed && !is_accepted && position.index > after && log.contains(position);
         let at_stop = earlier.at_stop.filter(|file| counts(file.meta().position));
         let recorded = earlier.last.filter(|(position, _)| at_stop.is_none() && counts(*position));
-        Ok((Self { owner, snapshot: at_stop.or(snapshot), log, reader, clock, finish: None }, recorded))
+        let options = &host.shared.defaults.member;
+        let loss_rules = traits.loss_rules(executable, options.is_strict, options.accepts_replay_of.clone());
+        let loss_rules = (is_changed && !is_accepted).then_some(loss_rules);
+        Ok((Self { owner, snapshot: at_stop.or(snapshot), log, reader, clock, finish: None, loss_rules }, recorded))
     }
 
     /// A thread whose state machine does not return is left behind, like that of the member itself.

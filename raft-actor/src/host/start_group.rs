@@ -20,7 +20,7 @@ use super::{GroupError, StartError};
 use crate::log_storage::RecoveredGroup;
 use crate::state_machine::MachineError;
 use crate::state_machine::entry::PREAMBLE_HEAD_BYTES;
-use crate::state_machine::guard::RecordFile;
+use crate::state_machine::guard::{LossWatch, RecordFile};
 use crate::state_machine::snapshots::SnapshotStore;
 
 /// Whether a group stops together with its host, or on its own.
@@ -53,6 +53,7 @@ impl RaftHost {
         };
         let recovered = self.recover(group, &snapshots).await?;
         let mut opened = OpenedGroup { machine, owner: home.owner(group), recovered, snapshots, is_emptied: false };
+        let loss_rules = traits.loss_rules(self.shared.executable, config.is_strict, config.accepts_replay_of.clone());
         let (mut opened, claim, loaded) = if opened.is_just_recovered(home) {
             if config.is_supervised {
                 opened.machine.supervise_replay();
@@ -60,7 +61,14 @@ impl RaftHost {
             let home = home.clone();
             let reader = self.run_on_log(|log| log.reader()).await?;
             let clock = self.run_on_host(|host, _| host.resources.clock.clone()).await?;
-            let begin = move || opened.begin_new_history(&home, &*reader, clock).map(|begun| (begun, claim));
+            let loss_rules = loss_rules.clone();
+            let begin = move || {
+                if let Some(snapshot) = opened.snapshots.newest() {
+                    let checked = loss_rules.check_snapshot(opened.machine.state(), &snapshot);
+                    checked.map_err(|source| MachineError::Failed { action: "load its snapshot", source })?;
+                }
+                opened.begin_new_history(&home, &*reader, clock).map(|begun| (begun, claim))
+            };
             let ((mut opened, loaded), claim) = self.run_blocking(may_block, begin).await??;
             opened.recovered = self.recover(group, &opened.snapshots).await?;
             (opened, claim, loaded)
@@ -91,14 +99,18 @@ impl RaftHost {
         } else {
             (opened, claim, None)
         };
-        let (opened, claim, record, notes) = if home.is_memory() {
-            (opened, claim, None, None)
+        let (opened, claim, record, notes, losses) = if home.is_memory() {
+            let losses = LossWatch::at_start(loss_rules, opened.machine.state(), None, None);
+            (opened, claim, None, None, losses)
         } else {
             let home = home.clone();
             let open = move || {
                 let notes = home.apply_notes(group, opened.recovered.log.last());
-                let record = Some(RecordFile::open(&opened.snapshots, home.directory));
-                (opened, claim, record, notes)
+                let mut record = RecordFile::open(&opened.snapshots, home.directory);
+                let snapshot = opened.snapshots.newest();
+                let loaded = snapshot.as_ref().zip(opened.machine.unread());
+                let losses = LossWatch::at_start(loss_rules, opened.machine.state(), loaded, Some(&mut record));
+                (opened, claim, Some(record), notes, losses)
             };
             self.run_blocking(true, open).await?
         };
@@ -106,8 +118,20 @@ impl RaftHost {
         let starts = self.shared.starts.fetch_add(1, Ordering::Relaxed);
         let seed = self.shared.defaults.seed.wrapping_add(starts.wrapping_mul(0x9e37_79b9_7f4a_7c15));
         let hold = Arc::clone(&self.shared.hold);
-        let new =
-            GroupToStart { group, opened, loaded, apply_limit, notes, config, traits, record, seed, lifetime, hold };
+        let new = GroupToStart {
+            group,
+            opened,
+            loaded,
+            apply_limit,
+            notes,
+            config,
+            traits,
+            record,
+            losses,
+            seed,
+            lifetime,
+            hold,
+        };
         let run = move |host: &mut HostActor, ctx: &mut Context<HostActor>| {
             // A host with only one group connects to others here, when that group is ready to run.
             host.connect()?;

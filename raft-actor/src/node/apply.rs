@@ -185,7 +185,7 @@ impl MachineFeed {
         let machine = &setup.machine;
         Self {
             progress: ApplyProgress {
-                unproven: (setup.raft.applied(), setup.unproven_before),
+                unproven: (setup.unproven_after, setup.unproven_before),
                 ..ApplyProgress::new(setup.raft.applied())
             },
             is_unchecked: setup.is_unchecked,

@@ -124,7 +124,8 @@ pub(crate) struct MemberSetup {
     pub(crate) check_state_every: Option<Duration>,
     /// Why the member must not serve from its start.
     pub(crate) divergence: Option<crate::handle::UndecodableEntry>,
-    /// The entry before which the replayed state must be neither shown nor saved.
+    /// The entries after and before which the replayed state must be neither shown nor saved.
+    pub(crate) unproven_after: LogIndex,
     pub(crate) unproven_before: LogIndex,
     /// Whether the state needs a check even before a command changes it.
     pub(crate) is_unchecked: bool,

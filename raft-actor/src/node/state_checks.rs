@@ -16,17 +16,22 @@ use super::context::PartContext;
 use super::parts::{Part, RoleChange};
 use super::status::StatusPublisher;
 use super::{MemberSetup, MembersChanged};
+use crate::callers::DEFAULT_TIMEOUT;
 use crate::envelope::{Carried, CommandDigest, ID_COUNTER_BITS, MemberDigest, PeerQuestion};
 use crate::executable::PeerExecutables;
-use crate::handle::{ClientQueue, ReadError, StateCheck, StateCheckError, StopReason};
+use crate::handle::{ClientQueue, NotCompared, ReadError, StateCheck, StateCheckError, StopReason};
 use crate::latency::Histogram;
 use crate::state_machine::guard::{GuardOrder, RecentDigests};
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::{HostBudget, entry};
 
 mod first_difference;
+mod list_order;
+mod mixed_builds;
 mod prompt;
 
+use list_order::Order;
+use mixed_builds::{MixedBuilds, Step};
 use prompt::PromptChecks;
 
 /// Default time between two checks of a leader whose members have not all agreed, or that has no data directory.
@@ -65,11 +70,14 @@ pub(crate) struct StateChecks {
     wanted: Option<(Time, Time)>,
     /// The permit of the check that this member has begun, and when it ends at the latest.
     permit: Option<(OwnedSemaphorePermit, Time)>,
+    /// The last check that has ended, and the last one that has begun.
     last_index: LogIndex,
+    last_begun: LogIndex,
     /// A member stays here until a check finds it in agreement, or it leaves the group.
     diverged: BTreeSet<NodeId>,
     /// The last check at which each member had the state of this one.
     equal_at: BTreeMap<NodeId, LogIndex>,
+    mixed_builds: MixedBuilds,
     prompt: PromptChecks,
     guard: Recipient<GuardOrder>,
     executables: Arc<PeerExecutables>,
@@ -87,6 +95,12 @@ struct RunningCheck {
     command_digests: BTreeMap<NodeId, Vec<CommandDigest>>,
     /// Whether the state machine has got its verdict.
     is_judged: bool,
+}
+
+impl RunningCheck {
+    fn order(&self) -> Order {
+        list_order::judge(&self.digests)
+    }
 }
 
 impl StateChecks {
@@ -140,6 +154,7 @@ impl StateChecks {
             command_digests: BTreeMap::new(),
             is_judged: false,
         });
+        self.last_begun = index;
         self.prompt.on_check(cx.now);
     }
 
@@ -211,23 +226,51 @@ impl StateChecks {
     }
 
     fn result(&self, cx: &PartContext<'_>, check: &RunningCheck) -> StateCheck {
-        let result = StateCheck::of(check.index, &check.digests, cx.raft.log().configuration());
-        let own = self.own.as_ref().filter(|_| !result.diverged.is_empty());
+        let digests = list_order::to_compare(&check.digests);
+        let result = StateCheck::of(check.index, &digests, cx.raft.log().configuration());
+        // The digests of single commands depend on the order.
+        let own = self.own.as_ref().filter(|_| !result.diverged.is_empty() && check.order() == Order::Counts);
         let first = own
             .and_then(|own| first_difference::find(cx.node(), check, &own.traced_before(check.index), &self.equal_at));
-        result.explained(first, &check.digests)
+        result.explained(first, &digests)
     }
 
     /// Tells the state machine what the check says of this member, once no further answer can change that.
     fn judge(&self, cx: &PartContext<'_>, check: &mut RunningCheck, has_ended: bool) {
-        if check.is_judged || check.digests.get(&cx.node()).and_then(|own| own.ready()).is_none() {
+        let has_own_digest = check.digests.get(&cx.node()).and_then(|own| own.ready()).is_some();
+        if check.is_judged || !has_own_digest || check.order() == Order::NeedsTest {
             return;
         }
         let result = self.result(cx, check);
         let configuration = cx.raft.log().configuration();
-        let Some(verdict) = result.verdict_on(cx.node(), &check.digests, configuration, has_ended) else { return };
+        let digests = list_order::to_compare(&check.digests);
+        let Some(verdict) = result.verdict_on(cx.node(), &digests, configuration, has_ended) else { return };
         check.is_judged = true;
         self.guard.do_send(GuardOrder::Judged(check.index, verdict));
+    }
+
+    /// Lets the callers of a check that says nothing wait for another one, in which the members test their digests.
+    fn repeat(&mut self, cx: &PartContext<'_>, queue: &ClientQueue, check: &RunningCheck) {
+        let has_own_digest = check.digests.get(&cx.node()).and_then(|own| own.ready()).is_some();
+        let has_later_check = self.last_begun > check.index;
+        if !has_later_check && ((has_own_digest && cx.is_leader()) || !self.callers.is_empty()) {
+            self.request(cx, queue, cx.now.after(DEFAULT_TIMEOUT));
+        }
+    }
+
+    /// Warns if members with different executables keep differing, and otherwise sees to the check that can show that.
+    fn watch_builds(&mut self, cx: &PartContext<'_>, check: &RunningCheck, result: &StateCheck) {
+        let differs = result.not_compared.values().any(|reason| *reason == NotCompared::OtherBuild);
+        match self.mixed_builds.on_check(cx.now, &check.digests, differs) {
+            Step::Nothing => {}
+            Step::CheckAgainAt(at) => {
+                let cost = self.own.as_ref().and_then(|own| own.steady_cost()).unwrap_or_default();
+                self.due_at = self.due_at.min(at.max(cx.now.after(cost * PAUSE_FACTOR)));
+            }
+            Step::Warn => tracing::warn!(node = %cx.node(), group = %cx.group(), digests = ?result.digests,
+                "the members run different executables, and their digests keep differing, so no check can tell whether their states have \
+                 diverged. Finish the upgrade, or build the program once and copy that file to all nodes. Then run raftctl check"),
+        }
     }
 
     fn finish(&mut self, cx: &PartContext<'_>, status: &mut StatusPublisher, check: &RunningCheck) {
@@ -246,6 +289,7 @@ impl StateChecks {
             self.diverged.extend(result.diverged.iter().filter(|id| cx.raft.log().configuration().is_member(**id)));
             self.agreed_at_commits = check.commits.filter(|_| result.agree);
             self.last_index = check.index;
+            self.watch_builds(cx, check, &result);
             status.set_diverged(&self.diverged);
             status.publish(cx);
         }
@@ -262,10 +306,21 @@ impl StateChecks {
         for mut check in std::mem::take(&mut self.running) {
             let has_ended = self.collect(cx, &mut check);
             self.judge(cx, &mut check, has_ended);
-            if has_ended { self.finish(cx, status, &check) } else { self.running.push(check) }
+            let differs_in_order = list_order::differs_in_order(&check.digests);
+            if let Some(own) = self.own.as_ref().filter(|_| differs_in_order || has_ended) {
+                own.want_order_test(differs_in_order);
+            }
+            // A member skips a digest while it computes earlier ones. Their checks can give the callers a better answer.
+            let is_empty = check.digests.values().all(|digest| digest.ready().is_none());
+            let waits_for_earlier = is_empty && !self.running.is_empty();
+            match check.order() {
+                _ if !has_ended || waits_for_earlier => self.running.push(check),
+                Order::NeedsTest => self.repeat(cx, queue, &check),
+                Order::Counts | Order::Varies => self.finish(cx, status, &check),
+            }
         }
         for (after, _, answer) in Vec::from_iter(self.callers.extract_if(.., |(_, deadline, _)| *deadline <= cx.now)) {
-            let check = self.running.iter().find(|check| check.index > after);
+            let check = self.running.iter().find(|check| check.index > after && check.order() != Order::NeedsTest);
             let so_far = check.map(|check| self.result(cx, check)).filter(|result| result.digests.len() > 1);
             drop(answer.send(so_far.ok_or(StateCheckError::TimedOut {})));
         }
@@ -308,8 +363,10 @@ impl Part for StateChecks {
             wanted: None,
             permit: None,
             last_index: LogIndex::ZERO,
+            last_begun: LogIndex::ZERO,
             diverged: BTreeSet::new(),
             equal_at: BTreeMap::new(),
+            mixed_builds: MixedBuilds::default(),
             prompt: PromptChecks::new(setup),
             guard: setup.machine.actor.clone().recipient(),
             executables: Arc::clone(&setup.executables),

@@ -61,7 +61,7 @@ pub(crate) use parts::background::HostBudget;
 pub(crate) use parts::backlog::SharedBacklog;
 pub(crate) use parts::replies::BatchCallers;
 pub(crate) use parts::requests::{ReadRequests, WriteRequests};
-pub(crate) use parts::saving::{check_stored, freeze, load, save};
+pub(crate) use parts::saving::{check_stored, freeze, load_past, save};
 pub(crate) use parts::sessions::{Sessions, SharedSessions};
 pub(crate) use parts::streaming::StreamedSnapshot;
 pub(crate) use parts::{disk_commits, guard, sessions, supervision, views, waiters};

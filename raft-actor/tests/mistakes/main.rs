@@ -6,11 +6,14 @@ mod false_alarms;
 mod halted_members;
 mod long_logs;
 mod mixed_builds;
+mod moved_fields;
 mod ordered_calls;
 mod panics;
 mod panics_beside_handlers;
 mod renamed_fields;
+mod rooms;
 mod sieve;
 mod support;
+mod unstable_digests;
 #[path = "../clusters/warnings.rs"]
 mod warnings;

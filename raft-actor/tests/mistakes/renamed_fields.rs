@@ -49,6 +49,12 @@ notes!(both_renamed, body, bodies, 1);
 notes!(state_renamed, text, bodies, 1);
 notes!(with_other_rule, text, bodies, 2);
 
+/// While a process has only one subscriber, tracing turns a warning off for good if a thread without it reaches that warning first, as
+/// those of other tests do. So this keeps a second one.
+fn collect(warnings: &Warnings) -> (tracing::Dispatch, tracing::subscriber::DefaultGuard) {
+    (tracing::Dispatch::new(Warnings::default()), tracing::subscriber::set_default(warnings.clone()))
+}
+
 async fn stopped_with_milk() -> Data {
     let data = Data::new();
     let cluster = data.start::<old::Notes>().await;
@@ -76,7 +82,7 @@ async fn assert_note_and_stop<S: StateMachine<Query = (), Answer = Vec<Option<St
 async fn renamed_field_of_a_command_keeps_its_values_and_is_named() {
     let data = stopped_with_milk().await;
     let warnings = Warnings::default();
-    let _collecting = tracing::subscriber::set_default(warnings.clone());
+    let _collecting = collect(&warnings);
     assert_note_and_stop(data.start::<new::Notes>().await, Some("milk")).await;
     let lines = warnings.0.lock().unwrap().clone();
     // A member that lags gets a snapshot, and replays nothing.
@@ -87,7 +93,7 @@ async fn renamed_field_of_a_command_keeps_its_values_and_is_named() {
 async fn build_that_reads_a_skipped_field_again_gets_its_values_back() {
     let data = stopped_with_milk().await;
     let warnings = Warnings::default();
-    let _collecting = tracing::subscriber::set_default(warnings.clone());
+    let _collecting = collect(&warnings);
     assert_note_and_stop(data.start::<both_renamed::Notes>().await, None).await;
     assert!(warnings.0.lock().unwrap().iter().any(|line| line.contains("had values in a field that this build lacks")));
 

@@ -3,6 +3,7 @@
 
 mod backups;
 mod builds;
+mod changed_fields;
 mod corrections;
 mod formats;
 mod handlers;

@@ -85,7 +85,7 @@ fn options_wider_numbers_and_skipped_defaults_are_no_difference() {
     assert_eq!(between_builds(Old { price: 0_u8 }, Old { price: Some(0_u64) }), Same);
     assert_eq!(between_builds(BTreeMap::from([(1_u8, 0.5_f32)]), BTreeMap::from([(1_u64, 0.5_f64)])), Same);
     assert_eq!(between_builds(Old { price: 0 }, Skipping { price: None }), Same);
-    assert_eq!(between_builds(Old { price: 1 }, Skipping { price: None }), Differs);
+    assert_eq!(between_builds(Old { price: 1 }, Skipping { price: None }), Unknown, "1 may be what is left out");
     assert_eq!(between_builds((1, 3), (1, 2, 3)), Same, "a digest has gained a part");
 }
 
@@ -163,4 +163,81 @@ fn first_field_beside_a_flattened_map_is_no_difference() {
         assert_eq!(between_builds(old, Flat { first: map, second: added }), Same);
         assert_eq!(between_builds(old, Flat { first: added, second: BTreeMap::from([("a".to_owned(), 2)]) }), Differs);
     }
+}
+
+#[derive(Serialize, Default, PartialEq, Clone, Copy)]
+enum Status {
+    #[default]
+    Open,
+    Paid,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+#[derive(Serialize)]
+struct Slim<T: Default + PartialEq> {
+    #[serde(skip_serializing_if = "is_default")]
+    price: T,
+}
+
+#[derive(Serialize)]
+struct FlatSlim {
+    #[serde(skip_serializing_if = "is_default")]
+    price: Status,
+    #[serde(flatten)]
+    rest: (),
+}
+
+#[test]
+fn value_that_only_one_build_leaves_out_proves_no_difference() {
+    #[derive(Serialize, Default, PartialEq)]
+    struct Settings {
+        status: Status,
+    }
+    let both = [Status::Open, Status::Paid];
+    let old = || Vec::from(both.map(|price| Old { price }));
+    assert_eq!(between_builds(old(), Vec::from(both.map(|price| Slim { price }))), Unknown);
+    assert_eq!(between_builds(old(), Vec::from(both.map(|price| FlatSlim { price, rest: () }))), Unknown);
+    let old = Vec::from(both.map(|status| Old { price: Settings { status } }));
+    assert_eq!(between_builds(old, Vec::from(both.map(|status| Slim { price: Settings { status } }))), Unknown);
+}
+
+#[test]
+fn other_values_differ_beside_one_that_is_left_out() {
+    let slim = |prices: [u8; 2]| Vec::from(prices.map(|price| Slim { price }));
+    assert_eq!(between_builds(Old { price: slim([0, 1]) }, New { added: 7, price: slim([0, 2]) }), Differs);
+    assert_eq!(between_builds((Old { price: Status::Open }, 1), (Slim { price: Status::Open }, 2)), Differs);
+}
+
+/// Returns the hash that version 0.1.4 has recorded.
+fn released(hash: StateHash) -> StateHash {
+    let fields = Some(hash.paths().map(|(path, hash)| (path, hash.values)).collect());
+    StateHash { fields, types: hash.types, ..StateHash::opaque(hash.whole) }
+}
+
+#[test]
+fn order_that_varies_is_no_difference_but_values_are() {
+    let state = |price: u8, list: [u8; 2]| hash((price, Vec::from(list)));
+    let mut own = state(5, [1, 2]);
+    assert_eq!(own.compare(&state(5, [2, 1]), true), Differs);
+    own.note_variation(&state(5, [1, 2]), &state(5, [2, 1]));
+    assert_eq!(own.compare(&state(5, [2, 1]), true), Same);
+    assert_eq!(own.compare(&state(5, [3, 1]), true), Differs);
+    assert_eq!(own.compare(&released(state(5, [2, 1])), false), Unknown);
+    assert_eq!(own.compare(&released(state(6, [2, 1])), false), Differs);
+}
+
+#[test]
+fn rename_loses_values_unless_the_new_field_has_them() {
+    #[derive(Serialize)]
+    struct Renamed {
+        cost: u8,
+    }
+    let old = hash(Old { price: 9 });
+    assert_eq!(hash(Renamed { cost: 0 }).has_lost_values_of(&old), Some(true));
+    assert_eq!(hash(Renamed { cost: 9 }).has_lost_values_of(&old), Some(false));
+    assert_eq!(hash(New { added: 1, price: 9 }).has_lost_values_of(&old), Some(false));
+    assert_eq!(hash(Renamed { cost: 0 }).has_lost_values_of(&StateHash::opaque(1)), None);
 }

@@ -38,7 +38,7 @@ impl SharedState {
 pub(super) fn states_of(digests: &BTreeMap<NodeId, MemberDigest>) -> Vec<SharedState> {
     let mut states = BTreeMap::new();
     for (&member, &digest) in digests {
-        let MemberDigest::Ready { build, hash, standing } = digest else { continue };
+        let MemberDigest::Ready { build, hash, standing, .. } = digest else { continue };
         let state =
             states.entry(hash).or_insert(SharedState { members: BTreeSet::new(), builds: BTreeSet::new(), standing });
         state.members.insert(member);

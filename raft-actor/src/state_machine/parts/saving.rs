@@ -11,6 +11,7 @@ use super::background::run_at_low_priority;
 use super::guard::skipped_fields::while_loading;
 use super::sessions::Sessions;
 use crate::clock::{Clock, SimulatedWork};
+use crate::encoding::skipped::Unread;
 use crate::state_machine::api::machine::StateMachine;
 use crate::state_machine::api::panics::panic_message;
 use crate::state_machine::api::snapshot::Snapshot;
@@ -87,25 +88,28 @@ pub(crate) fn load<S: StateMachine>(
     known: u32,
     body: &mut dyn io::Read,
 ) -> Result<Sessions, SnapshotError> {
-    load_past(machine, known, body, None, None)
+    load_past(machine, known, body, None, None).map(|(sessions, _)| sessions)
 }
 
 /// Loads the state of a snapshot into a new state machine, without any of the checks of [`load`].
 pub(crate) fn preload<S: StateMachine>(body: &mut dyn io::Read) -> io::Result<LoadedState> {
     let load = S::loader_of_new_state().ok_or(io::ErrorKind::Unsupported)?;
     Sessions::load(body)?;
-    Ok(Box::new(while_loading(|| load(body))?))
+    let (state, unread) = while_loading(|| load(body));
+    Ok(Box::new((state?, unread)))
 }
 
-/// Like [`load`]. `undecodable`: why the state machine has stopped at a command that the snapshot covers, if it has.
+/// Like [`load`], and also returns what the state has left unread.
+///
+/// `undecodable`: why the state machine has stopped at a command that the snapshot covers, if it has.
 /// `preloaded`: what [`preload`] has made of the same snapshot.
 pub(crate) fn load_past<S: StateMachine>(
     machine: &mut S,
     known: u32,
     body: &mut dyn io::Read,
     undecodable: Option<String>,
-    preloaded: Option<Box<S>>,
-) -> Result<Sessions, SnapshotError> {
+    preloaded: Option<Box<(S, Unread)>>,
+) -> Result<(Sessions, Unread), SnapshotError> {
     let unusable = |source| SnapshotError::Machine { action: "load", source };
     let mut sessions = Sessions::load(body).map_err(unusable)?;
     sessions.versions().check(known).map_err(|why| unusable(io::Error::other(why)))?;
@@ -113,16 +117,30 @@ pub(crate) fn load_past<S: StateMachine>(
     let unknown = sessions.variants.remove_unknown(&ProbeDecoder::of((const { S::HOOKS.command_decoder })(machine)));
     let unknown = unknown.or(undecodable.map(|error| UnknownCommand { error, version }));
     let loaded = catch_unwind(AssertUnwindSafe(|| match unknown.filter(|unknown| unknown.version >= known) {
-        None => preloaded.map(|state| *machine = *state).map_or_else(|| while_loading(|| machine.load(body)), Ok),
+        None => load_or_take(machine, body, preloaded),
         // A state machine on disk shows a loaded state only after its commit, which cannot be taken back.
         Some(unknown) if unknown.version > known || machine.on_disk().is_some() => Err(unknown.refusal()),
         Some(unknown) if machine.durable_through().is_some() => Err(unknown.refusal()),
-        Some(unknown) => load_without_loss(machine, body)?.then_some(()).ok_or_else(|| unknown.refusal()),
+        Some(unknown) => load_without_loss(machine, body)?.then(Unread::default).ok_or_else(|| unknown.refusal()),
     }));
     match loaded {
-        Ok(loaded) => loaded.map(|()| sessions).map_err(unusable),
+        Ok(loaded) => loaded.map(|unread| (sessions, unread)).map_err(unusable),
         Err(panic) => Err(panicked("load", &*panic)),
     }
+}
+
+fn load_or_take<S: Snapshot>(
+    machine: &mut S,
+    body: &mut dyn io::Read,
+    preloaded: Option<Box<(S, Unread)>>,
+) -> io::Result<Unread> {
+    if let Some(preloaded) = preloaded {
+        let (state, unread) = *preloaded;
+        *machine = state;
+        return Ok(unread);
+    }
+    let (loaded, unread) = while_loading(|| machine.load(body));
+    loaded.map(|()| unread)
 }
 
 /// Loads a state, and returns whether the state machine saves the same again.

@@ -94,7 +94,10 @@ impl<S: StateMachine> MachineRunner<S> {
                 exists,
                 rollbacks: Rollbacks::default(),
             },
-            service: ServiceState::running(setup.guard.divergence()),
+            service: setup
+                .guard
+                .loss()
+                .map_or_else(|| ServiceState::running(setup.guard.divergence()), ServiceState::stopped_at),
             guard: GuardLink::new(setup.guard, group),
             supervision: Supervision::new(setup.halts_at_panic),
             limit,

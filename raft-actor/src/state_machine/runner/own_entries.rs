@@ -30,7 +30,7 @@ impl<S: StateMachine> MachineRunner<S> {
         saved: &[u8],
     ) -> Result<CommandOutcome<S>, EntryError> {
         if !self.state.sessions.has_time_begun()
-            && let Err(error) = self.state.machine.adopt_initial_state(saved)
+            && let Err(error) = self.guard.with(|guard| guard.load_first_state(&mut self.state, saved))
         {
             let reason =
                 format!("the group's initial state cannot be loaded ({error}); new fields need #[serde(default)]");

@@ -85,7 +85,7 @@ impl<S: StateMachine> MachineRunner<S> {
         let unusable = |error| StopReason::Snapshot(Arc::new(error));
         let known = self.state.machine.version();
         let preloaded = received.take_preloaded().and_then(|state| state.downcast().ok());
-        let (file, sessions) = if let Some(error) = self.service.decoder_error() {
+        let (file, (sessions, unread)) = if let Some(error) = self.service.decoder_error() {
             // The snapshot may not list the command at which this member has stopped. So adopt the file only if this
             // build may pass that command, because the next start would not know of it.
             let file = self.state.snapshots.open_received(&received).map_err(unusable)?;
@@ -112,6 +112,7 @@ impl<S: StateMachine> MachineRunner<S> {
             (file, sessions.map_err(unusable)?)
         };
         self.state.continue_from(file.meta().clone(), sessions);
+        self.guard.with(|guard| guard.examine_received(&self.state, &file, &unread));
         self.commit_loaded_state().map_err(|error| StopReason::Machine(Arc::new(error)))?;
         Ok(self.state.covered.position)
     }
@@ -126,10 +127,14 @@ impl<S: StateMachine> MachineRunner<S> {
         self.state.machine.on_disk().map_or(Ok(()), disk_commits::sync)
     }
 
-    /// Serves again, whatever has stopped it, because the state of another member has replaced its own.
+    /// Serves again, whatever has stopped it, because the state of another member has replaced its own. Halts if that has lost values.
     pub(super) fn continue_after_snapshot(&mut self, position: LogPosition) {
         if !self.advance_limit(position) {
             return;
+        }
+        if let Some(loss) = self.guard.get().loss() {
+            self.feedback.restored(position);
+            return self.halt_at(loss);
         }
         self.service = ServiceState::Serving;
         self.guard.on_state_replaced(position.index);

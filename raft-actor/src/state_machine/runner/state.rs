@@ -19,7 +19,7 @@ use crate::state_machine::api::rollback::Rollback;
 use crate::state_machine::api::variants::VariantRecorder;
 use crate::state_machine::formats::snapshots::{SnapshotError, SnapshotStore};
 use crate::state_machine::parts::disk_commits::DiskCommits;
-use crate::state_machine::parts::guard::{Guarded, WriteState};
+use crate::state_machine::parts::guard::{AnyState, Guarded, WriteState};
 use crate::state_machine::parts::saving;
 use crate::state_machine::parts::sessions::{CachedSessions, Sessions};
 
@@ -123,6 +123,10 @@ impl<S: StateMachine> Guarded for MachineState<S> {
 
     fn snapshots(&self) -> &SnapshotStore {
         &self.snapshots
+    }
+
+    fn state(&self) -> &dyn AnyState {
+        &self.machine
     }
 
     fn digest(&self) -> (Digest, Box<dyn Send>) {

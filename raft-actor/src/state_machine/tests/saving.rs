@@ -3,6 +3,7 @@
 use super::super::Versions;
 use super::super::snapshots::{ReceivedSnapshot, SnapshotFile};
 use super::*;
+use crate::state_machine::parts::saving::load;
 
 /// Returns the next message about a snapshot.
 #[derive(Message)]

@@ -10,10 +10,11 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::lost_fields::survey_snapshot;
 use super::record::RecordedState;
 use super::replay::ReplayProgress;
 use super::{GuardNotice, Guarded, StateGuard};
-use crate::encoding::skipped::take_skipped;
+use crate::encoding::skipped::{Unread, take_skipped};
 use crate::encoding::{Comparison, StateHash};
 use crate::state_machine::api::panics::catch_panic;
 use crate::state_machine::formats::snapshots::{SnapshotFile, SnapshotId};
@@ -99,7 +100,7 @@ impl StateGuard {
         };
         let saved = match self.hash_of_stop_state(machine, &replay.last) {
             // This build reads the stored state as the replayed one, for example because it converts a field.
-            Ok(Some(saved)) if saved.whole == replayed.whole => return StopStateOutcome::Right,
+            Ok(Some(saved)) if saved.compare(replayed, true) == Comparison::Same => return StopStateOutcome::Right,
             // Nothing proves a difference, and `save` may be a stub.
             Ok(None) if comparison == Comparison::Unknown => return unproven(None),
             Ok(saved) => saved,
@@ -123,10 +124,10 @@ impl StateGuard {
         saved: Option<&StateHash>,
     ) -> Result<(), Box<dyn Error>> {
         let recorded = &replay.last;
-        refuse_renamed_field(saved, recorded)?;
+        refuse_renamed_field(machine, &file, saved, recorded)?;
         let snapshots = machine.snapshots().clone();
         let sessions = machine.load(&mut snapshots.body(&file))?;
-        let loaded = machine.digest().0.compute(&|| true)?;
+        let loaded = self.hash_of_loaded(machine, recorded)?;
         let may_convert = saved.is_some() && self.follows_other_build;
         let differs = loaded.compare(&recorded.hash, !self.follows_other_build) == Comparison::Differs;
         if (differs && !may_convert) || loaded.departs_from_both(&recorded.hash, replayed) {
@@ -146,10 +147,10 @@ impl StateGuard {
         let id = self.record.at_stop.filter(|id| id.position == machine.covered().position);
         let snapshots = machine.snapshots().clone();
         let file = snapshots.open_stop_state(id.ok_or("it belongs to another log")?)?;
-        refuse_renamed_field(self.hash_of_stop_state(machine, recorded)?.as_ref(), recorded)?;
+        refuse_renamed_field(machine, &file, self.hash_of_stop_state(machine, recorded)?.as_ref(), recorded)?;
         let sessions = machine.load(&mut snapshots.body(&file))?;
-        let loaded = machine.digest().0.compute(&|| true)?;
-        if loaded.compare(&recorded.hash, false) != Comparison::Same || !loaded.shares_fields_with(&recorded.hash) {
+        let loaded = self.hash_of_loaded(machine, recorded)?;
+        if loaded.compare(&recorded.hash, false) == Comparison::Differs || !loaded.shares_fields_with(&recorded.hash) {
             return Err(LOSSY.into());
         }
         self.continue_from_stop_state(machine, replay, file, sessions)
@@ -214,9 +215,19 @@ impl StateGuard {
 
 /// Fails if the state of the stop, which this thread has just read as `saved`, has lost a field and gained another. The log would go with
 /// the last copy of the values that this build can read.
-fn refuse_renamed_field(saved: Option<&StateHash>, recorded: &RecordedState) -> Result<(), String> {
-    let is_renamed = saved.is_some_and(|saved| recorded.suggests_rename_in(saved));
-    take_skipped().pop_first().filter(|_| is_renamed).map_or(Ok(()), |name| {
+fn refuse_renamed_field(
+    machine: &dyn Guarded,
+    file: &SnapshotFile,
+    saved: Option<&StateHash>,
+    recorded: &RecordedState,
+) -> Result<(), String> {
+    let unread = Unread::take();
+    // Without serde's loader, as in a shard, only the survey reads the state.
+    if saved.is_some_and(|saved| !recorded.suggests_rename_in(saved)) {
+        return Ok(());
+    }
+    let mut dropped = survey_snapshot(machine.state(), file, &unread);
+    dropped.fields.pop_first().filter(|_| saved.is_some() || dropped.lacks_fields).map_or(Ok(()), |name| {
         Err(format!(
             "this build would lose the values of its field `{name}`. If that was renamed, give it #[serde(rename = \"{name}\")]. \
              Otherwise remove it in a later upgrade"

@@ -7,12 +7,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft_actor_core::{LogIndex, LogPosition, Term};
 
+use super::any_state::AnyState;
 use super::origin::Origin;
 use super::record::RecordedState;
+use super::unstable_digest::{StabilityTest, warn_of_unstable_digest};
 use super::{GuardNotice, GuardSetup, Guarded, StateGuard};
 use crate::callers::{CannotApplyCause, UndecodableEntry};
 use crate::encoding::StateHash;
-use crate::envelope::{CommandDigest, MemberDigest, Standing, Trust};
+use crate::envelope::{AnyOrderDigest, CommandDigest, ListOrder, MemberDigest, Standing, Trust};
 use crate::executable::Executable;
 use crate::state_machine::api::digest::ShowCommand;
 use crate::state_machine::api::on_disk::MachineError;
@@ -66,6 +68,9 @@ struct Digests {
     /// How long the last digest took. `None` if it has failed.
     cost: Option<Duration>,
     steady_cost: Duration,
+    /// Whether the next check has to test the order of lists, and whether a test has found that it varies.
+    wants_order_test: bool,
+    has_varying_order: bool,
     traced: Vec<TracedCommand>,
     origin: Origin,
 }
@@ -100,10 +105,30 @@ impl RecentDigests {
         self.lock().traced.retain(|command| command.digest.index > index);
     }
 
+    /// Says whether the following checks have to test if the lists of the state keep their order.
+    pub(crate) fn want_order_test(&self, is_wanted: bool) {
+        self.lock().wants_order_test = is_wanted;
+    }
+
+    fn needs_order_test(&self) -> bool {
+        let all = self.lock();
+        all.wants_order_test && !all.has_varying_order
+    }
+
+    /// Tests whether the lists of a `copy` of the state with this hash keep their order.
+    fn test_order(&self, copy: Option<Box<dyn AnyState>>, hash: &StateHash, is_needed: &(dyn Fn() -> bool + Sync)) {
+        let mut tested = hash.clone();
+        let digest = |state: &dyn AnyState| state.compared_digest();
+        StabilityTest { digest, is_explained: &|_| true, is_needed }.run(copy, &mut tested);
+        if tested.varies_only_in_order() && !std::mem::replace(&mut self.lock().has_varying_order, true) {
+            warn_of_unstable_digest();
+        }
+    }
+
     /// Gives a state of an earlier run as the one that this build should have had.
     pub(super) fn recall(&self, recorded: &RecordedState, build: u64) {
         let standing = Standing { trust: Trust::Recalled, has_answered: false };
-        let digest = MemberDigest::Ready { build, hash: recorded.hash.whole, standing };
+        let digest = MemberDigest::Ready { build, hash: recorded.hash.whole, standing, any_order: None };
         self.lock().by_index.insert(recorded.position.index, digest);
     }
 
@@ -147,12 +172,25 @@ impl RecentDigests {
         has_capacity
     }
 
-    fn finish(&self, position: LogPosition, computed: Option<(u64, StateHash)>, standing: Standing, cost: Duration) {
+    fn finish(
+        &self,
+        position: LogPosition,
+        computed: Option<(u64, StateHash)>,
+        standing: Standing,
+        is_tested: bool,
+        cost: Duration,
+    ) {
         let mut all = self.lock();
         all.cost = computed.as_ref().map(|_| cost);
         all.steady_cost = cost.min(4 * all.steady_cost.max(Duration::from_millis(1)));
+        let order = match (all.has_varying_order, is_tested) {
+            (true, _) => ListOrder::Varies,
+            (false, true) => ListOrder::Stable,
+            (false, false) => ListOrder::Untested,
+        };
         let digest = computed.map_or(MemberDigest::Missing, |(build, hash)| {
-            let digest = MemberDigest::Ready { build, hash: hash.whole, standing };
+            let any_order = hash.any_order.map(|hash| AnyOrderDigest { hash, order });
+            let digest = MemberDigest::Ready { build, hash: hash.whole, standing, any_order };
             all.candidates.insert(position.index, RecordedState { position, hash });
             digest
         });
@@ -231,6 +269,8 @@ impl StateGuard {
         let began = clock.now();
         let (digest, exists) = machine.digest();
         let pause = clock.now().since(began);
+        let is_tested = digests.needs_order_test();
+        let copy = is_tested.then(|| machine.state().copy()).flatten();
         let work = move || {
             let began = clock.now();
             let index = position.index;
@@ -238,12 +278,13 @@ impl StateGuard {
             if let Some(error) = hash.as_ref().err().filter(|_| node.is_running()) {
                 tracing::warn!(%index, %error, "the digest of the state cannot be computed, so this member is not compared");
             }
-            digests.finish(
-                position,
-                build.map(|build| build.number()).zip(hash.ok()),
-                standing,
-                pause + clock.now().since(began),
-            );
+            let cost = pause + clock.now().since(began);
+            match &hash {
+                Ok(hash) if is_tested => digests.test_order(copy, hash, &|| node.is_running()),
+                // The copy may hold what a stopping group waits for.
+                Ok(_) | Err(_) => drop(copy),
+            }
+            digests.finish(position, build.map(|build| build.number()).zip(hash.ok()), standing, is_tested, cost);
             drop(exists);
         };
         if self.setup.may_start_threads {

@@ -1,7 +1,10 @@
 //! Continues from the first state that the group's first leader has written into the log.
 
+use super::any_state::AnyState;
+use super::unstable_digest::StabilityTest;
 use super::{GuardNotice, Guarded, StateGuard};
-use crate::encoding::Comparison;
+use crate::encoding::skipped::Unread;
+use crate::encoding::{Comparison, StateHash};
 use crate::state_machine::formats::entry::FirstState;
 
 impl StateGuard {
@@ -10,7 +13,7 @@ impl StateGuard {
         let (first, saved) = FirstState::decode(entry).ok_or("the group's first state has a form of a newer build")?;
         let Some(own) = machine.describe_initial_state().hash else { return Ok(()) };
         let is_same_build = self.setup.build == Some(first.build);
-        if self.record.keeps_first_state || own.compare(&first.hash, is_same_build) == Comparison::Same {
+        if self.record.keeps_first_state || is_first_state(machine.state(), own, &first.hash, is_same_build, saved) {
             return Ok(());
         }
         // A program may give each member its own values, such as its name. A strict one shows that by leaving them out of its digest.
@@ -31,9 +34,15 @@ impl StateGuard {
             "this build has another first state than the one with which the group began. The node continues from \
             the one in the log; to change the state, write a command"
         );
-        machine.adopt_initial_state(saved).map_err(|error| {
+        self.load_first_state(machine, saved).map_err(|error| {
             format!("the group's first state cannot be loaded ({error}); new fields need #[serde(default)]")
         })
+    }
+
+    /// Lets the machine continue from this first state, and notes the values that it drops.
+    pub(crate) fn load_first_state(&mut self, machine: &mut dyn Guarded, saved: &[u8]) -> std::io::Result<()> {
+        let (adopted, unread) = Unread::during(|| machine.adopt_initial_state(saved));
+        adopted.map(|()| self.examine_first_state(machine, saved, unread))
     }
 
     /// Each run of the constructor may give another state.
@@ -49,4 +58,36 @@ impl StateGuard {
             self.keep_first_state();
         }
     }
+}
+
+/// Returns whether the state of the constructor, with the hash `own`, is what this build would read from the first state in the log.
+fn is_first_state(
+    state: &dyn AnyState,
+    mut own: StateHash,
+    first: &StateHash,
+    is_same_build: bool,
+    saved: &[u8],
+) -> bool {
+    if own.compare(first, is_same_build) == Comparison::Differs {
+        let test = StabilityTest {
+            digest: |state: &dyn AnyState| state.digest_of_all(),
+            is_explained: &|own| own.compare(first, is_same_build) != Comparison::Differs,
+            is_needed: &|| true,
+        };
+        test.run(state.copy(), &mut own);
+    }
+    match own.compare(first, is_same_build) {
+        Comparison::Differs => false,
+        Comparison::Same if own.whole == first.whole || !own.has_none_in_fields_of(first) => true,
+        // If a number has become an option, a member with a snapshot reads `Some(0)` where the constructor has `None`.
+        Comparison::Same => hash_of_saved(state, saved).is_none_or(|read| read.has_same_nones(&own, first)),
+        Comparison::Unknown => hash_of_saved(state, saved)
+            .is_some_and(|read| read.compare(&own, true) == Comparison::Same || read.has_same_fields(&own, first)),
+    }
+}
+
+fn hash_of_saved(state: &dyn AnyState, mut saved: &[u8]) -> Option<StateHash> {
+    let mut copy = state.copy()?;
+    Unread::during(|| copy.read_state(&mut saved)).0.ok()?;
+    copy.digest_of_all().compute(&|| true).ok()
 }

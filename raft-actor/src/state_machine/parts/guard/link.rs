@@ -28,7 +28,7 @@ pub(crate) struct GuardLink {
 }
 
 impl GuardLink {
-    pub(crate) fn new(guard: Box<StateGuard>, group: GroupId) -> Self {
+    pub(crate) fn new(mut guard: Box<StateGuard>, group: GroupId) -> Self {
         let replays_through = guard.setup.replays_through;
         Self {
             group,
@@ -39,7 +39,7 @@ impl GuardLink {
             admitted_term: None,
             next_comparison: guard.next_comparison(),
             is_unchecked: guard.starts_unchecked(),
-            ends_replay: false,
+            ends_replay: guard.take_wish_for_snapshot(),
             guard,
         }
     }
@@ -55,6 +55,7 @@ impl GuardLink {
         self.admitted_term = None;
         self.next_comparison = self.guard.next_comparison();
         self.ends_replay |= std::mem::take(&mut self.guard.ends_replay);
+        self.ends_replay |= self.guard.take_wish_for_snapshot();
         result
     }
 

@@ -10,6 +10,8 @@
 //! | `skipped_fields` | a renamed field | a warning, and a note for the build that reads the field again |
 //! | `origin` | a majority with a changed rule | a note of the builds that have answered the commands in the state |
 //! | `inherited_log` | a changed rule on a database | a snapshot at the first start of another build |
+//! | `lost_fields` | a moved or renamed field | a survey of what a loaded state has dropped; `loss_decision` says what that means |
+//! | `unstable_digest` | a false alarm | several loads of one state, which `comparison` and `checks` ask for after a difference |
 //! | `repair` | | the entry at which all members take the state of one |
 //! | `development` | | a changed replay that is accepted, because a developer has edited the program |
 //! | `link` | | the runner's access to all this |
@@ -36,12 +38,16 @@ use crate::state_machine::api::initial_state::InitialState;
 use crate::state_machine::api::on_disk::MachineError;
 use crate::state_machine::formats::snapshots::{SnapshotError, SnapshotStore};
 
+mod any_state;
 mod at_stop;
 mod checks;
+mod comparison;
 mod development;
 mod first_state;
 mod inherited_log;
 mod link;
+mod loss_decision;
+mod lost_fields;
 mod origin;
 mod record;
 mod repair;
@@ -49,13 +55,17 @@ mod replay;
 mod replay_decision;
 mod replay_refusal;
 pub(crate) mod skipped_fields;
+mod unstable_digest;
 
+pub(crate) use any_state::AnyState;
 pub(crate) use at_stop::{STOP_WAIT_MAX, SaveAtStop, warn_of_large_state, warn_of_unsaved_state};
 pub(crate) use checks::{RecentDigests, TracedCommand, Verdict};
 pub(crate) use link::GuardLink;
+pub(crate) use lost_fields::{LossRules, LossWatch};
 pub(crate) use record::{EarlierStates, RecordFile};
 pub(crate) use replay::ReplayMode;
 pub(crate) use replay_refusal::{RefusedReplay, WayOn};
+pub(crate) use unstable_digest::StabilityTest;
 
 /// Writes the sessions and the state that were frozen together.
 pub(crate) type WriteState = Box<dyn FnOnce(&mut dyn io::Write) -> io::Result<()> + Send>;
@@ -64,6 +74,7 @@ pub(crate) type WriteState = Box<dyn FnOnce(&mut dyn io::Write) -> io::Result<()
 pub(crate) trait Guarded {
     fn covered(&self) -> &SnapshotMeta;
     fn snapshots(&self) -> &SnapshotStore;
+    fn state(&self) -> &dyn AnyState;
     /// Returns the digest of the present state, and a value that a stopping group waits for.
     fn digest(&self) -> (Digest, Box<dyn Send>);
     /// Lets a state machine on disk commit, because its read transactions see only what is committed.
@@ -99,6 +110,7 @@ pub(crate) struct GuardSetup {
     pub(crate) digests: Option<Arc<RecentDigests>>,
     /// `None` if the member has no data directory.
     pub(crate) file: Option<RecordFile>,
+    pub(crate) losses: LossWatch,
     /// Keeps the version of the host's directory from rising while it has an owner.
     pub(crate) version_holders: Option<Weak<()>>,
     /// Whether the state machine is rebuilt from the log at each start.
@@ -124,6 +136,7 @@ impl GuardSetup {
             replays_through: LogIndex::new(u64::MAX),
             digests: None,
             file: None,
+            losses: LossWatch::default(),
             version_holders: None,
             is_in_memory: true,
             is_emptied: false,
@@ -251,6 +264,7 @@ impl StateGuard {
             guard.forget_stop_state();
         }
         guard.begin_on_disk(&found, applied);
+        guard.refuse_loss_at_start(applied);
         guard
     }
 

@@ -12,6 +12,7 @@ use raft_actor_core::{DirectoryId, GroupId, LogIndex, LogPosition};
 use serde::{Deserialize, Serialize};
 
 use super::inherited_log::InheritedLog;
+use super::lost_fields::LoadedSnapshot;
 use super::origin::Origin;
 use crate::encoding::StateHash;
 use crate::executable::Build;
@@ -41,6 +42,8 @@ pub(super) struct StateRecord {
     pub(super) diverged: Option<(LogIndex, String)>,
     /// Whether the program gives each member a first state of its own, which the one in the log must not replace.
     pub(super) keeps_first_state: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) loaded: Option<LoadedSnapshot>,
     /// The fields of replayed commands that the build has not read, each with the first entry that may have it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) skipped: BTreeMap<String, LogIndex>,
@@ -110,7 +113,7 @@ impl EarlierStates {
 
 /// Keeps the [`StateRecord`] of a running member. No file changes after it was dropped.
 pub(crate) struct RecordFile {
-    found: StateRecord,
+    pub(super) found: StateRecord,
     pub(super) writer: Arc<RecordWriter>,
 }
 

@@ -15,7 +15,6 @@ use super::record::{RecordedState, StateRecord};
 use super::replay_decision::{Decision, Findings, decide};
 use super::{GuardSetup, Guarded, StateGuard};
 use crate::callers::UndecodableEntry;
-use crate::encoding::skipped::take_skipped;
 use crate::encoding::{Comparison, StateHash};
 
 /// If a digest takes longer, only the last recorded state is compared.
@@ -133,7 +132,8 @@ impl StateGuard {
 
     /// Returns whether the state after this entry comes from a replay that may yet turn out wrong.
     pub(super) fn is_unproven(&self, applied: LogIndex) -> bool {
-        self.replay.running().is_some_and(|replay| replay.began_after < applied) && applied < self.unproven_before()
+        let has_begun = self.replay.running().is_some_and(|replay| self.unproven_after(replay.began_after) < applied);
+        has_begun && applied < self.unproven_before()
     }
 
     /// Returns whether the replay has entries that another build may have applied, and for which no state is recorded.
@@ -239,8 +239,8 @@ impl StateGuard {
             replay.earlier.clear();
         }
         // An entry of another term shows that the operator has replaced this part of the log.
-        let hash = hash.filter(|_| machine.covered().position == recorded.position);
-        let comparison = hash.as_ref().map_or(Comparison::Unknown, |hash| self.compare_hashes(machine, hash, recorded));
+        let mut hash = hash.filter(|_| machine.covered().position == recorded.position);
+        let comparison = hash.as_mut().map_or(Comparison::Unknown, |hash| self.compare_hashes(machine, hash, recorded));
         if let Some(hash) = hash.clone().filter(|_| comparison == Comparison::Same) {
             replay.right_at = recorded.position.index;
             replay.wrong_at = None;
@@ -249,26 +249,6 @@ impl StateGuard {
             replay.wrong_at.get_or_insert(recorded.position.index);
         }
         (comparison, hash)
-    }
-
-    /// The hashes of fields overlook some differences, such as that between `None` and `Some(0)`. The state of a stop shows those too,
-    /// unless this build has a new field, which only the replay fills.
-    fn compare_hashes(&self, machine: &dyn Guarded, replayed: &StateHash, recorded: &RecordedState) -> Comparison {
-        let comparison = replayed.compare(&recorded.hash, !self.follows_other_build);
-        let shares_fields = replayed.shares_fields_with(&recorded.hash);
-        if comparison != Comparison::Same
-            || replayed.whole == recorded.hash.whole
-            || (shares_fields && replayed.has_fields_beyond(&recorded.hash))
-        {
-            return comparison;
-        }
-        match self.hash_of_stop_state(machine, recorded) {
-            // If this build skips a stored field, that field may have been renamed. The stored state then lacks values that the
-            // replay has rebuilt, so a difference proves nothing.
-            Ok(Some(saved)) if take_skipped().is_empty() => saved.compare(replayed, true),
-            _ if shares_fields => Comparison::Same,
-            _ => Comparison::Unknown,
-        }
     }
 
     fn compare_with_last(
@@ -282,6 +262,9 @@ impl StateGuard {
         if !self.setup.notices.is_running() {
             // The digest may have been given up. Leave the record to the next run.
             let refusal = self.refusal(machine, &replay, None, None);
+            return self.end_replay(replay, Err(refusal)).map(|()| false);
+        }
+        if let Err(refusal) = self.refuse_loss_in_replay(machine, &last, replayed.as_ref()) {
             return self.end_replay(replay, Err(refusal)).map(|()| false);
         }
         let mut findings = Findings {
@@ -394,6 +377,6 @@ fn warn_of_rename(index: LogIndex) {
     tracing::warn!(
         "the state at entry {index} had values in a field that this build lacks, and has a new field now. If the field was renamed, \
         its results are not checked, and may have changed: start the earlier build before a snapshot replaces the log, \
-        and give the field #[serde(rename = \"old name\")] in the new one. If it was removed on purpose, nothing is wrong"
+        and give the field #[serde(rename = \"old name\")] in the new one"
     );
 }

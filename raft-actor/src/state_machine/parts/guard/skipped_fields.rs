@@ -5,14 +5,13 @@ use std::fmt::Display;
 use raft_actor_core::LogIndex;
 
 use super::StateGuard;
-use crate::encoding::skipped::{NAMES_MAX, take_skipped};
+use crate::encoding::skipped::{NAMES_MAX, Unread};
 
 /// Runs `load`, which decodes a snapshot, and warns of the fields that it skips.
-pub(crate) fn while_loading<T>(load: impl FnOnce() -> T) -> T {
-    take_skipped();
-    let loaded = load();
-    take_skipped().iter().for_each(|name| warn(&"a stored state", name));
-    loaded
+pub(crate) fn while_loading<T>(load: impl FnOnce() -> T) -> (T, Unread) {
+    let (loaded, unread) = Unread::during(load);
+    unread.skipped.iter().for_each(|name| warn(&"a stored state", name));
+    (loaded, unread)
 }
 
 impl StateGuard {
@@ -38,7 +37,7 @@ impl StateGuard {
 
 fn warn(place: &dyn Display, name: &str) {
     tracing::warn!(
-        "{place} has a value for the field `{name}`, which this build does not read. If the field was renamed, give it \
-         #[serde(rename = \"{name}\")]. If it is new, upgrade this node. If it was removed on purpose, nothing is wrong"
+        "{place} has a value for the field `{name}`, which this build does not read. If the field was renamed or moved, keep its \
+         stored name, as with #[serde(rename = \"{name}\")]. If it is new, upgrade this node. Otherwise the value is gone with the next snapshot"
     );
 }

@@ -1,0 +1,197 @@
+//! Finds the stored values that a build drops when it loads a state, and whether the state lacks fields of that build.
+//!
+//! A survey sees the encoded values twice: as they were stored, and as this build saves them again. It sums up the values of each name
+//! of a field. That needs neither the types nor the format of the snapshot, so it also works for the entities of a shard.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+use super::head::{BINARY_8, ContentKind, EMPTY_TEXT, NIL, ValueHeader};
+use super::skipped::NAME_BYTES_MAX;
+use super::{NOT_PLAIN, READABLE};
+
+/// Maximum number of entries of a map that may be a struct.
+const FIELDS_MAX: u64 = 256;
+/// Maximum number of names. The keys of small maps look like names, so a state may have many. Further ones do not count.
+const NAMES_MAX: usize = 1 << 18;
+
+const FALSE: u8 = 0xc2;
+const FLOAT_32: u8 = 0xca;
+const FLOAT_64: u8 = 0xcb;
+
+/// What a build makes of a stored state.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Dropped {
+    /// The stored fields whose values the loaded state has nowhere. Zero, `false` and empty values do not count.
+    pub(crate) fields: BTreeSet<String>,
+    /// Whether the loaded state has a field that the stored one lacks.
+    pub(crate) lacks_fields: bool,
+}
+
+#[derive(Default)]
+pub(crate) struct Survey {
+    /// By the hash of the name and of its depth.
+    names: BTreeMap<u64, Name>,
+    /// For the hash of each name, whether serde has buffered it. It then skips an unknown field out of the decoder's sight.
+    buffered: BTreeMap<u64, bool>,
+    is_saved_again: bool,
+    /// Whether a value is in the readable form, where a text may stand for a struct.
+    has_readable_form: bool,
+}
+
+struct Name {
+    text: String,
+    /// The key of the name above it.
+    within: Option<u64>,
+    stored: Tally,
+    saved_again: Tally,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Tally {
+    count: u64,
+    /// The sum over the hashes of the values.
+    values: u64,
+}
+
+/// A list or a map that has begun and not ended.
+struct Unfinished {
+    /// The number of elements, keys and values that are still to come.
+    left: u64,
+    may_be_struct: bool,
+    /// The name above this value, and that of its next field.
+    within: Option<u64>,
+    next: Option<u64>,
+    hash: u64,
+}
+
+impl Survey {
+    /// The following values are those that this build has saved.
+    pub(crate) fn begin_saved_again(&mut self) {
+        self.is_saved_again = true;
+    }
+
+    /// Adds an encoded value.
+    pub(super) fn add(&mut self, encoded: &[u8]) {
+        self.has_readable_form |= encoded.starts_with(&[NOT_PLAIN, READABLE]);
+        let mut rest = if let [NOT_PLAIN, _, value @ ..] = encoded { value } else { encoded };
+        let mut unfinished = Vec::<Unfinished>::new();
+        while let Some((first, count, content)) = split_value(&mut rest) {
+            let (left, may_be_struct) = match ValueHeader::of(first).content {
+                ContentKind::Bytes => (0, false),
+                ContentKind::Elements => (count, false),
+                ContentKind::Entries => (2 * count, count <= FIELDS_MAX),
+            };
+            if left > 0 {
+                let within = unfinished.last().and_then(|outer| outer.next.or(outer.within));
+                unfinished.push(Unfinished { left, may_be_struct, within, next: None, hash: left });
+                continue;
+            }
+            let mut text = is_text(first).then_some(content);
+            let mut hash = hash_of_scalar(first, content);
+            while let Some(mut outer) = unfinished.pop() {
+                self.add_item(&mut outer, unfinished.len(), hash, text.take());
+                if outer.left > 0 {
+                    unfinished.push(outer);
+                    break;
+                }
+                hash = outer.hash;
+            }
+        }
+    }
+
+    /// Adds a complete element, key or value to a list or a map at this depth.
+    fn add_item(&mut self, outer: &mut Unfinished, depth: usize, hash: u64, text: Option<&[u8]>) {
+        let is_name = outer.may_be_struct && outer.left.is_multiple_of(2);
+        outer.left -= 1;
+        outer.hash = outer.hash.wrapping_add(hash);
+        if is_name {
+            outer.next = text.and_then(|text| self.add_name(text, depth, outer.within));
+        } else if let Some(name) = outer.next.take().and_then(|key| self.names.get_mut(&key)) {
+            let tally = if self.is_saved_again { &mut name.saved_again } else { &mut name.stored };
+            tally.count += 1;
+            tally.values = tally.values.wrapping_add(hash);
+        }
+    }
+
+    /// Returns the key of a name, unless there is no room for it.
+    fn add_name(&mut self, text: &[u8], depth: usize, within: Option<u64>) -> Option<u64> {
+        let key = xxh3_64_with_seed(text, depth as u64);
+        if self.names.contains_key(&key) {
+            return Some(key);
+        }
+        if self.names.len() >= NAMES_MAX || text.len() > NAME_BYTES_MAX {
+            return None;
+        }
+        self.buffered.entry(xxh3_64(text)).or_default();
+        let text = String::from_utf8_lossy(text).into_owned();
+        self.names.insert(key, Name { text, within, stored: Tally::default(), saved_again: Tally::default() });
+        Some(key)
+    }
+
+    /// Serde buffers the value at the start of `rest`. `from_name`: the input from the last name of a field on.
+    pub(super) fn note_buffered(&mut self, from_name: &[u8], rest: &[u8]) {
+        let mut after_name = from_name;
+        let own_name = split_value(&mut after_name).filter(|_| after_name.len() == rest.len());
+        // The value itself may be a name within a buffered struct.
+        let value = split_value(&mut { rest });
+        for (_, _, text) in own_name.into_iter().chain(value).filter(|(first, ..)| is_text(*first)) {
+            self.buffered.entry(xxh3_64(text)).and_modify(|is_buffered| *is_buffered = true);
+        }
+    }
+
+    /// `skipped`: the names that the decoder has seen this build skip.
+    pub(crate) fn finish(self, skipped: &BTreeSet<String>) -> Dropped {
+        let grown = self.names.values().filter(|name| name.saved_again.count > name.stored.count);
+        let gained = BTreeSet::from_iter(grown.map(|name| name.saved_again.values.wrapping_sub(name.stored.values)));
+        let mut dropped = Dropped { fields: skipped.clone(), lacks_fields: false };
+        dropped.fields.retain(|name| !self.buffered.contains_key(&xxh3_64(name.as_bytes())));
+        for name in self.names.values() {
+            dropped.lacks_fields |= name.stored.count == 0;
+            // An alias, a conversion or an equal default gives the values to a new field.
+            let lost = name.stored.values.wrapping_sub(name.saved_again.values);
+            let has_lost_values = name.stored.values != 0 && lost != 0 && !gained.contains(&lost);
+            if has_lost_values && (skipped.contains(&name.text) || self.is_skipped_in_buffer(name)) {
+                dropped.fields.insert(name.text.clone());
+                // The field has moved to another struct at the same depth.
+                dropped.lacks_fields |= name.saved_again.count >= name.stored.count && name.saved_again.values == 0;
+            }
+        }
+        dropped
+    }
+
+    fn is_skipped_in_buffer(&self, name: &Name) -> bool {
+        let is_gone = |name: &Name| name.saved_again.count == 0;
+        let is_outermost = !name.within.and_then(|key| self.names.get(&key)).is_some_and(is_gone);
+        let is_buffered = self.buffered.get(&xxh3_64(name.text.as_bytes())) == Some(&true);
+        is_buffered && is_gone(name) && is_outermost && !self.has_readable_form
+    }
+}
+
+/// Splits off a scalar, or the head of a list or a map. Returns its first byte, its length, and the content of a scalar.
+fn split_value<'a>(bytes: &mut &'a [u8]) -> Option<(u8, u64, &'a [u8])> {
+    let first = *bytes.split_off_first()?;
+    let head = ValueHeader::of(first);
+    let number = bytes.split_off(..usize::from(head.width))?;
+    let count = number.iter().fold(0, |number, byte| number << 8 | u64::from(*byte)) + u64::from(head.fixed);
+    let content_bytes = if head.content == ContentKind::Bytes { usize::try_from(count).ok()? } else { 0 };
+    Some((first, count, bytes.split_off(..content_bytes)?))
+}
+
+fn is_text(first: u8) -> bool {
+    matches!(first, EMPTY_TEXT..=0xbf | 0xd9..=0xdb)
+}
+
+/// Returns 0 for nil, zero, `false` and all that is empty.
+fn hash_of_scalar(first: u8, content: &[u8]) -> u64 {
+    let is_blank = match first {
+        0 | NIL | FALSE | EMPTY_TEXT => true,
+        BINARY_8 | FLOAT_32 | FLOAT_64 => content.iter().all(|byte| *byte == 0),
+        _ => ValueHeader::of(first).content != ContentKind::Bytes,
+    };
+    if is_blank { 0 } else { xxh3_64_with_seed(content, first.into()) }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,104 @@
+use std::collections::BTreeMap;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::*;
+use crate::encoding::skipped::{Unread, while_surveying};
+use crate::encoding::{encode_to_vec, read_state};
+
+/// Returns the fields that `New` drops, and whether the stored value lacks one.
+fn survey<New: Serialize + DeserializeOwned + Send>(old: impl Serialize) -> (Vec<String>, bool) {
+    let mut survey = Survey::default();
+    let read =
+        |survey: &mut Survey, bytes: Vec<u8>| while_surveying(survey, || read_state::<New>(&mut &bytes[..])).unwrap();
+    let (new, unread) = Unread::during(|| read(&mut survey, encode_to_vec(&old).unwrap()));
+    survey.begin_saved_again();
+    read(&mut survey, encode_to_vec(&new).unwrap());
+    let dropped = survey.finish(&unread.skipped);
+    (Vec::from_iter(dropped.fields), dropped.lacks_fields)
+}
+
+fn lost(name: &str) -> (Vec<String>, bool) {
+    (vec![name.to_owned()], true)
+}
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Old<T> {
+    chips: T,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Renamed<T> {
+    bank: T,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Pair<A, B> {
+    one: A,
+    other: B,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Nothing {}
+
+#[test]
+fn renamed_or_moved_field_is_dropped_and_missing() {
+    let chips = BTreeMap::from([("ada".to_owned(), 100)]);
+    assert_eq!(survey::<Renamed<u8>>(Old { chips: 100 }), lost("chips"));
+    assert_eq!(survey::<Renamed<Old<BTreeMap<String, u8>>>>(Old { chips }), lost("chips"));
+    assert_eq!(survey::<Pair<Nothing, Old<u8>>>(Pair { one: Old { chips: 100 }, other: Nothing {} }), lost("chips"));
+    assert_eq!(survey::<Vec<Renamed<u8>>>(Vec::from_iter((0..20_000).map(|_| Old { chips: 1 }))), lost("chips"));
+}
+
+#[test]
+fn field_is_found_where_serde_buffers_it() {
+    #[derive(Serialize, Deserialize)]
+    struct Flat<T> {
+        #[serde(flatten)]
+        inner: T,
+    }
+    #[derive(Serialize, Deserialize)]
+    #[serde(tag = "kind")]
+    enum Tagged<T> {
+        Open(T),
+    }
+    let old = || Old { chips: BTreeMap::from([("ada", 100)]) };
+    assert_eq!(survey::<Flat<Renamed<u8>>>(old()), lost("chips"));
+    assert_eq!(survey::<Tagged<Renamed<u8>>>(Tagged::Open(old())), lost("chips"));
+    assert_eq!(survey::<Flat<Old<BTreeMap<String, u8>>>>(old()), (vec![], false));
+}
+
+#[test]
+fn removed_field_is_only_dropped_and_added_field_only_missing() {
+    assert_eq!(survey::<Nothing>(Old { chips: 100 }), (vec!["chips".to_owned()], false));
+    assert_eq!(survey::<Old<u8>>(Nothing {}), (vec![], true));
+}
+
+#[test]
+fn zero_and_a_value_that_the_new_field_has_are_not_dropped() {
+    #[derive(Default, Serialize, Deserialize)]
+    enum Status {
+        #[default]
+        Open,
+    }
+    assert_eq!(survey::<Renamed<u8>>(Old { chips: 0 }), (vec![], true));
+    assert_eq!(survey::<Renamed<Status>>(Old { chips: Status::Open }), (vec![], true));
+}
+
+#[test]
+fn field_that_a_conversion_reads_is_not_dropped() {
+    #[derive(Serialize, Deserialize)]
+    #[serde(from = "Old<u8>")]
+    struct Converted {
+        cents: u32,
+    }
+    impl From<Old<u8>> for Converted {
+        fn from(old: Old<u8>) -> Self {
+            Self { cents: 100 * u32::from(old.chips) }
+        }
+    }
+    assert_eq!(survey::<Converted>(Old { chips: 3 }), (vec![], true));
+}

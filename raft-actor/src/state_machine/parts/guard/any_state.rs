@@ -1,0 +1,41 @@
+//! A state of any type. The guard experiments on a copy, because `load` would reset the fields that serde skips in the member's own.
+
+use std::io::{self, Read, Write};
+
+use crate::state_machine::api::digest::Digest;
+use crate::state_machine::api::machine::StateMachine;
+use crate::state_machine::api::panics::catch_panic;
+
+/// A panic in the user's code makes these functions fail.
+pub(crate) trait AnyState: Send {
+    /// See [`Snapshot::fork`](crate::Snapshot::fork).
+    fn copy(&self) -> Option<Box<dyn AnyState>>;
+    fn write_state(&self, out: &mut dyn Write) -> io::Result<()>;
+    fn read_state(&mut self, input: &mut dyn Read) -> io::Result<()>;
+    /// Returns the digest that the members compare.
+    fn compared_digest(&self) -> Digest;
+    /// Returns the digest of all that serde saves, which a digest of the program may not cover.
+    fn digest_of_all(&self) -> Digest;
+}
+
+impl<S: StateMachine> AnyState for S {
+    fn copy(&self) -> Option<Box<dyn AnyState>> {
+        Some(Box::new(catch_panic(|| self.fork()).ok()??))
+    }
+
+    fn write_state(&self, out: &mut dyn Write) -> io::Result<()> {
+        catch_panic(|| S::save(self.freeze(), out))?
+    }
+
+    fn read_state(&mut self, input: &mut dyn Read) -> io::Result<()> {
+        catch_panic(|| self.load(input))?
+    }
+
+    fn compared_digest(&self) -> Digest {
+        Digest::of_machine(self)
+    }
+
+    fn digest_of_all(&self) -> Digest {
+        catch_panic(|| self.digest_by_serde()).ok().flatten().unwrap_or_else(|| self.compared_digest())
+    }
+}
