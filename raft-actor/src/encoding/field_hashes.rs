@@ -180,11 +180,13 @@ impl StateHash {
         self.paths().any(|(path, hash)| hash.values != 0 && !later.has_path(path))
     }
 
-    /// Returns whether this state has a new field, lacks one in which the earlier build's state at the same entry had values, and does
-    /// not have those values elsewhere. Returns `None` if a hash shows no fields.
+    /// Returns whether this state has a new field, lacks one of the earlier build's state at the same entry, and has other values than
+    /// that. A zero is lost too if the new field has another value. Returns `None` if a hash shows no fields.
     pub(crate) fn has_lost_values_of(&self, earlier: &Self) -> Option<bool> {
         let has_same_values = self.values.is_some() && self.values == earlier.values;
-        let is_lost = self.has_fields_beyond(earlier) && earlier.has_values_beyond(self) && !has_same_values;
+        let is_replaced = self.has_fields_beyond(earlier) && earlier.has_fields_beyond(self);
+        let has_values = earlier.has_values_beyond(self) || self.has_values_beyond(earlier);
+        let is_lost = is_replaced && has_values && !has_same_values;
         (self.fields.is_some() && earlier.fields.is_some()).then_some(is_lost)
     }
 

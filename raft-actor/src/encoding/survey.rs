@@ -23,7 +23,8 @@ const FLOAT_64: u8 = 0xcb;
 /// What a build makes of a stored state.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Dropped {
-    /// The stored fields whose values the loaded state has nowhere. Zero, `false` and empty values do not count.
+    /// The stored fields whose values the loaded state has nowhere. Zero, `false` and empty values count only if a new field has
+    /// another value.
     pub(crate) fields: BTreeSet<String>,
     /// Whether the loaded state has a field that the stored one lacks.
     pub(crate) lacks_fields: bool,
@@ -147,18 +148,29 @@ impl Survey {
         let gained = BTreeSet::from_iter(grown.map(|name| name.saved_again.values.wrapping_sub(name.stored.values)));
         let mut dropped = Dropped { fields: skipped.clone(), lacks_fields: false };
         dropped.fields.retain(|name| !self.buffered.contains_key(&xxh3_64(name.as_bytes())));
+        let has_new_values = self.has_new_values();
         for name in self.names.values() {
             dropped.lacks_fields |= name.stored.count == 0;
             // An alias, a conversion or an equal default gives the values to a new field.
             let lost = name.stored.values.wrapping_sub(name.saved_again.values);
             let has_lost_values = name.stored.values != 0 && lost != 0 && !gained.contains(&lost);
-            if has_lost_values && (skipped.contains(&name.text) || self.is_skipped_in_buffer(name)) {
+            let is_blank_and_gone = name.stored.values == 0 && name.saved_again.count == 0;
+            let is_lost = has_lost_values || (is_blank_and_gone && has_new_values);
+            if is_lost && (skipped.contains(&name.text) || self.is_skipped_in_buffer(name)) {
                 dropped.fields.insert(name.text.clone());
                 // The field has moved to another struct at the same depth.
                 dropped.lacks_fields |= name.saved_again.count >= name.stored.count && name.saved_again.values == 0;
             }
         }
         dropped
+    }
+
+    /// Returns whether a field that the stored state lacks has a value that is not blank. Of a struct, only its fields count.
+    fn has_new_values(&self) -> bool {
+        let structs: BTreeSet<u64> = self.names.values().filter_map(|name| name.within).collect();
+        self.names
+            .iter()
+            .any(|(key, name)| name.stored.count == 0 && name.saved_again.values != 0 && !structs.contains(key))
     }
 
     fn is_skipped_in_buffer(&self, name: &Name) -> bool {

@@ -242,3 +242,18 @@ async fn new_skip_serializing_if_halts_nothing_after_a_crash_or_in_a_rollback() 
     remove_stop_states(&data);
     assert_eq!(sums(&start::<Added>(data.builder()).await).await, [(1_000, true); 3]);
 }
+
+#[actix_rt::test]
+async fn moved_field_with_a_value_of_the_constructor_halts_without_a_snapshot() {
+    let data = Data::new();
+    let with_chips = || Room::new(Old { chips: 100, last: 0 });
+    let old = data.builder().strict().start(with_chips).await.expect("starts");
+    pay_ten(&old).await;
+    sums(&old).await;
+    old.shutdown().await;
+    let moved = start::<Moved>(data.builder()).await;
+    assert_halts(moved.node(1)).await;
+    moved.shutdown().await;
+    let earlier = data.builder().strict().start(with_chips).await.expect("starts");
+    assert_eq!(sums(&earlier).await[0].0, 1_100);
+}

@@ -78,6 +78,11 @@ fn describe_halt(entry: &UndecodableEntry) -> String {
             "a handler has panicked at entry {index}, so the node serves nothing. To keep the data, correct the handler, and start \
              the program again"
         ),
+        CannotApplyCause::ReplayDiffers => format!(
+            "this build cannot load the data, so it serves nothing. The log says why it has stopped at entry {index}. To keep the \
+             data, correct or undo the edit. If the edit replaces a field, and you want to give up only its values, start the program \
+             once with neither the old field nor the new one"
+        ),
         _ => format!(
             "this build cannot load the data, so it serves nothing. The log says why it has stopped at entry {index}. To keep the \
              data, correct or undo the edit"

@@ -238,6 +238,8 @@ fn rename_loses_values_unless_the_new_field_has_them() {
     let old = hash(Old { price: 9 });
     assert_eq!(hash(Renamed { cost: 0 }).has_lost_values_of(&old), Some(true));
     assert_eq!(hash(Renamed { cost: 9 }).has_lost_values_of(&old), Some(false));
+    assert_eq!(hash(Renamed { cost: 9 }).has_lost_values_of(&hash(Old { price: 0 })), Some(true));
+    assert_eq!(hash(Renamed { cost: 0 }).has_lost_values_of(&hash(Old { price: 0 })), Some(false));
     assert_eq!(hash(New { added: 1, price: 9 }).has_lost_values_of(&old), Some(false));
     assert_eq!(hash(Renamed { cost: 0 }).has_lost_values_of(&StateHash::opaque(1)), None);
 }

@@ -102,3 +102,14 @@ fn field_that_a_conversion_reads_is_not_dropped() {
     }
     assert_eq!(survey::<Converted>(Old { chips: 3 }), (vec![], true));
 }
+
+#[test]
+fn zero_is_dropped_if_the_new_field_has_another_value() {
+    #[derive(Default, Serialize, Deserialize)]
+    enum Stock {
+        #[default]
+        Full,
+    }
+    assert_eq!(survey::<Renamed<Stock>>(Old { chips: 0 }), lost("chips"));
+    assert_eq!(survey::<Renamed<Old<u8>>>(Old { chips: 0 }), (vec![], true));
+}

@@ -13,7 +13,11 @@ impl StateGuard {
         let (first, saved) = FirstState::decode(entry).ok_or("the group's first state has a form of a newer build")?;
         let Some(own) = machine.describe_initial_state().hash else { return Ok(()) };
         let is_same_build = self.setup.build == Some(first.build);
+        let may_lose_values = own.has_lost_values_of(&first.hash) == Some(true);
         if self.record.keeps_first_state || is_first_state(machine.state(), own, &first.hash, is_same_build, saved) {
+            if may_lose_values {
+                self.examine_unloaded_first_state(machine, saved);
+            }
             return Ok(());
         }
         // A program may give each member its own values, such as its name. A strict one shows that by leaving them out of its digest.
@@ -43,6 +47,16 @@ impl StateGuard {
     pub(crate) fn load_first_state(&mut self, machine: &mut dyn Guarded, saved: &[u8]) -> std::io::Result<()> {
         let (adopted, unread) = Unread::during(|| machine.adopt_initial_state(saved));
         adopted.map(|()| self.examine_first_state(machine, saved, unread))
+    }
+
+    /// Notes the values of the first state that this build would drop. Only a copy loads it, so the fields that serde skips stay.
+    fn examine_unloaded_first_state(&mut self, machine: &dyn Guarded, saved: &[u8]) {
+        let Some(mut copy) = machine.state().copy() else { return };
+        let mut rest = saved;
+        let (loaded, unread) = Unread::during(|| copy.read_state(&mut rest));
+        if loaded.is_ok() {
+            self.examine_first_state(machine, saved, unread);
+        }
     }
 
     /// Each run of the constructor may give another state.

@@ -345,8 +345,10 @@ fn describe_loss(fields: &BTreeSet<String>) -> String {
 
 fn advise(name: &str) -> String {
     format!(
-        "Start the earlier build, which finds its data, and let the new one keep the stored name, with #[serde(rename = \"old name\")] \
-         or #[serde(flatten)]. To give these values up for good instead, set the option accept_replay to {name}"
+        "Start the earlier build, which finds its data, and let the new one keep the stored name, with \
+         #[serde(rename = \"old name\", alias = \"new name\")] or #[serde(flatten)]. If another member or shard serves with this build, \
+         it may have stored the new name, so go straight to the corrected build. To give these values up for good instead, and to accept \
+         any other result that this build's replay changes, set the option accept_replay to {name}"
     )
 }
 
