@@ -73,7 +73,8 @@ impl Provider {
 
 #[test]
 fn after_delays_one_job_and_all_after_delays_all() {
-    let cases: [(fn(&RetryTime) -> Retry, usize); 2] =
+    type Refuse = fn(&RetryTime) -> Retry;
+    let cases: [(Refuse, usize); 2] =
         [(|retry| retry.after(10 * MINUTE), 5), (|retry| retry.all_after(10 * MINUTE), 1)];
     for (refuse, calls_within_the_delay) in cases {
         in_virtual_time(async move {
