@@ -1,12 +1,18 @@
-//! The runs of `--mistakes`: the user's code changes between builds, or goes wrong on one member, while an operator upgrades, repairs and
-//! purges.
+//! The runs of `--mistakes`: the user's code changes between builds, or goes wrong on one member, while workers deliver an outbox.
+//! One kind of operator upgrades, and repairs and purges at will. The other one deploys, rolls back, replaces machines, and obeys advice.
 //!
 //! A run has two rounds. In each, clients and the operator work amid faults. Then the faults end, and the members are compared.
 
+mod acknowledged;
+pub(super) mod advice;
 mod comparison;
+mod deploys;
+pub(super) mod machines;
+mod obedience;
 mod observer;
 mod operator;
 mod tills;
+pub(super) mod workers;
 
 use std::time::Duration;
 
@@ -15,6 +21,7 @@ use raft_simulator::programs::NoMachine;
 use raft_simulator::{Failure, Fault, FaultKind, Report, SimCluster, SimRng, Violation};
 
 use super::RunConfig;
+use machines::{Machines, SPARES};
 use operator::Operator;
 
 /// The mistake of a run.
@@ -42,6 +49,12 @@ struct Plan {
     keeps_log: bool,
     /// `None`: the members compare their states soon after each change, as they do by default.
     check_state_every: Option<Duration>,
+    /// Whether the operator rolls back and replaces machines, and repairs only as advised.
+    follows_advice: bool,
+    /// The log holds the first state of a till with an outbox in another form, which each build with other fields loads.
+    has_workers: bool,
+    /// Zero switches the snapshots off.
+    snapshot_entries: u64,
 }
 
 /// Runs the cluster of this seed. If `traced`, every event goes to standard output.
@@ -52,31 +65,41 @@ pub fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
     let mut chance = SimRng::new(run.seed ^ u64::from_be_bytes(*b"mistakes"));
     let mistake =
         *chance.pick(&[Mistake::None, Mistake::Default, Mistake::Rule, Mistake::Rule, Mistake::Flaw, Mistake::Flaw]);
+    let keeps_log = mistake == Mistake::None && chance.happens(500_000);
     let plan = Plan {
         mistake,
         is_strict: chance.happens(650_000),
         has_entities: run.entities,
         tills: if run.entities { chance.between(1..=2) } else { 1 },
-        keeps_log: mistake == Mistake::None && chance.happens(500_000),
+        keeps_log,
         check_state_every: chance.happens(200_000).then_some(Duration::from_secs(1)),
+        follows_advice: chance.happens(600_000),
+        has_workers: !keeps_log && (mistake != Mistake::Default || chance.happens(500_000)),
+        snapshot_entries: if keeps_log { 0 } else { *chance.pick(&[0, 0, 15, 40]) },
     };
     let settings = Settings {
         election_timeout_ms_min: 300,
         heartbeat_ms: 100,
-        snapshot_entries: if plan.keeps_log { 0 } else { *chance.pick(&[0, 0, 15, 40]) },
+        snapshot_entries: plan.snapshot_entries,
         log_tail_entries: *chance.pick(&[0, 10]),
         ..Settings::default()
     };
     let cluster = SimCluster::<NoMachine>::of(run.nodes)
+        .joiners(if plan.follows_advice { SPARES } else { 0 })
         .settings(settings)
         .work_takes_no_time(run.no_time)
         .snapshot_message_bytes_max(*chance.pick(&[1_200, 4_000]));
-    // No operator changes the members or replaces a disk here.
+    // Only the operator changes the members or replaces a disk here.
     let mut faults = run.planned();
     faults
         .retain(|fault| !matches!(fault.kind, FaultKind::BitFlip | FaultKind::WipedDisk | FaultKind::MembershipChange));
+    // A deploy is an incident by itself, and faults often leave the members no time to compare their states.
+    if plan.follows_advice && chance.happens(400_000) {
+        faults.clear();
+    }
     let outcome = if traced { cluster.traced() } else { cluster }.run_program(run.seed, |world| {
-        let mut operator = Operator::install(world, plan, chance);
+        let machines = Machines::new(world, run.nodes);
+        let mut operator = Operator::install(world, machines, plan, chance);
         let outcome = run_rounds(&mut operator, &faults, run.lasting / 2);
         operator.finish();
         outcome
@@ -89,16 +112,25 @@ pub fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
 
 fn run_rounds(operator: &mut Operator<'_>, faults: &[Fault], round: Duration) -> Result<(), Violation> {
     let (first, second) = faults.split_at(faults.partition_point(|fault| u128::from(fault.at_us) < round.as_micros()));
-    if operator.plan.keeps_log {
-        // A shard whose founder is absent begins at an early revision, and takes a snapshot when that rises.
+    // A shard whose founder is absent begins at an early revision, and takes a snapshot when that rises. And the observer can tell
+    // which till serves only by its bookings.
+    if operator.plan.keeps_log || operator.plan.follows_advice {
         (0..operator.plan.tills).try_for_each(|till| operator.probe(till).map(drop))?;
     }
     operator.world.add_faults(first, operator.world.now());
-    operator.work_amid_faults(round, false)?;
-    operator.heal_and_compare(false)?;
+    run_round(operator, round, false)?;
     operator.world.add_faults(second, operator.world.now() - round);
-    operator.work_amid_faults(round, true)?;
-    operator.heal_and_compare(true)
+    run_round(operator, round, true)
+}
+
+fn run_round(operator: &mut Operator<'_>, duration: Duration, is_last: bool) -> Result<(), Violation> {
+    if operator.plan.follows_advice {
+        operator.deploy_amid_faults(duration)?;
+        operator.settle()?;
+    } else {
+        operator.work_amid_faults(duration, is_last)?;
+    }
+    operator.heal_and_compare(is_last)
 }
 
 fn require(holds: bool, invariant: &'static str, what: impl FnOnce() -> String) -> Result<(), Violation> {

@@ -63,7 +63,8 @@ pub struct Options {
     #[arg(conflicts_with_all = ["faults", "only_faults", "no_time", "events", "shrink"])]
     pub disks: bool,
     /// Run builds that differ in their first state, in a rule or in safe ways, or a member that applies wrongly, while an operator
-    /// upgrades, repairs and purges. With --entities, the state is in shards. --virtual-seconds is 12 by default
+    /// upgrades, rolls back, replaces machines, repairs and purges. With --entities, the state is in shards. --virtual-seconds is 12
+    /// by default
     #[arg(long, conflicts_with_all = ["on_disk", "actors", "disks", "replace", "groups", "clients", "events"])]
     pub mistakes: bool,
     /// With --mistakes: run a supervised program instead, whose old build panics, while an operator upgrades and rolls back

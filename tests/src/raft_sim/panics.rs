@@ -1,5 +1,5 @@
 //! The runs of `--mistakes --panics`: a supervised program whose old build panics in calls, timers and messages, and whose new build
-//! does not. Amid the faults, an operator upgrades, rolls back, moves shards, and replaces disks.
+//! does not. Amid the faults, an operator upgrades, rolls back, moves shards, replaces machines, and follows advice, while workers run.
 //!
 //! The checks see only what callers are told, and what the members answer.
 
@@ -9,12 +9,14 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use raft_actor::HostBuilder;
-use raft_actor::consensus::{GroupId, NodeId, Settings};
+use raft_actor::consensus::{NodeId, Settings};
 use raft_simulator::programs::{NoMachine, World};
 use raft_simulator::{Failure, FaultKind, Report, SimCluster, SimRng, Violation};
 
 use super::RunConfig;
-use purses::{Ledger, Outcome, Process, panics_in_call};
+use super::mistakes::advice::{self, Instruction};
+use super::mistakes::machines::{Machines, SPARES};
+use purses::{Ledger, Mailbox, Outcome, Process, has_receipt, panics_in_call};
 
 mod purses;
 
@@ -30,6 +32,7 @@ struct Seen {
     outcomes: BTreeMap<u64, Outcome>,
     /// The longest list of payments that any member has shown.
     paid: Vec<u64>,
+    mailbox: Mailbox,
     violation: Option<Violation>,
 }
 
@@ -75,8 +78,7 @@ struct Operator<'a> {
     chance: SimRng,
     seen: Rc<RefCell<Seen>>,
     payments: u64,
-    /// The servers with new disks, and when to ask for their addition again.
-    replaced: BTreeMap<NodeId, Duration>,
+    machines: Machines,
 }
 
 /// Runs the cluster of this seed. If `traced`, every event goes to standard output.
@@ -92,11 +94,13 @@ pub fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
         log_tail_entries: *chance.pick(&[0, 10]),
         ..Settings::default()
     };
-    let cluster = SimCluster::<NoMachine>::of(run.nodes).settings(settings).work_takes_no_time(run.no_time);
+    let cluster =
+        SimCluster::<NoMachine>::of(run.nodes).joiners(SPARES).settings(settings).work_takes_no_time(run.no_time);
     let faults = run.planned();
     let has_entities = run.entities;
     if traced { cluster.traced() } else { cluster }.run_program(run.seed, |world| {
-        let mut operator = Operator::install(world, chance, has_entities);
+        let machines = Machines::new(world, run.nodes);
+        let mut operator = Operator::install(world, machines, chance, has_entities);
         operator.pay_until(Outcome::Paid)?;
         operator.pay_until(Outcome::Panicked)?;
         operator.world.add_faults(&faults, operator.world.now());
@@ -106,7 +110,7 @@ pub fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
 }
 
 impl<'a> Operator<'a> {
-    fn install(world: &'a mut World, chance: SimRng, has_entities: bool) -> Self {
+    fn install(world: &'a mut World, machines: Machines, chance: SimRng, has_entities: bool) -> Self {
         let seen = Rc::new(RefCell::new(Seen::default()));
         let of_program = Rc::clone(&seen);
         let program = move |node, builder: HostBuilder| -> futures_util::future::LocalBoxFuture<'static, _> {
@@ -122,6 +126,12 @@ impl<'a> Operator<'a> {
                     .await?,
                 );
                 seen.borrow_mut().processes.insert(node, Rc::downgrade(&process));
+                let worker = process.client.deliver_receipts(seen.borrow().mailbox.clone());
+                tokio::task::spawn_local(async move {
+                    let Some(end) = worker.await else { return };
+                    seen.borrow_mut()
+                        .require(false, "worker_outlasts_a_halt", || format!("that of n{node} ends {end}"));
+                });
                 let host = process.host.clone();
                 tokio::task::spawn_local(async move { process.host.stopped().await });
                 Ok(host)
@@ -129,7 +139,7 @@ impl<'a> Operator<'a> {
         };
         world.keep_default_state_checks();
         world.install_program(Box::new(program), &[]);
-        Self { world, chance, seen, payments: 0, replaced: BTreeMap::new() }
+        Self { world, chance, seen, payments: 0, machines }
     }
 
     fn spawn(&mut self, node: NodeId, request: impl AsyncFnOnce(Rc<Process>, Rc<RefCell<Seen>>) + 'static) {
@@ -140,7 +150,7 @@ impl<'a> Operator<'a> {
     }
 
     fn any_node(&mut self) -> NodeId {
-        *self.chance.pick(&self.world.ids())
+        *self.chance.pick(&self.machines.ids())
     }
 
     fn pay(&mut self) {
@@ -162,10 +172,14 @@ impl<'a> Operator<'a> {
         })
     }
 
-    fn install_build(&mut self, node: NodeId, is_corrected: bool) {
+    fn choose_build(&mut self, node: NodeId, is_corrected: bool) {
         self.seen.borrow_mut().corrected.remove(&node);
         self.seen.borrow_mut().corrected.extend(is_corrected.then_some(node));
         self.world.note(node, if is_corrected { "gets the new build" } else { "gets the old build" });
+    }
+
+    fn install_build(&mut self, node: NodeId, is_corrected: bool) {
+        self.choose_build(node, is_corrected);
         if !(self.chance.happens(500_000) && self.world.shut_down(node)) {
             self.world.crash(node);
             self.world.start(node);
@@ -189,39 +203,50 @@ impl<'a> Operator<'a> {
             } else if self.chance.happens(30_000) {
                 self.spawn(node, async move |process, _| process.move_shard(tick as u32, node, other).await);
             } else if loses_disks && self.chance.happens(20_000) && self.world.can_spare(node) {
-                self.replace_disk(node);
+                self.replace_machine(node);
+            } else if self.chance.happens(30_000) {
+                self.follow_advice(node)?;
             }
             self.pause()?;
         }
         Ok(())
     }
 
-    fn replace_disk(&mut self, node: NodeId) {
-        self.world.join_with_new_disk(node);
-        self.replaced.insert(node, self.world.now());
+    /// Empties the disk of a server, or lets a spare one take its place.
+    fn replace_machine(&mut self, old: NodeId) {
+        let spare = if self.chance.happens(500_000) { self.machines.take_spare_for(old) } else { None };
+        let new = spare.unwrap_or(old);
+        let is_corrected = self.chance.happens(500_000);
+        self.choose_build(new, is_corrected);
+        self.machines.join(self.world, new);
     }
 
-    /// Replaces the disks with which servers refuse to start, and asks the cluster to add each new one.
-    fn add_new_disks(&mut self) {
-        for node in self.world.ids() {
+    /// Replaces the disks with which servers refuse to start, and asks the cluster for the changes that are due.
+    fn change_members(&mut self) {
+        for node in self.machines.ids() {
             if self.world.is_lost(node) {
-                self.replace_disk(node);
+                self.machines.join(self.world, node);
             }
         }
-        let now = self.world.now();
-        for (node, _) in self.replaced.clone().into_iter().filter(|(_, ask_at)| *ask_at <= now) {
-            let first = self.world.observe_group(GroupId::new(1));
-            let Some(latest) = first.configurations.last() else { continue };
-            let is_member = latest.is_member(node);
-            if first.complete.contains(&node) && is_member && latest.is_settled() && first.configurations.len() == 1 {
-                self.replaced.remove(&node);
-                continue;
-            }
-            self.replaced.insert(node, now + Duration::from_millis(700));
+        for change in self.machines.due_changes(self.world) {
             let asked = self.any_node();
-            let is_old_disk = latest.is_voter(node) && !first.complete.contains(&node);
-            self.spawn(asked, async move |process, _| process.add_again(node, is_old_disk).await);
+            self.spawn(asked, async move |process, _| change.request(&process.host, process.admin.as_ref()).await);
         }
+    }
+
+    /// Does what a member of this server advises that serves nothing. No member ever has a wrong state, so none may ask for a repair.
+    fn follow_advice(&mut self, node: NodeId) -> Result<(), Violation> {
+        let Some(process) = self.seen.borrow().processes.get(&node).and_then(Weak::upgrade) else { return Ok(()) };
+        let halt = process.host.admins().into_iter().find_map(|member| member.status().cannot_apply.clone());
+        drop(process);
+        let Some(halt) = halt else { return Ok(()) };
+        // Only the old build fails in a replay, so the earlier one is the corrected one.
+        let corrects =
+            |its: &Instruction| matches!(its, Instruction::StartCorrectedBuild | Instruction::StartEarlierBuild(_));
+        if advice::read(&halt.reason)?.iter().any(corrects) {
+            self.install_build(node, true);
+        }
+        Ok(())
     }
 
     /// Ends the faults, checks that one corrected member is enough, and then that a corrected cluster finishes all waiting work.
@@ -229,11 +254,11 @@ impl<'a> Operator<'a> {
         self.world.heal_all();
         self.world.restart_damaged_servers();
         self.wait_for("cluster_heals", |operator| {
-            operator.world.is_calm() && operator.world.ids().into_iter().all(|node| operator.world.is_up(node))
+            operator.world.is_calm() && operator.machines.ids().into_iter().all(|node| operator.world.is_up(node))
         })?;
-        let nodes = self.world.ids();
+        let nodes = self.machines.ids();
         // A member that has lost entries cannot lead.
-        let is_whole = self.replaced.is_empty() && nodes.iter().all(|node| self.world.can_spare(*node));
+        let is_whole = self.machines.are_settled() && nodes.iter().all(|node| self.world.can_spare(*node));
         for (count, node) in nodes.iter().enumerate() {
             self.install_build(*node, true);
             // A shard has only three members.
@@ -241,7 +266,7 @@ impl<'a> Operator<'a> {
                 self.pay_until(Outcome::Paid)?;
             }
         }
-        self.wait_for("new_disks_are_added", |operator| operator.replaced.is_empty())?;
+        self.wait_for("new_disks_are_added", |operator| operator.machines.are_settled())?;
         // Every payment has ended by then.
         (0..60).try_for_each(|_| self.pause())?;
         let finished = Rc::new(RefCell::new(BTreeSet::new()));
@@ -256,7 +281,11 @@ impl<'a> Operator<'a> {
                     finished_here.borrow_mut().insert(node);
                 }
             });
-            finished.borrow().len() == nodes.len()
+            finished.borrow().len() == operator.machines.ids().len()
+        })?;
+        self.wait_for("receipts_are_delivered", |operator| {
+            let seen = operator.seen.borrow();
+            seen.paid.iter().all(|id| !has_receipt(*id) || seen.mailbox.has(*id))
         })?;
         let mut seen = self.seen.borrow_mut();
         let lost = seen
@@ -269,7 +298,7 @@ impl<'a> Operator<'a> {
     }
 
     fn pause(&mut self) -> Result<(), Violation> {
-        self.add_new_disks();
+        self.change_members();
         self.world.run_for(TICK)?;
         self.seen.borrow_mut().violation.take().map_or(Ok(()), Err)
     }

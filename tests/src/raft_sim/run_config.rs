@@ -35,7 +35,7 @@ pub struct RunConfig {
     pub entities: bool,
     /// Whether this is a short run with many changes of disks. Only the seed and the duration apply to it.
     pub disks: bool,
-    /// Whether the user's code has mistakes, and an operator upgrades, repairs and purges. The number of clients does not apply.
+    /// Whether the user's code has mistakes, and an operator deploys, repairs and purges. The number of clients does not apply.
     pub mistakes: bool,
     /// Whether those mistakes are panics in a supervised program.
     pub panics: bool,

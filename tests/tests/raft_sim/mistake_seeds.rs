@@ -22,52 +22,23 @@ fn no_mistake_changes_data_in_silence() {
     }
 }
 
-/// In this run, one leader commits the entries of two repairs with different sources at once.
+/// In this run, followers with a changed rule are rolled back, one by a clean stop and one by a crash.
 #[test]
-fn two_repairs_in_a_row_end() {
-    report(89, false);
+fn rollback_keeps_the_acknowledged_results() {
+    report(125, false);
 }
 
-/// In this run, a member has stopped with a wrong state that it could not store, and no replay gives that state again.
+/// In these runs, a member joins under a leader whose state no client has seen.
 #[test]
-fn operator_accepts_a_replay_of_the_same_build() {
-    assert!(report(1584, false).situations.mistake_replay_accepted > 0);
+fn new_member_confirms_no_leader() {
+    [308, 378, 485].into_iter().for_each(|seed| drop(report(seed, false)));
 }
 
-/// In these runs, an outvoted source loses its leader before it has applied the entry of its repair.
+/// Each of these seeds has found a fault in repairs, purges or replays. A seed gives another run when the till or the library changes.
 #[test]
-fn outvoted_source_finishes_its_repair() {
-    [71107, 71240].into_iter().for_each(|seed| drop(report(seed, false)));
-}
-
-/// In this run, a failed sync leaves the temporary file of a record.
-#[test]
-fn unfinished_record_holds_up_no_purge() {
-    assert!(report(71123, false).situations.mistake_purged > 0);
-}
-
-/// In these runs, a member that lags during a purge sends the commands of its callers again.
-#[test]
-fn lagging_member_brings_no_purged_command_back() {
-    [72257, 72461].into_iter().for_each(|seed| drop(report(seed, false)));
-}
-
-/// In this run, the leader's snapshot ends the replay of a new build, and the operator then goes back to the old one.
-#[test]
-fn marks_after_a_snapshot_name_their_build() {
-    report(73162, true);
-}
-
-/// In this run, a member that is not strict stops before the first command, and returns with another `Default`.
-#[test]
-fn state_of_a_stop_does_not_outlast_the_first_state_of_the_log() {
-    report(9_200_337, false);
-}
-
-/// In this run, a diverged leader's message to its successor is lost, and the only other voter needs a snapshot.
-#[test]
-fn diverged_leader_asks_its_successor_again() {
-    report(9_500_481, true);
+fn seeds_of_earlier_faults_hold() {
+    [89, 1584, 71107, 71123, 71240, 72257, 72461, 9_200_337].into_iter().for_each(|seed| drop(report(seed, false)));
+    [73162, 9_500_481].into_iter().for_each(|seed| drop(report(seed, true)));
 }
 
 #[test]

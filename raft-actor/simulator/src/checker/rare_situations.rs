@@ -274,6 +274,16 @@ situations! {
     mistake_repair_lost_its_source,
     /// A purge succeeded, and all disks were searched for the deleted data.
     mistake_purged,
+    /// The operator took a server from the new build back to the old one.
+    mistake_rolled_back,
+    /// A server joined with an empty disk, and with another build than the one that had applied the log.
+    mistake_joined_with_other_build,
+    /// The operator repaired from the member that an advice named.
+    mistake_repaired_as_advised,
+    /// An advice left the source of a repair open, and the operator compared the members with what clients were told.
+    mistake_operator_looked,
+    /// Only some members had all acknowledged results, and the advice led to their state.
+    mistake_advice_kept_results,
 }
 
 /// The counts of rare situations, and the state that the checker needs to detect them.

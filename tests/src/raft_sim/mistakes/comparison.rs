@@ -11,11 +11,11 @@ use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use super::observer::{NEW_BUILD, observe};
 use super::operator::{Operator, TICK};
-use super::require;
 use super::tills::Booking;
+use super::{Mistake, require};
 
 /// Maximum time for each step after the faults.
-const PATIENCE: Duration = Duration::from_secs(60);
+pub(super) const PATIENCE: Duration = Duration::from_secs(60);
 /// Within this time, healthy members have compared their states and recorded the result.
 const AGREED_WITHIN: Duration = Duration::from_secs(3);
 
@@ -51,6 +51,9 @@ impl Operator<'_> {
             agreed.iter().for_each(|booking| seen.check_result(booking));
             seen.on_agreement(&agreed);
         });
+        if is_last_round {
+            self.wait_for("receipts_are_delivered", |_| observe(|seen| seen.are_receipts_delivered()))?;
+        }
         if is_last_round && !self.plan.keeps_log && self.chance.happens(500_000) {
             let node = self.any_node();
             let purge = self.purge(node, true, PATIENCE / 2);
@@ -60,23 +63,32 @@ impl Operator<'_> {
         self.pause(TICK)
     }
 
+    pub(super) fn end_faults(&mut self) -> Result<(), Violation> {
+        self.world.heal_all();
+        self.machines.ids().into_iter().for_each(|node| self.world.switch_on(node));
+        observe(|seen| seen.servers.values_mut().for_each(|server| server.has_flaw = false));
+        self.wait_until_calm()
+    }
+
+    pub(super) fn wait_until_calm(&mut self) -> Result<(), Violation> {
+        self.wait_for("every_caller_is_answered", |operator| {
+            let are_up = operator.machines.ids().into_iter().all(|node| operator.world.is_up(node));
+            are_up && operator.world.is_calm() && Rc::strong_count(&operator.requests) == 1
+        })
+    }
+
     /// Ends the faults and the upgrade.
     fn heal(&mut self) -> Result<(), Violation> {
-        self.world.heal_all();
-        self.world.ids().into_iter().for_each(|node| self.world.switch_on(node));
-        observe(|seen| seen.servers.values_mut().for_each(|server| server.has_flaw = false));
+        self.end_faults()?;
         loop {
-            self.wait_for("every_caller_is_answered", |operator| {
-                let are_up = operator.world.ids().into_iter().all(|node| operator.world.is_up(node));
-                are_up && operator.world.is_calm() && Rc::strong_count(&operator.requests) == 1
-            })?;
             (0..self.plan.tills).try_for_each(|till| self.probe(till).map(drop))?;
             let old = self.nodes_to_upgrade();
             // The build that one till has asked for may be refused by a till that was probed before.
-            if old.is_empty() && self.world.ids().into_iter().all(|node| self.refusal_of(node).is_none()) {
+            if old.is_empty() && self.machines.ids().into_iter().all(|node| self.refusal_of(node).is_none()) {
                 return Ok(());
             }
             old.into_iter().for_each(|node| self.restart_with(node, NEW_BUILD, true));
+            self.wait_until_calm()?;
         }
     }
 
@@ -87,9 +99,9 @@ impl Operator<'_> {
         let mut states = States::new();
         self.wait_for("cluster_heals", |operator| {
             let probed = |node| observe(|seen| seen.server(node).process.probed.get(&till).cloned());
-            states = operator.world.ids().into_iter().filter_map(|node| Some((node, probed(node)?))).collect();
+            states = operator.machines.ids().into_iter().filter_map(|node| Some((node, probed(node)?))).collect();
             states.retain(|_, bookings| bookings.last().is_some_and(|last| last.id == probe));
-            if states.len() == operator.world.ids().len() {
+            if states.len() == operator.machines.ids().len() {
                 return true;
             }
             if ticks.is_multiple_of(8) {
@@ -117,6 +129,10 @@ impl Operator<'_> {
     fn check_divergence(&mut self, till: u64, states: &States) -> Result<Vec<NodeId>, Violation> {
         let is_common = |bookings| 2 * states.values().filter(|other| *other == bookings).count() > states.len();
         let (majority, others): (Vec<NodeId>, Vec<NodeId>) = states.keys().partition(|node| is_common(&states[node]));
+        // After a changed rule, a majority counts only if clients have seen its state, as they have seen that of the last probe's leader.
+        let leads = |node: &NodeId| self.status(*node, till).is_some_and(|status| status.role == Role::Leader);
+        let counts = self.plan.mistake == Mistake::Flaw || majority.iter().any(leads);
+        let majority = if counts { majority } else { Vec::new() };
         let outvoted = if self.plan.is_strict && !majority.is_empty() { others } else { Vec::new() };
         observe(|seen| seen.counts.mistake_left_no_majority += u64::from(majority.is_empty()));
         self.wait_for("divergence_is_noticed", |operator| {
@@ -163,6 +179,7 @@ impl Operator<'_> {
     /// Repairs from any member, and returns the states after that.
     fn check_repair(&mut self, till: u64, states: &States, majority: &[NodeId]) -> Result<States, Violation> {
         let source = if majority.is_empty() || self.chance.happens(400_000) { self.any_node() } else { majority[0] };
+        let has_one_build = self.plan.mistake == Mistake::Flaw;
         let mut repair = |is_forced| {
             // A member that has just started may not know the leader yet.
             self.probe(till)?;
@@ -176,9 +193,10 @@ impl Operator<'_> {
             observe(|seen| seen.counts.mistake_repaired_against_majority += 1);
             outcome = repair(true)?;
         } else if majority.is_empty()
-            && matches!(&outcome, Some(Err(RepairError::NeedsForce { reason, .. })) if reason.contains("a check has found"))
+            && let Some(Err(RepairError::NeedsForce { reason, .. })) = &outcome
+            && (!has_one_build || reason.contains("a check has found"))
         {
-            // A majority had outvoted the source before its own members differed.
+            // A check prefers the state that clients have seen, or a majority had outvoted the source before its own members differed.
             outcome = repair(true)?;
         }
         require(matches!(outcome, Some(Ok(()))), "repair_ends", || format!("the repair from n{source}: {outcome:?}"))?;
@@ -208,8 +226,9 @@ impl Operator<'_> {
         Ok(())
     }
 
-    fn describe(&self) -> String {
-        let members = self.world.ids().into_iter().flat_map(|node| (0..self.plan.tills).map(move |till| (node, till)));
+    pub(super) fn describe(&self) -> String {
+        let members =
+            self.machines.ids().into_iter().flat_map(|node| (0..self.plan.tills).map(move |till| (node, till)));
         let describe = |(node, till)| {
             let status = self.status(node, till)?;
             let problem = status.cannot_apply.as_ref().map(|entry| (entry.cause, entry.index));

@@ -10,7 +10,7 @@ use std::rc::{Rc, Weak};
 use raft_actor::consensus::NodeId;
 use raft_simulator::{RareSituationCounts, Violation};
 
-use super::tills::{Booking, Shop};
+use super::tills::{Booking, Shop, has_receipt};
 use super::{Mistake, Plan, require};
 
 thread_local! {
@@ -21,13 +21,15 @@ thread_local! {
 /// The numbers that stand for the hashes of the two executables.
 pub(super) const OLD_BUILD: u64 = 1;
 pub(super) const NEW_BUILD: u64 = 2;
+/// A flaw adds a multiple of this to a payment.
+pub(super) const FLAW_CENTS: u64 = 1_000;
 
 pub(super) fn observe<R>(look: impl FnOnce(&mut Observer) -> R) -> R {
     OBSERVER.with_borrow_mut(|observer| look(observer.as_mut().expect("the run has begun")))
 }
 
 pub(super) struct Observer {
-    plan: Plan,
+    pub(super) plan: Plan,
     running: Rc<Cell<NodeId>>,
     pub(super) servers: BTreeMap<NodeId, Server>,
     /// The results that callers may see, by the id of the payment.
@@ -42,6 +44,10 @@ pub(super) struct Observer {
     pub(super) probes: BTreeSet<u64>,
     /// The entry of each till's last finished repair.
     pub(super) repaired_at: BTreeMap<u64, u64>,
+    /// The results that clients were told, except for those that a repair has given up.
+    pub(super) told: BTreeSet<Booking>,
+    /// The payments whose receipts a worker has got.
+    pub(super) delivered: BTreeSet<u64>,
     flaws: u64,
     pub(super) counts: RareSituationCounts,
     pub(super) violation: Option<Violation>,
@@ -53,11 +59,17 @@ pub(super) struct Server {
     pub(super) installed: u64,
     /// The build whose results the next start gives up.
     pub(super) accepts: Option<String>,
+    /// Whether an advice has asked for the installed build.
+    pub(super) went_back: bool,
     pub(super) has_flaw: bool,
     pub(super) process: Process,
     /// All results that this server has ever computed.
     computed: BTreeMap<u64, BTreeSet<u64>>,
     covered: BTreeSet<u64>,
+    /// The payments that were acknowledged before this server got its empty disk, and that it has never applied rightly.
+    inherited: BTreeSet<u64>,
+    /// The last state of each till that was no mere replay, and the build that had it.
+    pub(super) shown: BTreeMap<u64, (u64, Vec<Booking>)>,
     /// The state of each till that a majority has outvoted.
     pub(super) outvoted: BTreeMap<u64, Vec<Booking>>,
 }
@@ -71,6 +83,10 @@ pub(super) struct Process {
     applied: BTreeSet<u64>,
     /// The tills that have applied a payment for the first time, so that their replay is over.
     past_replay: BTreeSet<u64>,
+    /// The present state of each till, also in a replay.
+    states: BTreeMap<u64, Vec<Booking>>,
+    /// The tills that have been ready, and have not been outvoted since.
+    pub(super) serving: BTreeSet<u64>,
     /// The tills that this process, and the one before it, have stopped cleanly.
     stopped: BTreeSet<u64>,
     pub(super) stopped_before: BTreeSet<u64>,
@@ -94,6 +110,8 @@ impl Observer {
             order,
             probes,
             repaired_at,
+            told: BTreeSet::new(),
+            delivered: BTreeSet::new(),
             flaws,
             counts,
             violation,
@@ -118,12 +136,12 @@ impl Observer {
     pub(super) fn take_flaw(&mut self) -> u64 {
         let has_flaw = std::mem::take(&mut self.server(self.running.get()).has_flaw);
         self.flaws += u64::from(has_flaw);
-        if has_flaw { 1_000 * self.flaws } else { 0 }
+        if has_flaw { FLAW_CENTS * self.flaws } else { 0 }
     }
 
     /// Only the first flaw sends a message. A shard stops if a leader delivers several such messages, and dies before it says so.
     pub(super) fn sends_message_with(&self, flaw: u64) -> bool {
-        self.plan.has_entities && flaw == 1_000
+        self.plan.has_entities && flaw == FLAW_CENTS
     }
 
     /// Returns the build of the new process, and the one whose results it gives up.
@@ -136,6 +154,25 @@ impl Observer {
             server.covered.clear();
         }
         (build, server.accepts.take())
+    }
+
+    pub(super) fn on_installed(&mut self, node: NodeId, build: u64) {
+        let server = self.server(node);
+        let is_rollback = server.installed == NEW_BUILD && build == OLD_BUILD;
+        server.installed = build;
+        server.went_back = false;
+        self.counts.mistake_rolled_back += u64::from(is_rollback);
+    }
+
+    /// A server is about to join with an empty disk.
+    pub(super) fn on_empty_disk(&mut self, node: NodeId, build: u64) {
+        // The library takes no snapshot of a program that is not strict and has switched them off, because its `save` may be a stub.
+        let is_guarded = self.plan.is_strict || self.plan.snapshot_entries > 0;
+        let guarded_tills = (0..self.plan.tills).filter(|_| is_guarded);
+        let inherited = BTreeSet::from_iter(guarded_tills.flat_map(|till| self.acknowledged(till)));
+        let meets_other_build = self.servers.values().flat_map(|its| its.shown.values()).any(|(its, _)| *its != build);
+        self.counts.mistake_joined_with_other_build += u64::from(meets_other_build);
+        self.servers.insert(node, Server { installed: build, inherited, ..Server::default() });
     }
 
     /// This member has stopped cleanly, on a healthy disk.
@@ -156,6 +193,7 @@ impl Observer {
             server.covered.extend(bookings.iter().map(|booking| booking.id));
             server.outvoted.clear();
         }
+        self.told.retain(|told| bookings.contains(told));
         self.has_differed = false;
         self.is_repairing = false;
     }
@@ -169,17 +207,22 @@ impl Observer {
         });
         let till = id % plan.tills;
         let is_probe = self.probes.contains(&id);
-        let Server { process, computed, covered, .. } = self.servers.entry(node).or_default();
+        let Server { process, computed, covered, inherited, shown, .. } = self.servers.entry(node).or_default();
         let earlier = computed.entry(id).or_default();
         process.past_replay.extend(earlier.is_empty().then_some(till));
         earlier.insert(cents);
         process.has_other_result |= earlier.len() > 1;
         process.applied.insert(id);
+        process.states.insert(till, bookings.to_vec());
         process.probed.extend(is_probe.then(|| (till, bookings.to_vec())));
+        if process.past_replay.contains(&till) || process.serving.contains(&till) {
+            shown.insert(till, (process.build, bookings.to_vec()));
+        }
         let is_covered = match plan.mistake {
             // The log has the first state of a group, but not that of an entity.
             Mistake::None => true,
             Mistake::Default if !plan.has_entities => true,
+            Mistake::Default | Mistake::Rule if inherited.contains(&id) => true,
             // A program that is not strict is guarded only against a changed build, and only while its members agree.
             Mistake::Default | Mistake::Rule => covered.contains(&id) && (plan.is_strict || !self.has_differed),
             Mistake::Flaw => covered.contains(&id) && plan.is_strict,
@@ -189,10 +232,35 @@ impl Observer {
             results.insert(cents);
             self.has_differed |= results.len() > 1;
         }
+        if results.contains(&cents) {
+            inherited.remove(&id);
+        }
+        self.has_differed |= inherited.contains(&id);
         self.counts.mistake_replayed_to_other_result += u64::from(!results.contains(&cents));
         let (order, _) = self.order.entry(till).or_default();
         if order.len() < bookings.len() {
             order.push(id);
+        }
+    }
+
+    /// The running member has decoded these bookings. It continues from them, unless it only verifies a file with an earlier state.
+    pub(super) fn on_decoded(&mut self, bookings: &[Booking]) {
+        let Some(till) = bookings.last().map(|last| last.id % self.plan.tills) else { return };
+        let state = self.server(self.running.get()).process.states.entry(till).or_default();
+        if !state.starts_with(bookings) {
+            *state = bookings.to_vec();
+        }
+    }
+
+    /// A member has not halted, and has applied all entries that it knows to be committed.
+    pub(super) fn on_ready(&mut self, node: NodeId, till: u64) {
+        let Server { process, shown, .. } = self.server(node);
+        let Some(state) = process.states.get(&till).cloned() else { return };
+        let has_replayed_all = shown.get(&till).is_none_or(|(_, earlier)| earlier.len() <= state.len());
+        if has_replayed_all {
+            process.serving.insert(till);
+            shown.insert(till, (process.build, state.clone()));
+            state.iter().for_each(|booking| self.check_result_at(node, booking));
         }
     }
 
@@ -206,6 +274,7 @@ impl Observer {
 
     pub(super) fn on_acknowledged(&mut self, booking: &Booking) {
         self.check_result(booking);
+        self.told.insert(*booking);
         let (order, committed) = self.order.entry(booking.id % self.plan.tills).or_default();
         *committed = order.iter().position(|id| *id == booking.id).map_or(0, |at| at + 1).max(*committed);
     }
@@ -215,11 +284,21 @@ impl Observer {
         self.order.get(&till).map(|(order, committed)| order[..*committed].to_vec()).unwrap_or_default()
     }
 
+    pub(super) fn are_receipts_delivered(&self) -> bool {
+        let acknowledged = (0..self.plan.tills).flat_map(|till| self.acknowledged(till));
+        acknowledged.filter(|id| has_receipt(*id) && self.plan.has_workers).all(|id| self.delivered.contains(&id))
+    }
+
     pub(super) fn check_result(&mut self, booking: &Booking) {
-        let node = self.running.get();
+        self.check_result_at(self.running.get(), booking);
+    }
+
+    fn check_result_at(&mut self, node: NodeId, booking: &Booking) {
         let known = self.results.get(&booking.id);
         let changed = known.filter(|known| !known.contains(&booking.cents)).cloned();
-        self.require(changed.is_none(), "results_never_change", || {
+        let is_inherited = self.server(node).inherited.contains(&booking.id);
+        let invariant = if is_inherited { "new_member_keeps_the_past" } else { "results_never_change" };
+        self.require(changed.is_none(), invariant, || {
             format!("a caller at n{node} sees {booking:?}, whose result was {:?}", changed.unwrap_or_default())
         });
     }

@@ -12,6 +12,8 @@ use raft_simulator::programs::World;
 use raft_simulator::{SimRng, Violation};
 use tokio::sync::oneshot;
 
+use super::advice::name_to_accept;
+use super::machines::Machines;
 use super::observer::{NEW_BUILD, OLD_BUILD, Observer, observe};
 use super::tills::{self, MEMO, Shop};
 use super::{Mistake, Plan, require};
@@ -23,6 +25,7 @@ const TIMEOUT: Duration = Duration::from_secs(4);
 
 pub(super) struct Operator<'a> {
     pub(super) world: &'a mut World,
+    pub(super) machines: Machines,
     pub(super) plan: Plan,
     pub(super) chance: SimRng,
     disks: BTreeMap<NodeId, SimDisk>,
@@ -30,6 +33,11 @@ pub(super) struct Operator<'a> {
     pub(super) requests: Rc<()>,
     payments: u64,
     pub(super) is_upgrading: bool,
+    pub(super) clients_write: bool,
+    /// Whether the faults of this round have ended.
+    pub(super) is_calm: bool,
+    /// For the description of a failure.
+    pub(super) last_advice: String,
 }
 
 fn failures(disk: &SimDisk) -> u64 {
@@ -39,11 +47,11 @@ fn failures(disk: &SimDisk) -> u64 {
 
 impl<'a> Operator<'a> {
     /// Starts the program on all servers.
-    pub(super) fn install(world: &'a mut World, plan: Plan, chance: SimRng) -> Self {
+    pub(super) fn install(world: &'a mut World, machines: Machines, plan: Plan, chance: SimRng) -> Self {
         Observer::install(plan, &world.ids(), world.running_server());
         let disks = BTreeMap::from_iter(world.ids().into_iter().map(|node| (node, world.disk(node))));
         let all = disks.clone();
-        let hosts = disks.len();
+        let hosts = machines.ids().len();
         let program = move |node, builder: HostBuilder| -> futures_util::future::LocalBoxFuture<'static, _> {
             let disk = all[&node].clone();
             let before = failures(&all[&node]);
@@ -53,6 +61,14 @@ impl<'a> Operator<'a> {
             Box::pin(async move {
                 let shop = tills::start(if plan.is_strict { builder.strict() } else { builder }, plan, hosts).await?;
                 observe(|seen| seen.server(node).process.shop = Rc::downgrade(&shop));
+                for worker in shop.clients.iter().filter(|_| plan.has_workers).map(|client| client.deliver_receipts()) {
+                    tokio::task::spawn_local(async move {
+                        let Some(end) = worker.await else { return };
+                        observe(|seen| {
+                            seen.require(false, "worker_outlasts_a_halt", || format!("one of n{node} ends {end}"))
+                        });
+                    });
+                }
                 let host = shop.host.clone();
                 tokio::task::spawn_local(async move {
                     let is_clean = matches!(shop.host.stopped().await, StopReason::ShutDown);
@@ -65,7 +81,19 @@ impl<'a> Operator<'a> {
         };
         world.keep_default_state_checks();
         world.install_program(Box::new(program), &[]);
-        Self { world, plan, chance, disks, requests: Rc::default(), payments: 0, is_upgrading: false }
+        Self {
+            world,
+            machines,
+            plan,
+            chance,
+            disks,
+            requests: Rc::default(),
+            payments: 0,
+            is_upgrading: false,
+            clients_write: false,
+            is_calm: false,
+            last_advice: String::new(),
+        }
     }
 
     pub(super) fn finish(self) {
@@ -122,12 +150,28 @@ impl<'a> Operator<'a> {
     pub(super) fn pause(&mut self, duration: Duration) -> Result<(), Violation> {
         self.world.run_until(duration, |_| observe(|seen| seen.violation.is_some()))?;
         observe(|seen| seen.violation.take()).map_or(Ok(()), Err)?;
-        for (node, shop) in self.world.ids().into_iter().filter_map(|node| Some((node, shop(node)?))) {
+        for (node, shop) in self.machines.ids().into_iter().filter_map(|node| Some((node, shop(node)?))) {
             for admin in shop.host.admins() {
                 let till = (0..self.plan.tills)
                     .find(|till| shop.member(*till).is_some_and(|its| its.group() == admin.group()));
                 self.check_alarms(node, till, &admin.status())?;
+                if let Some(till) = till.filter(|_| self.plan.follows_advice) {
+                    self.watch_member(node, till, &admin.status())?;
+                }
             }
+        }
+        Ok(())
+    }
+
+    /// Notes the state of a member that would answer with it. A read would not do, because only the leader of a shard answers those.
+    fn watch_member(&self, node: NodeId, till: u64, status: &Status) -> Result<(), Violation> {
+        let is_up_to_date = status.leader_id.is_some() && status.last_applied >= status.commit_index;
+        match status.cannot_apply.as_ref().map(|entry| entry.cause) {
+            None if is_up_to_date => observe(|seen| seen.on_ready(node, till)),
+            Some(CannotApplyCause::Diverged) if observe(|seen| seen.server(node).process.serving.remove(&till)) => {
+                self.check_outvoted(node, till)?;
+            }
+            None | Some(_) => {}
         }
         Ok(())
     }
@@ -159,11 +203,26 @@ impl<'a> Operator<'a> {
     }
 
     pub(super) fn any_node(&mut self) -> NodeId {
-        *self.chance.pick(&self.world.ids())
+        *self.chance.pick(&self.machines.ids())
     }
 
     pub(super) fn status(&self, node: NodeId, till: u64) -> Option<std::sync::Arc<Status>> {
         Some(shop(node)?.member(till)?.status())
+    }
+
+    pub(super) fn cause(&self, node: NodeId, till: u64) -> Option<CannotApplyCause> {
+        Some(self.status(node, till)?.cannot_apply.as_ref()?.cause)
+    }
+
+    /// Returns whether a member has been ready, and has not halted since.
+    pub(super) fn serves(&self, node: NodeId, till: u64) -> bool {
+        let is_healthy = self.status(node, till).is_some_and(|status| status.cannot_apply.is_none());
+        is_healthy && observe(|seen| seen.server(node).process.serving.contains(&till))
+    }
+
+    /// Returns whether a member applies the log, which an outvoted one does too.
+    pub(super) fn has_state(&self, node: NodeId, till: u64) -> bool {
+        self.serves(node, till) || self.cause(node, till) == Some(CannotApplyCause::Diverged)
     }
 
     /// Runs a request on a server. The result is dropped if that does not run, or crashes.
@@ -204,11 +263,11 @@ impl<'a> Operator<'a> {
 
     pub(super) fn nodes_to_upgrade(&self) -> Vec<NodeId> {
         let is_old = |node: &NodeId| self.is_upgrading && observe(|seen| seen.server(*node).installed) == OLD_BUILD;
-        self.world.ids().into_iter().filter(is_old).collect()
+        self.machines.ids().into_iter().filter(is_old).collect()
     }
 
     pub(super) fn restart_with(&mut self, node: NodeId, build: u64, is_clean: bool) {
-        observe(|seen| seen.server(node).installed = build);
+        observe(|seen| seen.on_installed(node, build));
         self.world.note(node, if build == NEW_BUILD { "gets the new build" } else { "gets the old build" });
         if !(is_clean && self.world.shut_down(node)) {
             if self.chance.happens(500_000) {
@@ -220,15 +279,19 @@ impl<'a> Operator<'a> {
         }
     }
 
-    pub(super) fn refusal_of(&self, node: NodeId) -> Option<(u64, String)> {
-        (0..self.plan.tills).find_map(|till| refused_build(&*self.status(node, till)?))
+    /// Returns the build whose results a member cannot replay, and the value that accepts the new results, if the member offers that.
+    pub(super) fn refusal_of(&self, node: NodeId) -> Option<(u64, Option<String>)> {
+        let refuses = |till: &u64| self.cause(node, *till) == Some(CannotApplyCause::ReplayDiffers);
+        let status = self.status(node, (0..self.plan.tills).find(refuses)?)?;
+        let other = if observe(|seen| seen.server(node).process.build) == NEW_BUILD { OLD_BUILD } else { NEW_BUILD };
+        Some(refused_build(&status).map_or((other, None), |(build, name)| (build, Some(name))))
     }
 
-    /// Does what a member advises whose replay differs: starts the earlier build, or accepts the new results.
+    /// Starts the earlier build on each member whose replay differs, or accepts the new results, whatever the member advises.
     pub(super) fn answer_refusals(&mut self) {
-        for node in self.world.ids() {
+        for node in self.machines.ids() {
             let Some((earlier, name)) = self.refusal_of(node) else { continue };
-            let accepts = self.chance.happens(400_000);
+            let accepts = self.chance.happens(400_000) && name.is_some();
             self.world.note(node, if accepts { "accepts its replay" } else { "goes back" });
             let build = observe(|seen| {
                 *(if accepts {
@@ -236,7 +299,7 @@ impl<'a> Operator<'a> {
                 } else {
                     &mut seen.counts.mistake_went_back
                 }) += 1;
-                seen.server(node).accepts = accepts.then_some(name);
+                seen.server(node).accepts = name.filter(|_| accepts);
                 if accepts { seen.server(node).installed } else { earlier }
             });
             self.restart_with(node, build, false);
@@ -249,14 +312,14 @@ impl<'a> Operator<'a> {
         let other = self.any_node();
         let is_forced = self.chance.happens(700_000);
         let trouble = self.chance.between(0..=5);
-        let lost = self.world.ids().into_iter().find(|id| self.world.is_lost(*id));
+        let lost = self.machines.ids().into_iter().find(|id| self.world.is_lost(*id));
         match (trouble, lost) {
             (0, None) if other != source => self.world.switch_off(other),
             (0 | 1, Some(lost)) => self.world.switch_on(lost),
             _ => {}
         }
         drop(self.repair(till, source, is_forced, TIMEOUT));
-        let ids = self.world.ids();
+        let ids = self.machines.ids();
         let waits = |node| {
             let status = shop(node).and_then(|shop| shop.member(till)).map(|member| member.status());
             status.is_some_and(|its| {
@@ -314,14 +377,15 @@ impl<'a> Operator<'a> {
         timeout: Duration,
     ) -> oneshot::Receiver<Result<(), String>> {
         self.world.note(node, "purges");
-        self.world
+        self.machines
             .ids()
             .into_iter()
             .filter(|_| removes_old_states)
             .for_each(|id| self.world.remove_files(id, "before-repair-"));
         let overwritten = |till| observe(|seen| seen.acknowledged(till)).into_iter().rev().skip(1);
         let deleted = Vec::from_iter((0..self.plan.tills).flat_map(overwritten));
-        let disks = self.disks.clone();
+        let mut disks = self.disks.clone();
+        disks.retain(|node, _| self.machines.ids().contains(node));
         self.spawn(node, async move |shop| {
             shop.host.purge(timeout).await.map_err(|error| error.to_string())?;
             for (node, disk, path) in
@@ -346,7 +410,6 @@ fn shop(node: NodeId) -> Option<Rc<Shop>> {
 
 /// Returns the build that a member names whose replay differs, and the value that accepts the new results.
 fn refused_build(status: &Status) -> Option<(u64, String)> {
-    let (_, rest) = status.cannot_apply.as_ref()?.reason.split_once("accept_replay to ")?;
-    let (name, _) = rest.split_once(';')?;
-    Some((u64::from_str_radix(name.get(..8)?, 16).ok()?, name.to_owned()))
+    let name = name_to_accept(&status.cannot_apply.as_ref()?.reason)?;
+    Some((u64::from_str_radix(name.get(..8)?, 16).ok()?, name))
 }

@@ -4,19 +4,25 @@ use std::rc::Rc;
 
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
-use raft_actor::consensus::GroupId;
-use raft_actor::{ApplyContext, HostBuilder, RaftAdmin, RaftClient, RaftHost, StartError, StateMachine};
+use raft_actor::StartError;
+use raft_actor::messages::{HandlesCommand, HandlesQuery};
 use raft_actor_entities::prelude::*;
-use raft_actor_entities::{Entity, EntityHost, EntityOptions, entities, shard_of};
-use serde::{Deserialize, Serialize};
+use raft_actor_entities::{Entity, EntityAdmin, EntityHost, EntityOptions, entities, shard_of};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use super::observer::observe;
-use super::{Mistake, Plan};
+use super::{Mistake, Plan, workers};
 
 /// How the memo of each payment begins. Its id follows. A till keeps only the last memo.
 pub(super) const MEMO: &str = "secret-";
 
-#[derive(Serialize, Deserialize)]
+/// Only some payments put a receipt into the outbox, because each costs two more entries.
+pub(super) fn has_receipt(id: u64) -> bool {
+    id.is_multiple_of(5)
+}
+
+#[derive(actix::Message, Serialize, Deserialize)]
+#[rtype(result = "Booking")]
 pub(super) struct Payment {
     id: u64,
     memo: String,
@@ -28,7 +34,13 @@ pub(super) struct Booking {
     pub(super) index: u64,
     pub(super) id: u64,
     pub(super) cents: u64,
+    /// Depends on the cents of this booking and of all earlier ones.
+    check_number: u32,
 }
+
+#[derive(actix::Message, Serialize, Deserialize)]
+#[rtype(result = "Vec<Booking>")]
+pub(super) struct Bookings;
 
 /// A message that only a member with a flaw sends.
 #[derive(actix::Message, Serialize, Deserialize)]
@@ -51,8 +63,11 @@ macro_rules! till {
         #[derive(Clone, Serialize, Deserialize)]
         pub(super) struct $name {
             price: u64,
+            #[serde(deserialize_with = "decode_bookings")]
             bookings: Vec<Booking>,
             memo: String,
+            #[serde(default, skip_serializing_if = "has_no_workers")]
+            receipts: Outbox<u64>,
             #[serde(skip)]
             is_constructed: bool,
             $($(#[$attribute])* $field: $type,)*
@@ -61,36 +76,49 @@ macro_rules! till {
         impl Default for $name {
             fn default() -> Self {
                 let price = observe(|seen| if seen.runs_new_build_with(Mistake::Default) { 200 } else { 100 });
-                Self { price, bookings: Vec::new(), memo: String::new(), is_constructed: true, $($field: $value,)* }
+                Self { price, bookings: Vec::new(), memo: String::new(), receipts: Outbox::default(), is_constructed: true, $($field: $value,)* }
             }
         }
 
-        impl StateMachine for $name {
-            type Command = Payment;
-            type Response = Booking;
-            type Query = ();
-            type Answer = Vec<Booking>;
-
-            fn apply(&mut self, ctx: &mut ApplyContext<'_>, Payment { id, memo }: Payment) -> Booking {
+        impl Update<Payment> for $name {
+            fn update(&mut self, Payment { id, memo }: Payment, ctx: &mut ApplyContext<'_>) -> Booking {
                 let fee = observe(|seen| if seen.runs_new_build_with(Mistake::Rule) { 5 } else { 1 });
                 let flaw = observe(|seen| seen.take_flaw());
                 if observe(|seen| seen.sends_message_with(flaw)) {
                     ctx.send::<$bell>("bell", Ring);
                 }
                 let cents = self.price - fee + flaw;
-                let booking = Booking { index: ctx.index().get(), id, cents };
+                let earlier = self.bookings.last().map_or(0, |last| last.check_number);
+                let check_number = earlier.wrapping_mul(31).wrapping_add(cents as u32);
+                let booking = Booking { index: ctx.index().get(), id, cents, check_number };
                 self.bookings.push(booking);
                 self.memo = memo;
+                if has_receipt(id) && !has_no_workers(&self.receipts) {
+                    self.receipts.push(id, ctx).expect("a run has few payments");
+                }
                 observe(|seen| seen.on_applied(&self.bookings, self.is_constructed));
                 booking
             }
+        }
 
-            fn query(&self, (): ()) -> Vec<Booking> {
+        impl Answer<Bookings> for $name {
+            fn answer(&self, _: Bookings, _: &QueryContext) -> Vec<Booking> {
                 observe(|seen| seen.on_served(&self.bookings));
                 self.bookings.clone()
             }
         }
+
+        replicated_actor!($name { commands { pay: Payment } queries { bookings: Bookings } outboxes { receipts: u64 } });
     };
+}
+
+fn decode_bookings<'de, D: Deserializer<'de>>(decoder: D) -> Result<Vec<Booking>, D::Error> {
+    Vec::deserialize(decoder).inspect(|bookings| observe(|seen| seen.on_decoded(bookings)))
+}
+
+/// Hides the outbox from the library in a run without workers.
+fn has_no_workers(_: &Outbox<u64>) -> bool {
+    observe(|seen| !seen.plan.has_workers)
 }
 
 fn seven() -> u64 {
@@ -113,28 +141,46 @@ entities!(pub(super) SafelyChangedTills { till: SafelyChangedTill, bell: NewBell
 pub(super) trait TillClient {
     fn pay(&self, id: u64) -> LocalBoxFuture<'static, Option<Booking>>;
     fn bookings(&self, is_local: bool) -> LocalBoxFuture<'static, Option<Vec<Booking>>>;
+    /// Runs a worker, and says why it has ended before its host.
+    fn deliver_receipts(&self) -> LocalBoxFuture<'static, Option<String>>;
 }
 
 struct Client<S, C>(C, std::marker::PhantomData<S>);
 
-trait AnyTill: StateMachine<Command = Payment, Response = Booking, Query = (), Answer = Vec<Booking>> + Entity {}
+trait AnyTill:
+    HandlesCommand<Payment>
+    + HandlesQuery<Bookings>
+    + HandlesCommand<OutboxStep<u64>>
+    + HandlesQuery<AskOutbox<u64>>
+    + Entity
+{
+}
 
 impl AnyTill for Till {}
 impl AnyTill for SafelyChangedTill {}
 
 impl<S: AnyTill, C: RaftClient<S>> TillClient for Client<S, C> {
     fn pay(&self, id: u64) -> LocalBoxFuture<'static, Option<Booking>> {
-        Box::pin(self.0.apply_once(Payment { id, memo: format!("{MEMO}{id:06}") }).map(Result::ok))
+        Box::pin(self.0.call(Payment { id, memo: format!("{MEMO}{id:06}") }).map(Result::ok))
     }
 
     fn bookings(&self, is_local: bool) -> LocalBoxFuture<'static, Option<Vec<Booking>>> {
-        Box::pin(if is_local { self.0.read_local(()) } else { self.0.read(()) }.map(Result::ok))
+        Box::pin(if is_local { self.0.ask_local(Bookings) } else { self.0.ask(Bookings) }.map(Result::ok))
+    }
+
+    fn deliver_receipts(&self) -> LocalBoxFuture<'static, Option<String>> {
+        let work = |receipt: Delivery<u64>| {
+            observe(|seen| seen.delivered.insert(receipt.message));
+            std::future::ready(Ok(()))
+        };
+        Box::pin(self.0.deliver_to(workers::options(), work).map(workers::early_end))
     }
 }
 
 /// A running process.
 pub(super) struct Shop {
     pub(super) host: RaftHost,
+    pub(super) entities: Option<EntityAdmin>,
     pub(super) clients: Vec<Box<dyn TillClient>>,
     group_of: Box<dyn Fn(u64) -> Option<GroupId>>,
 }
@@ -160,7 +206,7 @@ async fn start_as<S: AnyTill>(builder: HostBuilder, plan: Plan, hosts: usize) ->
         let (host, raft) = builder.start_host_with(S::default()).await?;
         let group = raft.admin().group();
         let clients: Vec<Box<dyn TillClient>> = vec![Box::new(Client::<S, _>(raft, Default::default()))];
-        return Ok(Shop { host, clients, group_of: Box::new(move |_| Some(group)) });
+        return Ok(Shop { host, entities: None, clients, group_of: Box::new(move |_| Some(group)) });
     }
     let shards = plan.tills as u32;
     let host = EntityHost::<S::Types>::start(builder, EntityOptions::new(shards).replicas(hosts)).await?;
@@ -171,5 +217,5 @@ async fn start_as<S: AnyTill>(builder: HostBuilder, plan: Plan, hosts: usize) ->
     let clients = (0..shards).map(client).collect();
     let admin = host.admin().clone();
     let group_of = Box::new(move |till| Some(admin.shards().get(till as usize)?.group));
-    Ok(Shop { host: host.admin().host().clone(), clients, group_of })
+    Ok(Shop { host: host.admin().host().clone(), entities: Some(host.admin().clone()), clients, group_of })
 }

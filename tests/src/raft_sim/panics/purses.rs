@@ -1,18 +1,42 @@
-//! The user's program in two builds: a purse that pays, sets a timer for each payment, and as an entity credits another purse.
+//! The user's program in two builds: a purse that pays, sets a timer for each payment, sends receipts, and as an entity credits another purse.
 
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use actix::Message;
-use futures_util::future::LocalBoxFuture;
-use raft_actor::{DesiredMembership, HostBuilder, StartError, WriteError};
+use futures_util::FutureExt;
+use futures_util::future::{LocalBoxFuture, Ready, ready};
+use raft_actor::{HostBuilder, StartError, WriteError};
 use raft_actor_entities::prelude::*;
-use raft_actor_entities::{EntityAdmin, EntityHost};
+use raft_actor_entities::{EntityAdmin, EntityHost, Job};
 use serde::{Deserialize, Serialize};
+
+use crate::raft_sim::mistakes::workers;
 
 const SHARDS: u32 = 2;
 
 pub(super) fn panics_in_call(id: u64) -> bool {
     id.is_multiple_of(7)
+}
+
+pub(super) fn has_receipt(id: u64) -> bool {
+    id.is_multiple_of(5)
+}
+
+/// The payments whose receipts a worker has got.
+#[derive(Clone, Default)]
+pub(super) struct Mailbox(Arc<Mutex<BTreeSet<u64>>>);
+
+impl Mailbox {
+    fn receive(&self, id: u64) -> Ready<Result<(), Retry>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(id);
+        ready(Ok(()))
+    }
+
+    pub(super) fn has(&self, id: u64) -> bool {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).contains(&id)
+    }
 }
 
 /// Panics without a line on standard error.
@@ -71,20 +95,33 @@ pub(super) struct Show;
 pub(super) trait Client {
     fn pay(&self, id: u64, has_key: bool) -> LocalBoxFuture<'_, Outcome>;
     fn ledger(&self, is_local: bool) -> LocalBoxFuture<'_, Option<Ledger>>;
+    /// Runs a worker, and says why it has ended before its host.
+    fn deliver_receipts(&self, mailbox: Mailbox) -> LocalBoxFuture<'static, Option<String>>;
 }
 
 macro_rules! build {
-    ($purse:ident, $purses:ident, $has_bugs:literal) => {
+    ($purse:ident, $purses:ident, $receipt:ident, $has_bugs:literal) => {
+        /// An entity starts this job, and a plain group uses its outbox.
+        #[derive(Message, Serialize, Deserialize)]
+        #[rtype(result = "()")]
+        pub(super) struct $receipt(u64);
+
         #[derive(Clone, Default, Serialize, Deserialize)]
         pub(super) struct $purse {
             ledger: Ledger,
             later: Timers<Due>,
+            receipts: Outbox<u64>,
         }
 
         impl Update<Pay> for $purse {
             fn update(&mut self, Pay { id, payee }: Pay, ctx: &mut ApplyContext<'_>) {
                 self.ledger.paid.push(id);
                 self.later.set(Due(id), Duration::from_millis(200), ctx);
+                if has_receipt(id) && payee.is_some() {
+                    ctx.start($receipt(id));
+                } else if has_receipt(id) {
+                    self.receipts.push(id, ctx).expect("a run has few payments");
+                }
                 payee.into_iter().for_each(|payee| ctx.send::<Self>(payee, Credit(id)));
                 panic_if($has_bugs && panics_in_call(id));
             }
@@ -110,8 +147,8 @@ macro_rules! build {
             }
         }
 
-        replicated_actor!($purse { commands { pay: Pay, credit: Credit } queries { show: Show } timers { later } });
-        entities!(pub(super) $purses { purse: $purse });
+        replicated_actor!($purse { commands { pay: Pay, credit: Credit } queries { show: Show } timers { later } outboxes { receipts: u64 } });
+        entities!(pub(super) $purses { purse: $purse } jobs { receipt: $receipt });
 
         impl Client for RaftHandle<$purse> {
             fn pay(&self, id: u64, has_key: bool) -> LocalBoxFuture<'_, Outcome> {
@@ -124,6 +161,11 @@ macro_rules! build {
 
             fn ledger(&self, is_local: bool) -> LocalBoxFuture<'_, Option<Ledger>> {
                 Box::pin(async move { if is_local { self.ask_local(Show).await } else { self.ask(Show).await }.ok() })
+            }
+
+            fn deliver_receipts(&self, mailbox: Mailbox) -> LocalBoxFuture<'static, Option<String>> {
+                let work = move |receipt: Delivery<u64>| mailbox.receive(receipt.message);
+                Box::pin(self.deliver_to(workers::options(), work).map(workers::early_end))
             }
         }
 
@@ -142,6 +184,11 @@ macro_rules! build {
                     Some(Ledger { credited, ..self.entity::<$purse>("payer").ask(Show).await.ok()? })
                 })
             }
+
+            fn deliver_receipts(&self, mailbox: Mailbox) -> LocalBoxFuture<'static, Option<String>> {
+                let work = move |job: Job<$receipt>| mailbox.receive(job.message.0);
+                Box::pin(self.work(workers::options(), work).map(workers::early_end))
+            }
         }
 
         impl $purse {
@@ -158,13 +205,13 @@ macro_rules! build {
     };
 }
 
-build!(OldPurse, OldPurses, true);
-build!(NewPurse, NewPurses, false);
+build!(OldPurse, OldPurses, OldReceipt, true);
+build!(NewPurse, NewPurses, NewReceipt, false);
 
 pub(super) struct Process {
     pub(super) host: RaftHost,
     pub(super) client: Box<dyn Client>,
-    admin: Option<EntityAdmin>,
+    pub(super) admin: Option<EntityAdmin>,
 }
 
 pub(super) async fn start(builder: HostBuilder, is_corrected: bool, has_entities: bool) -> Result<Process, StartError> {
@@ -181,24 +228,6 @@ impl Process {
         if let Some(admin) = &self.admin {
             drop(admin.with_timeout(Duration::from_secs(2)).move_shard(number % SHARDS, from, to).await);
         }
-    }
-
-    /// Takes the next step towards a member with a new disk. A plain group has to remove the old one first.
-    pub(super) async fn add_again(&self, node: NodeId, is_old_disk_voter: bool) {
-        let timeout = Duration::from_secs(2);
-        let address = format!("sim:{node}");
-        if let Some(admin) = &self.admin {
-            return drop(admin.with_timeout(timeout).add_host(node, &address).await);
-        }
-        let Some(member) = self.host.admins().pop() else { return };
-        let others = member.status().voters.clone().into_iter().filter(|voter| *voter != node);
-        let former =
-            DesiredMembership::of_voters(member.status().voters.clone()).learners(member.status().learners.clone());
-        let next = match is_old_disk_voter {
-            true => DesiredMembership::of_voters(others),
-            false => DesiredMembership::of_voters(others.chain([node])).address(node, address),
-        };
-        drop(member.with_timeout(timeout).replace_membership(former, next).await);
     }
 
     /// Returns whether each group of this host has one state on all its members.
