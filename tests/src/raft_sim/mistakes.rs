@@ -27,7 +27,7 @@ use operator::Operator;
 /// The mistake of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Mistake {
-    /// The new build adds a field, removes one, and makes one optional.
+    /// The new build adds a field, which a rollback removes, and makes one optional.
     None,
     /// The new build has another `Default`.
     Default,

@@ -34,6 +34,12 @@ fn new_member_confirms_no_leader() {
     [308, 378, 485].into_iter().for_each(|seed| drop(report(seed, false)));
 }
 
+/// In this run, a member joins while its leader still replays the log.
+#[test]
+fn new_member_waits_for_the_replay_of_its_leader() {
+    report(264, false);
+}
+
 /// Each of these seeds has found a fault in repairs, purges or replays. A seed gives another run when the till or the library changes.
 #[test]
 fn seeds_of_earlier_faults_hold() {

@@ -65,7 +65,9 @@ impl Target for Teller {
     async fn write(&self, _: Payload) -> Result<(), String> {
         self.requests.update(|requests| requests + 1);
         let panics = self.panics && self.requests.get().is_multiple_of(100);
-        let (end, status) = if panics { (r#","panics":true}"#, 500) } else { ("}", 200) };
+        let end = if panics { r#","panics":true}"# } else { "}" };
+        // A leader refuses a repeated panic as overloaded, once panics have cost much time.
+        let statuses: &[u16] = if panics { &[500, 503] } else { &[200] };
         let account = self.accounts.next();
         let deposit = || format!(r#"{{"amount":1000000{end}"#);
         let (line, body) = match self.request {
@@ -76,7 +78,7 @@ impl Target for Teller {
                 format!(r#"{{"to":"{}","amount":1{end}"#, self.accounts.next()),
             ),
         };
-        self.http.request(&line, body.as_bytes(), &[status]).await
+        self.http.request(&line, body.as_bytes(), statuses).await
     }
 
     async fn write_many(&self, data: Payload, writes: usize) -> Result<(), String> {

@@ -125,14 +125,7 @@ fn seven() -> u64 {
     7
 }
 
-till!(
-    Till,
-    Bell {
-        #[serde(default = "seven")]
-        removed: u64 = 7,
-        drawer: u32 = 3
-    }
-);
+till!(Till, Bell { drawer: u32 = 3 });
 till!(SafelyChangedTill, NewBell { drawer: Option<u32> = Some(3), #[serde(default = "seven")] added: u64 = 7 });
 entities!(pub(super) Tills { till: Till, bell: Bell });
 entities!(pub(super) SafelyChangedTills { till: SafelyChangedTill, bell: NewBell });
