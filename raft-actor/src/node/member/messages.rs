@@ -14,6 +14,7 @@ use crate::node::messages::{MemberMessage, SendReply};
 use crate::node::requests::incoming::{self, AcceptedClientRequest};
 use crate::node::requests::leader_request::LeaderRequest;
 use crate::node::snapshots::SnapshotDamaged;
+use crate::node::snapshots::new_members;
 use crate::node::{
     ForwardNotSent, HostSilent, PeerExited, PeerMessageReceived, PeerMoved, RemoteClientRequest, StopMember, Turn,
     commit_notices,
@@ -259,7 +260,7 @@ impl Member {
         }
         let cx = context!(self, turn);
         if cx.raft.is_request_for_whole_log(&message)
-            && self.may_have_commands()
+            && new_members::may_have_commands(cx, &self.log_time, self.proposals.has_unapplied_noop())
             && !self.parts.new_members().may_catch_up(cx, from, self.proposals.has_unapplied_noop())
         {
             return;
@@ -297,13 +298,6 @@ impl Member {
         let cx = context!(self, turn);
         self.log_time.on_message_from(from, cx.raft, cx.now);
         self.versions.ask_if_needed(cx, from);
-    }
-
-    /// Returns whether this leader's log may have a command. It knows that only when it has applied its no-op. Until then, any entry
-    /// between the first one and the no-op may be one.
-    fn may_have_commands(&self) -> bool {
-        let has_unapplied_entries = self.proposals.has_unapplied_noop() && self.raft.log().last().index.get() > 2;
-        self.log_time.has_commands() || has_unapplied_entries
     }
 
     /// Serves requests that another member has forwarded, or sends them back. They are never forwarded again.

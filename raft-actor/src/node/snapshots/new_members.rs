@@ -13,6 +13,7 @@ use raft_actor_core::{LogIndex, NodeId, Time};
 use crate::executable::PeerExecutables;
 use crate::node::context::{Order, PartContext};
 use crate::node::parts::{Part, RoleChange};
+use crate::node::time::log_time::LogTime;
 use crate::node::{MemberSetup, MembersChanged};
 
 pub(crate) struct NewMembers {
@@ -23,6 +24,12 @@ pub(crate) struct NewMembers {
     /// For each new member with another build, the last entry that it must not replay. It does not rise, so that the wait ends.
     joined_at: LiteMap<NodeId, LogIndex>,
     elected_at: Time,
+}
+
+/// Returns whether this leader's log may have a command. It knows that only when it has applied its no-op. Until then, any entry between
+/// the first one and the no-op may be one.
+pub(in crate::node) fn may_have_commands(cx: &PartContext<'_>, log_time: &LogTime, has_unapplied_noop: bool) -> bool {
+    log_time.has_commands() || (has_unapplied_noop && cx.raft.log().last().index.get() > 2)
 }
 
 impl NewMembers {
