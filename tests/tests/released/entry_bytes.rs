@@ -68,6 +68,19 @@ fn blank_type_hashes(first_state: &mut [u8]) {
     }
 }
 
+/// Removes the optional hashes that a first state has gained after `types`. Earlier builds skip them.
+fn remove_added_hashes(entry: &mut Vec<u8>) {
+    let find = |text: &[u8]| entry.windows(text.len()).position(|bytes| bytes == text);
+    let Some(name_at) = find(b"\x06\0first") else { return };
+    let map_at = find(b"\xa4hash").expect("it has a hash") + 5;
+    let added_at = find(b"\xa5types\xcf").expect("it has this hash") + 15;
+    let added_end = find(b"\xa6digest").expect("it has this field");
+    entry.drain(added_at..added_end);
+    // The map has three fields again, and the length of the header is below 256.
+    entry[map_at] = 0x83;
+    entry[name_at + 7] -= u8::try_from(added_end - added_at).expect("they are short");
+}
+
 /// Returns the entries of the scenario's groups as text, without their variable parts. Timestamps are left out, because
 /// the speed of a run decides whether it has any.
 fn entries(disks: &Disks) -> BTreeSet<String> {
@@ -76,6 +89,7 @@ fn entries(disks: &Disks) -> BTreeSet<String> {
         for command in commands(&disks[&1], group).iter().filter(|command| !command.ends_with(b"\0clock")) {
             let mut entry = command.to_vec();
             blank_variable_parts(&mut entry);
+            remove_added_hashes(&mut entry);
             entries.insert(format!("group {group}: {}", entry.escape_ascii()));
         }
     }
