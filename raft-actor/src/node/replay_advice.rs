@@ -17,11 +17,15 @@ use crate::handle::CannotApplyCause;
 use crate::state_machine::guard::{RecentDigests, RefusedReplay, WayOn};
 
 const ASK_EVERY: Duration = Duration::from_secs(1);
+/// A new leader answers only after its own replay, and serves from then on. So the first questions to it follow each other quickly.
+const ASK_QUICKLY_EVERY: Duration = Duration::from_millis(20);
+const QUICK_QUESTIONS: u32 = 250;
 
 pub(crate) struct ReplayAdvice {
     refused: Option<Box<RefusedReplay>>,
     way_on: WayOn,
     ask_at: Time,
+    quick_questions_left: u32,
     own: Option<Arc<RecentDigests>>,
     executables: Arc<PeerExecutables>,
 }
@@ -55,6 +59,9 @@ impl ReplayAdvice {
 
     pub(super) fn on_answer(&mut self, cx: &mut PartContext<'_>, from: NodeId, serves: bool, standing: Standing) {
         let Some(refused) = self.refused.as_ref().filter(|_| self.is_needed(cx)) else { return };
+        if cx.raft.leader() == Some(from) {
+            self.quick_questions_left = 0;
+        }
         // A member that the advice names keeps that place until it says otherwise itself, or another one serves.
         if !serves && self.way_on.member().is_some_and(|named| named != from) {
             return;
@@ -75,7 +82,9 @@ impl ReplayAdvice {
         if !self.is_needed(cx) || cx.now < self.ask_at {
             return;
         }
-        self.ask_at = cx.now.after(ASK_EVERY);
+        let pause = if self.quick_questions_left > 0 { ASK_QUICKLY_EVERY } else { ASK_EVERY };
+        self.quick_questions_left = self.quick_questions_left.saturating_sub(1);
+        self.ask_at = cx.now.after(pause);
         let members = cx.raft.log().configuration();
         let named = self.way_on.member().filter(|named| members.is_member(*named));
         let leader = cx.raft.leader().filter(|leader| *leader != cx.node() && Some(*leader) != named);
@@ -91,6 +100,7 @@ impl Part for ReplayAdvice {
             refused: None,
             way_on: WayOn::EarlierBuild,
             ask_at: Time::ZERO,
+            quick_questions_left: 0,
             own: setup.digests.clone(),
             executables: Arc::clone(&setup.executables),
         }
@@ -100,7 +110,8 @@ impl Part for ReplayAdvice {
         if self.is_needed(cx) { self.ask_at } else { Time::NEVER }
     }
 
-    fn on_role_change(&mut self, _: &RoleChange) {
+    fn on_role_change(&mut self, change: &RoleChange) {
+        self.quick_questions_left = if change.leader.is_some() { QUICK_QUESTIONS } else { 0 };
         self.ask_at = Time::ZERO;
     }
 }
