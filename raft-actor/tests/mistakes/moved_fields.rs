@@ -178,7 +178,7 @@ async fn program_that_is_not_strict_only_warns() {
 }
 
 #[actix_rt::test]
-async fn snapshot_of_a_leader_with_the_earlier_build_halts_a_member_also_after_its_restart() {
+async fn loss_in_a_received_snapshot_outlives_a_restart() {
     let data = Data::new();
     let network = LocalNetwork::default();
     let host = |id: u64| {

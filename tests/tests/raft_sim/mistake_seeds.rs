@@ -40,9 +40,9 @@ fn new_member_waits_for_the_replay_of_its_leader() {
     report(264, false);
 }
 
-/// Each of these seeds has found a fault in repairs, purges or replays. A seed gives another run when the till or the library changes.
+/// These seeds once found faults in repairs, purges or replays. They give other runs now, so they need not meet those faults.
 #[test]
-fn seeds_of_earlier_faults_hold() {
+fn further_seeds_hold() {
     [89, 1584, 71107, 71123, 71240, 72257, 72461, 9_200_337].into_iter().for_each(|seed| drop(report(seed, false)));
     [73162, 9_500_481].into_iter().for_each(|seed| drop(report(seed, true)));
 }
