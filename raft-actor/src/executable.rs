@@ -80,12 +80,7 @@ impl PeerExecutables {
 
     /// Records what an admitted host has named. `members` returns the members of all groups, which are kept if there are too many hosts.
     pub(crate) fn record(&self, host: NodeId, named: Option<Executable>, members: impl FnOnce() -> BTreeSet<NodeId>) {
-        if self.others.len() >= HOSTS_MAX {
-            let members = members();
-            for (other, _) in self.others.entries().iter().filter(|(other, _)| !members.contains(other)) {
-                self.others.remove(other);
-            }
-        }
+        self.others.make_space(HOSTS_MAX, members);
         self.others.insert(host, named.unwrap_or(Executable::UNNAMED));
     }
 }

@@ -1,5 +1,6 @@
 //! A concurrent map that returns clones, never guards.
 
+use std::collections::BTreeSet;
 use std::hash::Hash;
 
 use dashmap::DashMap;
@@ -45,6 +46,14 @@ impl<K: Eq + Hash + Ord + Clone, V: Clone> Registry<K, V> {
 
     pub(crate) fn remove_if(&self, key: &K, condition: impl FnOnce(&V) -> bool) -> Option<V> {
         self.map.remove_if(key, |_, value| condition(value)).map(|(_, value)| value)
+    }
+
+    /// If there are `len_max` entries or more, removes those whose keys `kept` does not return.
+    pub(crate) fn make_space(&self, len_max: usize, kept: impl FnOnce() -> BTreeSet<K>) {
+        if self.len() >= len_max {
+            let kept = kept();
+            self.map.retain(|key, _| kept.contains(key));
+        }
     }
 
     /// Returns the values in the order of their keys, so that each iteration has the same order.

@@ -172,9 +172,9 @@ impl Progress {
     }
 
     /// Restarts replication because the peer has another disk. That disk may lack all entries that the peer
-    /// acknowledged before, and replies to earlier messages are outdated. The first message has the entries after `guess`.
-    pub(crate) fn reset_for_new_disk(&mut self, guess: LogIndex, last_round: Round) {
-        *self = Self::new(guess, last_round, self.contact);
+    /// acknowledged before, and replies to earlier messages are outdated.
+    pub(crate) fn reset_for_new_disk(&mut self, last_round: Round) {
+        *self = Self::new(LogIndex::ZERO, last_round, self.contact);
     }
 
     /// Returns the entries that the peer must hold to be repaired, if it has lost some.

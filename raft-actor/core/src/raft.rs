@@ -306,7 +306,7 @@ impl Raft {
             Input::Met { peer, directory } => {
                 if peer != common.id && common.identities.meet(peer, directory) {
                     match &mut self.role {
-                        RoleState::Leader(leader) => leader.on_peer_disk_changed(peer, common),
+                        RoleState::Leader(leader) => leader.on_peer_disk_changed(peer),
                         RoleState::Follower(_) if common.leader_of_term() == Some(peer) => {
                             common.leave_leader_if_blank();
                         }

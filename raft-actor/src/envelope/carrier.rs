@@ -259,12 +259,7 @@ impl CarrierReaders {
     /// Records what an admitted host has announced. After a rollback, a host no longer reads the carrier. `members` returns
     /// the members of all groups, which are kept if there are too many hosts.
     pub(crate) fn record(&self, host: NodeId, reads_carrier: bool, members: impl FnOnce() -> BTreeSet<NodeId>) {
-        if self.0.len() >= READERS_MAX {
-            let members = members();
-            for (other, ()) in self.0.entries().iter().filter(|(other, ())| !members.contains(other)) {
-                self.0.remove(other);
-            }
-        }
+        self.0.make_space(READERS_MAX, members);
         if reads_carrier {
             self.0.insert(host, ());
         } else {

@@ -1,6 +1,6 @@
 //! Passes each effect of the core to the actor or the part that it is meant for.
 
-use raft_actor_core::{Effect, Input, LogIndex, ProposalOutcome};
+use raft_actor_core::{Effect, Input, LogIndex, NodeId, ProposalOutcome};
 
 use super::Member;
 use crate::envelope::Body;
@@ -11,6 +11,7 @@ use crate::node::context::Order;
 use crate::node::parts::RoleChange;
 use crate::node::requests::proposals::{OwnEntry, Proposer};
 use crate::node::requests::reads;
+use crate::node::snapshots::new_members;
 use crate::replication::PeerStream;
 
 impl Member {
@@ -43,7 +44,9 @@ impl Member {
                 }
             }
             Effect::Replicate(order) => {
-                self.streams.entry(order.peer).or_default().execute_order(&self.links.streams, order)
+                if !new_members::begins_the_log(&order) || self.may_send_whole_log(order.peer, turn) {
+                    self.streams.entry(order.peer).or_default().execute_order(&self.links.streams, order)
+                }
             }
             Effect::Apply { through } => {
                 self.proposals.committed(through, cx.now);
@@ -76,6 +79,15 @@ impl Member {
             }
             Effect::Halt { violation } => cx.stop(StopReason::Broken { violation: violation.into() }),
         }
+    }
+
+    /// Returns whether `peer`, which has no commands yet, may get them from this leader's log.
+    #[cold]
+    fn may_send_whole_log(&mut self, peer: NodeId, turn: &mut Turn) -> bool {
+        let cx = context!(self, turn);
+        let has_unapplied_noop = self.proposals.has_unapplied_noop();
+        !new_members::may_have_commands(cx, &self.log_time, has_unapplied_noop)
+            || self.parts.new_members().may_catch_up(cx, peer, has_unapplied_noop)
     }
 
     /// Tells the part that has proposed commands whether the core has appended them.

@@ -14,7 +14,6 @@ use crate::node::messages::{MemberMessage, SendReply};
 use crate::node::requests::incoming::{self, AcceptedClientRequest};
 use crate::node::requests::leader_request::LeaderRequest;
 use crate::node::snapshots::SnapshotDamaged;
-use crate::node::snapshots::new_members;
 use crate::node::{
     ForwardNotSent, HostSilent, PeerExited, PeerMessageReceived, PeerMoved, RemoteClientRequest, StopMember, Turn,
     commit_notices,
@@ -259,12 +258,6 @@ impl Member {
             }
         }
         let cx = context!(self, turn);
-        if cx.raft.is_request_for_whole_log(&message)
-            && new_members::may_have_commands(cx, &self.log_time, self.proposals.has_unapplied_noop())
-            && !self.parts.new_members().may_catch_up(cx, from, self.proposals.has_unapplied_noop())
-        {
-            return;
-        }
         self.log_time.count_time_if_quiescent(cx.raft, cx.now);
         // Send the reading first, so that a candidate has it before the vote.
         self.log_time.send_reading_if_needed(cx, from, &message);

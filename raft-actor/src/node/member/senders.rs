@@ -13,6 +13,9 @@ impl Member {
         // The peer may have restarted, even with another build.
         self.versions.forget_peer(peer);
         self.parts.introductions().on_peer_connected(peer);
+        if self.raft.disk_of(peer) != Some(directory) {
+            self.parts.new_members().forget(peer);
+        }
         let cx = context!(self, turn);
         self.log_time.on_peer_connected(peer);
         if let Some(directory) = bound {

@@ -1,14 +1,14 @@
 //! Lets a new member begin with a snapshot if its replay could give another state than the group has.
 //!
 //! A leader's own build gets the leader's state from the leader's snapshot and log, once the entries that an earlier build has applied have
-//! left that log. Nothing says so of another build. So the leader first compacts its log, and ignores the member's request for the first
-//! entries until then. To the core, that is a loss in the network. A member with the leader's build causes no snapshot, because a later
+//! left that log. Nothing says so of another build. So the leader first compacts its log, and drops the first entries for that member
+//! until then. To the core, that is a loss in the network. A member with the leader's build causes no snapshot, because a later
 //! start would load it, and so reset the fields that serde skips.
 
 use std::sync::Arc;
 
 use litemap::LiteMap;
-use raft_actor_core::{LogIndex, NodeId, Time};
+use raft_actor_core::{LogIndex, NodeId, SendEntriesOrder, Time};
 
 use crate::executable::PeerExecutables;
 use crate::node::context::{Order, PartContext};
@@ -24,6 +24,12 @@ pub(crate) struct NewMembers {
     /// For each new member with another build, the last entry that it must not replay. It does not rise, so that the wait ends.
     joined_at: LiteMap<NodeId, LogIndex>,
     elected_at: Time,
+}
+
+/// Returns whether the order takes its peer to have at most the group's first entry, which is no command.
+#[inline]
+pub(in crate::node) fn begins_the_log(order: &SendEntriesOrder) -> bool {
+    order.prev.index <= LogIndex::new(1)
 }
 
 /// Returns whether this leader's log may have a command. It knows that only when it has applied its no-op. Until then, any entry between
@@ -51,7 +57,7 @@ impl NewMembers {
         self.joined_at.remove(&peer);
     }
 
-    /// Returns whether this leader may hear that `peer` has no commands yet. If not, it compacts its log, and the peer says so again.
+    /// Returns whether this leader may send `peer` its first commands. If not, it compacts its log, and the core soon tries again.
     /// `has_unapplied_noop`: whether the leader has yet to apply the entries of its predecessors.
     pub(in crate::node) fn may_catch_up(
         &mut self,

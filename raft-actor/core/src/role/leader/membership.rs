@@ -179,15 +179,11 @@ impl Leader {
 
     /// Restarts replication to a peer that has come back with a different disk. What it acknowledged before no longer
     /// counts.
-    pub(crate) fn on_peer_disk_changed(&mut self, peer: NodeId, common: &CommonState) {
-        // The replies of a voter's new disk do not count, so it gets the log unasked, and learns from it that it has no vote. A learner is
-        // probed with the last entry, so that it says what it lacks before it gets the log.
-        let is_voter = common.log().configuration().is_voter(peer);
-        let guess = if is_voter { LogIndex::ZERO } else { common.log().last().index.prev() };
+    pub(crate) fn on_peer_disk_changed(&mut self, peer: NodeId) {
         self.forget_removed(peer);
         let last_round = self.rounds.last();
         if let Some(progress) = self.peer_progress_mut(peer) {
-            progress.reset_for_new_disk(guess, last_round);
+            progress.reset_for_new_disk(last_round);
         }
     }
 
