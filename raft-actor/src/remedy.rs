@@ -27,6 +27,8 @@ pub enum Remedy {
     LiftVersionLimit,
     /// Drop a fatal entry. The text ends with the command of `raftctl` for that.
     DropFatalEntry,
+    /// Give up the values of a lost field, with [`HostBuilder::accept_replay`](crate::HostBuilder::accept_replay).
+    AcceptLoss,
 }
 
 impl Remedy {

@@ -14,6 +14,7 @@ pub(crate) fn options_for(remedy: Option<Remedy>) -> &'static str {
         Some(Remedy::CorrectClusterName) => ". Set the name with --cluster",
         Some(Remedy::UseCertificate) => ". Set a certificate with --tls-ca, --tls-cert and --tls-key",
         Some(Remedy::AcceptReplay) => ". The option that accepts other results is --accept-replay",
+        Some(Remedy::AcceptLoss) => ". The option that gives these values up is --accept-replay",
         Some(Remedy::FailHandler) => ". The option is --fail-handler",
         Some(Remedy::LiftVersionLimit) => ". Check that no node runs with --commands-version",
         _ => "",

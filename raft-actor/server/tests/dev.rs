@@ -8,7 +8,7 @@ use raft_actor::prelude::*;
 use raft_actor_entities::prelude::*;
 use raft_actor_server::Server;
 use raft_test_clusters::{PendingResponse, ProcessCluster, Program, eventually, service_args};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 const ELECTION_TIMEOUT_MS: u64 = 1000;
 const FRESH_START: &str = "run dev with --fresh";
@@ -30,16 +30,52 @@ impl TryFrom<u32> for Cents {
     }
 }
 
+/// A number whose field has another name in a build with the variable `RENAMED`.
+#[derive(Clone, Default)]
+struct Payments(u32);
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Counted {
+    count: u32,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Numbered {
+    number: u32,
+}
+
+impl Serialize for Payments {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match variable("RENAMED") {
+            0 => Counted { count: self.0 }.serialize(serializer),
+            _ => Numbered { number: self.0 }.serialize(serializer),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Payments {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        match variable("RENAMED") {
+            0 => Counted::deserialize(deserializer).map(|stored| Self(stored.count)),
+            _ => Numbered::deserialize(deserializer).map(|stored| Self(stored.number)),
+        }
+    }
+}
+
 #[replicated(version = variable("BUILD"))]
 #[derive(Default)]
 struct Till {
     sum: u32,
+    payments: Payments,
 }
 
 #[handlers]
 impl Till {
     fn pay(&mut self, cents: Cents) {
         self.sum += cents.0 - variable("FEE");
+        self.payments.0 += 1;
     }
 
     fn sum(&self) -> u32 {
@@ -164,6 +200,29 @@ fn shard_takes_the_state_with_the_most_stored_results() {
     if !serve() {
         take_the_stored_result("shard_takes_the_state_with_the_most_stored_results", &[("ENTITIES", 1)], "?group=2");
     }
+}
+
+#[test]
+fn renamed_field_is_given_up_only_on_request_and_the_other_data_stays() {
+    if serve() {
+        return;
+    }
+    let mut dev = Dev::with_payment("renamed_field_is_given_up_only_on_request_and_the_other_data_stays", &[]);
+    for node in &dev.0.clients {
+        assert_eq!(node.served("POST", "/raft/snapshot", "", &[]).status, 200);
+    }
+    dev.0.terminate(0);
+    dev.start(&[("BUILD", 1), ("RENAMED", 1)]);
+    let is_advice = |line: &&str| line.contains("--accept-replay") && line.contains(FRESH_START);
+    let advice = eventually("dev names both options", || dev.printed().lines().find(is_advice).map(str::to_owned));
+    assert!(advice.contains("field `count`"), "{advice}");
+    assert_eq!(dev.0.clients[0].send("GET", "/till", b"").expect("an answer").status, 503);
+
+    dev.0.terminate(0);
+    let (_, name) = advice.split_once("accept_replay to ").expect("it has the name");
+    dev.0.nodes[0].set("--accept-replay", &name[..8]);
+    dev.start(&[]);
+    assert_eq!(dev.sums(), ["100"; 3]);
 }
 
 #[test]

@@ -392,6 +392,9 @@ macro_rules! member_option_setters {
 
         /// Lets the member go on if its replay of the log gives another state than the build with this name had. **The results of past
         /// commands then change.** The member's refusal has the name, so the option accepts no later change of another build.
+        ///
+        /// The refusal of a [lost field](crate::manual::operate::recovery#a-lost-field) has another name, which accepts only that loss. To
+        /// accept both, put a comma between the names.
         pub fn accept_replay(mut self, build: &str) -> Self {
             self.member.accepts_replay_of = Some(build.into());
             self

@@ -68,6 +68,8 @@ till!(
         | {}
 );
 till!(WithOption { limit: Option<u64> = Some(50), notes: Notes = (0..50).collect(), } |till| {});
+till!(WithNews { news: Feed<u8> = Feed::default(), } |till| {});
+till!(WithNewsAndField { news: Feed<u8> = Feed::default(), #[serde(default)] limit: u32 = 0, } |till| {});
 till!(WithTime { paid_at: u64 = 0 } | till | { till.paid_at = clock() });
 till!(
     WithSeats { paid_at: u64 = 0, seats: u64 = 0 } | till | {
@@ -155,6 +157,12 @@ async fn upgrade<Old: AnyTill + Default, New: AnyTill + Default>() {
 async fn fields_may_be_added_and_removed() {
     upgrade::<Till<1>, WithField>().await;
     upgrade::<WithField, Till<1>>().await;
+}
+
+#[actix_rt::test]
+async fn fields_may_be_added_and_removed_beside_a_feed() {
+    upgrade::<WithNews, WithNewsAndField>().await;
+    upgrade::<WithNewsAndField, WithNews>().await;
 }
 
 #[actix_rt::test]

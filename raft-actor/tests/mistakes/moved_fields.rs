@@ -35,6 +35,7 @@ fn is_open(status: &Status) -> bool {
 
 fields!(Old { chips: u64, last: u64 } |room, cents| { room.chips += cents; room.last = cents } => room.chips);
 fields!(Moved { bank: Bank, last: u64 } |room, cents| { room.bank.chips += cents; room.last = cents } => room.bank.chips);
+fields!(MovedWithFee { bank: Bank, last: u64 } |room, cents| { room.bank.chips += cents; room.last = cents - 1 } => room.last);
 fields!(Flat { bank: Bank, #[serde(flatten)] rest: Last } |room, cents| { room.bank.chips += cents; room.rest.last = cents } => room.bank.chips);
 fields!(LastRenamed { chips: u64, latest: u64 } |room, cents| { room.chips += cents; room.latest = cents } => room.latest);
 fields!(Removed { last: u64 } |room, cents| { room.last = cents } => room.last);
@@ -91,7 +92,7 @@ async fn assert_serves<F: Fields>(data: &Data, wanted: u64) {
 async fn assert_halts<S: AnyTill>(raft: &RaftHandle<S>) -> String {
     let entry = refusal(raft, CannotApplyCause::ReplayDiffers).await;
     assert!(entry.reason.contains("field `chips`"), "{}", entry.reason);
-    assert_eq!(entry.remedy(), Some(Remedy::AcceptReplay));
+    assert_eq!(entry.remedy(), Some(Remedy::AcceptLoss));
     assert!(matches!(raft.read_local(()).await, Err(ReadError::CannotApply { .. })));
     entry.reason.split_once("accept_replay to ").expect("it has the name").1[..8].to_owned()
 }
@@ -140,6 +141,44 @@ async fn operator_accepts_a_loss_once() {
         accepting.shutdown().await;
         assert_serves::<Moved>(&data, 5).await;
     }
+}
+
+#[actix_rt::test]
+async fn accepted_loss_keeps_the_other_results_of_a_clean_stop() {
+    let data = with_snapshots(Some(5)).await;
+    let loss = assert_refused::<MovedWithFee>(&data).await;
+    let accepting = start::<MovedWithFee>(data.builder().accept_replay(&loss)).await;
+    assert_eq!(sums(&accepting).await, [(5, false); 3]);
+    accepting.shutdown().await;
+    assert_serves::<MovedWithFee>(&data, 5).await;
+}
+
+#[actix_rt::test]
+async fn loss_and_changed_replay_are_accepted_separately() {
+    let data = with_snapshots(Some(5)).await;
+    remove_stop_states(&data);
+    let before = snapshots(&data);
+    let loss = assert_refused::<MovedWithFee>(&data).await;
+
+    let only_loss = start::<MovedWithFee>(data.builder().accept_replay(&loss)).await;
+    let mut both = String::new();
+    for raft in only_loss.running() {
+        let entry = refusal(raft, CannotApplyCause::ReplayDiffers).await;
+        assert_eq!(entry.remedy(), Some(Remedy::AcceptReplay), "{}", entry.reason);
+        let (_, rest) = entry.reason.split_once("accept_replay to ").expect("it has the names");
+        rest.split_once(';').expect("a link follows").0.clone_into(&mut both);
+    }
+    only_loss.shutdown().await;
+
+    let (replay, _) = both.split_once(',').expect("it has two names");
+    let only_replay = start::<MovedWithFee>(data.builder().accept_replay(replay)).await;
+    for raft in only_replay.running() {
+        assert_halts(raft).await;
+    }
+    only_replay.shutdown().await;
+    assert_eq!(snapshots(&data), before);
+
+    assert_eq!(sums(&start::<MovedWithFee>(data.builder().accept_replay(&both)).await).await, [(4, false); 3]);
 }
 
 #[actix_rt::test]

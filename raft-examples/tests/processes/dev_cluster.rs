@@ -1,9 +1,15 @@
-//! Tests of `raft-kv dev`, the first command of the README.
+//! Tests of `raft-kv dev`, the first command of the README, and of `dev` with a database.
 
-use raft_test_clusters::{Process, Program, eventually};
+use actix_web::error::{ErrorConflict, ErrorServiceUnavailable};
+use actix_web::{Result, web};
+use raft_actor::prelude::*;
+use raft_actor_server::Server;
+use raft_actor_sqlite::{Function, Sqlite, Statement};
+use raft_test_clusters::{Process, ProcessCluster, Program, eventually, service_args};
 
 use crate::examples::example_path;
 use crate::kv;
+use crate::mistakes::Log;
 
 #[test]
 fn dev_serves_through_every_node_and_keeps_its_data() {
@@ -73,4 +79,80 @@ fn dev_finds_its_nodes_again_on_other_ports() {
     after.nodes[0].set("--data-dir", before.path("data").display()).restart();
     after.await_leader();
     assert_eq!(after.clients[0].get("x", 20_000).expect("an answer").text, "3");
+}
+
+/// The variable `MIGRATION` stands for an edit. It has a new migration, and also makes the function add a fee.
+fn migration() -> Option<String> {
+    std::env::var("MIGRATION").ok()
+}
+
+const SELL: Function<i64, ()> = Function::new("sell", |db, cents| {
+    let fee = migration().map_or(0, |_| 5);
+    db.run(Statement::new("INSERT INTO sales (cents) VALUES (?)").bind(cents + fee))?;
+    Ok(())
+});
+
+async fn sell(raft: RaftHandle<Sqlite>) -> Result<web::Json<()>> {
+    raft.call(SELL.with(100)).await?.map(web::Json).map_err(ErrorConflict)
+}
+
+/// After the edit, this answers 503 until the migration is applied.
+async fn total(raft: RaftHandle<Sqlite>) -> Result<web::Json<Option<i64>>> {
+    let condition = migration().map_or("true", |_| "note IS NULL");
+    let select = Statement::new(format!("SELECT coalesce(sum(cents), 0) FROM sales WHERE {condition}"));
+    raft.read(select).await?.and_then(|rows| rows.parse_first()).map(web::Json).map_err(ErrorServiceUnavailable)
+}
+
+/// Runs the shop, if this process is one.
+fn serve_shop() -> bool {
+    let Some(args) = service_args() else { return false };
+    tracing::subscriber::set_global_default(Log).expect("there is no other");
+    let server = Server::new("shop", |node| {
+        let database = Sqlite::open(node.state_dir()?, "CREATE TABLE sales (cents)")?;
+        Ok(database.with_migrations(migration())?.with_function(SELL))
+    });
+    let server = server.routes(|app| app.service(web::resource("/sales").post(sell).get(total)));
+    let (config, options) = server.read_config(args, Vec::new()).expect("valid");
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    runtime.block_on(server.run_config(config, options, None)).expect("it runs until it is stopped");
+    true
+}
+
+#[test]
+fn database_keeps_its_results_through_edits_until_a_fresh_start() {
+    if serve_shop() {
+        return;
+    }
+    let program = Program::test("dev_cluster::database_keeps_its_results_through_edits_until_a_fresh_start");
+    let mut dev = ProcessCluster::new(program, 1000).with_dev(3);
+    let totals = |dev: &ProcessCluster| {
+        Vec::from_iter(dev.clients.iter().map(|node| node.served("GET", "/sales", "", &[]).text))
+    };
+    let start_with = |dev: &mut ProcessCluster, migration: &str| {
+        dev.nodes[0].variables.insert("MIGRATION".to_owned(), migration.to_owned());
+        dev.nodes[0].restart();
+    };
+    dev.nodes[0].restart();
+    assert_eq!(totals(&dev), ["0"; 3]);
+    let sold = dev.clients[0].send("POST", "/sales", b"").expect("an answer");
+    assert_eq!(sold.status, 200, "{}", sold.text);
+    assert_eq!(totals(&dev), ["100"; 3]);
+    dev.terminate(0);
+
+    // Only node 3 keeps the result of the sale. The two others apply it with the fee, and would be a majority.
+    for node in 1..=2 {
+        std::fs::remove_dir_all(dev.path(format!("data/{node}/state"))).expect("a directory");
+    }
+    start_with(&mut dev, "ALTER TABLE sales ADD COLUMN note");
+    assert_eq!(totals(&dev), ["100"; 3]);
+    assert!(!dev.nodes[0].printed().contains("--fresh"), "{}", dev.nodes[0].printed());
+    dev.terminate(0);
+
+    start_with(&mut dev, "ALTER TABLE sales ADD COLUMN note TEXT");
+    let process = &mut dev.nodes[0];
+    assert!(!process.exited().success());
+    assert!(process.printed().contains("migration 1 of this build is not the one"), "{}", process.printed());
+    process.args.push("--fresh".to_owned());
+    process.restart();
+    assert_eq!(totals(&dev), ["0"; 3]);
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use raft_actor::state_machine::KeyLimits;
 use raft_actor::{ApplyContext, QueryContext};
 
-use super::any_table::Tables;
+use super::any_table::{SharedEntity, Tables};
 use super::member::ShardCore;
 use super::old_rules::OldRule;
 use super::queues::Cause;
@@ -20,14 +20,20 @@ impl InitialEntities {
     pub(super) fn install(&self, tables: &mut Tables) -> Result<(), String> {
         for table in tables {
             let logged = self.by_type.iter().find(|(name, _)| name == table.name()).map(|(_, encoded)| encoded);
-            let other = logged.filter(|encoded| table.encode_default().as_ref() != Some(encoded));
+            let own = logged.and_then(|_| table.encode_default());
+            let other = logged.filter(|encoded| own.as_ref() != Some(encoded));
             let entity = other.map(|encoded| table.decode(encoded)).transpose().map_err(|error| {
                 format!(
                     "the initial state of {} cannot be loaded ({error}); new fields need #[serde(default)]",
                     table.name()
                 )
             })?;
-            table.set_initial(entity.map(|(_, entity)| entity));
+            // An earlier build may have logged the same values with other fields. Only `Default` fills the fields that serde skips.
+            let differing = entity.and_then(|(key, entity)| {
+                let is_default = SharedEntity::clone(&entity).encode(key).is_ok_and(|saved| Some(saved) == own);
+                (!is_default).then_some(entity)
+            });
+            table.set_initial(differing);
         }
         Ok(())
     }

@@ -2,6 +2,7 @@
 
 use actix::Message;
 use raft_actor::RaftAdmin;
+use raft_actor::collections::Outbox;
 use raft_actor_entities::prelude::*;
 use raft_actor_entities::{EntityHost, EntityTypes};
 use raft_test_support::wait::eventually_async;
@@ -43,6 +44,44 @@ macro_rules! build {
 build!(Casino, Player { chips, budget: i64 });
 build!(RenamedCasino, RenamedPlayer { tokens, budget: i64 });
 build!(OptionalCasino, OptionalPlayer { chips, budget: Option<i64> });
+
+/// Defines a build whose entity has an outbox, so that its `Default` is in the log.
+macro_rules! build_with_outbox {
+    ($types:ident, $name:ident { $($added:ident)? }) => {
+        #[derive(Clone, Serialize, Deserialize)]
+        struct $name {
+            chips: i64,
+            receipts: Outbox<u64>,
+            $(#[serde(default)] $added: i64,)?
+            #[serde(skip)]
+            is_constructed: bool,
+        }
+
+        impl Default for $name {
+            fn default() -> Self {
+                Self { chips: 0, receipts: Outbox::default(), $($added: 0,)? is_constructed: true }
+            }
+        }
+
+        impl Update<Buy> for $name {
+            fn update(&mut self, _: Buy, _: &mut ApplyContext<'_>) {
+                self.chips += 100;
+            }
+        }
+
+        impl Answer<Sum> for $name {
+            fn answer(&self, _: Sum, _: &QueryContext) -> i64 {
+                if self.is_constructed { self.chips } else { -1 }
+            }
+        }
+
+        replicated_actor!($name { commands { buy: Buy } queries { sum: Sum } outboxes { receipts: u64 } });
+        entities!($types { player: $name });
+    };
+}
+
+build_with_outbox!(Club, Member {});
+build_with_outbox!(LaterClub, LaterMember { budget });
 
 async fn start<T: EntityTypes>(site: &Site) -> Outcome<(EntityHost<T>, RaftAdmin)> {
     let host = EntityHost::start(site.host(1).strict(), EntityOptions::new(1)).await?;
@@ -88,6 +127,21 @@ async fn number_that_becomes_an_option_keeps_its_value_with_and_without_a_snapsh
         let site = bought(has_snapshot).await?;
         let (host, _) = start::<OptionalCasino>(&site).await?;
         assert_eq!(host.entities().with_timeout(PATIENCE).entity::<OptionalPlayer>("ada").ask(Sum).await?, 100);
+    }
+    Ok(())
+}
+
+#[actix_rt::test]
+async fn new_field_beside_an_outbox_keeps_the_skipped_fields() -> Outcome {
+    let site = Site::of(1)?;
+    let (host, _) = start::<Club>(&site).await?;
+    host.entities().with_timeout(PATIENCE).entity::<Member>("ada").call(Buy).await?;
+    host.shutdown().await;
+    let (later, _) = start::<LaterClub>(&site).await?;
+    let entities = later.entities().with_timeout(PATIENCE);
+    entities.entity::<LaterMember>("bob").call(Buy).await?;
+    for name in ["ada", "bob"] {
+        assert_eq!(entities.entity::<LaterMember>(name).ask(Sum).await?, 100);
     }
     Ok(())
 }

@@ -89,7 +89,7 @@ async fn compare(members: &[RaftAdmin]) -> Option<StateCheck> {
 fn lacks_digests(check: &StateCheck, members: &[RaftAdmin]) -> bool {
     let has_failed = |status: &Status| {
         let reason = check.not_compared.get(&status.node_id);
-        reason == Some(&NotCompared::NoDigest) && !is_halted(status)
+        reason == Some(&NotCompared::NoDigest) && !is_halted(status) && !awaits_state(status)
     };
     members.iter().any(|member| has_failed(&member.status()))
 }
@@ -100,8 +100,14 @@ pub(super) fn members_of(slots: &[Arc<NodeSlot>]) -> Vec<RaftAdmin> {
     nodes.flat_map(|node| node.host.map_or_else(|| vec![node.admin], |host| host.admins())).collect()
 }
 
-/// Returns whether a member has stopped applying the log for good. One that has diverged goes on, and a repair ends by itself.
+/// Returns whether a member has stopped applying the log for good. One that has diverged goes on.
 pub(super) fn is_halted(status: &Status) -> bool {
     let cause = status.cannot_apply.as_ref().map(|entry| entry.cause);
-    !matches!(cause, None | Some(CannotApplyCause::Diverged | CannotApplyCause::AwaitsRepair))
+    !matches!(cause, None | Some(CannotApplyCause::Diverged)) && !awaits_state(status)
+}
+
+/// Returns whether a member waits for the state of another one. All nodes of `dev` run, so that ends by itself.
+fn awaits_state(status: &Status) -> bool {
+    let cause = status.cannot_apply.as_ref().map(|entry| entry.cause);
+    matches!(cause, Some(CannotApplyCause::AwaitsRepair | CannotApplyCause::AwaitsSnapshot))
 }

@@ -5,10 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft_actor::Status;
+use raft_actor::extension::Remedy;
 use raft_actor::handle::{CannotApplyCause, UndecodableEntry};
 use serde_json::json;
 
 use super::one_state::{is_halted, members_of};
+use crate::advice::options_for;
 use crate::node_slot::NodeSlot;
 use crate::status_output::StatusPrinter;
 
@@ -78,11 +80,9 @@ fn describe_halt(entry: &UndecodableEntry) -> String {
             "a handler has panicked at entry {index}, so the node serves nothing. To keep the data, correct the handler, and start \
              the program again"
         ),
-        CannotApplyCause::ReplayDiffers => format!(
-            "this build cannot load the data, so it serves nothing. The log says why it has stopped at entry {index}. To keep the \
-             data, correct or undo the edit. If the edit replaces a field, and you want to give up only its values, start the program \
-             once with neither the old field nor the new one"
-        ),
+        CannotApplyCause::ReplayDiffers if entry.remedy() == Some(Remedy::AcceptLoss) => {
+            format!("{}{}", entry.reason, options_for(entry.remedy()))
+        }
         _ => format!(
             "this build cannot load the data, so it serves nothing. The log says why it has stopped at entry {index}. To keep the \
              data, correct or undo the edit"

@@ -63,10 +63,10 @@ fn remedy_for(code: ErrorCode, node: &RaftAdmin) -> Option<Remedy> {
 
 /// Returns whether a request has failed because a member has halted or diverged.
 fn is_caused_by_state(code: Option<ErrorCode>, node: &RaftAdmin) -> bool {
-    let is_repairing =
-        node.status().cannot_apply.as_ref().is_some_and(|its| its.cause == CannotApplyCause::AwaitsRepair);
+    let cause = node.status().cannot_apply.as_ref().map(|entry| entry.cause);
+    let awaits_state = matches!(cause, Some(CannotApplyCause::AwaitsRepair | CannotApplyCause::AwaitsSnapshot));
     let is_running = node.stopped().now_or_never().is_none();
-    matches!(code, Some(ErrorCode::CannotApply | ErrorCode::NodeStopped)) && is_running && !is_repairing
+    matches!(code, Some(ErrorCode::CannotApply | ErrorCode::NodeStopped)) && is_running && !awaits_state
 }
 
 fn waits_to_be_added(node: &RaftAdmin) -> bool {

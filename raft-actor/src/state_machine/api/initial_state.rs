@@ -61,10 +61,19 @@ impl InitialState {
     }
 }
 
-/// Replaces an initial state by the one in the log. Leaves it alone if it is the same, so that a field with
+/// Replaces an initial state by the one in the log. Leaves it alone if that would change no saved value, so that a field with
 /// `#[serde(skip)]` keeps its value.
 pub(crate) fn adopt<S: Snapshot>(machine: &mut S, mut saved: &[u8]) -> io::Result<()> {
-    if machine.describe_initial_state().saved.as_deref() == Some(saved) { Ok(()) } else { machine.load(&mut saved) }
+    let own = machine.describe_initial_state().saved;
+    let is_same = own.is_some_and(|own| own == saved || save_again(machine, saved) == Some(own));
+    if is_same { Ok(()) } else { machine.load(&mut saved) }
+}
+
+/// Returns an initial state as this build would save it. An earlier build may have saved it with other fields.
+fn save_again<S: Snapshot>(machine: &S, mut saved: &[u8]) -> Option<Vec<u8>> {
+    let mut copy = machine.fork()?;
+    copy.load(&mut saved).ok()?;
+    copy.describe_initial_state().saved
 }
 
 /// The kinds of collections in a state.

@@ -10,7 +10,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::lost_fields::survey_snapshot;
+use super::lost_fields::{LossWatch, survey_snapshot};
 use super::record::RecordedState;
 use super::replay::ReplayProgress;
 use super::{GuardNotice, Guarded, StateGuard};
@@ -124,7 +124,7 @@ impl StateGuard {
         saved: Option<&StateHash>,
     ) -> Result<(), Box<dyn Error>> {
         let recorded = &replay.last;
-        refuse_renamed_field(machine, &file, saved, recorded)?;
+        refuse_renamed_field(machine, &file, saved, recorded, &self.setup.losses)?;
         let snapshots = machine.snapshots().clone();
         let sessions = machine.load(&mut snapshots.body(&file))?;
         let loaded = self.hash_of_loaded(machine, recorded)?;
@@ -147,7 +147,8 @@ impl StateGuard {
         let id = self.record.at_stop.filter(|id| id.position == machine.covered().position);
         let snapshots = machine.snapshots().clone();
         let file = snapshots.open_stop_state(id.ok_or("it belongs to another log")?)?;
-        refuse_renamed_field(machine, &file, self.hash_of_stop_state(machine, recorded)?.as_ref(), recorded)?;
+        let saved = self.hash_of_stop_state(machine, recorded)?;
+        refuse_renamed_field(machine, &file, saved.as_ref(), recorded, &self.setup.losses)?;
         let sessions = machine.load(&mut snapshots.body(&file))?;
         let loaded = self.hash_of_loaded(machine, recorded)?;
         if loaded.compare(&recorded.hash, false) == Comparison::Differs || !loaded.shares_fields_with(&recorded.hash) {
@@ -164,6 +165,7 @@ impl StateGuard {
         sessions: Sessions,
     ) -> Result<(), Box<dyn Error>> {
         let meta = file.meta().clone();
+        let id = file.id();
         machine.snapshots().adopt_stop_state(file)?;
         machine.continue_from(meta.clone(), sessions);
         let entries = replay.wrong_entries();
@@ -183,6 +185,7 @@ impl StateGuard {
         replay.confirmed.clear();
         self.forget_traced(machine.covered().position.index);
         self.record.inherited.end_at(index);
+        self.on_stop_state_adopted(machine, id);
         self.notify(GuardNotice::AdoptedStopState(Box::new(meta)));
         Ok(())
     }
@@ -214,12 +217,13 @@ impl StateGuard {
 }
 
 /// Fails if the state of the stop, which this thread has just read as `saved`, has lost a field and gained another. The log would go with
-/// the last copy of the values that this build can read.
+/// the last copy of the values that this build can read. A field that the operator has given up does not count.
 fn refuse_renamed_field(
     machine: &dyn Guarded,
     file: &SnapshotFile,
     saved: Option<&StateHash>,
     recorded: &RecordedState,
+    losses: &LossWatch,
 ) -> Result<(), String> {
     let unread = Unread::take();
     // Without serde's loader, as in a shard, only the survey reads the state.
@@ -227,6 +231,7 @@ fn refuse_renamed_field(
         return Ok(());
     }
     let mut dropped = survey_snapshot(machine.state(), file, &unread);
+    dropped.fields.retain(|name| !losses.is_given_up(name));
     dropped.fields.pop_first().filter(|_| saved.is_some() || dropped.lacks_fields).map_or(Ok(()), |name| {
         Err(format!(
             "this build would lose the values of its field `{name}`. If that was renamed, give it #[serde(rename = \"{name}\")]. \

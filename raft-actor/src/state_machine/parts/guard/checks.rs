@@ -44,6 +44,14 @@ pub(crate) enum Verdict {
     Disputed,
 }
 
+/// How a member's state differs from that of others.
+enum Difference {
+    /// Another state is the right one. The text is for the operator.
+    Decided(String),
+    /// No state has a majority.
+    Disputed,
+}
+
 /// A command after which the member has taken a digest.
 #[derive(Clone)]
 pub(crate) struct TracedCommand {
@@ -251,6 +259,7 @@ impl StateGuard {
     /// Begins to compute the digest of the present state, at the entry of a check. Returns whether the check is a new one, because
     /// no member waits for one that is replayed.
     pub(crate) fn begin_check(&mut self, machine: &mut dyn Guarded) -> Result<bool, MachineError> {
+        self.setup.losses.on_check();
         let position = machine.covered().position;
         let Some(digests) = self.setup.digests.clone().filter(|_| position.index > self.setup.replays_through) else {
             return Ok(false);
@@ -308,35 +317,45 @@ impl StateGuard {
         }
         self.judged_through = index;
         match verdict {
-            Verdict::Acknowledged => return self.record_acknowledged(machine, index),
-            Verdict::Agreed(shared) => self.change_origin(|origin| origin.on_agreement(index, shared)),
-            Verdict::Refuted(_) => self.change_origin(Origin::refute),
-            Verdict::Outvoted(_) | Verdict::Disputed => {}
+            Verdict::Acknowledged => self.record_acknowledged(machine, index),
+            Verdict::Agreed(shared) => self.on_agreement(machine, index, shared),
+            Verdict::Refuted(reason) => {
+                self.change_origin(Origin::refute);
+                self.on_difference(index, Difference::Decided(reason));
+            }
+            Verdict::Outvoted(reason) => self.on_difference(index, Difference::Decided(reason)),
+            Verdict::Disputed => self.on_difference(index, Difference::Disputed),
         }
-        let is_agreed = matches!(verdict, Verdict::Agreed(_));
-        if is_agreed && self.setup.digests.as_ref().is_some_and(|digests| digests.standing().trust == Trust::Refuted) {
+    }
+
+    fn on_agreement(&mut self, machine: &dyn Guarded, index: LogIndex, shared: Standing) {
+        self.change_origin(|origin| origin.on_agreement(index, shared));
+        if self.setup.digests.as_ref().is_some_and(|digests| digests.standing().trust == Trust::Refuted) {
             // The members with the right state are absent.
             return;
         }
-        let is_disputed = verdict == Verdict::Disputed;
-        // Without a majority, the operator chooses the state to keep. So a strict member keeps its own across a stop.
-        self.has_diverged = if is_disputed && self.setup.is_strict { self.has_diverged } else { !is_agreed };
-        if !is_agreed && self.setup.file.as_ref().is_some_and(|file| file.has_failed()) {
+        self.has_diverged = false;
+        self.record_agreement(machine, index);
+    }
+
+    fn on_difference(&mut self, index: LogIndex, difference: Difference) {
+        if self.setup.file.as_ref().is_some_and(|file| file.has_failed()) {
             // Otherwise a restart would forget that this member has diverged.
             self.store_record();
         }
-        match verdict {
-            Verdict::Agreed(_) => self.record_agreement(machine, index),
-            Verdict::Outvoted(reason) | Verdict::Refuted(reason) if self.setup.is_strict => {
+        match difference {
+            Difference::Decided(reason) if self.setup.is_strict => {
+                self.has_diverged = true;
                 if self.record.diverged.is_none() {
                     self.record.diverged = Some((index, reason));
                     self.store_record();
                 }
             }
-            Verdict::Acknowledged => {}
-            Verdict::Disputed if self.setup.is_strict => {}
+            // Without a majority, the operator chooses the state to keep. So a strict member keeps its own across a stop.
+            Difference::Disputed if self.setup.is_strict => {}
             // This program may store what differs from run to run. Its members have then agreed only by chance.
-            Verdict::Outvoted(_) | Verdict::Refuted(_) | Verdict::Disputed => {
+            Difference::Decided(_) | Difference::Disputed => {
+                self.has_diverged = true;
                 if !std::mem::take(&mut self.record.states).is_empty() {
                     self.store_record();
                 }

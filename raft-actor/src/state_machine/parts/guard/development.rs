@@ -39,6 +39,21 @@ impl StateGuard {
     }
 }
 
+/// Says how to go on after a lost field. Giving its values up deletes data, so even a developer has to ask for that, with this name.
+pub(super) fn advise_on_loss_after_edit(name: &str) -> String {
+    format!(
+        "To keep them, undo the edit, or keep the stored name, with #[serde(rename = \"old name\")] or #[serde(flatten)]. To give up only \
+         these values, and keep the other data, set the option accept_replay to {name}"
+    )
+}
+
+pub(super) fn warn_of_emptied_database() {
+    tracing::warn!(
+        "the database was emptied, and this build fills it from the log by its own rules, so the results of past commands may change. This \
+         node runs for development, and continues. A node in production would refuse that"
+    );
+}
+
 /// `problem`: why the state of the stop is of no use, if there is one.
 pub(super) fn warn_of_edit(entries: &str, problem: Option<String>) {
     tracing::warn!(

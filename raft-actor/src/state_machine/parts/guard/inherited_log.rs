@@ -6,6 +6,7 @@
 use raft_actor_core::LogIndex;
 use serde::{Deserialize, Serialize};
 
+use super::development::warn_of_emptied_database;
 use super::record::StateRecord;
 use super::{GuardNotice, GuardSetup, StateGuard};
 use crate::callers::{CannotApplyCause, UndecodableEntry};
@@ -57,11 +58,15 @@ impl StateGuard {
         let has_other_build = self.follows_other_build && found.build != Build::default();
         let foreign_through = if has_other_build { self.setup.replays_through } else { found.inherited.through };
         self.record.build = found.build;
-        if is_emptied && applied < foreign_through && !self.is_replay_accepted() {
+        let may_change_results = is_emptied && applied < foreign_through;
+        if !may_change_results || self.is_replay_accepted() {
+            self.take_over_database(applied);
+        } else if self.setup.accepts_any_replay {
+            warn_of_emptied_database();
+            self.take_over_database(applied);
+        } else {
             self.foreign_through = Some(foreign_through);
             self.record.inherited.is_rebuilding = true;
-        } else {
-            self.take_over_database(applied);
         }
         if self.record != *found {
             self.store_record();

@@ -7,6 +7,8 @@
 //! | the snapshot of another member | when it has loaded that |
 //!
 //! A member that has halted takes no snapshot, and leaves its record alone. So the earlier build finds its data.
+//!
+//! The operator accepts a loss under a name of its own, which accepts no changed replay. So the remaining fields are compared as usual.
 
 use std::collections::BTreeSet;
 use std::io::{self, Read};
@@ -17,10 +19,12 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::any_state::AnyState;
+use super::development::advise_on_loss_after_edit;
 use super::loss_decision::{is_loss, misleads_new_members};
 use super::record::{RecordFile, RecordedState, StateRecord};
 use super::replay::ReplayPhase;
-use super::{Guarded, StateGuard};
+use super::replay_refusal::is_accepted;
+use super::{GuardSetup, Guarded, StateGuard};
 use crate::callers::{CannotApplyCause, UndecodableEntry};
 use crate::encoding::StateHash;
 use crate::encoding::skipped::{Unread, while_surveying};
@@ -56,15 +60,17 @@ pub(crate) struct LossRules {
 #[derive(Default)]
 pub(crate) struct LossWatch {
     rules: LossRules,
-    /// The name of the build that has run the member before, if that is another one.
-    earlier_build: Option<String>,
     /// The loaded snapshot has dropped values, and the replay has yet to show whether that matters.
     suspicion: Option<Suspicion>,
     /// The names that were skipped in the first state, and those of them whose values are gone.
     skipped_in_first_state: BTreeSet<String>,
     dropped_of_first_state: BTreeSet<String>,
+    /// The fields whose loss the operator has accepted.
+    given_up: BTreeSet<String>,
     refusal: Option<UndecodableEntry>,
     wants_snapshot: bool,
+    /// Whether the state of the stop has become the newest snapshot, and still has fields that were given up.
+    has_outdated_stop_state: bool,
 }
 
 struct Suspicion {
@@ -75,18 +81,18 @@ struct Suspicion {
 }
 
 impl LossRules {
-    /// Returns what the operator gives `accept_replay` if no earlier build is known. It accepts nothing under another executable.
+    /// Returns what the operator gives `accept_replay` to accept a loss. It accepts nothing under another executable.
     fn own_name(&self) -> String {
         format!("{:08x}", xxh3_64(self.build.to_string().as_bytes()) as u32)
     }
 
-    fn accepts(&self, name: &str) -> bool {
-        self.accepts_replay_of.as_deref() == Some(name)
+    fn accepts_loss(&self) -> bool {
+        is_accepted(self.accepts_replay_of.as_deref(), &self.own_name())
     }
 
     /// Fails if `state` would lose values of this snapshot. That is for a recovery and a salvage, which save the state before a member runs.
     pub(crate) fn check_snapshot(&self, state: &dyn AnyState, snapshot: &SnapshotFile) -> io::Result<()> {
-        if !self.is_binding || self.accepts(&self.own_name()) {
+        if !self.is_binding || self.accepts_loss() {
             return Ok(());
         }
         let dropped = survey_snapshot(state, snapshot, &Unread::default());
@@ -105,9 +111,7 @@ impl LossWatch {
         loaded: Option<(&SnapshotFile, &Unread)>,
         file: Option<&mut RecordFile>,
     ) -> Self {
-        let recorded_build = file.as_ref().map(|file| file.found.build);
-        let earlier_build = recorded_build.filter(|build| ![rules.build, Build::default()].contains(build));
-        let mut watch = Self { rules, earlier_build: earlier_build.map(|build| build.to_string()), ..Self::default() };
+        let mut watch = Self { rules, ..Self::default() };
         if let Some(((snapshot, unread), file)) = loaded.zip(file).filter(|_| watch.rules.is_binding) {
             watch.examine_newest(state, snapshot, unread, file);
         }
@@ -143,12 +147,12 @@ impl LossWatch {
         let snapshot =
             LoadedSnapshot { id, build: self.rules.build, hash, is_outdated: misleads_new_members(&dropped) };
         let is_open = has_state_ahead && !dropped.fields.is_empty() && is_lost_since.is_none();
-        if (is_loss || is_open) && !self.is_accepted() {
-            self.suspicion = Some(Suspicion { dropped, is_loss, snapshot });
-            return;
-        }
-        if is_loss {
-            warn_of_accepted_loss(&dropped.fields);
+        if is_loss || is_open {
+            if !self.rules.accepts_loss() {
+                self.suspicion = Some(Suspicion { dropped, is_loss, snapshot });
+                return;
+            }
+            self.give_up(dropped.fields);
         }
         self.wants_snapshot = snapshot.is_outdated;
         file.found.loaded = Some(snapshot);
@@ -158,29 +162,41 @@ impl LossWatch {
         }
     }
 
-    fn is_accepted(&self) -> bool {
-        self.earlier_build.iter().chain([&self.rules.own_name()]).any(|name| self.rules.accepts(name))
+    fn give_up(&mut self, mut fields: BTreeSet<String>) {
+        tracing::warn!("this node gives up the values of the stored {}, as it was told to", name_fields(&fields));
+        self.given_up.append(&mut fields);
+    }
+
+    pub(super) fn is_given_up(&self, field: &str) -> bool {
+        self.given_up.contains(field)
+    }
+
+    /// Returns the name under which the operator has accepted a loss, if that has happened.
+    pub(super) fn accepted_name(&self) -> Option<String> {
+        self.rules.accepts_loss().then(|| self.rules.own_name())
+    }
+
+    /// The machine has reached a check, so a snapshot would now be newer than the state of the stop.
+    pub(super) fn on_check(&mut self) {
+        self.wants_snapshot |= std::mem::take(&mut self.has_outdated_stop_state);
     }
 
     /// Returns whether the loaded snapshot may have lost values, so that it must not be shown before the replay is checked.
     pub(super) fn is_suspicious(&self) -> bool {
         self.suspicion.is_some()
     }
+}
 
-    fn refuse(&mut self, index: LogIndex, fields: &BTreeSet<String>, name: &str) -> UndecodableEntry {
+impl GuardSetup {
+    fn refuse_loss(&mut self, index: LogIndex, fields: &BTreeSet<String>) -> UndecodableEntry {
+        let name = self.losses.rules.own_name();
+        let advice = if self.accepts_any_replay { advise_on_loss_after_edit(&name) } else { advise(&name) };
         let reason = format!(
-            "{}, so this node serves nothing, and takes no snapshot. {}; see docs/operate/RECOVERY.md#a-lost-field",
-            describe_loss(fields),
-            advise(name)
+            "{}, so this node serves nothing, and takes no snapshot. {advice}; see docs/operate/RECOVERY.md#a-lost-field",
+            describe_loss(fields)
         );
         let entry = UndecodableEntry::new(CannotApplyCause::ReplayDiffers, index, reason);
-        self.refusal.insert(UndecodableEntry { remedy: Some(Remedy::AcceptReplay), ..entry }).clone()
-    }
-
-    /// Refuses the member's own files. Their record stays, so the name of the earlier build also accepts a changed rule of this one.
-    fn refuse_own_files(&mut self, index: LogIndex, fields: &BTreeSet<String>) -> UndecodableEntry {
-        let name = self.earlier_build.clone().unwrap_or_else(|| self.rules.own_name());
-        self.refuse(index, fields, &name)
+        self.losses.refusal.insert(UndecodableEntry { remedy: Some(Remedy::AcceptLoss), ..entry }).clone()
     }
 }
 
@@ -200,7 +216,7 @@ impl StateGuard {
         let is_replaying = self.replay.is_running();
         let suspicion = self.setup.losses.suspicion.take_if(|_| !is_replaying);
         if let Some(Suspicion { dropped, .. }) = suspicion.filter(|suspicion| suspicion.is_loss) {
-            self.setup.losses.refuse_own_files(applied, &dropped.fields);
+            self.setup.refuse_loss(applied, &dropped.fields);
             self.has_new_build = false;
             self.hold_version();
         }
@@ -238,7 +254,7 @@ impl StateGuard {
         replayed: Option<&StateHash>,
     ) -> Result<(), UndecodableEntry> {
         let losses = &mut self.setup.losses;
-        if !losses.rules.is_binding || losses.is_accepted() {
+        if !losses.rules.is_binding {
             return Ok(());
         }
         let suspicion = losses.suspicion.take();
@@ -251,7 +267,10 @@ impl StateGuard {
         let is_lost_since = replayed.and_then(|replayed| replayed.has_lost_values_of(&recorded.hash));
         let at_snapshot = suspicion.as_ref().map(|suspicion| suspicion.is_loss);
         if is_loss(&dropped, is_lost_since.or(at_snapshot)) {
-            return Err(losses.refuse_own_files(machine.covered().position.index, &dropped.fields));
+            if !losses.rules.accepts_loss() {
+                return Err(self.setup.refuse_loss(machine.covered().position.index, &dropped.fields));
+            }
+            losses.give_up(dropped.fields);
         }
         if let Some(Suspicion { snapshot, .. }) = suspicion {
             losses.wants_snapshot = snapshot.is_outdated;
@@ -271,18 +290,29 @@ impl StateGuard {
         let id = snapshot.id();
         let dropped = survey_snapshot(machine.state(), snapshot, unread);
         let is_loss = is_loss(&dropped, None);
-        if is_loss && !losses.is_accepted() {
-            // The record may name this build by now, so the next start would not know the earlier one.
-            losses.refuse(id.position.index, &dropped.fields, &losses.rules.own_name());
-            return self.hold_version();
-        }
         if is_loss {
-            warn_of_accepted_loss(&dropped.fields);
+            if !losses.rules.accepts_loss() {
+                self.setup.refuse_loss(id.position.index, &dropped.fields);
+                return self.hold_version();
+            }
+            losses.give_up(dropped.fields);
         }
         losses.wants_snapshot = is_loss;
-        let hash = machine.state().digest_of_all().compute(&|| true).ok();
-        self.record.loaded = Some(LoadedSnapshot { id, build: losses.rules.build, hash, is_outdated: is_loss });
+        self.record_loaded(machine, id, is_loss);
         self.store_record();
+    }
+
+    /// The machine has loaded the state of the stop, which is now the newest snapshot. The caller stores the record.
+    pub(super) fn on_stop_state_adopted(&mut self, machine: &dyn Guarded, id: SnapshotId) {
+        if !self.setup.losses.given_up.is_empty() {
+            self.setup.losses.has_outdated_stop_state = true;
+            self.record_loaded(machine, id, true);
+        }
+    }
+
+    fn record_loaded(&mut self, machine: &dyn Guarded, id: SnapshotId, is_outdated: bool) {
+        let hash = machine.state().digest_of_all().compute(&|| true).ok();
+        self.record.loaded = Some(LoadedSnapshot { id, build: self.setup.losses.rules.build, hash, is_outdated });
     }
 }
 
@@ -347,11 +377,7 @@ fn advise(name: &str) -> String {
     format!(
         "Start the earlier build, which finds its data, and let the new one keep the stored name, with \
          #[serde(rename = \"old name\", alias = \"new name\")] or #[serde(flatten)]. If another member or shard serves with this build, \
-         it may have stored the new name, so go straight to the corrected build. To give these values up for good instead, and to accept \
-         any other result that this build's replay changes, set the option accept_replay to {name}"
+         it may have stored the new name, so go straight to the corrected build. To give these values up for good instead, set the \
+         option accept_replay to {name}"
     )
-}
-
-fn warn_of_accepted_loss(fields: &BTreeSet<String>) {
-    tracing::warn!("this node gives up the values of the stored {}, as it was told to", name_fields(fields));
 }

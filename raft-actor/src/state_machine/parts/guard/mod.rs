@@ -100,7 +100,7 @@ pub(crate) struct GuardSetup {
     /// `None` if the executable cannot be read.
     pub(crate) build: Option<Build>,
     pub(crate) is_strict: bool,
-    /// The name of the build whose results the operator gives up.
+    /// The names of what the operator accepts, with commas between them: a changed replay, a lost field, or both.
     pub(crate) accepts_replay_of: Option<Arc<str>>,
     /// See [`accept_any_replay`](crate::extension::accept_any_replay).
     pub(crate) accepts_any_replay: bool,

@@ -85,6 +85,11 @@ impl RefusedReplay {
     }
 }
 
+/// Returns whether the value of the option `accept_replay` has this name. A changed replay and a lost field each have their own.
+pub(super) fn is_accepted(option: Option<&str>, name: &str) -> bool {
+    option.is_some_and(|names| names.split(',').any(|accepted| accepted == name))
+}
+
 impl StateGuard {
     /// Returns what the operator gives `accept_replay`. An option that was left in place must not accept the next upgrade too.
     pub(super) fn name_to_accept(&self) -> String {
@@ -92,7 +97,16 @@ impl StateGuard {
     }
 
     pub(super) fn is_replay_accepted(&self) -> bool {
-        self.setup.accepts_replay_of.as_deref().is_some_and(|name| name == self.name_to_accept())
+        is_accepted(self.setup.accepts_replay_of.as_deref(), &self.name_to_accept())
+    }
+
+    /// Returns the value of `accept_replay` that accepts this replay, and still accepts a loss that the present value accepts.
+    fn names_to_accept(&self) -> String {
+        let replay = self.name_to_accept();
+        match self.setup.losses.accepted_name() {
+            Some(loss) => format!("{replay},{loss}"),
+            None => replay,
+        }
     }
 
     /// Returns a field of the replayed commands that the earlier build has skipped, and this one reads.
@@ -164,7 +178,7 @@ impl StateGuard {
             finding: format!("{what}, so it serves nothing and leaves its files as they are.{problem}"),
             cause,
             earlier: self.record.build.executable(),
-            name_to_accept: failure.is_none().then(|| self.name_to_accept()),
+            name_to_accept: failure.is_none().then(|| self.names_to_accept()),
         }
     }
 }
