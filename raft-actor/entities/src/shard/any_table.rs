@@ -34,8 +34,8 @@ pub trait AnyEntity: Any + Send + Sync {
     fn erase_through(&mut self, ctx: &QueryContext, through: LogIndex);
     /// Returns a hash that changes with the state.
     fn state_hash(&self) -> Option<u64>;
-    /// Returns whether the encoded entity has at most this many bytes.
-    fn is_at_most(&self, bytes_max: usize) -> bool;
+    /// Returns a clone, which is not shared yet.
+    fn unshared_clone(&self) -> SharedEntity;
     /// Returns what others may still read.
     fn collections(&self) -> CollectionsWithin;
     /// Encodes the entity with its key, for a snapshot or a backup.

@@ -130,7 +130,7 @@ impl ShardCore {
             ShardCommand::EndCut(cut) => drop(self.state.copy.take_if(|_| cut == self.state.cut)),
             ShardCommand::Restore(restore, step) => {
                 self.changed.add_all();
-                self.undo.forget_replacements();
+                self.undo.forget_copies();
                 self.restore(ctx, restore, step)?;
                 self.signal_stage();
             }

@@ -28,7 +28,7 @@ impl ShardCore {
             if let Some(Some(key)) = keys.get(at) {
                 turn.handle_once(messages, at, key, message);
             } else {
-                let outcome = messages.handle(at, &mut turn);
+                let outcome = messages.handle(at, message, &mut turn);
                 _ = turn.name_if_failed(outcome, || message);
             }
         }
@@ -54,7 +54,7 @@ impl Turn<'_, '_> {
             Some(first) => calls.add_result(repeat(first, message, hash)),
             None if known.is_full => calls.add_result(Err(Refusal::TooManyKeys)),
             None => {
-                let outcome = calls.handle(at, self);
+                let outcome = calls.handle(at, message, self);
                 let Ok(()) = self.name_if_failed(outcome, || message) else { return };
                 let key = unquoted.unwrap_or(key);
                 let end = time + limits.lifetime;

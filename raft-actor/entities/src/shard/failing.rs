@@ -125,7 +125,7 @@ impl Turn<'_, '_> {
         encoded: &[u8],
     ) -> Result<(), Refusal> {
         let shelf = self.shard.state.contents.set_aside.shelf_for_result(receiver);
-        if self.handle_or_keep(encoded, shelf, |turn| result.handle(0, turn))? {
+        if self.handle_or_keep(encoded, shelf, |turn| result.handle(0, encoded, turn))? {
             self.shard.state.contents.set_aside.note_result(receiver);
         }
         Ok(())

@@ -115,7 +115,7 @@ impl ShardCore {
                 for (at, message) in split(&batch).enumerate() {
                     if first + at as u64 == inbox.received {
                         turn.forks = forks_of(at);
-                        inbox.record(turn.deliver(message, |turn| messages.handle(at, turn)), &turn);
+                        inbox.record(turn.deliver(message, |turn| messages.handle(at, message, turn)), &turn);
                     }
                 }
             }

@@ -9,7 +9,7 @@ use crate::protocol::Progress;
 impl ShardCore {
     /// See [`StateMachine::erase_history`](raft_actor::StateMachine::erase_history).
     pub(super) fn erase_history(&mut self, ctx: &QueryContext, entry: LogIndex) {
-        self.undo.forget_replacements();
+        self.undo.forget_copies();
         let Contents { tables, timeline, lives, outside, .. } = &mut self.state.contents;
         let ctx = &timeline.query_context(Progress::of_query(ctx));
         let erases = entry > LogIndex::ZERO;

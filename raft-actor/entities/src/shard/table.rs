@@ -53,8 +53,8 @@ impl<E: Entity> AnyEntity for E {
         remote::fingerprint_in_order(self).ok()
     }
 
-    fn is_at_most(&self, bytes_max: usize) -> bool {
-        is_encoded_size_at_most(self, bytes_max)
+    fn unshared_clone(&self) -> SharedEntity {
+        Arc::new(self.clone())
     }
 
     fn collections(&self) -> CollectionsWithin {

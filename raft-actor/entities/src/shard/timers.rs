@@ -16,7 +16,7 @@ use super::old_rules::OldRule;
 use super::queues::Cause;
 use super::schedule::{Schedule, Slot};
 use super::turn::{Messages, Turn};
-use crate::protocol::batch::{BYTES_MAX, join, nth_message};
+use crate::protocol::batch::{BYTES_MAX, join, split};
 use crate::protocol::{EntityId, Key, Refusal, Upkeep};
 
 /// How often an alarm may leave itself due before it is slowed down, and its delay from then on. A node does the same for a plain actor.
@@ -163,6 +163,7 @@ impl Turn<'_, '_> {
     /// Applies the timers that the leader has chosen. Those of one entity follow each other.
     pub(super) fn fire_timers(&mut self, timers: &mut dyn Messages, batch: &[u8], dropped: &[EntityId]) {
         let ctx = self.shard.state.query_context();
+        let encoded: Vec<&[u8]> = split(batch).collect();
         let mut first = 0;
         while first < timers.count() {
             let (name, key) = timers.receiver(first);
@@ -174,9 +175,9 @@ impl Turn<'_, '_> {
             self.drops_timer = dropped.contains(&id);
             let outcome = (start..end).try_for_each(|at| {
                 self.entry.nesting.identify_next_handler(&|| self.shard.identify_timer(name, &key, &ctx));
-                timers.handle(at, self)
+                timers.handle(at, encoded[at], self)
             });
-            let outcome = self.name_if_failed(outcome, || nth_message(batch, start));
+            let outcome = self.name_if_failed(outcome, || encoded[start]);
             self.shard.failing.forget_timer(id);
             let repeats = self.shard.repeats.remove(&id).unwrap_or(0);
             let Some((place, deadline, count)) = self.shard.due_alarm(name, &key, &ctx) else { continue };
@@ -184,7 +185,7 @@ impl Turn<'_, '_> {
                 self.shard.schedule.set(place, ctx.time(), Some(to));
                 continue;
             } else if outcome == Err(Refusal::Panicked) {
-                let delay = self.shard.failing.add_timer(id, nth_message(batch, start));
+                let delay = self.shard.failing.add_timer(id, encoded[start]);
                 self.shard.schedule.set(place, ctx.time() + delay, None);
                 continue;
             }

@@ -26,11 +26,13 @@ use crate::protocol::{EntityId, Obstacle, Part, Refusal};
 
 /// The decoded messages of an entry, for any entity types.
 pub(super) trait Messages {
+    /// Returns an empty list for the same entity types.
+    fn new_list(&self) -> Box<dyn Messages>;
     fn count(&self) -> usize;
     /// Returns the name of the receiver's type, and its key.
     fn receiver(&self, at: usize) -> (&'static str, &str);
-    /// Applies a message, at most once.
-    fn handle(&mut self, at: usize, turn: &mut Turn<'_, '_>) -> Result<(), Refusal>;
+    /// Applies a message, at most once. `encoded`: the bytes from which it was decoded.
+    fn handle(&mut self, at: usize, encoded: &[u8], turn: &mut Turn<'_, '_>) -> Result<(), Refusal>;
     /// Decodes a further message, which becomes the last one.
     fn push(&mut self, encoded: &[u8]) -> Result<(), String>;
     /// Returns the result of the last call that was applied. It is empty if it cannot be encoded.
@@ -55,7 +57,17 @@ pub struct Turn<'a, 'b> {
     handled: u64,
     /// The [`HandlerScope`] of the last handler, which the next one uses again.
     scope: Option<Box<dyn Any + Send + Sync>>,
+    /// Is set from the success of a handler until [`update_spare`](Self::update_spare).
+    lagging_spare: Option<Box<LaggingSpare>>,
     has_sent: bool,
+}
+
+/// A [spare](super::undo) that lacks the last handler of its entity.
+struct LaggingSpare {
+    id: EntityId,
+    entity: SharedEntity,
+    /// Equals the context with which that handler has begun.
+    ctx: ApplyContext<'static>,
 }
 
 type Handler<'a> = dyn FnMut(&mut dyn Any, &mut ApplyContext<'_>) + 'a;
@@ -82,6 +94,7 @@ impl<'a, 'b> Turn<'a, 'b> {
             needs_entity: false,
             handled: 0,
             scope: None,
+            lagging_spare: None,
             has_sent: false,
         }
     }
@@ -92,23 +105,29 @@ impl<'a, 'b> Turn<'a, 'b> {
             .push(message)
             .map_err(|error| self.entry.nesting.halt_at_unknown_command(error))
             .map_err(|()| Refusal::OtherBuild)?;
-        messages.handle(messages.count() - 1, self)
+        messages.handle(messages.count() - 1, message, self)
     }
 
     /// Runs a handler, and carries out all that it has asked for, or nothing.
     pub(super) fn run(&mut self, name: &'static str, key: &str, handler: &mut Handler<'_>) -> Result<(), Refusal> {
+        if let Some(spare) = self.lagging_spare.take() {
+            return self.run_on_spare(*spare, handler);
+        }
         let drops_timer = std::mem::take(&mut self.drops_timer);
         let mut ctx = self.begin(name, key, drops_timer)?;
         let entity = self.find_or_create(name, key)?;
         let is_fork = self.shard.undo.is_fork;
+        let mut spare = None;
         if is_fork {
             self.replace_if_spoiled(&entity)?;
+            spare = self.shard.undo.take_spare(entity.id);
         }
         let undoes_panic = is_fork && !drops_timer;
         let may_refuse = self.may_refuse(&entity);
         let place = entity.place;
-        let needs_copy = !entity.is_new && (may_refuse || (undoes_panic && self.may_panic_again(&entity)));
-        let before = needs_copy.then(|| self.table(place).share(place.position));
+        let needs_spare = undoes_panic && self.shard.undo.needs_spare(entity.id, self.entry.time());
+        let needs_copy = !entity.is_new && (may_refuse || needs_spare);
+        let before = needs_copy.then(|| spare.unwrap_or_else(|| self.table(place).share(place.position)));
         let blank = entity.is_new.then(|| Blank::at(place, &self.shard.state)).flatten();
         let outcome = self.call(&entity, handler, &mut ctx, undoes_panic);
         let scope = HandlerScope::of(&mut ctx);
@@ -120,8 +139,11 @@ impl<'a, 'b> Turn<'a, 'b> {
         } else if outcome.is_err()
             || blank.is_some_and(|blank| !scope.has_effects() && blank.has_stayed(&self.shard.state))
         {
-            self.undo(place, before);
+            self.undo(place, before, outcome);
         } else {
+            if let Some(before) = before.filter(|_| needs_spare) {
+                self.hold_spare(&entity, before);
+            }
             self.finish(ctx, &entity);
         }
         outcome
@@ -136,9 +158,41 @@ impl<'a, 'b> Turn<'a, 'b> {
         (self.entry.index(), self.handled - 1, id)
     }
 
-    fn may_panic_again(&mut self, &Receiver { id, place, .. }: &Receiver<'_>) -> bool {
-        let entity = self.shard.state.contents.tables[place.table].get(place.position);
-        self.shard.undo.needs_clone(id, entity, self.entry.time())
+    /// `before`: the entity before the last handler. The shard must not have carried out yet what that handler has asked for.
+    #[cold]
+    fn hold_spare(&mut self, &Receiver { id, key, .. }: &Receiver<'_>, before: SharedEntity) {
+        let ctx = self.context(self.handled - 1, key);
+        self.lagging_spare = Some(Box::new(LaggingSpare { id, entity: before, ctx }));
+    }
+
+    #[inline]
+    pub(super) fn has_lagging_spare(&self) -> bool {
+        self.lagging_spare.is_some()
+    }
+
+    /// Applies the last message again, which [`run`](Self::run) then gives to the spare. A panic loses the spare, and fails no handler.
+    #[cold]
+    pub(super) fn update_spare(&mut self, message: &[u8], mut empty: Box<dyn Messages>) {
+        let turn = &mut *self;
+        _ = catch_unwind(AssertUnwindSafe(move || {
+            if empty.push(message).is_ok() {
+                _ = empty.handle(0, message, turn);
+            }
+        }));
+        self.lagging_spare = None;
+    }
+
+    /// Runs a handler for the second time. The shard has carried out already what it asks for.
+    #[cold]
+    fn run_on_spare(&mut self, mut spare: LaggingSpare, handler: &mut Handler<'_>) -> Result<(), Refusal> {
+        if Arc::strong_count(&spare.entity) > 1 {
+            spare.entity = spare.entity.unshared_clone();
+        }
+        let entity = Arc::get_mut(&mut spare.entity).expect("it is not shared");
+        // The `Drop` of a half-changed spare may panic too, which would abort the process if it ran during the unwinding.
+        catch_unwind(AssertUnwindSafe(|| handler(entity, &mut spare.ctx))).map_err(|_| Refusal::Panicked)?;
+        self.shard.undo.keep_spare(spare.id, spare.entity);
+        Ok(())
     }
 
     /// Gives a fork the true state of an entity that a panic has [spoiled](super::undo). Without that state, no handler may run.
@@ -146,10 +200,7 @@ impl<'a, 'b> Turn<'a, 'b> {
         match self.shard.undo.take_condition(id) {
             Condition::Exact => Ok(()),
             Condition::Replaceable(entity) => {
-                let spoiled = self.table(place).share(place.position);
-                self.table(place).put(place.position, entity);
-                // A panic in the `Drop` of the half-changed entity must not fail this handler.
-                _ = catch_unwind(AssertUnwindSafe(|| drop(spoiled)));
+                self.replace_half_changed(place, entity);
                 Ok(())
             }
             Condition::Spoiled => {
@@ -157,6 +208,13 @@ impl<'a, 'b> Turn<'a, 'b> {
                 Err(Refusal::Panicked)
             }
         }
+    }
+
+    fn replace_half_changed(&mut self, place: Place, entity: SharedEntity) {
+        let half_changed = self.table(place).share(place.position);
+        self.table(place).put(place.position, entity);
+        // A panic in its `Drop` must fail no further handler.
+        _ = catch_unwind(AssertUnwindSafe(|| drop(half_changed)));
     }
 
     /// Skips the handler that has begun last, because it has panicked in the leader's rehearsal.
@@ -173,17 +231,26 @@ impl<'a, 'b> Turn<'a, 'b> {
 
     /// Returns the context of the next handler, unless that has panicked in the leader's rehearsal.
     fn begin(&mut self, name: &str, key: &str, drops_timer: bool) -> Result<ApplyContext<'static>, Refusal> {
-        let state = &self.shard.state;
         let cause = self.cause;
         let number = self.handled;
         self.handled += 1;
         let work = || format!("{} of the entity {name} {:?}", cause.name(), format!("{key:.200}"));
-        let mut ctx = state.contents.timeline.apply_context(self.entry, number);
-        match self.entry.nesting.begin_handler(number as u16, &work) {
-            true => {}
-            false if drops_timer => ctx.nesting.drop_next_timer(),
-            false => return Err(self.skip(name, key)),
+        let is_marked = !self.entry.nesting.begin_handler(number as u16, &work);
+        if is_marked && !drops_timer {
+            return Err(self.skip(name, key));
         }
+        let mut ctx = self.context(number, key);
+        if is_marked {
+            ctx.nesting.drop_next_timer();
+        }
+        Ok(ctx)
+    }
+
+    /// Returns the context of the handler with this number.
+    #[inline]
+    fn context(&mut self, number: u64, key: &str) -> ApplyContext<'static> {
+        let state = &self.shard.state;
+        let mut ctx = state.contents.timeline.apply_context(self.entry, number);
         if !state.follows(OldRule::NoLives) {
             *ctx.nesting.last_outbox_id_mut() = state.contents.last_job.max(1);
         }
@@ -194,7 +261,7 @@ impl<'a, 'b> Turn<'a, 'b> {
         scope.deletes = false;
         scope.shards = state.layout.shards;
         scope.last_job = state.contents.outside.jobs.last_number;
-        Ok(ctx)
+        ctx
     }
 
     fn table(&mut self, place: Place) -> &mut dyn AnyTable {
@@ -278,8 +345,9 @@ impl<'a, 'b> Turn<'a, 'b> {
     }
 
     /// `before`: the entity before its handler, or `None` if it was created for that.
-    fn undo(&mut self, place: Place, before: Option<SharedEntity>) {
+    fn undo(&mut self, place: Place, before: Option<SharedEntity>, outcome: Result<(), Refusal>) {
         match before {
+            Some(before) if outcome == Err(Refusal::Panicked) => self.replace_half_changed(place, before),
             Some(before) => self.table(place).put(place.position, before),
             None => self.table(place).swap_remove(place.position),
         }
@@ -326,6 +394,9 @@ impl<'a, 'b> Turn<'a, 'b> {
             self.shard.changed.add(bucket_topic(name, id));
         }
         let has_no_life = (is_new || was_draining) && (self.cause == Cause::Timer || ctx.nesting.has_stepped_outbox());
+        if deletes || has_no_life {
+            self.lagging_spare = None;
+        }
         match (state.follows(OldRule::NoLives), deletes) {
             (true, true) => self.remove(place),
             (false, _) if deletes || has_no_life => self.delete(entity, (!has_no_life).then_some(&ctx)),

@@ -38,9 +38,15 @@ struct TypedMessages<T: EntityTypes> {
     results: Vec<Result<T::Response, Refusal>>,
 }
 
+impl<T: EntityTypes> TypedMessages<T> {
+    fn new() -> Self {
+        Self { messages: Vec::new(), results: Vec::new() }
+    }
+}
+
 impl<T: EntityTypes> From<ShardCommand> for TypedCommand<T> {
     fn from(command: ShardCommand) -> Self {
-        Self(command, TypedMessages { messages: Vec::new(), results: Vec::new() })
+        Self(command, TypedMessages::new())
     }
 }
 
@@ -67,6 +73,10 @@ fn decode_batch(mut batch: &[u8], messages: &mut dyn Messages) -> Result<(), Str
 }
 
 impl<T: EntityTypes> Messages for TypedMessages<T> {
+    fn new_list(&self) -> Box<dyn Messages> {
+        Box::new(Self::new())
+    }
+
     fn count(&self) -> usize {
         self.messages.len()
     }
@@ -75,7 +85,7 @@ impl<T: EntityTypes> Messages for TypedMessages<T> {
         (self.messages[at].0, &self.messages[at].1)
     }
 
-    fn handle(&mut self, at: usize, turn: &mut Turn<'_, '_>) -> Result<(), Refusal> {
+    fn handle(&mut self, at: usize, encoded: &[u8], turn: &mut Turn<'_, '_>) -> Result<(), Refusal> {
         let (_, key, command) = &mut self.messages[at];
         let command = command.take().expect("a message is applied once");
         turn.entry.nesting.list_command(&("", &command));
@@ -84,6 +94,9 @@ impl<T: EntityTypes> Messages for TypedMessages<T> {
         if turn.cause == Cause::Call {
             self.results.reserve_exact(self.messages.len() - at);
             self.results.push(result);
+        }
+        if turn.has_lagging_spare() {
+            turn.update_spare(encoded, self.new_list());
         }
         outcome
     }

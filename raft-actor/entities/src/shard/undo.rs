@@ -3,13 +3,15 @@
 //! A new fork would share all entities with the real state, and so clone each one that it changes. But a handler changes nothing but its
 //! entity. So the fork goes on, and only has to get that entity back:
 //!
-//! 1. A small entity that has panicked recently is cloned before each of its handlers.
+//! 1. An entity that has panicked recently has a *spare*, which is a copy that takes its place after a panic. Each handler that has
+//!    succeeded runs again on the spare. So a panic costs one clone, and a healthy call costs none.
 //! 2. Any other entity is *spoiled* by a panic. When the real state skips the marked handler, it hands its own entity to the fork.
 //! 3. If a handler needs a spoiled entity before then, the rehearsal begins again on a new fork.
 //!
 //! **The fork stays exact.** No handler runs on a spoiled entity. So the entity is due to stay as it was before the handler that has
 //! panicked, and that is how the real state has it at the same handler of the same entry. If the log gets another entry there, the leader
-//! drops the fork.
+//! drops the fork. A spare equals its entity, because handlers are deterministic, and both get the same messages and contexts. The fork
+//! drops the spare whenever the entity changes in another way.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
@@ -17,13 +19,11 @@ use std::time::Duration;
 
 use raft_actor::LogIndex;
 
-use super::any_table::{AnyEntity, SharedEntity};
+use super::any_table::SharedEntity;
 use crate::protocol::EntityId;
 
-/// How long after its panic an entity is cloned before its handlers, in log time.
-const CLONED_FOR: Duration = Duration::from_secs(10);
-/// Maximum encoded size of such an entity. For a larger one, a new fork for each panic costs less than a clone for each handler.
-const CLONED_BYTES_MAX: usize = 64 << 10;
+/// How long after its panic an entity has a spare, in log time.
+const SPARE_FOR: Duration = Duration::from_secs(60);
 /// Maximum number of entities whose panics are remembered.
 const RECENT_MAX: usize = 1_024;
 
@@ -47,6 +47,8 @@ pub(super) struct PanicUndo {
     pub(super) is_fork: bool,
     /// The log time of each entity's last panic.
     recent: BTreeMap<EntityId, Duration>,
+    /// Only the entities in `recent` have one.
+    spares: BTreeMap<EntityId, SharedEntity>,
     spoiled: BTreeMap<EntityId, Arc<Replacement>>,
     /// The replacements for which forks wait. The real state shares this with them.
     requests: Arc<Mutex<Requests>>,
@@ -57,6 +59,7 @@ impl PanicUndo {
         Self {
             is_fork: true,
             recent: self.recent.clone(),
+            spares: BTreeMap::new(),
             spoiled: BTreeMap::new(),
             requests: Arc::clone(&self.requests),
         }
@@ -69,22 +72,35 @@ impl PanicUndo {
     pub(super) fn record_panic(&mut self, id: EntityId, now: Duration) {
         if self.recent.len() >= RECENT_MAX && !self.recent.contains_key(&id) {
             let oldest = self.recent.iter().min_by_key(|(_, at)| **at).map(|(oldest, _)| *oldest);
-            self.recent.remove(&oldest.expect("the map is full"));
+            self.forget_panic(oldest.expect("the map is full"));
         }
         self.recent.insert(id, now);
     }
 
-    /// Returns whether a fork clones this entity before its next handler.
-    pub(super) fn needs_clone(&mut self, id: EntityId, entity: &dyn AnyEntity, now: Duration) -> bool {
-        let Some(panicked_at) = self.recent.get(&id) else { return false };
-        let needs_clone = now < *panicked_at + CLONED_FOR && entity.is_at_most(CLONED_BYTES_MAX);
-        if !needs_clone {
-            self.recent.remove(&id);
-        }
-        needs_clone
+    fn forget_panic(&mut self, id: EntityId) {
+        self.recent.remove(&id);
+        self.spares.remove(&id);
     }
 
-    /// Records that this handler has panicked on a fork that has no clone of its entity.
+    pub(super) fn needs_spare(&mut self, id: EntityId, now: Duration) -> bool {
+        let Some(panicked_at) = self.recent.get(&id) else { return false };
+        let is_recent = now < *panicked_at + SPARE_FOR;
+        if !is_recent {
+            self.forget_panic(id);
+        }
+        is_recent
+    }
+
+    /// Each handler takes the spare of its entity. So no spare stays behind that has missed a handler.
+    pub(super) fn take_spare(&mut self, id: EntityId) -> Option<SharedEntity> {
+        self.spares.remove(&id)
+    }
+
+    pub(super) fn keep_spare(&mut self, id: EntityId, spare: SharedEntity) {
+        self.spares.insert(id, spare);
+    }
+
+    /// Records that this handler has panicked on a fork that has no copy of its entity.
     pub(super) fn spoil(&mut self, run: HandlerRun) {
         let (_, _, id) = run;
         let replacement = Arc::default();
@@ -111,8 +127,9 @@ impl PanicUndo {
         Condition::Replaceable(entity)
     }
 
-    /// Entities have changed without a handler, so the replacements would be outdated.
-    pub(super) fn forget_replacements(&mut self) {
+    /// Entities have changed without a handler, so the spares and the replacements would be outdated.
+    pub(super) fn forget_copies(&mut self) {
+        self.spares.clear();
         self.spoiled.values_mut().for_each(|replacement| *replacement = Arc::default());
     }
 }

@@ -138,13 +138,39 @@ async fn busy_entity_that_panics_costs_one_new_fork() -> Outcome {
 }
 
 #[actix_rt::test]
-async fn large_entity_is_cloned_once_for_its_own_panic() -> Outcome {
+async fn large_busy_entity_that_keeps_panicking_clones_no_other_entity() -> Outcome {
+    let bank = Bank::start().await?;
+    let (neighbour, busy) = ("large 4", "large 5");
+    bank.deposit_all(&[(neighbour, 0), (busy, 0)]).await;
+    assert_eq!(bank.deposit_all(&[(busy, TOO_MUCH)]).await, [None]);
+    for round in 1..=20 {
+        let calls = [(neighbour, 1), (busy, 1), (busy, TOO_MUCH), (busy, 1)];
+        assert_eq!(bank.deposit_all(&calls).await, [Some(round), Some(2 * round - 1), None, Some(2 * round)]);
+    }
+    assert_eq!(clones(neighbour), 0);
+    assert_eq!(clones(busy), 21 + 1, "one for each panic, and one for the first spare");
+    Ok(())
+}
+
+/// Whether the last two deposits panic depends on all that were before them.
+#[actix_rt::test]
+async fn spare_has_each_earlier_call_exactly_once() -> Outcome {
+    let bank = Bank::start().await?;
+    let key = "with a spare";
+    let amounts = [1, TOO_MUCH, 2, 4, TOO_MUCH, 8, TOO_MUCH - 15, TOO_MUCH - 16];
+    let balances = bank.deposit_all(&amounts.map(|amount| (key, amount))).await;
+    assert_eq!(balances, [Some(1), None, Some(3), Some(7), None, Some(15), None, Some(TOO_MUCH - 1)]);
+    Ok(())
+}
+
+#[actix_rt::test]
+async fn healthy_calls_after_a_panic_cost_no_clone_each() -> Outcome {
     let bank = Bank::start().await?;
     bank.deposit("large 3", 0).await?;
     let mut calls = [("large 3", 1); 33];
     calls[0].1 = TOO_MUCH;
     assert_eq!(bank.deposit_all(&calls).await, Vec::from_iter([None].into_iter().chain((1..=32).map(Some))));
-    assert_eq!(clones("large 3"), 1);
+    assert_eq!(clones("large 3"), 2, "the fork gets the entity and its spare");
     Ok(())
 }
 
