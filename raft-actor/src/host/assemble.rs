@@ -69,7 +69,7 @@ pub(super) fn assemble(
     let (storage, log, writers) = start_log(opened.storage, threads.log.as_ref(), clock.clone(), &group_threads);
     group_threads.start_nodes(writers, &clock, placement.busy_poll);
 
-    crate::state_machine::supervision::warn_if_panics_abort();
+    crate::state_machine::supervision::warn_if_panics_abort(builder.panics_abort);
     if builder.member.pauses_jobs {
         tracing::warn!(%node, "this node runs no jobs, because of its option pause_jobs");
     }

@@ -53,6 +53,8 @@ pub struct HostBuilder {
     pub(super) observer: Option<Arc<dyn Observer>>,
     pub(super) index_after_recovery: Option<LogIndex>,
     pub(super) executable: Option<u64>,
+    /// Whether the program was built with `panic = "abort"`.
+    pub(super) panics_abort: bool,
 }
 
 impl Default for HostBuilder {
@@ -79,6 +81,7 @@ impl Default for HostBuilder {
             observer: None,
             index_after_recovery: None,
             executable: None,
+            panics_abort: cfg!(panic = "abort"),
         }
     }
 }
@@ -96,6 +99,14 @@ impl HostBuilder {
     #[cfg(feature = "sim")]
     pub fn executable(mut self, number: u64) -> Self {
         self.executable = Some(number);
+        self
+    }
+
+    /// Lets the host warn as in a build with `panic = "abort"`. Cargo builds no test with that setting.
+    #[cfg(feature = "sim")]
+    #[doc(hidden)]
+    pub fn assume_panics_abort(mut self) -> Self {
+        self.panics_abort = true;
         self
     }
 

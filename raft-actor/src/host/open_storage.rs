@@ -188,7 +188,7 @@ impl HostBuilder {
     /// The error of a start. [`LogError::Locked`](crate::log_storage::LogError::Locked) means that all is right, and that
     /// the node runs.
     pub fn check(&self) -> Result<(), StartError> {
-        crate::state_machine::supervision::warn_if_panics_abort();
+        crate::state_machine::supervision::warn_if_panics_abort(self.panics_abort);
         self.validate()?;
         let Some(LogLocation::Directory(path)) = &self.log else { return Ok(()) };
         let Some(node) = self.node else { return Ok(()) };

@@ -129,6 +129,18 @@ async fn limit_of_versions_warns_that_nothing_is_supervised() {
     }
 }
 
+#[actix_rt::test]
+async fn build_whose_panics_abort_warns_in_its_check_and_at_its_start() {
+    let warnings = Warnings::default();
+    let _subscribed = tracing::subscriber::set_default(warnings.clone());
+    for (builder, lines) in [(alone(), 0), (alone().assume_panics_abort(), 1)] {
+        builder.check().unwrap();
+        assert_eq!(count_lines(&warnings, "every panic ends its process"), lines);
+        let _raft = builder.placement(Placement::current_thread()).start(Desk::default()).await.unwrap();
+        assert_eq!(count_lines(&warnings, "every panic ends its process"), 2 * lines);
+    }
+}
+
 /// Takes no backtrace until the sender of its channel is dropped.
 struct SlowPrinter(Warnings, Mutex<Receiver<()>>);
 

@@ -44,6 +44,7 @@ mod slow_parts;
 mod stalled_readers;
 mod tls;
 mod transactions;
+mod upgrade_script;
 mod watches;
 mod web_page;
 mod web_page_in_browser;

@@ -159,8 +159,8 @@ fn print_without_subscriber(line: &str) {
 }
 
 /// Warns if a panic ends this process, because the library then contains no panic.
-pub(crate) fn warn_if_panics_abort() {
-    if cfg!(panic = "abort") {
+pub(crate) fn warn_if_panics_abort(panics_abort: bool) {
+    if panics_abort {
         tracing::warn!(
             "this program was built with panic = \"abort\", so every panic ends its process, and supervision cannot catch one. A call \
              that panics is retried at the next leader, and can end a majority of the nodes. Remove that setting from the profile"
