@@ -5,12 +5,15 @@
 
 mod acknowledged;
 pub(super) mod advice;
+mod chips;
 mod comparison;
 mod deploys;
+mod losses;
 pub(super) mod machines;
 mod obedience;
 mod observer;
 mod operator;
+mod situations;
 mod tills;
 pub(super) mod workers;
 
@@ -35,6 +38,8 @@ enum Mistake {
     Rule,
     /// There is one build, whose `apply` sometimes goes wrong on one member.
     Flaw,
+    /// The new build renames a field with `#[serde(default)]`.
+    Move,
 }
 
 /// What the seed determines of the program.
@@ -55,6 +60,27 @@ struct Plan {
     has_workers: bool,
     /// Zero switches the snapshots off.
     snapshot_entries: u64,
+    /// Whether the operator gives up the values of a lost field, and does not go back.
+    accepts_loss: bool,
+}
+
+impl Plan {
+    /// Lets one seed in eight rename a field instead. This has its own random numbers, so that it changes no other run.
+    fn or_moved_field(self, seed: u64) -> Self {
+        let mut chance = SimRng::new(seed ^ u64::from_be_bytes(*b"the key "));
+        if !chance.happens(125_000) {
+            return self;
+        }
+        Self {
+            mistake: Mistake::Move,
+            is_strict: true,
+            keeps_log: false,
+            follows_advice: true,
+            snapshot_entries: *chance.pick(&[0, 40, 15, 15]),
+            accepts_loss: chance.happens(200_000),
+            ..self
+        }
+    }
 }
 
 /// Runs the cluster of this seed. If `traced`, every event goes to standard output.
@@ -76,7 +102,9 @@ pub fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
         follows_advice: chance.happens(600_000),
         has_workers: !keeps_log && (mistake != Mistake::Default || chance.happens(500_000)),
         snapshot_entries: if keeps_log { 0 } else { *chance.pick(&[0, 0, 15, 40]) },
+        accepts_loss: false,
     };
+    let plan = plan.or_moved_field(run.seed);
     let settings = Settings {
         election_timeout_ms_min: 300,
         heartbeat_ms: 100,
@@ -118,6 +146,10 @@ fn run_rounds(operator: &mut Operator<'_>, faults: &[Fault], round: Duration) ->
         (0..operator.plan.tills).try_for_each(|till| operator.probe(till).map(drop))?;
     }
     operator.world.add_faults(first, operator.world.now());
+    if operator.plan.accepts_loss {
+        operator.deploy_amid_faults(round)?;
+        return operator.accept_losses();
+    }
     run_round(operator, round, false)?;
     operator.world.add_faults(second, operator.world.now() - round);
     run_round(operator, round, true)

@@ -40,6 +40,16 @@ fn new_member_waits_for_the_replay_of_its_leader() {
     report(264, false);
 }
 
+/// In these runs, the new build renames a field. The operator of the last one accepts the loss.
+#[test]
+fn renamed_field_loses_no_values_in_silence() {
+    let mut seen = RareSituationCounts::default();
+    [(6, false), (15, true), (22, false)]
+        .into_iter()
+        .for_each(|(seed, entities)| seen.add(&report(seed, entities).situations));
+    assert!(seen.mistake_field_was_lost > 0);
+}
+
 /// These seeds once found faults in repairs, purges or replays. They give other runs now, so they need not meet those faults.
 #[test]
 fn further_seeds_hold() {

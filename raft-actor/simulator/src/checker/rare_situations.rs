@@ -284,6 +284,22 @@ situations! {
     mistake_operator_looked,
     /// Only some members had all acknowledged results, and the advice led to their state.
     mistake_advice_kept_results,
+    /// The operator looked at a member that served nothing, because it had lost the values of a renamed field.
+    mistake_field_was_lost,
+    /// A server with such a member went back to its earlier build, and a read through it was answered.
+    mistake_field_was_found,
+    /// The operator gave up the values of a renamed field.
+    mistake_loss_accepted,
+    /// A member waited for the source of a repair, which had no snapshot for it yet, and waited for a later repair.
+    repair_source_awaited_next_repair,
+    /// A member waited for the source of a repair, which was outvoted, and did not know that the repair was committed.
+    repair_source_was_outvoted_and_behind,
+    /// A strict member refused a replay of its own executable, and the operator accepted the new results.
+    replay_of_same_build_accepted,
+    /// A purge succeeded although a failed write had left the temporary file of a record.
+    purge_met_unfinished_record,
+    /// A snapshot ended the replay of a changed build, and the server then started with another build.
+    build_changed_back_after_snapshot,
 }
 
 /// The counts of rare situations, and the state that the checker needs to detect them.

@@ -20,6 +20,10 @@ pub(in crate::raft_sim) enum Instruction {
     RepairIfLost(NodeId),
     StartEarlierBuild(Whom),
     StartCorrectedBuild,
+    /// Start the earlier build, and let the new one keep the stored name of a field.
+    GoBackAndCorrect,
+    /// Skip the earlier build if another member or shard serves with the present one.
+    CorrectIfBuildServes,
     AcceptReplay(String),
 }
 
@@ -37,7 +41,10 @@ pub(in crate::raft_sim) fn read(advice: &str) -> Result<Vec<Instruction>, Violat
         clauses.filter(|clause| instructs(clause)).map(|clause| parse(clause, advice)).collect();
     let unknown =
         || Violation { invariant: "advice_is_known", node: None, what: format!("the operator reads: {advice}") };
-    instructions.filter(|all| !all.is_empty()).ok_or_else(unknown)
+    let mut instructions = instructions.filter(|all| !all.is_empty()).ok_or_else(unknown)?;
+    // That is an exception to the sentence before it.
+    instructions.sort_by_key(|instruction| *instruction != Instruction::CorrectIfBuildServes);
+    Ok(instructions)
 }
 
 fn instructs(clause: &str) -> bool {
@@ -52,9 +59,11 @@ fn instructs(clause: &str) -> bool {
 fn parse(clause: &str, advice: &str) -> Option<Instruction> {
     let begins = |words| clause.starts_with(words);
     if begins("If that node is lost, choose another one with raftctl repair --from ID --force") {
-        node_after(advice, "the state of node ").map(Instruction::RepairIfLost)
+        source_of_repair(advice).map(Instruction::RepairIfLost)
     } else if begins("If they are right, take its state: raftctl repair --from ID --force") {
         node_after(advice, "Node ").map(Instruction::RepairIfRight)
+    } else if begins("If another member or shard serves with this build") {
+        clause.ends_with("go straight to the corrected build").then_some(Instruction::CorrectIfBuildServes)
     } else if begins("If ") {
         None
     } else if let Some(source) = word_after(clause, "raftctl repair --from ") {
@@ -70,6 +79,8 @@ fn parse(clause: &str, advice: &str) -> Option<Instruction> {
     } else if begins("Start the earlier build on them and on the diverged nodes") {
         let nodes = [nodes_after(advice, "The nodes [")?, nodes_after(advice, "diverged on the nodes [")?];
         Some(Instruction::StartEarlierBuild(Whom::These(nodes.concat())))
+    } else if begins("Start the earlier build, which finds its data, and let the new one keep the stored name") {
+        Some(Instruction::GoBackAndCorrect)
     } else if begins("Start the earlier build,") {
         Some(Instruction::StartEarlierBuild(Whom::Adviser))
     } else if begins("Otherwise return all members to the earlier build") {
@@ -84,6 +95,11 @@ fn parse(clause: &str, advice: &str) -> Option<Instruction> {
 /// Returns the value for `accept_replay` that a text names.
 pub(super) fn name_to_accept(text: &str) -> Option<String> {
     word_after(text, "accept_replay to ").map(str::to_owned)
+}
+
+/// Returns the node for whose state a member says that it waits.
+pub(super) fn source_of_repair(text: &str) -> Option<NodeId> {
+    node_after(text, "the state of node ")
 }
 
 fn word_after<'a>(text: &'a str, phrase: &str) -> Option<&'a str> {

@@ -9,7 +9,7 @@ use raft_simulator::Violation;
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use super::comparison::PATIENCE;
-use super::observer::{NEW_BUILD, OLD_BUILD, observe};
+use super::observer::{CORRECTED_BUILD, NEW_BUILD, OLD_BUILD, observe};
 use super::operator::{Operator, TICK};
 use super::{Mistake, require};
 
@@ -45,6 +45,9 @@ impl Operator<'_> {
 
     /// Mostly returns the build that fewer servers have.
     fn next_build(&mut self) -> u64 {
+        if self.has_correction {
+            return CORRECTED_BUILD;
+        }
         let nodes = self.machines.ids();
         let upgraded = nodes.iter().filter(|node| observe(|seen| seen.server(**node).installed) == NEW_BUILD).count();
         let is_new = self.chance.happens(if 2 * upgraded > nodes.len() { 300_000 } else { 850_000 });
@@ -82,7 +85,7 @@ impl Operator<'_> {
         let new = spare.unwrap_or(old);
         let build = self.next_build();
         observe(|seen| seen.on_empty_disk(new, build));
-        self.world.note(new, if build == NEW_BUILD { "joins with the new build" } else { "joins with the old build" });
+        self.world.note(new, if build == OLD_BUILD { "joins with the old build" } else { "joins with the new build" });
         self.machines.join(self.world, new);
         for _ in 0..REPLACEMENT_TICKS {
             self.work_for(u64::from(!self.machines.are_settled()))?;
@@ -133,13 +136,17 @@ impl Operator<'_> {
         self.end_faults()?;
         self.is_calm = true;
         let is_new = self.plan.mistake != Mistake::Flaw && self.chance.happens(500_000);
-        let build = if is_new { NEW_BUILD } else { OLD_BUILD };
+        let chosen = if is_new { NEW_BUILD } else { OLD_BUILD };
         let advice_parts = *self.chance.pick(&[0, 500_000, 1_000_000]);
         let mut promised = BTreeSet::new();
         let mut disputed = BTreeSet::new();
         for _ in 0..LOOKS_MAX {
             self.wait_until_calm()?;
             self.work_for(8)?;
+            if self.has_correction {
+                self.read_after_going_back()?;
+            }
+            let build = if self.has_correction { CORRECTED_BUILD } else { chosen };
             let is_deployed =
                 self.machines.ids().into_iter().all(|node| observe(|seen| seen.server(node).installed) == build);
             // A member that is not strict stores no state at its stop while the members differ.

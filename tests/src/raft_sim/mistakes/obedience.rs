@@ -7,14 +7,14 @@ use raft_actor::handle::{RepairError, StateCheck};
 use raft_simulator::Violation;
 
 use super::advice::{self, Instruction, Whom};
-use super::observer::{NEW_BUILD, OLD_BUILD, observe};
+use super::observer::{CORRECTED_BUILD, NEW_BUILD, OLD_BUILD, observe};
 use super::operator::Operator;
 use super::{Mistake, require};
 
 /// The timeout of a check or a repair.
 const TIMEOUT: Duration = Duration::from_secs(4);
 /// How long the operator waits for members to start, and to elect a leader.
-const START_TICKS: u64 = 25;
+pub(super) const START_TICKS: u64 = 25;
 
 /// Whether the operator reads the next instruction of an advice.
 #[derive(PartialEq, Eq)]
@@ -76,6 +76,11 @@ impl Operator<'_> {
             }
             Instruction::RepairIfRight(_) => self.look_and_repair(till, true)?,
             Instruction::StartEarlierBuild(whom) => self.start_earlier_build(whom, adviser),
+            Instruction::CorrectIfBuildServes => return self.correct_if_build_serves(adviser),
+            Instruction::GoBackAndCorrect => {
+                self.has_correction = true;
+                self.start_earlier_build(Whom::Adviser, adviser);
+            }
             Instruction::AcceptReplay(name) => self.accept_replay(adviser, till, name)?,
             Instruction::StartCorrectedBuild => require(false, "no_false_alarm", || self.last_advice.clone())?,
         }
@@ -137,6 +142,20 @@ impl Operator<'_> {
                 });
             }
         }
+    }
+
+    fn correct_if_build_serves(&mut self, adviser: NodeId) -> Result<Next, Violation> {
+        self.check_files_are_left(adviser)?;
+        let is_restarting = observe(|seen| seen.server(adviser).installed != seen.server(adviser).process.build);
+        if is_restarting || self.plan.accepts_loss {
+            return Ok(Next::Stop);
+        }
+        if !self.does_build_serve(adviser) {
+            return Ok(Next::GoOn);
+        }
+        self.has_correction = true;
+        self.restart_with(adviser, CORRECTED_BUILD, true);
+        Ok(Next::Stop)
     }
 
     fn accept_replay(&mut self, node: NodeId, till: u64, name: String) -> Result<(), Violation> {

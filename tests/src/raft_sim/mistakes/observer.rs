@@ -18,9 +18,10 @@ thread_local! {
     static OBSERVER: RefCell<Option<Observer>> = const { RefCell::new(None) };
 }
 
-/// The numbers that stand for the hashes of the two executables.
+/// The numbers that stand for the hashes of the executables.
 pub(super) const OLD_BUILD: u64 = 1;
 pub(super) const NEW_BUILD: u64 = 2;
+pub(super) const CORRECTED_BUILD: u64 = 3;
 /// A flaw adds a multiple of this to a payment.
 pub(super) const FLAW_CENTS: u64 = 1_000;
 
@@ -30,7 +31,7 @@ pub(super) fn observe<R>(look: impl FnOnce(&mut Observer) -> R) -> R {
 
 pub(super) struct Observer {
     pub(super) plan: Plan,
-    running: Rc<Cell<NodeId>>,
+    pub(super) running: Rc<Cell<NodeId>>,
     pub(super) servers: BTreeMap<NodeId, Server>,
     /// The results that callers may see, by the id of the payment.
     results: BTreeMap<u64, BTreeSet<u64>>,
@@ -48,6 +49,10 @@ pub(super) struct Observer {
     pub(super) told: BTreeSet<Booking>,
     /// The payments whose receipts a worker has got.
     pub(super) delivered: BTreeSet<u64>,
+    /// Whether the operator has given up the values of a field on any member. Its snapshots then pass the loss on.
+    pub(super) has_accepted_loss: bool,
+    /// The bytes that a file would contain if a member had stored a till that lacks chips.
+    pub(super) encoded_losses: BTreeSet<Vec<u8>>,
     flaws: u64,
     pub(super) counts: RareSituationCounts,
     pub(super) violation: Option<Violation>,
@@ -82,7 +87,9 @@ pub(super) struct Process {
     pub(super) disk_failures: u64,
     applied: BTreeSet<u64>,
     /// The tills that have applied a payment for the first time, so that their replay is over.
-    past_replay: BTreeSet<u64>,
+    pub(super) past_replay: BTreeSet<u64>,
+    /// Whether a later state has arrived during the replay of what another build has applied.
+    has_left_replay: bool,
     /// The present state of each till, also in a replay.
     states: BTreeMap<u64, Vec<Booking>>,
     /// The tills that have been ready, and have not been outvoted since.
@@ -91,6 +98,8 @@ pub(super) struct Process {
     stopped: BTreeSet<u64>,
     pub(super) stopped_before: BTreeSet<u64>,
     pub(super) has_other_result: bool,
+    /// Whether this process has decoded a till with chips under a name that its build does not read.
+    pub(super) has_skipped_chips: bool,
     /// The state of each till after its probe.
     pub(super) probed: BTreeMap<u64, Vec<Booking>>,
 }
@@ -112,6 +121,8 @@ impl Observer {
             repaired_at,
             told: BTreeSet::new(),
             delivered: BTreeSet::new(),
+            has_accepted_loss: false,
+            encoded_losses: BTreeSet::new(),
             flaws,
             counts,
             violation,
@@ -123,13 +134,17 @@ impl Observer {
         self.servers.entry(node).or_default()
     }
 
+    pub(super) fn running_process(&mut self) -> &mut Process {
+        &mut self.server(self.running.get()).process
+    }
+
     /// Keeps the first violation.
     pub(super) fn require(&mut self, holds: bool, invariant: &'static str, what: impl FnOnce() -> String) {
         self.violation = self.violation.take().or_else(|| require(holds, invariant, what).err());
     }
 
     pub(super) fn runs_new_build_with(&mut self, mistake: Mistake) -> bool {
-        self.plan.mistake == mistake && self.server(self.running.get()).process.build == NEW_BUILD
+        self.plan.mistake == mistake && self.running_process().build == NEW_BUILD
     }
 
     /// Returns what the running member adds to a payment by mistake. No two mistakes are alike.
@@ -148,12 +163,17 @@ impl Observer {
     pub(super) fn on_start(&mut self, node: NodeId, disk_failures: u64) -> (u64, Option<String>) {
         let server = self.server(node);
         let build = server.installed;
+        let has_changed_back = server.process.has_left_replay && server.process.build != build;
+        let accepts_own_replay = server.accepts.as_ref().is_some_and(|name| name.ends_with("-same"));
         let stopped_before = std::mem::take(&mut server.process.stopped);
         server.process = Process { build, disk_failures, stopped_before, ..Process::default() };
         if server.accepts.is_some() {
             server.covered.clear();
         }
-        (build, server.accepts.take())
+        let accepts = server.accepts.take();
+        self.counts.build_changed_back_after_snapshot += u64::from(has_changed_back);
+        self.counts.replay_of_same_build_accepted += u64::from(accepts_own_replay);
+        (build, accepts)
     }
 
     pub(super) fn on_installed(&mut self, node: NodeId, build: u64) {
@@ -220,7 +240,7 @@ impl Observer {
         }
         let is_covered = match plan.mistake {
             // The log has the first state of a group, but not that of an entity.
-            Mistake::None => true,
+            Mistake::None | Mistake::Move => true,
             Mistake::Default if !plan.has_entities => true,
             Mistake::Default | Mistake::Rule if inherited.contains(&id) => true,
             // A program that is not strict is guarded only against a changed build, and only while its members agree.
@@ -246,7 +266,12 @@ impl Observer {
     /// The running member has decoded these bookings. It continues from them, unless it only verifies a file with an earlier state.
     pub(super) fn on_decoded(&mut self, bookings: &[Booking]) {
         let Some(till) = bookings.last().map(|last| last.id % self.plan.tills) else { return };
-        let state = self.server(self.running.get()).process.states.entry(till).or_default();
+        let Server { process, shown, .. } = self.server(self.running.get());
+        let state = process.states.entry(till).or_default();
+        if let Some((build, earlier)) = shown.get(&till) {
+            let is_in_replay = *build != process.build && state.len() < earlier.len();
+            process.has_left_replay |= is_in_replay && earlier.len() < bookings.len();
+        }
         if !state.starts_with(bookings) {
             *state = bookings.to_vec();
         }

@@ -33,6 +33,8 @@ pub(super) struct Operator<'a> {
     pub(super) requests: Rc<()>,
     payments: u64,
     pub(super) is_upgrading: bool,
+    /// Whether an advice has led to a build that keeps the stored name of a field. Each later deploy has that build.
+    pub(super) has_correction: bool,
     pub(super) clients_write: bool,
     /// Whether the faults of this round have ended.
     pub(super) is_calm: bool,
@@ -90,6 +92,7 @@ impl<'a> Operator<'a> {
             requests: Rc::default(),
             payments: 0,
             is_upgrading: false,
+            has_correction: false,
             clients_write: false,
             is_calm: false,
             last_advice: String::new(),
@@ -150,6 +153,7 @@ impl<'a> Operator<'a> {
     pub(super) fn pause(&mut self, duration: Duration) -> Result<(), Violation> {
         self.world.run_until(duration, |_| observe(|seen| seen.violation.is_some()))?;
         observe(|seen| seen.violation.take()).map_or(Ok(()), Err)?;
+        self.count_situations();
         for (node, shop) in self.machines.ids().into_iter().filter_map(|node| Some((node, shop(node)?))) {
             for admin in shop.host.admins() {
                 let till = (0..self.plan.tills)
@@ -179,6 +183,7 @@ impl<'a> Operator<'a> {
     fn check_alarms(&self, node: NodeId, till: Option<u64>, status: &Status) -> Result<(), Violation> {
         observe(|seen| {
             let has_differed = seen.has_differed;
+            let may_lose_field = self.plan.mistake == Mistake::Move;
             let process = &seen.servers[&node].process;
             let Status { cannot_apply, diverged, .. } = status;
             let cause = cannot_apply.as_ref().map(|entry| entry.cause);
@@ -186,6 +191,7 @@ impl<'a> Operator<'a> {
                 None => true,
                 Some(CannotApplyCause::AwaitsRepair) => !self.plan.keeps_log,
                 Some(CannotApplyCause::Diverged) => has_differed && self.plan.is_strict,
+                Some(CannotApplyCause::ReplayDiffers) if may_lose_field => process.has_skipped_chips,
                 Some(CannotApplyCause::ReplayDiffers) => {
                     // The build that has computed the results finds its data.
                     let is_changed = refused_build(status).map(|(build, _)| build) != Some(process.build);
@@ -198,7 +204,8 @@ impl<'a> Operator<'a> {
             require(has_reason && (diverged.is_empty() || has_differed), "no_false_alarm", what)?;
             let has_stop_state = till.is_some_and(|till| process.stopped_before.contains(&till))
                 && failures(&self.disks[&node]) == process.disk_failures;
-            require(!has_stop_state || cause != Some(CannotApplyCause::ReplayDiffers), "clean_stop_keeps_results", what)
+            let has_other_results = cause == Some(CannotApplyCause::ReplayDiffers) && !may_lose_field;
+            require(!has_stop_state || !has_other_results, "clean_stop_keeps_results", what)
         })
     }
 
@@ -268,7 +275,7 @@ impl<'a> Operator<'a> {
 
     pub(super) fn restart_with(&mut self, node: NodeId, build: u64, is_clean: bool) {
         observe(|seen| seen.on_installed(node, build));
-        self.world.note(node, if build == NEW_BUILD { "gets the new build" } else { "gets the old build" });
+        self.world.note(node, if build == OLD_BUILD { "gets the old build" } else { "gets the new build" });
         if !(is_clean && self.world.shut_down(node)) {
             if self.chance.happens(500_000) {
                 self.world.crash(node)
@@ -329,6 +336,7 @@ impl<'a> Operator<'a> {
         if trouble < 3 || !self.world.run_until(5 * TICK, |_| ids.iter().copied().any(waits))? {
             return Ok(());
         }
+        self.count_situations();
         self.world.run_for(Duration::from_micros(self.chance.between(0..=20_000)))?;
         if trouble == 3 && lost.is_none() {
             observe(|seen| seen.counts.mistake_repair_lost_its_source += 1);
@@ -397,6 +405,8 @@ impl<'a> Operator<'a> {
                 let left = memos.find(|id| deleted.contains(id));
                 let what = || format!("{} of n{node} has the memo of payment {left:?}", path.display());
                 observe(|seen| seen.require(left.is_none(), "purge_erases", what));
+                let is_unfinished_record = path.to_string_lossy().ends_with(".tmp.tmp");
+                observe(|seen| seen.counts.purge_met_unfinished_record += u64::from(is_unfinished_record));
             }
             observe(|seen| seen.counts.mistake_purged += 1);
             Ok(())

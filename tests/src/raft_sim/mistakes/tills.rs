@@ -8,10 +8,11 @@ use raft_actor::StartError;
 use raft_actor::messages::{HandlesCommand, HandlesQuery};
 use raft_actor_entities::prelude::*;
 use raft_actor_entities::{Entity, EntityAdmin, EntityHost, EntityOptions, entities, shard_of};
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::ser::SerializeStruct;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::observer::observe;
-use super::{Mistake, Plan, workers};
+use super::{Mistake, Plan, chips, workers};
 
 /// How the memo of each payment begins. Its id follows. A till keeps only the last memo.
 pub(super) const MEMO: &str = "secret-";
@@ -60,23 +61,68 @@ macro_rules! till {
 
         replicated_actor!($bell { commands { ring: Ring } });
 
-        #[derive(Clone, Serialize, Deserialize)]
+        #[derive(Clone, Deserialize)]
         pub(super) struct $name {
             price: u64,
             #[serde(deserialize_with = "decode_bookings")]
             bookings: Vec<Booking>,
             memo: String,
-            #[serde(default, skip_serializing_if = "has_no_workers")]
+            /// Together with `tokens`, these are the till's chips. A stored till has at most one of the two.
+            #[serde(default, deserialize_with = "chips::decode_old_name")]
+            chips: usize,
+            #[serde(default, deserialize_with = "chips::decode_new_name")]
+            tokens: usize,
+            #[serde(default)]
             receipts: Outbox<u64>,
             #[serde(skip)]
             is_constructed: bool,
             $($(#[$attribute])* $field: $type,)*
         }
 
+        impl $name {
+            fn all_chips(&self) -> usize {
+                self.chips + self.tokens
+            }
+        }
+
+        // The name of the chips depends on the build, which no attribute can express.
+        impl Serialize for $name {
+            fn serialize<S: Serializer>(&self, encoder: S) -> Result<S::Ok, S::Error> {
+                let name_of_chips = chips::stored_name();
+                let count = 3 + [$(stringify!($field)),*].len() + usize::from(name_of_chips.is_some()) + usize::from(has_workers());
+                let mut fields = encoder.serialize_struct(stringify!($name), count)?;
+                fields.serialize_field("price", &self.price)?;
+                fields.serialize_field("bookings", &self.bookings)?;
+                fields.serialize_field("memo", &self.memo)?;
+                if let Some(name) = name_of_chips {
+                    fields.serialize_field(name, &self.all_chips())?;
+                    if self.all_chips() != self.bookings.len() {
+                        observe(|seen| seen.on_loss_encoded(&self.memo, name, self.all_chips()));
+                    }
+                }
+                if has_workers() {
+                    fields.serialize_field("receipts", &self.receipts)?;
+                } else {
+                    fields.skip_field("receipts")?;
+                }
+                $(fields.serialize_field(stringify!($field), &self.$field)?;)*
+                fields.end()
+            }
+        }
+
         impl Default for $name {
             fn default() -> Self {
                 let price = observe(|seen| if seen.runs_new_build_with(Mistake::Default) { 200 } else { 100 });
-                Self { price, bookings: Vec::new(), memo: String::new(), receipts: Outbox::default(), is_constructed: true, $($field: $value,)* }
+                Self {
+                    price,
+                    bookings: Vec::new(),
+                    memo: String::new(),
+                    chips: 0,
+                    tokens: 0,
+                    receipts: Outbox::default(),
+                    is_constructed: true,
+                    $($field: $value,)*
+                }
             }
         }
 
@@ -93,10 +139,12 @@ macro_rules! till {
                 let booking = Booking { index: ctx.index().get(), id, cents, check_number };
                 self.bookings.push(booking);
                 self.memo = memo;
-                if has_receipt(id) && !has_no_workers(&self.receipts) {
+                self.chips += 1;
+                if has_receipt(id) && has_workers() {
                     self.receipts.push(id, ctx).expect("a run has few payments");
                 }
                 observe(|seen| seen.on_applied(&self.bookings, self.is_constructed));
+                observe(|seen| seen.on_chip_added(id, self.all_chips(), self.bookings.len()));
                 booking
             }
         }
@@ -104,6 +152,7 @@ macro_rules! till {
         impl Answer<Bookings> for $name {
             fn answer(&self, _: Bookings, _: &QueryContext) -> Vec<Booking> {
                 observe(|seen| seen.on_served(&self.bookings));
+                observe(|seen| seen.on_chips_served(self.all_chips(), self.bookings.len()));
                 self.bookings.clone()
             }
         }
@@ -116,9 +165,9 @@ fn decode_bookings<'de, D: Deserializer<'de>>(decoder: D) -> Result<Vec<Booking>
     Vec::deserialize(decoder).inspect(|bookings| observe(|seen| seen.on_decoded(bookings)))
 }
 
-/// Hides the outbox from the library in a run without workers.
-fn has_no_workers(_: &Outbox<u64>) -> bool {
-    observe(|seen| !seen.plan.has_workers)
+/// A run without workers hides the outbox from the library.
+fn has_workers() -> bool {
+    observe(|seen| seen.plan.has_workers)
 }
 
 fn seven() -> u64 {

@@ -1,0 +1,82 @@
+//! What the operator does about a member that has lost a field.
+
+use raft_actor::consensus::NodeId;
+use raft_actor::handle::CannotApplyCause;
+use raft_simulator::Violation;
+
+use super::advice::name_to_accept;
+use super::obedience::START_TICKS;
+use super::observer::{NEW_BUILD, observe};
+use super::operator::Operator;
+use super::require;
+
+impl Operator<'_> {
+    /// Returns whether another member or shard serves with the build of this one.
+    pub(super) fn does_build_serve(&self, adviser: NodeId) -> bool {
+        let build_of = |node| observe(|seen| seen.server(node).process.build);
+        let mut alike = self.machines.ids().into_iter().filter(|node| build_of(*node) == build_of(adviser));
+        alike.any(|node| (0..self.plan.tills).any(|till| self.serves(node, till)))
+    }
+
+    /// Checks that a server has stored no state without its lost values.
+    pub(super) fn check_files_are_left(&self, node: NodeId) -> Result<(), Violation> {
+        let disk = self.world.disk(node);
+        for path in disk.files().into_iter().filter(|path| path.iter().any(|part| part == "snapshots")) {
+            let has_loss = disk.with_durable(&path, |file| observe(|seen| seen.has_loss(file))).unwrap_or_default();
+            require(!has_loss, "refusal_leaves_the_files", || format!("{} of n{node} lacks chips", path.display()))?;
+        }
+        Ok(())
+    }
+
+    /// Reads from each server that has gone back on advice, and is ready. The observer sees whether it has all chips.
+    pub(super) fn read_after_going_back(&mut self) -> Result<(), Violation> {
+        for node in self.machines.ids().into_iter().filter(|node| observe(|seen| seen.server(*node).went_back)) {
+            for till in (0..self.plan.tills).filter(|till| self.serves(node, *till)) {
+                drop(self.spawn(node, async move |shop| {
+                    let is_answered = shop.clients[till as usize].bookings(true).await.is_some();
+                    observe(|seen| seen.counts.mistake_field_was_found += u64::from(is_answered));
+                }));
+            }
+        }
+        self.work_for(1)
+    }
+
+    /// Ends the faults, gives all servers the new build, and accepts each loss with the value that its member names. The members then
+    /// differ, because each has lost the chips of its own snapshot, so this ends the run.
+    pub(super) fn accept_losses(&mut self) -> Result<(), Violation> {
+        self.end_faults()?;
+        self.clients_write = true;
+        self.machines.ids().into_iter().for_each(|node| self.restart_with(node, NEW_BUILD, true));
+        self.wait_for_starts()?;
+        self.machines.ids().into_iter().try_for_each(|node| self.check_files_are_left(node))?;
+        let mut accepting = Vec::new();
+        for node in self.machines.ids() {
+            let Some(name) = self.name_of_loss(node) else { continue };
+            observe(|seen| {
+                seen.server(node).accepts = Some(name);
+                seen.has_accepted_loss = true;
+                seen.has_differed = true;
+                seen.counts.mistake_loss_accepted += 1;
+            });
+            self.restart_with(node, NEW_BUILD, true);
+            accepting.push(node);
+        }
+        self.wait_for_starts()?;
+        let is_refused = accepting.into_iter().any(|node| self.name_of_loss(node).is_some());
+        require(!is_refused, "accepted_loss_ends_the_refusal", || self.describe())?;
+        self.clients_write = false;
+        self.wait_until_calm()
+    }
+
+    fn wait_for_starts(&mut self) -> Result<(), Violation> {
+        self.wait_until_calm()?;
+        self.work_for(START_TICKS)
+    }
+
+    /// Returns the value for `accept_replay` that a member of this server names.
+    fn name_of_loss(&self, node: NodeId) -> Option<String> {
+        let refuses = |till: &u64| self.cause(node, *till) == Some(CannotApplyCause::ReplayDiffers);
+        let status = self.status(node, (0..self.plan.tills).find(refuses)?)?;
+        name_to_accept(&status.cannot_apply.as_ref()?.reason)
+    }
+}

@@ -1,0 +1,38 @@
+//! Counts the rare situations that only the members' statuses show. Each counts whenever the operator looks, so a short one may be missed.
+
+use raft_actor::consensus::{LogIndex, NodeId};
+use raft_actor::handle::CannotApplyCause;
+
+use super::Mistake;
+use super::advice::source_of_repair;
+use super::observer::observe;
+use super::operator::Operator;
+
+impl Operator<'_> {
+    pub(super) fn count_situations(&self) {
+        for node in self.machines.ids() {
+            (0..self.plan.tills).for_each(|till| self.count_situations_of(node, till));
+        }
+    }
+
+    fn count_situations_of(&self, node: NodeId, till: u64) {
+        let has_lost_field =
+            self.plan.mistake == Mistake::Move && self.cause(node, till) == Some(CannotApplyCause::ReplayDiffers);
+        observe(|seen| seen.counts.mistake_field_was_lost += u64::from(has_lost_field));
+        let Some((index, source)) = self.awaited_repair(node, till) else { return };
+        let Some(its) = self.status(source, till) else { return };
+        let awaits_later = self.awaited_repair(source, till).is_some_and(|(later, _)| later > index);
+        let is_outvoted = self.cause(source, till) == Some(CannotApplyCause::Diverged);
+        observe(|seen| {
+            seen.counts.repair_source_awaited_next_repair += u64::from(awaits_later && its.snapshot_index < index);
+            seen.counts.repair_source_was_outvoted_and_behind += u64::from(is_outvoted && its.commit_index < index);
+        });
+    }
+
+    /// Returns the entry and the source of the repair for which a member waits.
+    fn awaited_repair(&self, node: NodeId, till: u64) -> Option<(LogIndex, NodeId)> {
+        let status = self.status(node, till)?;
+        let halt = status.cannot_apply.as_ref().filter(|halt| halt.cause == CannotApplyCause::AwaitsRepair)?;
+        Some((halt.index, source_of_repair(&halt.reason)?))
+    }
+}
