@@ -21,7 +21,7 @@ use crate::clock::Clock;
 use crate::encoding::{Comparison, StateHash};
 use crate::executable::Build;
 use crate::log_storage::LogReader;
-use crate::state_machine::guard::{AnyState, LossRules, StabilityTest};
+use crate::state_machine::guard::{AnyState, LossRules, StabilityTest, is_accepted};
 use crate::state_machine::snapshots::{SnapshotFile, SnapshotStore};
 use crate::state_machine::{LoadedMachineProgress, MachineError, StateMachine, StateOwner};
 
@@ -136,7 +136,7 @@ struct StoredMember {
     reader: Arc<dyn LogReader>,
     clock: Clock,
     finish: Option<Bytes>,
-    /// `None` if this build has run the member, or the operator has accepted its results.
+    /// `None` if this build has run the member.
     loss_rules: Option<LossRules>,
 }
 
@@ -186,14 +186,14 @@ impl StoredMember {
         let traits = machine.describe();
         let is_changed = executable
             .is_some_and(|executable| Build::new(executable, traits.type_name, traits.version) != earlier.build);
-        let is_accepted = host.shared.defaults.member.accepts_replay_of.as_deref() == Some(&*earlier.build.to_string());
+        let options = &host.shared.defaults.member;
+        let is_accepted = is_accepted(options.accepts_replay_of.as_deref(), &earlier.build.to_string());
         let counts =
             |position: LogPosition| is_changed && !is_accepted && position.index > after && log.contains(position);
         let at_stop = earlier.at_stop.filter(|file| counts(file.meta().position));
         let recorded = earlier.last.filter(|(position, _)| at_stop.is_none() && counts(*position));
-        let options = &host.shared.defaults.member;
         let loss_rules = traits.loss_rules(executable, options.is_strict, options.accepts_replay_of.clone());
-        let loss_rules = (is_changed && !is_accepted).then_some(loss_rules);
+        let loss_rules = is_changed.then_some(loss_rules);
         Ok((Self { owner, snapshot: at_stop.or(snapshot), log, reader, clock, finish: None, loss_rules }, recorded))
     }
 

@@ -38,6 +38,8 @@ fields!(Moved { bank: Bank, last: u64 } |room, cents| { room.bank.chips += cents
 fields!(MovedWithFee { bank: Bank, last: u64 } |room, cents| { room.bank.chips += cents; room.last = cents - 1 } => room.last);
 fields!(Flat { bank: Bank, #[serde(flatten)] rest: Last } |room, cents| { room.bank.chips += cents; room.rest.last = cents } => room.bank.chips);
 fields!(LastRenamed { chips: u64, latest: u64 } |room, cents| { room.chips += cents; room.latest = cents } => room.latest);
+fields!(Aliased { #[serde(alias = "chips")] tokens: u64, last: u64 } |room, cents| { room.tokens += cents; room.last = cents } => room.tokens);
+fields!(Renamed { tokens: u64, last: u64 } |room, cents| { room.tokens += cents; room.last = cents } => room.tokens);
 fields!(Removed { last: u64 } |room, cents| { room.last = cents } => room.last);
 fields!(Added { chips: u64, last: u64, budget: u64, status: Status } |room, cents| { room.chips += cents; room.last = cents } => room.chips);
 fields!(Replaced { last: u64, budget: u64 } |room, cents| { room.last = cents } => room.last);
@@ -207,6 +209,21 @@ async fn removing_and_adding_in_separate_releases_halts_nothing() {
     let data = with_snapshots(Some(5)).await;
     assert_serves::<Added>(&data, 1_005).await;
     assert_serves::<Replaced>(&data, 5).await;
+}
+
+#[actix_rt::test]
+async fn build_without_the_alias_halts_while_the_snapshot_has_the_old_name() {
+    let data = with_snapshots(None).await;
+    let aliased = start::<Aliased>(data.builder()).await;
+    assert_eq!(sums(&aliased).await, [(1_000, false); 3]);
+    let data = data.crash(aliased).await;
+    remove_stop_states(&data);
+    let renamed = start::<Renamed>(data.builder()).await;
+    for raft in renamed.running() {
+        refusal(raft, CannotApplyCause::ReplayDiffers).await;
+    }
+    renamed.shutdown().await;
+    assert_serves::<Aliased>(&data, 1_000).await;
 }
 
 #[actix_rt::test]

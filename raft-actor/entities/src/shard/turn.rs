@@ -136,6 +136,7 @@ impl<'a, 'b> Turn<'a, 'b> {
         if outcome.is_err() && !can_undo {
             // A full queue refuses no handler without a copy, so this one has panicked on a fork.
             self.shard.undo.spoil(self.last_run(entity.id));
+            self.drop_half_changed(place);
         } else if outcome.is_err()
             || blank.is_some_and(|blank| !scope.has_effects() && blank.has_stayed(&self.shard.state))
         {
@@ -215,6 +216,13 @@ impl<'a, 'b> Turn<'a, 'b> {
         self.table(place).put(place.position, entity);
         // A panic in its `Drop` must fail no further handler.
         _ = catch_unwind(AssertUnwindSafe(|| drop(half_changed)));
+    }
+
+    /// Puts a new entity in its place, on which no handler runs. Two half-changed ones that were dropped together could abort the process.
+    #[cold]
+    fn drop_half_changed(&mut self, place: Place) {
+        let new_entity = self.table(place).new_entity();
+        self.replace_half_changed(place, new_entity);
     }
 
     /// Skips the handler that has begun last, because it has panicked in the leader's rehearsal.
@@ -349,6 +357,10 @@ impl<'a, 'b> Turn<'a, 'b> {
         match before {
             Some(before) if outcome == Err(Refusal::Panicked) => self.replace_half_changed(place, before),
             Some(before) => self.table(place).put(place.position, before),
+            None if outcome == Err(Refusal::Panicked) => {
+                self.drop_half_changed(place);
+                self.table(place).swap_remove(place.position);
+            }
             None => self.table(place).swap_remove(place.position),
         }
     }

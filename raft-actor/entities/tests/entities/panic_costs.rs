@@ -37,6 +37,12 @@ impl Clone for Account {
     }
 }
 
+impl Drop for Account {
+    fn drop(&mut self) {
+        assert!(!self.key.starts_with("fragile") || self.balance < TOO_MUCH);
+    }
+}
+
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "Receipt")]
 struct Deposit(u64);
@@ -171,6 +177,16 @@ async fn healthy_calls_after_a_panic_cost_no_clone_each() -> Outcome {
     calls[0].1 = TOO_MUCH;
     assert_eq!(bank.deposit_all(&calls).await, Vec::from_iter([None].into_iter().chain((1..=32).map(Some))));
     assert_eq!(clones("large 3"), 2, "the fork gets the entity and its spare");
+    Ok(())
+}
+
+#[actix_rt::test]
+async fn panic_in_the_drop_of_a_half_changed_entity_fails_no_other_call() -> Outcome {
+    let bank = Bank::start().await?;
+    let beside_a_new_one = [("fragile 1", 1), ("fragile 2", TOO_MUCH), ("fragile 3", 1)];
+    assert_eq!(bank.deposit_all(&beside_a_new_one).await, [Some(1), None, Some(1)]);
+    let after_two_others = [("fragile 1", TOO_MUCH), ("fragile 3", TOO_MUCH), ("fragile 1", 1)];
+    assert_eq!(bank.deposit_all(&after_two_others).await, [None, None, Some(2)]);
     Ok(())
 }
 

@@ -162,7 +162,7 @@ async fn burst_of_panics_repeats_few_handlers() -> Outcome {
     let results = join_all(numbers.map(|number| desk.act("a", Act::Note(number)))).await;
     assert!(results.chunks(2).all(|pair| matches!(pair, [Ok(()), Err(EntityError::Panicked { .. })])), "{results:?}");
     desk.wait_for("a", &[77; 300]).await?;
-    // The fork runs 600, and each member 300. A new fork for each panic would run tens of thousands.
+    // The fork runs about 900, and each member 300. A new fork for each panic would run tens of thousands.
     assert!(BURST_RUNS.load(Ordering::Relaxed) < 4_000, "{BURST_RUNS:?}");
     desk.finish().await
 }

@@ -8,7 +8,7 @@
 use std::sync::Arc;
 
 use litemap::LiteMap;
-use raft_actor_core::{LogIndex, NodeId, SendEntriesOrder, Time};
+use raft_actor_core::{Input, LogIndex, NodeId, SendEntriesOrder, Time};
 
 use crate::executable::PeerExecutables;
 use crate::node::context::{Order, PartContext};
@@ -82,6 +82,10 @@ impl NewMembers {
         }
         if cx.raft.applied() >= through {
             cx.order(Order::CompactThrough(through));
+        }
+        // The core tries again after a heartbeat, which a quiescent leader would not send.
+        if cx.raft.is_quiescent() {
+            cx.input(Input::Stirred);
         }
         false
     }

@@ -104,7 +104,8 @@ pub(super) fn source_of_repair(text: &str) -> Option<NodeId> {
 
 fn word_after<'a>(text: &'a str, phrase: &str) -> Option<&'a str> {
     let (_, rest) = text.split_once(phrase)?;
-    rest.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '-').next()
+    let word = rest.split(|letter: char| !letter.is_ascii_alphanumeric() && !matches!(letter, '-' | ',')).next()?;
+    Some(word.trim_end_matches(','))
 }
 
 fn node_after(text: &str, phrase: &str) -> Option<NodeId> {

@@ -106,7 +106,7 @@ impl StateGuard {
             "the database was emptied, and another build has applied the commands from entry {index} on, so this node serves nothing. If \
              another member serves, wait: this node continues from its snapshot. Otherwise: {earlier}. To apply the commands by the rules \
              of this build instead, set the option accept_replay to {}; see docs/operate/RECOVERY.md#a-replay-that-differs",
-            self.name_to_accept()
+            self.names_to_accept()
         );
         let entry = UndecodableEntry::new(CannotApplyCause::ReplayDiffers, index, reason);
         Err(UndecodableEntry { remedy: Some(Remedy::AcceptReplay), ..entry })

@@ -26,9 +26,9 @@ use super::replay::ReplayPhase;
 use super::replay_refusal::is_accepted;
 use super::{GuardSetup, Guarded, StateGuard};
 use crate::callers::{CannotApplyCause, UndecodableEntry};
-use crate::encoding::StateHash;
 use crate::encoding::skipped::{Unread, while_surveying};
 use crate::encoding::survey::{Dropped, Survey};
+use crate::encoding::{Comparison, StateHash};
 use crate::executable::Build;
 use crate::remedy::Remedy;
 use crate::state_machine::formats::snapshots::{SnapshotFile, SnapshotId};
@@ -319,7 +319,10 @@ impl StateGuard {
 /// Returns whether `state`, with this `hash`, has lost values that the previous build has read from the same snapshot, if that is known.
 fn compare_at_snapshot(record: &StateRecord, id: SnapshotId, state: &dyn AnyState, hash: &StateHash) -> Option<bool> {
     if let Some(known) = record.loaded.as_ref().filter(|known| known.id == id) {
-        return hash.has_lost_values_of(known.hash.as_ref()?);
+        let earlier = known.hash.as_ref()?;
+        // The previous build may have read a stored name through an `alias`. Both builds then have the same fields.
+        let has_other_values = hash.compare(earlier, false) == Comparison::Differs;
+        return hash.has_lost_values_of(earlier).map(|is_lost| is_lost || has_other_values);
     }
     let recorded = record.states.iter().find(|recorded| recorded.position == id.position)?;
     let compared = state.compared_digest().compute(&|| true).ok().filter(|compared| compared.whole == hash.whole)?;

@@ -64,7 +64,7 @@ pub(crate) use link::GuardLink;
 pub(crate) use lost_fields::{LossRules, LossWatch};
 pub(crate) use record::{EarlierStates, RecordFile};
 pub(crate) use replay::ReplayMode;
-pub(crate) use replay_refusal::{RefusedReplay, WayOn};
+pub(crate) use replay_refusal::{RefusedReplay, WayOn, is_accepted};
 pub(crate) use unstable_digest::StabilityTest;
 
 /// Writes the sessions and the state that were frozen together.

@@ -86,13 +86,13 @@ impl RefusedReplay {
 }
 
 /// Returns whether the value of the option `accept_replay` has this name. A changed replay and a lost field each have their own.
-pub(super) fn is_accepted(option: Option<&str>, name: &str) -> bool {
+pub(crate) fn is_accepted(option: Option<&str>, name: &str) -> bool {
     option.is_some_and(|names| names.split(',').any(|accepted| accepted == name))
 }
 
 impl StateGuard {
     /// Returns what the operator gives `accept_replay`. An option that was left in place must not accept the next upgrade too.
-    pub(super) fn name_to_accept(&self) -> String {
+    fn name_to_accept(&self) -> String {
         format!("{}{}", self.record.build, if self.follows_other_build { "" } else { "-same" })
     }
 
@@ -101,7 +101,7 @@ impl StateGuard {
     }
 
     /// Returns the value of `accept_replay` that accepts this replay, and still accepts a loss that the present value accepts.
-    fn names_to_accept(&self) -> String {
+    pub(super) fn names_to_accept(&self) -> String {
         let replay = self.name_to_accept();
         match self.setup.losses.accepted_name() {
             Some(loss) => format!("{replay},{loss}"),
