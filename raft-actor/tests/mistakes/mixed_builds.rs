@@ -297,6 +297,18 @@ async fn new_member_with_another_build_gets_a_snapshot() {
 }
 
 #[actix_rt::test]
+async fn new_member_with_another_build_gets_no_older_snapshot() {
+    let mut site = Site::founded().await;
+    site.add_node_4(Build::New).await;
+    assert_eq!(site.sum(4).await, 100);
+    assert_eq!(site.pay(1, 9).await, 1_000);
+    site.run(5, Build::New).await;
+    let wanted = DesiredMembership::of_voters([1, 2, 3, 4]).learners([5]).address(5, "local:5");
+    site.admin(1).change_membership(wanted).await.expect("served");
+    assert_eq!(site.sum(5).await, 1_000);
+}
+
+#[actix_rt::test]
 async fn new_member_with_the_same_build_causes_no_snapshot() {
     let mut site = Site::founded().await;
     site.add_node_4(Build::Old).await;

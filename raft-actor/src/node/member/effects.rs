@@ -44,7 +44,7 @@ impl Member {
                 }
             }
             Effect::Replicate(order) => {
-                if !new_members::begins_the_log(&order) || self.may_send_whole_log(order.peer, turn) {
+                if !new_members::begins_the_log(&order) || self.may_catch_up(order.peer, turn) {
                     self.streams.entry(order.peer).or_default().execute_order(&self.links.streams, order)
                 }
             }
@@ -56,7 +56,13 @@ impl Member {
             Effect::TakeSnapshot => self.parts.snapshots().take(cx, &self.machine.progress),
             // A member that has diverged leads only to pass on its log, and must not pass on its state.
             Effect::SendSnapshot(order) if cx.condition.has_diverged() => self.links.streams.cannot_send_to(order.peer),
-            Effect::SendSnapshot(order) => self.parts.snapshot_transfers().send(&self.links.streams, order),
+            Effect::SendSnapshot(order) => {
+                if !self.parts.new_members().is_empty(order.peer) || self.may_catch_up(order.peer, turn) {
+                    self.parts.snapshot_transfers().send(&self.links.streams, order)
+                } else {
+                    self.links.streams.cannot_send_to(order.peer)
+                }
+            }
             Effect::InstallSnapshot(meta) => {
                 self.parts.snapshots().install(cx, &mut self.machine.progress, meta.position)
             }
@@ -81,13 +87,17 @@ impl Member {
         }
     }
 
-    /// Returns whether `peer`, which has no commands yet, may get them from this leader's log.
+    /// Returns whether `peer`, which has no commands yet, may get this leader's snapshot or log as they are.
     #[cold]
-    fn may_send_whole_log(&mut self, peer: NodeId, turn: &mut Turn) -> bool {
+    fn may_catch_up(&mut self, peer: NodeId, turn: &mut Turn) -> bool {
         let cx = context!(self, turn);
         let has_unapplied_noop = self.proposals.has_unapplied_noop();
-        !new_members::may_have_commands(cx, &self.log_time, has_unapplied_noop)
-            || self.parts.new_members().may_catch_up(cx, peer, has_unapplied_noop)
+        let may_catch_up = !new_members::may_have_commands(cx, &self.log_time, has_unapplied_noop)
+            || self.parts.new_members().may_catch_up(cx, peer, has_unapplied_noop);
+        if may_catch_up {
+            self.parts.new_members().on_catch_up_begun(peer);
+        }
+        may_catch_up
     }
 
     /// Tells the part that has proposed commands whether the core has appended them.

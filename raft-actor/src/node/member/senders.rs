@@ -13,10 +13,8 @@ impl Member {
         // The peer may have restarted, even with another build.
         self.versions.forget_peer(peer);
         self.parts.introductions().on_peer_connected(peer);
-        if self.raft.disk_of(peer) != Some(directory) {
-            self.parts.new_members().forget(peer);
-        }
         let cx = context!(self, turn);
+        self.parts.new_members().on_disk(cx, peer, directory);
         self.log_time.on_peer_connected(peer);
         if let Some(directory) = bound {
             cx.change(LocalChange::DiskBound { peer, directory });
@@ -29,8 +27,9 @@ impl Member {
     pub(super) fn on_other_disk(&mut self, peer: NodeId, directory: DirectoryId, turn: &mut Turn) {
         self.versions.forget_peer(peer);
         self.parts.introductions().on_peer_connected(peer);
-        self.parts.new_members().forget(peer);
-        context!(self, turn).input(Input::Met { peer, directory });
+        let cx = context!(self, turn);
+        self.parts.new_members().on_disk(cx, peer, directory);
+        cx.input(Input::Met { peer, directory });
         self.work(turn);
     }
 

@@ -1,14 +1,15 @@
 //! Lets a new member begin with a snapshot if its replay could give another state than the group has.
 //!
 //! A leader's own build gets the leader's state from the leader's snapshot and log, once the entries that an earlier build has applied have
-//! left that log. Nothing says so of another build. So the leader first compacts its log, and drops the first entries for that member
-//! until then. To the core, that is a loss in the network. A member with the leader's build causes no snapshot, because a later
-//! start would load it, and so reset the fields that serde skips.
+//! left that log. Nothing says so of another build. So the leader first compacts its log. Until then, it sends that member neither the
+//! first entries nor an older snapshot, which the core takes for a fault of the network. A member with the leader's build causes no
+//! snapshot, because a later start would load it, and so reset the fields that serde skips.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use litemap::LiteMap;
-use raft_actor_core::{Input, LogIndex, NodeId, SendEntriesOrder, Time};
+use raft_actor_core::{AppendOutcome, DirectoryId, Input, LogIndex, Message, NodeId, SendEntriesOrder, Time};
 
 use crate::executable::PeerExecutables;
 use crate::node::context::{Order, PartContext};
@@ -23,6 +24,8 @@ pub(crate) struct NewMembers {
     unreplayable_through: LogIndex,
     /// For each new member with another build, the last entry that it must not replay. It does not rise, so that the wait ends.
     joined_at: LiteMap<NodeId, LogIndex>,
+    /// The members that have no commands, and have not been sent any since they showed that.
+    empty: BTreeSet<NodeId>,
     elected_at: Time,
 }
 
@@ -30,6 +33,13 @@ pub(crate) struct NewMembers {
 #[inline]
 pub(in crate::node) fn begins_the_log(order: &SendEntriesOrder) -> bool {
     order.prev.index <= LogIndex::new(1)
+}
+
+/// Returns whether the sender of this message has at most the group's first entry.
+#[inline]
+pub(in crate::node) fn shows_empty_log(message: &Message) -> bool {
+    let Message::AppendEntriesReply(reply) = message else { return false };
+    matches!(reply.outcome, AppendOutcome::Conflict { hint, .. } if hint.index <= LogIndex::new(1))
 }
 
 /// Returns whether this leader's log may have a command. It knows that only when it has applied its no-op. Until then, any entry between
@@ -52,12 +62,29 @@ impl NewMembers {
         !cx.raft.log().configuration().learners.contains(&peer) && !is_committed && (has_waited || has_own_build)
     }
 
-    /// The node has another disk, which may be new too.
-    pub(in crate::node) fn forget(&mut self, peer: NodeId) {
-        self.joined_at.remove(&peer);
+    pub(in crate::node) fn on_empty_log(&mut self, cx: &PartContext<'_>, peer: NodeId) {
+        if cx.raft.log().configuration().is_member(peer) {
+            self.empty.insert(peer);
+        }
     }
 
-    /// Returns whether this leader may send `peer` its first commands. If not, it compacts its log, and the core soon tries again.
+    /// The core is about to meet `peer` with this disk. If that replaces another one, the core takes it to be empty without asking.
+    pub(in crate::node) fn on_disk(&mut self, cx: &PartContext<'_>, peer: NodeId, disk: DirectoryId) {
+        if cx.raft.disk_of(peer).is_some_and(|earlier| earlier != disk) {
+            self.joined_at.remove(&peer);
+            self.on_empty_log(cx, peer);
+        }
+    }
+
+    pub(in crate::node) fn is_empty(&self, peer: NodeId) -> bool {
+        self.empty.contains(&peer)
+    }
+
+    pub(in crate::node) fn on_catch_up_begun(&mut self, peer: NodeId) {
+        self.empty.remove(&peer);
+    }
+
+    /// Returns whether this leader may send its snapshot or its log to `peer`, which has no commands. If not, it compacts its log, and the core soon tries again.
     /// `has_unapplied_noop`: whether the leader has yet to apply the entries of its predecessors.
     pub(in crate::node) fn may_catch_up(
         &mut self,
@@ -98,6 +125,7 @@ impl Part for NewMembers {
             may_take_snapshots: setup.may_take_snapshots,
             unreplayable_through: setup.inherited_through,
             joined_at: LiteMap::new(),
+            empty: BTreeSet::new(),
             elected_at: Time::ZERO,
         }
     }
@@ -105,9 +133,11 @@ impl Part for NewMembers {
     fn on_role_change(&mut self, change: &RoleChange) {
         self.elected_at = change.now;
         self.joined_at = LiteMap::new();
+        self.empty.clear();
     }
 
     fn on_members_change(&mut self, change: &MembersChanged) {
         self.joined_at.retain(|peer, _| !change.left.contains(peer));
+        self.empty.retain(|peer| !change.left.contains(peer));
     }
 }
