@@ -115,6 +115,16 @@ async fn repair_gives_all_members_one_state_and_keeps_the_old_ones_from_a_purge(
 }
 
 #[actix_rt::test]
+async fn unfinished_record_holds_up_no_purge() {
+    let data = Data::new();
+    let (cluster, _) = start_with_flaws(data.builder().check_state_every(Duration::ZERO), [0; 3]).await;
+    pay_ten(&cluster).await;
+    let unfinished = data.of_node(1).join("snapshots/1/written-state-record.tmp.tmp");
+    std::fs::write(unfinished, "a write that has failed").expect("the directory exists");
+    cluster.node(1).admin().purge(PATIENCE).await.expect("purged");
+}
+
+#[actix_rt::test]
 async fn forced_repair_replaces_the_majority_and_its_sessions() {
     let data = Data::new();
     let cluster = diverged(data.builder().strict(), [1, 0, 0]).await;

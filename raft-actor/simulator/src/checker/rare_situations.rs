@@ -296,8 +296,6 @@ situations! {
     repair_source_was_outvoted_and_behind,
     /// A strict member refused a replay of its own executable, and the operator accepted the new results.
     replay_of_same_build_accepted,
-    /// A purge succeeded although a failed write had left the temporary file of a record.
-    purge_met_unfinished_record,
     /// A snapshot ended the replay of a changed build, and the server then started with another build.
     build_changed_back_after_snapshot,
 }

@@ -8,7 +8,7 @@ use raft_simulator::Violation;
 
 use super::advice::{self, Instruction, Whom};
 use super::observer::{CORRECTED_BUILD, NEW_BUILD, OLD_BUILD, observe};
-use super::operator::Operator;
+use super::operator::{Operator, shop};
 use super::{Mistake, require};
 
 /// The timeout of a check or a repair.
@@ -55,7 +55,8 @@ impl Operator<'_> {
                 let before = halt(self);
                 // The supervisor starts them.
                 self.work_for(START_TICKS)?;
-                let are_up = self.machines.ids().into_iter().all(|node| self.status(node, till).is_some());
+                // A host with a new disk has no member of the shard yet, and there is nothing more to start.
+                let are_up = self.machines.ids().into_iter().all(|node| shop(node).is_some());
                 return Ok(Next::go_on_if(are_up && halt(self) == before));
             }
             // The deploy goes on until that holds.

@@ -405,8 +405,6 @@ impl<'a> Operator<'a> {
                 let left = memos.find(|id| deleted.contains(id));
                 let what = || format!("{} of n{node} has the memo of payment {left:?}", path.display());
                 observe(|seen| seen.require(left.is_none(), "purge_erases", what));
-                let is_unfinished_record = path.to_string_lossy().ends_with(".tmp.tmp");
-                observe(|seen| seen.counts.purge_met_unfinished_record += u64::from(is_unfinished_record));
             }
             observe(|seen| seen.counts.mistake_purged += 1);
             Ok(())
@@ -414,7 +412,7 @@ impl<'a> Operator<'a> {
     }
 }
 
-fn shop(node: NodeId) -> Option<Rc<Shop>> {
+pub(super) fn shop(node: NodeId) -> Option<Rc<Shop>> {
     observe(|seen| seen.server(node).process.shop.upgrade())
 }
 
