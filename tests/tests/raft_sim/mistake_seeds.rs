@@ -40,6 +40,30 @@ fn new_member_waits_for_the_replay_of_its_leader() {
     report(264, false);
 }
 
+/// In this run, most members crash before their first check, and return with a changed rule.
+#[test]
+fn crash_before_the_first_check_confirms_no_replay() {
+    report(9_730_118, false);
+}
+
+/// In this run, two members with a changed rule join a group that takes no snapshots.
+#[test]
+fn new_members_do_not_confirm_each_other() {
+    report(9_730_557, false);
+}
+
+/// In this run, the member that an advice names goes wrong too, before the operator repairs from it.
+#[test]
+fn outdated_advice_needs_force() {
+    report(9_730_597, false);
+}
+
+/// In this run, the advice says to start all members, while a host with a new disk has none yet.
+#[test]
+fn operator_goes_on_without_the_member_of_a_new_disk() {
+    report(9_720_035, true);
+}
+
 /// In these runs, the new build renames a field. The operator of the last one accepts the loss.
 #[test]
 fn renamed_field_loses_no_values_in_silence() {

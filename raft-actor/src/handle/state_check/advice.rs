@@ -36,7 +36,8 @@ pub(super) fn for_divergence(check: &StateCheck, states: &[SharedState]) -> Stri
     }
     if let Some(member) = check.acknowledged.first() {
         return format!(
-            "{cause}, and then give them the state that has answered the writes: raftctl repair --from {member}; see {PAGE}"
+            "{cause}, and then give them the state that has answered the writes: raftctl repair --from {member}; see {PAGE}. If \
+             that node is lost, choose another one with raftctl repair --from ID --force"
         );
     }
     match majority.zip(check.majority.first()) {

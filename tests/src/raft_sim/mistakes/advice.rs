@@ -44,6 +44,10 @@ pub(in crate::raft_sim) fn read(advice: &str) -> Result<Vec<Instruction>, Violat
     let mut instructions = instructions.filter(|all| !all.is_empty()).ok_or_else(unknown)?;
     // That is an exception to the sentence before it.
     instructions.sort_by_key(|instruction| *instruction != Instruction::CorrectIfBuildServes);
+    // So is this one.
+    if let [.., repair @ Instruction::Repair { .. }, if_lost @ Instruction::RepairIfLost(_)] = &mut instructions[..] {
+        std::mem::swap(repair, if_lost);
+    }
     Ok(instructions)
 }
 
@@ -59,7 +63,7 @@ fn instructs(clause: &str) -> bool {
 fn parse(clause: &str, advice: &str) -> Option<Instruction> {
     let begins = |words| clause.starts_with(words);
     if begins("If that node is lost, choose another one with raftctl repair --from ID --force") {
-        source_of_repair(advice).map(Instruction::RepairIfLost)
+        source_of_repair(advice).or_else(|| node_after(advice, "raftctl repair --from ")).map(Instruction::RepairIfLost)
     } else if begins("If they are right, take its state: raftctl repair --from ID --force") {
         node_after(advice, "Node ").map(Instruction::RepairIfRight)
     } else if begins("If another member or shard serves with this build") {

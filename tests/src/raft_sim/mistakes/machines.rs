@@ -53,6 +53,11 @@ impl Machines {
         self.joining.is_empty() && self.leaving.is_none()
     }
 
+    /// Returns whether a server has a new disk, which has yet to become a voter.
+    pub(in crate::raft_sim) fn is_joining(&self, node: NodeId) -> bool {
+        self.joining.contains_key(&node)
+    }
+
     /// Returns a server that can replace `old`, which leaves once that one has [joined](Self::join).
     pub(in crate::raft_sim) fn take_spare_for(&mut self, old: NodeId) -> Option<NodeId> {
         if !self.are_settled() {

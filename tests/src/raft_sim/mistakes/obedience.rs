@@ -69,7 +69,9 @@ impl Operator<'_> {
                 self.repair_as_advised(till, source, is_forced)?
             }
             Instruction::Repair { source: None, is_forced } => self.look_and_repair(till, is_forced)?,
-            Instruction::RepairIfLost(source) if nodes.contains(&source) => return Ok(Next::GoOn),
+            Instruction::RepairIfLost(source) if nodes.contains(&source) && !self.machines.is_joining(source) => {
+                return Ok(Next::GoOn);
+            }
             Instruction::RepairIfLost(_) => self.look_and_repair(till, true)?,
             Instruction::RepairIfRight(source) if !nodes.contains(&source) => return Ok(Next::GoOn),
             Instruction::RepairIfRight(source) if observe(|seen| seen.contradicts(source, till)) => {

@@ -152,14 +152,15 @@ impl GuardSetup {
         self.digests.is_some() && self.build.is_some() && self.is_in_memory
     }
 
-    /// Gives the node the origin of the recorded state, as this build sees it. Without a record, the leaders count as this build.
+    /// Gives the node the origin of the recorded state, as this build sees it.
     fn share_origin(&self, record: &record::StateRecord) {
         let Some((digests, own)) = self.digests.as_ref().zip(self.build) else { return };
-        let has_other_build = record.build != own && record.build != Build::default();
-        let origin = if has_other_build {
-            record.origin.for_another_build(record.build.executable(), own.executable())
-        } else {
+        let origin = if record.build == own {
             record.origin
+        } else if record.build == Build::default() {
+            origin::Origin::unrecorded()
+        } else {
+            record.origin.for_another_build(record.build.executable(), own.executable())
         };
         digests.change_origin(|shared| *shared = origin);
     }
@@ -226,6 +227,8 @@ pub(crate) struct StateGuard {
     follows_other_build: bool,
     /// Whether there is a record, and it names another build.
     has_new_build: bool,
+    /// Whether the member has started without a record, and has applied no command since.
+    lacks_record: bool,
     /// Whether the member has returned to the build that has answered all commands meanwhile.
     is_rolled_back: bool,
     /// The last entry that an earlier build may have applied to a database that is empty now.
@@ -247,6 +250,7 @@ impl StateGuard {
         let replay = replay::ReplayPhase::begin(&setup, &mut record, applied);
         let mut guard = Box::new(Self {
             follows_other_build,
+            lacks_record: setup.can_compare() && found.build == Build::default(),
             has_new_build,
             is_rolled_back,
             foreign_through: None,
@@ -274,6 +278,10 @@ impl StateGuard {
         // The record has the origin of the commands before its last state.
         if !self.replay.is_running() {
             self.change_origin(|origin| origin.on_command(position));
+            // After a crash before the first check, the next build could not know that another one has answered the commands.
+            if std::mem::take(&mut self.lacks_record) {
+                self.store_record_soon();
+            }
         }
         Ok(())
     }

@@ -38,6 +38,9 @@ pub(super) struct Origin {
     /// The last two terms whose leaders it has met in this run.
     #[serde(skip)]
     met: [Option<Term>; 2],
+    /// Whether the member has no record, and has met no leader yet.
+    #[serde(skip)]
+    knows_no_leader: bool,
 }
 
 impl Origin {
@@ -47,7 +50,12 @@ impl Origin {
 
     /// Returns what is worth storing.
     pub(super) fn for_record(self) -> Self {
-        Self { led: None, met: [None; 2], ..self }
+        Self { led: None, met: [None; 2], knows_no_leader: false, ..self }
+    }
+
+    /// Returns the origin of a member without a record. The first leader that it meets stands for all earlier ones.
+    pub(super) fn unrecorded() -> Self {
+        Self { knows_no_leader: true, ..Self::default() }
     }
 
     /// Returns whether a crash must not bring back `stored`. The other differences would cost a write for each check.
@@ -102,6 +110,10 @@ impl Origin {
     pub(super) fn on_leader(&mut self, term: Term, executable: Option<Executable>) {
         if self.met[0] != Some(term) {
             self.met = [Some(term), self.met[0]];
+        }
+        if std::mem::take(&mut self.knows_no_leader) {
+            self.leader = executable;
+            self.earlier_leader = executable;
         }
         if executable != self.leader {
             self.earlier_leader = self.leader;
