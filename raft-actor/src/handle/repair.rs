@@ -179,7 +179,8 @@ impl Repair {
     ) -> Result<Outcomes, RepairError> {
         let is_quick = matches!(step, RepairStep::Describe | RepairStep::Resume);
         let node = &self.admin.node;
-        let timeout = if is_quick { self.time_left.min(ANSWER_TIME_MAX) } else { self.time_left };
+        // A member that does not answer must leave time for the later steps.
+        let timeout = if is_quick { (self.time_left / 2).min(ANSWER_TIME_MAX) } else { self.time_left };
         let calls = Vec::from_iter(members.into_iter().map(|to| {
             let answer = node.ask(move |answer| DirectRequest::Repair(RepairCall { to, step, timeout, answer }));
             async move { (to, answer.await) }

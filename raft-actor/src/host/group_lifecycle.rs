@@ -243,7 +243,7 @@ impl HostActor {
         let divergence = guard.loss().or_else(|| guard.divergence());
         let unproven_after = guard.unproven_after(raft.applied());
         let unproven_before = guard.unproven_before();
-        let is_unchecked = guard.starts_unchecked();
+        let is_unchecked = guard.starts_unchecked() || guard.starts_unconfirmed();
         let has_unchecked_replay = guard.has_unchecked_replay();
         let inherited_through = guard.inherited_through(raft.applied());
         status.has_unchecked_replay = has_unchecked_replay;

@@ -34,7 +34,7 @@ pub(crate) struct ReplayAdvice {
 fn choose(peer: NodeId, is_earlier_build: bool, serves: bool, standing: Standing) -> WayOn {
     if is_earlier_build {
         WayOn::EarlierBuild
-    } else if serves && standing.is_confirmed() {
+    } else if serves && standing.is_settled() {
         WayOn::RepairFrom(peer)
     } else if serves || standing.has_answered {
         WayOn::LookAt(peer)
@@ -130,6 +130,8 @@ mod tests {
         assert_eq!(choose(PEER, true, true, confirmed), WayOn::EarlierBuild);
         assert_eq!(choose(PEER, false, true, confirmed), WayOn::RepairFrom(PEER));
         assert_eq!(choose(PEER, false, true, unconfirmed), WayOn::LookAt(PEER));
+        let secondhand = Standing { trust: Trust::Secondhand, has_answered: false };
+        assert_eq!(choose(PEER, false, true, secondhand), WayOn::LookAt(PEER));
         assert_eq!(choose(PEER, false, false, unconfirmed), WayOn::EarlierBuild);
         assert_eq!(choose(PEER, false, false, Standing { has_answered: true, ..unconfirmed }), WayOn::LookAt(PEER));
     }

@@ -250,6 +250,16 @@ async fn followers_with_a_wrong_snapshot_do_not_outvote_the_leader_after_a_rollb
 }
 
 #[actix_rt::test]
+async fn rollback_with_a_wrong_snapshot_is_checked_unasked() {
+    let mut site = Site::half_upgraded().await;
+    site.admin(1).check_state().await.expect("served");
+    site.admin(2).snapshot().await.expect("it is taken");
+    site.run(2, Build::Old).await;
+    site.await_refusal(2, CannotApplyCause::Diverged, "clients have seen another state").await;
+    assert_eq!(site.sum(1).await, 1_100);
+}
+
+#[actix_rt::test]
 async fn followers_that_were_upgraded_first_do_not_outvote_the_last_leader() {
     let mut site = Site::half_upgraded().await;
     site.run(1, Build::New).await;

@@ -58,6 +58,18 @@ fn outdated_advice_needs_force() {
     report(9_730_597, false);
 }
 
+/// In this run, a member that has missed a leader serves beside one that refuses its replay.
+#[test]
+fn secondhand_state_is_not_advised_as_the_earlier_one() {
+    report(9_730_323, false);
+}
+
+/// In this run, the only right member loses its disk, and so does not answer the repair from another one.
+#[test]
+fn silent_member_leaves_a_forced_repair_its_time() {
+    report(9_730_156, false);
+}
+
 /// In this run, the advice says to start all members, while a host with a new disk has none yet.
 #[test]
 fn operator_goes_on_without_the_member_of_a_new_disk() {

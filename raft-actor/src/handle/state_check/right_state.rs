@@ -56,7 +56,8 @@ pub(super) fn only_acknowledged(states: &[SharedState]) -> Option<&SharedState> 
     // A crash lets a member forget that it has answered. The refuted members then remember it.
     let has_refuted = states.iter().any(|other| other.standing.trust == Trust::Refuted);
     let has_rival = states.iter().any(|other| other != state && other.shares_build_with(state));
-    let has_answered = state.standing.has_answered || has_refuted;
+    // A check that confirms a state also ends its record of answers.
+    let has_answered = state.standing.has_answered || state.standing.trust == Trust::Confirmed || has_refuted;
     let is_served = state.standing.is_confirmed() && state.standing.trust != Trust::Recalled;
     (is_served && has_answered && has_rival).then_some(state)
 }
@@ -66,4 +67,21 @@ pub(super) fn is_majority_right(majority: &SharedState, states: &[SharedState]) 
     let has_answering_rival = states.iter().any(|other| other != majority && other.standing.has_answered);
     let has_confirmed_rival = states.iter().any(|other| other != majority && other.standing.is_confirmed());
     !has_answering_rival && (majority.standing.is_confirmed() || (majority.is_in_use() && !has_confirmed_rival))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn state(member: u64, trust: Trust) -> SharedState {
+        let standing = Standing { trust, has_answered: false };
+        SharedState { members: [NodeId::new(member)].into(), builds: [7].into(), standing }
+    }
+
+    #[test]
+    fn confirmed_state_beats_an_unconfirmed_one_but_a_secondhand_state_does_not() {
+        let states = [state(1, Trust::Confirmed), state(2, Trust::Unconfirmed)];
+        assert_eq!(only_acknowledged(&states), Some(&states[0]));
+        assert_eq!(only_acknowledged(&[state(1, Trust::Secondhand), state(2, Trust::Unconfirmed)]), None);
+    }
 }

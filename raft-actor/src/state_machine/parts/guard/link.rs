@@ -23,6 +23,8 @@ pub(crate) struct GuardLink {
     next_comparison: Option<LogIndex>,
     /// Whether the state has changed since the last check.
     is_unchecked: bool,
+    /// Whether the member has started with an unconfirmed state, and has met no check since.
+    awaits_first_check: bool,
     /// Whether the guard has asked for a snapshot since the last report.
     ends_replay: bool,
 }
@@ -39,6 +41,7 @@ impl GuardLink {
             admitted_term: None,
             next_comparison: guard.next_comparison(),
             is_unchecked: guard.starts_unchecked(),
+            awaits_first_check: guard.starts_unconfirmed(),
             ends_replay: guard.take_wish_for_snapshot(),
             guard,
         }
@@ -93,7 +96,7 @@ impl GuardLink {
 
     #[inline]
     pub(crate) fn is_unchecked(&self) -> bool {
-        self.is_unchecked
+        self.is_unchecked || self.awaits_first_check
     }
 
     #[inline]
@@ -140,6 +143,7 @@ impl GuardLink {
         let is_new = self.with(|guard| guard.begin_check(machine))?;
         if is_new {
             self.is_unchecked = false;
+            self.awaits_first_check = false;
         }
         Ok(())
     }

@@ -312,6 +312,11 @@ impl StateGuard {
         !self.setup.is_in_memory && self.judged_through > LogIndex::ZERO
     }
 
+    /// Returns whether the last run has left a state that no check has confirmed. A rollback may have made such a check possible.
+    pub(crate) fn starts_unconfirmed(&self) -> bool {
+        !self.record.origin.standing().is_confirmed()
+    }
+
     /// The others take this member's state at this entry. Its recorded states stay, because they guard the replay until it has a snapshot.
     pub(crate) fn on_state_chosen(&mut self, index: LogIndex) {
         self.forget_checks(index);

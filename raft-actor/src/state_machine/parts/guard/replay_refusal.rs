@@ -171,7 +171,7 @@ impl StateGuard {
             None => format!("the replay of {} gives another state than this node had before", replay.wrong_entries()),
         };
         let problem = problem
-            .map(|problem| format!(" The state of the last stop cannot be loaded: {problem}."))
+            .map(|problem| format!(" The state of the last stop cannot be loaded: {problem}. Unless that file is damaged, correct this build before you upgrade again."))
             .unwrap_or_default();
         RefusedReplay {
             index: machine.covered().position.index,
