@@ -254,6 +254,7 @@ fn may_begin(
                 .to_owned(),
         ),
     };
+    let has_outvoted = described.values().any(|its| its.is_outvoted);
     let is_unknown =
         |(id, its): &(&NodeId, &MemberForRepair)| !its.awaits_repair && check.not_compared.contains_key(id);
     match (check.preferred().first(), described.iter().find(is_unknown)) {
@@ -267,8 +268,8 @@ fn may_begin(
         (None, Some((member, _))) => needs_force(format!(
             "it is unknown which state has a majority, because node {member} gives no digest or runs another build"
         )),
-        (None, None) => match member_with_commoner_state(&check, source) {
-            // The source may have gone wrong since the check whose advice names it.
+        (None, None) => match member_with_commoner_state(&check, source).filter(|_| has_outvoted) {
+            // An outvoted member still shows the advice of an earlier check, whose source may have gone wrong since.
             Some(member) => needs_force(format!(
                 "more members have the state of node {member} than that of node {source}, which would replace it"
             )),

@@ -86,11 +86,19 @@ fn renamed_field_loses_no_values_in_silence() {
     assert!(seen.mistake_field_was_lost > 0);
 }
 
-/// These seeds once found faults in repairs, purges or replays. They give other runs now, so they need not meet those faults.
 #[test]
-fn further_seeds_hold() {
-    [89, 1584, 71107, 71123, 71240, 72257, 72461, 9_200_337].into_iter().for_each(|seed| drop(report(seed, false)));
-    [73162, 9_500_481].into_iter().for_each(|seed| drop(report(seed, true)));
+fn operator_accepts_a_replay_of_the_same_build() {
+    assert!(report(9_730_000, false).situations.replay_of_same_build_accepted > 0);
+}
+
+#[test]
+fn outvoted_source_finishes_its_repair() {
+    assert!(report(9_730_501, false).situations.repair_source_was_outvoted_and_behind > 0);
+}
+
+#[test]
+fn marks_after_a_snapshot_name_their_build() {
+    assert!(report(9_730_145, false).situations.build_changed_back_after_snapshot > 0);
 }
 
 #[test]

@@ -194,7 +194,7 @@ impl Operator<'_> {
             outcome = repair(true)?;
         } else if majority.is_empty()
             && let Some(Err(RepairError::NeedsForce { reason, .. })) = &outcome
-            && (!has_one_build || reason.contains("a check has found"))
+            && (!has_one_build || reason.contains("a check has found") || reason.contains("more members have"))
         {
             // A check prefers the state that clients have seen, or a majority had outvoted the source before its own members differed.
             outcome = repair(true)?;
