@@ -341,6 +341,7 @@ mod tests {
     }
 
     const CONFIRMED: Standing = Standing { trust: Trust::Confirmed, has_answered: false };
+    const SECONDHAND: Standing = Standing { trust: Trust::Secondhand, has_answered: false };
     const UNCONFIRMED: Standing = Standing { trust: Trust::Unconfirmed, has_answered: false };
 
     const fn answered(standing: Standing) -> Standing {
@@ -368,14 +369,17 @@ mod tests {
 
     #[test]
     fn member_that_has_answered_the_writes_wins_against_a_majority_with_another_rule() {
-        let (advice, stopped) = judge_apart(answered(CONFIRMED), UNCONFIRMED);
-        assert_eq!(stopped, [2, 3]);
-        assert!(advice.contains("raftctl repair --from 1;"), "{advice}");
+        // A check that has agreed has ended the member's record of its answers.
+        for first in [answered(CONFIRMED), CONFIRMED] {
+            let (advice, stopped) = judge_apart(first, UNCONFIRMED);
+            assert_eq!(stopped, [2, 3]);
+            assert!(advice.contains("raftctl repair --from 1;"), "{advice}");
+        }
     }
 
     #[test]
     fn unconfirmed_majority_stops_no_member_that_clients_may_have_seen() {
-        for first in [CONFIRMED, answered(UNCONFIRMED)] {
+        for first in [SECONDHAND, answered(UNCONFIRMED)] {
             let (advice, stopped) = judge_apart(first, UNCONFIRMED);
             assert_eq!(stopped, [0; 0]);
             assert!(advice.contains("cannot know"), "{advice}");

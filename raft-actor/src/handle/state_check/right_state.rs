@@ -68,20 +68,3 @@ pub(super) fn is_majority_right(majority: &SharedState, states: &[SharedState]) 
     let has_confirmed_rival = states.iter().any(|other| other != majority && other.standing.is_confirmed());
     !has_answering_rival && (majority.standing.is_confirmed() || (majority.is_in_use() && !has_confirmed_rival))
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn state(member: u64, trust: Trust) -> SharedState {
-        let standing = Standing { trust, has_answered: false };
-        SharedState { members: [NodeId::new(member)].into(), builds: [7].into(), standing }
-    }
-
-    #[test]
-    fn confirmed_state_beats_an_unconfirmed_one_but_a_secondhand_state_does_not() {
-        let states = [state(1, Trust::Confirmed), state(2, Trust::Unconfirmed)];
-        assert_eq!(only_acknowledged(&states), Some(&states[0]));
-        assert_eq!(only_acknowledged(&[state(1, Trust::Secondhand), state(2, Trust::Unconfirmed)]), None);
-    }
-}
