@@ -5,8 +5,9 @@ use std::time::Duration;
 use super::Raft;
 use crate::role::RoleState;
 use crate::{
-    DamageId, DesiredMembership, IgnoredCounts, Log, LogIndex, LogPosition, LostEntriesReport, MembershipChangeState,
-    Message, NodeId, PeerStatus, Settings, Status, Time, VoteRefusal, membership, prefetch, vote_refusal,
+    AppendOutcome, DamageId, DesiredMembership, IgnoredCounts, Log, LogIndex, LogPosition, LostEntriesReport,
+    MembershipChangeState, Message, NodeId, PeerStatus, Role, Settings, Status, Time, VoteRefusal, membership,
+    prefetch, vote_refusal,
 };
 
 impl Raft {
@@ -208,6 +209,14 @@ impl Raft {
     /// [`LocalChange::CannotApply`](crate::LocalChange::CannotApply). A member that cannot apply does not lead.
     pub fn can_apply(&self) -> bool {
         self.common.can_apply
+    }
+
+    /// Returns whether this member leads, and the message tells it that a follower has at most the group's first entry. A driver may
+    /// compact the log before it sends anything to such a follower.
+    pub fn is_request_for_whole_log(&self, message: &Message) -> bool {
+        let Message::AppendEntriesReply(reply) = message else { return false };
+        let AppendOutcome::Conflict { hint, .. } = reply.outcome else { return false };
+        hint.index <= LogIndex::new(1) && reply.term == self.term() && self.role() == Role::Leader
     }
 
     /// Returns whether this member stopped itself with [`Effect::Halt`](crate::Effect::Halt).

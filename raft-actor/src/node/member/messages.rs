@@ -13,7 +13,7 @@ use crate::node::membership::{changes, introductions, leadership, removal, succe
 use crate::node::messages::{MemberMessage, SendReply};
 use crate::node::requests::incoming::{self, AcceptedClientRequest};
 use crate::node::requests::leader_request::LeaderRequest;
-use crate::node::snapshots::{SnapshotDamaged, new_members};
+use crate::node::snapshots::SnapshotDamaged;
 use crate::node::{
     ForwardNotSent, HostSilent, PeerExited, PeerMessageReceived, PeerMoved, RemoteClientRequest, StopMember, Turn,
     commit_notices,
@@ -258,7 +258,7 @@ impl Member {
             }
         }
         let cx = context!(self, turn);
-        if new_members::shows_empty_log(&message) {
+        if cx.raft.is_request_for_whole_log(&message) {
             self.parts.new_members().on_empty_log(cx, from);
         }
         self.log_time.count_time_if_quiescent(cx.raft, cx.now);

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use litemap::LiteMap;
-use raft_actor_core::{AppendOutcome, DirectoryId, Input, LogIndex, Message, NodeId, SendEntriesOrder, Time};
+use raft_actor_core::{DirectoryId, Input, LogIndex, NodeId, SendEntriesOrder, Time};
 
 use crate::executable::PeerExecutables;
 use crate::node::context::{Order, PartContext};
@@ -33,13 +33,6 @@ pub(crate) struct NewMembers {
 #[inline]
 pub(in crate::node) fn begins_the_log(order: &SendEntriesOrder) -> bool {
     order.prev.index <= LogIndex::new(1)
-}
-
-/// Returns whether the sender of this message has at most the group's first entry.
-#[inline]
-pub(in crate::node) fn shows_empty_log(message: &Message) -> bool {
-    let Message::AppendEntriesReply(reply) = message else { return false };
-    matches!(reply.outcome, AppendOutcome::Conflict { hint, .. } if hint.index <= LogIndex::new(1))
 }
 
 /// Returns whether this leader's log may have a command. It knows that only when it has applied its no-op. Until then, any entry between
