@@ -146,7 +146,8 @@ async fn busy_entity_that_panics_costs_one_new_fork() -> Outcome {
 #[actix_rt::test]
 async fn large_busy_entity_that_keeps_panicking_clones_no_other_entity() -> Outcome {
     let bank = Bank::start().await?;
-    let (neighbour, busy) = ("large 4", "large 5");
+    let neighbour = "large 4";
+    let busy = "large 5";
     bank.deposit_all(&[(neighbour, 0), (busy, 0)]).await;
     assert_eq!(bank.deposit_all(&[(busy, TOO_MUCH)]).await, [None]);
     for round in 1..=20 {
