@@ -48,8 +48,8 @@ pub(super) fn states_of(digests: &BTreeMap<NodeId, MemberDigest>) -> Vec<SharedS
     states.into_values().collect()
 }
 
-/// Returns the state that is right whatever most voters have. It alone has answered writes, and each other state comes from commands that
-/// were applied by another build than the one that has answered them.
+/// Returns the state that is right whatever most voters have. It alone has answered writes or is confirmed, and each other state comes from
+/// commands that were applied by another build than the one that has answered them.
 pub(super) fn only_acknowledged(states: &[SharedState]) -> Option<&SharedState> {
     let mut in_use = states.iter().filter(|state| state.is_in_use());
     let state = in_use.next().filter(|_| in_use.next().is_none())?;

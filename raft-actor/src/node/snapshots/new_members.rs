@@ -77,7 +77,8 @@ impl NewMembers {
         self.empty.remove(&peer);
     }
 
-    /// Returns whether this leader may send its snapshot or its log to `peer`, which has no commands. If not, it compacts its log, and the core soon tries again.
+    /// Returns whether this leader may send its snapshot or its log to `peer`, which has no commands. If not, it compacts its log, and the
+    /// core soon tries again.
     /// `has_unapplied_noop`: whether the leader has yet to apply the entries of its predecessors.
     pub(in crate::node) fn may_catch_up(
         &mut self,
