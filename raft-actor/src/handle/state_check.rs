@@ -387,11 +387,25 @@ mod tests {
     }
 
     #[test]
-    fn advice_leaves_the_choice_to_the_operator_if_the_outvoted_member_has_answered() {
-        for others in [CONFIRMED, answered(UNCONFIRMED)] {
-            let (advice, stopped) = judge_apart(answered(CONFIRMED), others);
-            assert_eq!(stopped, [1]);
-            assert!(advice.contains("cannot know") && advice.contains("#which-state-is-right"), "{advice}");
+    fn answers_of_an_unconfirmed_majority_stop_no_member_that_clients_may_have_seen() {
+        for first in [CONFIRMED, answered(CONFIRMED), SECONDHAND, answered(UNCONFIRMED)] {
+            let (advice, stopped) = judge_apart(first, answered(UNCONFIRMED));
+            assert_eq!(stopped, [0; 0]);
+            assert!(advice.contains("cannot know"), "{advice}");
         }
+    }
+
+    #[test]
+    fn unconfirmed_majority_stops_a_member_that_no_client_has_seen() {
+        let (advice, stopped) = judge_apart(UNCONFIRMED, answered(UNCONFIRMED));
+        assert_eq!(stopped, [1]);
+        assert!(advice.contains("the state of the majority: raftctl repair --from 2;"), "{advice}");
+    }
+
+    #[test]
+    fn advice_leaves_the_choice_to_the_operator_if_the_outvoted_member_has_answered() {
+        let (advice, stopped) = judge_apart(answered(CONFIRMED), CONFIRMED);
+        assert_eq!(stopped, [1]);
+        assert!(advice.contains("cannot know") && advice.contains("#which-state-is-right"), "{advice}");
     }
 }

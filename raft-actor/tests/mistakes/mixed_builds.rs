@@ -1,6 +1,7 @@
 //! Two builds with different rules run in one cluster, and neither a guard nor its advice gives up what clients were told.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use raft_actor::handle::{CannotApplyCause, RepairOptions};
 use raft_actor::transport::LocalNetwork;
@@ -12,6 +13,7 @@ use raft_test_support::wait::eventually_async;
 use serde::{Deserialize, Serialize};
 
 use crate::support::{Data, PATIENCE, Till};
+use crate::warnings::Warnings;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Build {
@@ -281,6 +283,7 @@ async fn check_says_that_it_cannot_know_if_both_builds_have_answered() {
     let advice = async || site.admin(2).check_state().await.ok()?.advice;
     let advice = eventually_async("the members differ", advice).await;
     assert!(advice.contains("cannot know which state is right"), "{advice}");
+    assert_eq!(site.sums([1, 2, 3]).await, [1_200, 1_145, 1_145]);
 }
 
 #[actix_rt::test]
@@ -325,6 +328,57 @@ async fn new_member_with_the_same_build_causes_no_snapshot() {
     assert_eq!(site.read(4).await, (100, true));
     site.run(1, Build::Old).await;
     assert_eq!(site.read(1).await, (100, true));
+}
+
+static CAN_SAVE: AtomicBool = AtomicBool::new(true);
+
+/// A sum that cannot be saved unless [`CAN_SAVE`] is set.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Fragile {
+    #[serde(serialize_with = "serialize_if_possible")]
+    sum: u64,
+}
+
+fn serialize_if_possible<S: serde::Serializer>(sum: &u64, serializer: S) -> Result<S::Ok, S::Error> {
+    if CAN_SAVE.load(Ordering::SeqCst) { sum.serialize(serializer) } else { Err(serde::ser::Error::custom("not now")) }
+}
+
+impl StateMachine for Fragile {
+    type Command = u64;
+    type Response = ();
+    type Query = ();
+    type Answer = u64;
+
+    fn apply(&mut self, _: &mut ApplyContext<'_>, cents: u64) {
+        self.sum += cents;
+    }
+
+    fn query(&self, (): ()) -> u64 {
+        self.sum
+    }
+}
+
+#[actix_rt::test]
+async fn leader_warns_while_a_new_member_waits_for_a_snapshot_that_fails() {
+    let warnings = Warnings::default();
+    let _collecting = tracing::subscriber::set_default(warnings.clone());
+    let data = Data::new();
+    let network = LocalNetwork::default();
+    let host = |id| RaftHost::builder().node(id).data_dir(data.of_node(id)).transport(network.transport(id)).strict();
+    let leader = host(1).executable(1).peers([(1, "local:1")]).start(Fragile::default()).await.expect("starts");
+    let leader = leader.with_timeout(PATIENCE);
+    leader.apply_once(100).await.expect("served");
+
+    CAN_SAVE.store(false, Ordering::SeqCst);
+    let newcomer = host(2).executable(2).peers([(1, "local:1")]).join();
+    let newcomer = newcomer.start(Fragile::default()).await.expect("starts");
+    let wanted = DesiredMembership::of_voters([1]).learners([2]).address(2, "local:2");
+    leader.admin().change_membership(wanted).await.expect("served");
+    let has_warned = || warnings.0.lock().unwrap().iter().any(|line| line.contains("node 2 is new, and still waits"));
+    eventually_async("the leader warns", async || has_warned().then_some(())).await;
+
+    CAN_SAVE.store(true, Ordering::SeqCst);
+    assert_eq!(eventually_async("the new member serves", async || newcomer.read(()).await.ok()).await, 100);
 }
 
 /// A build with a changed rule and a new version of the commands.

@@ -52,6 +52,18 @@ fn new_members_do_not_confirm_each_other() {
     report(9_730_557, false);
 }
 
+/// In this run, a leader answers writes, and then follows a leader with another rule. It forms a majority with another such follower.
+#[test]
+fn earlier_answers_of_a_wrong_majority_stop_no_right_member() {
+    report(9_740_533, false);
+}
+
+/// In this run, a majority with a changed rule leads, and the only other member keeps serving.
+#[test]
+fn difference_that_stops_no_member_is_repaired() {
+    report(9_750_057, false);
+}
+
 /// In this run, the member that an advice names goes wrong too, before the operator repairs from it.
 #[test]
 fn outdated_advice_needs_force() {

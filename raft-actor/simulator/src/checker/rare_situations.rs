@@ -290,8 +290,6 @@ situations! {
     mistake_field_was_found,
     /// The operator gave up the values of a renamed field.
     mistake_loss_accepted,
-    /// A member waited for the source of a repair, which had no snapshot for it yet, and waited for a later repair.
-    repair_source_awaited_next_repair,
     /// A member waited for the source of a repair, which was outvoted, and did not know that the repair was committed.
     repair_source_was_outvoted_and_behind,
     /// A strict member refused a replay of its own executable, and the operator accepted the new results.

@@ -1,7 +1,9 @@
 //! Decides which of the states in a check is the right one. These functions are pure.
 //!
-//! Members that apply a command by another rule than its leader agree with each other, however many they are. So a majority decides only
-//! if its state is confirmed, or if clients have seen it too. `state_machine/parts/guard/origin.rs` says how a member knows that.
+//! Members that apply a command by another rule than its leader agree with each other, however many they are. So a majority stops
+//! another member only if its own state is confirmed, or if no client can have seen the other one. That it has answered writes is not
+//! enough: it may have done so before it went wrong, or in the second before the check.
+//! `state_machine/parts/guard/origin.rs` says how a member knows its standing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,7 +27,7 @@ impl SharedState {
 
     /// Returns whether this state, which most voters have, may stop a member with the `other` one.
     pub(super) fn may_outvote(&self, other: &Self) -> bool {
-        self.standing.is_confirmed() || self.standing.has_answered || !other.is_in_use()
+        self.standing.is_confirmed() || !other.is_in_use()
     }
 
     /// Returns whether clients have seen this state, or it is one that they may have seen.

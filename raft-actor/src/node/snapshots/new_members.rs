@@ -7,6 +7,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use litemap::LiteMap;
 use raft_actor_core::{DirectoryId, Input, LogIndex, NodeId, SendEntriesOrder, Time};
@@ -16,6 +17,9 @@ use crate::node::context::{Order, PartContext};
 use crate::node::parts::{Part, RoleChange};
 use crate::node::time::log_time::LogTime;
 use crate::node::{MemberSetup, MembersChanged};
+
+/// The leader warns at this interval while new members wait for its snapshot.
+const WARN_EVERY: Duration = Duration::from_secs(10);
 
 pub(crate) struct NewMembers {
     executables: Arc<PeerExecutables>,
@@ -27,6 +31,8 @@ pub(crate) struct NewMembers {
     /// The members that have no commands, and have not been sent any since they showed that.
     empty: BTreeSet<NodeId>,
     elected_at: Time,
+    /// When each member that waits for the snapshot began to wait, or was last named in a warning.
+    waiting_since: LiteMap<NodeId, Time>,
 }
 
 /// Returns whether the order takes its peer to have at most the group's first entry, which is no command.
@@ -75,6 +81,20 @@ impl NewMembers {
 
     pub(in crate::node) fn on_catch_up_begun(&mut self, peer: NodeId) {
         self.empty.remove(&peer);
+        self.waiting_since.remove(&peer);
+    }
+
+    fn warn_of_long_wait(&mut self, cx: &PartContext<'_>, peer: NodeId) {
+        let Some(since) = self.waiting_since.get(&peer).copied() else {
+            self.waiting_since.insert(peer, cx.now);
+            return;
+        };
+        if cx.now.since(since) >= WARN_EVERY {
+            self.waiting_since.insert(peer, cx.now);
+            tracing::warn!(node = %cx.node(), group = %cx.group(),
+                "node {peer} is new, and still waits for a snapshot of this leader. A large state takes its time. If this log says that \
+                 no snapshot could be taken, correct the cause that it names");
+        }
     }
 
     /// Returns whether this leader may send its snapshot or its log to `peer`, which has no commands. If not, it compacts its log, and the
@@ -101,6 +121,7 @@ impl NewMembers {
         if cx.raft.log().base().index >= through {
             return true;
         }
+        self.warn_of_long_wait(cx, peer);
         if cx.raft.applied() >= through {
             cx.order(Order::CompactThrough(through));
         }
@@ -121,6 +142,7 @@ impl Part for NewMembers {
             joined_at: LiteMap::new(),
             empty: BTreeSet::new(),
             elected_at: Time::ZERO,
+            waiting_since: LiteMap::new(),
         }
     }
 
@@ -128,10 +150,12 @@ impl Part for NewMembers {
         self.elected_at = change.now;
         self.joined_at = LiteMap::new();
         self.empty.clear();
+        self.waiting_since = LiteMap::new();
     }
 
     fn on_members_change(&mut self, change: &MembersChanged) {
         self.joined_at.retain(|peer, _| !change.left.contains(peer));
         self.empty.retain(|peer| !change.left.contains(peer));
+        self.waiting_since.retain(|peer, _| !change.left.contains(peer));
     }
 }

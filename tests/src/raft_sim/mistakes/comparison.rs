@@ -133,15 +133,16 @@ impl Operator<'_> {
         let leads = |node: &NodeId| self.status(*node, till).is_some_and(|status| status.role == Role::Leader);
         let counts = self.plan.mistake == Mistake::Flaw || majority.iter().any(leads);
         let majority = if counts { majority } else { Vec::new() };
-        let outvoted = if self.plan.is_strict && !majority.is_empty() { others } else { Vec::new() };
+        let must_stop =
+            self.plan.is_strict && !majority.is_empty() && !self.leaves_choice_to_operator(till, &others)?;
+        let outvoted = if must_stop { others } else { Vec::new() };
         observe(|seen| seen.counts.mistake_left_no_majority += u64::from(majority.is_empty()));
         self.wait_for("divergence_is_noticed", |operator| {
             states.keys().all(|node| {
                 let Some(status) = operator.status(*node, till) else { return false };
                 let cause = status.cannot_apply.as_ref().map(|entry| entry.cause);
-                let is_out = cause == Some(CannotApplyCause::Diverged) && status.role != Role::Leader;
                 !status.diverged.is_empty()
-                    && (is_out || !outvoted.contains(node))
+                    && (operator.is_out(*node, till) || !outvoted.contains(node))
                     && (cause.is_none() || !majority.contains(node))
             })
         })?;
@@ -160,6 +161,31 @@ impl Operator<'_> {
             }
         }
         Ok(majority)
+    }
+
+    fn is_out(&self, node: NodeId, till: u64) -> bool {
+        let leads = self.status(node, till).is_some_and(|status| status.role == Role::Leader);
+        self.cause(node, till) == Some(CannotApplyCause::Diverged) && !leads
+    }
+
+    /// Returns whether members of the `minority` still serve, and the library says that it cannot know which state is right.
+    ///
+    /// After a changed rule, the majority may have applied writes with another build than the one that has answered them. It then must not
+    /// stop a member whose state clients have seen (`keeper_is_not_outvoted`), so no check can demand that. The difference must still be
+    /// noticed, and a member must stop if the advice gives up its state. With one build, the minority must always stop.
+    fn leaves_choice_to_operator(&mut self, till: u64, minority: &[NodeId]) -> Result<bool, Violation> {
+        if self.plan.mistake == Mistake::Flaw {
+            return Ok(false);
+        }
+        let end = self.world.now() + AGREED_WITHIN;
+        while let Some(&serving) = minority.iter().find(|node| !self.is_out(**node, till)) {
+            if self.world.now() >= end {
+                let check = self.spawn(serving, async move |shop| shop.member(till)?.check_state().await.ok()?.advice);
+                return Ok(self.complete(check)?.is_some_and(|advice| advice.contains("cannot know")));
+            }
+            self.pause(TICK)?;
+        }
+        Ok(false)
     }
 
     /// Asks an outvoted member to serve, to give a backup, and to lead. The observer sees if it serves.

@@ -21,12 +21,9 @@ impl Operator<'_> {
         observe(|seen| seen.counts.mistake_field_was_lost += u64::from(has_lost_field));
         let Some((index, source)) = self.awaited_repair(node, till) else { return };
         let Some(its) = self.status(source, till) else { return };
-        let awaits_later = self.awaited_repair(source, till).is_some_and(|(later, _)| later > index);
         let is_outvoted = self.cause(source, till) == Some(CannotApplyCause::Diverged);
-        observe(|seen| {
-            seen.counts.repair_source_awaited_next_repair += u64::from(awaits_later && its.snapshot_index < index);
-            seen.counts.repair_source_was_outvoted_and_behind += u64::from(is_outvoted && its.commit_index < index);
-        });
+        let is_behind = its.commit_index < index;
+        observe(|seen| seen.counts.repair_source_was_outvoted_and_behind += u64::from(is_outvoted && is_behind));
     }
 
     /// Returns the entry and the source of the repair for which a member waits.
