@@ -268,19 +268,10 @@ fn may_begin(
         (None, Some((member, _))) => needs_force(format!(
             "it is unknown which state has a majority, because node {member} gives no digest or runs another build"
         )),
-        (None, None) => match member_with_commoner_state(&check, source).filter(|_| has_outvoted) {
-            // An outvoted member still shows the advice of an earlier check, whose source may have gone wrong since.
-            Some(member) => needs_force(format!(
-                "more members have the state of node {member} than that of node {source}, which would replace it"
-            )),
-            None => Ok(()),
-        },
+        // An outvoted member still shows the advice of an earlier check, whose source may have gone wrong since.
+        (None, None) if has_outvoted => needs_force(format!(
+            "no state has a majority any more, so an earlier advice may be outdated; look whether node {source} has the right state"
+        )),
+        (None, None) => Ok(()),
     }
-}
-
-/// Returns a member whose digest more members have than that of `source`.
-fn member_with_commoner_state(check: &StateCheck, source: NodeId) -> Option<NodeId> {
-    let count = |digest: &String| check.digests.values().filter(|other| *other == digest).count();
-    let of_source = count(check.digests.get(&source)?);
-    check.digests.iter().find(|(_, digest)| count(digest) > of_source).map(|(member, _)| *member)
 }

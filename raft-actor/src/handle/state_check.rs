@@ -340,9 +340,9 @@ mod tests {
         assert_eq!(judge(&[(1, 7), (2, 8), (2, 9)]), (vec![2, 3], vec![1]));
     }
 
-    const CONFIRMED: Standing = Standing { trust: Trust::Confirmed, has_answered: false };
-    const SECONDHAND: Standing = Standing { trust: Trust::Secondhand, has_answered: false };
-    const UNCONFIRMED: Standing = Standing { trust: Trust::Unconfirmed, has_answered: false };
+    const CONFIRMED: Standing = Standing::of(Trust::Confirmed);
+    const SECONDHAND: Standing = Standing::of(Trust::Secondhand);
+    const UNCONFIRMED: Standing = Standing::of(Trust::Unconfirmed);
 
     const fn answered(standing: Standing) -> Standing {
         Standing { has_answered: true, ..standing }
@@ -393,6 +393,14 @@ mod tests {
             assert_eq!(stopped, [0; 0]);
             assert!(advice.contains("cannot know"), "{advice}");
         }
+    }
+
+    #[test]
+    fn secondhand_majority_wins_unless_the_other_member_has_answered_with_another_build() {
+        assert_eq!(judge_apart(answered(CONFIRMED), SECONDHAND).1, [1]);
+        let rolled_back = Standing { has_answered_with_other_build: true, ..answered(CONFIRMED) };
+        assert_eq!(judge_apart(rolled_back, SECONDHAND).1, [2, 3]);
+        assert_eq!(judge_apart(rolled_back, answered(SECONDHAND)).1, [0; 0]);
     }
 
     #[test]

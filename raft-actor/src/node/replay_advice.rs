@@ -126,11 +126,11 @@ mod tests {
     #[test]
     fn earlier_build_is_advised_only_if_no_other_build_has_answered() {
         let confirmed = Standing::default();
-        let unconfirmed = Standing { trust: Trust::Unconfirmed, has_answered: false };
+        let unconfirmed = Standing::of(Trust::Unconfirmed);
         assert_eq!(choose(PEER, true, true, confirmed), WayOn::EarlierBuild);
         assert_eq!(choose(PEER, false, true, confirmed), WayOn::RepairFrom(PEER));
         assert_eq!(choose(PEER, false, true, unconfirmed), WayOn::LookAt(PEER));
-        let secondhand = Standing { trust: Trust::Secondhand, has_answered: false };
+        let secondhand = Standing::of(Trust::Secondhand);
         assert_eq!(choose(PEER, false, true, secondhand), WayOn::LookAt(PEER));
         assert_eq!(choose(PEER, false, false, unconfirmed), WayOn::EarlierBuild);
         assert_eq!(choose(PEER, false, false, Standing { has_answered: true, ..unconfirmed }), WayOn::LookAt(PEER));

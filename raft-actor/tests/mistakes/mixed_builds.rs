@@ -301,6 +301,27 @@ async fn member_that_refuses_its_replay_advises_a_repair_while_another_one_serve
 }
 
 #[actix_rt::test]
+async fn members_that_have_refused_their_replay_do_not_outvote_their_leader_after_a_rollback() {
+    let mut site = Site::founded().await;
+    site.run(3, Build::New).await;
+    assert_eq!(site.sum(3).await, 100);
+    let mut site = site.crash(Build::New).await;
+    for id in [1, 2] {
+        site.await_refusal(id, CannotApplyCause::ReplayDiffers, "raftctl repair --from 3 --force").await;
+    }
+    assert_eq!(site.pay(3, 1).await, 195);
+    for id in [3, 2, 1] {
+        site.run(id, Build::Old).await;
+    }
+    let names_leader = async || site.admin(3).check_state().await.ok().filter(|check| check.diverged.len() == 2);
+    eventually_async("the check prefers node 3", names_leader).await;
+    for id in [1, 2] {
+        site.await_refusal(id, CannotApplyCause::Diverged, "clients have seen another state").await;
+    }
+    assert_eq!(site.sum(3).await, 195);
+}
+
+#[actix_rt::test]
 async fn new_member_with_another_build_gets_a_snapshot() {
     let mut site = Site::founded().await;
     site.admin(1).snapshot().await.expect("it is taken");

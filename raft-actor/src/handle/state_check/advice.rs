@@ -10,7 +10,7 @@ use crate::envelope::Trust;
 const PAGE: &str = "docs/operate/RECOVERY.md#a-diverged-member";
 const HOW_TO_LOOK: &str = "Compare the members' answers with what clients were told, as docs/operate/RECOVERY.md#which-state-is-right describes";
 const CHANGED_RULE: &str = "Some members have applied writes with another build than the leader that has answered them, so probably \
-    a rule was changed without a new version. Run one build on all members";
+    a rule was changed without a new version. Otherwise apply is not deterministic. Run one build on all members";
 const NOT_DETERMINISTIC: &str = "Probably apply is not deterministic: it reads a clock, a random number, a file or a setting, or \
     depends on the order of a HashMap or HashSet. Or it was changed without a new version, or another program has changed the data. \
     Correct that";

@@ -133,9 +133,10 @@ impl Operator<'_> {
         let leads = |node: &NodeId| self.status(*node, till).is_some_and(|status| status.role == Role::Leader);
         let counts = self.plan.mistake == Mistake::Flaw || majority.iter().any(leads);
         let majority = if counts { majority } else { Vec::new() };
-        let must_stop =
-            self.plan.is_strict && !majority.is_empty() && !self.leaves_choice_to_operator(till, &others)?;
-        let outvoted = if must_stop { others } else { Vec::new() };
+        let mut outvoted = if self.plan.is_strict && !majority.is_empty() { others } else { Vec::new() };
+        if self.leaves_choice_to_operator(till, &outvoted)? {
+            outvoted.retain(|node| self.is_out(*node, till));
+        }
         observe(|seen| seen.counts.mistake_left_no_majority += u64::from(majority.is_empty()));
         self.wait_for("divergence_is_noticed", |operator| {
             states.keys().all(|node| {
@@ -170,9 +171,10 @@ impl Operator<'_> {
 
     /// Returns whether members of the `minority` still serve, and the library says that it cannot know which state is right.
     ///
-    /// After a changed rule, the majority may have applied writes with another build than the one that has answered them. It then must not
-    /// stop a member whose state clients have seen (`keeper_is_not_outvoted`), so no check can demand that. The difference must still be
-    /// noticed, and a member must stop if the advice gives up its state. With one build, the minority must always stop.
+    /// After a changed rule, the majority may have applied writes with another build than the one that has answered them. Its members then
+    /// report the same standings, whether or not the minority is a keeper. A keeper must not be outvoted, so this check cannot demand that
+    /// the minority stops. The difference must still be noticed, and a member must stop if the advice gives up its state. With one build,
+    /// the minority must always stop. The mutation `mistakes_majority_stops_no_member` shows that.
     fn leaves_choice_to_operator(&mut self, till: u64, minority: &[NodeId]) -> Result<bool, Violation> {
         if self.plan.mistake == Mistake::Flaw {
             return Ok(false);
@@ -220,7 +222,7 @@ impl Operator<'_> {
             outcome = repair(true)?;
         } else if majority.is_empty()
             && let Some(Err(RepairError::NeedsForce { reason, .. })) = &outcome
-            && (!has_one_build || reason.contains("a check has found") || reason.contains("more members have"))
+            && (!has_one_build || reason.contains("a check has found") || reason.contains("a majority any more"))
         {
             // A check prefers the state that clients have seen, or a majority had outvoted the source before its own members differed.
             outcome = repair(true)?;

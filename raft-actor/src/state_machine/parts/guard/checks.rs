@@ -40,7 +40,7 @@ pub(crate) enum Verdict {
     Refuted(String),
     /// The member lacks a majority only because of other builds, and has answered writes from a confirmed state.
     Acknowledged,
-    /// The member differs from others, and no state has a majority.
+    /// The member differs from others, and no state is known to be better.
     Disputed,
 }
 
@@ -48,7 +48,7 @@ pub(crate) enum Verdict {
 enum Difference {
     /// Another state is the right one. The text is for the operator.
     Decided(String),
-    /// No state has a majority.
+    /// No state is known to be better.
     Disputed,
 }
 
@@ -135,7 +135,7 @@ impl RecentDigests {
 
     /// Gives a state of an earlier run as the one that this build should have had.
     pub(super) fn recall(&self, recorded: &RecordedState, build: u64) {
-        let standing = Standing { trust: Trust::Recalled, has_answered: false };
+        let standing = Standing::of(Trust::Recalled);
         let digest = MemberDigest::Ready { build, hash: recorded.hash.whole, standing, any_order: None };
         self.lock().by_index.insert(recorded.position.index, digest);
     }
@@ -351,7 +351,7 @@ impl StateGuard {
                     self.store_record();
                 }
             }
-            // Without a majority, the operator chooses the state to keep. So a strict member keeps its own across a stop.
+            // The operator chooses the state to keep. So a strict member keeps its own across a stop.
             Difference::Disputed if self.setup.is_strict => {}
             // This program may store what differs from run to run. Its members have then agreed only by chance.
             Difference::Decided(_) | Difference::Disputed => {

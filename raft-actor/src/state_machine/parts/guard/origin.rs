@@ -30,6 +30,8 @@ pub(super) struct Origin {
     secondhand_at: Option<LogIndex>,
     /// A command that a member with this state has answered, unless a later check has confirmed the state.
     answered_at: Option<LogIndex>,
+    /// The same for the answers that this member has given with an earlier executable.
+    answered_with_other_build_at: Option<LogIndex>,
     /// Whether a check has found that another state has answered the commands.
     is_refuted: bool,
     /// The last term in which this member has led, in this run.
@@ -62,7 +64,8 @@ impl Origin {
     pub(super) fn has_outdated(&self, stored: &Self) -> bool {
         let essence =
             |origin: &Self| (origin.leader, origin.rolls_back_to, origin.unconfirmed_at.is_some(), origin.is_refuted);
-        let has_lost_answer = stored.answered_at.is_some() && self.answered_at.is_none();
+        let has_lost_answer = (stored.answered_at.is_some() && self.answered_at.is_none())
+            || (stored.answered_with_other_build_at.is_some() && self.answered_with_other_build_at.is_none());
         let is_firsthand_again = stored.secondhand_at.is_some() && self.secondhand_at.is_none();
         let has_new_answer = stored.answered_at.is_none() && self.answered_at.is_some();
         essence(self) != essence(stored)
@@ -81,7 +84,11 @@ impl Origin {
         } else {
             Trust::Confirmed
         };
-        Standing { trust, has_answered: self.answered_at.is_some() }
+        Standing {
+            trust,
+            has_answered: self.answered_at.is_some(),
+            has_answered_with_other_build: self.answered_with_other_build_at.is_some(),
+        }
     }
 
     /// Returns whether this executable has answered all commands since the member last ran it.
@@ -103,7 +110,15 @@ impl Origin {
             // Two builds in one executable differ only in their types, which other members do not learn.
             (earlier != own).then_some(earlier)
         };
-        Self { leader: renamed(self.leader), earlier_leader: renamed(self.earlier_leader), rolls_back_to, ..self }
+        let answered_with_other_build_at =
+            if earlier == own { self.answered_with_other_build_at } else { self.answered_at };
+        Self {
+            leader: renamed(self.leader),
+            earlier_leader: renamed(self.earlier_leader),
+            rolls_back_to,
+            answered_with_other_build_at,
+            ..self
+        }
     }
 
     /// Another member leads in this term. `executable` is `None` if it has this member's build.
@@ -149,6 +164,7 @@ impl Origin {
         if shared.is_confirmed() {
             self.unconfirmed_at.take_if(|index| *index < check);
             self.answered_at.take_if(|index| *index < check);
+            self.answered_with_other_build_at.take_if(|index| *index < check);
             self.secondhand_at.take_if(|index| *index < check);
             self.is_refuted = false;
             return;
@@ -164,6 +180,7 @@ impl Origin {
     pub(super) fn on_results_changed(&mut self, through: LogIndex) {
         self.unconfirmed_at = Some(through);
         self.answered_at = None;
+        self.answered_with_other_build_at = None;
     }
 
     pub(super) fn refute(&mut self) {
@@ -175,6 +192,7 @@ impl Origin {
         self.secondhand_at = None;
         self.unconfirmed_at = None;
         self.answered_at = None;
+        self.answered_with_other_build_at = None;
         self.is_refuted = false;
     }
 
@@ -193,8 +211,8 @@ mod tests {
 
     const OLD: Executable = Executable::new(1);
     const NEW: Executable = Executable::new(2);
-    const CONFIRMED: Standing = Standing { trust: Trust::Confirmed, has_answered: false };
-    const UNCONFIRMED: Standing = Standing { trust: Trust::Unconfirmed, has_answered: false };
+    const CONFIRMED: Standing = Standing::of(Trust::Confirmed);
+    const UNCONFIRMED: Standing = Standing::of(Trust::Unconfirmed);
 
     fn at(term: u64, index: u64) -> LogPosition {
         LogPosition::new(Term::new(term), LogIndex::new(index))
@@ -246,6 +264,18 @@ mod tests {
     }
 
     #[test]
+    fn answers_of_an_earlier_build_count_until_a_check_confirms_the_state() {
+        let mut origin = Origin::default();
+        origin.on_elected(Term::new(2));
+        origin.on_command(at(2, 10));
+        assert!(!origin.standing().has_answered_with_other_build);
+        let mut origin = origin.for_another_build(NEW, OLD);
+        assert!(origin.standing().has_answered_with_other_build);
+        origin.on_agreement(LogIndex::new(11), CONFIRMED);
+        assert_eq!(origin.standing(), CONFIRMED);
+    }
+
+    #[test]
     fn rollback_passes_a_second_upgrade() {
         let corrected = upgraded_follower().for_another_build(NEW, Executable::new(3));
         assert!(corrected.is_rollback_to(OLD));
@@ -281,7 +311,7 @@ mod tests {
     fn refuted_members_do_not_confirm_each_other() {
         let mut origin = upgraded_follower();
         origin.refute();
-        origin.on_agreement(LogIndex::new(11), Standing { trust: Trust::Refuted, has_answered: false });
+        origin.on_agreement(LogIndex::new(11), Standing::of(Trust::Refuted));
         assert_eq!(origin.standing().trust, Trust::Refuted);
     }
 }
