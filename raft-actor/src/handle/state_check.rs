@@ -238,7 +238,7 @@ impl StateCheck {
         states.iter().find(|state| state.members == self.majority)
     }
 
-    /// Returns whether more than half of all voters have one state that differs from this member's, all with its build.
+    /// Returns whether more than half of all voters have one confirmed state that differs from this member's, all with its build.
     fn outvotes(
         &self,
         member: NodeId,
@@ -248,10 +248,8 @@ impl StateCheck {
         let build_of = |id: &NodeId| digests.get(id).and_then(|digest| digest.ready()).map(|(build, _)| build);
         let alike = self.majority.iter().filter(|id| build_of(id) == build_of(&member)).copied().collect();
         let states = states_of(digests);
-        let own = states.iter().find(|state| state.members.contains(&member));
-        let is_better =
-            self.state_of_majority(&states).zip(own).is_some_and(|(majority, own)| majority.may_outvote(own));
-        !self.majority.contains(&member) && is_majority(configuration, &alike) && is_better
+        let is_confirmed = self.state_of_majority(&states).is_some_and(SharedState::may_outvote);
+        !self.majority.contains(&member) && is_majority(configuration, &alike) && is_confirmed
     }
 }
 
@@ -378,8 +376,8 @@ mod tests {
     }
 
     #[test]
-    fn unconfirmed_majority_stops_no_member_that_clients_may_have_seen() {
-        for first in [SECONDHAND, answered(UNCONFIRMED)] {
+    fn unconfirmed_majority_stops_no_member() {
+        for first in [SECONDHAND, UNCONFIRMED, answered(UNCONFIRMED)] {
             let (advice, stopped) = judge_apart(first, UNCONFIRMED);
             assert_eq!(stopped, [0; 0]);
             assert!(advice.contains("cannot know"), "{advice}");
@@ -387,8 +385,8 @@ mod tests {
     }
 
     #[test]
-    fn answers_of_an_unconfirmed_majority_stop_no_member_that_clients_may_have_seen() {
-        for first in [CONFIRMED, answered(CONFIRMED), SECONDHAND, answered(UNCONFIRMED)] {
+    fn answers_do_not_confirm_a_majority() {
+        for first in [CONFIRMED, answered(CONFIRMED), SECONDHAND, UNCONFIRMED, answered(UNCONFIRMED)] {
             let (advice, stopped) = judge_apart(first, answered(UNCONFIRMED));
             assert_eq!(stopped, [0; 0]);
             assert!(advice.contains("cannot know"), "{advice}");
@@ -401,13 +399,7 @@ mod tests {
         let rolled_back = Standing { has_answered_with_other_build: true, ..answered(CONFIRMED) };
         assert_eq!(judge_apart(rolled_back, SECONDHAND).1, [2, 3]);
         assert_eq!(judge_apart(rolled_back, answered(SECONDHAND)).1, [0; 0]);
-    }
-
-    #[test]
-    fn unconfirmed_majority_stops_a_member_that_no_client_has_seen() {
-        let (advice, stopped) = judge_apart(UNCONFIRMED, answered(UNCONFIRMED));
-        assert_eq!(stopped, [1]);
-        assert!(advice.contains("the state of the majority: raftctl repair --from 2;"), "{advice}");
+        assert_eq!(judge_apart(Standing { trust: Trust::Unconfirmed, ..rolled_back }, SECONDHAND).1, [1]);
     }
 
     #[test]

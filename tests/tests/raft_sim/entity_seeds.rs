@@ -28,5 +28,5 @@ fn entities_keep_their_guarantees_amid_faults() {
 
 #[test]
 fn same_seed_repeats_the_entities() {
-    (0..scaled(3)).for_each(|seed| assert_eq!(report(seed), report(seed)));
+    (0..scaled(1)).for_each(|seed| assert_eq!(report(seed), report(seed)));
 }

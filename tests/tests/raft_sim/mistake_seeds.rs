@@ -64,6 +64,12 @@ fn difference_that_stops_no_member_is_repaired() {
     report(9_750_057, false);
 }
 
+/// In this run, a member that has just gone back misses a leader with its own build, and is upgraded again.
+#[test]
+fn missed_leader_does_not_turn_an_upgrade_into_a_rollback() {
+    report(9_760_693, false);
+}
+
 /// In this run, the member that an advice names goes wrong too, before the operator repairs from it.
 #[test]
 fn outdated_advice_needs_force() {

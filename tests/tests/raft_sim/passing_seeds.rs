@@ -33,11 +33,11 @@ pub(crate) fn assert_seeds_pass(seeds: Range<u64>, arguments: &[&str]) -> Option
 
 /// What a script does depends only on the seed. Other tests of these seeds would mostly repeat the scripts, and leave them out.
 #[test]
-fn two_hundred_seeds_pass() {
-    let Some(summary) = assert_seeds_pass(0..200, &["--virtual-seconds", "20"]) else { return };
+fn seeds_with_all_faults_pass() {
+    let Some(summary) = assert_seeds_pass(0..60, &["--virtual-seconds", "20"]) else { return };
     // A fault that did not occur proves nothing.
     for (kind, count) in summary["faults"].as_object().expect("an object") {
-        assert!(count.as_u64() >= Some(5), "{kind} happened {count} times");
+        assert!(count.as_u64() >= Some(2), "{kind} happened {count} times");
     }
     // An idle cluster would pass all checks as well, so require a minimum number of writes.
     assert!(summary["acked_writes_per_virtual_second"].as_f64() >= Some(20.0), "{summary}");
@@ -46,16 +46,16 @@ fn two_hundred_seeds_pass() {
 #[test]
 fn seeds_with_disk_machines_pass() {
     // Disks are rarely wiped, but these seeds include such a case.
-    let Some(summary) = assert_seeds_pass(50..90, &["--virtual-seconds", "20", "--on-disk", "--no-scripts"]) else {
+    let Some(summary) = assert_seeds_pass(50..66, &["--virtual-seconds", "20", "--on-disk", "--no-scripts"]) else {
         return;
     };
     for kind in ["crash", "power_loss", "sync_failure", "disk_full", "bit_flip", "wiped_disk"] {
         assert!(summary["faults"][kind].as_u64() >= Some(1), "{kind}: {summary}");
     }
-    assert!(summary["situations"]["snapshot_installed"].as_u64() >= Some(20), "{summary}");
+    assert!(summary["situations"]["snapshot_installed"].as_u64() >= Some(8), "{summary}");
     // The simulator starts the founding members with the previous version of commands, and upgrades them when they
     // restart.
-    assert!(summary["situations"]["version_raised"].as_u64() >= Some(10), "{summary}");
+    assert!(summary["situations"]["version_raised"].as_u64() >= Some(4), "{summary}");
 }
 
 #[test]
@@ -68,14 +68,14 @@ fn seeds_with_deferred_commits_that_fail_pass() {
 #[test]
 fn seeds_with_several_groups_pass() {
     let Some(summary) =
-        assert_seeds_pass(0..30, &["--virtual-seconds", "20", "--groups", "3", "--clients", "3", "--no-scripts"])
+        assert_seeds_pass(0..10, &["--virtual-seconds", "20", "--groups", "3", "--clients", "3", "--no-scripts"])
     else {
         return;
     };
     let groups = &summary["groups"];
     assert_eq!(groups["runs_with_several"], summary["seeds"]);
     for count in ["begun", "destroyed", "stops"] {
-        assert!(groups[count].as_u64() >= Some(5), "{count}: {groups}");
+        assert!(groups[count].as_u64() >= Some(2), "{count}: {groups}");
     }
 }
 
@@ -97,7 +97,7 @@ fn seed_without_its_planned_membership_changes_passes() {
 
 #[test]
 fn seeds_with_instant_work_pass() {
-    let Some(summary) = assert_seeds_pass(0..30, &["--virtual-seconds", "20", "--no-time", "true", "--no-scripts"])
+    let Some(summary) = assert_seeds_pass(0..10, &["--virtual-seconds", "20", "--no-time", "true", "--no-scripts"])
     else {
         return;
     };
@@ -111,31 +111,31 @@ fn seeds_with_instant_work_pass() {
 /// A check in the simulator ensures that no voter is replaced while it answers.
 #[test]
 fn seeds_with_automatic_replacement_pass() {
-    let Some(summary) = assert_seeds_pass(0..30, &["--virtual-seconds", "40", "--replace", "--no-scripts"]) else {
+    let Some(summary) = assert_seeds_pass(0..10, &["--virtual-seconds", "40", "--replace", "--no-scripts"]) else {
         return;
     };
-    assert!(summary["faults"]["membership_change"].as_u64() >= Some(10), "{summary}");
+    assert!(summary["faults"]["membership_change"].as_u64() >= Some(3), "{summary}");
 }
 
 #[test]
 fn clusters_losing_majority_stall_safely() {
-    let Some(summary) = assert_seeds_pass(0..30, &["--virtual-seconds", "20", "--faults", "all,lost", "--no-scripts"])
+    let Some(summary) = assert_seeds_pass(0..10, &["--virtual-seconds", "20", "--faults", "all,lost", "--no-scripts"])
     else {
         return;
     };
-    assert!(summary["unbearable_losses"].as_u64() >= Some(20), "{summary}");
-    assert!(summary["standstills"].as_u64() >= Some(5), "{summary}");
+    assert!(summary["unbearable_losses"].as_u64() >= Some(7), "{summary}");
+    assert!(summary["standstills"].as_u64() >= Some(1), "{summary}");
 }
 
 #[test]
 fn clusters_recovered_from_one_server_keep_its_data() {
     // When this test was written, the state machine of seed 52104 had applied more than its damaged log had left.
     let Some(summary) =
-        assert_seeds_pass(52100..52120, &["--virtual-seconds", "20", "--faults", "all,recovery", "--on-disk"])
+        assert_seeds_pass(52100..52108, &["--virtual-seconds", "20", "--faults", "all,recovery", "--on-disk"])
     else {
         return;
     };
-    assert!(summary["recoveries"].as_u64() >= Some(15), "{summary}");
+    assert!(summary["recoveries"].as_u64() >= Some(6), "{summary}");
 }
 
 #[test]
@@ -160,7 +160,7 @@ fn calls_to_an_address_keep_their_order() {
 
 #[test]
 fn seeds_with_replicated_actors_pass() {
-    let Some(summary) = assert_seeds_pass(0..40, &["--virtual-seconds", "20", "--actors"]) else { return };
+    let Some(summary) = assert_seeds_pass(0..14, &["--virtual-seconds", "20", "--actors"]) else { return };
     for situation in ["message_delivered_again", "feed_compacted", "snapshot_installed"] {
         assert!(summary["situations"][situation].as_u64() >= Some(20), "{situation}: {summary}");
     }

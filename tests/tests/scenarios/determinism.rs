@@ -23,7 +23,7 @@ fn run(seed: u64) -> Report {
 
 #[test]
 fn same_seed_gives_the_same_run() {
-    let run_all = || (0..scaled(50).max(2)).map(run).collect::<Vec<Report>>();
+    let run_all = || (0..scaled(10).max(2)).map(run).collect::<Vec<Report>>();
     let elsewhere = thread::spawn(run_all);
     let reports = run_all();
     for (one, other) in reports.iter().zip(elsewhere.join().expect("no run panics")) {

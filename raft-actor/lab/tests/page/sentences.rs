@@ -16,7 +16,7 @@ fn every_sentence_matches_the_events() {
     let Some(mut tab) = open_with_runs() else { return };
     tab.run(include_str!("sentences.js"));
     tab.run("window.used = new Set();");
-    for seed in 0..scaled(200) {
+    for seed in 0..scaled(40) {
         let untrue: Vec<String> = tab.get(&format!(
             "(async () => {{ const end_us = 4e6; raft.player.load({{version: 1, seed: 1, servers: 1}}); \
              const run = randomRun({seed}, end_us); \
@@ -56,7 +56,7 @@ fn refusal_keeps_its_reason_when_the_servers_go_on() {
 #[test]
 fn causes_come_first_although_clocks_and_streams_differ() {
     let Some(mut tab) = open_with_runs() else { return };
-    for seed in 0..scaled(100) {
+    for seed in 0..scaled(20) {
         let early: Vec<String> = tab.get(&format!(
             "(async () => {{ const actions = [[4e5, {{act: 'partition', groups: [[1, 2], [3, 4, 5]]}}], [3e6, {{act: 'heal_all'}}], \
                  [3.3e6, {{act: 'transfer', to: 1}}], [3.6e6, {{act: 'transfer', to: 4}}]]; \

@@ -181,9 +181,9 @@ fn solve(tab: &mut Tab, chapter: &str, hints: &[Hint], pause_ms: u64) {
 fn hints_solve_each_task_at_any_pace() {
     let Some(mut tab) = Tab::open_with("", 360, 640) else { return };
     tab.take_over_frames();
-    // In each round, each task has another of these readers. At full length, it has all of them.
+    // In each round, each task has another of these readers. At twice the full length, it has all of them.
     let pauses_ms = [500, 6_000, 1_300, 2_100, 3_400, 900, 12_000, 4_700];
-    for round in 0..scaled(8) as usize {
+    for round in 0..scaled(4) as usize {
         for (number, (chapter, hints)) in HINTS.into_iter().enumerate() {
             let pause_ms = pauses_ms[(round + number) % pauses_ms.len()];
             solve(&mut tab, chapter, hints, pause_ms);

@@ -1,8 +1,8 @@
 //! Decides which of the states in a check is the right one. These functions are pure.
 //!
-//! Members that apply a command by another rule than its leader agree with each other, however many they are. So a majority stops
-//! another member only if its own state is confirmed, or if no client can have seen the other one. That it has answered writes is not
-//! enough: it may have done so before it went wrong, or in the second before the check.
+//! Members that apply a command by another rule than its leader agree with each other, however many they are. So a majority decides only
+//! if its state is confirmed. That it has answered writes is not enough: it may have done so before it went wrong, or in the second before
+//! the check.
 //! `state_machine/parts/guard/origin.rs` says how a member knows its standing.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,9 +25,9 @@ impl SharedState {
         !self.builds.is_disjoint(&other.builds)
     }
 
-    /// Returns whether this state, which most voters have, may stop a member with the `other` one.
-    pub(super) fn may_outvote(&self, other: &Self) -> bool {
-        self.standing.is_confirmed() || !other.is_in_use()
+    /// Returns whether this state, which most voters have, may stop a member with another one.
+    pub(super) fn may_outvote(&self) -> bool {
+        self.standing.is_confirmed()
     }
 
     /// Returns whether clients have seen this state, or it is one that they may have seen.
@@ -51,11 +51,12 @@ pub(super) fn states_of(digests: &BTreeMap<NodeId, MemberDigest>) -> Vec<SharedS
     states.iter().map(|state| doubted_if_secondhand(state, &states)).collect()
 }
 
-/// A secondhand state has commands of a leader that its members have never met. If a member with a different state has answered commands
-/// with another executable, it may have been that leader. The secondhand state is then unconfirmed.
+/// A secondhand state has commands of a leader that its members have never met. If a different, confirmed state has answered commands
+/// with another executable, that leader may have had it. The secondhand state is then unconfirmed.
 fn doubted_if_secondhand(state: &SharedState, states: &[SharedState]) -> SharedState {
     let may_have_led = |other: &SharedState| {
-        other != state && other.shares_build_with(state) && other.standing.has_answered_with_other_build
+        let is_rival = other != state && other.shares_build_with(state);
+        is_rival && other.standing.trust == Trust::Confirmed && other.standing.has_answered_with_other_build
     };
     let mut judged = state.clone();
     if state.standing.trust == Trust::Secondhand && states.iter().any(may_have_led) {
@@ -81,6 +82,5 @@ pub(super) fn only_acknowledged(states: &[SharedState]) -> Option<&SharedState> 
 /// Returns whether a repair from the state of the `majority` keeps all that clients have seen.
 pub(super) fn is_majority_right(majority: &SharedState, states: &[SharedState]) -> bool {
     let has_answering_rival = states.iter().any(|other| other != majority && other.standing.has_answered);
-    let has_confirmed_rival = states.iter().any(|other| other != majority && other.standing.is_confirmed());
-    !has_answering_rival && (majority.standing.is_confirmed() || (majority.is_in_use() && !has_confirmed_rival))
+    majority.may_outvote() && !has_answering_rival
 }

@@ -148,10 +148,13 @@ impl Origin {
         if answerer.is_some() {
             self.unconfirmed_at = Some(position.index);
         }
-        if !self.met.contains(&Some(position.term)) {
+        let has_missed_leader = !self.met.contains(&Some(position.term));
+        if has_missed_leader {
             self.secondhand_at = Some(position.index);
         }
-        if answerer != self.rolls_back_to {
+        // The leaders' build has changed at some time since the last one that this member has met, so either build may have answered.
+        let is_answerer_unknown = has_missed_leader && position.term < self.since;
+        if answerer != self.rolls_back_to || is_answerer_unknown {
             self.rolls_back_to = None;
         }
         if self.led == Some(position.term) {
@@ -273,6 +276,17 @@ mod tests {
         assert!(origin.standing().has_answered_with_other_build);
         origin.on_agreement(LogIndex::new(11), CONFIRMED);
         assert_eq!(origin.standing(), CONFIRMED);
+    }
+
+    #[test]
+    fn rollback_ends_when_a_missed_leader_may_have_had_the_new_build() {
+        let mut origin = upgraded_follower();
+        origin.on_leader(Term::new(4), Some(OLD));
+        origin.on_command(at(3, 12));
+        assert!(origin.is_rollback_to(OLD), "the leaders before and after it have one build");
+        origin.on_leader(Term::new(6), None);
+        origin.on_command(at(5, 14));
+        assert!(!origin.is_rollback_to(OLD));
     }
 
     #[test]
