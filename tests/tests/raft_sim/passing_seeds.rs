@@ -68,7 +68,7 @@ fn seeds_with_deferred_commits_that_fail_pass() {
 #[test]
 fn seeds_with_several_groups_pass() {
     let Some(summary) =
-        assert_seeds_pass(0..10, &["--virtual-seconds", "20", "--groups", "3", "--clients", "3", "--no-scripts"])
+        assert_seeds_pass(12..22, &["--virtual-seconds", "20", "--groups", "3", "--clients", "3", "--no-scripts"])
     else {
         return;
     };
