@@ -177,6 +177,6 @@ async fn first_panic_at_a_place_has_a_backtrace_for_which_no_call_waits() {
         wait_until(|| count_lines(&warnings, "has this backtrace") > 0).await;
         raft.shutdown().await;
         assert_eq!(count_lines(&warnings, "has this backtrace"), 1);
-        assert_eq!(count_lines(&warnings, "raft_actor::state_machine::parts::supervision::rehearsal"), 1);
+        assert_eq!(count_lines(&warnings, "panics_beside_handlers::Desk as "), 1, "it shows the handler");
     }
 }
