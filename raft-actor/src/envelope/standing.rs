@@ -18,7 +18,7 @@ pub(crate) struct Standing {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Trust {
     /// The state comes from a snapshot, or has commands of a leader that the member has never met. It confirms no other member, but
-    /// counts as confirmed while no member with this state knows better. So a cluster that has always had one build follows its majority.
+    /// counts as confirmed while no member with this state knows better, and no confirmed rival has answered with another build.
     Secondhand,
     /// The member has applied a command that a leader with another build has answered, and no check has confirmed the result.
     Unconfirmed,

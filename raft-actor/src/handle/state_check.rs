@@ -394,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn secondhand_majority_wins_unless_the_other_member_has_answered_with_another_build() {
+    fn secondhand_majority_yields_to_a_rolled_back_leader() {
         assert_eq!(judge_apart(answered(CONFIRMED), SECONDHAND).1, [1]);
         let rolled_back = Standing { has_answered_with_other_build: true, ..answered(CONFIRMED) };
         assert_eq!(judge_apart(rolled_back, SECONDHAND).1, [2, 3]);

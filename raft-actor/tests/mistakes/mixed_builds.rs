@@ -300,8 +300,9 @@ async fn member_that_refuses_its_replay_advises_a_repair_while_another_one_serve
     assert_eq!(site.sums([1, 2, 3]).await, [195; 3]);
 }
 
+/// Members that refuse their replay keep no note of the leader's build.
 #[actix_rt::test]
-async fn members_that_have_refused_their_replay_do_not_outvote_their_leader_after_a_rollback() {
+async fn rollback_of_halted_members_keeps_the_leaders_results() {
     let mut site = Site::founded().await;
     site.run(3, Build::New).await;
     assert_eq!(site.sum(3).await, 100);

@@ -2,8 +2,7 @@
 //!
 //! Members that apply a command by another rule than its leader agree with each other, however many they are. So a majority decides only
 //! if its state is confirmed. That it has answered writes is not enough: it may have done so before it went wrong, or in the second before
-//! the check.
-//! `state_machine/parts/guard/origin.rs` says how a member knows its standing.
+//! the check. `state_machine/parts/guard/origin.rs` says how a member knows its standing.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -34,7 +34,7 @@ const TRACED_BYTES_MAX: usize = 4096;
 pub(crate) enum Verdict {
     /// More than half of all voters have this member's state, which has this standing.
     Agreed(Standing),
-    /// More than half of all voters have one other state, with the same build. The text is for the operator.
+    /// More than half of all voters have one other, confirmed state, with the same build. The text is for the operator.
     Outvoted(String),
     /// Another state has answered the commands that this member has applied by another rule. The text is for the operator.
     Refuted(String),
