@@ -9,16 +9,13 @@ pub(crate) struct Standing {
     pub(crate) trust: Trust,
     /// Whether a leader has answered a write from this state since a majority last confirmed it.
     pub(crate) has_answered: bool,
-    /// Whether such a leader had another executable then than it has now.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) has_answered_with_other_build: bool,
 }
 
 /// Where several members have one state, the last of their variants counts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Trust {
     /// The state comes from a snapshot, or has commands of a leader that the member has never met. It confirms no other member, but
-    /// counts as confirmed while no member with this state knows better, and no confirmed rival has answered with another build.
+    /// counts as confirmed while no member with this state knows better.
     Secondhand,
     /// The member has applied a command that a leader with another build has answered, and no check has confirmed the result.
     Unconfirmed,
@@ -34,7 +31,7 @@ pub(crate) enum Trust {
 impl Standing {
     /// Returns the standing of a state that has answered no write.
     pub(crate) const fn of(trust: Trust) -> Self {
-        Self { trust, has_answered: false, has_answered_with_other_build: false }
+        Self { trust, has_answered: false }
     }
 
     pub(crate) fn is_default(&self) -> bool {
@@ -55,10 +52,6 @@ impl Standing {
 
     /// Returns the standing of a state that two members have.
     pub(crate) fn merged(self, other: Self) -> Self {
-        Self {
-            trust: self.trust.max(other.trust),
-            has_answered: self.has_answered || other.has_answered,
-            has_answered_with_other_build: self.has_answered_with_other_build || other.has_answered_with_other_build,
-        }
+        Self { trust: self.trust.max(other.trust), has_answered: self.has_answered || other.has_answered }
     }
 }

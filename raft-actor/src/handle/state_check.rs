@@ -394,15 +394,6 @@ mod tests {
     }
 
     #[test]
-    fn secondhand_majority_yields_to_a_rolled_back_leader() {
-        assert_eq!(judge_apart(answered(CONFIRMED), SECONDHAND).1, [1]);
-        let rolled_back = Standing { has_answered_with_other_build: true, ..answered(CONFIRMED) };
-        assert_eq!(judge_apart(rolled_back, SECONDHAND).1, [2, 3]);
-        assert_eq!(judge_apart(rolled_back, answered(SECONDHAND)).1, [0; 0]);
-        assert_eq!(judge_apart(Standing { trust: Trust::Unconfirmed, ..rolled_back }, SECONDHAND).1, [1]);
-    }
-
-    #[test]
     fn advice_leaves_the_choice_to_the_operator_if_the_outvoted_member_has_answered() {
         let (advice, stopped) = judge_apart(answered(CONFIRMED), CONFIRMED);
         assert_eq!(stopped, [1]);

@@ -215,6 +215,7 @@ impl HostActor {
             accepts_replay_of: config.accepts_replay_of.clone(),
             accepts_any_replay: config.accepts_any_replay,
             replays_through: raft.log().last().index,
+            last_term: raft.log().last().term,
             digests: digests.clone(),
             file: record,
             losses,

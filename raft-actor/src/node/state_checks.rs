@@ -391,8 +391,8 @@ impl Part for StateChecks {
         let Some((own, leader)) = self.own.as_ref().zip(change.leader) else { return };
         if change.role == Role::Leader {
             own.note_election(change.term);
-        } else {
-            own.note_leader(change.term, self.executables.other_than_own(leader));
+        } else if own.note_leader(change.term, self.executables.other_than_own(leader)) {
+            self.guard.do_send(GuardOrder::MetLeader);
         }
     }
 

@@ -71,6 +71,28 @@ impl Site {
         site
     }
 
+    /// All run the new build. Nodes 1 and 2 refuse their replay, and node 3 has answered that the sum is 195.
+    async fn with_halted_followers() -> Self {
+        let mut site = Self::founded().await;
+        site.run(3, Build::New).await;
+        assert_eq!(site.sum(3).await, 100);
+        let site = site.crash(Build::New).await;
+        for id in [1, 2] {
+            site.await_refusal(id, CannotApplyCause::ReplayDiffers, "raftctl repair --from 3 --force").await;
+        }
+        assert_eq!(site.pay(3, 1).await, 195);
+        site
+    }
+
+    async fn assert_node_3_wins(&self) {
+        let names_others = async || self.admin(3).check_state().await.ok().filter(|check| check.diverged.len() == 2);
+        eventually_async("the check prefers node 3", names_others).await;
+        for id in [1, 2] {
+            self.await_refusal(id, CannotApplyCause::Diverged, "clients have seen another state").await;
+        }
+        assert_eq!(self.sum(3).await, 195);
+    }
+
     async fn stop(&mut self, id: u64) {
         if self.nodes.contains_key(&id) {
             self.admin(id).shutdown().await;
@@ -288,38 +310,48 @@ async fn check_says_that_it_cannot_know_if_both_builds_have_answered() {
 
 #[actix_rt::test]
 async fn member_that_refuses_its_replay_advises_a_repair_while_another_one_serves() {
-    let mut site = Site::founded().await;
-    site.run(3, Build::New).await;
-    assert_eq!(site.sum(3).await, 100);
-    let site = site.crash(Build::New).await;
-    for id in [1, 2] {
-        site.await_refusal(id, CannotApplyCause::ReplayDiffers, "raftctl repair --from 3 --force").await;
-    }
-    assert_eq!(site.pay(3, 1).await, 195);
+    let site = Site::with_halted_followers().await;
     site.admin(3).repair(3, RepairOptions::default().force(true)).await.expect("the advice works");
     assert_eq!(site.sums([1, 2, 3]).await, [195; 3]);
 }
 
-/// Members that refuse their replay keep no note of the leader's build.
 #[actix_rt::test]
 async fn rollback_of_halted_members_keeps_the_leaders_results() {
-    let mut site = Site::founded().await;
-    site.run(3, Build::New).await;
-    assert_eq!(site.sum(3).await, 100);
-    let mut site = site.crash(Build::New).await;
-    for id in [1, 2] {
-        site.await_refusal(id, CannotApplyCause::ReplayDiffers, "raftctl repair --from 3 --force").await;
-    }
-    assert_eq!(site.pay(3, 1).await, 195);
+    let mut site = Site::with_halted_followers().await;
     for id in [3, 2, 1] {
         site.run(id, Build::Old).await;
     }
-    let names_leader = async || site.admin(3).check_state().await.ok().filter(|check| check.diverged.len() == 2);
-    eventually_async("the check prefers node 3", names_leader).await;
-    for id in [1, 2] {
-        site.await_refusal(id, CannotApplyCause::Diverged, "clients have seen another state").await;
+    site.assert_node_3_wins().await;
+}
+
+#[actix_rt::test]
+async fn halted_members_that_return_without_the_leader_do_not_confirm_each_other() {
+    let mut site = Site::with_halted_followers().await;
+    site.stop(3).await;
+    for id in [2, 1] {
+        site.run(id, Build::Old).await;
     }
-    assert_eq!(site.sum(3).await, 195);
+    assert_eq!(site.sums([1, 2]).await, [200; 2]);
+    let have_compared = async || site.admin(1).check_state().await.ok().filter(|check| check.majority.len() == 2);
+    eventually_async("the two compare their states", have_compared).await;
+    site.run(3, Build::Old).await;
+    site.assert_node_3_wins().await;
+}
+
+#[actix_rt::test]
+async fn rollback_corrects_the_writes_that_a_follower_has_got_from_the_new_build() {
+    let mut site = Site::founded().await;
+    site.stop(2).await;
+    assert_eq!(site.pay(1, 10).await, 1_100);
+    site.sum(3).await;
+    site.stop(1).await;
+    // Only node 3 has the whole log, so it leads.
+    for id in [3, 2] {
+        site.run(id, Build::New).await;
+    }
+    assert_eq!(site.sum(2).await, 1_050);
+    site.run(2, Build::Old).await;
+    assert_eq!(site.sum(2).await, 1_100);
 }
 
 #[actix_rt::test]

@@ -5,7 +5,7 @@ use std::time::Duration;
 use raft_actor::extension::Remedy;
 use raft_actor::handle::CannotApplyCause;
 use raft_actor::transport::LocalNetwork;
-use raft_actor::{LocalCluster, RaftClient, RaftHandle, RaftHost, ReadError};
+use raft_actor::{LocalCluster, RaftClient, RaftHandle, RaftHost, ReadError, Role};
 use raft_test_support::wait::wait_until;
 use serde::{Deserialize, Serialize};
 
@@ -181,6 +181,38 @@ async fn loss_and_changed_replay_are_accepted_separately() {
     assert_eq!(snapshots(&data), before);
 
     assert_eq!(sums(&start::<MovedWithFee>(data.builder().accept_replay(&both)).await).await, [(4, false); 3]);
+}
+
+/// A halted member stores the build of each leader that it meets.
+#[actix_rt::test]
+async fn halted_member_that_meets_a_leader_does_not_keep_an_accepted_loss() {
+    let data = with_snapshots(Some(5)).await;
+    remove_stop_states(&data);
+    let network = LocalNetwork::default();
+    let start = async |id: u64, accepted: &str| {
+        let host = RaftHost::builder().node(id).data_dir(data.of_node(id)).transport(network.transport(id));
+        let host = host.peers((1..=3_u64).map(|peer| (peer, format!("local:{peer}")))).strict().executable(7);
+        host.cluster("local").accept_replay(accepted).start(Room::new(MovedWithFee::default())).await.expect("starts")
+    };
+    let record = || data.state_files(1).into_iter().find(|(name, _)| name.contains("state-record"));
+    let before = record();
+    let second = start(2, "nothing").await;
+    let first = start(1, "nothing").await;
+    let loss = assert_halts(&first).await;
+    first.shutdown().await;
+    let first = start(1, &loss).await;
+    let reason = refusal(&first, CannotApplyCause::ReplayDiffers).await.reason;
+    let (_, rest) = reason.split_once("accept_replay to ").expect("it has the names");
+    let (both, _) = rest.split_once(';').expect("a link follows");
+
+    let third = start(3, both).await;
+    wait_until(|| third.status().role == Role::Leader && record() != before).await;
+    first.shutdown().await;
+    let (replay, _) = both.split_once(',').expect("it has two names");
+    let first = start(1, replay).await;
+    let reason = refusal(&first, CannotApplyCause::ReplayDiffers).await.reason;
+    assert!(reason.contains("field `chips`"), "{reason}");
+    second.shutdown().await;
 }
 
 #[actix_rt::test]

@@ -19,7 +19,7 @@ pub(super) fn for_divergence(check: &StateCheck, states: &[SharedState]) -> Stri
     let has_mixed_builds = states.iter().any(|state| !state.standing.is_confirmed());
     let cause = if has_mixed_builds { CHANGED_RULE } else { NOT_DETERMINISTIC };
     let majority = check.state_of_majority(states);
-    let is_majority_settled = majority.is_some_and(|majority| majority.standing.is_confirmed());
+    let is_majority_confirmed = majority.is_some_and(|majority| majority.standing.is_confirmed());
     if majority.is_some_and(|majority| majority.standing.trust == Trust::Recalled) {
         return format!(
             "The nodes {:?} had another state before, and refuse their replay with this build. Start the earlier build on them and on \
@@ -27,7 +27,7 @@ pub(super) fn for_divergence(check: &StateCheck, states: &[SharedState]) -> Stri
             numbers(&check.majority)
         );
     }
-    if !is_majority_settled && !check.not_compared.is_empty() {
+    if !is_majority_confirmed && !check.not_compared.is_empty() {
         return format!(
             "{cause}, and then check again when the nodes {:?} run the same build and answer, because they may show which state is \
              right; see {PAGE}",
@@ -46,11 +46,17 @@ pub(super) fn for_divergence(check: &StateCheck, states: &[SharedState]) -> Stri
                 "{cause}, and then give all members the state of the majority: raftctl repair --from {member}; see {PAGE}"
             )
         }
-        Some((_, member)) => format!(
-            "{cause}. The library cannot know which state is right, because clients may have seen another one than that of the \
-             majority. {HOW_TO_LOOK}. Then repair from the right member: raftctl repair --from ID --force. Only if the majority is \
-             right, that is raftctl repair --from {member}; see {PAGE}"
-        ),
+        Some((_, member)) => {
+            let doubt = if is_majority_confirmed {
+                "clients may have seen another one than that of the majority"
+            } else {
+                "no check has confirmed that of the majority"
+            };
+            format!(
+                "{cause}. The library cannot know which state is right, because {doubt}. {HOW_TO_LOOK}. Then repair from the right \
+                 member: raftctl repair --from ID --force. Only if the majority is right, that is raftctl repair --from {member}; see {PAGE}"
+            )
+        }
         None => format!(
             "{cause}. The library cannot know which state is right, because none has a majority. {HOW_TO_LOOK}. Then choose the \
              state to keep: raftctl repair --from ID; see {PAGE}"

@@ -46,22 +46,7 @@ pub(super) fn states_of(digests: &BTreeMap<NodeId, MemberDigest>) -> Vec<SharedS
         state.builds.insert(build);
         state.standing = state.standing.merged(standing);
     }
-    let states = Vec::from_iter(states.into_values());
-    states.iter().map(|state| doubted_if_secondhand(state, &states)).collect()
-}
-
-/// A secondhand state has commands of a leader that its members have never met. If a different, confirmed state has answered commands
-/// with another executable, that leader may have had it. The secondhand state is then unconfirmed.
-fn doubted_if_secondhand(state: &SharedState, states: &[SharedState]) -> SharedState {
-    let may_have_led = |other: &SharedState| {
-        let is_rival = other != state && other.shares_build_with(state);
-        is_rival && other.standing.trust == Trust::Confirmed && other.standing.has_answered_with_other_build
-    };
-    let mut judged = state.clone();
-    if state.standing.trust == Trust::Secondhand && states.iter().any(may_have_led) {
-        judged.standing.trust = Trust::Unconfirmed;
-    }
-    judged
+    states.into_values().collect()
 }
 
 /// Returns the state that is right whatever most voters have. It alone has answered writes or is confirmed, and each other state comes from

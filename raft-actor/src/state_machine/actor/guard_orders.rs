@@ -23,8 +23,9 @@ impl Handler<GuardOrder> for StateMachineActor {
                 drop(slot);
                 self.save_at_stop(ctx);
             }
-            GuardOrder::Judged(..) | GuardOrder::Resume(_) if !self.is_node_running() => {}
+            GuardOrder::Judged(..) | GuardOrder::MetLeader | GuardOrder::Resume(_) if !self.is_node_running() => {}
             GuardOrder::Judged(index, verdict) => machine.on_verdict(index, verdict),
+            GuardOrder::MetLeader => machine.store_leaders(),
             GuardOrder::Resume(index) => machine.resume(index),
         }
     }

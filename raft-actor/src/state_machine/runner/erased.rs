@@ -13,7 +13,7 @@ use crate::state_machine::formats::snapshots::{ReceivedSnapshot, SnapshotError, 
 use crate::state_machine::parts::alarm;
 use crate::state_machine::parts::alarm::DueAlarm;
 use crate::state_machine::parts::apply_limit::ApplyLimit;
-use crate::state_machine::parts::guard::{SaveAtStop, Verdict};
+use crate::state_machine::parts::guard::{SaveAtStop, StateGuard, Verdict};
 use crate::state_machine::parts::saving::SnapshotFuture;
 use crate::state_machine::parts::streaming::StreamedSnapshot;
 use crate::state_machine::parts::supervision::Original;
@@ -71,8 +71,9 @@ pub(crate) trait TypeErasedMachine: Original + Send {
 
     fn service_state(&self) -> &ServiceState;
 
-    /// See [`GuardOrder`](crate::state_machine::guard::GuardOrder) for these three.
+    /// See [`GuardOrder`](crate::state_machine::guard::GuardOrder) for these four.
     fn on_verdict(&mut self, index: LogIndex, verdict: Verdict);
+    fn store_leaders(&mut self);
     fn resume(&mut self, index: LogIndex);
     fn freeze_at_stop(&mut self) -> Option<SaveAtStop>;
 
@@ -150,6 +151,10 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
 
     fn on_verdict(&mut self, index: LogIndex, verdict: Verdict) {
         self.follow_verdict(index, verdict);
+    }
+
+    fn store_leaders(&mut self) {
+        self.guard.with(StateGuard::store_leaders);
     }
 
     fn resume(&mut self, index: LogIndex) {

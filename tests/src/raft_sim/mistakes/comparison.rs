@@ -125,16 +125,17 @@ impl Operator<'_> {
         Ok(states)
     }
 
-    /// Checks that all members notice the difference, and that exactly the right ones stop serving. Returns the majority.
+    /// Checks that all members notice the difference, and that exactly the right ones stop serving. Returns the majority that serves.
     fn check_divergence(&mut self, till: u64, states: &States) -> Result<Vec<NodeId>, Violation> {
         let is_common = |bookings| 2 * states.values().filter(|other| *other == bookings).count() > states.len();
         let (majority, others): (Vec<NodeId>, Vec<NodeId>) = states.keys().partition(|node| is_common(&states[node]));
-        // After a changed rule, a majority counts only if clients have seen its state, as they have seen that of the last probe's leader.
+        // With two builds, a majority counts only if it has the leader, whose answer to the last probe a client has seen.
         let leads = |node: &NodeId| self.status(*node, till).is_some_and(|status| status.role == Role::Leader);
         let counts = self.plan.mistake == Mistake::Flaw || majority.iter().any(leads);
-        let majority = if counts { majority } else { Vec::new() };
+        let mut majority = if counts { majority } else { Vec::new() };
         let mut outvoted = if self.plan.is_strict && !majority.is_empty() { others } else { Vec::new() };
-        if self.leaves_choice_to_operator(till, &outvoted)? {
+        if self.leaves_choice_to_operator(till, &majority, &outvoted)? {
+            majority.retain(|node| !self.is_out(*node, till));
             outvoted.retain(|node| self.is_out(*node, till));
         }
         observe(|seen| seen.counts.mistake_left_no_majority += u64::from(majority.is_empty()));
@@ -169,25 +170,36 @@ impl Operator<'_> {
         self.cause(node, till) == Some(CannotApplyCause::Diverged) && !leads
     }
 
-    /// Returns whether members of the `minority` still serve, and the library says that it cannot know which state is right.
+    /// Returns whether the `minority` still serves or a member of the `majority` does not, and the library says that no check has confirmed
+    /// the majority's state.
     ///
     /// After a changed rule, the majority may have applied writes with another build than the one that has answered them. Its members then
     /// report the same standings, whether or not the minority is a keeper. A keeper must not be outvoted, so this check cannot demand that
-    /// the minority stops. The difference must still be noticed, and a member must stop if the advice gives up its state. With one build,
-    /// the minority must always stop. The mutation `mistakes_majority_stops_no_member` shows that.
-    fn leaves_choice_to_operator(&mut self, till: u64, minority: &[NodeId]) -> Result<bool, Violation> {
-        if self.plan.mistake == Mistake::Flaw {
+    /// the minority stops. Nor need a member return that a keeper has refuted, only because its snapshot has reached the others before that.
+    ///
+    /// The difference must still be noticed, and a confirmed majority must still stop the minority, which the mutation
+    /// `mistakes_majority_stops_no_member` tests. The tests of `Origin` show that a check does confirm a state.
+    fn leaves_choice_to_operator(
+        &mut self,
+        till: u64,
+        majority: &[NodeId],
+        minority: &[NodeId],
+    ) -> Result<bool, Violation> {
+        if self.plan.mistake != Mistake::Rule {
             return Ok(false);
         }
+        let is_decided = |operator: &Self| {
+            let is_out = |node: &NodeId| operator.is_out(*node, till);
+            minority.iter().all(is_out) && !majority.iter().any(is_out)
+        };
         let end = self.world.now() + AGREED_WITHIN;
-        while let Some(&serving) = minority.iter().find(|node| !self.is_out(**node, till)) {
-            if self.world.now() >= end {
-                let check = self.spawn(serving, async move |shop| shop.member(till)?.check_state().await.ok()?.advice);
-                return Ok(self.complete(check)?.is_some_and(|advice| advice.contains("cannot know")));
-            }
+        while !is_decided(self) && self.world.now() < end {
             self.pause(TICK)?;
         }
-        Ok(false)
+        let serving = majority.iter().find(|node| !self.is_out(**node, till));
+        let Some(&serving) = serving.filter(|_| !is_decided(self)) else { return Ok(false) };
+        let check = self.spawn(serving, async move |shop| shop.member(till)?.check_state().await.ok()?.advice);
+        Ok(self.complete(check)?.is_some_and(|advice| advice.contains("no check has confirmed")))
     }
 
     /// Asks an outvoted member to serve, to give a backup, and to lead. The observer sees if it serves.

@@ -145,9 +145,9 @@ impl RecentDigests {
         self.lock().origin.standing()
     }
 
-    /// Another member leads in this term. `executable` is `None` if it has this member's build.
-    pub(crate) fn note_leader(&self, term: Term, executable: Option<Executable>) {
-        self.lock().origin.on_leader(term, executable);
+    /// Another member leads in this term. `executable` is `None` if it has this member's build. Returns whether there is anything to store.
+    pub(crate) fn note_leader(&self, term: Term, executable: Option<Executable>) -> bool {
+        !self.change_origin(|origin| origin.on_leader(term, executable)).is_default()
     }
 
     /// This member leads in this term.

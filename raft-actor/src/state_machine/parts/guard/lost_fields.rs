@@ -6,7 +6,7 @@
 //! | the first state, or the commands of the replay | at the last recorded state |
 //! | the snapshot of another member | when it has loaded that |
 //!
-//! A member that has halted takes no snapshot, and leaves its record alone. So the earlier build finds its data.
+//! A member that has halted takes no snapshot, and its record stays that of the earlier build. So that build finds its data.
 //!
 //! The operator accepts a loss under a name of its own, which accepts no changed replay. So the remaining fields are compared as usual.
 
@@ -211,12 +211,14 @@ impl StateGuard {
         if self.setup.losses.is_suspicious() { applied.prev() } else { applied }
     }
 
-    /// Halts the member from its start if the loaded snapshot has lost values, and no replay can show otherwise.
-    pub(super) fn refuse_loss_at_start(&mut self, applied: LogIndex) {
+    /// Halts the member from its start if the loaded snapshot has lost values, and no replay can show otherwise. The record then stays
+    /// that of the `earlier` build.
+    pub(super) fn refuse_loss_at_start(&mut self, earlier: Build, applied: LogIndex) {
         let is_replaying = self.replay.is_running();
         let suspicion = self.setup.losses.suspicion.take_if(|_| !is_replaying);
         if let Some(Suspicion { dropped, .. }) = suspicion.filter(|suspicion| suspicion.is_loss) {
             self.setup.refuse_loss(applied, &dropped.fields);
+            self.record.build = earlier;
             self.has_new_build = false;
             self.hold_version();
         }

@@ -26,7 +26,7 @@ use std::io::{self, Read};
 use std::sync::{Arc, Weak};
 
 use actix::prelude::Message;
-use raft_actor_core::{LogIndex, LogPosition, NodeId, SnapshotMeta};
+use raft_actor_core::{LogIndex, LogPosition, NodeId, SnapshotMeta, Term};
 
 use super::sessions::Sessions;
 use crate::callers::UndecodableEntry;
@@ -106,6 +106,8 @@ pub(crate) struct GuardSetup {
     pub(crate) accepts_any_replay: bool,
     /// The end of the log when the member started. It may have applied the entries up to there before.
     pub(crate) replays_through: LogIndex,
+    /// The term of that entry.
+    pub(crate) last_term: Term,
     /// `None` if the state machine gives no digests.
     pub(crate) digests: Option<Arc<RecentDigests>>,
     /// `None` if the member has no data directory.
@@ -134,6 +136,7 @@ impl GuardSetup {
             accepts_replay_of: None,
             accepts_any_replay: false,
             replays_through: LogIndex::new(u64::MAX),
+            last_term: Term::default(),
             digests: None,
             file: None,
             losses: LossWatch::default(),
@@ -162,7 +165,7 @@ impl GuardSetup {
         } else {
             record.origin.for_another_build(record.build.executable(), own.executable())
         };
-        digests.change_origin(|shared| *shared = origin);
+        digests.change_origin(|shared| *shared = origin.starting_in(self.last_term));
     }
 
     /// Returns whether another build may have applied the log. Without a record, any build may have.
@@ -203,6 +206,8 @@ pub(crate) enum GuardNotice {
 pub(crate) enum GuardOrder {
     /// The check at this index has a result for this member.
     Judged(LogIndex, Verdict),
+    /// The member has met a leader, and not all leaders had its build.
+    MetLeader,
     /// Serve again with the present state, because the operator has chosen it. Has the index at which the member has stopped serving.
     Resume(LogIndex),
     /// The member has stopped cleanly.
@@ -268,7 +273,7 @@ impl StateGuard {
             guard.forget_stop_state();
         }
         guard.begin_on_disk(&found, applied);
-        guard.refuse_loss_at_start(applied);
+        guard.refuse_loss_at_start(found.build, applied);
         guard
     }
 
@@ -292,6 +297,24 @@ impl StateGuard {
         if origin.has_outdated(&self.record.origin) && self.is_own_record() {
             self.record.origin = origin.for_record();
             self.store_record_soon();
+        }
+    }
+
+    /// Stores the builds of the leaders that this member has met. After a rollback, the earlier build needs them in its own record.
+    pub(crate) fn store_leaders(&mut self) {
+        if self.is_own_record() {
+            return self.change_origin(|_| {});
+        }
+        let Some((digests, own)) = self.setup.digests.as_ref().zip(self.setup.build) else { return };
+        let recorded = self.record.build;
+        if recorded == Build::default() || recorded.executable() == own.executable() {
+            return;
+        }
+        let met = digests.origin().for_another_build(own.executable(), recorded.executable());
+        let origin = self.record.origin.with_leaders_of(met);
+        if origin != self.record.origin {
+            self.record.origin = origin;
+            self.setup.file.iter().for_each(|file| file.writer.store_only(origin));
         }
     }
 

@@ -6,6 +6,9 @@
 //!
 //! A member that misses a term takes its leader for the last one that it has known. That may be wrong, and so may a snapshot. Such a
 //! state is *secondhand*: it takes the standing of the members that share it, and confirms none of them.
+//!
+//! A majority has met each leader that has answered a command, so every other majority has a member that knows that leader's build.
+//! Therefore a member stores the build when it meets the leader, even if it has halted and applies nothing.
 
 use raft_actor_core::{LogIndex, LogPosition, Term};
 use serde::{Deserialize, Serialize};
@@ -20,8 +23,11 @@ pub(super) struct Origin {
     /// The executable of the leaders from the term `since` on. `None` stands for the member's own build.
     leader: Option<Executable>,
     since: Term,
-    /// The same for the leaders before that term.
+    /// The same for the leaders before that term, from `earlier_since` on. The member has forgotten still earlier builds.
     earlier_leader: Option<Executable>,
+    earlier_since: Term,
+    /// The last term of that earlier build which the member knows of. Either build may have led between this term and `since`.
+    earlier_until: Term,
     /// The earlier executable of this member, as long as no other one has answered a command. Its replay gives what clients have seen.
     rolls_back_to: Option<Executable>,
     /// A command that another build has answered, unless a later check has confirmed the state.
@@ -30,8 +36,6 @@ pub(super) struct Origin {
     secondhand_at: Option<LogIndex>,
     /// A command that a member with this state has answered, unless a later check has confirmed the state.
     answered_at: Option<LogIndex>,
-    /// The same for the answers that this member has given with an earlier executable.
-    answered_with_other_build_at: Option<LogIndex>,
     /// Whether a check has found that another state has answered the commands.
     is_refuted: bool,
     /// The last term in which this member has led, in this run.
@@ -40,6 +44,9 @@ pub(super) struct Origin {
     /// The last two terms whose leaders it has met in this run.
     #[serde(skip)]
     met: [Option<Term>; 2],
+    /// The term of the last entry in the log at the start of this run.
+    #[serde(skip)]
+    term_at_start: Term,
     /// Whether the member has no record, and has met no leader yet.
     #[serde(skip)]
     knows_no_leader: bool,
@@ -52,7 +59,12 @@ impl Origin {
 
     /// Returns what is worth storing.
     pub(super) fn for_record(self) -> Self {
-        Self { led: None, met: [None; 2], knows_no_leader: false, ..self }
+        Self { led: None, met: [None; 2], term_at_start: Term::default(), knows_no_leader: false, ..self }
+    }
+
+    /// Returns the origin for a run whose log ends with an entry of this term.
+    pub(super) fn starting_in(self, term: Term) -> Self {
+        Self { term_at_start: term, ..self }
     }
 
     /// Returns the origin of a member without a record. The first leader that it meets stands for all earlier ones.
@@ -62,10 +74,10 @@ impl Origin {
 
     /// Returns whether a crash must not bring back `stored`. The other differences would cost a write for each check.
     pub(super) fn has_outdated(&self, stored: &Self) -> bool {
-        let essence =
-            |origin: &Self| (origin.leader, origin.rolls_back_to, origin.unconfirmed_at.is_some(), origin.is_refuted);
-        let has_lost_answer = (stored.answered_at.is_some() && self.answered_at.is_none())
-            || (stored.answered_with_other_build_at.is_some() && self.answered_with_other_build_at.is_none());
+        let essence = |origin: &Self| {
+            (origin.leader, origin.since, origin.rolls_back_to, origin.unconfirmed_at.is_some(), origin.is_refuted)
+        };
+        let has_lost_answer = stored.answered_at.is_some() && self.answered_at.is_none();
         let is_firsthand_again = stored.secondhand_at.is_some() && self.secondhand_at.is_none();
         let has_new_answer = stored.answered_at.is_none() && self.answered_at.is_some();
         essence(self) != essence(stored)
@@ -84,11 +96,7 @@ impl Origin {
         } else {
             Trust::Confirmed
         };
-        Standing {
-            trust,
-            has_answered: self.answered_at.is_some(),
-            has_answered_with_other_build: self.answered_with_other_build_at.is_some(),
-        }
+        Standing { trust, has_answered: self.answered_at.is_some() }
     }
 
     /// Returns whether this executable has answered all commands since the member last ran it.
@@ -110,15 +118,13 @@ impl Origin {
             // Two builds in one executable differ only in their types, which other members do not learn.
             (earlier != own).then_some(earlier)
         };
-        let answered_with_other_build_at =
-            if earlier == own { self.answered_with_other_build_at } else { self.answered_at };
-        Self {
-            leader: renamed(self.leader),
-            earlier_leader: renamed(self.earlier_leader),
-            rolls_back_to,
-            answered_with_other_build_at,
-            ..self
-        }
+        Self { leader: renamed(self.leader), earlier_leader: renamed(self.earlier_leader), rolls_back_to, ..self }
+    }
+
+    /// Returns this origin with the leaders that `later` knows. Both have to be for the same build.
+    pub(super) fn with_leaders_of(self, later: Self) -> Self {
+        let Self { leader, since, earlier_leader, earlier_since, earlier_until, .. } = later;
+        Self { leader, since, earlier_leader, earlier_since, earlier_until, ..self }
     }
 
     /// Another member leads in this term. `executable` is `None` if it has this member's build.
@@ -132,6 +138,8 @@ impl Origin {
         }
         if executable != self.leader {
             self.earlier_leader = self.leader;
+            self.earlier_since = self.since;
+            self.earlier_until = self.met[1].unwrap_or(self.term_at_start);
             self.leader = executable;
             self.since = term;
         }
@@ -145,16 +153,15 @@ impl Origin {
     /// The member applies a command that no recorded state covers. Further ones of this term need no call until the next check.
     pub(super) fn on_command(&mut self, position: LogPosition) {
         let answerer = if position.term >= self.since { self.leader } else { self.earlier_leader };
-        if answerer.is_some() {
+        let is_forgotten = position.term < self.earlier_since;
+        if answerer.is_some() || is_forgotten {
             self.unconfirmed_at = Some(position.index);
         }
-        let has_missed_leader = !self.met.contains(&Some(position.term));
-        if has_missed_leader {
+        if !self.met.contains(&Some(position.term)) {
             self.secondhand_at = Some(position.index);
         }
-        // The leaders' build has changed at some time since the last one that this member has met, so either build may have answered.
-        let is_answerer_unknown = has_missed_leader && position.term < self.since;
-        if answerer != self.rolls_back_to || is_answerer_unknown {
+        let is_between_builds = self.earlier_until < position.term && position.term < self.since;
+        if answerer != self.rolls_back_to || is_forgotten || is_between_builds {
             self.rolls_back_to = None;
         }
         if self.led == Some(position.term) {
@@ -167,7 +174,6 @@ impl Origin {
         if shared.is_confirmed() {
             self.unconfirmed_at.take_if(|index| *index < check);
             self.answered_at.take_if(|index| *index < check);
-            self.answered_with_other_build_at.take_if(|index| *index < check);
             self.secondhand_at.take_if(|index| *index < check);
             self.is_refuted = false;
             return;
@@ -183,7 +189,6 @@ impl Origin {
     pub(super) fn on_results_changed(&mut self, through: LogIndex) {
         self.unconfirmed_at = Some(through);
         self.answered_at = None;
-        self.answered_with_other_build_at = None;
     }
 
     pub(super) fn refute(&mut self) {
@@ -195,7 +200,6 @@ impl Origin {
         self.secondhand_at = None;
         self.unconfirmed_at = None;
         self.answered_at = None;
-        self.answered_with_other_build_at = None;
         self.is_refuted = false;
     }
 
@@ -267,18 +271,6 @@ mod tests {
     }
 
     #[test]
-    fn answers_of_an_earlier_build_count_until_a_check_confirms_the_state() {
-        let mut origin = Origin::default();
-        origin.on_elected(Term::new(2));
-        origin.on_command(at(2, 10));
-        assert!(!origin.standing().has_answered_with_other_build);
-        let mut origin = origin.for_another_build(NEW, OLD);
-        assert!(origin.standing().has_answered_with_other_build);
-        origin.on_agreement(LogIndex::new(11), CONFIRMED);
-        assert_eq!(origin.standing(), CONFIRMED);
-    }
-
-    #[test]
     fn rollback_ends_when_a_missed_leader_may_have_had_the_new_build() {
         let mut origin = upgraded_follower();
         origin.on_leader(Term::new(4), Some(OLD));
@@ -287,6 +279,38 @@ mod tests {
         origin.on_leader(Term::new(6), None);
         origin.on_command(at(5, 14));
         assert!(!origin.is_rollback_to(OLD));
+    }
+
+    #[test]
+    fn rollback_outlasts_the_commands_of_the_leader_before_the_restart() {
+        let mut origin = Origin::default().for_another_build(OLD, NEW).starting_in(Term::new(2));
+        origin.on_leader(Term::new(4), None);
+        origin.on_command(at(2, 10));
+        assert!(origin.is_rollback_to(OLD));
+        origin.on_command(at(3, 12));
+        assert!(!origin.is_rollback_to(OLD));
+    }
+
+    #[test]
+    fn record_of_the_earlier_build_learns_the_leaders_of_a_halted_run() {
+        let mut halted = Origin::default().for_another_build(OLD, NEW);
+        halted.on_leader(Term::new(3), None);
+        let mut rolled_back = Origin::default().with_leaders_of(halted.for_another_build(NEW, OLD));
+        rolled_back.on_command(at(2, 10));
+        assert!(rolled_back.standing().is_confirmed(), "the old build has answered that");
+        rolled_back.on_leader(Term::new(4), None);
+        rolled_back.on_command(at(3, 12));
+        assert_eq!(rolled_back.standing(), UNCONFIRMED);
+    }
+
+    #[test]
+    fn command_of_a_forgotten_build_is_unconfirmed() {
+        let mut origin = Origin::default();
+        for (term, executable) in [(3, Some(NEW)), (4, None), (5, Some(NEW))] {
+            origin.on_leader(Term::new(term), executable);
+        }
+        origin.on_command(at(3, 10));
+        assert_eq!(origin.standing(), UNCONFIRMED);
     }
 
     #[test]

@@ -171,6 +171,14 @@ impl RecordWriter {
         self.write_waiting();
     }
 
+    /// Changes only the origin in the file. The guard's copy of the record may have changes that must wait for a checked replay.
+    pub(super) fn store_only(&self, origin: Origin) {
+        self.write_waiting();
+        if let Some(stored) = self.files.read_record::<StateRecord>() {
+            self.store(&StateRecord { origin, ..stored });
+        }
+    }
+
     /// Returns whether an earlier record was waiting.
     fn replace_waiting(&self, record: &StateRecord) -> bool {
         let record = StateRecord { directory: Some(self.directory), ..record.clone() };

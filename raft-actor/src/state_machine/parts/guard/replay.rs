@@ -1,7 +1,7 @@
 //! Compares a replay of the log with the states that this member has recorded in its earlier runs.
 //!
 //! Only the last recorded state decides, because a difference that later commands have overwritten changes no data. Until the replay has
-//! reached that state, the record stays as it is, and the node takes no snapshot. So the earlier build still finds its data.
+//! reached that state, the record only learns of new leaders, and the node takes no snapshot. So the earlier build still finds its data.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};

@@ -27,7 +27,7 @@ pub(super) struct Findings {
 pub(super) enum Decision {
     /// The replay has changed no result.
     Continue,
-    /// Halt, and leave all files as they are.
+    /// Halt, and leave the data as the earlier build needs it.
     Refuse,
     /// Continue with a warning, because nothing proves a difference.
     ContinueUnchecked,
