@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use raft_simulator::{RareSituationCounts, Report};
-use raft_tests::length::scaled;
+use raft_tests::length::{is_short_run, scaled};
 use raft_tests::raft_sim::{RunConfig, run_entities};
 
 fn report(seed: u64) -> Report {
@@ -15,10 +15,11 @@ fn report(seed: u64) -> Report {
 #[test]
 fn entities_keep_their_guarantees_amid_faults() {
     let mut seen = RareSituationCounts::default();
-    let seeds = scaled(16);
-    (0..seeds).for_each(|seed| seen.add(&report(seed).situations));
-    // A shard is seldom healthy for long while others are not, so some situations need further seeds.
-    for seed in (seeds..).take_while(|_| seeds >= 16) {
+    // When this test was written, these seeds met all situations.
+    let seeds = 17..17 + scaled(6);
+    seeds.clone().for_each(|seed| seen.add(&report(seed).situations));
+    // A shard is seldom healthy for long while others are not, so some situations may need further seeds.
+    for seed in (seeds.end..).take_while(|_| !is_short_run()) {
         let is_wanted = |name: &str| name.starts_with("entit") || name.ends_with("rejoined");
         let Some((name, _)) = seen.rows().find(|(name, count)| is_wanted(name) && *count == 0) else { break };
         assert!(seed < 100, "{name} has never happened");

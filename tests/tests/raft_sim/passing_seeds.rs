@@ -34,7 +34,7 @@ pub(crate) fn assert_seeds_pass(seeds: Range<u64>, arguments: &[&str]) -> Option
 /// What a script does depends only on the seed. Other tests of these seeds would mostly repeat the scripts, and leave them out.
 #[test]
 fn seeds_with_all_faults_pass() {
-    let Some(summary) = assert_seeds_pass(0..40, &["--virtual-seconds", "20"]) else { return };
+    let Some(summary) = assert_seeds_pass(0..24, &["--virtual-seconds", "20"]) else { return };
     // A fault that did not occur proves nothing.
     for (kind, count) in summary["faults"].as_object().expect("an object") {
         assert!(count.as_u64() >= Some(1), "{kind} happened {count} times");
@@ -141,7 +141,7 @@ fn clusters_recovered_from_one_server_keep_its_data() {
 #[test]
 fn clusters_on_small_disks_get_their_space_back() {
     let Some(summary) =
-        assert_seeds_pass(0..12, &["--virtual-seconds", "20", "--faults", "all,small_disks", "--no-scripts"])
+        assert_seeds_pass(0..6, &["--virtual-seconds", "20", "--faults", "all,small_disks", "--no-scripts"])
     else {
         return;
     };

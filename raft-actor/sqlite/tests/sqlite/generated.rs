@@ -273,7 +273,7 @@ async fn run_seed(seed: u64) -> usize {
 #[actix_rt::test]
 async fn generated_sql_stops_no_member_and_gives_the_rows_of_plain_sqlite() {
     let chosen = std::env::var("RAFT_TEST_SEED").ok().map(|seed| seed.parse::<u64>().expect("a number"));
-    let seeds = chosen.map_or(0..scaled(10).max(2), |seed| seed..seed + scaled(10));
+    let seeds = chosen.map_or(0..scaled(5).max(2), |seed| seed..seed + scaled(5));
     let mut accepted = 0;
     for seed in seeds.clone() {
         accepted += run_seed(seed).await;

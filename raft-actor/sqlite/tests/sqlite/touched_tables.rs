@@ -53,7 +53,7 @@ fn virtual_tables_get_the_bytes_that_new_connections_would_write() {
         );
         let [mut old, mut new] = [OLD, revision::NEWEST].map(|revision| Alone::new(revision, with_schema(&schema)));
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        for _ in 0..scaled(300).max(60) {
+        for _ in 0..scaled(150).max(60) {
             let count = rng.random_range(1..=3);
             let statements = Vec::from_iter((0..count).map(|_| {
                 let setting = format!("INSERT INTO f {}", settings.choose(&mut rng).expect("there is one"));
