@@ -16,7 +16,7 @@ fn report(seed: u64) -> Report {
 fn entities_keep_their_guarantees_amid_faults() {
     let mut seen = RareSituationCounts::default();
     // When this test was written, these seeds met all situations.
-    let seeds = 17..17 + scaled(6);
+    let seeds = 16..16 + scaled(6);
     seeds.clone().for_each(|seed| seen.add(&report(seed).situations));
     // A shard is seldom healthy for long while others are not, so some situations may need further seeds.
     for seed in (seeds.end..).take_while(|_| !is_short_run()) {
