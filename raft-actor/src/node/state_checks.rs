@@ -389,9 +389,12 @@ impl Part for StateChecks {
         self.due_at = change.now.after(self.first_delay);
         self.agreed_at_commits = None;
         let Some((own, leader)) = self.own.as_ref().zip(change.leader) else { return };
-        if change.role == Role::Leader {
-            own.note_election(change.term);
-        } else if own.note_leader(change.term, self.executables.other_than_own(leader)) {
+        let has_other_builds = if change.role == Role::Leader {
+            own.note_election(change.term)
+        } else {
+            own.note_leader(change.term, self.executables.other_than_own(leader))
+        };
+        if has_other_builds {
             self.guard.do_send(GuardOrder::MetLeader);
         }
     }

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use crate::examples::seats_are_reserved_once;
 
-const PACKAGES: [&str; 8] = [
+const PACKAGES: [&str; 9] = [
     "raft-actor-core",
     "raft-actor-macros",
     "raft-actor-spec",
@@ -19,6 +19,7 @@ const PACKAGES: [&str; 8] = [
     "raft-transport",
     "raft-actor-entities",
     "raft-actor-server",
+    "raft-kv",
 ];
 
 /// Maximum number of LLVM instructions that a program generates in its own crate, which a user compiles at every edit. Each limit is a
@@ -67,6 +68,8 @@ clap = {{ version = "4", features = ["derive"] }}
 raft-actor = {{ version = "{version}", features = ["actix-web"] }}
 raft-actor-entities = "{version}"
 raft-actor-server = {{ version = "{version}", default-features = false }}
+# No program uses this. No other test builds it without TLS.
+raft-kv = {{ version = "{version}", default-features = false }}
 raft-transport = "{version}"
 serde = {{ version = "1", features = ["derive"] }}
 serde_json = "1"
@@ -122,10 +125,10 @@ fn programs_built_from_packages_work_and_generate_little_code() {
     seats_are_reserved_once(&target.join("debug/seats"));
     for (program, limit) in INSTRUCTIONS_MAX {
         let count = count_instructions(place.path(), &target, program);
-        println!("{program} generates {count} instructions");
+        assert!(count <= limit, "{program} generates {count} instructions, and the limit is {limit}");
         assert!(
-            (limit / 4..=limit).contains(&count),
-            "{program} generates {count} instructions, and the limit is {limit}"
+            count >= limit / 4,
+            "{program} generates only {count} instructions; lower its limit, or mend the count"
         );
     }
 }

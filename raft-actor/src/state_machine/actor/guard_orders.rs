@@ -20,10 +20,12 @@ impl Handler<GuardOrder> for StateMachineActor {
         let Some(machine) = slot.as_mut() else { return };
         match order {
             GuardOrder::SaveAtStop => {
+                // An earlier attempt may have met a full disk.
+                machine.store_leaders();
                 drop(slot);
                 self.save_at_stop(ctx);
             }
-            GuardOrder::Judged(..) | GuardOrder::MetLeader | GuardOrder::Resume(_) if !self.is_node_running() => {}
+            GuardOrder::Judged(..) | GuardOrder::Resume(_) if !self.is_node_running() => {}
             GuardOrder::Judged(index, verdict) => machine.on_verdict(index, verdict),
             GuardOrder::MetLeader => machine.store_leaders(),
             GuardOrder::Resume(index) => machine.resume(index),

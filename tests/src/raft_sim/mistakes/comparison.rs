@@ -135,7 +135,7 @@ impl Operator<'_> {
         let mut majority = if counts { majority } else { Vec::new() };
         let mut outvoted = if self.plan.is_strict && !majority.is_empty() { others } else { Vec::new() };
         if self.leaves_choice_to_operator(till, &majority, &outvoted)? {
-            majority.retain(|node| !self.is_out(*node, till));
+            majority.retain(|node| !self.is_refuted(*node, till));
             outvoted.retain(|node| self.is_out(*node, till));
         }
         observe(|seen| seen.counts.mistake_left_no_majority += u64::from(majority.is_empty()));
@@ -168,6 +168,12 @@ impl Operator<'_> {
     fn is_out(&self, node: NodeId, till: u64) -> bool {
         let leads = self.status(node, till).is_some_and(|status| status.role == Role::Leader);
         self.cause(node, till) == Some(CannotApplyCause::Diverged) && !leads
+    }
+
+    /// Returns whether a member is out because a check has preferred the only state that clients had seen.
+    fn is_refuted(&self, node: NodeId, till: u64) -> bool {
+        let problem = self.status(node, till).and_then(|status| status.cannot_apply.clone());
+        self.is_out(node, till) && problem.is_some_and(|entry| entry.reason.contains("clients have seen another state"))
     }
 
     /// Returns whether the `minority` still serves or a member of the `majority` does not, and the library says that no check has confirmed

@@ -150,9 +150,9 @@ impl RecentDigests {
         !self.change_origin(|origin| origin.on_leader(term, executable)).is_default()
     }
 
-    /// This member leads in this term.
-    pub(crate) fn note_election(&self, term: Term) {
-        self.lock().origin.on_elected(term);
+    /// This member leads in this term. Returns whether there is anything to store.
+    pub(crate) fn note_election(&self, term: Term) -> bool {
+        !self.change_origin(|origin| origin.on_elected(term)).is_default()
     }
 
     pub(super) fn origin(&self) -> Origin {

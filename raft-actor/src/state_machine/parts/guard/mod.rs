@@ -206,7 +206,7 @@ pub(crate) enum GuardNotice {
 pub(crate) enum GuardOrder {
     /// The check at this index has a result for this member.
     Judged(LogIndex, Verdict),
-    /// The member has met a leader, and not all leaders had its build.
+    /// The member has met a leader or has become one, and not all leaders had its build.
     MetLeader,
     /// Serve again with the present state, because the operator has chosen it. Has the index at which the member has stopped serving.
     Resume(LogIndex),
@@ -307,14 +307,15 @@ impl StateGuard {
         }
         let Some((digests, own)) = self.setup.digests.as_ref().zip(self.setup.build) else { return };
         let recorded = self.record.build;
-        if recorded == Build::default() || recorded.executable() == own.executable() {
+        let has_other_executable = recorded != Build::default() && recorded.executable() != own.executable();
+        // A leader answers nothing before it has taken the record over.
+        if !has_other_executable || digests.origin().is_last_leader() {
             return;
         }
         let met = digests.origin().for_another_build(own.executable(), recorded.executable());
         let origin = self.record.origin.with_leaders_of(met);
-        if origin != self.record.origin {
+        if origin != self.record.origin && self.setup.file.as_ref().is_some_and(|file| file.writer.store_only(origin)) {
             self.record.origin = origin;
-            self.setup.file.iter().for_each(|file| file.writer.store_only(origin));
         }
     }
 

@@ -150,6 +150,11 @@ impl Origin {
         self.led = Some(term);
     }
 
+    /// Returns whether the member itself is the last leader that it has met.
+    pub(super) fn is_last_leader(&self) -> bool {
+        self.led.is_some() && self.led == self.met[0]
+    }
+
     /// The member applies a command that no recorded state covers. Further ones of this term need no call until the next check.
     pub(super) fn on_command(&mut self, position: LogPosition) {
         let answerer = if position.term >= self.since { self.leader } else { self.earlier_leader };

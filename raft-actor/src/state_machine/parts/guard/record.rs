@@ -172,11 +172,12 @@ impl RecordWriter {
     }
 
     /// Changes only the origin in the file. The guard's copy of the record may have changes that must wait for a checked replay.
-    pub(super) fn store_only(&self, origin: Origin) {
+    /// Returns whether the file has the origin now.
+    pub(super) fn store_only(&self, origin: Origin) -> bool {
         self.write_waiting();
-        if let Some(stored) = self.files.read_record::<StateRecord>() {
-            self.store(&StateRecord { origin, ..stored });
-        }
+        let Some(stored) = self.files.read_record::<StateRecord>() else { return false };
+        self.store(&StateRecord { origin, ..stored });
+        !self.has_failed.load(Ordering::Relaxed)
     }
 
     /// Returns whether an earlier record was waiting.
