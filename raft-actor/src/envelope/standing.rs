@@ -17,6 +17,8 @@ pub(crate) enum Trust {
     /// The state comes from a snapshot, or has commands of a leader that the member has never met. It confirms no other member, but
     /// counts as confirmed while no member with this state knows better.
     Secondhand,
+    /// A confirmed majority has had another state. Only a program that is not strict keeps serving such a state, and passes it on.
+    Outvoted,
     /// The member has applied a command that a leader with another build has answered, and no check has confirmed the result.
     Unconfirmed,
     /// A check has found another state that has answered those commands.
@@ -41,7 +43,7 @@ impl Standing {
     pub(crate) fn is_confirmed(self) -> bool {
         match self.trust {
             Trust::Confirmed | Trust::Recalled | Trust::Secondhand => true,
-            Trust::Unconfirmed | Trust::Refuted => false,
+            Trust::Outvoted | Trust::Unconfirmed | Trust::Refuted => false,
         }
     }
 

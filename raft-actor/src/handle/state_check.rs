@@ -385,6 +385,13 @@ mod tests {
     }
 
     #[test]
+    fn outvoted_state_does_not_win_by_its_copies() {
+        let (advice, stopped) = judge_apart(CONFIRMED, Standing::of(Trust::Outvoted));
+        assert_eq!(stopped, [0; 0]);
+        assert!(advice.contains("cannot know") && advice.contains("Probably apply is not deterministic"), "{advice}");
+    }
+
+    #[test]
     fn answers_do_not_confirm_a_majority() {
         for first in [CONFIRMED, answered(CONFIRMED), SECONDHAND, UNCONFIRMED, answered(UNCONFIRMED)] {
             let (advice, stopped) = judge_apart(first, answered(UNCONFIRMED));

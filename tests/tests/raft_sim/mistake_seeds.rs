@@ -94,6 +94,30 @@ fn operator_goes_on_without_the_member_of_a_new_disk() {
     report(9_720_035, true);
 }
 
+/// In this run, an outvoted member of a program that is not strict leads, and gives its state to a new member.
+#[test]
+fn copy_of_an_outvoted_state_overwrites_no_keeper() {
+    report(9_800_148, false);
+}
+
+/// In this run, the member from which two halted ones should take their state loses its disk.
+#[test]
+fn advice_leads_out_after_its_source_is_lost() {
+    report(9_800_045, false);
+}
+
+/// In this run, a new leader's first commit index ends within the replay of an upgraded member.
+#[test]
+fn replay_that_waits_for_the_commit_index_shows_nothing() {
+    report(9_800_996, false);
+}
+
+/// In this run, a keeper refutes a member whose snapshot has already reached the others.
+#[test]
+fn refuted_member_of_a_majority_may_stay_out() {
+    report(9_790_562, false);
+}
+
 /// In these runs, the new build renames a field. The operator of the last one accepts the loss.
 #[test]
 fn renamed_field_loses_no_values_in_silence() {

@@ -16,7 +16,8 @@ const NOT_DETERMINISTIC: &str = "Probably apply is not deterministic: it reads a
     Correct that";
 
 pub(super) fn for_divergence(check: &StateCheck, states: &[SharedState]) -> String {
-    let has_mixed_builds = states.iter().any(|state| !state.standing.is_confirmed());
+    let has_mixed_builds =
+        states.iter().any(|state| matches!(state.standing.trust, Trust::Unconfirmed | Trust::Refuted));
     let cause = if has_mixed_builds { CHANGED_RULE } else { NOT_DETERMINISTIC };
     let majority = check.state_of_majority(states);
     let is_majority_confirmed = majority.is_some_and(|majority| majority.standing.is_confirmed());

@@ -19,6 +19,8 @@ pub(in crate::raft_sim) enum Instruction {
     /// Repair from another member, if this source of a repair is lost.
     RepairIfLost(NodeId),
     StartEarlierBuild(Whom),
+    /// Start the earlier build on all members, if this source of a repair is lost and no other member serves.
+    GoBackIfLost(NodeId),
     StartCorrectedBuild,
     /// Start the earlier build, and let the new one keep the stored name of a field.
     GoBackAndCorrect,
@@ -45,7 +47,12 @@ pub(in crate::raft_sim) fn read(advice: &str) -> Result<Vec<Instruction>, Violat
     // That is an exception to the sentence before it.
     instructions.sort_by_key(|instruction| *instruction != Instruction::CorrectIfBuildServes);
     // So is this one.
-    if let [.., repair @ Instruction::Repair { .. }, if_lost @ Instruction::RepairIfLost(_)] = &mut instructions[..] {
+    if let [
+        ..,
+        repair @ Instruction::Repair { .. },
+        if_lost @ (Instruction::RepairIfLost(_) | Instruction::GoBackIfLost(_)),
+    ] = &mut instructions[..]
+    {
         std::mem::swap(repair, if_lost);
     }
     Ok(instructions)
@@ -64,6 +71,8 @@ fn parse(clause: &str, advice: &str) -> Option<Instruction> {
     let begins = |words| clause.starts_with(words);
     if begins("If that node is lost, choose another one with raftctl repair --from ID --force") {
         source_of_repair(advice).or_else(|| node_after(advice, "raftctl repair --from ")).map(Instruction::RepairIfLost)
+    } else if begins("Only if that node is lost and no other one serves, return all members to the earlier build") {
+        node_after(advice, "raftctl repair --from ").map(Instruction::GoBackIfLost)
     } else if begins("If they are right, take its state: raftctl repair --from ID --force") {
         node_after(advice, "Node ").map(Instruction::RepairIfRight)
     } else if begins("If another member or shard serves with this build") {

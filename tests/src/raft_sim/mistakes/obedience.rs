@@ -69,16 +69,19 @@ impl Operator<'_> {
                 self.repair_as_advised(till, source, is_forced)?
             }
             Instruction::Repair { source: None, is_forced } => self.look_and_repair(till, is_forced)?,
-            Instruction::RepairIfLost(source) if nodes.contains(&source) && !self.machines.is_joining(source) => {
-                return Ok(Next::GoOn);
-            }
+            Instruction::RepairIfLost(source) if !self.is_lost(source) => return Ok(Next::GoOn),
             Instruction::RepairIfLost(_) => self.look_and_repair(till, true)?,
-            Instruction::RepairIfRight(source) if !nodes.contains(&source) => return Ok(Next::GoOn),
+            Instruction::RepairIfRight(source) if self.is_lost(source) => return Ok(Next::GoOn),
             Instruction::RepairIfRight(source) if observe(|seen| seen.contradicts(source, till)) => {
                 return Ok(Next::GoOn);
             }
             Instruction::RepairIfRight(_) => self.look_and_repair(till, true)?,
             Instruction::StartEarlierBuild(whom) => self.start_earlier_build(whom, adviser),
+            Instruction::GoBackIfLost(source) if !self.is_lost(source) => return Ok(Next::GoOn),
+            // The advice is about to name the member that serves.
+            Instruction::GoBackIfLost(_)
+                if nodes.iter().any(|node| !self.is_lost(*node) && self.serves(*node, till)) => {}
+            Instruction::GoBackIfLost(_) => self.start_earlier_build(Whom::All, adviser),
             Instruction::CorrectIfBuildServes => return self.correct_if_build_serves(adviser),
             Instruction::GoBackAndCorrect => {
                 self.has_correction = true;
@@ -88,6 +91,11 @@ impl Operator<'_> {
             Instruction::StartCorrectedBuild => require(false, "no_false_alarm", || self.last_advice.clone())?,
         }
         Ok(Next::Stop)
+    }
+
+    /// Returns whether a server has left the cluster, or has lost its disk.
+    fn is_lost(&self, node: NodeId) -> bool {
+        !self.machines.ids().contains(&node) || self.machines.is_joining(node)
     }
 
     pub(super) fn check_state(&mut self, node: NodeId, till: u64) -> Result<Option<StateCheck>, Violation> {

@@ -168,8 +168,13 @@ impl<'a> Operator<'a> {
     }
 
     /// Notes the state of a member that would answer with it. A read would not do, because only the leader of a shard answers those.
+    ///
+    /// A new leader's commit index may lie before entries that this member has applied in its last run, until the leader commits an entry
+    /// of its own term (§8). The member is then still in its replay, and answers nothing. If it did, `on_served` would see that.
     fn watch_member(&self, node: NodeId, till: u64, status: &Status) -> Result<(), Violation> {
-        let is_up_to_date = status.leader_id.is_some() && status.last_applied >= status.commit_index;
+        let term_began = status.log_terms.last().filter(|first| first.term == status.term);
+        let knows_commit = term_began.map_or(status.last_log_index, |first| first.index) <= status.commit_index;
+        let is_up_to_date = status.leader_id.is_some() && knows_commit && status.last_applied >= status.commit_index;
         match status.cannot_apply.as_ref().map(|entry| entry.cause) {
             None if is_up_to_date => observe(|seen| seen.on_ready(node, till)),
             Some(CannotApplyCause::Diverged) if observe(|seen| seen.server(node).process.serving.remove(&till)) => {

@@ -261,7 +261,8 @@ impl StateGuard {
     pub(crate) fn begin_check(&mut self, machine: &mut dyn Guarded) -> Result<bool, MachineError> {
         self.setup.losses.on_check();
         let position = machine.covered().position;
-        let Some(digests) = self.setup.digests.clone().filter(|_| position.index > self.setup.replays_through) else {
+        let Some(digests) = self.setup.digests.clone().filter(|_| position.index > self.setup.replays_through.index)
+        else {
             return Ok(false);
         };
         machine.commit()?;
@@ -323,7 +324,12 @@ impl StateGuard {
                 self.change_origin(Origin::refute);
                 self.on_difference(index, Difference::Decided(reason));
             }
-            Verdict::Outvoted(reason) => self.on_difference(index, Difference::Decided(reason)),
+            Verdict::Outvoted(reason) => {
+                if !self.setup.is_strict {
+                    self.change_origin(Origin::on_outvoted);
+                }
+                self.on_difference(index, Difference::Decided(reason));
+            }
             Verdict::Disputed => self.on_difference(index, Difference::Disputed),
         }
     }

@@ -27,7 +27,7 @@ impl StateGuard {
     /// the machine has loaded.
     pub(crate) fn results_kept_through(&self, applied: LogIndex) -> Option<LogIndex> {
         // A founder starts with the first entry, which is no command.
-        let has_inherited_log = self.follows_other_build && self.setup.replays_through > LogIndex::new(1);
+        let has_inherited_log = self.follows_other_build && self.setup.replays_through.index > LogIndex::new(1);
         let members_must_agree = self.setup.is_strict || self.replay.is_running();
         if !has_inherited_log || !members_must_agree {
             return None;

@@ -56,7 +56,7 @@ impl StateGuard {
         let is_emptied = self.setup.is_emptied || found.inherited.is_rebuilding;
         // Without a record, the earlier build is unknown. A recovery also empties a database, and must not halt.
         let has_other_build = self.follows_other_build && found.build != Build::default();
-        let foreign_through = if has_other_build { self.setup.replays_through } else { found.inherited.through };
+        let foreign_through = if has_other_build { self.setup.replays_through.index } else { found.inherited.through };
         self.record.build = found.build;
         let may_change_results = is_emptied && applied < foreign_through;
         if !may_change_results || self.is_replay_accepted() {

@@ -31,7 +31,7 @@ pub(crate) struct GuardLink {
 
 impl GuardLink {
     pub(crate) fn new(mut guard: Box<StateGuard>, group: GroupId) -> Self {
-        let replays_through = guard.setup.replays_through;
+        let replays_through = guard.setup.replays_through.index;
         Self {
             group,
             node: guard.setup.node,

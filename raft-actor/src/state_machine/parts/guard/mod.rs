@@ -105,9 +105,7 @@ pub(crate) struct GuardSetup {
     /// See [`accept_any_replay`](crate::extension::accept_any_replay).
     pub(crate) accepts_any_replay: bool,
     /// The end of the log when the member started. It may have applied the entries up to there before.
-    pub(crate) replays_through: LogIndex,
-    /// The term of that entry.
-    pub(crate) last_term: Term,
+    pub(crate) replays_through: LogPosition,
     /// `None` if the state machine gives no digests.
     pub(crate) digests: Option<Arc<RecentDigests>>,
     /// `None` if the member has no data directory.
@@ -135,8 +133,7 @@ impl GuardSetup {
             is_strict: false,
             accepts_replay_of: None,
             accepts_any_replay: false,
-            replays_through: LogIndex::new(u64::MAX),
-            last_term: Term::default(),
+            replays_through: LogPosition::new(Term::default(), LogIndex::new(u64::MAX)),
             digests: None,
             file: None,
             losses: LossWatch::default(),
@@ -165,7 +162,7 @@ impl GuardSetup {
         } else {
             record.origin.for_another_build(record.build.executable(), own.executable())
         };
-        digests.change_origin(|shared| *shared = origin.starting_in(self.last_term));
+        digests.change_origin(|shared| *shared = origin.starting_in(self.replays_through.term));
     }
 
     /// Returns whether another build may have applied the log. Without a record, any build may have.
@@ -307,13 +304,10 @@ impl StateGuard {
         }
         let Some((digests, own)) = self.setup.digests.as_ref().zip(self.setup.build) else { return };
         let recorded = self.record.build;
-        let has_other_executable = recorded != Build::default() && recorded.executable() != own.executable();
-        // A leader answers nothing before it has taken the record over.
-        if !has_other_executable || digests.origin().is_last_leader() {
+        if recorded == Build::default() {
             return;
         }
-        let met = digests.origin().for_another_build(own.executable(), recorded.executable());
-        let origin = self.record.origin.with_leaders_of(met);
+        let origin = self.record.origin.with_leaders_of(recorded.executable(), digests.origin(), own.executable());
         if origin != self.record.origin && self.setup.file.as_ref().is_some_and(|file| file.writer.store_only(origin)) {
             self.record.origin = origin;
         }

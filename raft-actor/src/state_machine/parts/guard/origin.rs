@@ -38,6 +38,8 @@ pub(super) struct Origin {
     answered_at: Option<LogIndex>,
     /// Whether a check has found that another state has answered the commands.
     is_refuted: bool,
+    /// Whether a confirmed majority has had another state, in a program that is not strict.
+    is_outvoted: bool,
     /// The last term in which this member has led, in this run.
     #[serde(skip)]
     led: Option<Term>,
@@ -75,7 +77,8 @@ impl Origin {
     /// Returns whether a crash must not bring back `stored`. The other differences would cost a write for each check.
     pub(super) fn has_outdated(&self, stored: &Self) -> bool {
         let essence = |origin: &Self| {
-            (origin.leader, origin.since, origin.rolls_back_to, origin.unconfirmed_at.is_some(), origin.is_refuted)
+            let doubts = (origin.unconfirmed_at.is_some(), origin.is_refuted, origin.is_outvoted);
+            (origin.leader, origin.since, origin.rolls_back_to, doubts)
         };
         let has_lost_answer = stored.answered_at.is_some() && self.answered_at.is_none();
         let is_firsthand_again = stored.secondhand_at.is_some() && self.secondhand_at.is_none();
@@ -91,6 +94,8 @@ impl Origin {
             Trust::Refuted
         } else if self.unconfirmed_at.is_some() {
             Trust::Unconfirmed
+        } else if self.is_outvoted {
+            Trust::Outvoted
         } else if self.secondhand_at.is_some() {
             Trust::Secondhand
         } else {
@@ -121,9 +126,14 @@ impl Origin {
         Self { leader: renamed(self.leader), earlier_leader: renamed(self.earlier_leader), rolls_back_to, ..self }
     }
 
-    /// Returns this origin with the leaders that `later` knows. Both have to be for the same build.
-    pub(super) fn with_leaders_of(self, later: Self) -> Self {
-        let Self { leader, since, earlier_leader, earlier_since, earlier_until, .. } = later;
+    /// Returns this origin of the build `recorded`, with the leaders that a run of the build `own` has met before it took the record over.
+    pub(super) fn with_leaders_of(self, recorded: Executable, run: Self, own: Executable) -> Self {
+        // A leader answers nothing before it has taken the record over.
+        if recorded == own || run.is_last_leader() {
+            return self;
+        }
+        let Self { leader, since, earlier_leader, earlier_since, earlier_until, .. } =
+            run.for_another_build(own, recorded);
         Self { leader, since, earlier_leader, earlier_since, earlier_until, ..self }
     }
 
@@ -151,7 +161,7 @@ impl Origin {
     }
 
     /// Returns whether the member itself is the last leader that it has met.
-    pub(super) fn is_last_leader(&self) -> bool {
+    fn is_last_leader(&self) -> bool {
         self.led.is_some() && self.led == self.met[0]
     }
 
@@ -181,10 +191,15 @@ impl Origin {
             self.answered_at.take_if(|index| *index < check);
             self.secondhand_at.take_if(|index| *index < check);
             self.is_refuted = false;
+            self.is_outvoted = false;
             return;
         }
         // The members that know this may be absent from a later check.
-        self.unconfirmed_at.get_or_insert(check);
+        if shared.trust == Trust::Outvoted {
+            self.is_outvoted = true;
+        } else {
+            self.unconfirmed_at.get_or_insert(check);
+        }
         if shared.has_answered {
             self.answered_at.get_or_insert(check);
         }
@@ -200,12 +215,18 @@ impl Origin {
         self.is_refuted = true;
     }
 
+    /// A confirmed majority has another state, and this member keeps serving. Its copies on new members must not outvote that state.
+    pub(super) fn on_outvoted(&mut self) {
+        self.is_outvoted = true;
+    }
+
     /// The operator has chosen the present state.
     pub(super) fn on_state_chosen(&mut self) {
         self.secondhand_at = None;
         self.unconfirmed_at = None;
         self.answered_at = None;
         self.is_refuted = false;
+        self.is_outvoted = false;
     }
 
     /// The snapshot of another member, which ends at this entry, has replaced the state.
@@ -300,12 +321,31 @@ mod tests {
     fn record_of_the_earlier_build_learns_the_leaders_of_a_halted_run() {
         let mut halted = Origin::default().for_another_build(OLD, NEW);
         halted.on_leader(Term::new(3), None);
-        let mut rolled_back = Origin::default().with_leaders_of(halted.for_another_build(NEW, OLD));
+        let mut rolled_back = Origin::default().with_leaders_of(OLD, halted, NEW);
         rolled_back.on_command(at(2, 10));
         assert!(rolled_back.standing().is_confirmed(), "the old build has answered that");
         rolled_back.on_leader(Term::new(4), None);
         rolled_back.on_command(at(3, 12));
         assert_eq!(rolled_back.standing(), UNCONFIRMED);
+    }
+
+    #[test]
+    fn record_of_the_earlier_build_ignores_the_election_of_a_halted_run() {
+        let mut halted = Origin::default().for_another_build(OLD, NEW);
+        halted.on_elected(Term::new(3));
+        assert_eq!(Origin::default().with_leaders_of(OLD, halted, NEW), Origin::default());
+    }
+
+    #[test]
+    fn copy_of_an_outvoted_state_is_outvoted_until_a_confirmed_member_agrees() {
+        let mut source = Origin::default();
+        source.on_outvoted();
+        let mut copy = Origin::default();
+        copy.on_state_replaced(LogIndex::new(10));
+        copy.on_agreement(LogIndex::new(11), copy.standing().merged(source.standing()));
+        assert_eq!(copy.standing(), Standing::of(Trust::Outvoted));
+        copy.on_agreement(LogIndex::new(12), CONFIRMED);
+        assert_eq!(copy.standing(), CONFIRMED);
     }
 
     #[test]

@@ -144,14 +144,14 @@ impl StateGuard {
             ReplayPhase::Refused { .. } | ReplayPhase::Over => None,
         };
         // A founder starts with the first entry, which is no command.
-        after.is_some_and(|after| after.max(LogIndex::new(1)) < self.setup.replays_through)
+        after.is_some_and(|after| after.max(LogIndex::new(1)) < self.setup.replays_through.index)
     }
 
     /// Returns the next entry after which [`compare_replay`](Self::compare_replay) has to be called.
     pub(super) fn next_comparison(&self) -> Option<LogIndex> {
         match &self.replay {
             ReplayPhase::Comparing(replay) | ReplayPhase::Skipping { replay, .. } => Some(replay.next_index()),
-            ReplayPhase::Unrecorded { .. } => Some(self.setup.replays_through),
+            ReplayPhase::Unrecorded { .. } => Some(self.setup.replays_through.index),
             ReplayPhase::Refused { .. } | ReplayPhase::Over => None,
         }
     }
@@ -214,7 +214,7 @@ impl StateGuard {
             }
             ReplayPhase::Unrecorded { after } => {
                 if has_unchecked {
-                    warn_of_unrecorded(after.next(), self.setup.replays_through);
+                    warn_of_unrecorded(after.next(), self.setup.replays_through.index);
                     self.store_record();
                 }
                 Ok(false)

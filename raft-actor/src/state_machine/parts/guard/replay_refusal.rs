@@ -64,7 +64,8 @@ impl RefusedReplay {
                 .to_owned(),
             (Cause::ChangedRule, WayOn::RepairFrom(member)) => format!(
                 "This build applies them differently. Node {member} has the earlier results, and serves. Do not go back to the earlier \
-                 build, which would change the results of later writes. Take the state of that node: raftctl repair --from {member} --force"
+                 build, which would change the results of later writes. Take the state of that node: raftctl repair --from {member} --force. \
+                 Only if that node is lost and no other one serves, return all members to the earlier build"
             ),
             (Cause::ChangedRule, WayOn::LookAt(member)) => format!(
                 "This build applies them differently. Node {member} has served meanwhile, and the library cannot know whether that node has \
@@ -175,7 +176,7 @@ impl StateGuard {
             .unwrap_or_default();
         RefusedReplay {
             index: machine.covered().position.index,
-            finding: format!("{what}, so it serves nothing and leaves its files as they are.{problem}"),
+            finding: format!("{what}, so it serves nothing and leaves its data as it is.{problem}"),
             cause,
             earlier: self.record.build.executable(),
             name_to_accept: failure.is_none().then(|| self.names_to_accept()),

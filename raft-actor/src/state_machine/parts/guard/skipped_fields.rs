@@ -26,7 +26,7 @@ impl StateGuard {
             if self.skipped_fields.len() < NAMES_MAX && !self.skipped_fields.contains_key(&name) {
                 warn(&format_args!("a command in entries {from} to {through}"), &name);
                 // In a rolling upgrade, an old build skips the new fields of new entries. That is no rename.
-                if !self.replay.is_running() && self.follows_other_build && from <= self.setup.replays_through {
+                if !self.replay.is_running() && self.follows_other_build && from <= self.setup.replays_through.index {
                     self.record.skipped.insert(name.clone(), from);
                 }
                 self.skipped_fields.insert(name, from);
