@@ -71,7 +71,7 @@ fn parse(clause: &str, advice: &str) -> Option<Instruction> {
     let begins = |words| clause.starts_with(words);
     if begins("If that node is lost, choose another one with raftctl repair --from ID --force") {
         source_of_repair(advice).or_else(|| node_after(advice, "raftctl repair --from ")).map(Instruction::RepairIfLost)
-    } else if begins("Only if that node is lost and no other one serves, return all members to the earlier build") {
+    } else if begins("Only if that node is lost, all other members run, and none of them serves, return all members") {
         node_after(advice, "raftctl repair --from ").map(Instruction::GoBackIfLost)
     } else if begins("If they are right, take its state: raftctl repair --from ID --force") {
         node_after(advice, "Node ").map(Instruction::RepairIfRight)

@@ -78,6 +78,7 @@ impl Operator<'_> {
             Instruction::RepairIfRight(_) => self.look_and_repair(till, true)?,
             Instruction::StartEarlierBuild(whom) => self.start_earlier_build(whom, adviser),
             Instruction::GoBackIfLost(source) if !self.is_lost(source) => return Ok(Next::GoOn),
+            Instruction::GoBackIfLost(_) if nodes.iter().any(|node| shop(*node).is_none()) => {}
             // The advice is about to name the member that serves.
             Instruction::GoBackIfLost(_)
                 if nodes.iter().any(|node| !self.is_lost(*node) && self.serves(*node, till)) => {}

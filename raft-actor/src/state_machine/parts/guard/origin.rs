@@ -86,7 +86,7 @@ impl Origin {
         essence(self) != essence(stored)
             || has_lost_answer
             || is_firsthand_again
-            || (has_new_answer && self.unconfirmed_at.is_some())
+            || (has_new_answer && (self.unconfirmed_at.is_some() || self.is_outvoted))
     }
 
     pub(super) fn standing(&self) -> Standing {

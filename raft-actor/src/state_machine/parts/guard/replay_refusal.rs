@@ -65,7 +65,7 @@ impl RefusedReplay {
             (Cause::ChangedRule, WayOn::RepairFrom(member)) => format!(
                 "This build applies them differently. Node {member} has the earlier results, and serves. Do not go back to the earlier \
                  build, which would change the results of later writes. Take the state of that node: raftctl repair --from {member} --force. \
-                 Only if that node is lost and no other one serves, return all members to the earlier build"
+                 Only if that node is lost, all other members run, and none of them serves, return all members to the earlier build"
             ),
             (Cause::ChangedRule, WayOn::LookAt(member)) => format!(
                 "This build applies them differently. Node {member} has served meanwhile, and the library cannot know whether that node has \
