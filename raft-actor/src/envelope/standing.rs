@@ -14,11 +14,13 @@ pub(crate) struct Standing {
 /// Where several members have one state, the last of their variants counts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Trust {
-    /// The state comes from a snapshot, or has commands of a leader that the member has never met. It confirms no other member, but
-    /// counts as confirmed while no member with this state knows better.
+    /// The state comes from a snapshot. It confirms no other member, but counts as confirmed while no member with this state knows better.
+    Copied,
+    /// A check has found another state of the same build, and has not preferred this one. The member keeps serving, and passes it on.
+    Disputed,
+    /// The member has computed the state itself, but from commands of a leader that it has never met. It counts like a copy, except that
+    /// it ends a dispute.
     Secondhand,
-    /// A confirmed majority has had another state. Only a program that is not strict keeps serving such a state, and passes it on.
-    Outvoted,
     /// The member has applied a command that a leader with another build has answered, and no check has confirmed the result.
     Unconfirmed,
     /// A check has found another state that has answered those commands.
@@ -42,8 +44,8 @@ impl Standing {
 
     pub(crate) fn is_confirmed(self) -> bool {
         match self.trust {
-            Trust::Confirmed | Trust::Recalled | Trust::Secondhand => true,
-            Trust::Outvoted | Trust::Unconfirmed | Trust::Refuted => false,
+            Trust::Confirmed | Trust::Recalled | Trust::Secondhand | Trust::Copied => true,
+            Trust::Disputed | Trust::Unconfirmed | Trust::Refuted => false,
         }
     }
 

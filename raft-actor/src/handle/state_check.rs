@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use self::right_state::{SharedState, only_acknowledged, states_of};
 use super::{DirectRequest, RaftAdmin, ReadError};
-use crate::envelope::{MemberDigest, Standing, Trust};
+use crate::envelope::{MemberDigest, Standing};
 use crate::state_machine::guard::Verdict;
 
 mod advice;
@@ -208,7 +208,7 @@ impl StateCheck {
             self.diverged.contains(&member).then(|| Verdict::Refuted(self.stored_reason(finding, digests)))
         } else if self.agree {
             // No member has a state that could be better.
-            Some(Verdict::Agreed(Standing { trust: Trust::Confirmed, ..own }))
+            Some(if own.is_confirmed() { Verdict::Agreed(Standing::default()) } else { Verdict::Unanimous })
         } else if is_in_majority {
             Some(Verdict::Agreed(own))
         } else if is_outvoted {
@@ -280,6 +280,7 @@ impl RaftAdmin {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::envelope::Trust;
 
     /// Judges a group with this many voters. Further members are learners.
     fn check(voters: u64, builds_and_hashes: &[(u64, u64)]) -> (StateCheck, Vec<u64>) {
@@ -385,8 +386,8 @@ mod tests {
     }
 
     #[test]
-    fn outvoted_state_does_not_win_by_its_copies() {
-        let (advice, stopped) = judge_apart(CONFIRMED, Standing::of(Trust::Outvoted));
+    fn disputed_state_does_not_win_by_its_copies() {
+        let (advice, stopped) = judge_apart(CONFIRMED, Standing::of(Trust::Disputed));
         assert_eq!(stopped, [0; 0]);
         assert!(advice.contains("cannot know") && advice.contains("Probably apply is not deterministic"), "{advice}");
     }

@@ -94,10 +94,16 @@ fn operator_goes_on_without_the_member_of_a_new_disk() {
     report(9_720_035, true);
 }
 
-/// In this run, an outvoted member of a program that is not strict leads, and gives its state to a new member.
+/// In these runs, a member that a check has found apart leads, and gives its state to a new member.
 #[test]
-fn copy_of_an_outvoted_state_overwrites_no_keeper() {
-    report(9_800_148, false);
+fn copy_of_a_disputed_state_overwrites_no_keeper() {
+    [9_800_148, 9_810_265].into_iter().for_each(|seed| drop(report(seed, false)));
+}
+
+/// In this run, the only keeper is replaced, all others agree, and one of them is rolled back.
+#[test]
+fn rollback_keeps_the_state_on_which_all_have_agreed() {
+    report(9_810_790, false);
 }
 
 /// In this run, the member from which two halted ones should take their state loses its disk.

@@ -31,7 +31,7 @@ impl SharedState {
 
     /// Returns whether clients have seen this state, or it is one that they may have seen.
     fn is_in_use(&self) -> bool {
-        self.standing.is_confirmed() || self.standing.has_answered || self.standing.trust == Trust::Outvoted
+        self.standing.is_confirmed() || self.standing.has_answered || self.standing.trust == Trust::Disputed
     }
 }
 

@@ -34,6 +34,8 @@ const TRACED_BYTES_MAX: usize = 4096;
 pub(crate) enum Verdict {
     /// More than half of all voters have this member's state, which has this standing.
     Agreed(Standing),
+    /// All members have this member's state, which none of them has confirmed.
+    Unanimous,
     /// More than half of all voters have one other, confirmed state, with the same build. The text is for the operator.
     Outvoted(String),
     /// Another state has answered the commands that this member has applied by another rule. The text is for the operator.
@@ -320,17 +322,24 @@ impl StateGuard {
         match verdict {
             Verdict::Acknowledged => self.record_acknowledged(machine, index),
             Verdict::Agreed(shared) => self.on_agreement(machine, index, shared),
+            Verdict::Unanimous => {
+                self.change_origin(Origin::on_unanimity);
+                self.on_agreement(machine, index, Standing::default());
+            }
             Verdict::Refuted(reason) => {
                 self.change_origin(Origin::refute);
                 self.on_difference(index, Difference::Decided(reason));
             }
             Verdict::Outvoted(reason) => {
                 if !self.setup.is_strict {
-                    self.change_origin(Origin::on_outvoted);
+                    self.change_origin(Origin::on_dispute);
                 }
                 self.on_difference(index, Difference::Decided(reason));
             }
-            Verdict::Disputed => self.on_difference(index, Difference::Disputed),
+            Verdict::Disputed => {
+                self.change_origin(Origin::on_dispute);
+                self.on_difference(index, Difference::Disputed);
+            }
         }
     }
 

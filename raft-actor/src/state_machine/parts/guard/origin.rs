@@ -38,8 +38,10 @@ pub(super) struct Origin {
     answered_at: Option<LogIndex>,
     /// Whether a check has found that another state has answered the commands.
     is_refuted: bool,
-    /// Whether a confirmed majority has had another state, in a program that is not strict.
-    is_outvoted: bool,
+    /// Whether a check has found another state of the same build, and this member has kept serving.
+    is_disputed: bool,
+    /// Whether the state comes from a snapshot, unless a later check has agreed.
+    is_copy: bool,
     /// The last term in which this member has led, in this run.
     #[serde(skip)]
     led: Option<Term>,
@@ -77,7 +79,7 @@ impl Origin {
     /// Returns whether a crash must not bring back `stored`. The other differences would cost a write for each check.
     pub(super) fn has_outdated(&self, stored: &Self) -> bool {
         let essence = |origin: &Self| {
-            let doubts = (origin.unconfirmed_at.is_some(), origin.is_refuted, origin.is_outvoted);
+            let doubts = (origin.unconfirmed_at.is_some(), origin.is_refuted, origin.is_disputed);
             (origin.leader, origin.since, origin.rolls_back_to, doubts)
         };
         let has_lost_answer = stored.answered_at.is_some() && self.answered_at.is_none();
@@ -86,7 +88,7 @@ impl Origin {
         essence(self) != essence(stored)
             || has_lost_answer
             || is_firsthand_again
-            || (has_new_answer && (self.unconfirmed_at.is_some() || self.is_outvoted))
+            || (has_new_answer && (self.unconfirmed_at.is_some() || self.is_disputed))
     }
 
     pub(super) fn standing(&self) -> Standing {
@@ -94,8 +96,10 @@ impl Origin {
             Trust::Refuted
         } else if self.unconfirmed_at.is_some() {
             Trust::Unconfirmed
-        } else if self.is_outvoted {
-            Trust::Outvoted
+        } else if self.is_disputed {
+            Trust::Disputed
+        } else if self.secondhand_at.is_some() && self.is_copy {
+            Trust::Copied
         } else if self.secondhand_at.is_some() {
             Trust::Secondhand
         } else {
@@ -191,18 +195,25 @@ impl Origin {
             self.answered_at.take_if(|index| *index < check);
             self.secondhand_at.take_if(|index| *index < check);
             self.is_refuted = false;
-            self.is_outvoted = false;
+            self.is_disputed = false;
+            self.is_copy &= self.secondhand_at.is_some();
             return;
         }
         // The members that know this may be absent from a later check.
-        if shared.trust == Trust::Outvoted {
-            self.is_outvoted = true;
+        if shared.trust == Trust::Disputed {
+            self.is_disputed = true;
         } else {
             self.unconfirmed_at.get_or_insert(check);
         }
         if shared.has_answered {
             self.answered_at.get_or_insert(check);
         }
+    }
+
+    /// All members have this state, and none of them is confirmed. So no better one is left, and a rollback must keep it: a member that has
+    /// it from a snapshot could not return to the earlier results.
+    pub(super) fn on_unanimity(&mut self) {
+        self.rolls_back_to = None;
     }
 
     /// The operator has accepted other results for the commands through this entry. No client has seen those.
@@ -215,9 +226,9 @@ impl Origin {
         self.is_refuted = true;
     }
 
-    /// A confirmed majority has another state, and this member keeps serving. Its copies on new members must not outvote that state.
-    pub(super) fn on_outvoted(&mut self) {
-        self.is_outvoted = true;
+    /// Another member has another state, and this one keeps serving. Its copies on new members must not outvote that state.
+    pub(super) fn on_dispute(&mut self) {
+        self.is_disputed = true;
     }
 
     /// The operator has chosen the present state.
@@ -226,13 +237,15 @@ impl Origin {
         self.unconfirmed_at = None;
         self.answered_at = None;
         self.is_refuted = false;
-        self.is_outvoted = false;
+        self.is_disputed = false;
+        self.is_copy = false;
     }
 
     /// The snapshot of another member, which ends at this entry, has replaced the state.
     pub(super) fn on_state_replaced(&mut self, index: LogIndex) {
         self.on_state_chosen();
         self.secondhand_at = Some(index);
+        self.is_copy = true;
         // A later replay has only commands of the present leader and of later ones.
         self.rolls_back_to = self.leader;
     }
@@ -337,15 +350,21 @@ mod tests {
     }
 
     #[test]
-    fn copy_of_an_outvoted_state_is_outvoted_until_a_confirmed_member_agrees() {
+    fn copy_of_an_outvoted_state_is_disputed_until_a_confirmed_member_agrees() {
         let mut source = Origin::default();
-        source.on_outvoted();
+        source.on_dispute();
         let mut copy = Origin::default();
         copy.on_state_replaced(LogIndex::new(10));
         copy.on_agreement(LogIndex::new(11), copy.standing().merged(source.standing()));
-        assert_eq!(copy.standing(), Standing::of(Trust::Outvoted));
+        assert_eq!(copy.standing(), Standing::of(Trust::Disputed));
         copy.on_agreement(LogIndex::new(12), CONFIRMED);
         assert_eq!(copy.standing(), CONFIRMED);
+    }
+
+    #[test]
+    fn member_that_has_computed_a_disputed_state_itself_ends_the_dispute() {
+        let shared = Standing::of(Trust::Disputed).merged(Standing::of(Trust::Secondhand));
+        assert!(shared.is_confirmed());
     }
 
     #[test]
