@@ -8,6 +8,7 @@ use raft_actor::HostBuilder;
 use crate::access::Role;
 use crate::data_dir::ProgramRecord;
 use crate::http::retry_headers::RetryHeaders;
+use crate::options::BuildOptions;
 use crate::program::Program;
 use crate::service::{Launch, NodePlace, Service, StartedNode, TaskFuture};
 
@@ -34,9 +35,23 @@ pub(crate) struct Application {
     pub(crate) passes_preflights: bool,
     /// The path before the routes for operators, without a slash at its end, if the node is embedded.
     pub(crate) embedded_at: Option<String>,
+    /// Whether the program has asked for one build at a time.
+    pub(crate) runs_one_build: bool,
+    /// Whether the node refuses all requests that are not for operators.
+    pub(crate) only_hands_over: bool,
 }
 
 impl Application {
+    /// Drops the application's routes and tasks under `--hand-over`, because they may be what has ended the last run.
+    pub(crate) fn restricted_by(mut self, options: BuildOptions) -> Self {
+        if options.only_hands_over {
+            self.only_hands_over = true;
+            self.tasks.clear();
+            self.routes.clear();
+        }
+        self
+    }
+
     /// Returns the path before the routes for operators, which may be empty.
     pub(crate) fn scope(&self) -> &str {
         self.embedded_at.as_deref().unwrap_or_default()

@@ -91,7 +91,7 @@ pub(crate) fn run(
             filter.cover_log_crate();
         }
         let more = config.more_options(&application)?;
-        let application = Arc::new(application);
+        let application = Arc::new(application.restricted_by(more.builds));
         match config.command {
             Command::Node(options) => node::run(application, options, more, log).await,
             Command::Dev(options) => dev::run(application, options, more, log).await,

@@ -278,7 +278,8 @@ impl Shared {
                 }
             }
             let data_dir = options.data_dir.clone();
-            let started = node::start(Arc::new(application), options, more, Some(log.0.clone()), &out).await;
+            let application = Arc::new(application.restricted_by(more.builds));
+            let started = node::start(application, options, more, Some(log.0.clone()), &out).await;
             let Some(mut serving) = started.map_err(|failure| EmbeddedError::at(&data_dir, &failure))? else {
                 log.exit()
             };

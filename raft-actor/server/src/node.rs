@@ -71,8 +71,10 @@ pub(super) async fn start(
     let report = StatusPrinter::new(out, options.json);
     let listener = listen(options.http, "--http")?;
     let Node { id, http, listen: raft, ref cluster, .. } = options;
-    let port = more.app.map(|app| listen(app, "--app").map(ApplicationPort::new)).transpose()?;
-    let app = more.app.map(|app| format!("; the application on {app}")).unwrap_or_default();
+    // No task would accept the connections of a node that only hands over.
+    let app = more.app.filter(|_| !application.only_hands_over);
+    let port = app.map(|app| listen(app, "--app").map(ApplicationPort::new)).transpose()?;
+    let app = app.map(|app| format!("; the application on {app}")).unwrap_or_default();
     let replace_after = options.joining.replace_after;
     let place = NodePlace {
         id,

@@ -45,6 +45,7 @@ pub struct Server<S, O = ()> {
     retry_headers: RetryHeaders,
     has_default_cors: bool,
     passes_preflights: bool,
+    runs_one_build: bool,
     tasks: Vec<Box<Task<S, O>>>,
 }
 
@@ -100,6 +101,7 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
             retry_headers: RetryHeaders::Unknown { warning: Once::new() },
             has_default_cors: true,
             passes_preflights: false,
+            runs_one_build: false,
             tasks,
         }
     }
@@ -247,6 +249,23 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
         self.host(|host, _| host.supervised())
     }
 
+    /// Lets [only one build](HostBuilder::one_build_at_a_time) run the commands, so that you can deploy any edit without a version. It
+    /// also makes the program [strict](Self::strict). For an embedded node, call it before [`embed`](Self::embed).
+    /// [DEPLOYING](raft_actor::manual::operate::deploying) shows a release.
+    ///
+    /// Add this call in a release that changes no rule. A program with entities, or with a state on disk, refuses to start.
+    pub fn one_build_at_a_time(mut self) -> Self {
+        self.runs_one_build = true;
+        self.host(|host, _| host.one_build_at_a_time())
+    }
+
+    /// Lets the executables with this [name](HostBuilder::release_name) count as one build if they are for different architectures. Use
+    /// the id of the commit.
+    pub fn release_name(self, name: &str) -> Self {
+        let name = name.to_owned();
+        self.host(move |host, _| host.release_name(&name))
+    }
+
     /// Also [passes](HostBuilder::pass_panics_to_hook) the first panic of a supervised handler at each place to the panic hook that the
     /// program has installed before [`main`](Self::main). That hook gets all other panics anyway.
     pub fn pass_panics_to_hook(self) -> Self {
@@ -353,6 +372,8 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
             has_default_cors: self.has_default_cors,
             passes_preflights: self.passes_preflights,
             embedded_at: None,
+            runs_one_build: self.runs_one_build,
+            only_hands_over: false,
         }
     }
 }

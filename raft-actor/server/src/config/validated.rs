@@ -15,7 +15,7 @@ use super::origin::{Origin, Setting};
 use super::value_origins::OptionOrigins;
 use super::{environment, file};
 use crate::application::Application;
-use crate::options::{self, Command, CommandLine, OptionsError};
+use crate::options::{self, BuildOptions, Command, CommandLine, OptionsError};
 use crate::snapshot_policy::SnapshotPolicy;
 
 /// A valid configuration.
@@ -40,6 +40,9 @@ pub(crate) struct MoreOptions {
     key_lifetime: Option<Duration>,
     key_bytes_max: Option<u64>,
     pauses_jobs: bool,
+    pub(crate) builds: BuildOptions,
+    /// How long running jobs may go on in a stop.
+    pub(super) stop_grace: Duration,
     /// Whether `dev` deletes its data before it starts.
     pub(crate) is_fresh: bool,
     /// The number of threads of each node for shards.
@@ -68,6 +71,19 @@ pub(super) fn default_threads(cores: usize, nodes: usize) -> usize {
     (cores / 2 / nodes.max(1)).clamp(1, 16)
 }
 
+/// Returns the part of `--stop-timeout` that running jobs get. The rest is for the last reports, the shutdown of the members, and the
+/// state of the stop.
+///
+/// With one build at a time, a snapshot follows the jobs. It may take half of the timeout before an alert fires, so jobs get less.
+fn stop_grace(timeout: Duration, runs_one_build: bool) -> Duration {
+    if runs_one_build { timeout / 3 } else { timeout - (timeout / 2).min(Duration::from_secs(4)) }
+}
+
+/// Returns the part of `--stop-timeout` in which a member has to store its state. The rest is for closing the log and the connections.
+pub(super) fn member_stop_timeout(timeout: Duration) -> Duration {
+    timeout - (timeout / 10).min(Duration::from_millis(500))
+}
+
 impl MoreOptions {
     pub(crate) fn apply_to(&self, host: HostBuilder, has_entities: bool) -> HostBuilder {
         let host =
@@ -79,9 +95,8 @@ impl MoreOptions {
         let host = self.key_lifetime.into_iter().fold(host, HostBuilder::key_lifetime);
         let host = self.key_bytes_max.into_iter().fold(host, HostBuilder::key_bytes_max);
         let host = if self.pauses_jobs { host.pause_jobs() } else { host };
-        // The rest is for the last reports, the shutdown of the members, and the state of the stop.
-        let timeout = self.http.stop_timeout;
-        let host = host.stop_grace(timeout - (timeout / 2).min(Duration::from_secs(4)));
+        let host = self.builds.apply_to(host);
+        let host = host.stop_grace(self.stop_grace).stop_timeout(member_stop_timeout(self.http.stop_timeout));
         self.check_state_every.into_iter().fold(host, HostBuilder::check_state_every)
     }
 }
@@ -171,7 +186,10 @@ impl ValidatedConfig {
         let threads = asked.unwrap_or_else(|| default_threads(cores, nodes));
         let idle_timeout = typed(options::HTTP_IDLE_TIMEOUT).unwrap_or(options::HTTP_IDLE_TIMEOUT_DEFAULT);
         let time = |text| crate::input::parse_time(text).map_err(std::io::Error::other);
+        let stop_timeout = time(typed(options::STOP_TIMEOUT).unwrap_or(options::STOP_TIMEOUT_DEFAULT))?;
         Ok(MoreOptions {
+            builds: BuildOptions::read(typed).map_err(std::io::Error::other)?,
+            stop_grace: stop_grace(stop_timeout, application.runs_one_build),
             key_lifetime: typed(options::KEY_TTL).map(time).transpose()?,
             key_bytes_max: typed(options::KEY_MEMORY_MIB).and_then(|mib| mib.parse().ok()).map(|mib: u64| mib << 20),
             pauses_jobs: typed(options::PAUSE_JOBS) == Some("true"),
@@ -181,7 +199,7 @@ impl ValidatedConfig {
                 // A program may create its shared data in the function of its routes, so that runs once by default.
                 route_threads: if asked.is_some() || application.is_http_multi_threaded { threads } else { 1 },
                 app_threads: threads,
-                stop_timeout: time(typed(options::STOP_TIMEOUT).unwrap_or(options::STOP_TIMEOUT_DEFAULT))?,
+                stop_timeout,
                 idle_timeout: options::parse_idle_timeout(idle_timeout).map_err(std::io::Error::other)?,
             },
             snapshots: self.snapshot_policy(),

@@ -24,8 +24,8 @@ use crate::http_server::ConnectionInUse;
 const RETRY_MS: u32 = 1000;
 
 /// Lets a request pass, or answers it: if the process runs out of file descriptors, if a foreign page has sent it, if the
-/// sender lacks the role that it needs, if the route would ignore the headers for a safe retry, or if the node was stopped on its page.
-/// Long answers are sent in pieces.
+/// sender lacks the role that it needs, if the route would ignore the headers for a safe retry, if the node only hands over, or if it
+/// was stopped on its page. Long answers are sent in pieces.
 pub(crate) async fn check_request(
     mut request: ServiceRequest,
     next: Next<impl MessageBody + 'static>,
@@ -45,7 +45,7 @@ pub(crate) async fn check_request(
     }
     let refusal = refusal
         .or_else(|| access::denial_response(&request))
-        .or_else(|| check_retry_headers(&request).err().map(|invalid| invalid.error_response()))
+        .or_else(|| check_application(&request).err().map(|invalid| invalid.error_response()))
         .or_else(|| chaos::add_current_node(&mut request));
     let mut answer = match refusal {
         Some(refusal) => {
@@ -100,10 +100,13 @@ fn check_headers(request: &ServiceRequest) -> Result<(), InvalidRequest> {
     header.map_or(Ok(()), |header| Err(InvalidRequest::BadPrecondition { header: header.to_string() }))
 }
 
-fn check_retry_headers(request: &ServiceRequest) -> Result<(), InvalidRequest> {
-    request
-        .app_data::<Arc<Application>>()
-        .map_or(Ok(()), |application| application.retry_headers.check(request.request()))
+/// An embedded node cannot remove the application's routes under `--hand-over`, so their requests are refused here.
+fn check_application(request: &ServiceRequest) -> Result<(), InvalidRequest> {
+    let Some(application) = request.app_data::<Arc<Application>>() else { return Ok(()) };
+    if application.only_hands_over && operator_path(request.request()).is_none() {
+        return Err(InvalidRequest::OnlyHandsOver);
+    }
+    application.retry_headers.check(request.request())
 }
 
 /// A browser's `EventSource` never reconnects after a status other than 200. So it gets an empty stream in place of a 503.

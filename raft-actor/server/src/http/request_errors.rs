@@ -38,6 +38,8 @@ pub(crate) enum InvalidRequest {
     UnsafeRetry { header: String },
     #[error("too many large answers of this node wait for their readers; ask another node, or try later")]
     TooManyAnswers { maybe_applied: bool },
+    #[error("this node runs with --hand-over, so it serves only its operators; ask another node")]
+    OnlyHandsOver,
     #[error(
         "{detail}; expected {{\"act\":\"stop\",\"node\":2}}, with stop, resume, restart, pause, unpause, isolate or heal"
     )]
@@ -86,6 +88,7 @@ impl InvalidRequest {
                 (StatusCode::BAD_REQUEST, ErrorCode::BadPrecondition)
             }
             Self::TooManyAnswers { .. } => (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::Overloaded),
+            Self::OnlyHandsOver => (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::Standby),
             Self::BadAct { .. } => (StatusCode::BAD_REQUEST, ErrorCode::BadAct),
             Self::BadLogLevel { .. } => (StatusCode::BAD_REQUEST, ErrorCode::BadLogLevel),
             Self::NoToken => (StatusCode::UNAUTHORIZED, ErrorCode::TokenMissing),

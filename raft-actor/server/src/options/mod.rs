@@ -6,6 +6,7 @@ use crate::program::Program;
 
 mod access;
 mod address;
+mod builds;
 mod config_source;
 mod dev;
 mod error;
@@ -18,6 +19,7 @@ mod tls;
 
 pub use access::AccessOptions;
 pub(crate) use address::{is_unknown_host, parse_listen_address};
+pub(crate) use builds::BuildOptions;
 pub use config_source::ConfigSourceOptions;
 pub use dev::Dev;
 pub(crate) use dev::{DEV_CLUSTER, NODES_MAX};
@@ -97,7 +99,7 @@ pub(crate) const STOP_TIMEOUT_DEFAULT: &str = "9s";
 /// Returns the options for jobs and idempotency keys.
 fn of_jobs_and_keys() -> [Arg; 4] {
     let time = |min, max| move |text: &str| crate::input::parse_time_within(text, min, max);
-    let stop = "How long a stop may take; running jobs get all but 4 s of it, and at least half";
+    let stop = "How long a stop may take; running jobs get all but 4 s of it, and at least half (a third with one build at a time)";
     [
         option(KEY_TTL, "TIME", "How long a new idempotency key is remembered")
             .default_value("1d")
@@ -153,7 +155,9 @@ pub(crate) fn command_line(
     let own = own_names(add_own);
     let mut later = vec![accept, fail, threads, idle.value_parser(parse_idle_timeout)];
     later.extend(of_jobs_and_keys());
-    later.retain(|option| own.iter().all(|name| Some(name.as_str()) != option.get_long()));
+    let is_free = |option: &Arg| own.iter().all(|name| Some(name.as_str()) != option.get_long());
+    later.retain(is_free);
+    let of_builds = builds::options().into_iter().filter(is_free);
     let app = option(APP, "HOST:PORT", "Address on which this node serves the application's clients");
     let app = app.required(true).value_parser(parse_listen_address);
     let app_base = option(APP_BASE, "PORT", "The application's port of node 1; the other nodes use the ports after it");
@@ -175,7 +179,7 @@ pub(crate) fn command_line(
         dev_example(program),
     )
     .mut_subcommand("dev", |dev| complete(dev.args(&fresh), &app_base, dev_example(program)))
-    .mut_subcommand("node", |node| complete(node, &app, node_example(program)));
+    .mut_subcommand("node", |node| complete(node.args(of_builds), &app, node_example(program)));
     crate::input::with_path_parsers(command)
 }
 
