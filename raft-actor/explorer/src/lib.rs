@@ -8,6 +8,7 @@
 //! | the breadth-first search, which knows nothing of Raft | `search` |
 //! | real cores with their disks and network | `cluster` |
 //! | nodes with two disks, and group ids with two foundings | `models::identities` |
+//! | the switch from one build to the next | `models::builds` |
 //! | the specification alone, and the rules around the core | `models` |
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]

@@ -1,6 +1,7 @@
 //! Systems other than a cluster of three servers: the specification alone, and the rules around the core.
 
 pub(crate) mod autopilot;
+pub(crate) mod builds;
 pub(crate) mod foundings;
 pub(crate) mod identities;
 pub(crate) mod log_time;

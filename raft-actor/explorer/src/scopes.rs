@@ -1,5 +1,6 @@
 //! The named searches, each with its bounds and with the things that have to happen in it.
 
+mod builds;
 mod identities;
 
 use raft_actor_core::{DiskSpace, LocalChange};
@@ -10,6 +11,7 @@ use crate::cluster::Budget::{
 use crate::cluster::{self, Bounds, Network, NodeSet};
 use crate::models;
 use crate::models::autopilot::AutomaticMembership;
+use crate::models::builds::{BuildBounds, Builds};
 use crate::models::foundings::Foundings;
 use crate::models::identities::{Identities, IdentityBounds};
 use crate::models::log_time::{LogTime, LogTimeBounds};
@@ -49,6 +51,7 @@ enum Subject {
     Specification(SpecificationBounds),
     LogTime(LogTimeBounds),
     Identities(IdentityBounds),
+    Builds(BuildBounds),
     Foundings { wipes: u8 },
     AutomaticMembership { seconds: u8, faults: u8 },
 }
@@ -61,6 +64,7 @@ impl Scope {
             Subject::Specification(bounds) => models::explore(Specification::new(bounds), options),
             Subject::LogTime(bounds) => models::explore(LogTime::new(bounds), options),
             Subject::Identities(bounds) => search::explore(&Identities::new(bounds), options),
+            Subject::Builds(bounds) => models::explore(Builds::new(bounds), options),
             Subject::Foundings { wipes } => models::explore(Foundings::new(wipes), options),
             Subject::AutomaticMembership { seconds, faults } => {
                 models::explore(AutomaticMembership::new(seconds, faults), options)
@@ -98,7 +102,7 @@ const READS: &str = "a read is answered";
 
 /// Returns all scopes.
 pub fn scopes() -> Vec<Scope> {
-    [SPECIFICATION_SCOPES, CORE_SCOPES, SURROUNDING_SCOPES, identities::SCOPES].concat()
+    [SPECIFICATION_SCOPES, CORE_SCOPES, SURROUNDING_SCOPES, identities::SCOPES, builds::SCOPES].concat()
 }
 
 const SPECIFICATION_SCOPES: &[Scope] = &[

@@ -1,6 +1,7 @@
 //! Tests of the search, and the small scopes.
 
 use crate::cluster::{Bounds, Budget, audit_keys};
+use crate::models::builds::{BrokenRule, BuildBounds, Builds};
 use crate::models::{self, System};
 use crate::search::{self, Witnesses};
 use crate::{ScopeSize, SearchOptions, Violation, scopes};
@@ -30,6 +31,25 @@ fn small_scopes_hold_with_known_state_counts() {
 fn servers_with_equal_keys_behave_alike() {
     let bounds = Bounds { terms: 1, budgets: &[(Budget::Heartbeats, 1), (Budget::Crashes, 1)], ..Bounds::SMALLEST };
     assert!(audit_keys(&bounds, OPTIONS) > 1_000);
+}
+
+#[test]
+fn each_broken_rule_for_builds_is_caught() {
+    let switch = BuildBounds { standbys: 2, writes: 1, ..BuildBounds::NONE };
+    let full_stop = BuildBounds { writes: 1, stops: 3, ..BuildBounds::NONE };
+    let rollout = BuildBounds { writes: 1, crashes: 3, starts: 3, is_rollout: true, ..BuildBounds::NONE };
+    for (bounds, rule, invariant) in [
+        (switch, BrokenRule::AnyBuildRunsCommands, "one_build"),
+        (switch, BrokenRule::StandbySkipsCommands, "complete_state"),
+        (switch, BrokenRule::SwitchBeforeTransfer, "switch_has_state"),
+        (full_stop, BrokenRule::MembersStopAtOnce, "clean_stop"),
+        (rollout, BrokenRule::EveryStandbyIsReady, "rollout_serves"),
+    ] {
+        assert!(models::explore(Builds::new(bounds), OPTIONS).is_exhausted, "{bounds:?}");
+        let report = models::explore(Builds::new(BuildBounds { broken_rule: Some(rule), ..bounds }), OPTIONS);
+        let found = report.counterexample.map(|found| (found.violation.invariant, found.is_confirmed));
+        assert_eq!(found, Some((invariant, true)), "{rule:?}");
+    }
 }
 
 /// A number that may grow by one or be doubled, up to 5 000, and must not reach `forbidden`.

@@ -1,0 +1,151 @@
+//! One voter: its snapshot, its state, and how it follows the log. It copies what `state_machine/runner/duty.rs` does with the rules.
+
+use raft_actor::explored_builds::{ExploredCharge, ExploredEntry, ExploredReport, ExploredStandby};
+
+use super::log::Log;
+use super::{BrokenRule, BuildBounds, NEW, OLD};
+use crate::models::require;
+use crate::search::{Violation, Witnesses};
+
+/// The replicated state, in memory or in a snapshot.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) struct State {
+    pub(super) applied: u8,
+    charge: ExploredCharge,
+    /// A bit for the index of each command whose result it has.
+    commands: u32,
+    /// Whether it holds a value that the new build cannot load.
+    pub(super) has_old_variant: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum Process {
+    Running,
+    Stopping,
+    Stopped,
+    Crashed,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) struct Member {
+    pub(super) build: u8,
+    pub(super) process: Process,
+    pub(super) snapshot: State,
+    pub(super) state: State,
+    pub(super) standby: Option<ExploredStandby>,
+    /// The build that has last been in charge on its disk.
+    last_in_charge: u8,
+}
+
+impl Member {
+    pub(super) const FIRST: Self = {
+        let state = State { applied: 0, charge: Log::FIRST_CHARGE, commands: 0, has_old_variant: false };
+        Self { build: OLD, process: Process::Running, snapshot: state, state, standby: None, last_in_charge: OLD }
+    };
+
+    pub(super) fn is_up(&self) -> bool {
+        matches!(self.process, Process::Running | Process::Stopping)
+    }
+
+    pub(super) fn report(&self, accepts_replay: bool) -> ExploredReport {
+        ExploredReport {
+            build: self.build,
+            is_stopping: self.process == Process::Stopping,
+            accepts_replay,
+            snapshot: self.snapshot.applied,
+            reached: self.state.applied,
+            standby: self.standby,
+        }
+    }
+
+    /// Only the disk remains.
+    pub(super) fn end(&mut self, process: Process) {
+        *self = Self { process, build: OLD, state: self.snapshot, standby: None, ..*self };
+    }
+
+    pub(super) fn start(&mut self, build: u8) {
+        *self = Self { process: Process::Running, build, standby: None, ..*self };
+        self.load(self.snapshot, false);
+    }
+
+    /// Takes a snapshot. A standby never does.
+    pub(super) fn save(&mut self) {
+        if self.standby.is_none() {
+            self.snapshot = self.state;
+        }
+    }
+
+    /// Stores a snapshot, and loads it. `is_trial`: whether a leader that serves has just taken it.
+    pub(super) fn load(&mut self, snapshot: State, is_trial: bool) {
+        let is_timed = is_trial || self.standby.is_some_and(|standby| standby.is_timed);
+        let is_loaded = !(snapshot.has_old_variant && self.build == NEW);
+        self.snapshot = snapshot;
+        self.state = if is_loaded { snapshot } else { State { commands: 0, ..snapshot } };
+        if snapshot.charge.excludes(self.build) {
+            let is_left_behind = self.last_in_charge == self.build;
+            self.standby = Some(ExploredStandby { is_loaded, is_blocked: !is_loaded, is_timed, is_left_behind });
+        } else {
+            self.take_charge();
+        }
+    }
+
+    fn take_charge(&mut self) {
+        self.standby = None;
+        self.last_in_charge = self.build;
+    }
+
+    /// Applies the committed entries as far as the rules allow. `me`: this member's number.
+    pub(super) fn apply(
+        &mut self,
+        me: usize,
+        log: &mut Log,
+        bounds: &BuildBounds,
+        witnesses: &Witnesses,
+    ) -> Result<(), Violation> {
+        while self.state.applied < log.commit && !self.standby.is_some_and(|standby| standby.is_blocked) {
+            let entry = log.entry(self.state.applied + 1);
+            let passes_anyway = bounds.broken_rule == Some(BrokenRule::AnyBuildRunsCommands);
+            let skips = bounds.broken_rule == Some(BrokenRule::StandbySkipsCommands);
+            if self.state.charge.may_pass(self.build, entry) || (passes_anyway && entry == ExploredEntry::Command) {
+                log.record_run(self.state.applied + 1, self.build)?;
+                self.pass(log);
+            } else if skips && entry == ExploredEntry::Command {
+                self.state.applied += 1;
+            } else {
+                let given_up =
+                    ExploredStandby { is_loaded: true, is_blocked: true, is_timed: false, is_left_behind: true };
+                self.standby = Some(ExploredStandby { is_blocked: true, ..self.standby.unwrap_or(given_up) });
+            }
+        }
+        let own_replay = ExploredEntry::Switch { to: self.build, replayed_by: Some(me as u8) };
+        let replay = (self.state.applied + 1..=log.commit).find(|index| log.entry(*index) == own_replay);
+        if let Some(switch) = replay.filter(|_| self.standby.is_some_and(|standby| standby.is_loaded)) {
+            require(
+                bounds.accepts_replay,
+                "one_build",
+                "only the operator lets a build replay the commands of another",
+            )?;
+            witnesses.add(super::REPLAYS);
+            (self.state.applied..switch).for_each(|_| self.pass(log));
+            return self.apply(me, log, bounds, witnesses);
+        }
+        let is_complete = self.standby.is_some() || self.state.commands == log.commands_through(self.state.applied);
+        require(is_complete, "complete_state", "a member serves only a state with the results of all earlier commands")
+    }
+
+    fn pass(&mut self, log: &Log) {
+        self.state.applied += 1;
+        let index = self.state.applied;
+        match log.entry(index) {
+            ExploredEntry::Neutral => {}
+            ExploredEntry::Command => {
+                self.state.commands |= 1 << index;
+                self.state.has_old_variant |= self.build == OLD && log.stores_old_variant == Some(index);
+            }
+            ExploredEntry::Switch { to, .. } => {
+                self.state.charge = ExploredCharge { build: to, since: index };
+                self.take_charge();
+            }
+        }
+    }
+}

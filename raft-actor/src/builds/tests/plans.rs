@@ -1,0 +1,223 @@
+//! What a leader decides. It is node 1, and its log ends at entry 9.
+
+use super::*;
+
+fn plan_in(group: &Group<'_>) -> Plan {
+    group.plan(group.members[0].report.expect("the leader has its own report"), at(9), true)
+}
+
+fn plan(reports: &[Report]) -> Plan {
+    plan_in(&group(&charge(OLD), reports))
+}
+
+fn adoption(reports: &[Report]) -> Plan {
+    plan_in(&group(&Charge::default(), reports))
+}
+
+fn switch_to(executable: u64) -> Plan {
+    Plan::Append(Switch::to(release(executable)))
+}
+
+#[track_caller]
+fn assert_waits(plan: Plan, text: &str) {
+    assert!(matches!(&plan, Plan::Wait(reason) if reason.contains(text)), "{plan:?} does not wait with {text:?}");
+}
+
+fn with_trial(trial: Trial, reached: u64) -> Report {
+    standby_with(NEW, StandbyReport { trial, reached: at(reached), ..passed() })
+}
+
+fn accepting_replay(reached: u64) -> Report {
+    standby_with(NEW, StandbyReport { accepts_replay: true, reached: at(reached), ..passed() })
+}
+
+#[test]
+fn group_adopts_the_build_that_all_members_run() {
+    assert_eq!(adoption(&[serving(OLD), serving(OLD), serving(OLD)]), switch_to(OLD));
+    assert_eq!(adoption(&[Report { is_wanted: false, ..serving(OLD) }, serving(OLD)]), Plan::Nothing);
+}
+
+#[test]
+fn adoption_names_the_member_that_keeps_it_back() {
+    let obstacles = [
+        (serving(NEW), "node 3 runs another build"),
+        (Report { is_wanted: false, ..serving(OLD) }, "node 3 allows mixed builds"),
+        (Report { holds_switch: true, ..serving(OLD) }, "node 3 holds the switch"),
+    ];
+    for (third, text) in obstacles {
+        assert_waits(adoption(&[serving(OLD), serving(OLD), third]), text);
+    }
+}
+
+#[test]
+fn adoption_waits_for_a_silent_learner() {
+    let unset = Charge::default();
+    let reports = [serving(OLD), serving(OLD)];
+    let mut group = group(&unset, &reports);
+    group.members[1].is_voter = false;
+    group.members[1].report = None;
+    assert_waits(plan_in(&group), "node 2 does not answer");
+}
+
+#[test]
+fn nothing_happens_between_releases() {
+    assert_eq!(plan(&[serving(OLD), serving(OLD), serving(OLD)]), Plan::Nothing);
+    assert_eq!(plan(&[serving(OLD), standby(OLD, 9), standby(OLD, 9)]), Plan::Nothing);
+}
+
+#[test]
+fn three_voters_pause_at_the_second_standby() {
+    assert_waits(
+        plan(&[serving(OLD), serving(OLD), standby(NEW, 9)]),
+        "runs on 1 of the voters, and the switch needs 2",
+    );
+    let patient = Report { pause_ms_max: 7_000, ..standby(NEW, 5) };
+    assert_eq!(plan(&[serving(OLD), patient, standby(NEW, 5)]), Plan::Pause(7_000));
+}
+
+#[test]
+fn switch_needs_the_whole_log_on_a_majority() {
+    assert_eq!(plan(&[serving(OLD), standby(NEW, 8), standby(NEW, 9)]), Plan::Pause(4_000));
+    assert_eq!(plan(&[serving(OLD), standby(NEW, 9), standby(NEW, 9)]), switch_to(NEW));
+}
+
+#[test]
+fn four_and_five_voters_switch_at_the_third_standby() {
+    for voters in [4, 5] {
+        let with_standbys = |count| [vec![serving(OLD); voters - count], vec![standby(NEW, 9); count]].concat();
+        assert_waits(plan(&with_standbys(2)), "runs on 2 of the voters, and the switch needs 3");
+        assert_eq!(plan(&with_standbys(3)), switch_to(NEW));
+    }
+}
+
+#[test]
+fn learners_and_stopping_standbys_do_not_count() {
+    let charge = charge(OLD);
+    let reports = [serving(OLD), serving(OLD), standby(NEW, 9), standby(NEW, 9)];
+    let mut group = group(&charge, &reports);
+    group.members[3].is_voter = false;
+    assert_waits(plan_in(&group), "runs on 1 of the voters, and the switch needs 2");
+
+    let stopping = Report { is_stopping: true, ..standby(NEW, 9) };
+    assert_waits(plan(&[serving(OLD), stopping, standby(NEW, 9)]), "runs on 1 of the voters");
+}
+
+#[test]
+fn three_builds_switch_only_to_one_with_a_majority() {
+    assert_waits(plan(&[serving(OLD), standby(NEW, 9), standby(THIRD, 9)]), "runs on 1 of the voters");
+    let five = [serving(OLD), standby(THIRD, 9), standby(THIRD, 9), standby(THIRD, 9), standby(NEW, 9)];
+    assert_eq!(plan(&five), switch_to(THIRD));
+}
+
+#[test]
+fn member_holds_the_switch_also_while_it_is_silent() {
+    let charge = charge(OLD);
+    let reports = [serving(OLD), standby(NEW, 9), standby(NEW, 9), Report { holds_switch: true, ..serving(OLD) }];
+    let mut group = group(&charge, &reports);
+    group.members[3].is_voter = false;
+    assert_waits(plan_in(&group), "node 4 holds the switch to build 0000000b");
+    group.members[3].report = None;
+    assert_waits(plan_in(&group), "node 4 holds the switch to build 0000000b");
+}
+
+#[test]
+fn only_a_passed_trial_counts_while_a_voter_serves() {
+    let trials = [
+        (Trial::NotBegun, "load the state as a trial"),
+        (Trial::Untimed, "load the state as a trial"),
+        (Trial::TooSlow("slow".to_owned()), "has failed its trial on node 3: slow"),
+        (Trial::Failed("lossy".to_owned()), "has failed its trial on node 3: lossy"),
+    ];
+    for (trial, text) in trials {
+        assert_waits(plan(&[serving(OLD), standby(NEW, 9), with_trial(trial, 9)]), text);
+    }
+}
+
+#[test]
+fn time_of_the_trial_does_not_matter_if_no_voter_serves() {
+    assert_eq!(plan(&[with_trial(Trial::Untimed, 9), with_trial(Trial::TooSlow(String::new()), 9)]), switch_to(NEW));
+    assert_waits(plan(&[with_trial(Trial::Failed("lossy".to_owned()), 9)]), "lossy");
+}
+
+#[test]
+fn stopping_leader_begins_no_pause() {
+    let leader = Report { is_stopping: true, ..serving(OLD) };
+    assert_waits(plan(&[leader, standby(NEW, 5), standby(NEW, 5)]), "fetch the last state of build 0000000a");
+}
+
+#[test]
+fn members_left_behind_are_no_failed_rollout() {
+    let left = StandbyReport { is_left_behind: true, trial: Trial::Failed("lossy".to_owned()), ..passed() };
+    let reports = [serving(NEW), serving(NEW), standby_with(OLD, left)];
+    assert_waits(plan_in(&group(&charge(NEW), &reports)), "yet to replace the earlier build 0000000a on 1");
+}
+
+#[test]
+fn another_architecture_joins_the_release_without_a_transfer() {
+    let first = named(OLD, "x86", "v1");
+    let second = named(NEW, "arm", "v1");
+    let charge = Switch::to(Release::of(&first, [])).charge_at(at(2));
+    let reports =
+        [Report { build: first.clone(), ..serving(OLD) }, Report { build: second.clone(), ..standby(NEW, 5) }];
+    assert_eq!(plan_in(&group(&charge, &reports)), Plan::Append(Switch::to(Release::of(&first, [&second]))));
+}
+
+#[test]
+fn forgotten_name_does_not_save_the_transfer() {
+    let first = named(OLD, "x86", "v1");
+    let charge = Switch::to(Release::of(&first, [])).charge_at(at(2));
+    let next = Report { build: named(NEW, "x86", "v1"), ..standby(NEW, 5) };
+    let reports = [Report { build: first, ..serving(OLD) }, next.clone(), next];
+    assert_eq!(plan_in(&group(&charge, &reports)), Plan::Pause(4_000));
+}
+
+#[test]
+fn standbys_of_two_architectures_make_one_majority() {
+    let x86 = Report { build: named(NEW, "x86", "v2"), ..standby(NEW, 9) };
+    let arm = Report { build: named(THIRD, "arm", "v2"), ..standby(THIRD, 9) };
+    let plan = plan(&[serving(OLD), x86, arm]);
+    assert!(matches!(&plan, Plan::Append(switch) if switch.to.contains(NEW) && switch.to.contains(THIRD)), "{plan:?}");
+}
+
+#[test]
+fn mixed_builds_return_when_all_members_allow_them() {
+    let allows = |report| Report { is_wanted: false, ..report };
+    let last = Plan::Append(Switch { ends: true, ..Switch::to(release(OLD)) });
+    assert_eq!(plan(&[allows(serving(OLD)), allows(serving(OLD))]), last);
+    assert_eq!(plan(&[allows(serving(OLD)), serving(OLD)]), Plan::Nothing);
+    assert_waits(plan(&[allows(serving(OLD)), allows(standby(NEW, 9))]), "runs on 1 of the voters");
+}
+
+#[test]
+fn commands_after_the_last_snapshot_need_the_operator() {
+    let reports = [standby(NEW, 5), standby(NEW, 5), standby(NEW, 5)];
+    for text in ["at entry 5", "accept_replay set to 0000000a", "DEPLOYING.md#after-a-crash-of-all-nodes"] {
+        assert_waits(plan(&reports), text);
+    }
+}
+
+#[test]
+fn member_that_accepts_the_replay_is_chosen_for_it() {
+    let replay = Switch { replayed_by: Some(NodeId::new(2)), ..Switch::to(release(NEW)) };
+    assert_eq!(plan(&[standby(NEW, 5), accepting_replay(5), standby(NEW, 5)]), Plan::Append(replay));
+}
+
+#[test]
+fn no_replay_is_ordered_if_a_snapshot_has_all_commands() {
+    assert_eq!(plan(&[accepting_replay(9), accepting_replay(9)]), switch_to(NEW));
+}
+
+#[test]
+fn replay_waits_for_every_newer_state() {
+    let fetching = "the members fetch the last state of build 0000000a";
+    let handing_over = |has_stored_all| Report { duty: Duty::HandsOver { has_stored_all }, ..serving(OLD) };
+    let plan_with = |third| plan(&[accepting_replay(5), accepting_replay(5), third]);
+    assert_waits(plan_with(standby(NEW, 7)), fetching);
+    assert_waits(plan_with(serving(OLD)), fetching);
+    assert_waits(plan_with(handing_over(false)), fetching);
+    assert!(matches!(plan_with(handing_over(true)), Plan::Append(Switch { replayed_by: Some(_), .. })));
+
+    let charge = charge(OLD);
+    let reports = [accepting_replay(5), accepting_replay(5)];
+    assert_waits(group(&charge, &reports).plan(&reports[0], at(9), false), fetching);
+}
