@@ -483,3 +483,78 @@ tests:
       - expr: count by (event) (last_over_time(ALERTS{alertname="Mirror stalled",alertstate="firing"}[1d]))
         eval_time: 7m
         exp_samples: [{labels: '{event="stuck"}', value: 1}]
+  - name: a member that applies nothing
+    interval: 15s
+    input_series:
+      - {series: 'raft_commit_index{cluster="c",node="1"}', values: 50000x40}
+      - {series: 'raft_last_applied{cluster="c",node="1"}', values: 7x40}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="State machine behind",alertstate="firing"}) or vector(0)
+        eval_time: 8m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: a standby, which need not apply
+    interval: 15s
+    input_series:
+      - {series: 'raft_commit_index{cluster="c",node="1"}', values: 50000x40}
+      - {series: 'raft_last_applied{cluster="c",node="1"}', values: 7x40}
+      - {series: 'raft_standby{cluster="c",node="1"}', values: 1x40}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="State machine behind",alertstate="firing"}) or vector(0)
+        eval_time: 8m
+        exp_samples: [{labels: '{}', value: 0}]
+  - name: a switch that waits for changing reasons
+    interval: 15s
+    input_series:
+      - {series: 'raft_switch_waits{cluster="c",node="1",reason="a"}', values: 1x30 stale}
+      - {series: 'raft_switch_waits{cluster="c",node="1",reason="b"}', values: _x32 1x60}
+      - {series: 'raft_switch_held{cluster="c",node="1"}', values: 0x90}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="Rollout unfinished",alertstate="firing"}) or vector(0)
+        eval_time: 20m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: a canary that holds the switch
+    interval: 15s
+    input_series:
+      - {series: 'raft_switch_waits{cluster="c",node="1",reason="a"}', values: 1x30 stale}
+      - {series: 'raft_switch_waits{cluster="c",node="1",reason="b"}', values: _x32 1x60}
+      - {series: 'raft_switch_held{cluster="c",node="1"}', values: 1x90}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="Rollout unfinished",alertstate="firing"}) or vector(0)
+        eval_time: 20m
+        exp_samples: [{labels: '{}', value: 0}]
+  - name: a standby that leads
+    interval: 15s
+    input_series:
+      - {series: 'raft_standby{cluster="c",node="1"}', values: 1x40}
+      - {series: 'raft_role{cluster="c",node="1",role="leader"}', values: 1x40}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="Standby leads",alertstate="firing"}) or vector(0)
+        eval_time: 2m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: a standby that follows
+    interval: 15s
+    input_series:
+      - {series: 'raft_standby{cluster="c",node="1"}', values: 1x40}
+      - {series: 'raft_role{cluster="c",node="1",role="leader"}', values: 0x40}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="Standby leads",alertstate="firing"}) or vector(0)
+        eval_time: 2m
+        exp_samples: [{labels: '{}', value: 0}]
+  - name: a snapshot of half a stop
+    interval: 15s
+    input_series:
+      - {series: 'raft_snapshot_seconds{cluster="c",node="1"}', values: 4.25x40}
+      - {series: 'raft_stop_timeout_seconds{cluster="c",node="1"}', values: 8.5x40}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="Slow snapshot",alertstate="firing"}) or vector(0)
+        eval_time: 8m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: a snapshot of less than half a stop
+    interval: 15s
+    input_series:
+      - {series: 'raft_snapshot_seconds{cluster="c",node="1"}', values: 4.2x40}
+      - {series: 'raft_stop_timeout_seconds{cluster="c",node="1"}', values: 8.5x40}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="Slow snapshot",alertstate="firing"}) or vector(0)
+        eval_time: 8m
+        exp_samples: [{labels: '{}', value: 0}]

@@ -49,6 +49,13 @@ groups:
         annotations:
           summary: "The state of node {{ $labels.peer }} of {{ $labels.cluster }} differs from the others. Run raftctl check, and then raftctl repair."
           what_to_do: docs/reference/METRICS.md#state-diverged
+      - alert: Standby leads
+        expr: raft_standby == 1 and ignoring (role) raft_role{role="leader"} == 1
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "Clients of cluster {{ $labels.cluster }} get errors: no voter with the build in charge serves. Run raftctl status."
+          what_to_do: docs/reference/METRICS.md#standby-leads
       - alert: Groups unavailable
         # A group that stops after each restart changes between these two problems.
         # For entities, only a stopped member counts, and only if no other rule reports its shard.
@@ -126,7 +133,7 @@ groups:
           summary: "Node {{ $labels.peer }} of {{ $labels.cluster }} does not keep up with the leader."
           what_to_do: docs/reference/METRICS.md#follower-far-behind
       - alert: State machine behind
-        expr: raft_commit_index - raft_last_applied > 10000
+        expr: raft_commit_index - raft_last_applied > 10000 unless raft_standby == 1
         for: 5m
         labels: {severity: ticket}
         annotations:
@@ -211,6 +218,23 @@ groups:
         annotations:
           summary: "The log of node {{ $labels.node }} of {{ $labels.cluster }} grows, because no snapshot is taken."
           what_to_do: docs/reference/METRICS.md#no-snapshots
+      - alert: Rollout unfinished
+        # The minute bridges an election, and the restart of the node that holds the switch.
+        expr: >-
+          max by (cluster) (max_over_time(raft_switch_waits[1m])) == 1
+          unless max by (cluster) (max_over_time(raft_switch_held[1m])) == 1
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The rollout in {{ $labels.cluster }} stands still. Run raftctl status."
+          what_to_do: docs/reference/METRICS.md#rollout-unfinished
+      - alert: Slow snapshot
+        expr: raft_snapshot_seconds >= raft_stop_timeout_seconds / 2
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "A snapshot of node {{ $labels.node }} of {{ $labels.cluster }} takes {{ $value }} s, which is half of its stop timeout or more."
+          what_to_do: docs/reference/METRICS.md#slow-snapshot
       - alert: Certificate expires
         expr: >-
           raft_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400

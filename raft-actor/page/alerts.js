@@ -30,6 +30,7 @@ export const ALERTS = new Map(
     "Member missing": [missingPeers, "The leader does not hear this member. Check the network and the address."],
     "Wrong cluster": [(m) => m("raft_wrong_cluster") === 1, "Clients may be writing to two clusters.", "bad"],
     "State diverged": [divergedPeers, "Its state differs from the others. raftctl check says what to do.", "bad"],
+    "Standby leads": [leadsAsStandby, "Writes fail, because no voter with the build in charge serves.", "bad"],
     "Groups unavailable": [hasUnavailableGroups, "Some groups do not serve. raftctl groups names them.", "bad"],
     "Messages wait": [
         (m) => m("raft_entity_longest_queue_bytes") > 2_000_000 || m("raft_entity_full_queues") > 0,
@@ -43,7 +44,7 @@ export const ALERTS = new Map(
     "Another cluster": [(m) => m("raft_nodes_of_other_clusters") > 0, "A node of another cluster connects. Stop it."],
     "Node removed": [(m) => m("raft_removed") === 1, "A removed node serves nothing. Stop it."],
     "Follower far behind": [peersFarBehind, "The disk or the network does not keep up with the leader."],
-    "State machine behind": [(m) => m("raft_commit_index") - m("raft_last_applied") > 10_000, "Look for a slow apply."],
+    "State machine behind": [appliesTooSlowly, "Look for a slow apply."],
     "Disk does not answer": [waitsForDisk, "Entries do not become durable. Check the disk."],
     "Slow disk": [hasSlowSyncs, "More than one sync in a hundred takes longer than 100 ms."],
     "Slow link": [peersBehindSlowLinks, "Entries wait for the network from the leader to this node."],
@@ -58,6 +59,14 @@ export const ALERTS = new Map(
       "Calls fail, or messages and timers wait. The node's log names the handler.",
     ],
     "No snapshots": [lacksSnapshot, "The log grows. Check the free space, and try raftctl snapshot."],
+    "Rollout unfinished": [
+      (m) => m("raft_switch_waits") === 1 && m("raft_switch_held") !== 1,
+      "The switch to another build waits. raftctl status says for what.",
+    ],
+    "Slow snapshot": [
+      (m) => m("raft_snapshot_seconds") >= m("raft_stop_timeout_seconds") / 2,
+      "A stop may soon end before the state is stored. Raise --stop-timeout.",
+    ],
     "Certificate expires": [expiresSoon, "A certificate or its CA ends within 14 days. Replace it."],
     "Frequent elections": [(m) => m.changes("raft_term", 15 * MINUTE) > 3, "Look for a busy machine."],
     "Log lines lost": [
@@ -86,6 +95,14 @@ function divergedPeers(m) {
 
 function hasUnavailableGroups(m) {
   return ["stopped", "no_leader"].some((problem) => m(`raft_groups_with_problem{problem="${problem}"}`) > 0);
+}
+
+function leadsAsStandby(m) {
+  return m("raft_standby") === 1 && m('raft_role{role="leader"}') === 1;
+}
+
+function appliesTooSlowly(m) {
+  return m("raft_commit_index") - m("raft_last_applied") > 10_000 && m("raft_standby") !== 1;
 }
 
 function peersFarBehind(m) {

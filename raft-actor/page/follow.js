@@ -30,6 +30,7 @@ export const HOST_FIELDS = [
   "conflicts",
   "disk_room",
   "http",
+  "builds",
 ];
 
 /** Whether an event comes from its node, and so shows that the node lives. */
@@ -212,6 +213,8 @@ function begin(server, status, cluster) {
 /** The streams of earlier builds lack some of these fields. */
 function describe(server, event) {
   for (const field of HOST_FIELDS) server[field] = event[field] ?? server[field] ?? null;
+  // A node that allows mixed builds again leaves this field out.
+  if (event.is_complete && !event.builds) server.builds = null;
 }
 
 const FOLLOWERS = {

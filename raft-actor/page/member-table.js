@@ -37,6 +37,14 @@ export function describedIn(view, server, field) {
   return sources.map((source) => source[field]?.[server.node_id]).find(Boolean);
 }
 
+/** The build of a server, if its group runs one at a time. Only the server itself says that it is a standby. */
+function buildOf(view, server) {
+  const own = isAnswering(server) && server.builds;
+  if (own) return `build ${own.own}${own.is_standby ? " (standby)" : ""}`;
+  const name = view.servers.map((source) => isAnswering(source) && source.builds?.members[server.node_id]).find(Boolean);
+  return name && `build ${name}`;
+}
+
 function makeRow({ node_id }) {
   const cells = COLUMNS.map((name) => html("td", { "data-column": name }));
   const name = html("th", { scope: "row", "data-select": node_id }, serverName(node_id));
@@ -68,7 +76,7 @@ function cellsOf(server, view) {
   return {
     role: [STANDINGS[server.standing] ?? absence ?? server.role, absence ? "wrong" : server === leader && "leads"],
     address: [server.waits?.address || described("addresses")],
-    version: [described("versions")],
+    version: [[described("versions"), !server.waits && buildOf(view, server)].filter(Boolean).join(", ")],
     labels: [labels.join(", ")],
     disk: [is_short ? [disk_room, free].filter(Boolean).join(": ") : free || disk_room, is_short && "wrong"],
     lag: [has_lag && count(lagOf(server, leader, view))],

@@ -36,6 +36,7 @@ export function problemsOf(view, leader) {
     ...fullDisks(view, running),
     ...absent(members, view.now_us),
     ...waiting(view),
+    ...builds(running, leader),
     ...alerts,
     ...(leader ? unready(view, running, alerts) : []),
     ...(view.is_live ? unchecked(running) : []),
@@ -120,6 +121,16 @@ function waiting(view) {
     });
 }
 
+/** The build in charge, and a switch that is held. A switch that waits for anything else is an alert. */
+function builds(running, leader) {
+  const { in_charge, is_held, waits_for } = [leader, ...running].find((server) => server?.builds)?.builds ?? {};
+  const advice = waits_for ?? "Restart the nodes that have --hold-switch without it, to let the rollout go on.";
+  return [
+    ...(in_charge ? [{ state: "good", text: `build ${in_charge} in charge` }] : []),
+    ...(is_held ? [{ state: "good", text: "switch held", advice }] : []),
+  ];
+}
+
 function alertsIn(view, leader) {
   const serverOf = (id) => view.servers.find((server) => server.node_id === id);
   // The line already says that a node is absent, and a deposed leader knows nothing of the others.
@@ -135,7 +146,8 @@ function alertsIn(view, leader) {
     const when = source.is_checked || view.is_live ? "" : " (when last reported)";
     const problem = { ...alertProblem(name, `${list(ids)}: ${name.toLowerCase()}${when}`), ids };
     const conflict = name.endsWith(" cluster") && source.conflicts?.[0]?.detail;
-    return conflict ? { ...problem, advice: conflict } : problem;
+    const waits_for = ["Rollout unfinished", "Standby leads"].includes(name) && source.builds?.waits_for;
+    return { ...problem, advice: conflict || waits_for || problem.advice };
   });
 }
 
@@ -143,7 +155,9 @@ function alertsIn(view, leader) {
 function unready(view, running, alerts) {
   const failing = running.filter((server) => server.ready?.error);
   const { voters } = membersOf(view);
-  const serving = running.filter((server) => voters.includes(server.node_id) && !failing.includes(server));
+  // A standby that holds up a rollout still votes and stores.
+  const takesPart = (server) => !failing.includes(server) || server.ready.error === "standby";
+  const serving = running.filter((server) => voters.includes(server.node_id) && takesPart(server));
   const state = 2 * serving.length > voters.length ? "warning" : "bad";
   // An alert that says the same is enough, unless it makes too little of it.
   const isExplained = ({ node_id, ready, isolated }) =>

@@ -1,6 +1,7 @@
 //! The commands that show, check and maintain the groups of a node.
 
 use raft_actor::GroupId;
+use raft_actor::extension::ErrorCode;
 use raft_actor::handle::{NotCompared, StateCheck};
 use raft_actor::web::bodies::{DropTimerAnswer, PurgeAnswer, SnapshotAnswer};
 use serde_json::json;
@@ -11,7 +12,7 @@ use super::printer::Printer;
 use super::received::Received;
 use super::reports::{Group, Groups};
 use super::tables::{self, format_cell, format_id_set, format_ids, new_table};
-use super::{members, old_nodes, shard_table, shards};
+use super::{builds, members, old_nodes, shard_table, shards};
 
 /// How many groups wait together for a member that does not answer.
 const GROUPS_AT_ONCE: usize = 16;
@@ -100,7 +101,13 @@ pub(super) fn member_of_chosen_group(node: &NodeClient) -> Result<NodeClient, Fa
 }
 
 fn check_group(node: &NodeClient, group: &Group) -> Result<Received<StateCheck>, Failure> {
-    member_of(node, group)?.post_empty("/raft/check")
+    let member = member_of(node, group)?;
+    match member.post_empty("/raft/check") {
+        Err(refusal) if refusal.code() == Some(ErrorCode::Standby) => {
+            builds::leader_of_standby(&member, refusal)?.post_empty("/raft/check")
+        }
+        result => result,
+    }
 }
 
 /// Checks one group after another, so that no node holds copies of all their states at once. Once a member has not answered,
@@ -150,12 +157,15 @@ pub(super) fn check(node: &NodeClient, out: Printer) -> Result<(), Failure> {
             result => result?,
         };
         checked += 1;
-        problems.extend(result.not_compared.keys().map(|id| format!("{prefix}node {id} was not compared")));
+        // A standby has no state that could differ, because it loads a new one when it takes charge.
+        let standbys = if has_several { Vec::new() } else { builds::standbys_in(node, &result) };
+        let left_out = result.not_compared.keys().filter(|id| !standbys.contains(&id.get()));
+        problems.extend(left_out.map(|id| format!("{prefix}node {id} was not compared")));
         problems.extend(advice(&result, has_several.then_some(group)).map(|advice| format!("{prefix}{advice}")));
         let agree = old_nodes::all_agree(&result);
         let result = result.with("group", group.get()).with("agree", agree);
         // Ignore a closed output, because the exit code has to report a difference in any case.
-        let _ = out.print(|| format!("{prefix}{}", describe(&result)), [result.json()]);
+        let _ = out.print(|| format!("{prefix}{}", describe(&result, &standbys)), [result.json()]);
     }
     if checked == 0 && problems.is_empty() {
         problems.push("no group of this node gives a digest, so nothing was compared".to_owned());
@@ -163,7 +173,7 @@ pub(super) fn check(node: &NodeClient, out: Printer) -> Result<(), Failure> {
     if problems.is_empty() { Ok(()) } else { Err(check_failed(problems.join("\n"))) }
 }
 
-fn describe(StateCheck { index, digests, diverged, not_compared, .. }: &StateCheck) -> String {
+fn describe(StateCheck { index, digests, diverged, not_compared, .. }: &StateCheck, standbys: &[u64]) -> String {
     let ids = Vec::from_iter(digests.keys().filter(|id| !not_compared.contains_key(id)));
     let mut lines = match (diverged.is_empty(), ids.len()) {
         (true, 0 | 1) => vec![format!("no two states could be compared at entry {index}")],
@@ -175,6 +185,7 @@ fn describe(StateCheck { index, digests, diverged, not_compared, .. }: &StateChe
     };
     lines.extend(not_compared.iter().map(|(id, reason)| {
         let reason = match reason {
+            _ if standbys.contains(&id.get()) => "it is a standby, and runs no commands",
             NotCompared::NoAnswer => "it has not answered in time",
             NotCompared::OtherBuild => "no node with another digest runs the same executable",
             _ => "it has no digest at this entry; its log says why, unless it has just restarted",

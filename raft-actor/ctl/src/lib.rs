@@ -18,6 +18,7 @@ use std::process::ExitCode;
 mod backup;
 mod backup_file;
 mod backup_series;
+mod builds;
 mod can_stop;
 pub mod cert;
 mod command_line;

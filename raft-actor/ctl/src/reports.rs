@@ -63,6 +63,7 @@ pub(super) struct Status {
     pub(super) labels: BTreeMap<u64, BTreeMap<String, String>>,
     #[serde(default)]
     pub(super) versions: BTreeMap<u64, String>,
+    pub(super) builds: Option<Builds>,
 }
 
 impl Status {
@@ -94,6 +95,21 @@ pub(super) struct PeerStatus {
 pub(super) struct CannotApply {
     pub(super) index: u64,
     pub(super) reason: String,
+}
+
+/// A [`raft_actor::handle::BuildStatus`].
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Builds {
+    pub(super) own: String,
+    pub(super) in_charge: Option<String>,
+    pub(super) is_standby: bool,
+    pub(super) members: BTreeMap<u64, String>,
+    pub(super) waits_for: Option<String>,
+    pub(super) is_held: bool,
+    pub(super) not_ready: Option<String>,
+    pub(super) snapshot_ms: u64,
+    pub(super) stop_timeout_ms: u64,
 }
 
 #[derive(Debug, Deserialize)]

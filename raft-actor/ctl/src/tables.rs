@@ -33,6 +33,9 @@ pub(super) fn format_status(status: &Status) -> String {
     let last = status.last_log_index;
     row("log", if first > last { "empty".into() } else { format!("{first} to {last}") });
     row("snapshot", status.snapshot_index.to_string());
+    for (name, value) in status.builds.iter().flat_map(super::builds::status_rows) {
+        row(name, value);
+    }
     if status.damaged {
         row("damaged", "yes: its peers repair its log, until then it has no vote".into());
     }

@@ -61,7 +61,7 @@ impl GroupProblem {
             Self::Slow => {
                 let lag = |index: raft_actor_core::LogIndex| status.commit_index.get().saturating_sub(index.get());
                 !status.slow.is_empty()
-                    || lag(status.last_applied) > 10_000
+                    || (lag(status.last_applied) > 10_000 && !status.is_standby())
                     || peers.any(|peer| lag(peer.match_index) > 100_000)
             }
             Self::NoSnapshots => {

@@ -8,6 +8,8 @@ use super::{GroupProblem, RaftAdmin, SlowPart, Status};
 use crate::latency::Latency;
 use crate::metrics::Metrics;
 
+mod builds;
+
 /// Maximum number of groups that have series of their own in one scrape. Each has about thirty.
 const DETAILED_GROUPS_MAX: usize = 32;
 
@@ -107,6 +109,9 @@ impl Metrics {
             host_labels(&status) + &node.node.group.map(|group| format!(",group=\"{group}\"")).unwrap_or_default();
         self.write_status(&status);
         self.write_slow_parts(&status);
+        if let Some(builds) = &status.builds {
+            self.write_builds(builds);
+        }
         self.gauge("raft_removed", "1 if the node was removed from its cluster.", status.was_removed.into());
         let help = "1 if refusals show that the node is not in the cluster that it is meant for.";
         self.gauge("raft_wrong_cluster", help, node.is_in_wrong_cluster().into());
@@ -211,6 +216,9 @@ impl Metrics {
 }
 
 fn host_labels(status: &Status) -> String {
-    let cluster = status.cluster.replace('\\', r"\\").replace('"', r#"\""#).replace('\n', r"\n");
-    format!("cluster=\"{cluster}\",node=\"{}\"", status.node_id)
+    format!("cluster=\"{}\",node=\"{}\"", label_value(&status.cluster), status.node_id)
+}
+
+fn label_value(text: &str) -> String {
+    text.replace('\\', r"\\").replace('"', r#"\""#).replace('\n', r"\n")
 }

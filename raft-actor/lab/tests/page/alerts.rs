@@ -31,6 +31,9 @@ const SCENES: &[(&str, &str, &str)] = &[
     ("Wrong cluster", "bad", "two.raft_wrong_cluster = 1"),
     ("Follower far behind", "warning", "one.raft_commit_index = one.raft_last_applied = 100_006"),
     ("State machine behind", "warning", "two.raft_commit_index = 10_006"),
+    ("Standby leads", "bad", r#"one.raft_standby = one['raft_role,role="leader"'] = 1"#),
+    ("Rollout unfinished", "warning", r#"two['raft_switch_waits,reason="a, b"'] = 1"#),
+    ("Slow snapshot", "warning", "two.raft_snapshot_seconds = 4.25; two.raft_stop_timeout_seconds = 8.5"),
     ("Disk does not answer", "warning", "two.raft_last_log_index = 6"),
     ("Slow disk", "warning", SLOW_DISK),
     ("Slow disk", "warning", "two.raft_slow_disk_seconds = 1.2"),
@@ -69,7 +72,9 @@ const HARMLESS: &str = "past.raft_term = [[999, 1], [950, 3], [600, 4], [9, 5], 
     past.raft_stderr_lines_dropped_total = [[800, 0], [700, 4]]; two.raft_stderr_lines_dropped_total = 4; \
     past.raft_disk_free_bytes = [[600, 20e9]]; two.raft_last_applied = 500_001; two.raft_snapshot_postponed = 1; \
     past.slow_syncs = past.raft_log_sync_duration_seconds_count = [[99, 0]]; two.raft_log_sync_duration_seconds_count = 1009; \
-    two.raft_tls_ca_expiry_timestamp_seconds = Date.now() / 1000 + 15 * 86400";
+    two.raft_tls_ca_expiry_timestamp_seconds = Date.now() / 1000 + 15 * 86400; \
+    two.raft_standby = two.raft_switch_waits = two.raft_switch_held = 1; two.raft_commit_index = 600_000; \
+    two.raft_snapshot_seconds = 4.2; two.raft_stop_timeout_seconds = 8.5";
 
 /// Returns the name and the expression of each alert.
 fn alerts() -> Vec<(&'static str, &'static str)> {

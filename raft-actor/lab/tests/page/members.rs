@@ -8,6 +8,21 @@ fn rows(tab: &mut Tab) -> Vec<String> {
 }
 
 #[test]
+fn table_shows_the_builds_and_a_held_switch() {
+    let Some(mut tab) = open_live() else { return };
+    tab.run(
+        "const members = {1: 'aa', 2: 'aa', 3: 'bb'}, waits_for = 'node 3 holds the switch to build bb'; \
+         for (const id of [1, 2, 3]) nodes[id].status.builds = \
+           {own: members[id], in_charge: 'aa', is_standby: id === 3, members, waits_for, is_held: true}; \
+         await passUntil(() => health().endsWith('switch held') && rows().every((row) => row.includes('build')), 200);",
+    );
+    let line = "good: Leader S1, term 2 · majority: 3 of 3 voters · no lag · build aa in charge · switch held";
+    assert_eq!(tab.get::<String>("health()"), line);
+    assert_eq!(rows(&mut tab)[2], "S3 | follower | n3:7101 | 0.1.1, build bb (standby) | – | 12 GB free | 0 | yes");
+    assert_eq!(tab.text("#member-table li"), "Switch held. Node 3 holds the switch to build bb");
+}
+
+#[test]
 fn table_describes_each_member() {
     let Some(mut tab) = open_live() else { return };
     tab.run(
