@@ -29,6 +29,8 @@ pub enum Remedy {
     DropFatalEntry,
     /// Give up the values of a lost field, with [`HostBuilder::accept_replay`](crate::HostBuilder::accept_replay).
     AcceptLoss,
+    /// Set the option that a rollout with [one build at a time](crate::HostBuilder::one_build_at_a_time) waits for, if it names one.
+    SteerRollout,
 }
 
 impl Remedy {

@@ -17,6 +17,9 @@ pub(crate) fn options_for(remedy: Option<Remedy>) -> &'static str {
         Some(Remedy::AcceptLoss) => ". The option that gives these values up is --accept-replay",
         Some(Remedy::FailHandler) => ". The option is --fail-handler",
         Some(Remedy::LiftVersionLimit) => ". Check that no node runs with --commands-version",
+        Some(Remedy::SteerRollout) => {
+            ". Where a rollout needs an option, that is --accept-replay or --switch-pause-max"
+        }
         _ => "",
     }
 }

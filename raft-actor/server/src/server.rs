@@ -194,7 +194,8 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     /// node starts, which may be long before there is a leader. If it fails or panics, the program ends.
     ///
     /// But a member that [cannot apply the log](raft_actor::Status::cannot_apply) still has to vote. So a task that fails during that
-    /// time begins again when the node serves.
+    /// time begins again when the node serves. So does the task of a [standby](Self::one_build_at_a_time) that returns the error
+    /// `UnknownToLeader`, because it has called a handler that the build in charge lacks.
     ///
     /// When the node restarts, the task is dropped and begins again with the new handle. When the program ends, the node stops
     /// first, and the task then has one second to finish.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::try_join_all;
 use raft_actor::client::FollowError;
-use raft_actor::{RaftHost, ReadError, WriteError};
+use raft_actor::{RaftHost, ReadError, Status, WriteError};
 use raft_actor_entities::EntityError;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -53,25 +53,31 @@ pub(crate) async fn run(slot: &NodeSlot, mut is_ending: watch::Receiver<bool>) -
     }
 }
 
-/// Runs one task. If it fails because a member has halted, it begins again, so that the process keeps the member's vote.
+/// Runs one task. If it fails because a member has halted, or because the build in charge does not know its request, it begins again,
+/// so that the process keeps the member's vote.
 async fn run_task(node: &StartedNode, start: impl Fn() -> TaskFuture) -> Result<(), String> {
     let mut failures = 0_u64;
     loop {
         let outcome = AssertUnwindSafe(async { start().await }).catch_unwind().await;
         let Err(error) = outcome.unwrap_or_else(|_| Err("it has panicked".into())) else { return Ok(()) };
-        match find_cause(node, &error).await {
+        let cause = find_cause(node, &error).await;
+        let when = match cause {
             Cause::NodeStopped => return Ok(()),
             Cause::Task => return Err(error.to_string()),
-            Cause::MemberHalted => {}
-        }
+            Cause::MemberHalted => {
+                "while a member cannot apply the log, so it begins again as soon as this node serves"
+            }
+            Cause::OtherBuildInCharge => {
+                "on a standby, so it begins again as soon as the build of this node is in charge"
+            }
+        };
         failures += 1;
         if failures.is_power_of_two() {
-            tracing::warn!(node = %node.admin.status().node_id, %error, failures,
-                "a task has failed while a member cannot apply the log, so it begins again as soon as this node serves");
+            tracing::warn!(node = %node.admin.status().node_id, %error, failures, "a task has failed {when}");
         }
         let serves_again = async {
             sleep(RESTART_PAUSE).await;
-            node.admin.watch().wait_for(|status| status.cannot_apply.is_none()).await
+            node.admin.watch().wait_for(|status| !cause.holds(status)).await
         };
         tokio::select! {
             biased;
@@ -82,17 +88,36 @@ async fn run_task(node: &StartedNode, start: impl Fn() -> TaskFuture) -> Result<
 }
 
 /// Why a task has failed.
+#[derive(Clone, Copy)]
 enum Cause {
     /// The requests of a task fail when its node stops. The node's own reason counts then.
     NodeStopped,
     MemberHalted,
+    /// The task of a standby has sent a request that only its own build knows. Any other failure ends the program, so that a rollout
+    /// of a broken task stalls at its first node.
+    OtherBuildInCharge,
     Task,
+}
+
+impl Cause {
+    /// Returns whether the task would fail again at a member with this status.
+    fn holds(self, status: &Status) -> bool {
+        match self {
+            Self::MemberHalted => status.cannot_apply.is_some(),
+            Self::OtherBuildInCharge => status.builds.as_ref().is_some_and(|builds| builds.is_standby),
+            Self::NodeStopped | Self::Task => true,
+        }
+    }
 }
 
 /// The error does not always tell, because a task may turn it into a text, or unwrap it.
 async fn find_cause(node: &StartedNode, error: &BoxError) -> Cause {
     if is_error_of_halt(&**error) {
         return Cause::MemberHalted;
+    }
+    // The switch may have come since the refusal.
+    if node.admin.status().builds.is_some() && is_unknown_to_leader(&**error) {
+        return Cause::OtherBuildInCharge;
     }
     let member_halts = async {
         while !has_halted_member(node) {
@@ -110,6 +135,14 @@ async fn find_cause(node: &StartedNode, error: &BoxError) -> Cause {
 fn has_halted_member(node: &StartedNode) -> bool {
     let members = node.host.as_ref().map_or_else(|| vec![node.admin.clone()], RaftHost::admins);
     members.iter().any(|member| member.status().cannot_apply.is_some())
+}
+
+fn is_unknown_to_leader(error: &(dyn Error + 'static)) -> bool {
+    successors(Some(error), |&error| error.source()).any(|error| {
+        matches!(error.downcast_ref(), Some(WriteError::UnknownToLeader { .. }))
+            || matches!(error.downcast_ref(), Some(ReadError::UnknownToLeader { .. }))
+            || matches!(error.downcast_ref(), Some(FollowError::Read(ReadError::UnknownToLeader { .. })))
+    })
 }
 
 /// The status would miss a halt that is over already, and that of a shard on other hosts.

@@ -88,6 +88,14 @@ struct Shop {
     till: Till,
 }
 
+/// The variable `EXECUTABLE` adds the line for one build at a time, and stands for the hash of the executable.
+fn with_one_build_if_asked<S: 'static>(server: Server<S>) -> Server<S> {
+    match variable("EXECUTABLE") {
+        0 => server,
+        number => server.one_build_at_a_time().host(move |host, ()| host.executable(u64::from(number) * 0x1_0000_0001)),
+    }
+}
+
 /// Runs the service, if this process is one.
 fn serve() -> bool {
     let Some(args) = service_args() else { return false };
@@ -97,14 +105,14 @@ fn serve() -> bool {
     let outcome = if variable("ENTITIES") == 1 {
         let pay = async |shop: Entities<Shop>| -> Result<_> { Ok(web::Json(shop.till("a").pay(Cents(100)).await?)) };
         let sum = async |shop: Entities<Shop>| -> Result<_> { Ok(web::Json(shop.till("a").sum().await?)) };
-        let server = Server::entities::<Shop>("till", EntityOptions::new(1));
+        let server = with_one_build_if_asked(Server::entities::<Shop>("till", EntityOptions::new(1)));
         let server = server.routes(move |app| app.service(web::resource("/till").post(pay).get(sum)));
         let (config, ()) = server.read_config(args, variables).expect("valid");
         runtime.block_on(server.run_config(config, (), Some(log.lines())))
     } else {
         let pay = async |raft: RaftHandle<Till>| -> Result<_> { Ok(web::Json(raft.pay(Cents(100)).await?)) };
         let sum = async |raft: RaftHandle<Till>| -> Result<_> { Ok(web::Json(raft.sum().await?)) };
-        let server = Server::new("till", |_| Ok(Till::default()));
+        let server = with_one_build_if_asked(Server::new("till", |_| Ok(Till::default())));
         let server = server.routes(move |app| app.service(web::resource("/till").post(pay).get(sum)));
         let (config, ()) = server.read_config(args, variables).expect("valid");
         runtime.block_on(server.run_config(config, (), Some(log.lines())))
@@ -250,6 +258,64 @@ fn unreadable_data_stays_until_a_fresh_start_is_typed() {
     assert_eq!(dev.sums(), ["0"]);
     assert!(own_files.iter().all(|path| path.exists()));
     assert!(!dev.0.path("data/2").exists() && !dev.0.path("data/3").exists());
+}
+
+impl Dev {
+    /// Waits until node 1 knows that the build with this `EXECUTABLE` is in charge.
+    fn await_charge(&self, executable: u32) {
+        let in_charge =
+            || self.0.clients[0].served("GET", "/raft/status", "", &[]).json()["builds"]["in_charge"].clone();
+        eventually("the switch", || (in_charge() == format!("{executable:08x}")).then_some(()));
+    }
+}
+
+#[test]
+fn one_build_serves_after_each_edit_that_keeps_the_state() {
+    if serve() {
+        return;
+    }
+    let mut dev = Dev::with_payment("one_build_serves_after_each_edit_that_keeps_the_state", &[("EXECUTABLE", 1)]);
+    dev.await_charge(1);
+    dev.0.terminate(0);
+    dev.start(&[("EXECUTABLE", 2), ("FEE", 1)]);
+    assert_eq!(dev.0.clients[0].served("POST", "/till", "", &[]).status, 200);
+    assert_eq!(dev.sums(), ["199"; 3]);
+
+    dev.0.nodes[0].kill();
+    dev.start(&[("EXECUTABLE", 3), ("FEE", 2)]);
+    let sums = dev.sums();
+    // A snapshot may have kept the result of the second payment. Otherwise the new build replays it.
+    assert!(sums == ["198"; 3] || sums == ["199"; 3], "{sums:?}");
+    assert!(!dev.printed().contains(FRESH_START), "{}", dev.printed());
+
+    dev.0.terminate(0);
+    dev.start(&[("EXECUTABLE", 4), ("RENAMED", 1)]);
+    dev.await_line(FRESH_START);
+    assert!(dev.printed().contains("count`") && dev.printed().contains("--accept-replay"), "{}", dev.printed());
+}
+
+#[test]
+fn node_that_hands_over_serves_only_its_operators() {
+    if serve() {
+        return;
+    }
+    let program = Program::test("node_that_hands_over_serves_only_its_operators");
+    let cluster = ProcessCluster::new(program, ELECTION_TIMEOUT_MS).with_founders(1, "--hand-over").elected();
+    let refusal = cluster.clients[0].send("GET", "/till", b"").expect("an answer");
+    assert_eq!((refusal.status, refusal.json()["error"].as_str()), (503, Some("standby")), "{}", refusal.text);
+    assert_eq!(cluster.clients[0].send("GET", "/health/live", b"").expect("an answer").status, 200);
+}
+
+#[test]
+fn entities_refuse_one_build_at_a_time() {
+    if serve() {
+        return;
+    }
+    let program = Program::test("entities_refuse_one_build_at_a_time");
+    let mut dev = Dev(ProcessCluster::new(program, ELECTION_TIMEOUT_MS).with_dev(1));
+    dev.start(&[("ENTITIES", 1), ("EXECUTABLE", 1)]);
+    assert!(!dev.0.nodes[0].exited().success());
+    assert!(dev.printed().contains("one_build_at_a_time is only for one group"), "{}", dev.printed());
 }
 
 #[test]

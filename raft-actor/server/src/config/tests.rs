@@ -325,6 +325,51 @@ fn program_keeps_an_option_whose_name_a_later_release_uses() {
     assert_eq!((http.route_threads, http.idle_timeout.as_secs()), (1, 660));
 }
 
+/// Returns the options of `shop node` with these further arguments.
+fn more_options<S: 'static, O: clap::Args + Send + Sync + 'static>(
+    server: crate::Server<S, O>,
+    args: &str,
+) -> MoreOptions {
+    let line = format!(
+        "shop node --id 1 --cluster demo --data-dir d1 --listen 127.0.0.1:7101 --http 127.0.0.1:8101 --join {args}"
+    );
+    let (config, options) =
+        server.read_config(line.split_whitespace().map(OsString::from).collect(), Vec::new()).expect("valid");
+    config.more_options_on(16, &server.into_application(options)).expect("valid")
+}
+
+#[test]
+fn options_of_a_rollout_are_read_unless_the_program_has_their_names() {
+    #[derive(clap::Args)]
+    struct Own {
+        #[arg(long)]
+        hand_over: bool,
+        #[arg(long)]
+        switch_pause_max: u32,
+    }
+    let read = |more: MoreOptions| {
+        let crate::options::BuildOptions { holds_switch, switch_pause_max, allows_mixed_builds, only_hands_over } =
+            more.builds;
+        (holds_switch, switch_pause_max.map(|pause| pause.as_secs()), allows_mixed_builds, only_hands_over)
+    };
+    assert_eq!(read(more_options(plain_server(), "")), (false, Some(4), false, false));
+    let all = "--hold-switch --switch-pause-max 20s --allow-mixed-builds --hand-over";
+    assert_eq!(read(more_options(plain_server(), all)), (true, Some(20), true, true));
+    let open = |_: &crate::NodeSetup<Own>| Ok(raft_actor::test_counter::Counter::default());
+    let own = more_options(crate::Server::with_options("shop", open), "--hold-switch --hand-over --switch-pause-max 7");
+    assert_eq!(read(own), (true, None, false, false));
+}
+
+#[test]
+fn jobs_leave_half_of_a_stop_to_the_snapshot_of_one_build() {
+    let grace = |server, args| more_options(server, args).stop_grace.as_secs();
+    assert_eq!([grace(plain_server(), ""), grace(plain_server(), "--stop-timeout 60s")], [5, 56]);
+    assert_eq!(grace(plain_server().one_build_at_a_time(), "--stop-timeout 60s"), 20);
+    let of_member =
+        |seconds| super::validated::member_stop_timeout(std::time::Duration::from_secs(seconds)).as_millis();
+    assert_eq!([1, 9].map(of_member), [900, 8500]);
+}
+
 /// A name with a zero byte fails without a question to the name server.
 #[test]
 fn only_an_unknown_host_is_worth_another_start() {

@@ -34,6 +34,7 @@ use crate::output::{LineSender, Output};
 pub(crate) mod fresh_start;
 mod one_state;
 mod problems;
+mod switch;
 
 use problems::ProblemPrinter;
 
@@ -167,6 +168,7 @@ async fn watch_states(
     advice: Arc<str>,
     compared: oneshot::Sender<()>,
 ) {
+    switch::wait(&slots).await;
     one_state::restore(&slots, &report).await;
     let mut problems = ProblemPrinter::new(report, advice);
     problems.look_at(&slots);

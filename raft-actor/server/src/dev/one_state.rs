@@ -15,6 +15,7 @@ use raft_actor::{GroupId, RaftAdmin, Status};
 use serde_json::json;
 use tokio::time::{sleep, timeout};
 
+use super::switch::is_standby;
 use crate::node_slot::NodeSlot;
 use crate::status_output::StatusPrinter;
 
@@ -32,6 +33,8 @@ pub(super) async fn restore(slots: &[Arc<NodeSlot>], report: &StatusPrinter) {
         groups.entry(member.group()).or_default().push(member.with_timeout(TIME_MAX));
     }
     groups.retain(|_, members| members.iter().any(|member| member.status().results_kept_through.is_some()));
+    // A standby gets the state of the others when its switch goes on.
+    groups.retain(|_, members| !members.iter().any(|member| is_standby(&member.status())));
     let all =
         stream::iter(groups.into_values()).for_each_concurrent(GROUPS_MAX, |members| restore_group(members, report));
     if timeout(TIME_MAX, all).await.is_err() {

@@ -10,6 +10,7 @@ use raft_actor::handle::{CannotApplyCause, UndecodableEntry};
 use serde_json::json;
 
 use super::one_state::{is_halted, members_of};
+use super::switch;
 use crate::advice::options_for;
 use crate::node_slot::NodeSlot;
 use crate::status_output::StatusPrinter;
@@ -22,6 +23,7 @@ pub(super) const LOOK_EVERY: Duration = Duration::from_secs(1);
 enum Problem {
     Halted,
     Diverged,
+    StalledSwitch,
     RefusedMigration,
 }
 
@@ -34,9 +36,14 @@ pub(super) struct ProblemPrinter {
 }
 
 impl ProblemPrinter {
-    /// A halt is printed at the first look, so that it comes before the first request.
+    /// A halt and a stalled switch are printed at the first look, so that they come before the first request.
     pub(super) fn new(report: StatusPrinter, fresh_start: Arc<str>) -> Self {
-        Self { report, fresh_start, suspected: BTreeSet::from([Problem::Halted]), printed: BTreeSet::new() }
+        Self {
+            report,
+            fresh_start,
+            suspected: BTreeSet::from([Problem::Halted, Problem::StalledSwitch]),
+            printed: BTreeSet::new(),
+        }
     }
 
     pub(super) fn look_at(&mut self, slots: &[Arc<NodeSlot>]) {
@@ -63,6 +70,10 @@ fn describe(status: &Status) -> Option<(Problem, String)> {
     if is_outvoted || !status.diverged.is_empty() {
         let what = "the nodes have different states, and the log has the likely causes. Correct the program, and start it again";
         return Some((Problem::Diverged, what.to_owned()));
+    }
+    if let Some(reason) = switch::waits_for(status) {
+        let options = options_for(Some(Remedy::SteerRollout));
+        return Some((Problem::StalledSwitch, format!("the nodes serve nothing yet, because {reason}{options}")));
     }
     let reason = status.refused_migration.as_ref()?;
     Some((Problem::RefusedMigration, format!("{reason}. Correct the script, and start the program again")))

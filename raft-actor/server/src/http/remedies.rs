@@ -57,6 +57,7 @@ fn remedy_for(code: ErrorCode, node: &RaftAdmin) -> Option<Remedy> {
             }
         }
         ErrorCode::UpgradePending => Some(Remedy::LiftVersionLimit),
+        ErrorCode::Standby => Some(Remedy::SteerRollout),
         _ => None,
     }
 }
