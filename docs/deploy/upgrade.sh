@@ -59,6 +59,18 @@ may_delete() {
   [ "$(echo "$pods" | grep -c ' True$')" = "${updated:-0}" ]
 }
 
+# Prints the pods that do not run the present template. Standbys come first: a third build keeps the new one from its majority.
+outdated_pods() {
+  others=
+  for old_pod in $(kubectl "$@" get pods -l "app=raft-kv,controller-revision-hash!=$revision" -o jsonpath='{.items[*].metadata.name}'); do
+    case $(kubectl "$@" exec "$old_pod" -c raft-kv -- raftctl ${RAFTCTL_OPTIONS:-} --json status 2>/dev/null) in
+      *'"is_standby":true'*) echo "$old_pod" ;;
+      *) others="$others $old_pod" ;;
+    esac
+  done
+  echo "$others"
+}
+
 # Replaces the pod in $pod, or says why it has to wait.
 replace() {
   can_stop "$@" || return 1
@@ -80,7 +92,7 @@ END
       echo "all $replicas pods are up to date and ready"
       exit 0
     fi
-    for pod in $(kubectl "$@" get pods -l "app=raft-kv,controller-revision-hash!=$revision" -o jsonpath='{.items[*].metadata.name}'); do
+    for pod in $(outdated_pods "$@"); do
       if said=$(replace "$@" 2>&1); then
         echo "$pod is being replaced"
         break

@@ -38,7 +38,7 @@ pub(crate) mod survey;
 mod tests;
 mod tokens;
 pub(crate) mod walk;
-mod writer;
+pub(crate) mod writer;
 
 pub(crate) use content_size::content_size;
 pub(crate) use field_hashes::{Comparison, SizeInBuild, StateHash};

@@ -72,6 +72,11 @@ impl PeerExecutables {
         self.own
     }
 
+    /// Returns the hash that a host has named.
+    pub(crate) fn of(&self, host: NodeId) -> Option<u64> {
+        self.others.get(&host).filter(|executable| *executable != Executable::UNNAMED).map(|executable| executable.0)
+    }
+
     /// Returns the executable of a host, if it is known to differ from this one's. A transport without credentials shows no difference.
     pub(crate) fn other_than_own(&self, host: NodeId) -> Option<Executable> {
         let own = self.own?;

@@ -158,6 +158,7 @@ compile_error!(
 
 pub mod attributes;
 pub mod backup;
+mod builds;
 mod busy_poll;
 mod callers;
 pub mod client;
@@ -207,6 +208,10 @@ use raft_test_support::{fuzz, length};
 #[doc(no_inline)]
 pub use bytes::Bytes;
 pub use raft_actor_core as consensus;
+
+#[cfg(feature = "explore")]
+#[doc(hidden)]
+pub use builds::explored as explored_builds;
 
 // The front page shows the types that most applications use.
 #[doc(inline)]

@@ -75,5 +75,8 @@ pub const ORDERED_CALLS: u32 = 5;
 /// a function that frees space has the limit of a deletion.
 pub const FAILED_FUNCTIONS: u32 = 6;
 
+/// Since 0.1.5. The log and the snapshots can name [the build in charge](crate::HostBuilder::one_build_at_a_time).
+pub const ONE_BUILD: u32 = 6;
+
 /// The newest revision that this version of the library understands. It rises with later versions.
 pub const NEWEST: u32 = 6;

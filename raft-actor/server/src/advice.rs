@@ -18,7 +18,7 @@ pub(crate) fn options_for(remedy: Option<Remedy>) -> &'static str {
         Some(Remedy::FailHandler) => ". The option is --fail-handler",
         Some(Remedy::LiftVersionLimit) => ". Check that no node runs with --commands-version",
         Some(Remedy::SteerRollout) => {
-            ". Where a rollout needs an option, that is --accept-replay or --switch-pause-max"
+            ". Where a rollout needs an option, that is --accept-replay, --switch-pause-max or --hand-over"
         }
         _ => "",
     }

@@ -108,6 +108,11 @@ impl World {
         self.engine.keeps_default_state_checks = true;
     }
 
+    /// Tells the checks that the program runs one build at a time.
+    pub fn expect_standbys(&mut self) {
+        self.engine.checks.expect_standbys(GROUP);
+    }
+
     /// Returns a cell that tells a state machine on which server it runs.
     pub fn running_server(&self) -> Rc<Cell<NodeId>> {
         Rc::clone(&self.engine.running_server)

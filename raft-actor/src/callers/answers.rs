@@ -181,6 +181,15 @@ impl AnswerSink {
         slots.map(|slot| SingleCaller { sink: Self::new(&[slot], Arc::default()), _all: Arc::clone(&all) }).collect()
     }
 
+    /// Leaves these readers to the node, because this member has no state for them. A barrier needs none, so it is answered.
+    pub(crate) fn give_back(mut self) {
+        if self.segments.last().is_some_and(SlotRange::is_barrier) {
+            return self.skip();
+        }
+        self.segments.clear();
+        self.shared.mark_returned();
+    }
+
     /// Fails all callers that are left.
     pub(crate) fn fail(mut self, failure: &Failure) {
         self.fail_rest(failure);

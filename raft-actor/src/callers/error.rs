@@ -335,6 +335,14 @@ pub enum ReadError {
     #[error("the query cannot be encoded and decoded again; check its serde attributes and the members' builds")]
     #[non_exhaustive]
     BadRequest {},
+    /// This node is a [standby](crate::handle::BuildStatus::is_standby), and the build in charge cannot read all of the query.
+    #[error("the build in charge does not know this query, or one of its fields; try again when the rollout has ended")]
+    #[non_exhaustive]
+    UnknownToLeader {},
+    /// This node is a [standby](crate::handle::BuildStatus::is_standby), and cannot pass this request on.
+    #[error("this node is a standby, so it has no state of its own to show; ask the leader")]
+    #[non_exhaustive]
+    Standby {},
     /// This node [cannot apply the log](crate::Status::cannot_apply), so its state is out of date or wrong.
     #[error("{reason}")]
     #[non_exhaustive]
@@ -371,6 +379,8 @@ impl ReadError {
             | Self::BadRequest {}
             | Self::CannotApply { .. }
             | Self::TooManyWaiters { .. }
+            | Self::UnknownToLeader {}
+            | Self::Standby {}
             | Self::QueryPanicked {} => None,
         }
     }
@@ -448,13 +458,10 @@ impl From<Failure> for ReadError {
             Failure::NotLeading { .. } => Self::NoLeader { leader: None, is_member: true },
             // Reads have no limit in bytes, so they do not get `TooLarge`. They need no space on the disk either.
             Failure::Overloaded | Failure::DiskFull { .. } | Failure::TooLarge { .. } => Self::Overloaded {},
-            // For a read, the leader only returns an index, which every build can do. So this cannot be an unknown
-            // command.
-            Failure::TimedOut { .. }
-            | Failure::SessionExpired
-            | Failure::Refused(_)
-            | Failure::Unknown
-            | Failure::UnknownToLeader => Self::TimedOut {},
+            Failure::TimedOut { .. } | Failure::SessionExpired | Failure::Refused(_) | Failure::Unknown => {
+                Self::TimedOut {}
+            }
+            Failure::UnknownToLeader => Self::UnknownToLeader {},
             Failure::ShuttingDown => Self::ShuttingDown {},
             Failure::NodeStopped { reason, .. } => Self::NodeStopped { reason },
             Failure::BadRequest | Failure::NotEncodable { .. } => Self::BadRequest {},

@@ -182,6 +182,8 @@ error_codes! {
     TooManyJobs = "too_many_jobs",
     /// A shard or a group is full of idempotency keys.
     TooManyKeys = "too_many_keys",
+    /// The build of this node is not in charge, and a rollout must not go on yet.
+    Standby = "standby",
     /// Another transfer of the leadership is in progress.
     TransferInProgress = "transfer_in_progress",
     /// The leader's build does not know this command.

@@ -11,6 +11,8 @@ use super::permits::Permit;
 pub(crate) struct SharedQueuePermit {
     permit: Mutex<Option<Permit>>,
     answered: AtomicBool,
+    /// Whether the state machine has given the callers back without an answer.
+    returned: AtomicBool,
 }
 
 impl SharedQueuePermit {
@@ -29,7 +31,20 @@ impl SharedQueuePermit {
         self.release();
     }
 
+    pub(crate) fn mark_returned(&self) {
+        self.returned.store(true, Ordering::Release);
+    }
+
+    /// Returns whether the callers were given back since the last call.
+    pub(crate) fn take_returned(&self) -> bool {
+        self.returned.swap(false, Ordering::AcqRel)
+    }
+
     pub(crate) fn release(&self) {
-        drop(self.permit.lock().unwrap_or_else(PoisonError::into_inner).take());
+        drop(self.take_permit());
+    }
+
+    pub(crate) fn take_permit(&self) -> Option<Permit> {
+        self.permit.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 }

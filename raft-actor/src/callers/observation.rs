@@ -148,6 +148,10 @@ impl RequestKind for ObservedReads {
     type Input = Bytes;
     type Output = ObservedAnswer;
     type Error = ReadError;
+
+    fn encode_input(query: &mut Bytes) -> Option<Bytes> {
+        Some(encode_observation(query, None))
+    }
 }
 
 /// Encodes the request for an [`ObservedAnswer`] answer to an encoded query.

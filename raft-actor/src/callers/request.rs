@@ -13,4 +13,9 @@ pub(crate) trait RequestKind: 'static {
     type Output: Serialize + DeserializeOwned + Send + 'static;
     /// The error that the caller gets instead of an answer.
     type Error: From<Failure> + Send + Unpin + 'static;
+
+    /// Encodes an input for the leader, as a remote client would.
+    fn encode_input(input: &mut Self::Input) -> Option<bytes::Bytes> {
+        crate::encoding::encode_for_caller(input).ok()
+    }
 }

@@ -27,6 +27,9 @@ pub(crate) trait TypeErasedSlotPage: Any + Send + Sync {
     fn settle_encoded(&self, index: usize, answer: &[u8]);
     /// Returns whether a caller waits in this slot.
     fn is_waiting(&self, index: usize) -> bool;
+
+    /// See [`SlotPage::encode_input`].
+    fn encode_input(&self, index: usize) -> Option<Bytes>;
 }
 
 impl<R: RequestKind> TypeErasedSlotPage for SlotPage<R> {
@@ -62,6 +65,10 @@ impl<R: RequestKind> TypeErasedSlotPage for SlotPage<R> {
 
     fn is_waiting(&self, index: usize) -> bool {
         SlotPage::is_waiting(self, index)
+    }
+
+    fn encode_input(&self, index: usize) -> Option<Bytes> {
+        SlotPage::encode_input(self, index)
     }
 }
 
@@ -188,6 +195,19 @@ impl SlotRange {
             CallersOfSlots::Remote(_) => true,
             CallersOfSlots::Local(_) | CallersOfSlots::Gone => false,
         }
+    }
+
+    pub(crate) fn is_barrier(&self) -> bool {
+        let is_of_barriers = |page: &dyn Any| page.is::<SlotPage<super::barrier::ReadBarrier>>();
+        matches!(&self.callers, CallersOfSlots::Local(page) if is_of_barriers(&**page))
+    }
+
+    /// See [`WaitingCallers::encode_queries`](super::WaitingCallers::encode_queries).
+    pub(crate) fn encode_queries(&self) -> impl Iterator<Item = Bytes> {
+        (self.start..self.end).map(|index| match &self.callers {
+            CallersOfSlots::Local(page) => page.encode_input(index).unwrap_or_default(),
+            CallersOfSlots::Remote(_) | CallersOfSlots::Gone => Bytes::new(),
+        })
     }
 
     pub(crate) fn fail(&self, failure: &Failure) {

@@ -184,6 +184,17 @@ impl<R: RequestKind> SlotPage<R> {
         }
     }
 
+    /// Encodes the input of a caller that still waits, and leaves it in the slot.
+    pub(crate) fn encode_input(&self, index: usize) -> Option<bytes::Bytes> {
+        // The encoder runs the user's code, which must not happen under the lock.
+        let mut taken = self.take_input(index)?;
+        let encoded = R::encode_input(&mut taken);
+        if let SlotState::Open { input, .. } = &mut self.slot(index).state {
+            *input = Some(taken);
+        }
+        encoded
+    }
+
     /// Returns whether the caller has no outcome yet, and has not given up.
     pub(crate) fn is_waiting(&self, index: usize) -> bool {
         matches!(&self.slot(index).state, SlotState::Open { waiter, .. } if !matches!(waiter, WakeUp::Nobody))

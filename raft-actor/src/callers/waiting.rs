@@ -145,6 +145,13 @@ impl WaitingCallers {
         self.fail_all(&failure);
     }
 
+    /// Fails the callers at these positions of a new Forward. They keep their positions.
+    pub(crate) fn fail_each(&self, positions: &[usize], failure: &Failure) {
+        if let Some(segment) = self.segments.first() {
+            positions.iter().for_each(|at| segment.fail_one(*at, failure));
+        }
+    }
+
     fn fail_all(&mut self, failure: &Failure) {
         // Each write leaves several empty remainders behind.
         if !self.segments.is_empty() {
@@ -213,6 +220,22 @@ impl WaitingCallers {
             HeldQueueCapacity::None | HeldQueueCapacity::Own(_) => false,
             HeldQueueCapacity::Shared(shared) => shared.is_finished(),
         }
+    }
+
+    /// Returns whether the state machine has [given these callers back](AnswerSink::give_back). They can then be split again.
+    pub(crate) fn take_returned(&mut self) -> bool {
+        let HeldQueueCapacity::Shared(shared) = &self.permit else { return false };
+        if !shared.take_returned() {
+            return false;
+        }
+        self.permit = shared.take_permit().map_or(HeldQueueCapacity::None, HeldQueueCapacity::Own);
+        true
+    }
+
+    /// Returns the encoded query of each of these readers, or `None` if they wait at a barrier. One that no longer waits has no bytes.
+    pub(crate) fn encode_queries(&self) -> Option<Vec<Bytes>> {
+        let has_queries = !self.segments.iter().any(SlotRange::is_barrier);
+        has_queries.then(|| self.segments.iter().flat_map(SlotRange::encode_queries).collect())
     }
 
     /// Releases the capacity of callers that have all been answered, without looking at each of them.

@@ -406,7 +406,12 @@ impl RequestError for ReadError {
     fn is_temporary(&self) -> bool {
         match self {
             // A node that is no member may wait to be added.
-            Self::NoLeader { .. } | Self::Overloaded {} | Self::TimedOut {} | Self::TooManyWaiters { .. } => true,
+            Self::NoLeader { .. }
+            | Self::Overloaded {}
+            | Self::TimedOut {}
+            | Self::TooManyWaiters { .. }
+            | Self::Standby {}
+            | Self::UnknownToLeader {} => true,
             Self::ShuttingDown {}
             | Self::NodeStopped { .. }
             | Self::BadRequest {}

@@ -14,9 +14,13 @@ use super::{NOT_PLAIN, SHALLOW};
 pub(crate) const NAMES_MAX: usize = 64;
 pub(super) const NAME_BYTES_MAX: usize = 128;
 
+const ZERO_AND_FALSE: [u8; 2] = [0x00, 0xc2];
+
 thread_local! {
     static SKIPPED: Cell<BTreeSet<String>> = const { Cell::new(BTreeSet::new()) };
     static HAS_BUFFERED: Cell<bool> = const { Cell::new(false) };
+    /// Whether a skipped field had another value than zero or `false`.
+    static HAS_SKIPPED_VALUE: Cell<bool> = const { Cell::new(false) };
     /// Whether `SURVEY` has a value. Each command asks for that, and this one needs no destructor.
     static IS_SURVEYING: Cell<bool> = const { Cell::new(false) };
     static SURVEY: RefCell<Option<Survey>> = const { RefCell::new(None) };
@@ -102,6 +106,9 @@ pub(super) fn note(name: &[u8], value: Option<u8>) {
     if matches!(value, Some(NIL | EMPTY_TEXT | EMPTY_LIST | EMPTY_MAP)) || name.len() > NAME_BYTES_MAX {
         return;
     }
+    if value.is_some_and(|first| !ZERO_AND_FALSE.contains(&first)) {
+        HAS_SKIPPED_VALUE.set(true);
+    }
     let mut names = SKIPPED.take();
     if names.len() < NAMES_MAX {
         names.insert(String::from_utf8_lossy(name).into_owned());
@@ -130,6 +137,21 @@ pub(crate) fn note_lost_fields(stored: &[u8], decoded: &dyn Writable) {
             Some(_) | None => lost_name = (is_lost && scalar[0] & 0xe0 == EMPTY_TEXT).then_some(content),
         }
     }
+}
+
+/// Looks at a decoded value.
+type Inspect<'a> = &'a dyn Fn(&dyn Writable);
+
+/// Returns whether `decode` reads all of `stored`, except for fields that are empty, zero or `false`. It has to pass the value to its
+/// argument, and returns whether it has one.
+pub(crate) fn is_read_completely(stored: &[u8], decode: &dyn Fn(Inspect<'_>) -> bool) -> bool {
+    let compare = |decoded: &dyn Writable| {
+        if HAS_BUFFERED.get() {
+            note_lost_fields(stored, decoded);
+        }
+    };
+    HAS_SKIPPED_VALUE.set(false);
+    Unread::during(|| decode(&compare)).0 && !HAS_SKIPPED_VALUE.get()
 }
 
 /// Returns a hash of an encoded value that does not depend on the order of its maps.

@@ -95,6 +95,12 @@ pub(crate) enum Carried {
         serves: bool,
         standing: Standing,
     },
+    /// What the sender knows of the builds, and its commit index. With `wants_answer`, the receiver sends its own report.
+    Builds {
+        report: Box<crate::builds::Report>,
+        commit: LogIndex,
+        wants_answer: bool,
+    },
 }
 
 #[derive(Serialize, Deserialize)]

@@ -56,6 +56,9 @@ impl Standing {
 
     /// Returns the standing of a state that two members have.
     pub(crate) fn merged(self, other: Self) -> Self {
-        Self { trust: self.trust.max(other.trust), has_answered: self.has_answered || other.has_answered }
+        // Each of the two has computed the state itself.
+        let ends_dispute = self.trust == Trust::Disputed && other.trust == Trust::Disputed;
+        let trust = if ends_dispute { Trust::Secondhand } else { self.trust.max(other.trust) };
+        Self { trust, has_answered: self.has_answered || other.has_answered }
     }
 }

@@ -40,7 +40,13 @@ impl RaftAdmin {
 
     async fn take_backup(self, may_be_old: bool) -> Result<Backup, TakeBackupError> {
         let turn = self.prepare_backup(may_be_old).await?;
-        let snapshot = match self.new_snapshot_file().await {
+        let snapshot = if may_be_old && self.status().is_standby() {
+            // Only a leader could give it a newer one.
+            self.snapshot_file(false).await?.map_err(TakeSnapshotError::Failed)
+        } else {
+            self.new_snapshot_file().await
+        };
+        let snapshot = match snapshot {
             // If that fails as well, the lack of space is the error that the caller can do something about.
             Err(TakeSnapshotError::Failed(full)) if full.is_out_of_space() => {
                 self.snapshot_file(true).await?.map_err(|_| TakeSnapshotError::Failed(full))?
@@ -70,6 +76,9 @@ impl RaftAdmin {
     }
 
     async fn take_backup_stream(self, may_be_old: bool) -> Result<BackupStream, TakeBackupError> {
+        if self.status().is_standby() {
+            return self.take_backup(may_be_old).await.map(BackupStream::from);
+        }
         let guard = Box::new(self.prepare_backup(may_be_old).await?);
         let answer = self.node.ask(|answer| DirectRequest::SnapshotStream(guard, answer)).await;
         let snapshot = answer.map_err(|reason| TakeSnapshotError::NodeStopped { reason })?;

@@ -39,10 +39,11 @@ impl DeliveryHost for MemberHost {
         &self.member.node.workers
     }
 
-    /// A halted member still forwards writes, so its workers could claim messages. They leave those to the members that serve.
+    /// A halted member and a standby still forward writes, so their workers could claim messages. They leave those to the members that serve.
     fn until_responsible(&self) -> BoxFuture<'_, ()> {
         Box::pin(async {
-            while self.member.status().cannot_apply.is_some() && self.member.stopped().now_or_never().is_none() {
+            let serves = |status: &super::Status| status.cannot_apply.is_none() && !status.is_standby();
+            while !serves(&self.member.status()) && self.member.stopped().now_or_never().is_none() {
                 self.clock.sleep(HALT_CHECK_INTERVAL).await;
             }
         })

@@ -1,6 +1,7 @@
 //! The node's side of the client queue.
 
 use std::mem;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 use std::time::Duration;
@@ -10,6 +11,7 @@ use bytes::Bytes;
 use raft_actor_core::{CommandPacker, Commands, Time};
 
 use super::queue::{DrainedRequests, TypeErasedQueue};
+use crate::callers::observation;
 use crate::callers::permits::RequestCountAndBytes;
 use crate::callers::{Failure, ReadBarrier, ReadError, ReplySink, WaitingCallers};
 use crate::envelope::{Forward, ForwardKind};
@@ -29,6 +31,8 @@ pub(crate) struct ClientQueue {
     /// Requests that were moved out of the shared client queue, and that the node has not processed yet. Only the node
     /// locks this mutex.
     staged: Mutex<ClientBatch>,
+    /// Whether the requests of other nodes and of remote clients must have no field that this build skips.
+    refuses_unread_fields: AtomicBool,
 }
 
 /// What [`ClientQueue::collect`] has found.
@@ -83,7 +87,28 @@ impl WriteBatch {
 
 impl ClientQueue {
     pub(crate) fn new(queue: Arc<dyn TypeErasedQueue>) -> Self {
-        Self { queue, staged: Mutex::default() }
+        Self { queue, staged: Mutex::default(), refuses_unread_fields: AtomicBool::new(false) }
+    }
+
+    /// While one build is in charge, a request may come from a later one. An order must then not succeed without its new coupon.
+    pub(crate) fn refuse_unread_fields(&self, refuses: bool) {
+        self.refuses_unread_fields.store(refuses, Ordering::Relaxed);
+    }
+
+    /// Returns the positions of the queries that this build must not answer.
+    fn unreadable_queries(&self, requests: &[Bytes]) -> Vec<usize> {
+        if !self.refuses_unread_fields.load(Ordering::Relaxed) {
+            return Vec::new();
+        }
+        let is_readable = |request: &Bytes| {
+            self.queue.reads_query_completely(&observation::decode_read(request).unwrap_or(request.clone()))
+        };
+        (0..requests.len()).filter(|at| !is_readable(&requests[*at])).collect()
+    }
+
+    /// Returns whether this encoded query from another program has nothing that the build in charge would ignore.
+    pub(crate) fn may_answer(&self, query: &[u8]) -> bool {
+        !self.refuses_unread_fields.load(Ordering::Relaxed) || self.queue.reads_query_completely(query)
     }
 
     /// Moves the new requests to the node's side, where [`next_batch`](Self::next_batch) finds them. The next push wakes
@@ -156,7 +181,9 @@ impl ClientQueue {
         let mut batch = ClientBatch::default();
         match forward.kind {
             kind @ (ForwardKind::Read | ForwardKind::LeaseRead | ForwardKind::ReadLocal) => {
+                let unreadable = self.unreadable_queries(&forward.requests);
                 let waiting = WaitingCallers::remote(forward.id, deadline, forward.requests, outlet);
+                waiting.fail_each(&unreadable, &Failure::BadRequest);
                 let place = match kind {
                     ForwardKind::LeaseRead => &mut batch.lease_reads,
                     ForwardKind::ReadLocal => &mut batch.local_reads,
@@ -242,7 +269,8 @@ impl ClientQueue {
                 accepted.append(ClientBatch { writes: Some(run), ..ClientBatch::default() });
             }
         };
-        for (is_command, request) in self.queue.validate_commands(&requests).into_iter().zip(requests) {
+        let reads_all = self.refuses_unread_fields.load(Ordering::Relaxed);
+        for (is_command, request) in self.queue.validate_commands(&requests, reads_all).into_iter().zip(requests) {
             if is_command {
                 commands.push(request);
                 continue;
@@ -256,7 +284,7 @@ impl ClientQueue {
 
     /// Returns whether these bytes are a command of the state machine that is not too large.
     pub(crate) fn is_valid_command(&self, command: &Bytes) -> bool {
-        self.queue.validate_commands(std::slice::from_ref(command)) == [true]
+        self.queue.validate_commands(std::slice::from_ref(command), false) == [true]
     }
 
     /// Enqueues an entry of the framework like the command of a caller that does not wait for its answer.

@@ -10,6 +10,7 @@
 
 mod admin;
 mod backup;
+mod build_status;
 mod client;
 mod client_queue;
 mod conflict;
@@ -53,6 +54,7 @@ pub use crate::callers::{
 pub use crate::latency::{Latencies, Latency};
 pub use crate::metrics::Metrics;
 pub use admin::RaftAdmin;
+pub use build_status::BuildStatus;
 pub use conflict::{Conflict, ConflictReason};
 pub use drop_timer::DropTimerError;
 pub use events::{BecameCandidate, BecameFollower, BecameLeader, NodeStopped, RaftEvent};

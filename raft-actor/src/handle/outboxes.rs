@@ -47,9 +47,10 @@ impl RaftAdmin {
     /// Returns the outboxes that the state machine [reports](crate::extension::Hooks::report_backlog).
     ///
     /// # Errors
-    /// The errors of a linearizable read.
+    /// The errors of a linearizable read, and [`ReadError::Standby`].
     pub async fn outboxes(&self) -> Result<Vec<OutboxReport>, ReadError> {
-        self.read_barrier().await.map(|()| self.node.backlog.read().outboxes)
+        self.read_barrier().await?;
+        if self.status().is_standby() { Err(ReadError::Standby {}) } else { Ok(self.node.backlog.read().outboxes) }
     }
 
     /// [Pauses](OutboxStep::set_paused) or resumes the outbox with this name.
@@ -92,7 +93,7 @@ impl RaftAdmin {
         encode_into(&BTreeMap::from([(name, step)]), &mut framed).expect("it has only numbers and a text");
         let framed = framed.into();
         // A handwritten state machine may have reported another name than that of its command.
-        if queue.validate_commands(std::slice::from_ref(&framed)) != [true] {
+        if queue.validate_commands(std::slice::from_ref(&framed), false) != [true] {
             return Err(WriteError::BadRequest { reason: None }.into());
         }
         queue.write_encoded(framed, queue.deadline(self.timeout)).await?;

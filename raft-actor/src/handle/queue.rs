@@ -23,6 +23,7 @@ use crate::callers::permits::{AdmissionControl, Permit, QueueLimits, RequestCoun
 use crate::callers::slots::{CallerFuture, ReturnedQueryRunner, SlotPage, WakeUp};
 use crate::callers::{Failure, RequestKind, WaitingCallers};
 use crate::clock::Clock;
+use crate::encoding::skipped::is_read_completely;
 use crate::encoding::{decode, encode_request, with_scratch, write_to_exact_buffer};
 use crate::state_machine::CommandCheck;
 use crate::state_machine::entry::{self, DecodedEntry, Deduplication, SessionHeader};
@@ -434,7 +435,11 @@ pub(crate) trait TypeErasedQueue: Send + Sync {
     fn write_encoded(&self, framed: Bytes, deadline: Time) -> BoxFuture<'static, Result<(), WriteError>>;
     /// Returns for each request whether it is a command of this state machine that is not too large. A command of a
     /// session must also acknowledge only sequence numbers below its own.
-    fn validate_commands(&self, requests: &[Bytes]) -> Vec<bool>;
+    /// With `reads_all`, this build must also read all fields of the command.
+    fn validate_commands(&self, requests: &[Bytes], reads_all: bool) -> Vec<bool>;
+
+    /// Returns whether this build reads all of an encoded query.
+    fn reads_query_completely(&self, query: &[u8]) -> bool;
 }
 
 impl<S: StateMachine> TypeErasedQueue for RequestQueue<S> {
@@ -499,9 +504,20 @@ impl<S: StateMachine> TypeErasedQueue for RequestQueue<S> {
         command.is_some_and(|command| (const { S::HOOKS.is_taken_on_low_disk })(&command))
     }
 
-    fn validate_commands(&self, requests: &[Bytes]) -> Vec<bool> {
-        let is_valid_command =
-            |bytes: &[u8]| decode::<S::Command>(bytes).is_ok_and(|command| self.check(&command).is_ok());
+    fn reads_query_completely(&self, query: &[u8]) -> bool {
+        is_read_completely(query, &|compare| decode::<S::Query>(query).map(|query| compare(&query)).is_ok())
+    }
+
+    fn validate_commands(&self, requests: &[Bytes], reads_all: bool) -> Vec<bool> {
+        let is_valid_command = |bytes: &[u8]| {
+            let is_valid = |compare: &dyn Fn(&dyn crate::encoding::writer::Writable)| {
+                decode::<S::Command>(bytes).is_ok_and(|command| {
+                    compare(&command);
+                    self.check(&command).is_ok()
+                })
+            };
+            if reads_all { is_read_completely(bytes, &is_valid) } else { is_valid(&|_| {}) }
+        };
         let is_valid = |bytes: &Bytes| {
             bytes.len() as u64 <= self.limits.effective_command_bytes_max()
                 && may_be_forwarded(bytes, &is_valid_command)
@@ -529,6 +545,7 @@ fn may_be_forwarded(framed: &[u8], is_valid_command: &dyn Fn(&[u8]) -> bool) -> 
         | DecodedEntry::Preamble(_)
         | DecodedEntry::Purge { .. }
         | DecodedEntry::Repair { .. }
+        | DecodedEntry::Switch(_)
         | DecodedEntry::Marked { .. }
         | DecodedEntry::Unknown => false,
     }

@@ -88,6 +88,10 @@ pub enum StateCheckError {
     )]
     #[non_exhaustive]
     TimedOut {},
+    /// This node is a [standby](super::BuildStatus::is_standby), so it never reaches the entry of a check.
+    #[error("this node is a standby, so it has no state to compare; ask the leader")]
+    #[non_exhaustive]
+    Standby {},
     /// The node cannot serve a linearizable read, for example because there is no leader.
     #[error(transparent)]
     Unavailable(#[from] ReadError),
@@ -267,6 +271,9 @@ impl RaftAdmin {
     pub fn check_state(&self) -> impl Future<Output = Result<StateCheck, StateCheckError>> + Send + use<> {
         let admin = self.clone();
         async move {
+            if admin.status().is_standby() {
+                return Err(StateCheckError::Standby {});
+            }
             // A member that has diverged answers no read, but still takes part.
             if admin.status().divergence().is_none() {
                 admin.read_barrier().await?;
@@ -349,7 +356,11 @@ mod tests {
 
     /// Judges three voters with one build, of which the first has a state of its own. Returns the advice, and the members that stop.
     fn judge_apart(first: Standing, others: Standing) -> (String, Vec<u64>) {
-        let digests = [(7, first), (8, others), (8, others)].map(|(hash, standing)| MemberDigest::Ready {
+        judge_three(first, others, others)
+    }
+
+    fn judge_three(first: Standing, second: Standing, third: Standing) -> (String, Vec<u64>) {
+        let digests = [(7, first), (8, second), (8, third)].map(|(hash, standing)| MemberDigest::Ready {
             build: 1,
             hash,
             standing,
@@ -387,7 +398,7 @@ mod tests {
 
     #[test]
     fn disputed_state_does_not_win_by_its_copies() {
-        let (advice, stopped) = judge_apart(CONFIRMED, Standing::of(Trust::Disputed));
+        let (advice, stopped) = judge_three(CONFIRMED, Standing::of(Trust::Disputed), Standing::of(Trust::Copied));
         assert_eq!(stopped, [0; 0]);
         assert!(advice.contains("cannot know") && advice.contains("Probably apply is not deterministic"), "{advice}");
     }

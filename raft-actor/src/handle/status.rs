@@ -125,6 +125,9 @@ pub struct Status {
     /// names its node. The JSON leaves out an empty list.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub uncounted: Vec<UncountedMember>,
+    /// The builds of the members, if the group runs [one at a time](crate::HostBuilder::one_build_at_a_time). The JSON leaves it out otherwise.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub builds: Option<Box<super::BuildStatus>>,
     /// The founders whose answers this member needs before the group can begin.
     #[serde(skip)]
     pub(crate) awaited_founders: Vec<NodeId>,
@@ -259,6 +262,7 @@ impl Status {
             rests: core.rests,
             damaged: core.damaged,
             cannot_apply: None,
+            builds: None,
             was_removed: false,
             disk_room: DiskSpace::Enough,
             commands_version: versions.0,
@@ -293,6 +297,10 @@ impl Status {
     /// Returns whether the configuration gives this node a vote that belongs to another disk.
     pub(crate) fn lacks_own_vote(&self) -> bool {
         self.uncounted.iter().any(|member| member.node_id == self.node_id)
+    }
+
+    pub(crate) fn is_standby(&self) -> bool {
+        self.builds.as_ref().is_some_and(|builds| builds.is_standby)
     }
 
     /// Copies the terms of the log's entries.

@@ -145,6 +145,7 @@ impl ResponseError for StateCheckError {
     fn error_response(&self) -> HttpResponse<BoxBody> {
         let (status, error) = match self {
             Self::NoDigest {} => (StatusCode::CONFLICT, ErrorCode::NoDigest),
+            Self::Standby {} => (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::Standby),
             Self::TimedOut {} => (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::Timeout),
             Self::Unavailable(error) => return error.error_response(),
         };
@@ -212,6 +213,8 @@ impl ResponseError for ReadError {
             Self::NodeStopped { .. } | Self::CannotApply { .. } => {
                 (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::NodeStopped)
             }
+            Self::UnknownToLeader {} => (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::UnknownToLeader),
+            Self::Standby {} => (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::Standby),
             Self::BadRequest {} => (StatusCode::BAD_REQUEST, ErrorCode::BadRequest),
             Self::QueryPanicked {} => (StatusCode::INTERNAL_SERVER_ERROR, ErrorCode::QueryPanicked),
         };

@@ -18,7 +18,8 @@ use crate::state_machine::guard::{AnyState, LossRules};
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::{
     Backlog, Declaration, Digest, InitialState, LoadedMachineProgress, MachineActorSetup, Needs, OnDisk, QueryContext,
-    Replay, Sessions, SnapshotError, StateMachine, StateMachineActor, check_stored, freeze, load_past, save,
+    Replay, Sessions, SnapshotError, StateMachine, StateMachineActor, check_stored, freeze, load_foreign, load_past,
+    load_sessions, save,
 };
 
 /// A state machine of any type, whose group does not run yet.
@@ -36,6 +37,12 @@ pub(super) trait UnstartedMachine: Send {
     fn state(&self) -> &dyn AnyState;
     /// See [`check_stored`].
     fn check_stored(&self, sessions: &mut Sessions) -> io::Result<()>;
+    /// Lets a later [`load`](Self::load) take the state of another build than this one as a trial.
+    fn set_executable(&mut self, executable: u64);
+
+    /// Returns what the last load has made of the state, if another build is in charge of that.
+    fn take_foreign_load(&mut self) -> Option<Result<Unread, String>>;
+
     /// See [`load_past`].
     fn load(&mut self, body: &mut dyn io::Read) -> Result<Sessions, SnapshotError>;
     /// Returns what the last load has left unread, if there was one.
@@ -127,10 +134,18 @@ impl StartedGroup {
 }
 
 pub(super) fn erase<S: StateMachine>(machine: S) -> AnyMachine {
-    Box::new(Typed(machine, None))
+    Box::new(Typed(machine, Loads::default()))
 }
 
-struct Typed<S>(S, Option<Unread>);
+struct Typed<S>(S, Loads);
+
+/// What a machine needs for a load, and what the last one has left.
+#[derive(Default)]
+struct Loads {
+    executable: Option<u64>,
+    unread: Option<Unread>,
+    foreign: Option<Result<Unread, String>>,
+}
 
 impl<S: StateMachine> UnstartedMachine for Typed<S> {
     fn on_disk(&mut self) -> Option<&mut dyn OnDisk> {
@@ -165,13 +180,26 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
 
     fn load(&mut self, body: &mut dyn io::Read) -> Result<Sessions, SnapshotError> {
         let known = self.0.version();
-        let (sessions, unread) = load_past(&mut self.0, known, body, None, None)?;
-        self.1 = Some(unread);
+        let mut sessions = load_sessions(body)?;
+        if self.1.executable.is_some_and(|own| sessions.charge.excludes(own)) {
+            self.1.foreign = Some(load_foreign(&mut self.0, (&mut sessions, body), None));
+            return Ok(sessions);
+        }
+        let (sessions, unread) = load_past(&mut self.0, known, (sessions, body), None, None)?;
+        self.1.unread = Some(unread);
         Ok(sessions)
     }
 
+    fn set_executable(&mut self, executable: u64) {
+        self.1.executable = Some(executable);
+    }
+
+    fn take_foreign_load(&mut self) -> Option<Result<Unread, String>> {
+        self.1.foreign.take()
+    }
+
     fn unread(&self) -> Option<&Unread> {
-        self.1.as_ref()
+        self.1.unread.as_ref()
     }
 
     fn save(

@@ -13,6 +13,7 @@ use tokio::sync::{Semaphore, oneshot, watch};
 
 use super::actor::{HostActor, HostLifetimeGuard, RunningGroup, SharedHostResources};
 use super::any_machine::{AnyQueue, MachineTraits, StartedGroup};
+use super::build_options::{FoundBuild, build_setup};
 use super::group_threads::MemberPlace;
 use super::member_options::MemberConfig;
 use super::open_storage::StorageLocation;
@@ -20,6 +21,7 @@ use super::outbound::GroupOutbound;
 use super::reconcile_group::OpenedGroup;
 use super::start_group::GroupLifetime;
 use super::threads::run_on_new_thread;
+use crate::builds::LoadOutcome;
 use crate::client::Workers;
 use crate::events::EventPublisher;
 use crate::executable::Build;
@@ -36,8 +38,8 @@ use crate::state_machine::guard::{GuardSetup, LossWatch, RecentDigests, RecordFi
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::waiters::WaiterLimit;
 use crate::state_machine::{
-    ApplyLimit, LoadedMachineProgress, MachineActorSetup, MachineReportRecipients, Needs, NoteWriter, SharedBacklog,
-    SharedSessions, StateMachineActor, entry,
+    ApplyLimit, LoadedMachineProgress, MachineActorSetup, MachineReportRecipients, Needs, NoteWriter, OwnDuty,
+    SharedBacklog, SharedSessions, StateMachineActor, entry,
 };
 use crate::transport::Outbound;
 
@@ -52,6 +54,8 @@ pub(super) struct GroupToStart {
     pub(super) traits: MachineTraits,
     pub(super) record: Option<RecordFile>,
     pub(super) losses: LossWatch,
+    /// What this build has made of the snapshot, if another one is in charge.
+    pub(super) foreign: Option<LoadOutcome>,
     /// Seeds the group's random numbers, and distinguishes this run of the group from all others.
     pub(super) seed: u64,
     pub(super) lifetime: GroupLifetime,
@@ -153,6 +157,7 @@ impl HostActor {
             traits,
             record,
             losses,
+            foreign,
             seed,
             lifetime,
             ..
@@ -208,6 +213,7 @@ impl HostActor {
         // Shards hold the version of their directory. Any other group holds its own, for as long as its guard keeps this.
         let own_version_hold = config.version_holders.is_none().then(|| Arc::new(()));
         let own_version_holders = own_version_hold.as_ref().map(Arc::downgrade);
+        let is_in_charge = foreign.is_none() && loaded.sessions.charge.release.is_some();
         let guard = GuardSetup {
             node: Some(resources.node),
             build,
@@ -224,13 +230,18 @@ impl HostActor {
                 .filter(|_| config.follows_versions)
                 .or(own_version_holders.clone()),
             is_in_memory: traits.is_in_memory,
+            is_standby: foreign.is_some(),
+            is_in_charge,
             is_emptied,
             may_take_snapshots,
             may_start_threads: !resources.is_on_one_thread,
             notices: address.recipient(),
             clock: clock.clone(),
         };
-        let guard = StateGuard::new(guard, raft.applied());
+        let mut guard = StateGuard::new(guard, raft.applied());
+        if is_in_charge {
+            guard.on_switch();
+        }
         drop(own_version_hold);
         if config.is_supervised
             && machine.undoes_panics
@@ -241,6 +252,27 @@ impl HostActor {
                  all members. Lift the limit when you no longer need a rollback");
         }
         let divergence = guard.loss().or_else(|| guard.divergence());
+        let failed_at = apply_limit.as_ref().and_then(|limit| limit.stop_index());
+        let found = FoundBuild {
+            charge: loaded.sessions.charge.clone(),
+            has_been_in_charge: guard.has_been_in_charge(),
+            foreign: foreign
+                .map(|load| (if divergence.is_some() { LoadOutcome::Diverged } else { load }, raft.applied())),
+            failed_at: failed_at
+                .or(notes.as_ref().and_then(|notes| notes.unfinished()))
+                .filter(|index| *index > raft.applied()),
+        };
+        let executable = resources.executable.unwrap_or_default();
+        let duty = OwnDuty {
+            executable: Some(executable),
+            node: Some(resources.node),
+            has_been_in_charge: found.has_been_in_charge,
+            ..OwnDuty::default()
+        };
+        let losses = traits.loss_rules(resources.executable, is_strict, config.accepts_replay_of.clone());
+        let builds = build_setup(&config, executable, &losses, found);
+        let divergence = divergence.filter(|_| builds.standby.is_none());
+        status.builds = builds.first_status().map(Box::new);
         let unproven_after = guard.unproven_after(raft.applied());
         let unproven_before = guard.unproven_before();
         let is_unchecked = guard.starts_unchecked() || guard.starts_unconfirmed();
@@ -300,6 +332,8 @@ impl HostActor {
                 snapshots,
                 saves_here: resources.is_on_one_thread,
                 guard,
+                duty,
+                standby: builds.standby.clone(),
                 budget: Arc::clone(&resources.budget),
                 clock,
                 apply_times,
@@ -368,6 +402,7 @@ impl HostActor {
                 executables,
                 results_kept_through,
                 is_supervised,
+                builds,
                 data_dir: resources.data_dir.clone(),
                 run: seed,
             })

@@ -46,6 +46,7 @@ pub(crate) struct MemberOptions {
     pub(crate) staggers_snapshots_from_bytes: Option<u64>,
     pub(crate) spreads_leaders: Option<bool>,
     pub(crate) check_state_every: Option<Duration>,
+    pub(crate) builds: super::build_options::BuildOptions,
     pub(crate) is_strict: bool,
     pub(crate) is_supervised: bool,
     pub(crate) passes_panics_to_hook: bool,
@@ -94,6 +95,7 @@ pub(super) struct MemberConfig {
     pub(super) staggers_snapshots_from_bytes: u64,
     pub(super) spreads_leaders: bool,
     pub(super) check_state_every: Option<Duration>,
+    pub(super) builds: super::build_options::BuildOptions,
     pub(super) is_strict: bool,
     pub(super) is_supervised: bool,
     passes_panics_to_hook: bool,
@@ -187,6 +189,7 @@ impl MemberOptions {
             staggers_snapshots_from_bytes: self.staggers_snapshots_from_bytes.unwrap_or(STAGGERED_BYTES_MIN),
             spreads_leaders: self.spreads_leaders.unwrap_or(false),
             check_state_every: self.check_state_every,
+            builds: self.builds.clone(),
             is_strict: self.is_strict,
             is_supervised: self.is_supervised,
             passes_panics_to_hook: self.passes_panics_to_hook,
@@ -242,7 +245,12 @@ impl MemberConfig {
     /// Returns the revision that these options need.
     pub(super) fn needed_revision(&self, is_supervised: bool) -> u32 {
         let has_key_lifetime = self.key_limits.lifetime != KeyLimits::default().lifetime;
-        (u32::from(is_supervised) * revision::SUPERVISION).max(u32::from(has_key_lifetime) * revision::KEY_SETTINGS)
+        let needs = [
+            (is_supervised, revision::SUPERVISION),
+            (has_key_lifetime, revision::KEY_SETTINGS),
+            (self.builds.is_wanted(), revision::ONE_BUILD),
+        ];
+        needs.into_iter().filter(|(is_needed, _)| *is_needed).map(|(_, revision)| revision).max().unwrap_or(0)
     }
 
     /// Refuses settings that contradict each other, and messages that are larger than the transport can carry.

@@ -27,6 +27,7 @@ mod actor;
 mod admission;
 mod any_machine;
 mod assemble;
+mod build_options;
 mod builder;
 mod cluster_conflicts;
 mod connect;

@@ -17,9 +17,11 @@ use raft_actor_core::{DamageId, GroupId, HardState, LogIndex, LogPosition, Paylo
 use super::StartError;
 use super::open_storage::StorageLocation;
 use super::reconcile_group::{OpenedGroup, stored_state};
+use crate::builds::{LoadOutcome, StandbyProgress};
 use crate::clock::Clock;
 use crate::history::{TERMS_APART, index_above};
 use crate::log_storage::{GroupWrite, LogReader, LogStorage};
+use crate::state_machine::guard::{is_accepted, judge_foreign_load};
 use crate::state_machine::{LoadedMachineProgress, MachineError, SnapshotError, disk_commits, entry};
 
 /// Maximum size of the entries that are read and applied at a time.
@@ -50,6 +52,7 @@ impl OpenedGroup {
         home: &StorageLocation,
         reader: &dyn LogReader,
         clock: Clock,
+        (executable, accepts_replay_of): (u64, Option<&str>),
     ) -> Result<(Self, LoadedMachineProgress), StartError> {
         let (mut loaded, committed);
         match self.state_with_discarded_entries()? {
@@ -57,7 +60,9 @@ impl OpenedGroup {
                 committed = ahead.covered.position.index;
                 loaded = ahead;
             }
-            None => (self, loaded, committed) = self.apply_kept_log(home, reader, clock)?,
+            None => {
+                (self, loaded, committed) = self.apply_kept_log(home, reader, clock, (executable, accepts_replay_of))?
+            }
         }
         let Self { machine, owner, recovered, snapshots, .. } = &mut self;
         let configuration = recovered.log.configuration().clone();
@@ -129,8 +134,21 @@ impl OpenedGroup {
         home: &StorageLocation,
         reader: &dyn LogReader,
         clock: Clock,
+        (executable, accepts_replay_of): (u64, Option<&str>),
     ) -> Result<(Self, LoadedMachineProgress, LogIndex), StartError> {
         let loaded = self.load()?;
+        let foreign = self.machine.take_foreign_load().zip(self.snapshots.newest());
+        // The state is saved again, so it must be whole.
+        let standby = foreign.map(|(outcome, snapshot)| {
+            let load = judge_foreign_load(self.machine.state(), &snapshot, outcome);
+            let is_whole = matches!(&load, LoadOutcome::Loaded { dropped } if dropped.is_empty());
+            StandbyProgress {
+                is_blocked: !is_whole,
+                ..StandbyProgress::new(load, loaded.covered.position.index, false)
+            }
+        });
+        let has_state = !matches!(&standby, Some(StandbyProgress { load: LoadOutcome::Failed(_), .. }));
+        let replays_all = has_state && is_accepted(accepts_replay_of, &loaded.sessions.charge.name());
         let Self { machine, owner, recovered, snapshots, .. } = self;
         let group = owner.group;
         let last = recovered.log.last().index;
@@ -138,6 +156,12 @@ impl OpenedGroup {
         let mut committed = snapshots.newest().map_or(LogIndex::ZERO, |file| file.meta().position.index);
         let mut next = committed.next();
         let mut setup = loaded.into_replay_setup(owner.clone(), snapshots.clone(), clock);
+        setup.duty.executable = Some(executable);
+        if replays_all {
+            setup.duty.replays_through = last;
+        } else {
+            setup.standby = standby;
+        }
         setup.notes = home.apply_notes(group, recovered.log.last());
         let (machine, loaded) = machine.replay(setup, &mut || {
             if next > last {

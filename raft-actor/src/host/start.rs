@@ -38,6 +38,17 @@ impl HostBuilder {
         Ok((host, first.into_handle()))
     }
 
+    /// Like [`start`](Self::start), and also returns the host, which the simulator watches.
+    #[cfg(feature = "sim")]
+    #[doc(hidden)]
+    pub async fn start_and_show_host<S: StateMachine>(
+        self,
+        machine: S,
+    ) -> Result<(RaftHost, RaftHandle<S>), StartError> {
+        let (host, only) = self.start_with(erase(machine), GroupLifetime::WithHost).await?;
+        Ok((host, only.into_handle()))
+    }
+
     fn start_with(
         self,
         machine: AnyMachine,
@@ -77,6 +88,7 @@ impl HostBuilder {
     /// the returned handle is dropped, which stops the host.
     async fn launch(mut self, only_group: Option<GroupId>, lifetime: GroupLifetime) -> Result<RaftHost, StartError> {
         self.validate()?;
+        self.member.builds.check(lifetime == GroupLifetime::WithHost, "this host has entities or several groups")?;
         if self.placement.is_current_thread() {
             let opened = open(&mut self, only_group)?;
             return assemble(self, opened, only_group, lifetime, None);

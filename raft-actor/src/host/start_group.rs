@@ -20,6 +20,7 @@ use super::{GroupError, StartError};
 use crate::log_storage::RecoveredGroup;
 use crate::state_machine::MachineError;
 use crate::state_machine::entry::PREAMBLE_HEAD_BYTES;
+use crate::state_machine::guard::judge_foreign_load;
 use crate::state_machine::guard::{LossWatch, RecordFile};
 use crate::state_machine::snapshots::SnapshotStore;
 
@@ -47,6 +48,10 @@ impl RaftHost {
         let may_block = !home.is_memory() || machine.on_disk().is_some();
         let traits = machine.describe();
         config.adapt_to(&traits.declaration)?;
+        config.builds.check(traits.is_in_memory, "this state is on disk")?;
+        config.builds.check(self.shared.executable.is_some(), "it has to read the executable, which it cannot")?;
+        let executable = self.shared.executable.unwrap_or_default();
+        machine.set_executable(executable);
         let snapshots = {
             let home = home.clone();
             self.run_blocking(may_block, move || home.snapshots(group)).await?.map_err(StartError::from)?
@@ -54,7 +59,7 @@ impl RaftHost {
         let recovered = self.recover(group, &snapshots).await?;
         let mut opened = OpenedGroup { machine, owner: home.owner(group), recovered, snapshots, is_emptied: false };
         let loss_rules = traits.loss_rules(self.shared.executable, config.is_strict, config.accepts_replay_of.clone());
-        let (mut opened, claim, loaded) = if opened.is_just_recovered(home) {
+        let (mut opened, mut claim, loaded) = if opened.is_just_recovered(home) {
             if config.is_supervised {
                 opened.machine.supervise_replay();
             }
@@ -62,12 +67,15 @@ impl RaftHost {
             let reader = self.run_on_log(|log| log.reader()).await?;
             let clock = self.run_on_host(|host, _| host.resources.clock.clone()).await?;
             let loss_rules = loss_rules.clone();
+            let accepted = config.accepts_replay_of.clone();
             let begin = move || {
                 if let Some(snapshot) = opened.snapshots.newest() {
                     let checked = loss_rules.check_snapshot(opened.machine.state(), &snapshot);
                     checked.map_err(|source| MachineError::Failed { action: "load its snapshot", source })?;
                 }
-                opened.begin_new_history(&home, &*reader, clock).map(|begun| (begun, claim))
+                opened
+                    .begin_new_history(&home, &*reader, clock, (executable, accepted.as_deref()))
+                    .map(|begun| (begun, claim))
             };
             let ((mut opened, loaded), claim) = self.run_blocking(may_block, begin).await??;
             opened.recovered = self.recover(group, &opened.snapshots).await?;
@@ -84,6 +92,17 @@ impl RaftHost {
             let load = move || opened.load().map(|loaded| (opened, claim, loaded));
             self.run_blocking(may_block, load).await??
         };
+        let mut foreign = None;
+        if loaded.sessions.charge.excludes(executable)
+            && let Some(snapshot) = opened.snapshots.newest()
+        {
+            // A recovery has saved the state with this build, so it has left nothing unread.
+            let outcome = opened.machine.take_foreign_load().unwrap_or(Ok(Default::default()));
+            let judge = move || (judge_foreign_load(opened.machine.state(), &snapshot, outcome), opened, claim);
+            let outcome;
+            (outcome, opened, claim) = self.run_blocking(may_block, judge).await?;
+            foreign = Some(outcome);
+        }
         if opened.has_discarded_entries() {
             let hard_state = opened.recovered.hard_state;
             opened.recovered.hard_state =
@@ -128,6 +147,7 @@ impl RaftHost {
             traits,
             record,
             losses,
+            foreign,
             seed,
             lifetime,
             hold,

@@ -48,6 +48,7 @@ pub mod guide {
 /// How to operate a cluster. Begin with [OPERATING](operate::operating).
 pub mod operate {
     page!(backups, "operate/BACKUPS.md");
+    page!(deploying, "operate/DEPLOYING.md");
     page!(failover, "operate/FAILOVER.md");
     page!(membership, "operate/MEMBERSHIP.md");
     page!(operating, "operate/OPERATING.md");

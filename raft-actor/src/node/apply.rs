@@ -43,6 +43,8 @@ pub(super) struct ApplyProgress {
     halted: bool,
     /// The entries after the first and before the second index give a state that may yet turn out wrong.
     unproven: (LogIndex, LogIndex),
+    /// The state machine gets neither this entry nor a later one, because it has failed there, and only hands over now.
+    fatal_entry: Option<LogIndex>,
 }
 
 /// The next entries to give to the state machine.
@@ -97,6 +99,7 @@ impl ApplyProgress {
 
     /// Allows all entries through `target` to be applied.
     pub(super) fn allow_through(&mut self, target: LogIndex) {
+        let target = self.fatal_entry.map_or(target, |fatal| target.min(fatal.prev()));
         self.target = self.target.max(target);
     }
 
@@ -129,6 +132,7 @@ impl ApplyProgress {
         // A state machine that had stopped was given later entries, and has applied none of them.
         self.sent = through;
         self.unproven.1 = LogIndex::ZERO;
+        self.fatal_entry.take_if(|fatal| *fatal <= through);
         self.target = self.target.max(through);
     }
 
@@ -186,6 +190,7 @@ impl MachineFeed {
         Self {
             progress: ApplyProgress {
                 unproven: (setup.unproven_after, setup.unproven_before),
+                fatal_entry: setup.builds.fatal_entry,
                 ..ApplyProgress::new(setup.raft.applied())
             },
             is_unchecked: setup.is_unchecked,

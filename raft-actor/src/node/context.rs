@@ -45,12 +45,15 @@ pub(super) struct Condition {
     /// Whether the member shuts down as soon as its host's workers have finished. It serves until then.
     pub(super) is_stopping: bool,
     pub(super) is_shutting_down: bool,
+    /// Whether another build is in charge.
+    pub(super) is_standby: bool,
+    pub(super) builds: super::builds::BuildCondition,
 }
 
 impl Condition {
     /// Returns whether the state machine has stopped applying.
     pub(super) fn is_halted(&self) -> bool {
-        self.cannot_apply.is_some() && !self.has_diverged()
+        self.is_standby || (self.cannot_apply.is_some() && !self.has_diverged())
     }
 
     /// Returns whether the state machine applies the log, but has another state than the majority.
@@ -125,6 +128,12 @@ pub(super) enum Order {
     CompactThrough(LogIndex),
     /// Give the operator this text in place of the earlier one for the refused replay.
     Advise(Box<UndecodableEntry>),
+    /// Let the other parts see this.
+    SetBuildCondition(Box<super::builds::BuildCondition>),
+    /// Fetch a snapshot that covers this entry from this member. `None` ends an earlier order.
+    Fetch(Option<(NodeId, LogIndex)>),
+    /// Take a snapshot at once, and answer with its end.
+    TakeSnapshot(tokio::sync::oneshot::Sender<Result<LogIndex, crate::handle::TakeSnapshotError>>),
 }
 
 impl<'a> PartContext<'a> {
@@ -159,6 +168,11 @@ impl<'a> PartContext<'a> {
 
     pub(super) fn is_leader(&self) -> bool {
         self.raft.role() == Role::Leader
+    }
+
+    /// Returns whether this member could take commands as a leader. A standby may lead, but takes none.
+    pub(super) fn can_serve(&self) -> bool {
+        self.raft.can_apply() && !self.condition.is_standby
     }
 
     /// Returns whether this member leads, or has a leader that is alive. A leader that is cut off steps down by itself.

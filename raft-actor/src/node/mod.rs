@@ -43,6 +43,7 @@ use crate::member_recipient::MemberKey;
 use crate::transport::Outbound;
 
 mod apply;
+mod builds;
 mod commit_notices;
 mod context;
 mod inbox;
@@ -67,6 +68,7 @@ use inbox::Mail;
 use member::Member;
 use messages::MemberMessage;
 
+pub(crate) use builds::BuildSetup;
 pub(crate) use inbox::{Inbox, MemberAddress};
 pub(crate) use membership::introductions::JoiningHost;
 pub(crate) use messages::{

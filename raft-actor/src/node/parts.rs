@@ -12,7 +12,7 @@ use raft_actor_core::{LogIndex, NodeId, Role, Term, Time};
 use super::context::PartContext;
 use super::status::StatusPublisher;
 use super::{
-    MemberSetup, MembersChanged, membership, repairs, replay_advice, requests, shutdown, snapshots, speed,
+    MemberSetup, MembersChanged, builds, membership, repairs, replay_advice, requests, shutdown, snapshots, speed,
     state_checks, time,
 };
 use crate::handle::{ClientQueue, StopReason};
@@ -209,6 +209,7 @@ parts! {
     state_checks: state_checks::StateChecks => run(queue, status),
     repairs: repairs::Repairs => run(apply),
     replay_advice: replay_advice::ReplayAdvice => run(),
+    builds: builds::Builds => run(apply, status),
     new_members: snapshots::new_members::NewMembers,
     shutdown: shutdown::Shutdown,
 }

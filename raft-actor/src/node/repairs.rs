@@ -86,6 +86,8 @@ struct AwaitedState {
     reception: Option<SnapshotReceiverHandle>,
     /// The members that have asked for the state after the same entry.
     also_waiting: Vec<NodeId>,
+    /// The member that has offered a standby its snapshot. A repair asks all members in turn.
+    giver: Option<NodeId>,
 }
 
 fn send(cx: &PartContext<'_>, to: NodeId, message: RepairMessage) {
@@ -153,7 +155,9 @@ impl Repairs {
                 has_leader: cx.raft.leader().is_some(),
                 awaits_repair: cause == Some(CannotApplyCause::AwaitsRepair),
                 is_outvoted: cause == Some(CannotApplyCause::Diverged),
-                halt: halt.map(|entry| entry.explanation().to_string()),
+                halt: halt
+                    .map(|entry| entry.explanation().to_string())
+                    .or(cx.condition.is_standby.then(|| "it is a standby".to_owned())),
             }),
             RepairStep::KeepState => self.old_state.keep(cx, request.1),
             RepairStep::Resume if self.loading.is_some() || cx.raft.installing().is_some() => StepOutcome::Pending,
@@ -261,8 +265,27 @@ impl Repairs {
 impl Repairs {
     /// The state machine goes on only with a snapshot that covers this entry.
     pub(super) fn await_state(&mut self, cx: &PartContext<'_>, index: LogIndex) {
-        self.awaited =
-            Some(AwaitedState { index, ask_at: cx.now, attempts: 0, reception: None, also_waiting: Vec::new() });
+        self.awaited = Some(AwaitedState {
+            index,
+            ask_at: cx.now,
+            attempts: 0,
+            reception: None,
+            also_waiting: Vec::new(),
+            giver: None,
+        });
+    }
+
+    /// Fetches the snapshot that a member has offered, and that ends at this entry. `None` ends an earlier order.
+    pub(super) fn fetch(&mut self, cx: &PartContext<'_>, offer: Option<(NodeId, LogIndex)>) {
+        self.awaited.take_if(|awaited| awaited.giver.is_some());
+        if let Some((giver, index)) = offer {
+            self.await_state(cx, index);
+            self.awaited.iter_mut().for_each(|awaited| awaited.giver = Some(giver));
+        }
+    }
+
+    pub(super) fn is_loading(&self) -> bool {
+        self.loading.is_some()
     }
 
     pub(super) fn set_source(&mut self, source: NodeId) {
@@ -284,7 +307,7 @@ impl Repairs {
         awaited.reception = None;
         let others = Vec::from_iter(cx.raft.log().configuration().members().into_iter().filter(|id| *id != cx.node()));
         // An only member asks itself, and so learns that all members wait.
-        let member = others.get(awaited.attempts % others.len().max(1)).copied().unwrap_or(cx.node());
+        let member = awaited.giver.or(others.get(awaited.attempts % others.len().max(1)).copied()).unwrap_or(cx.node());
         if self.loading.is_none() {
             send(
                 cx,

@@ -140,6 +140,7 @@ pub(crate) struct MemberSetup {
     pub(crate) results_kept_through: Option<LogIndex>,
     /// Whether the member rehearses commands while it leads.
     pub(crate) is_supervised: bool,
+    pub(crate) builds: super::BuildSetup,
     pub(crate) data_dir: Option<(Arc<dyn crate::log_storage::disk::Disk>, std::path::PathBuf)>,
     /// A number that differs each time the node starts.
     pub(crate) run: u64,

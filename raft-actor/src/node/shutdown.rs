@@ -8,6 +8,8 @@
 //!    build would otherwise apply them first.
 //! 5. A former leader runs for one more heartbeat interval, because its last answers are still in flight to other
 //!    nodes.
+//!
+//! While one build is in charge, the node also waits until it has [stored its state](super::builds), which may take longer.
 
 use raft_actor_core::{ProposalId, Time};
 
@@ -85,7 +87,13 @@ impl Shutdown {
     }
 
     /// Stops the node if its shutdown is complete or has timed out. `is_answered`: whether no caller waits any more.
-    pub(super) fn stop_if_complete(&mut self, cx: &mut PartContext<'_>, log_time: &LogTime, is_answered: bool) {
+    pub(super) fn stop_if_complete(
+        &mut self,
+        cx: &mut PartContext<'_>,
+        log_time: &LogTime,
+        is_answered: bool,
+        has_stored_state: bool,
+    ) {
         let Some(shutdown) = &mut self.0 else { return };
         let now = cx.now;
         let heartbeat = cx.raft.settings().heartbeat();
@@ -98,6 +106,10 @@ impl Shutdown {
             shutdown.done_at = None;
         }
         let stop_at = shutdown.done_at.unwrap_or(Time::NEVER).min(shutdown.until);
+        if !has_stored_state {
+            shutdown.check_at = now.after(heartbeat);
+            return;
+        }
         if now >= stop_at {
             return cx.stop(StopReason::ShutDown);
         }

@@ -9,6 +9,7 @@ use raft_actor_core::{LogIndex, LogPosition, NodeId, Role, Term, Time};
 use super::context::PartContext;
 use super::parts::RoleChange;
 use crate::events::{EventKind, EventPublisher, Events};
+use crate::handle::BuildStatus;
 use crate::handle::{BecameCandidate, BecameFollower, Slowness, Status, StatusWriter, Subscriptions, UncountedMember};
 use crate::state_machine::Versions;
 
@@ -44,6 +45,7 @@ pub(super) struct StatusPublisher {
     failing_timer: Option<Box<str>>,
     uncounted: Box<[UncountedMember]>,
     awaited_founders: Box<[NodeId]>,
+    builds: Option<Box<BuildStatus>>,
     /// The term that this member leads.
     led_term: Option<Term>,
 }
@@ -77,6 +79,7 @@ impl StatusPublisher {
             failing_timer: None,
             uncounted: Box::default(),
             awaited_founders: Box::default(),
+            builds: None,
             led_term: None,
         }
     }
@@ -127,6 +130,11 @@ impl StatusPublisher {
             self.awaited_founders = awaited_founders.into();
             self.mark_urgent();
         }
+    }
+
+    pub(super) fn set_builds(&mut self, builds: Option<BuildStatus>) {
+        self.builds = builds.map(Box::new);
+        self.mark_urgent();
     }
 
     pub(super) fn set_removed(&mut self, was_removed: bool) {
@@ -231,6 +239,7 @@ impl StatusPublisher {
         status.set_log_terms(cx.raft.log());
         status.cannot_apply = cx.condition.cannot_apply.clone();
         status.was_removed = self.was_removed;
+        status.builds.clone_from(&self.builds);
         status.has_unchecked_replay = self.has_unchecked_replay;
         status.results_kept_through = self.results_kept_through;
         status.slow.clone_from(&self.slow);

@@ -101,6 +101,7 @@ impl StoredCommand {
             | DecodedEntry::Preamble(_)
             | DecodedEntry::Purge { .. }
             | DecodedEntry::Repair { .. }
+            | DecodedEntry::Switch(_)
             | DecodedEntry::Unknown => return None,
         };
         let mut stored =

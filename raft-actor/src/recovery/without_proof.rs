@@ -179,6 +179,7 @@ fn can_be_dropped(unmarked: &[u8]) -> bool {
         | DecodedEntry::Preamble(_)
         | DecodedEntry::Purge { .. }
         | DecodedEntry::Repair { .. }
+        | DecodedEntry::Switch(_)
         | DecodedEntry::Marked { .. }
         | DecodedEntry::Unknown => false,
     }

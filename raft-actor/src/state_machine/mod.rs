@@ -61,12 +61,13 @@ pub(crate) use parts::background::HostBudget;
 pub(crate) use parts::backlog::SharedBacklog;
 pub(crate) use parts::replies::BatchCallers;
 pub(crate) use parts::requests::{ReadRequests, WriteRequests};
-pub(crate) use parts::saving::{check_stored, freeze, load_past, save};
+pub(crate) use parts::saving::{check_stored, freeze, load_foreign, load_past, load_sessions, save};
 pub(crate) use parts::sessions::{Sessions, SharedSessions};
 pub(crate) use parts::streaming::StreamedSnapshot;
 pub(crate) use parts::{disk_commits, guard, sessions, supervision, views, waiters};
 pub(crate) use runner::messages::{Applied, Apply, MachineReportRecipients, SnapshotDone, StateMachineStopped};
 pub(crate) use runner::replay::Replay;
+pub(crate) use runner::setup::OwnDuty;
 pub(crate) use runner::setup::{LoadedMachineProgress, MachineActorSetup};
 
 #[doc(hidden)]

@@ -222,6 +222,8 @@ fn parts(node: &Addr<FakeNode>, applied: LogIndex, snapshots: SnapshotStore) -> 
         configured_at: LogPosition::ZERO,
     };
     MachineActorSetup {
+        duty: Default::default(),
+        standby: None,
         backlog: None,
         guard: guard::StateGuard::new(guard::GuardSetup::without_member(Clock::start()), applied),
         budget: Arc::default(),

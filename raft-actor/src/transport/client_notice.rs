@@ -1,13 +1,14 @@
 //! What a node tells a remote client besides the outcomes of its requests.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use raft_actor_core::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::ClientRequest;
 use crate::encoding::{decode, encode_to_bytes};
-use crate::envelope::ForwardReply;
+use crate::envelope::{ForwardError, ForwardReply};
 
 /// The id of a reply that carries a notice. No request has it, so clients of older builds ignore the reply.
 const NOTICE_ID: u64 = u64::MAX - 3;
@@ -28,6 +29,8 @@ pub enum ClientNotice {
     Postponed(u64),
     /// The message with this id is refused by a member that cannot apply the log, and knows no leader that can.
     CannotApply(u64),
+    /// A request of the message with this id is refused as a `BadRequest` by the build in charge. The next build may know it.
+    UnknownToBuild(u64),
 }
 
 impl ClientNotice {
@@ -48,6 +51,17 @@ impl ClientRequest {
     pub fn notify(&self, notice: fn(u64) -> ClientNotice) {
         (self.replies)(notice(self.forward.id).to_reply());
     }
+
+    /// Lets a notice precede each refusal of a request that this build cannot read.
+    pub(crate) fn blame_build_for_bad_requests(&mut self) {
+        let replies = Arc::clone(&self.replies);
+        self.replies = Arc::new(move |reply: ForwardReply| {
+            if reply.outcomes.contains(&Err(ForwardError::BadRequest)) {
+                replies(ClientNotice::UnknownToBuild(reply.id).to_reply());
+            }
+            replies(reply);
+        });
+    }
 }
 
 #[cfg(test)]
@@ -62,13 +76,14 @@ mod tests {
 
     #[test]
     fn notices_have_their_documented_bytes() {
-        let notices: [(_, &[u8]); 6] = [
+        let notices: [(_, &[u8]); 7] = [
             (ClientNotice::Members([(NodeId::new(2), "b:1".to_owned())].into()), b"\x81\xa7Members\x81\x02\xa3b:1"),
             (ClientNotice::DiskFull(7), b"\x81\xa8DiskFull\x07"),
             (ClientNotice::GroupDestroyed(7), b"\x81\xaeGroupDestroyed\x07"),
             (ClientNotice::GroupUnknown(7), b"\x81\xacGroupUnknown\x07"),
             (ClientNotice::Postponed(7), b"\x81\xa9Postponed\x07"),
             (ClientNotice::CannotApply(7), b"\x81\xabCannotApply\x07"),
+            (ClientNotice::UnknownToBuild(7), b"\x81\xaeUnknownToBuild\x07"),
         ];
         for (notice, bytes) in notices {
             assert_eq!(notice.to_reply(), reply(0xffff_ffff_ffff_fffc, bytes));

@@ -93,6 +93,11 @@ async fn group_ready(node: &RaftAdmin, timeout: Duration) -> actix_web::Result<H
     if let Some(detail) = wrong_cluster(node) {
         return Ok(unhealthy_response(ErrorCode::WrongCluster, &detail));
     }
+    if let Some(builds) = &node.status().builds
+        && let Some(detail) = &builds.not_ready
+    {
+        return Ok(unhealthy_response(ErrorCode::Standby, detail));
+    }
     let disk = tokio::time::timeout(timeout, node.check_disk());
     let (read, disk) = join(node.with_timeout(timeout).read_barrier(), disk).await;
     read.map_err(explained(node))?;

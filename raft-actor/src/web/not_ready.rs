@@ -95,6 +95,12 @@ pub(super) fn not_ready_reason(node: &RaftAdmin) -> Option<String> {
         ));
     }
     let status = node.status();
+    // A standby is unready for the leader's reason exactly if no voter serves.
+    if let Some(builds) = status.builds.as_ref().filter(|builds| builds.not_ready == builds.waits_for)
+        && let Some(reason) = &builds.waits_for
+    {
+        return Some(format!("no leader has answered, and the rollout waits: {reason}"));
+    }
     if let Some(reason) = wrong_cluster(node).filter(|_| status.leader_id.is_none()) {
         return Some(format!("there is no leader, and {reason}"));
     }

@@ -35,6 +35,12 @@ pub enum RemoteError {
     #[error("the request cannot be encoded and decoded again; check its serde attributes and the members' builds")]
     #[non_exhaustive]
     BadRequest {},
+    /// The [build in charge](raft_actor::HostBuilder::one_build_at_a_time) cannot read all of the request. Nothing was applied.
+    #[error(
+        "the build in charge does not know this request, or one of its fields; try again when the rollout has ended"
+    )]
+    #[non_exhaustive]
+    UnknownToLeader {},
     /// The request is larger than a message may be. Nothing was applied.
     #[error("the request takes {bytes} bytes of at most {bytes_max}; split it")]
     #[non_exhaustive]
@@ -132,6 +138,7 @@ impl RequestError for RemoteError {
             | Self::Unknown { .. }
             | Self::TooManyKeys {}
             | Self::KeysNeedUpgrade {}
+            | Self::UnknownToLeader {}
             | Self::TooManyWaiters {} => true,
             Self::BadRequest {}
             | Self::TooLarge { .. }
@@ -169,6 +176,7 @@ impl RemoteError {
             | Self::BadKey {}
             | Self::TooManyKeys {}
             | Self::KeysNeedUpgrade {}
+            | Self::UnknownToLeader {}
             | Self::Panicked {} => false,
             Self::ResultErased {} => true,
         }

@@ -308,6 +308,7 @@ impl PendingRequests {
         if let ClientNotice::DiskFull(id)
         | ClientNotice::GroupDestroyed(id)
         | ClientNotice::GroupUnknown(id)
+        | ClientNotice::UnknownToBuild(id)
         | ClientNotice::CannotApply(id) = &notice
             && let Some(flight) = self.flights.get_mut(id)
         {
@@ -351,14 +352,16 @@ impl PendingRequests {
                 self.retry_later(request, if is_full { WaitingFor::DiskFull } else { WaitingFor::Overloaded }, now);
             }
             (Next::Pause, _) => self.retry_later(request, WaitingFor::Unanswered, now),
-            _ => self.give_up(request, error, now),
+            _ => self.give_up(request, error, notice, now),
         }
     }
 
     /// Fails a request that the engine does not repeat.
-    fn give_up(&mut self, request: PendingRequest, error: ForwardError, now: Instant) {
+    fn give_up(&mut self, request: PendingRequest, error: ForwardError, notice: Option<&ClientNotice>, now: Instant) {
+        let may_pass = matches!(notice, Some(ClientNotice::UnknownToBuild(_)));
         let maybe_applied = request.attempts.maybe_applied();
         let error = match error {
+            ForwardError::BadRequest if !maybe_applied && may_pass => RemoteError::UnknownToLeader {},
             ForwardError::BadRequest if !maybe_applied => RemoteError::BadRequest {},
             ForwardError::SessionExpired => RemoteError::SessionExpired { maybe_applied },
             _ => RemoteError::Unknown { maybe_applied },

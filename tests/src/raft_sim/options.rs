@@ -70,6 +70,9 @@ pub struct Options {
     /// With --mistakes: run a supervised program instead, whose old build panics, while an operator upgrades and rolls back
     #[arg(long, requires = "mistakes")]
     pub panics: bool,
+    /// With --mistakes: run a program with one build at a time instead, on 1 to 5 voters, whose releases have no version
+    #[arg(long, requires = "mistakes", conflicts_with_all = ["panics", "entities"])]
+    pub releases: bool,
     /// Run only the main cluster. Otherwise, some seeds also run scripts with replaced members, returning hosts, slow parts or
     /// remote clients, which ignore --nodes and --virtual-seconds. It has no effect with --actors or --entities
     #[arg(long)]
@@ -207,7 +210,11 @@ impl Options {
 
     /// Returns the run of a seed. The command line overrides what the seed would determine.
     pub fn run(&self, seed: u64) -> RunConfig {
-        let drawn = RunConfig::of_mix(seed, self.entities, self.disks, self.mistakes);
+        let drawn = if self.releases {
+            RunConfig::of_releases(seed)
+        } else {
+            RunConfig::of_mix(seed, self.entities, self.disks, self.mistakes)
+        };
         RunConfig {
             seed,
             on_disk: self.on_disk,
@@ -224,6 +231,7 @@ impl Options {
             disks: self.disks,
             mistakes: self.mistakes,
             panics: self.panics,
+            releases: self.releases,
             no_scripts: self.no_scripts,
             only_faults: self.only_faults.clone().map(|FaultNumbers(numbers)| numbers),
         }

@@ -39,6 +39,8 @@ pub struct RunConfig {
     pub mistakes: bool,
     /// Whether those mistakes are panics in a supervised program.
     pub panics: bool,
+    /// Whether those mistakes are releases without a version, of a program that runs one build at a time.
+    pub releases: bool,
     /// Whether to leave out the scripted clusters that follow the main one for some seeds.
     pub no_scripts: bool,
     /// If set, only the planned faults with these numbers occur.
@@ -136,6 +138,7 @@ impl RunConfig {
             disks: false,
             mistakes: false,
             panics: false,
+            releases: false,
             no_scripts: false,
             only_faults: None,
         }
@@ -169,6 +172,12 @@ impl RunConfig {
         let nodes = *SimRng::new(seed ^ u64::from_be_bytes(*b"how many")).pick(&[3, 3, 3, 3, 4, 5]);
         let faults = Faults::of(drawn.faults.kinds());
         Self { mistakes: true, entities, nodes, groups: 1, lasting: Duration::from_secs(12), faults, ..drawn }
+    }
+
+    /// Returns the run of a seed with one build at a time.
+    pub fn of_releases(seed: u64) -> Self {
+        let nodes = *SimRng::new(seed ^ u64::from_be_bytes(*b"how many")).pick(&[1, 2, 3, 3, 3, 3, 4, 5]);
+        Self { releases: true, nodes, lasting: Duration::from_secs(8), ..Self::of_mistakes(seed, false) }
     }
 
     pub(super) fn of_mix(seed: u64, entities: bool, disks: bool, mistakes: bool) -> Self {
@@ -249,15 +258,18 @@ impl fmt::Display for RunConfig {
             disks,
             mistakes,
             panics,
+            releases,
             no_scripts,
             only_faults,
         } = self;
-        let drawn = Self::of_mix(*seed, *entities, *disks, *mistakes);
+        let drawn =
+            if *releases { Self::of_releases(*seed) } else { Self::of_mix(*seed, *entities, *disks, *mistakes) };
         write!(f, "raft-sim --seed {seed}{}", if *on_disk { " --on-disk" } else { "" })?;
         write!(f, "{}", if *replaces { " --replace" } else { "" })?;
         write!(f, "{}", if *actors { " --actors" } else { "" })?;
         write!(f, "{}", if *mistakes { " --mistakes" } else { "" })?;
         write!(f, "{}", if *panics { " --panics" } else { "" })?;
+        write!(f, "{}", if *releases { " --releases" } else { "" })?;
         write!(f, "{}", if *entities { " --entities" } else { "" })?;
         write!(f, "{}", if *disks { " --disks" } else { "" })?;
         write!(f, "{}", if *no_scripts { " --no-scripts" } else { "" })?;

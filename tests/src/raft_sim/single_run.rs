@@ -82,6 +82,8 @@ pub fn attempt_recorded<S: Machine>(run: &RunConfig, traced: bool, recording: Op
     let simulate = || {
         if run.panics {
             return super::panics::run(run, traced);
+        } else if run.releases {
+            return super::releases::run(run, traced);
         } else if run.mistakes {
             return super::mistakes::run(run, traced);
         }

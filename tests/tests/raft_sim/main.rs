@@ -6,5 +6,6 @@ mod entity_seeds;
 mod mistake_seeds;
 mod operator_seeds;
 mod passing_seeds;
+mod release_seeds;
 mod scripts;
 mod verify;

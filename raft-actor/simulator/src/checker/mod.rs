@@ -93,6 +93,8 @@ struct ClusterRecords {
     applied: Vec<Option<AppliedResult>>,
     /// Whether the state machines report to this checker which commands they apply.
     watches_machines: bool,
+    /// Whether a member may fetch a snapshot while it may lead.
+    has_standbys: bool,
     limits: Settings,
     /// Whether servers may destroy their members without an order, and rejoin.
     allows_moves: bool,
@@ -104,7 +106,7 @@ struct ClusterRecords {
     lost: BTreeMap<NodeId, DurableSummary>,
     /// The term and round in which a snapshot was last sent, for each sender and receiver.
     sendings: BTreeMap<(NodeId, NodeId), (Term, Round)>,
-    /// The highest commit index that each member has had while it could not apply the log.
+    /// The highest commit index that each member has had while it could not apply the log, or might have been a standby.
     halted_through: BTreeMap<NodeId, LogIndex>,
     situations: RareSituationCounter,
     told: leadership_transfer::TransferTargets,
@@ -303,6 +305,14 @@ impl Checker {
             // Nothing to check: these messages only show that a host is alive, and contain no state of a Raft group.
             Body::Pulse(_) => Ok(()),
         }
+    }
+
+    /// Lets a follower send its snapshot to a member that may lead, if that member has committed all that the snapshot covers.
+    ///
+    /// A standby may lead while no voter serves, so its core does not show that it applies nothing. The transfer is safe for the same
+    /// reason as in a repair: the snapshot replaces only entries that its receiver has committed, and so it changes no log and no vote.
+    pub(crate) fn expect_standbys(&mut self) {
+        self.known.has_standbys = true;
     }
 
     /// Checks that a server's state machine may apply the command at `position`. `command` and `response` are hashes.

@@ -290,6 +290,20 @@ situations! {
     mistake_field_was_found,
     /// The operator gave up the values of a renamed field.
     mistake_loss_accepted,
+    /// A rollout that obeys readiness has put another build in charge.
+    release_rolled_out,
+    /// All nodes were stopped gracefully under load, and started with another build.
+    release_stopped_all,
+    /// A rollout has stalled at its first node, because the new build had renamed a field.
+    release_stalled,
+    /// Most voters had the new build, and held the switch.
+    release_was_held,
+    /// The operator gave up the values of a field to go back to an earlier build.
+    release_loss_accepted,
+    /// Only the build in charge knew the last results, and the operator started it once more.
+    release_needed_old_build,
+    /// The operator let the new build run those commands instead.
+    release_replay_accepted,
     /// A member waited for the source of a repair, which was outvoted, and did not know that the repair was committed.
     repair_source_was_outvoted_and_behind,
     /// A strict member refused a replay of its own executable, and the operator accepted the new results.

@@ -59,6 +59,8 @@ impl ClusterRecords {
         }
         if !after.can_apply {
             run.unable_in = Some(after.term);
+        }
+        if !after.can_apply || self.has_standbys {
             self.halted_through.entry(id).and_modify(|index| *index = after.commit.max(*index)).or_insert(after.commit);
         }
         run.state = after;

@@ -43,6 +43,10 @@ impl ClusterChecks {
         self.lock_state().new_members = Some(Vec::new());
     }
 
+    pub(crate) fn expect_standbys(&self, group: GroupId) {
+        self.lock_state().group_checks(group).checker.expect_standbys();
+    }
+
     /// Returns the groups whose members have started on this server since the last call, and have not crashed.
     pub(crate) fn take_new_members(&self, node: NodeId) -> BTreeSet<GroupId> {
         let ClusterChecksState { new_members, cases, places, .. } = &mut *self.lock_state();

@@ -62,9 +62,9 @@ fn report_has_its_documented_bytes() {
     };
     let report = Report { charge: Charge::default(), leader: Some(leader), ..standby(NEW, 5) };
     let message = Carried::Builds { report: Box::new(report), commit: at(8), wants_answer: true };
-    let head = b"\x81\xa6Builds\x83\xa6report\x89\
+    let head = b"\x81\xa6Builds\x83\xa6report\x8a\
         \xa5build\x83\xaaexecutable\x0b\xacarchitecture\xa3x86\xa7release\xc0\
-        \xa9is_wanted\xc3\xacholds_switch\xc2\xacpause_ms_max\xcd\x0f\xa0\xabis_stopping\xc2\
+        \xa9is_wanted\xc3\xacholds_switch\xc2\xacpause_ms_max\xcd\x0f\xa0\xabis_stopping\xc2\xacneeds_leader\xc2\
         \xa6charge\x82\xa7release\xc0\xa5since\x00\xa8snapshot\x05\
         \xa4duty\x81\xa7Standby\x85\xa7reached\x05\xa5wants\x00\xa5trial\xa6Passed\xaeis_left_behind\xc2\xaeaccepts_replay\xc2\
         \xa6leader\x84\xa4term\x03\xa9paused_at\x09\xa8may_stop\x91\x02\xa9waits_for\xa1x\

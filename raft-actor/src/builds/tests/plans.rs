@@ -172,6 +172,17 @@ fn forgotten_name_does_not_save_the_transfer() {
 }
 
 #[test]
+fn forgotten_name_keeps_the_old_executable_of_another_architecture_out() {
+    let old_arm = named(THIRD, "arm", "v1");
+    let charge = Switch::to(Release::of(&named(OLD, "x86", "v1"), [&old_arm])).charge_at(at(2));
+    let next = Report { build: named(NEW, "x86", "v1"), ..standby(NEW, 9) };
+    let reports = [Report { build: old_arm.clone(), ..serving(THIRD) }, next.clone(), next];
+    let Plan::Append(switch) = plan_in(&group(&charge, &reports)) else { panic!("both standbys have the whole log") };
+    let release = switch.to.with([&old_arm]);
+    assert_eq!([NEW, THIRD].map(|executable| release.contains(executable)), [true, false]);
+}
+
+#[test]
 fn standbys_of_two_architectures_make_one_majority() {
     let x86 = Report { build: named(NEW, "x86", "v2"), ..standby(NEW, 9) };
     let arm = Report { build: named(THIRD, "arm", "v2"), ..standby(THIRD, 9) };
@@ -213,8 +224,8 @@ fn replay_waits_for_every_newer_state() {
     let handing_over = |has_stored_all| Report { duty: Duty::HandsOver { has_stored_all }, ..serving(OLD) };
     let plan_with = |third| plan(&[accepting_replay(5), accepting_replay(5), third]);
     assert_waits(plan_with(standby(NEW, 7)), fetching);
-    assert_waits(plan_with(serving(OLD)), fetching);
-    assert_waits(plan_with(handing_over(false)), fetching);
+    assert_waits(plan_with(serving(OLD)), "node 3 has yet to store the last state");
+    assert_waits(plan_with(handing_over(false)), "If it hangs, kill it");
     assert!(matches!(plan_with(handing_over(true)), Plan::Append(Switch { replayed_by: Some(_), .. })));
 
     let charge = charge(OLD);

@@ -42,9 +42,11 @@ pub(super) fn states_of(digests: &BTreeMap<NodeId, MemberDigest>) -> Vec<SharedS
         let MemberDigest::Ready { build, hash, standing, .. } = digest else { continue };
         let state =
             states.entry(hash).or_insert(SharedState { members: BTreeSet::new(), builds: BTreeSet::new(), standing });
+        if !state.members.is_empty() {
+            state.standing = state.standing.merged(standing);
+        }
         state.members.insert(member);
         state.builds.insert(build);
-        state.standing = state.standing.merged(standing);
     }
     states.into_values().collect()
 }

@@ -47,6 +47,7 @@ impl Member {
                 let cx = context!(self, turn);
                 self.parts.rehearsals().failing.count_undone_panic(cx);
             }
+            GuardNotice::Duty(notice) => self.on_duty_notice(*notice, turn),
             GuardNotice::Resumed(position) => self.continue_after_repair(position, turn),
         }
     }
@@ -96,7 +97,9 @@ impl Member {
         self.parts.state_checks().on_state_replaced(position.index);
         match self.parts.repairs().on_restored() {
             Some(repaired) => {
-                tracing::info!(node = %cx.node(), group = %cx.group(), "this node has taken the state of the repair");
+                if !cx.condition.is_standby {
+                    tracing::info!(node = %cx.node(), group = %cx.group(), "this node has taken the state of the repair");
+                }
                 cx.input(Input::SnapshotTaken(repaired));
                 self.continue_after_repair(position, turn);
             }
@@ -107,7 +110,7 @@ impl Member {
         }
     }
 
-    fn continue_after_repair(&mut self, position: LogPosition, turn: &mut Turn) {
+    pub(super) fn continue_after_repair(&mut self, position: LogPosition, turn: &mut Turn) {
         // A snapshot of the leader that is being installed replaces this state, and the log after it.
         if self.raft.installing().is_none() {
             context!(self, turn).change(LocalChange::CanApply);
@@ -122,6 +125,10 @@ impl Member {
         self.status.mark_urgent();
         self.pending.on_snapshot_installed(position.index);
         self.change_condition().cannot_apply = None;
+        self.condition.is_standby = false;
+        if self.parts.builds().standby().is_some() {
+            self.stand_by(turn);
+        }
         self.resume_after_apply(&applied, turn);
     }
 }

@@ -53,9 +53,16 @@ impl Member {
                 // The state machine gets the entries in the second half of the turn.
                 self.machine.progress.allow_through(through);
             }
+            // A standby only fetches snapshots.
+            Effect::TakeSnapshot if cx.condition.is_standby => cx.input(Input::SnapshotFailed),
             Effect::TakeSnapshot => self.parts.snapshots().take(cx, &self.machine.progress),
             // A member that has diverged leads only to pass on its log, and must not pass on its state.
-            Effect::SendSnapshot(order) if cx.condition.has_diverged() => self.links.streams.cannot_send_to(order.peer),
+            Effect::SendSnapshot(order)
+                if cx.condition.has_diverged()
+                    || (cx.condition.is_standby && self.parts.builds().has_diverged_snapshot()) =>
+            {
+                self.links.streams.cannot_send_to(order.peer)
+            }
             Effect::SendSnapshot(order) => {
                 if !self.parts.new_members().is_empty(order.peer) || self.may_catch_up(order.peer, turn) {
                     self.parts.snapshot_transfers().send(&self.links.streams, order)
@@ -124,6 +131,9 @@ impl Member {
             (Proposer::Own(OwnEntry::Time), Ok(_)) => self.log_time.on_recorded(cx.now),
             (Proposer::Own(OwnEntry::Purge(_, answer)), Ok(position)) => drop(answer.send(position)),
             (Proposer::Own(OwnEntry::Repair(_)), first) => self.parts.repairs().on_proposed(first.ok()),
+            (Proposer::Own(OwnEntry::Switch(_)), first) => {
+                self.parts.builds().on_switch_proposed(first.ok().map(|at| at.index))
+            }
             (Proposer::Own(OwnEntry::Time | OwnEntry::Purge(..)), Err(_)) => {}
             (Proposer::Own(OwnEntry::Alarm(due)), first) => {
                 self.parts.machine_alarm().on_proposed(cx, &self.log_time, due, first.is_ok())

@@ -172,7 +172,7 @@ impl Member {
                         cx.send(from, Carried::Stopping);
                         return;
                     }
-                    PeerQuestion::CanApply => PeerAnswer::CanApply(cx.raft.can_apply()),
+                    PeerQuestion::CanApply => PeerAnswer::CanApply(cx.can_serve()),
                     PeerQuestion::Digest => PeerAnswer::Digest(self.parts.state_checks().answer(cx, from, id)),
                 };
                 cx.send(from, Carried::Answer { id, answer });
@@ -223,6 +223,9 @@ impl Member {
                 self.parts.replay_advice().answer(cx, from, is_replaying && !cx.condition.is_halted());
             }
             Carried::Standing { serves, standing } => self.parts.replay_advice().on_answer(cx, from, serves, standing),
+            Carried::Builds { report, commit, wants_answer } => {
+                self.parts.builds().on_report(cx, from, *report, commit, wants_answer)
+            }
             Carried::HasWaiters => self.commit_notices.record_follower_waiters(cx, from),
             Carried::Speed(report) => self.parts.speeds().on_report(cx, from, report),
         }
@@ -313,6 +316,10 @@ impl Member {
                     self.accept_transfer(request, turn);
                 }
             }
+            // A standby that is ready, or gives a backup, relies on a leader that serves.
+            ForwardKind::ReadIndex | ForwardKind::LeaseReadIndex if cx.condition.is_standby => {
+                incoming::refuse(cx, origin, &forward, crate::envelope::ForwardError::NotLeader { leader: None })
+            }
             ForwardKind::ReadIndex | ForwardKind::LeaseReadIndex => {
                 self.reads.reply_read_index(cx, &self.links.handles.queue, &mut self.pending, origin, &forward);
             }
@@ -328,7 +335,9 @@ impl Member {
         let cx = context!(self, turn);
         match incoming::accept_or_refuse(cx, &self.links.handles.queue, request) {
             Some(AcceptedClientRequest::Batch(batch)) => self.accept_batch(batch, turn),
-            Some(AcceptedClientRequest::Waiters(request)) => self.parts.waiting_reads().add_remote(cx, request),
+            Some(AcceptedClientRequest::Waiters(request)) => {
+                self.parts.waiting_reads().add_remote(cx, &self.links.handles.queue, request);
+            }
             None => {}
         }
     }
@@ -345,6 +354,9 @@ impl Member {
             DirectRequest::Read(waiting) => cx.order(read(waiting)),
             DirectRequest::ChangeMembership(request) => self.accept_change(*request, turn),
             DirectRequest::TransferLeadership(request) => self.accept_transfer(request, turn),
+            DirectRequest::Snapshot(timeout, answer) if cx.condition.is_standby => {
+                self.parts.builds().add_snapshot_caller(cx, timeout, answer)
+            }
             DirectRequest::Snapshot(timeout, answer) => {
                 self.parts.snapshots().add_caller(cx, &self.machine.progress, timeout, answer)
             }
@@ -360,6 +372,7 @@ impl Member {
                 self.parts.rehearsals().failing.drop_timer(cx, timeout, answer);
                 self.parts.machine_alarm().retry_at_once();
             }
+            DirectRequest::Wait(waiter) if cx.condition.is_standby => self.parts.waiting_reads().poll_later(cx, waiter),
             DirectRequest::Wait(waiter) => self.parts.waiting_reads().add(vec![waiter]),
             DirectRequest::WriteAsLeader(term, batch) => self.parts.leader_only().push(term, batch),
             DirectRequest::CheckState { timeout, answer } => {
@@ -433,6 +446,7 @@ impl Member {
             SnapshotDone::Restored(position) => return self.on_restored(position, turn),
         };
         self.parts.snapshots().end_taking();
+        self.parts.builds().on_snapshot_ended();
         cx.input(input);
         self.work(turn);
         self.parts.snapshots().answer_callers(context!(self, turn), &self.space_usage, &mut self.status, &outcome);

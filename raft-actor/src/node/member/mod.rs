@@ -52,6 +52,7 @@ macro_rules! context {
 }
 
 mod condition;
+mod duty;
 mod effects;
 mod messages;
 mod orders;
@@ -142,6 +143,9 @@ impl Member {
         self.requests_waker.wake_by_ref();
         if let Some(entry) = self.condition.cannot_apply.clone() {
             self.stop_serving(entry, turn);
+        }
+        if self.parts.builds().standby().is_some() {
+            self.stand_by(turn);
         }
     }
 
@@ -267,7 +271,8 @@ impl Member {
         if self.condition.is_shutting_down {
             let is_answered =
                 self.parts.forwarding().is_empty() && self.parts.rehearsals().is_empty() && self.pending.is_empty();
-            self.parts.shutdown().stop_if_complete(context!(self, turn), &self.log_time, is_answered);
+            let has_stored_state = self.parts.builds().may_stop();
+            self.parts.shutdown().stop_if_complete(context!(self, turn), &self.log_time, is_answered, has_stored_state);
             self.work(turn);
         }
     }

@@ -1,5 +1,7 @@
 //! Passes each order to the part that it is meant for, and each request to the part that serves it.
 
+use std::time::Duration;
+
 use raft_actor_core::{Input, ReadId, Role, Term};
 
 use super::Member;
@@ -62,6 +64,11 @@ impl Member {
             Order::SnapshotRequested => self.parts.snapshots().answer_covered_callers(cx),
             Order::CompactThrough(index) => self.parts.snapshots().purge_with_tail(cx, index),
             Order::Advise(entry) => self.change_advice(*entry),
+            Order::SetBuildCondition(builds) => self.set_build_condition(*builds),
+            Order::Fetch(order) => self.parts.repairs().fetch(cx, order),
+            Order::TakeSnapshot(answer) => {
+                self.parts.snapshots().add_caller(cx, &self.machine.progress, Duration::MAX, answer)
+            }
         }
     }
 
@@ -72,6 +79,9 @@ impl Member {
         if let Some(waiting) = local_reads {
             match self.machine.progress.awaited_proof() {
                 Some(index) => self.pending.wait_for_index(index, waiting),
+                None if cx.condition.is_standby => {
+                    cx.order(Order::Dispatch(LeaderRequest::Read { waiting, by_lease: true }))
+                }
                 None => self.machine.query(&mut self.pending, vec![waiting]),
             }
         }
@@ -113,6 +123,15 @@ impl Member {
     fn serve(&mut self, request: LeaderRequest, turn: &mut Turn) {
         let cx = context!(self, turn);
         match request {
+            LeaderRequest::Write(batch)
+                if cx.condition.builds.holds_commands
+                    && cx.condition.is_shutting_down
+                    && cx.raft.transfer_target().is_none() =>
+            {
+                batch.waiting.fail(Failure::ShuttingDown)
+            }
+            // A standby leads only until a member with a state does.
+            LeaderRequest::Read { .. } if cx.condition.is_standby => self.parts.forwarding().keep_parked(request),
             LeaderRequest::Write(batch) => {
                 if let Some(batch) = self.propose(batch, None, turn) {
                     self.parts.forwarding().keep_parked(LeaderRequest::Write(batch));
@@ -174,7 +193,9 @@ impl Member {
         if std::mem::replace(&mut self.machine.is_unchecked, applied.is_unchecked) != applied.is_unchecked {
             self.parts.state_checks().set_unchecked(applied.is_unchecked, cx.now);
         }
-        if self.proposals.announce_leadership(&self.links.handles.subscriptions, applied.through) {
+        if !cx.condition.is_standby
+            && self.proposals.announce_leadership(&self.links.handles.subscriptions, applied.through)
+        {
             // Commands and alarms have waited for the no-op.
             cx.order(Order::RetryParked);
             self.parts.mark_all();

@@ -11,6 +11,7 @@ impl Member {
     pub(super) fn on_peer_connected(&mut self, connected: PeerIntroduced, turn: &mut Turn) {
         let PeerIntroduced { peer, directory, sends_introductions, bound } = connected;
         // The peer may have restarted, even with another build.
+        self.parts.builds().on_peer_connected(peer);
         self.versions.forget_peer(peer);
         self.parts.introductions().on_peer_connected(peer);
         let cx = context!(self, turn);

@@ -140,7 +140,8 @@ impl Member {
             let cx = context!(self, turn);
             self.status.publish(cx);
             self.machine.record_limit(cx);
-            if matches!(reason, StopReason::ShutDown) {
+            // While one build is in charge, the member has taken a snapshot instead.
+            if matches!(reason, StopReason::ShutDown) && !self.condition.builds.is_on {
                 self.machine.actor.do_send(GuardOrder::SaveAtStop);
             }
             self.stopped = Some(reason);
@@ -168,6 +169,9 @@ impl Member {
                 | Order::SpreadTo(_)
                 | Order::CompactThrough(_)
                 | Order::Advise(_)
+                | Order::SetBuildCondition(_)
+                | Order::Fetch(_)
+                | Order::TakeSnapshot(_)
                 | Order::SnapshotRequested => {}
             }
         }

@@ -178,7 +178,7 @@ impl Changes {
         let latest = cx.raft.log().configuration();
         let asks_to_stop = matches!(purpose, ChangePurpose::AskToStop(id) if latest.is_member(id));
         // A halted member does not campaign, so it still names a leader that has long stepped down.
-        if asks_to_stop && !cx.raft.can_apply() && !cx.is_leader() {
+        if asks_to_stop && cx.condition.cannot_apply.is_some() && !cx.is_leader() {
             let until = cx.now.after(timeout.min(cx.raft.settings().election_timeout_min()));
             self.successors.ask_voters(cx);
             self.checking_halts.push((until, change));
@@ -260,6 +260,14 @@ impl Changes {
                 })
             }
             ChangePurpose::Change(origin) if !origin.needs_check(latest, &change.wanted.voters) => Some(Ok(())),
+            // Standbys cannot go on without the last voter that has the build in charge.
+            ChangePurpose::Change(_)
+                if cx.can_serve() && change.wanted.voters.is_subset(&cx.condition.builds.standbys) =>
+            {
+                presence.and_then(|presence| {
+                    presence.leaves_a_leader(&latest.voters, cx.node(), |voter| Some(voter == cx.node()))
+                })
+            }
             ChangePurpose::Change(origin) => {
                 presence.and_then(|presence| presence.allows_change(latest, &change.wanted.voters, origin))
             }

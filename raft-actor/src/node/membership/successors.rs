@@ -44,7 +44,7 @@ impl Successors {
 
     /// Returns whether a voter applies the log. `None` if it has not answered the latest question.
     pub(super) fn can_apply(&self, cx: &PartContext<'_>, voter: NodeId) -> Option<bool> {
-        if voter == cx.node() { Some(cx.raft.can_apply()) } else { self.can_apply.get(&voter).copied() }
+        if voter == cx.node() { Some(cx.can_serve()) } else { self.can_apply.get(&voter).copied() }
     }
 
     /// Returns whether all voters have halted, or `None` while that depends on answers that have not arrived.

@@ -42,16 +42,15 @@ use crate::node::parts::{Part, RoleChange};
 use crate::node::snapshots::disk_space;
 use crate::state_machine::entry;
 
+mod queries;
+mod sizes;
+
+use sizes::count_fitting_in_forward;
+
 /// How long a request waits before it is tried again after the leader has sent it back. Doubles with each attempt that
 /// fails, up to the maximum.
 const RETRY_AFTER: Duration = Duration::from_millis(20);
 const RETRY_AFTER_MAX: Duration = Duration::from_millis(320);
-
-/// Maximum size of the requests in one [`Forward`], well below what a transport accepts as one message.
-const FORWARD_BYTES_MAX: usize = 8 << 20;
-
-/// Maximum number of requests in one [`Forward`].
-const FORWARD_REQUESTS_MAX: usize = 16_384;
 
 /// A request that was sent to the leader.
 struct ForwardedRequest {
@@ -59,6 +58,8 @@ struct ForwardedRequest {
     /// The term in which the node `to` leads.
     term: Term,
     request: LeaderRequest,
+    /// Whether the leader answers the queries of these reads, and not only their read index.
+    has_queries: bool,
     /// Whether messages to or from the node `to` were lost since the request was sent.
     is_disconnected: bool,
     /// The time until which this node still waits for the former leader's answer. Set once another node leads.
@@ -138,8 +139,9 @@ impl Forwarding {
     fn connection_lost(&mut self, peer: NodeId) {
         for forwarded in self.forwarded.values_mut().filter(|forwarded| forwarded.to == peer) {
             forwarded.is_disconnected = true;
-            if matches!(forwarded.request, LeaderRequest::Write(_)) && forwarded.overdue_at != Time::NEVER {
-                // The commands are no longer on their way, so their size does not matter.
+            let takes_longer = forwarded.has_queries || matches!(forwarded.request, LeaderRequest::Write(_));
+            if takes_longer && forwarded.overdue_at != Time::NEVER {
+                // The requests are no longer on their way, so neither their size nor their running time matters.
                 forwarded.overdue_at = forwarded.overdue_at.min(forwarded.sent_at.after(self.reply_timeouts.of(false)));
                 self.earliest_deadline = self.earliest_deadline.min(forwarded.overdue_at);
             }
@@ -290,6 +292,12 @@ impl Forwarding {
 
     /// Sends a request to the leader, in messages that a transport accepts.
     pub(in crate::node) fn forward(&mut self, cx: &mut PartContext<'_>, leader: NodeId, mut request: LeaderRequest) {
+        if cx.condition.is_standby
+            && let Some(queries) = request.encode_queries()
+            && let LeaderRequest::Read { waiting, by_lease } = request
+        {
+            return self.forward_queries(cx, leader, (waiting, by_lease), queries);
+        }
         let mut encoded = request.encode();
         if let LeaderRequest::Write(batch) = &mut request {
             loop {
@@ -300,10 +308,16 @@ impl Forwarding {
                 let rest = batch.commands.split_off(encoded.len());
                 let commands = std::mem::replace(&mut batch.commands, rest);
                 let first = WriteBatch { commands, waiting: batch.waiting.split_to(encoded.len()) };
-                self.send_to_leader(cx, leader, LeaderRequest::Write(first), std::mem::replace(&mut encoded, later));
+                self.send_to_leader(
+                    cx,
+                    leader,
+                    LeaderRequest::Write(first),
+                    std::mem::replace(&mut encoded, later),
+                    false,
+                );
             }
         }
-        self.send_to_leader(cx, leader, request, encoded);
+        self.send_to_leader(cx, leader, request, encoded, false);
     }
 
     fn send_to_leader(
@@ -312,6 +326,7 @@ impl Forwarding {
         leader: NodeId,
         mut request: LeaderRequest,
         requests: Vec<Bytes>,
+        has_queries: bool,
     ) {
         if let LeaderRequest::Transfer(transfer) = &mut request {
             transfer.asked = Some(leader);
@@ -328,14 +343,30 @@ impl Forwarding {
         {
             Carried::CanStop { id, timeout_ms, term: Some(term), member }.into()
         } else {
-            PeerMessage::Forward(Forward { id, timeout_ms, kind: request.kind(), term: Some(term), requests })
+            PeerMessage::Forward(Forward {
+                id,
+                timeout_ms,
+                kind: request.kind(has_queries),
+                term: Some(term),
+                requests,
+            })
         };
         if cx.send(leader, message) {
-            let overdue_at = sent_at.after(self.reply_timeout(cx, &request));
+            // A query may run for long, and sending it again would only keep the leader busy.
+            let running_time = Duration::from_millis(if has_queries { u64::from(timeout_ms / 2) } else { 0 });
+            let overdue_at = sent_at.after(self.reply_timeout(cx, &request) + running_time);
             let is_disconnected = false;
             let abandon_at = None;
-            let forwarded =
-                ForwardedRequest { to: leader, term, request, is_disconnected, abandon_at, sent_at, overdue_at };
+            let forwarded = ForwardedRequest {
+                to: leader,
+                term,
+                request,
+                has_queries,
+                is_disconnected,
+                abandon_at,
+                sent_at,
+                overdue_at,
+            };
             self.keep_forwarded(id, forwarded);
         } else {
             self.park_for_retry(cx, request);
@@ -383,6 +414,13 @@ impl Forwarding {
                 self.reply_timeouts.record_reply_time(false, waited);
                 self.on_commands_reply(cx, batch, first, outcomes);
                 if !batch.waiting.is_empty() {
+                    self.forwarded.insert(id, forwarded);
+                }
+            }
+            LeaderRequest::Read { ref mut waiting, by_lease } if forwarded.has_queries => {
+                self.reply_timeouts.record_reply_time(true, waited);
+                self.on_queries_reply(cx, (waiting, by_lease), first, outcomes);
+                if !waiting.is_empty() {
                     self.forwarded.insert(id, forwarded);
                 }
             }
@@ -539,16 +577,6 @@ impl Forwarding {
 /// Returns the only outcome in the answer to a read index request, a membership change or a transfer.
 fn only_outcome(mut outcomes: Vec<Result<Bytes, ForwardError>>) -> Result<Bytes, ForwardError> {
     outcomes.pop().unwrap_or(Err(ForwardError::Unknown))
-}
-
-/// Returns how many of these requests fit into one [`Forward`], at least one.
-fn count_fitting_in_forward(encoded: &[Bytes]) -> usize {
-    let mut bytes = 0;
-    let fit = encoded.iter().take(FORWARD_REQUESTS_MAX).take_while(|request| {
-        bytes += request.len();
-        bytes <= FORWARD_BYTES_MAX
-    });
-    fit.count().clamp(1, encoded.len().max(1)).min(encoded.len())
 }
 
 /// Returns the positions of the commands that belong to sessions, as ranges within the request.

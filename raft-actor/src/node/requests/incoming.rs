@@ -88,14 +88,22 @@ pub(in crate::node) enum AcceptedClientRequest {
 pub(in crate::node) fn accept_or_refuse(
     cx: &mut PartContext<'_>,
     queue: &ClientQueue,
-    request: ClientRequest,
+    mut request: ClientRequest,
 ) -> Option<AcceptedClientRequest> {
+    if cx.condition.builds.is_on
+        && matches!(ClientNeed::of(&request.forward), ClientNeed::Leader | ClientNeed::LocalState)
+    {
+        request.blame_build_for_bad_requests();
+    }
     if request.forward.kind == ForwardKind::Write && disk_space::is_full(cx) {
         request.notify(ClientNotice::DiskFull);
     }
     let error = match ClientNeed::of(&request.forward) {
         // A node that was removed or is cut off learns of no new members, so an idle client has to move on.
         ClientNeed::Ping if !cx.has_contact_with_leader() => ForwardError::NotLeader { leader: None },
+        ClientNeed::Wait | ClientNeed::LocalState if cx.condition.is_standby && !cx.is_leader() => {
+            ForwardError::NotLeader { leader: cx.raft.leader() }
+        }
         ClientNeed::Ping | ClientNeed::Wait => return Some(AcceptedClientRequest::Waiters(request)),
         ClientNeed::Leader if !cx.is_leader() => {
             // The leader that this node knows may have failed. A quiescent group would not notice that.

@@ -42,15 +42,22 @@ impl LeaderRequest {
         matches!(self, Self::Read { .. } | Self::Transfer(_))
     }
 
-    /// Returns what kind of request the leader gets. For reads, that is only a request for the read index.
-    pub(crate) fn kind(&self) -> ForwardKind {
+    /// Returns what kind of request the leader gets. For reads, that is only a request for the read index, unless it `has_queries`.
+    pub(crate) fn kind(&self, has_queries: bool) -> ForwardKind {
         match self {
+            Self::Read { by_lease: false, .. } if has_queries => ForwardKind::Read,
+            Self::Read { by_lease: true, .. } if has_queries => ForwardKind::LeaseRead,
             Self::Write(_) => ForwardKind::Write,
             Self::Read { by_lease: false, .. } => ForwardKind::ReadIndex,
             Self::Read { by_lease: true, .. } => ForwardKind::LeaseReadIndex,
             Self::Change(_) => ForwardKind::Membership,
             Self::Transfer(_) => ForwardKind::Transfer,
         }
+    }
+
+    /// Encodes the queries of reads, for a leader that has to answer them.
+    pub(crate) fn encode_queries(&self) -> Option<Vec<Bytes>> {
+        if let Self::Read { waiting, .. } = self { waiting.encode_queries() } else { None }
     }
 
     /// Encodes the request for the leader.

@@ -150,6 +150,15 @@ impl PendingRequests {
         answers
     }
 
+    /// Removes the reads that the state machine has given back.
+    pub(crate) fn take_returned_reads(&mut self) -> Vec<WaitingCallers> {
+        let mut returned = Vec::new();
+        for mut waiting in std::mem::take(&mut self.querying) {
+            if waiting.take_returned() { returned.push(waiting) } else { self.querying.push_back(waiting) }
+        }
+        returned
+    }
+
     /// Records that the state machine gets these entries now. Returns the handles for answering the callers whose
     /// commands are among them, each with the index of the first command of its batch.
     ///

@@ -57,6 +57,7 @@ pub(in crate::node) enum OwnEntry {
     Purge(LogIndex, tokio::sync::oneshot::Sender<LogPosition>),
     /// The entry of a repair from this member.
     Repair(NodeId),
+    Switch(Box<crate::builds::Switch>),
 }
 
 /// Who has to learn whether commands were appended.
@@ -99,9 +100,10 @@ impl Proposals {
         // While leadership is transferred, commands wait until the next leader is known (dissertation 3.10). That takes
         // a minimum election timeout at most.
         cx.raft.transfer_target().is_some()
+            || cx.condition.builds.holds_commands
             || self.must_wait_for_noop(cx, queue, batch)
             // A member whose state may be wrong leads only to pass on its log.
-            || cx.condition.cannot_apply.as_ref().is_some_and(|entry| entry.cause != CannotApplyCause::Undecodable || self.is_supervised)
+            || cx.condition.cannot_apply.as_ref().is_some_and(|entry| entry.cause != CannotApplyCause::Undecodable || self.is_supervised || cx.condition.builds.is_on)
     }
 
     /// Returns whether commands have to wait until this leader has applied the entries of its predecessors. Before
@@ -209,6 +211,7 @@ impl Proposals {
             }
             OwnEntry::Purge(through, _) => single(entry::purge_entry(*through)),
             OwnEntry::Repair(source) => single(entry::repair_entry(*source)),
+            OwnEntry::Switch(switch) => single(entry::switch_entry(switch)),
             // The entry with the initial state has a time stamp, too.
             OwnEntry::Time => match self.initial_state_if_first(cx, queue, log_time) {
                 Some(initial_state) => initial_state,
@@ -291,7 +294,10 @@ impl Proposals {
                 self.on_appended(cx, first.index, batches.iter().map(WaitingCallers::len).sum())
             }
             (Proposer::Own(OwnEntry::Time | OwnEntry::Alarm(_)), Ok(_)) => self.has_appended = true,
-            (Proposer::Own(OwnEntry::Version(_) | OwnEntry::Purge(..) | OwnEntry::Repair(_)), Ok(_)) => {}
+            (
+                Proposer::Own(OwnEntry::Version(_) | OwnEntry::Purge(..) | OwnEntry::Repair(_) | OwnEntry::Switch(_)),
+                Ok(_),
+            ) => {}
             (Proposer::Callers(_) | Proposer::Rehearsed(_), Err(_)) => self.forget_stamped(log_time),
             // The commands of callers may be in a rehearsal.
             (Proposer::Own(_), Err(_)) => log_time.forget_last_stamp(),

@@ -63,7 +63,8 @@ pub(in crate::node) struct Leader<'a> {
 }
 
 fn may_propose(cx: &PartContext<'_>) -> bool {
-    cx.is_leader() && cx.raft.transfer_target().is_none() && cx.condition.cannot_apply.is_none()
+    let serves = cx.condition.cannot_apply.is_none() && !cx.condition.builds.holds_commands;
+    cx.is_leader() && cx.raft.transfer_target().is_none() && serves
 }
 
 impl Rehearsals {

@@ -15,7 +15,7 @@ use raft_actor_core::{LogIndex, Time};
 
 use crate::callers::observation;
 use crate::envelope::ForwardError;
-use crate::handle::StopReason;
+use crate::handle::{ClientQueue, StopReason};
 use crate::node::MemberSetup;
 use crate::node::commit_notices::NoticeRequests;
 use crate::node::context::PartContext;
@@ -25,6 +25,12 @@ use crate::transport::ClientRequest;
 
 /// A node counts as stuck if it lacks entries and applies none for this long, or for two election timeouts if that is longer.
 const STUCK_AFTER_MIN: Duration = Duration::from_secs(1);
+
+/// How often the waiters of a standby ask the leader, and how much each of them adds to that, so that many do not flood it.
+const POLL_EVERY: Duration = Duration::from_millis(50);
+const POLL_DELAY_PER_WAITER: Duration = Duration::from_micros(200);
+/// Further waiters add nothing, so that all ask within about a second.
+const DELAYING_WAITERS_MAX: usize = 5_000;
 
 /// What a node knows of its waiting reads. The state machine's actor keeps them.
 pub(crate) struct WaitingReads {
@@ -39,6 +45,8 @@ pub(crate) struct WaitingReads {
     progress: (LogIndex, Time),
     /// The last applied entry when the node last warned that it is stuck.
     warned_at: Option<LogIndex>,
+    /// The waiters of a standby, and when they are dropped, which makes their callers ask the leader.
+    polling: (Vec<Waiter>, Time),
 }
 
 impl Part for WaitingReads {
@@ -51,12 +59,13 @@ impl Part for WaitingReads {
             notice_requests: NoticeRequests::default(),
             progress: (LogIndex::ZERO, Time::NEVER),
             warned_at: None,
+            polling: (Vec::new(), Time::NEVER),
         }
     }
 
     /// The loss of the leader needs no deadline, because the core has one for its election timeout.
     fn next_deadline(&self, _: &PartContext<'_>) -> Time {
-        self.progress.1
+        self.progress.1.min(self.polling.1)
     }
 
     fn watches(&self, _: &PartContext<'_>) -> bool {
@@ -99,10 +108,22 @@ impl WaitingReads {
         self.machine.do_send(WaitingReadsNotice::Add(waiters));
     }
 
+    /// A standby has no state that could change, so its waiters poll.
+    pub(in crate::node) fn poll_later(&mut self, cx: &PartContext<'_>, waiter: Waiter) {
+        let (waiters, until) = &mut self.polling;
+        if waiters.is_empty() {
+            *until = cx.now.after(POLL_EVERY);
+        } else if waiters.len() < DELAYING_WAITERS_MAX {
+            *until = until.after(POLL_DELAY_PER_WAITER);
+        }
+        waiters.push(waiter);
+    }
+
     /// Accepts a remote client's message with waiting reads. Those that are malformed or too many are refused.
     pub(in crate::node) fn add_remote(
         &mut self,
         cx: &PartContext<'_>,
+        queue: &ClientQueue,
         ClientRequest { forward, replies, .. }: ClientRequest,
     ) {
         let until = cx.now.after(HOLD_MAX);
@@ -110,7 +131,7 @@ impl WaitingReads {
             let replies = replies.clone();
             let outcome = Err(ForwardError::BadRequest);
             let mut remote = RemoteWaiter { replies, request: (forward.id, position), until, outcome, _permit: None };
-            let (seen, query) = observation::decode_wait(request)?;
+            let (seen, query) = observation::decode_wait(request).filter(|(_, query)| queue.may_answer(query))?;
             remote.outcome = Err(ForwardError::Overloaded);
             remote._permit = Some(self.limit.admit(query).ok()?);
             remote.outcome = Err(ForwardError::Unknown);
@@ -125,6 +146,9 @@ impl WaitingReads {
 
     /// `leader_has`: the highest index that the leader is known to have.
     pub(in crate::node) fn run(&mut self, cx: &PartContext<'_>, leader_has: LogIndex) {
+        if cx.now >= self.polling.1 {
+            self.polling = (Vec::new(), Time::NEVER);
+        }
         if self.has_waiters() {
             self.notice_requests.ask_if_due(cx, self.arrived);
         }

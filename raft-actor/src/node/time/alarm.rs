@@ -181,7 +181,7 @@ impl MachineAlarm {
             tracing::warn!(node = %cx.node(), group = %cx.group(),
                 "the alarm of the state machine is due, but its command is not written until the disks have more space");
         }
-        has_space && cx.raft.transfer_target().is_none()
+        has_space && cx.raft.transfer_target().is_none() && !cx.condition.builds.holds_commands
     }
 
     /// The core has appended or refused the command of this alarm.

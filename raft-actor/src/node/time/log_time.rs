@@ -255,10 +255,10 @@ fn is_member(raft: &Raft, node: NodeId) -> bool {
     raft.leader() == Some(node) || raft.log().configuration().is_member(node)
 }
 
-/// A leader may raise the versions before the group's first command, so only that entry does not count.
+/// A leader may raise the versions and put its build in charge before the group's first command, so only these entries do not count.
 fn counts_as_command(framed: &[u8]) -> bool {
     match DecodedEntry::decode(framed) {
-        DecodedEntry::Version { .. } => false,
+        DecodedEntry::Version { .. } | DecodedEntry::Switch(_) => false,
         DecodedEntry::Command(_)
         | DecodedEntry::KeepAlive(_)
         | DecodedEntry::Tick(_)

@@ -184,6 +184,10 @@ impl Handler<Query> for StateMachineActor {
     fn handle(&mut self, Query { answers }: Query, _: &mut Self::Context) {
         let mut place = self.owned.borrow_mut();
         let Some(owned) = &mut *place else { return };
+        if owned.service_state().is_standby() {
+            answers.into_iter().for_each(AnswerSink::give_back);
+            return owned.announce_returned_reads();
+        }
         for mut callers in answers {
             match owned.service_state().refusal() {
                 None => owned.answer_queries(&mut callers),
@@ -222,8 +226,11 @@ impl Handler<EraseDeleted> for StateMachineActor {
 
     fn handle(&mut self, EraseDeleted(answer): EraseDeleted, _: &mut Context<Self>) {
         let is_wanted = self.is_node_running() && !answer.is_closed();
-        if let Some(machine) =
-            self.owned.borrow_mut().as_mut().filter(|its| is_wanted && its.service_state().applies_entries())
+        if let Some(machine) = self
+            .owned
+            .borrow_mut()
+            .as_mut()
+            .filter(|its| is_wanted && (its.service_state().applies_entries() || its.service_state().is_standby()))
         {
             drop(answer.send(machine.erase_deleted()));
         }

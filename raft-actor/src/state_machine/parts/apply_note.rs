@@ -166,6 +166,11 @@ impl NoteWriter {
         Some(Box::new(Self { disk, path, directory, note, suspects, budget: None, notes_all_handlers_until: None }))
     }
 
+    /// Returns the entry that an earlier run has begun and not finished.
+    pub(crate) fn unfinished(&self) -> Option<LogIndex> {
+        self.note.unfinished.map(|entry| entry.index)
+    }
+
     /// Lets this member also note what is not suspect.
     pub(crate) fn set_budget(&mut self, budget: Arc<HostBudget>) {
         self.budget = Some(budget);

@@ -88,7 +88,8 @@ pub(crate) fn load<S: StateMachine>(
     known: u32,
     body: &mut dyn io::Read,
 ) -> Result<Sessions, SnapshotError> {
-    load_past(machine, known, body, None, None).map(|(sessions, _)| sessions)
+    let sessions = load_sessions(body)?;
+    load_past(machine, known, (sessions, body), None, None).map(|(sessions, _)| sessions)
 }
 
 /// Loads the state of a snapshot into a new state machine, without any of the checks of [`load`].
@@ -99,19 +100,38 @@ pub(crate) fn preload<S: StateMachine>(body: &mut dyn io::Read) -> io::Result<Lo
     Ok(Box::new((state?, unread)))
 }
 
-/// Like [`load`], and also returns what the state has left unread.
+/// Reads the beginning of a snapshot. The rest is for [`load_past`], or for [`load_foreign`] if another build is in charge.
+pub(crate) fn load_sessions(body: &mut dyn io::Read) -> Result<Sessions, SnapshotError> {
+    Sessions::load(body).map_err(|source| SnapshotError::Machine { action: "load", source })
+}
+
+/// Loads the state of another build as a trial. This build never runs that build's commands, so it need not know them. After an error, the
+/// state machine must only be used to load another snapshot.
+pub(crate) fn load_foreign<S: StateMachine>(
+    machine: &mut S,
+    (sessions, body): (&mut Sessions, &mut dyn io::Read),
+    preloaded: Option<Box<(S, Unread)>>,
+) -> Result<Unread, String> {
+    sessions.versions().check(machine.version())?;
+    sessions.variants.remove_unknown(&ProbeDecoder::of((const { S::HOOKS.command_decoder })(machine)));
+    match catch_unwind(AssertUnwindSafe(|| load_or_take(machine, body, preloaded))) {
+        Ok(loaded) => loaded.map_err(|error| error.to_string()),
+        Err(panic) => Err(format!("it panicked: {}", panic_message(&*panic))),
+    }
+}
+
+/// Like [`load`] after the sessions, and also returns what the state has left unread.
 ///
 /// `undecodable`: why the state machine has stopped at a command that the snapshot covers, if it has.
 /// `preloaded`: what [`preload`] has made of the same snapshot.
 pub(crate) fn load_past<S: StateMachine>(
     machine: &mut S,
     known: u32,
-    body: &mut dyn io::Read,
+    (mut sessions, body): (Sessions, &mut dyn io::Read),
     undecodable: Option<String>,
     preloaded: Option<Box<(S, Unread)>>,
 ) -> Result<(Sessions, Unread), SnapshotError> {
     let unusable = |source| SnapshotError::Machine { action: "load", source };
-    let mut sessions = Sessions::load(body).map_err(unusable)?;
     sessions.versions().check(known).map_err(|why| unusable(io::Error::other(why)))?;
     let version = sessions.variants.latest_version().max(sessions.version());
     let unknown = sessions.variants.remove_unknown(&ProbeDecoder::of((const { S::HOOKS.command_decoder })(machine)));

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::builds::Charge;
 use crate::encoding::encode_to_vec;
 use crate::encoding::{accounted_answer_size, decode_record};
 use crate::history::{HistoryId, IndexGaps};
@@ -75,6 +76,8 @@ pub(crate) struct Sessions {
     /// them applies the log in the same way.
     pub(crate) gaps: IndexGaps,
     pub(crate) history: HistoryId,
+    /// The build in charge. Only a state in memory has one.
+    pub(crate) charge: Charge,
 }
 
 /// The key of one record, if a state machine on disk stores the sessions.
@@ -154,6 +157,9 @@ struct SessionsToSave<'a> {
     history: HistoryId,
     #[serde(skip_serializing_if = "keys::is_empty", with = "keys")]
     keys: &'a KeyTable,
+    /// The revision keeps earlier builds from skipping this field.
+    #[serde(skip_serializing_if = "Charge::is_unset")]
+    charge: &'a Charge,
 }
 
 /// The sessions, as they are read from a snapshot.
@@ -175,6 +181,8 @@ struct SavedSessions {
     history: HistoryId,
     #[serde(default, with = "keys")]
     keys: KeyTable,
+    #[serde(default)]
+    charge: Charge,
 }
 
 impl AsMut<AppliedVariants> for Sessions {
@@ -495,22 +503,18 @@ impl Sessions {
             changed,
             gaps: self.gaps.clone(),
             history: self.history,
+            charge: self.charge.clone(),
         }
     }
 
     /// Writes the sessions to a snapshot, before the state machine's part: their length (u64, little-endian), then
     /// MessagePack.
     pub(crate) fn save(&self, out: &mut dyn Write) -> io::Result<()> {
-        let time_ms = self.time_ms;
-        let version = self.version;
+        let Self { time_ms, version, revision, history, .. } = *self;
+        let Self { variants, clients, gaps, keys, charge, .. } = self;
         let evicted = self.evicted.all();
-        let revision = self.revision;
-        let variants = &self.variants;
-        let history = self.history;
-        let clients = &self.clients;
-        let gaps = &self.gaps;
-        let keys = &self.keys;
-        let saving = SessionsToSave { time_ms, version, revision, variants, clients, evicted, gaps, history, keys };
+        let saving =
+            SessionsToSave { time_ms, version, revision, variants, clients, evicted, gaps, history, keys, charge };
         let saved = encode_to_vec(&saving);
         let saved = saved.map_err(io::Error::other)?;
         out.write_all(&(saved.len() as u64).to_le_bytes())?;
@@ -523,9 +527,18 @@ impl Sessions {
         input.read_exact(&mut length)?;
         let mut saved = Vec::new();
         input.take(u64::from_le_bytes(length)).read_to_end(&mut saved)?;
-        let SavedSessions { time_ms, version, revision, variants, clients, evicted, gaps, history, keys } =
+        let SavedSessions { time_ms, version, revision, variants, clients, evicted, gaps, history, keys, charge } =
             decode_record(&saved).map_err(io::Error::other)?;
-        Ok(Self { version, revision, variants, gaps, history, keys, ..Self::from_clients(time_ms, clients, evicted) })
+        Ok(Self {
+            version,
+            revision,
+            variants,
+            gaps,
+            history,
+            keys,
+            charge,
+            ..Self::from_clients(time_ms, clients, evicted)
+        })
     }
 }
 

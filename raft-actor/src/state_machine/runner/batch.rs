@@ -35,6 +35,8 @@ enum BatchOutcome {
     Applied,
     /// The state machine must not go past this entry. The entries before it are applied and committed.
     Halted(Box<UndecodableEntry>),
+    /// The next entry is a switch to another build. The entries before it are applied.
+    OtherBuild,
     /// The user's code has panicked with this message, at the runner's position. The state may be half changed.
     Panicked(Arc<str>),
     /// The state machine's storage has failed at the entry after the runner's position.
@@ -47,11 +49,14 @@ impl<S: StateMachine> MachineRunner<S> {
     /// Applies the entries and answers their callers. Returns how far the state machine has applied the log. Returns `None` if the state
     /// machine applies no more entries; the node learns that from a message.
     pub(super) fn apply_batch(&mut self, Apply { entries, answers }: Apply) -> Option<Applied> {
+        if !self.service.serves() {
+            self.follow_as_standby(&entries);
+        }
         let mut replies = BatchReplies::new(answers, self.holds_back_replies());
         if !self.service.serves() {
             self.fail_waiting_callers(&mut replies);
         }
-        if !self.service.applies_entries() {
+        if !self.service.applies_entries() || self.is_ahead_of_replay(&entries) {
             return None;
         }
         self.state.rollbacks.has_diverged = !self.service.serves();
@@ -99,6 +104,11 @@ impl<S: StateMachine> MachineRunner<S> {
                 self.end_notes(&batch, kept.index);
                 self.halt_at(*entry);
             }
+            BatchOutcome::OtherBuild => {
+                let kept = self.answer_kept_entries(&mut batch, reached)?;
+                self.end_notes(&batch, kept.index);
+                self.give_up_charge(entries);
+            }
             BatchOutcome::Panicked(message) => {
                 let kept =
                     self.answer_kept_entries(&mut batch, LogPosition::new(reached.term, reached.index.prev()))?;
@@ -126,6 +136,7 @@ impl<S: StateMachine> MachineRunner<S> {
         let if_committed = match applied {
             Ok(Ok(())) => BatchOutcome::Applied,
             Ok(Err(EntryError::CannotPass(entry))) => BatchOutcome::Halted(entry),
+            Ok(Err(EntryError::OtherBuild)) => BatchOutcome::OtherBuild,
             // Never commit a batch that failed in part, because it is unknown which part took effect.
             Ok(Err(EntryError::Storage(error))) => return BatchOutcome::ApplyFailed(error),
             Err(panic) => return BatchOutcome::Panicked(panic_message(&*panic).into()),

@@ -22,7 +22,9 @@ impl<S: StateMachine> MachineRunner<S> {
                 SameTermRun::Commands(_, commands) => {
                     for framed in commands.iter() {
                         let before = std::mem::replace(&mut self.state.covered.position, position);
-                        if let Err(halt) = self.apply_entry(position, framed, replies) {
+                        if let Err(halt) = self.apply_entry(position, framed, replies)
+                            && !self.skips_in_accepted_replay(&halt)
+                        {
                             // This entry was not applied, so do not report it as applied.
                             self.state.covered.position = before;
                             return Err(halt);
@@ -66,6 +68,7 @@ impl<S: StateMachine> MachineRunner<S> {
             DecodedEntry::Preamble(preamble) => return self.apply_preamble(&preamble),
             DecodedEntry::Purge { through } => return self.apply_purge(through),
             DecodedEntry::Repair { source } => return self.apply_repair(source),
+            DecodedEntry::Switch(switch) => return self.apply_switch(&switch),
             DecodedEntry::Unknown => return Err(EntryError::unknown_entry(index)),
         };
         self.state.commit_if_alone()?;

@@ -10,6 +10,8 @@ use crate::state_machine::api::rollback::others_may_apply;
 pub(super) enum EntryError {
     /// The state machine must not go past this entry, but its member goes on.
     CannotPass(Box<UndecodableEntry>),
+    /// The entry is a switch to another build.
+    OtherBuild,
     /// The state machine's own storage failed.
     Storage(MachineError),
 }

@@ -2,18 +2,19 @@
 
 use std::time::Duration;
 
-use raft_actor_core::{LogIndex, LogPosition, Time, prefetch};
+use raft_actor_core::{LogIndex, Time, prefetch};
 
 use super::machine_runner::MachineRunner;
 use super::messages::{Applied, Apply};
 use super::service_state::ServiceState;
+use super::snapshots::Restored;
 use crate::callers::{AnswerSink, StopReason};
 use crate::state_machine::api::machine::StateMachine;
 use crate::state_machine::formats::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore};
 use crate::state_machine::parts::alarm;
 use crate::state_machine::parts::alarm::DueAlarm;
 use crate::state_machine::parts::apply_limit::ApplyLimit;
-use crate::state_machine::parts::guard::{SaveAtStop, StateGuard, Verdict};
+use crate::state_machine::parts::guard::{DutyNotice, SaveAtStop, StateGuard, Verdict};
 use crate::state_machine::parts::saving::SnapshotFuture;
 use crate::state_machine::parts::streaming::StreamedSnapshot;
 use crate::state_machine::parts::supervision::Original;
@@ -60,22 +61,29 @@ pub(crate) trait TypeErasedMachine: Original + Send {
 
     /// Makes a received snapshot the newest one of this member, and loads it into the state machine. This takes longer
     /// for a larger state, but ends early if the group stops.
-    fn restore(&mut self, received: ReceivedSnapshot) -> Result<LogPosition, StopReason>;
+    fn restore(&mut self, received: ReceivedSnapshot) -> Result<Restored, StopReason>;
 
     /// Handles the outcome of [`restore`](Self::restore): tells the node that the snapshot is loaded, or stops the
     /// state machine.
-    fn restored(&mut self, outcome: Result<LogPosition, StopReason>);
+    fn restored(&mut self, outcome: Result<Restored, StopReason>);
 
     /// See [`OnDisk::erase_deleted`](crate::OnDisk::erase_deleted).
     fn erase_deleted(&mut self) -> std::io::Result<()>;
 
     fn service_state(&self) -> &ServiceState;
 
-    /// See [`GuardOrder`](crate::state_machine::guard::GuardOrder) for these four.
+    /// See [`GuardOrder`](crate::state_machine::guard::GuardOrder) for these five.
     fn on_verdict(&mut self, index: LogIndex, verdict: Verdict);
     fn store_leaders(&mut self);
     fn resume(&mut self, index: LogIndex);
+    fn replay_other_build(&mut self, through: LogIndex);
     fn freeze_at_stop(&mut self) -> Option<SaveAtStop>;
+
+    /// Returns whether the snapshot with this end is not needed any more, and tells the node if so.
+    fn refuses_snapshot(&self, end: LogIndex) -> bool;
+
+    /// Tells the node that reads wait for it again.
+    fn announce_returned_reads(&self);
 
     /// Stops the group on this node.
     fn stop_group(&mut self, reason: StopReason);
@@ -130,13 +138,13 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
         self.start_streaming(guard)
     }
 
-    fn restore(&mut self, received: ReceivedSnapshot) -> Result<LogPosition, StopReason> {
+    fn restore(&mut self, received: ReceivedSnapshot) -> Result<Restored, StopReason> {
         self.adopt(received)
     }
 
-    fn restored(&mut self, outcome: Result<LogPosition, StopReason>) {
+    fn restored(&mut self, outcome: Result<Restored, StopReason>) {
         match outcome {
-            Ok(position) => self.continue_after_snapshot(position),
+            Ok(restored) => self.continue_after_snapshot(restored),
             Err(reason) => self.stop(reason),
         }
     }
@@ -166,6 +174,18 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
             return None;
         }
         self.guard.with(|guard| guard.freeze_at_stop(&self.state))
+    }
+
+    fn replay_other_build(&mut self, through: LogIndex) {
+        self.replay_through(through);
+    }
+
+    fn refuses_snapshot(&self, end: LogIndex) -> bool {
+        self.refuse_late_snapshot(end)
+    }
+
+    fn announce_returned_reads(&self) {
+        self.tell_node(DutyNotice::ReturnedReads);
     }
 
     fn stop_group(&mut self, reason: StopReason) {

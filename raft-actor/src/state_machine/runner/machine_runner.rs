@@ -7,6 +7,7 @@ use raft_actor_core::{LogIndex, LogPosition};
 use super::messages::{Applied, MachineReportRecipients, StateMachineStopped};
 use super::service_state::ServiceState;
 use super::setup::MachineActorSetup;
+use super::setup::OwnDuty;
 use super::state::{MachineState, Rollbacks};
 use crate::callers::{CannotApplyCause, StopReason, UndecodableEntry};
 use crate::clock::Clock;
@@ -31,6 +32,7 @@ use crate::state_machine::parts::{alarm, saving};
 pub(crate) struct MachineRunner<S: StateMachine> {
     pub(super) state: MachineState<S>,
     pub(super) service: ServiceState,
+    pub(super) duty: OwnDuty,
     pub(super) guard: GuardLink,
     pub(super) supervision: Supervision,
     pub(super) limit: Option<Box<ApplyLimit>>,
@@ -83,6 +85,11 @@ impl<S: StateMachine> MachineRunner<S> {
         let commits = DiskCommits::new(machine.on_disk(), owner, stored, failed_at);
         let publisher = ViewPublisher::new(views, setup.exists);
         let exists = publisher.existence_guard();
+        let service = match (setup.standby, setup.guard.loss()) {
+            (Some(progress), _) => ServiceState::Standby(Box::new(progress)),
+            (None, Some(loss)) => ServiceState::stopped_at(loss),
+            (None, None) => ServiceState::running(setup.guard.divergence()),
+        };
         Self {
             state: MachineState {
                 machine,
@@ -94,10 +101,8 @@ impl<S: StateMachine> MachineRunner<S> {
                 exists,
                 rollbacks: Rollbacks::default(),
             },
-            service: setup
-                .guard
-                .loss()
-                .map_or_else(|| ServiceState::running(setup.guard.divergence()), ServiceState::stopped_at),
+            service,
+            duty: setup.duty,
             guard: GuardLink::new(setup.guard, group),
             supervision: Supervision::new(setup.halts_at_panic),
             limit,
@@ -120,7 +125,7 @@ impl<S: StateMachine> MachineRunner<S> {
 
     /// Returns whether the state comes from a replay that may yet turn out wrong. It must then be neither shown nor saved.
     pub(super) fn is_unproven(&self) -> bool {
-        self.guard.is_unproven(self.applied())
+        self.guard.is_unproven(self.applied()) || self.is_in_accepted_replay()
     }
 
     /// Lets the entries through `applied` become visible. Stops the group and returns `false` if they must not.
@@ -175,7 +180,7 @@ impl<S: StateMachine> MachineRunner<S> {
         self.feedback.stopped.do_send(StateMachineStopped::Failed(reason));
     }
 
-    fn stop_serving(&mut self, service: ServiceState) {
+    pub(super) fn stop_serving(&mut self, service: ServiceState) {
         self.service = service;
         self.publisher.withdraw();
         self.waiters.interrupt();

@@ -14,6 +14,7 @@
 
 mod batch;
 mod commands;
+pub(super) mod duty;
 mod entries;
 mod entry_error;
 pub(super) mod erased;

@@ -1,5 +1,6 @@
 //! Whether a member's state machine serves, and why not.
 
+use crate::builds::StandbyProgress;
 use crate::callers::{CannotApplyCause, Failure, StopReason, UndecodableEntry};
 
 /// What a state machine still does. Unless it has failed, its member votes and stores the log in every state.
@@ -10,6 +11,7 @@ use crate::callers::{CannotApplyCause, Failure, StopReason, UndecodableEntry};
 /// | `Diverged` | yes | no | a check that agrees, a repair, or a snapshot |
 /// | `AwaitsRepair` | no | no | the snapshot of the repair, or the operator's choice of this member's state |
 /// | `Halted` | no | no | a snapshot that covers the entry, or a restart with another build |
+/// | `Standby` | only neutral ones | no | a switch to its build, or a snapshot in which that is in charge |
 /// | `Failed` | no | no | a restart |
 #[derive(Debug)]
 pub(crate) enum ServiceState {
@@ -20,6 +22,8 @@ pub(crate) enum ServiceState {
     AwaitsRepair(Box<UndecodableEntry>),
     /// It cannot decode an entry, a handler has panicked, or its replay differs. The `cause` says which.
     Halted(Box<UndecodableEntry>),
+    /// Another build is in charge.
+    Standby(Box<StandbyProgress>),
     /// Its storage has failed, or it has panicked and is either on disk or not supervised. The group stops on this node.
     Failed(Box<StopReason>),
 }
@@ -50,15 +54,19 @@ impl ServiceState {
     pub(crate) fn applies_entries(&self) -> bool {
         match self {
             Self::Serving | Self::Diverged(_) => true,
-            Self::AwaitsRepair(_) | Self::Halted(_) | Self::Failed(_) => false,
+            Self::AwaitsRepair(_) | Self::Halted(_) | Self::Standby(_) | Self::Failed(_) => false,
         }
+    }
+
+    pub(crate) fn is_standby(&self) -> bool {
+        matches!(self, Self::Standby(_))
     }
 
     /// If the state machine has halted at an entry, loading a snapshot shows whether it may continue. If it has failed, its group is
     /// stopping anyway.
     pub(crate) fn may_load_snapshot(&self) -> bool {
         match self {
-            Self::Serving | Self::Diverged(_) | Self::AwaitsRepair(_) | Self::Halted(_) => true,
+            Self::Serving | Self::Diverged(_) | Self::AwaitsRepair(_) | Self::Halted(_) | Self::Standby(_) => true,
             Self::Failed(_) => false,
         }
     }
@@ -68,6 +76,7 @@ impl ServiceState {
         match self {
             Self::Serving => None,
             Self::Diverged(entry) | Self::AwaitsRepair(entry) | Self::Halted(entry) => Some(entry.failure(true)),
+            Self::Standby(_) => Some(Failure::Unknown),
             Self::Failed(reason) => {
                 Some(Failure::NodeStopped { reason: StopReason::clone(reason), maybe_applied: true })
             }

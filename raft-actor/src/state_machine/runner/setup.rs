@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use raft_actor_core::SnapshotMeta;
+use raft_actor_core::{LogIndex, NodeId, SnapshotMeta};
 use tokio::sync::watch;
 
 use super::messages::MachineReportRecipients;
+use crate::builds::StandbyProgress;
 use crate::clock::Clock;
 use crate::latency::Histogram;
 use crate::member_recipient::MemberRecipient;
@@ -19,6 +20,18 @@ use crate::state_machine::parts::disk_commits::StoredRecordTracker;
 use crate::state_machine::parts::guard::{GuardSetup, StateGuard};
 use crate::state_machine::parts::sessions::{Sessions, SharedSessions};
 use crate::state_machine::parts::supervision::PanicOutput;
+
+/// What a runner knows of its own build.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct OwnDuty {
+    /// `None` if the runner passes every switch.
+    pub(crate) executable: Option<u64>,
+    pub(crate) node: Option<NodeId>,
+    /// Whether the member has been in charge with its present build.
+    pub(crate) has_been_in_charge: bool,
+    /// The operator has accepted that this member runs all commands through this entry, whichever build was in charge.
+    pub(crate) replays_through: LogIndex,
+}
 
 /// Everything that the actor needs besides the state machine.
 pub(crate) struct MachineActorSetup {
@@ -46,6 +59,9 @@ pub(crate) struct MachineActorSetup {
     pub(crate) saves_here: bool,
     pub(crate) budget: Arc<HostBudget>,
     pub(crate) guard: Box<StateGuard>,
+    pub(crate) duty: OwnDuty,
+    /// `None` unless another build is in charge of the loaded state.
+    pub(crate) standby: Option<StandbyProgress>,
     pub(crate) feedback: MachineReportRecipients,
     pub(crate) clock: Clock,
     /// Where the actor records how long the entries of each batch take.
@@ -94,6 +110,8 @@ impl LoadedMachineProgress {
             snapshots,
             saves_here: true,
             guard,
+            duty: OwnDuty::default(),
+            standby: None,
             budget: Arc::default(),
             feedback,
             clock,

@@ -7,17 +7,26 @@ use raft_actor_core::LogPosition;
 
 use super::machine_runner::MachineRunner;
 use super::service_state::ServiceState;
+use crate::builds::LoadOutcome;
 use crate::callers::StopReason;
 use crate::state_machine::api::machine::StateMachine;
 use crate::state_machine::api::on_disk::{MachineError, cannot_erase};
 use crate::state_machine::formats::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore};
 use crate::state_machine::parts::guard::Guarded;
+use crate::state_machine::parts::guard::judge_foreign_load;
 use crate::state_machine::parts::saving::SnapshotFuture;
 use crate::state_machine::parts::streaming::{self, CheckState, StreamedSnapshot};
 use crate::state_machine::parts::{disk_commits, saving};
 
 const HAS_HALTED: SnapshotError = SnapshotError::Over { reason: "the state machine applies nothing any more" };
 const IS_UNPROVEN: SnapshotError = SnapshotError::Over { reason: "the replay of the log has not been checked yet" };
+
+/// A snapshot that was loaded.
+pub(crate) struct Restored {
+    position: LogPosition,
+    /// What this build has made of it, if another one is in charge.
+    foreign: Option<LoadOutcome>,
+}
 
 impl<S: StateMachine> MachineRunner<S> {
     /// Takes a read-only copy of the current state for a snapshot. Entries that are applied later are not part of it.
@@ -30,7 +39,7 @@ impl<S: StateMachine> MachineRunner<S> {
             ServiceState::Serving | ServiceState::Diverged(_) => true,
             // A member that waits for one repair may be the only one with the state of an earlier repair.
             ServiceState::AwaitsRepair(_) => in_memory.is_none() && !self.is_unproven(),
-            ServiceState::Halted(_) | ServiceState::Failed(_) => false,
+            ServiceState::Halted(_) | ServiceState::Standby(_) | ServiceState::Failed(_) => false,
         };
         if !may_save {
             return Err(HAS_HALTED);
@@ -48,7 +57,13 @@ impl<S: StateMachine> MachineRunner<S> {
         let snapshots = in_memory.unwrap_or_else(|| self.state.snapshots.clone());
         let meta = self.state.covered.clone();
         let sessions = self.state.sessions.shared().frozen();
-        let save = Box::new(move || saving::save::<S>(&snapshots, meta, &sessions, frozen));
+        let clock = self.clock.clone();
+        let began = clock.now();
+        let save = Box::new(move || {
+            let saved = saving::save::<S>(&snapshots, meta, &sessions, frozen);
+            snapshots.note_save_time(clock.now().since(began));
+            saved
+        });
         Ok(if self.saves_here {
             saving::save_inline(save, self.clock.clone())
         } else {
@@ -81,40 +96,43 @@ impl<S: StateMachine> MachineRunner<S> {
 
     /// Makes a received snapshot the newest one of this member, and loads it into the state machine. This takes longer
     /// for a larger state, but ends early if the group stops.
-    pub(super) fn adopt(&mut self, mut received: ReceivedSnapshot) -> Result<LogPosition, StopReason> {
+    pub(super) fn adopt(&mut self, mut received: ReceivedSnapshot) -> Result<Restored, StopReason> {
         let unusable = |error| StopReason::Snapshot(Arc::new(error));
         let known = self.state.machine.version();
         let preloaded = received.take_preloaded().and_then(|state| state.downcast().ok());
-        let (file, (sessions, unread)) = if let Some(error) = self.service.decoder_error() {
+        let snapshots = self.state.snapshots.clone();
+        let decoder_error = self.service.decoder_error();
+        let (file, unadopted) = if decoder_error.is_some() {
             // The snapshot may not list the command at which this member has stopped. So adopt the file only if this
             // build may pass that command, because the next start would not know of it.
-            let file = self.state.snapshots.open_received(&received).map_err(unusable)?;
-            let sessions = saving::load_past(
-                &mut self.state.machine,
-                known,
-                &mut self.state.snapshots.body(&file),
-                Some(error),
-                preloaded,
-            );
-            drop(file);
-            let sessions = sessions.map_err(unusable)?;
-            (self.state.snapshots.adopt(received).map_err(unusable)?, sessions)
+            (snapshots.open_received(&received).map_err(unusable)?, Some(received))
         } else {
             // Adopt the file before loading it. If the process crashes in between, the next start loads it.
-            let file = self.state.snapshots.adopt(received).map_err(unusable)?;
-            let sessions = saving::load_past(
-                &mut self.state.machine,
-                known,
-                &mut self.state.snapshots.body(&file),
-                None,
-                preloaded,
-            );
-            (file, sessions.map_err(unusable)?)
+            (snapshots.adopt(received).map_err(unusable)?, None)
+        };
+        let mut body = snapshots.body(&file);
+        let mut sessions = saving::load_sessions(&mut body).map_err(unusable)?;
+        let machine = &mut self.state.machine;
+        let (sessions, unread, foreign) = if self.duty.executable.is_some_and(|own| sessions.charge.excludes(own)) {
+            let loaded = saving::load_foreign(machine, (&mut sessions, &mut body), preloaded);
+            (sessions, Default::default(), Some(judge_foreign_load(machine, &file, loaded)))
+        } else {
+            let loaded = saving::load_past(machine, known, (sessions, &mut body), decoder_error, preloaded);
+            let (sessions, unread) = loaded.map_err(unusable)?;
+            (sessions, unread, None)
+        };
+        drop(body);
+        let file = match unadopted {
+            Some(received) => {
+                drop(file);
+                snapshots.adopt(received).map_err(unusable)?
+            }
+            None => file,
         };
         self.state.continue_from(file.meta().clone(), sessions);
         self.guard.with(|guard| guard.examine_received(&self.state, &file, &unread));
         self.commit_loaded_state().map_err(|error| StopReason::Machine(Arc::new(error)))?;
-        Ok(self.state.covered.position)
+        Ok(Restored { position: self.state.covered.position, foreign })
     }
 
     /// If the state machine is on disk, commits the state that it has loaded, and makes it durable.
@@ -128,16 +146,22 @@ impl<S: StateMachine> MachineRunner<S> {
     }
 
     /// Serves again, whatever has stopped it, because the state of another member has replaced its own. Halts if that has lost values.
-    pub(super) fn continue_after_snapshot(&mut self, position: LogPosition) {
+    pub(super) fn continue_after_snapshot(&mut self, Restored { position, foreign }: Restored) {
         if !self.advance_limit(position) {
             return;
         }
+        if foreign.is_some() {
+            self.follow_charge_of_snapshot(foreign);
+            return self.feedback.restored(position);
+        }
         if let Some(loss) = self.guard.get().loss() {
+            self.follow_charge_of_snapshot(None);
             self.feedback.restored(position);
             return self.halt_at(loss);
         }
         self.service = ServiceState::Serving;
         self.guard.on_state_replaced(position.index);
+        self.follow_charge_of_snapshot(None);
         self.waiters.state_replaced();
         self.publish_state();
         self.feedback.restored(position);

@@ -78,6 +78,7 @@ impl<S: StateMachine> Original for MachineRunner<S> {
             loaded.into_replay_setup(state.commits.owner().clone(), state.snapshots.clone(), self.clock.clone());
         let mut fork = Box::new(Self::new(machine, Arc::new(Views::new()), setup));
         fork.supervision = Supervision::of_fork();
+        fork.duty = self.duty.clone();
         Some(fork)
     }
 

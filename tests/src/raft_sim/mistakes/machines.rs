@@ -68,6 +68,11 @@ impl Machines {
         Some(spare)
     }
 
+    /// Forgets all other servers, because this one has become a new cluster.
+    pub(in crate::raft_sim) fn keep_only(&mut self, node: NodeId) {
+        self.in_use = BTreeSet::from([node]);
+    }
+
     /// Starts a server with an empty disk.
     pub(in crate::raft_sim) fn join(&mut self, world: &mut World, node: NodeId) {
         world.join_with_new_disk(node);

@@ -9,6 +9,8 @@ use super::preamble::PreambleEntry;
 use super::session::{SessionEntry, StampedSession};
 use super::tags;
 use super::ticks::Tick;
+use crate::builds::{EntryKind, Switch};
+use crate::encoding::decode_record;
 use crate::history::HistoryId;
 use crate::state_machine::formats::versions::Versions;
 
@@ -39,6 +41,8 @@ pub(crate) enum DecodedEntry<'a> {
     Purge { through: LogIndex },
     /// All members take the state of one.
     Repair { source: NodeId },
+    /// Another build is in charge from here on.
+    Switch(Box<Switch>),
     /// An entry that must not run, or not all of it. `unmarked` is a command, a keep-alive, or an entry with a tick.
     Marked { mark: Mark<'a>, unmarked: &'a [u8] },
     /// The bytes are invalid, or a newer build has written them. No member may skip such an entry.
@@ -82,6 +86,7 @@ impl<'a> DecodedEntry<'a> {
             tags::PREAMBLE => PreambleEntry::read(rest).map(Self::Preamble),
             tags::PURGE => read_number(rest).map(|index| Self::Purge { through: LogIndex::new(index) }),
             tags::REPAIR => read_number(rest).map(|node| Self::Repair { source: NodeId::new(node) }),
+            tags::SWITCH => decode_record(rest).ok().map(Self::Switch),
             tags::MARKED => Mark::read(rest).map(|(mark, unmarked)| Self::Marked { mark, unmarked }),
             _ => None,
         }
@@ -129,8 +134,27 @@ impl<'a> DecodedEntry<'a> {
             | Self::Preamble(_)
             | Self::Purge { .. }
             | Self::Repair { .. }
+            | Self::Switch(_)
             | Self::Marked { .. }
             | Self::Unknown => None,
+        }
+    }
+
+    /// Returns what the entry means for a member whose build is not in charge.
+    pub(crate) fn kind_for_builds(&self) -> EntryKind<'_> {
+        match self {
+            Self::KeepAlive(_) | Self::Tick(_) | Self::Check(_) => EntryKind::Neutral,
+            Self::Switch(switch) => EntryKind::Switch(switch),
+            Self::Command(_)
+            | Self::InitialState { .. }
+            | Self::FirstState { .. }
+            | Self::OwnFirstState(_)
+            | Self::Version { .. }
+            | Self::Preamble(_)
+            | Self::Purge { .. }
+            | Self::Repair { .. }
+            | Self::Marked { .. }
+            | Self::Unknown => EntryKind::Command,
         }
     }
 
@@ -152,6 +176,7 @@ impl<'a> DecodedEntry<'a> {
             | Self::Preamble(_)
             | Self::Purge { .. }
             | Self::Repair { .. }
+            | Self::Switch(_)
             | Self::Marked { .. }
             | Self::Unknown => None,
         }

@@ -1,4 +1,4 @@
-//! The entries of a version, a purge and a repair. Only a leader writes them, and it takes none of them from a client.
+//! The entries of a version, a purge, a repair and a switch. Only a leader writes them, and it takes none of them from a client.
 //!
 //! A build that does not know one of these kinds stops applying at it, so it cannot apply later commands in another way than the others
 //! do. Builds up to version 0.1.1 stop at a version with a revision in the same way, because the entry is too long for them.
@@ -6,7 +6,9 @@
 use bytes::{Buf, BufMut};
 use raft_actor_core::{LogIndex, NodeId};
 
-use super::tags::{PURGE, REPAIR, VERSION};
+use super::tags::{PURGE, REPAIR, SWITCH, VERSION};
+use crate::builds::Switch;
+use crate::encoding::encode_to_vec;
 use crate::history::HistoryId;
 use crate::revision;
 use crate::state_machine::formats::versions::Versions;
@@ -38,6 +40,10 @@ pub(crate) fn purge_entry(through: LogIndex) -> Vec<u8> {
 
 pub(crate) fn repair_entry(source: NodeId) -> Vec<u8> {
     [&[REPAIR][..], &source.get().to_le_bytes()].concat()
+}
+
+pub(crate) fn switch_entry(switch: &Switch) -> Vec<u8> {
+    [vec![SWITCH], encode_to_vec(switch).expect("a switch has only what MessagePack can hold")].concat()
 }
 
 /// Reads what follows the first byte of a purge or a repair.

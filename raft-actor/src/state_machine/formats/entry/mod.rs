@@ -12,6 +12,7 @@
 //! | 5 | the index of a purge (u64) |
 //! | 6 | the source of a repair (u64) |
 //! | 7 | a [mark], then an entry of kind 0 or 1 |
+//! | 8 | a [switch](crate::builds::Switch), in MessagePack |
 //!
 //! Six kinds are stored as the keep-alive of a client with a reserved name, so that older builds take the time from them and skip the
 //! rest: the five of [`ticks`], and the command with an [idempotency key](keyed). The decoder gives each its own variant, so no other
@@ -33,7 +34,7 @@ mod ticks;
 
 pub(crate) use decoded::{Command, DecodedEntry, Deduplication};
 pub(crate) use keyed::{CommandKey, KeyHash, KeyHashes, decide_on_new_key, hash_key, keyed_header};
-pub(crate) use leader_only::{purge_entry, repair_entry, version_entry};
+pub(crate) use leader_only::{purge_entry, repair_entry, switch_entry, version_entry};
 pub(crate) use mark::{Mark, failed_entry, failed_handlers_entry, refused_entry};
 pub(crate) use preamble::{PREAMBLE_HEAD_BYTES, PreambleEntry};
 #[cfg(test)]

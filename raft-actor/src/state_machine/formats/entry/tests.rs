@@ -306,6 +306,7 @@ fn encode(entry: &DecodedEntry<'_>) -> Option<Vec<u8>> {
         DecodedEntry::Preamble(preamble) => preamble.encode(),
         DecodedEntry::Purge { through } => purge_entry(*through),
         DecodedEntry::Repair { source } => repair_entry(*source),
+        DecodedEntry::Switch(switch) => switch_entry(switch),
         DecodedEntry::Marked { mark, unmarked } => match mark {
             Mark::Failed => failed_entry(unmarked).into(),
             Mark::Refused => refused_entry(unmarked).into(),

@@ -49,6 +49,8 @@ pub(super) struct StoreState {
     load_state: Mutex<Option<LoadState>>,
     /// The space that the state machine needs, if it tells that.
     machine_space: OnceLock<Arc<MachineSpace>>,
+    /// How long the last snapshot of this run took to write.
+    last_save_time: Mutex<std::time::Duration>,
 }
 
 /// The error of operations on a closed store. Another host may use the directory by then.
@@ -235,6 +237,7 @@ impl SnapshotStore {
             log: Mutex::default(),
             load_state: Mutex::default(),
             machine_space: OnceLock::new(),
+            last_save_time: Mutex::default(),
         };
         Self { shared: Arc::new(shared) }
     }
@@ -272,6 +275,14 @@ impl SnapshotStore {
     /// Lets large snapshots be loaded with this function while they are received.
     pub(crate) fn preload_with(&self, load: LoadState) {
         *lock(&self.shared.load_state) = Some(load);
+    }
+
+    pub(crate) fn note_save_time(&self, took: std::time::Duration) {
+        *lock(&self.shared.last_save_time) = took;
+    }
+
+    pub(crate) fn last_save_time(&self) -> std::time::Duration {
+        *lock(&self.shared.last_save_time)
     }
 
     pub(crate) fn group(&self) -> GroupId {

@@ -154,6 +154,12 @@ impl GuardLink {
         self.is_unchecked = false;
     }
 
+    /// A standby has taken charge with its state at this entry. No other build has computed a part of it that clients have not seen.
+    pub(crate) fn on_charge_taken(&mut self, index: LogIndex) {
+        self.on_state_replaced(index);
+        self.with(|guard| guard.on_state_chosen(index));
+    }
+
     /// Warns of the fields that this thread has skipped while it applied the entries after `before` and through `applied`.
     pub(crate) fn warn_of_skipped(&mut self, before: LogIndex, applied: LogIndex) {
         let names = take_skipped();

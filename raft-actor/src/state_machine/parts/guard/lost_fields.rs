@@ -25,6 +25,7 @@ use super::record::{RecordFile, RecordedState, StateRecord};
 use super::replay::ReplayPhase;
 use super::replay_refusal::is_accepted;
 use super::{GuardSetup, Guarded, StateGuard};
+use crate::builds::LoadOutcome;
 use crate::callers::{CannotApplyCause, UndecodableEntry};
 use crate::encoding::skipped::{Unread, while_surveying};
 use crate::encoding::survey::{Dropped, Survey};
@@ -82,11 +83,11 @@ struct Suspicion {
 
 impl LossRules {
     /// Returns what the operator gives `accept_replay` to accept a loss. It accepts nothing under another executable.
-    fn own_name(&self) -> String {
+    pub(crate) fn own_name(&self) -> String {
         format!("{:08x}", xxh3_64(self.build.to_string().as_bytes()) as u32)
     }
 
-    fn accepts_loss(&self) -> bool {
+    pub(crate) fn accepts_loss(&self) -> bool {
         is_accepted(self.accepts_replay_of.as_deref(), &self.own_name())
     }
 
@@ -334,6 +335,19 @@ fn compare_at_snapshot(record: &StateRecord, id: SnapshotId, state: &dyn AnyStat
 /// Returns whether the `compared` hash of a state covers all its fields. Otherwise it cannot show that none is lost.
 fn covers_all(state: &dyn AnyState, compared: &StateHash) -> bool {
     state.digest_of_all().compute(&|| true).is_ok_and(|all| all.whole == compared.whole)
+}
+
+/// Returns what a standby has made of the snapshot of another build. `loaded`: what the `state` has left unread, or why it cannot be loaded.
+pub(crate) fn judge_foreign_load(
+    state: &dyn AnyState,
+    snapshot: &SnapshotFile,
+    loaded: Result<Unread, String>,
+) -> LoadOutcome {
+    match loaded {
+        Ok(unread) if unread.is_empty() => LoadOutcome::Loaded { dropped: BTreeSet::new() },
+        Ok(unread) => LoadOutcome::Loaded { dropped: survey_snapshot(state, snapshot, &unread).fields },
+        Err(error) => LoadOutcome::Failed(error),
+    }
 }
 
 /// Like [`survey`], for a file in the format of a snapshot.

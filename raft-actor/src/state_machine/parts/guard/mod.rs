@@ -29,6 +29,7 @@ use actix::prelude::Message;
 use raft_actor_core::{LogIndex, LogPosition, NodeId, SnapshotMeta, Term};
 
 use super::sessions::Sessions;
+use crate::builds::{Charge, StandbyProgress};
 use crate::callers::UndecodableEntry;
 use crate::clock::Clock;
 use crate::executable::Build;
@@ -61,7 +62,7 @@ pub(crate) use any_state::AnyState;
 pub(crate) use at_stop::{STOP_WAIT_MAX, SaveAtStop, warn_of_large_state, warn_of_unsaved_state};
 pub(crate) use checks::{RecentDigests, TracedCommand, Verdict};
 pub(crate) use link::GuardLink;
-pub(crate) use lost_fields::{LossRules, LossWatch};
+pub(crate) use lost_fields::{LossRules, LossWatch, judge_foreign_load};
 pub(crate) use record::{EarlierStates, RecordFile};
 pub(crate) use replay::ReplayMode;
 pub(crate) use replay_refusal::{RefusedReplay, WayOn, is_accepted};
@@ -115,6 +116,10 @@ pub(crate) struct GuardSetup {
     pub(crate) version_holders: Option<Weak<()>>,
     /// Whether the state machine is rebuilt from the log at each start.
     pub(crate) is_in_memory: bool,
+    /// Whether another build is in charge of the loaded state, so that this one replays nothing.
+    pub(crate) is_standby: bool,
+    /// Whether the loaded snapshot puts this build in charge, so that no other one has answered the commands after it.
+    pub(crate) is_in_charge: bool,
     /// Whether a state on disk was empty or older than the snapshot, so that the log has to fill it again.
     pub(crate) is_emptied: bool,
     /// Whether the guard may ask for a snapshot that the program has not asked for. A program that needs none may save nothing.
@@ -139,6 +144,8 @@ impl GuardSetup {
             losses: LossWatch::default(),
             version_holders: None,
             is_in_memory: true,
+            is_standby: false,
+            is_in_charge: false,
             is_emptied: false,
             may_take_snapshots: false,
             may_start_threads: false,
@@ -167,7 +174,7 @@ impl GuardSetup {
 
     /// Returns whether another build may have applied the log. Without a record, any build may have.
     fn may_have_new_build(&self, record: &record::StateRecord) -> bool {
-        self.can_compare() && self.file.is_some() && self.build != Some(record.build)
+        self.can_compare() && self.file.is_some() && self.build != Some(record.build) && !self.is_in_charge
     }
 }
 
@@ -195,6 +202,23 @@ pub(crate) enum GuardNotice {
     RefusedMigration(Option<Box<str>>),
     /// It has rolled back a command whose handler has panicked.
     UndonePanic,
+    Duty(Box<DutyNotice>),
+}
+
+/// What a state machine tells the node about [the build in charge](crate::builds).
+pub(crate) enum DutyNotice {
+    /// It has met a switch, in the log or in a snapshot.
+    Charge(Charge),
+    /// It is a standby and has come this far, or is none any more.
+    Standby(Option<StandbyProgress>),
+    /// It has taken charge, and needs the entries after this one.
+    Resumed(LogPosition),
+    /// The same, in reply to a snapshot that it no longer needs.
+    RefusedSnapshot(LogPosition),
+    /// The switch at this index tells it to replay the commands of another build.
+    MustReplay(LogIndex),
+    /// It has given reads back, because it is a standby.
+    ReturnedReads,
 }
 
 /// What the node tells the guard.
@@ -207,6 +231,8 @@ pub(crate) enum GuardOrder {
     MetLeader,
     /// Serve again with the present state, because the operator has chosen it. Has the index at which the member has stopped serving.
     Resume(LogIndex),
+    /// Run the commands of another build, through the switch at this index.
+    ReplayThrough(LogIndex),
     /// The member has stopped cleanly.
     SaveAtStop,
 }
@@ -245,11 +271,16 @@ impl StateGuard {
         let mut record = setup.file.as_mut().map(RecordFile::take_found).unwrap_or_default();
         record.states.retain(|state| state.position.index > applied);
         let follows_other_build = setup.build != Some(record.build);
-        let has_new_build = setup.may_have_new_build(&record) && record.build != Build::default();
+        let has_new_build = !setup.is_standby && setup.may_have_new_build(&record) && record.build != Build::default();
         let found = record.clone();
         let is_rolled_back = setup.build.is_some_and(|build| record.origin.is_rollback_to(build.executable()));
         setup.share_origin(&record);
-        let replay = replay::ReplayPhase::begin(&setup, &mut record, applied);
+        // A standby leaves the record to the build that has last applied commands here.
+        let replay = if setup.is_standby {
+            replay::ReplayPhase::Over
+        } else {
+            replay::ReplayPhase::begin(&setup, &mut record, applied)
+        };
         let mut guard = Box::new(Self {
             follows_other_build,
             lacks_record: setup.can_compare() && found.build == Build::default(),
@@ -371,6 +402,19 @@ impl StateGuard {
         self.forget_stop_state();
         if had_record {
             self.store_record();
+        }
+    }
+
+    /// Returns whether this build is the last one that has been in charge on this disk.
+    pub(crate) fn has_been_in_charge(&self) -> bool {
+        self.setup.build.is_some_and(|build| self.record.in_charge == Some(build.executable()))
+    }
+
+    /// This build is in charge after a switch. The record has to say so, because that tells an earlier build from a new one after a restart.
+    pub(crate) fn on_switch(&mut self) {
+        if !self.has_been_in_charge() {
+            self.record.in_charge = self.setup.build.map(|build| build.executable());
+            self.store_record_soon();
         }
     }
 

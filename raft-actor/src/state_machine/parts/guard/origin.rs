@@ -96,10 +96,10 @@ impl Origin {
             Trust::Refuted
         } else if self.unconfirmed_at.is_some() {
             Trust::Unconfirmed
-        } else if self.is_disputed {
-            Trust::Disputed
         } else if self.secondhand_at.is_some() && self.is_copy {
             Trust::Copied
+        } else if self.is_disputed {
+            Trust::Disputed
         } else if self.secondhand_at.is_some() {
             Trust::Secondhand
         } else {
@@ -200,9 +200,7 @@ impl Origin {
             return;
         }
         // The members that know this may be absent from a later check.
-        if shared.trust == Trust::Disputed {
-            self.is_disputed = true;
-        } else {
+        if shared.trust != Trust::Disputed {
             self.unconfirmed_at.get_or_insert(check);
         }
         if shared.has_answered {
@@ -350,21 +348,23 @@ mod tests {
     }
 
     #[test]
-    fn copy_of_an_outvoted_state_is_disputed_until_a_confirmed_member_agrees() {
+    fn copy_does_not_end_the_dispute_of_its_source() {
         let mut source = Origin::default();
         source.on_dispute();
         let mut copy = Origin::default();
         copy.on_state_replaced(LogIndex::new(10));
         copy.on_agreement(LogIndex::new(11), copy.standing().merged(source.standing()));
-        assert_eq!(copy.standing(), Standing::of(Trust::Disputed));
+        copy.on_dispute();
+        assert_eq!(copy.standing().merged(source.standing()), Standing::of(Trust::Disputed));
         copy.on_agreement(LogIndex::new(12), CONFIRMED);
         assert_eq!(copy.standing(), CONFIRMED);
     }
 
     #[test]
     fn member_that_has_computed_a_disputed_state_itself_ends_the_dispute() {
-        let shared = Standing::of(Trust::Disputed).merged(Standing::of(Trust::Secondhand));
-        assert!(shared.is_confirmed());
+        for trust in [Trust::Secondhand, Trust::Disputed] {
+            assert!(Standing::of(Trust::Disputed).merged(Standing::of(trust)).is_confirmed());
+        }
     }
 
     #[test]

@@ -15,7 +15,7 @@ use super::inherited_log::InheritedLog;
 use super::lost_fields::LoadedSnapshot;
 use super::origin::Origin;
 use crate::encoding::StateHash;
-use crate::executable::Build;
+use crate::executable::{Build, Executable};
 use crate::log_storage::SealedFile;
 use crate::log_storage::disk::Disk;
 use crate::state_machine::formats::snapshots::{
@@ -51,6 +51,9 @@ pub(super) struct StateRecord {
     pub(super) origin: Origin,
     #[serde(default, skip_serializing_if = "InheritedLog::is_default")]
     pub(super) inherited: InheritedLog,
+    /// The executable with which this member was last [in charge](crate::builds).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) in_charge: Option<Executable>,
 }
 
 /// The hash of a state on which a majority of the voters has agreed, or with which this member has stopped.

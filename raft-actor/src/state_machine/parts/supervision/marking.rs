@@ -83,6 +83,7 @@ impl Rehearsed {
             | DecodedEntry::Preamble(_)
             | DecodedEntry::Purge { .. }
             | DecodedEntry::Repair { .. }
+            | DecodedEntry::Switch(_)
             | DecodedEntry::Unknown => return Marking::Impossible,
         };
         let name = match timer {

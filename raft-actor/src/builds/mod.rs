@@ -1,0 +1,30 @@
+//! Lets one build at a time run the commands of a group. All code in this module is pure.
+//!
+//! The log and each snapshot name the *build in charge*. A member with another build is a *standby*: it votes and stores the log, but
+//! runs no command. The state passes to the next build as a snapshot, and a *switch* entry then puts that build in charge.
+//!
+//! | file | has |
+//! |---|---|
+//! | `charge` | the names of builds, the switch, and the one rule on which safety depends |
+//! | `report` | what the members tell each other |
+//! | `plan` | when a leader pauses the writes, and when it appends a switch |
+//! | `standby` | which snapshot a standby needs, what its trial says, and whether it is ready |
+//! | `stop` | when a member may stop, so that the last state that is stored has all commands |
+//!
+//! `state_machine/runner/duty.rs` applies the first file to the log, and `node/builds` drives the others.
+
+mod charge;
+#[cfg(feature = "explore")]
+pub mod explored;
+mod plan;
+mod report;
+mod standby;
+mod stop;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use charge::{BuildId, Charge, EntryKind, Switch, name_of};
+pub(crate) use plan::{Group, Member, Plan};
+pub(crate) use report::{Duty, LeaderReport, Report, StandbyReport, Trial};
+pub(crate) use standby::{LoadOutcome, StandbyProgress, TrialRules, needed_snapshot, why_not_ready};
+pub(crate) use stop::{StopRule, stop_rule};

@@ -1,0 +1,232 @@
+//! What a leader does next about the builds of its group.
+//!
+//! **The state moves first, and the switch comes last.** The leader appends a switch only when most voters have stored and loaded a
+//! state that has the whole log. Until then the old build has given up nothing, so a failure only ends the pause. From then on, any
+//! majority has a member that can serve with the new build.
+//!
+//! A standby may lead if no voter serves. It follows the same rule, so it switches exactly if a stored state has all commands.
+
+use raft_actor_core::{Configuration, LogIndex, NodeId};
+
+use super::charge::{BuildId, Charge, Release, Switch};
+use super::report::{Duty, Report, StandbyReport, Trial};
+
+const PAGE: &str = "docs/operate/DEPLOYING.md";
+
+/// A member, as another one sees it.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Member<'a> {
+    pub(crate) id: NodeId,
+    pub(crate) is_voter: bool,
+    /// `None` if it has not reported lately.
+    pub(crate) report: Option<&'a Report>,
+    /// Whether its last report has held the switch, however old that is.
+    pub(crate) holds_switch: bool,
+}
+
+impl<'a> Member<'a> {
+    /// `latest`: its last report, and whether that still counts.
+    pub(crate) fn of(configuration: &Configuration, id: NodeId, latest: Option<(&'a Report, bool)>) -> Self {
+        Self {
+            id,
+            is_voter: configuration.is_voter(id),
+            report: latest.filter(|(_, is_fresh)| *is_fresh).map(|(report, _)| report),
+            holds_switch: latest.is_some_and(|(report, _)| report.holds_switch),
+        }
+    }
+}
+
+/// All members of a group, including the one that decides.
+#[derive(Debug, Clone)]
+pub(crate) struct Group<'a> {
+    pub(crate) members: Vec<Member<'a>>,
+    pub(crate) charge: &'a Charge,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Plan {
+    Nothing,
+    /// The text tells the operator what is missing.
+    Wait(String),
+    /// Hold the commands, so that the standbys can get a state that has all of them. Give up after this many milliseconds.
+    Pause(u32),
+    Append(Switch),
+}
+
+impl<'a> Group<'a> {
+    fn reports(&self) -> impl Iterator<Item = (&Member<'a>, &'a Report)> {
+        self.members.iter().filter_map(|member| Some((member, member.report?)))
+    }
+
+    fn builds(&self) -> impl Iterator<Item = &'a BuildId> {
+        self.reports().map(|(_, report)| &report.build)
+    }
+
+    pub(crate) fn voter_count(&self) -> usize {
+        self.members.iter().filter(|member| member.is_voter).count()
+    }
+
+    fn majority(&self) -> usize {
+        self.voter_count() / 2 + 1
+    }
+
+    /// Returns the voters that could lead and take commands.
+    pub(crate) fn serving_voters(&self) -> impl Iterator<Item = NodeId> {
+        self.reports()
+            .filter(|(member, report)| member.is_voter && report.serves(self.charge))
+            .map(|(member, _)| member.id)
+    }
+
+    /// Returns the member with the newest snapshot, and the end of that.
+    pub(crate) fn newest_snapshot(&self) -> Option<(NodeId, LogIndex)> {
+        self.reports().map(|(member, report)| (member.id, report.snapshot)).max_by_key(|(_, end)| *end)
+    }
+
+    /// Decides for the leader that has this `own` report. Its log ends at `last`, and it knows the charge there.
+    /// `has_heard_all`: whether each member that runs has had the time to report.
+    pub(crate) fn plan(&self, own: &Report, last: LogIndex, has_heard_all: bool) -> Plan {
+        let Some(current) = &self.charge.release else { return self.plan_adoption(own) };
+        if own.duty == Duty::Serves
+            && let Some(switch) = self.switch_without_transfer(current)
+        {
+            return Plan::Append(switch);
+        }
+        let is_served = self.serving_voters().next().is_some();
+        let Some(target) = self.target(current, is_served) else { return Plan::Nothing };
+        if let Some(holder) = self.members.iter().find(|member| member.holds_switch) {
+            return Plan::Wait(format!("node {} holds the switch to build {}", holder.id, target.name()));
+        }
+        let standbys = Vec::from_iter(self.standby_voters(&target));
+        // If no voter serves, the writes are paused anyway.
+        let is_fit = |trial: &Trial| match trial {
+            Trial::Passed => true,
+            Trial::Untimed | Trial::TooSlow(_) => !is_served,
+            Trial::NotBegun | Trial::Failed(_) => false,
+        };
+        let fit = Vec::from_iter(standbys.iter().copied().filter(|(_, _, standby)| is_fit(&standby.trial)));
+        if fit.len() < self.majority() {
+            return Plan::Wait(self.describe_missing_voters(&target, &standbys, is_served));
+        }
+        if fit.iter().filter(|(_, _, standby)| standby.reached >= last).count() >= self.majority() {
+            return Plan::Append(Switch::to(target));
+        }
+        if own.duty == Duty::Serves && !own.is_stopping {
+            return Plan::Pause(fit.iter().map(|(_, report, _)| report.pause_ms_max).max().unwrap_or_default());
+        }
+        if is_served || !has_heard_all {
+            return Plan::Wait(format!("the members fetch the last state of build {}", current.name()));
+        }
+        self.plan_replay(current, target, &fit)
+    }
+
+    /// The first switch changes no build. So it needs one build on all members, and no transfer.
+    fn plan_adoption(&self, own: &Report) -> Plan {
+        if !own.is_wanted || own.duty != Duty::Serves {
+            return Plan::Nothing;
+        }
+        let release = Release::of(&own.build, self.builds());
+        let obstacle = |member: &Member<'_>| match member.report {
+            None => Some("does not answer"),
+            Some(report) if !release.contains(report.build.executable) => Some("runs another build"),
+            Some(report) if !report.is_wanted => Some("allows mixed builds"),
+            Some(report) if report.holds_switch => Some("holds the switch, or limits the version of commands"),
+            Some(_) => None,
+        };
+        match self.members.iter().find_map(|member| Some((member.id, obstacle(member)?))) {
+            Some((id, obstacle)) => Plan::Wait(format!("no build is in charge yet, because node {id} {obstacle}")),
+            None => Plan::Append(Switch::to(release)),
+        }
+    }
+
+    /// Returns a switch that the serving members pass: it adds the executable for another architecture, or allows mixed builds again.
+    fn switch_without_transfer(&self, current: &Release) -> Option<Switch> {
+        let extended = current.clone().with(self.builds());
+        if extended != *current {
+            return Some(Switch::to(extended));
+        }
+        let gives_up = |report: &Report| !report.is_wanted && current.contains(report.build.executable);
+        let do_all_give_up = self.members.iter().all(|member| member.report.is_some_and(gives_up));
+        do_all_give_up.then(|| Switch { ends: true, ..Switch::to(extended) })
+    }
+
+    /// Returns the build that most standbys among the voters run. A standby with the build in charge needs no switch while a voter serves.
+    fn target(&self, current: &Release, is_served: bool) -> Option<Release> {
+        let is_candidate = |report: &Report| {
+            report.standby().is_some() && (!is_served || self.charge.excludes(report.build.executable))
+        };
+        let candidates = self.reports().filter(|(_, report)| is_candidate(report));
+        let releases = candidates.map(|(_, report)| current.successor(&report.build, self.builds()));
+        releases.max_by_key(|release| self.standby_voters(release).count())
+    }
+
+    fn standby_voters(&self, release: &Release) -> impl Iterator<Item = StandbyVoter<'a>> {
+        let of_release = self.reports().filter(|(member, report)| {
+            member.is_voter && !report.is_stopping && release.contains(report.build.executable)
+        });
+        of_release.filter_map(|(member, report)| Some((member.id, report, report.standby()?)))
+    }
+
+    fn describe_missing_voters(&self, target: &Release, standbys: &[StandbyVoter<'_>], is_served: bool) -> String {
+        let name = target.name();
+        let failure = standbys.iter().find_map(|(id, _, standby)| match &standby.trial {
+            Trial::Failed(why) | Trial::TooSlow(why) => {
+                Some(format!("build {name} has failed its trial on node {id}: {why}"))
+            }
+            Trial::NotBegun | Trial::Untimed | Trial::Passed => None,
+        });
+        let count = standbys.len();
+        let majority = self.majority();
+        if is_served && count > 0 && count < majority && standbys.iter().all(|(_, _, standby)| standby.is_left_behind) {
+            format!("the rollout has yet to replace the earlier build {name} on {count} of the voters")
+        } else if let Some(failure) = failure {
+            failure
+        } else if count >= majority {
+            format!("the members with build {name} load the state as a trial")
+        } else if is_served {
+            format!("build {name} runs on {count} of the voters, and the switch needs {majority}")
+        } else {
+            format!(
+                "no voter with the build in charge serves, and build {name} runs on {count} of the {majority} voters that a switch \
+                 needs. Start one of these two builds on the other voters"
+            )
+        }
+    }
+
+    /// No stored state has all commands. Only the operator can let another build run them.
+    fn plan_replay(&self, current: &Release, target: Release, fit: &[StandbyVoter<'_>]) -> Plan {
+        let newest = self.newest_snapshot().map(|(_, end)| end).unwrap_or_default();
+        let name = current.name();
+        let may_store_more = |report: &Report| {
+            let is_empty = report.needs_leader && report.snapshot == LogIndex::ZERO;
+            let applies = matches!(report.duty, Duty::Serves | Duty::HandsOver { has_stored_all: false });
+            applies && !is_empty && current.contains(report.build.executable)
+        };
+        if let Some((member, _)) = self.reports().find(|(_, report)| may_store_more(report)) {
+            return Plan::Wait(format!(
+                "node {} has yet to store the last state of build {name}. If it hangs, kill it, and start it with the option \
+                 only_hand_over once more",
+                member.id
+            ));
+        }
+        if fit.iter().any(|(_, report, _)| report.snapshot < newest) {
+            return Plan::Wait(format!("the members fetch the last state of build {name}"));
+        }
+        let silent = self.members.iter().find(|member| member.report.is_none()).map(|member| member.id);
+        let first_step = silent.map(|id| {
+            format!("node {id} does not answer, and may have a later state, so start it first. If it is lost: ")
+        });
+        let first_step = first_step.unwrap_or_default();
+        // The operator has accepted the replay of one build, and not that of the build which an earlier replay has put in charge.
+        match fit.iter().find(|(_, report, standby)| standby.accepts_replay && report.charge == *self.charge) {
+            Some((id, ..)) => Plan::Append(Switch { replayed_by: Some(*id), ..Switch::to(target) }),
+            None => Plan::Wait(format!(
+                "{first_step}no member with the build in charge, {name}, serves, and entries follow its last stored state at entry {newest}. Only \
+                 that build knows their results. Start it again on one node that has its data, and replace it by a graceful stop when it is ready. Or let the new build run \
+                 their commands, which may change results that clients have seen: start the members with the option accept_replay set \
+                 to {name}; see {PAGE}#after-a-crash-of-all-nodes"
+            )),
+        }
+    }
+}
+
+type StandbyVoter<'a> = (NodeId, &'a Report, &'a StandbyReport);

@@ -1,0 +1,94 @@
+//! What the members tell each other about their builds. It travels in the carrier, so its names never change.
+//!
+//! A report has all that its sender knows, and is repeated while it matters. So a lost or late one only delays a step.
+
+use raft_actor_core::{LogIndex, NodeId, Term};
+use serde::{Deserialize, Serialize};
+
+use super::charge::{BuildId, Charge};
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Report {
+    pub(crate) build: BuildId,
+    /// Whether its program asks for one build at a time.
+    pub(crate) is_wanted: bool,
+    /// Whether the operator keeps the group from switching.
+    pub(crate) holds_switch: bool,
+    /// The longest pause that it accepts for a switch to its build.
+    pub(crate) pause_ms_max: u32,
+    pub(crate) is_stopping: bool,
+    /// Whether it needs a leader before it can become one, because its disk is new or damaged.
+    pub(crate) needs_leader: bool,
+    /// The latest switch that it knows to be committed.
+    pub(crate) charge: Charge,
+    /// The end of the snapshot that it can give to others.
+    pub(crate) snapshot: LogIndex,
+    pub(crate) duty: Duty,
+    /// `None` unless it leads.
+    pub(crate) leader: Option<LeaderReport>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Duty {
+    /// It applies the log, and takes commands if it leads.
+    #[default]
+    Serves,
+    /// It applies the log, but takes no commands, because it only runs to give its state to the next build.
+    HandsOver {
+        has_stored_all: bool,
+    },
+    /// It has halted or diverged.
+    Unable,
+    Standby(StandbyReport),
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StandbyReport {
+    /// The last entry of its loaded state.
+    pub(crate) reached: LogIndex,
+    /// The entry that its next snapshot has to cover, or zero if it needs none.
+    pub(crate) wants: LogIndex,
+    pub(crate) trial: Trial,
+    /// Whether it has been in charge with its present build.
+    pub(crate) is_left_behind: bool,
+    /// Whether the operator lets it run the commands of the build in charge.
+    pub(crate) accepts_replay: bool,
+}
+
+/// Whether a standby's build can take the state over. The texts are for the operator.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Trial {
+    /// It has no state at all.
+    #[default]
+    NotBegun,
+    /// It has loaded a state, but has yet to measure how long a fresh one takes.
+    Untimed,
+    Passed,
+    TooSlow(String),
+    Failed(String),
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LeaderReport {
+    pub(crate) term: Term,
+    /// The end of its log, while it holds the commands for a switch.
+    pub(crate) paused_at: Option<LogIndex>,
+    /// The stopping members that it no longer needs.
+    pub(crate) may_stop: Vec<NodeId>,
+    /// What the next switch waits for.
+    pub(crate) waits_for: Option<String>,
+}
+
+impl Report {
+    pub(crate) fn standby(&self) -> Option<&StandbyReport> {
+        match &self.duty {
+            Duty::Standby(standby) => Some(standby),
+            Duty::Serves | Duty::HandsOver { .. } | Duty::Unable => None,
+        }
+    }
+
+    /// Returns whether its sender can lead under this charge. The sender itself may not have learnt of the last switch yet.
+    pub(crate) fn serves(&self, charge: &Charge) -> bool {
+        self.duty == Duty::Serves && !self.is_stopping && !self.needs_leader && !charge.excludes(self.build.executable)
+    }
+}

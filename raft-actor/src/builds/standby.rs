@@ -1,0 +1,142 @@
+//! What a standby decides for itself: which snapshot it needs, whether its build has passed the trial, and whether it is ready.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use raft_actor_core::LogIndex;
+
+use super::plan::Group;
+use super::report::{Report, StandbyReport, Trial};
+
+/// Maximum number of fields that a message names.
+const NAMED_MAX: usize = 5;
+
+/// What a standby's build has made of its newest snapshot.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum LoadOutcome {
+    /// It has loaded the state, except for the values of these fields.
+    Loaded {
+        dropped: BTreeSet<String>,
+    },
+    Failed(String),
+    /// A check had found the state wrong, so neither this member nor another one may use the snapshot.
+    Diverged,
+}
+
+/// How far a standby's state machine has come.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct StandbyProgress {
+    pub(crate) load: LoadOutcome,
+    /// The last entry of its state.
+    pub(crate) reached: LogIndex,
+    /// Whether it may not pass the entry after that.
+    pub(crate) is_blocked: bool,
+    /// The last entry that it has searched for a switch.
+    pub(crate) scanned: LogIndex,
+    /// Whether the member has been in charge with its present build.
+    pub(crate) is_left_behind: bool,
+}
+
+impl StandbyProgress {
+    /// Returns the progress directly after loading a snapshot that ends at this entry.
+    pub(crate) fn new(load: LoadOutcome, reached: LogIndex, is_left_behind: bool) -> Self {
+        let is_blocked = !matches!(load, LoadOutcome::Loaded { .. });
+        Self { load, reached, is_blocked, scanned: reached, is_left_behind }
+    }
+}
+
+/// What the operator accepts of a new build.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct TrialRules {
+    pub(crate) pause_max: Duration,
+    /// The value of `accept_replay` that accepts a loss, unless the operator has given it.
+    pub(crate) name_to_accept_loss: Option<String>,
+}
+
+impl TrialRules {
+    /// `took`: how long it took to get a fresh snapshot and to load it, if that was measured.
+    pub(crate) fn judge(&self, progress: &StandbyProgress, took: Option<Duration>) -> Trial {
+        let dropped = match &progress.load {
+            LoadOutcome::Loaded { dropped } => dropped,
+            LoadOutcome::Diverged => return Trial::NotBegun,
+            LoadOutcome::Failed(error) => {
+                return Trial::Failed(format!(
+                    "it cannot load the state ({error}). A new field needs #[serde(default)], and a variant has to stay while the \
+                     state uses it. Deploy a corrected build, or go back"
+                ));
+            }
+        };
+        if let Some(name) = self.name_to_accept_loss.as_ref().filter(|_| !dropped.is_empty()) {
+            let fields = Vec::from_iter(dropped.iter().take(NAMED_MAX).map(|field| format!("`{field}`"))).join(", ");
+            return Trial::Failed(format!(
+                "it would drop the stored values of {fields}. If a field was moved or renamed, keep its stored name with \
+                 #[serde(rename)] or #[serde(flatten)]. To give the values up for good, set the option accept_replay to {name}"
+            ));
+        }
+        match took {
+            // The state has moved between these two builds before.
+            _ if progress.is_left_behind => Trial::Passed,
+            None => Trial::Untimed,
+            // The rest is a margin, because a switch that is abandoned again and again would leave one member to serve.
+            Some(took) if took <= self.pause_max * 3 / 4 => Trial::Passed,
+            Some(took) => Trial::TooSlow(format!(
+                "moving the state took {took:.1?}, so the switch would pause writes for too long. To accept that, raise the option \
+                 switch_pause_max from {:?} to {}s, and give your calls such a timeout",
+                self.pause_max,
+                took.as_secs() * 2 + 2
+            )),
+        }
+    }
+}
+
+/// Returns the entry that a standby's next snapshot has to cover for the sake of a switch, or zero if it can wait.
+/// `leader`: the report of its leader, if it has one.
+pub(crate) fn needed_snapshot(
+    group: &Group<'_>,
+    executable: u64,
+    progress: &StandbyProgress,
+    leader: Option<&Report>,
+) -> LogIndex {
+    let next = progress.reached.next();
+    let Some(leader) = leader.filter(|_| progress.is_blocked) else { return LogIndex::ZERO };
+    if !group.charge.excludes(executable) {
+        return next.max(group.charge.since);
+    }
+    match (&progress.load, leader.leader.as_ref().and_then(|its| its.paused_at)) {
+        // Another snapshot would fail too, and the leader would write one after the other.
+        (LoadOutcome::Failed(_), _) => LogIndex::ZERO,
+        (_, Some(last)) => next.max(last),
+        (_, None) if leader.serves(group.charge) => LogIndex::ZERO,
+        (_, None) => next,
+    }
+}
+
+/// Returns why a rollout must not go on after this standby. `was_ready`: whether it has been ready in this run.
+///
+/// A rollout replaces the next member when this one is ready. So two voters of the build in charge have to serve, and one of them is left
+/// for the transfer. Of three voters, the second new one is therefore ready only after the switch. With one or two voters that cannot
+/// hold, so the last one hands over by its [stop](super::stop).
+pub(crate) fn why_not_ready(
+    group: &Group<'_>,
+    executable: u64,
+    own: &StandbyReport,
+    was_ready: bool,
+) -> Option<String> {
+    if !group.charge.excludes(executable) {
+        return Some("this node fetches the state of its build".to_owned());
+    }
+    if own.is_left_behind {
+        return None;
+    }
+    match &own.trial {
+        Trial::Failed(why) | Trial::TooSlow(why) => Some(format!("the build of this node has failed its trial: {why}")),
+        Trial::NotBegun | Trial::Untimed => {
+            Some("this node has a new build, and loads the state as a trial".to_owned())
+        }
+        Trial::Passed if was_ready || group.voter_count() <= 2 || group.serving_voters().count() >= 2 => None,
+        Trial::Passed => Some(
+            "this node waits for the switch to its build, because only one voter of the build in charge is left"
+                .to_owned(),
+        ),
+    }
+}

@@ -1,0 +1,38 @@
+//! What a member knows about the builds of its group.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use raft_actor_core::NodeId;
+use serde::{Serialize, Serializer};
+
+/// The builds of a group that runs [one build at a time](crate::HostBuilder::one_build_at_a_time). A build is named by eight hex digits
+/// of the hash of its executable.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct BuildStatus {
+    /// The build of this node.
+    pub own: String,
+    /// The build that runs the commands. `None` until all members have asked for one build at a time.
+    pub in_charge: Option<String>,
+    /// Whether this node runs no commands, and passes all requests on to the leader.
+    pub is_standby: bool,
+    /// The build of each member when it last connected to this node.
+    pub members: BTreeMap<NodeId, String>,
+    /// What the next switch waits for, as the leader says.
+    pub waits_for: Option<String>,
+    /// Whether a member [holds the switch](crate::HostBuilder::hold_switch).
+    pub is_held: bool,
+    /// Why a rollout must not go on after this standby.
+    pub not_ready: Option<String>,
+    /// About how long this node takes to store its state. It has to do that when it stops.
+    #[serde(rename = "snapshot_ms", serialize_with = "as_millis")]
+    pub snapshot_time: Duration,
+    /// How long [a stop may take](crate::HostBuilder::stop_timeout).
+    #[serde(rename = "stop_timeout_ms", serialize_with = "as_millis")]
+    pub stop_timeout: Duration,
+}
+
+fn as_millis<S: Serializer>(time: &Duration, to: S) -> Result<S::Ok, S::Error> {
+    to.serialize_u64(crate::clock::millis(*time))
+}

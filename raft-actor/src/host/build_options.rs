@@ -1,0 +1,132 @@
+//! The options for [one build at a time](crate::builds), and what a member's start makes of them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use raft_actor_core::LogIndex;
+
+use super::member_options::MemberConfig;
+use super::{HostBuilder, StartError};
+use crate::builds::{BuildId, Charge, LoadOutcome, StandbyProgress, TrialRules};
+use crate::node::BuildSetup;
+use crate::state_machine::guard::LossRules;
+
+/// Less than the default timeout of a call.
+const SWITCH_PAUSE_MAX: Duration = Duration::from_secs(4);
+/// Less than the ten seconds after which Docker kills a container.
+const STOP_TIMEOUT: Duration = Duration::from_secs(9);
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct BuildOptions {
+    is_asked_for: bool,
+    allows_mixed_builds: bool,
+    release_name: Option<Arc<str>>,
+    holds_switch: bool,
+    only_hands_over: bool,
+    switch_pause_max: Option<Duration>,
+    stop_timeout: Option<Duration>,
+}
+
+impl HostBuilder {
+    /// Lets only one build run the commands, so that you can deploy any edit without a [version](crate::StateMachine::version).
+    /// It also makes the program [strict](Self::strict). See [DEPLOYING](crate::manual::operate::deploying).
+    ///
+    /// A node with another executable passes its requests on to the leader. When most voters have it, writes pause while the state
+    /// moves to it as a snapshot. Add this call in a release that changes no rule.
+    ///
+    /// It is only for [a host with one group](Self::start) whose state is in memory. Any other host refuses to start.
+    pub fn one_build_at_a_time(mut self) -> Self {
+        self.member.builds.is_asked_for = true;
+        self.strict()
+    }
+
+    /// Overrides [`one_build_at_a_time`](Self::one_build_at_a_time). When all members run the build in charge with this option,
+    /// members with different builds may run commands again.
+    pub fn allow_mixed_builds(mut self) -> Self {
+        self.member.builds.allows_mixed_builds = true;
+        self
+    }
+
+    /// Lets the executables with this name count as one build if they are for different architectures. Use the id of the commit.
+    /// Two executables for one architecture are always two builds.
+    pub fn release_name(mut self, name: &str) -> Self {
+        self.member.builds.release_name = Some(name.into());
+        self
+    }
+
+    /// Keeps the group with the build in charge for as long as this member has the option, for example while it is a canary.
+    pub fn hold_switch(mut self) -> Self {
+        self.member.builds.holds_switch = true;
+        self
+    }
+
+    /// Sets how long writes may pause for the switch to this node's build. The node stays unready if its trial takes more than three
+    /// quarters of that. Default: 4 s.
+    pub fn switch_pause_max(mut self, pause: Duration) -> Self {
+        self.member.builds.switch_pause_max = Some(pause);
+        self
+    }
+
+    /// Lets this node only give its state to the next build. It takes no commands and fires no timers, and stops applying before an
+    /// entry at which its last run has failed. That is the way out of a build in charge that aborts or hangs.
+    pub fn only_hand_over(mut self) -> Self {
+        self.member.builds.only_hands_over = true;
+        self.pause_jobs()
+    }
+
+    /// Sets how long a shutdown may take to store the state for the next build, while one build is in charge. Default: 9 s.
+    pub fn stop_timeout(mut self, timeout: Duration) -> Self {
+        self.member.builds.stop_timeout = Some(timeout);
+        self
+    }
+}
+
+impl BuildOptions {
+    pub(super) fn is_wanted(&self) -> bool {
+        self.is_asked_for && !self.allows_mixed_builds
+    }
+
+    /// Fails if the program asks for one build at a time, and `is_supported` is false. `what` describes the host.
+    pub(super) fn check(&self, is_supported: bool, what: &str) -> Result<(), StartError> {
+        if is_supported || !self.is_asked_for {
+            return Ok(());
+        }
+        let what = format!(
+            "one_build_at_a_time is only for one group whose state is in memory, and {what}. Remove that call, and give each changed rule \
+             a version; see docs/guide/COMPATIBILITY.md"
+        );
+        Err(StartError::Settings { what })
+    }
+}
+
+/// What the start of a member has found on its disk.
+pub(super) struct FoundBuild {
+    pub(super) charge: Charge,
+    /// What this build has made of the snapshot that ends at this entry, if another one is in charge there.
+    pub(super) foreign: Option<(LoadOutcome, LogIndex)>,
+    pub(super) has_been_in_charge: bool,
+    /// The entry at which the last run has failed.
+    pub(super) failed_at: Option<LogIndex>,
+}
+
+pub(super) fn build_setup(config: &MemberConfig, executable: u64, losses: &LossRules, found: FoundBuild) -> BuildSetup {
+    let options = &config.builds;
+    let architecture = format!("{}-{}", std::env::consts::ARCH, std::env::consts::OS);
+    BuildSetup {
+        own: BuildId { executable, architecture, release: options.release_name.as_deref().map(str::to_owned) },
+        is_wanted: options.is_wanted(),
+        holds_switch: options.holds_switch,
+        limits_version: config.commands_version_max != u32::MAX,
+        only_hands_over: options.only_hands_over,
+        fatal_entry: found.failed_at.filter(|_| options.only_hands_over && found.foreign.is_none()),
+        trial: TrialRules {
+            pause_max: options.switch_pause_max.unwrap_or(SWITCH_PAUSE_MAX),
+            name_to_accept_loss: (!losses.accepts_loss()).then(|| losses.own_name()),
+        },
+        accepts_replay_of: config.accepts_replay_of.clone(),
+        accepts_any_replay: config.accepts_any_replay,
+        stop_timeout: options.stop_timeout.unwrap_or(STOP_TIMEOUT),
+        charge: found.charge,
+        standby: found.foreign.map(|(load, end)| StandbyProgress::new(load, end, found.has_been_in_charge)),
+    }
+}

@@ -1,0 +1,163 @@
+//! Carries out a leader's [plan](crate::builds::Plan): it holds the commands for a while, and appends the switch.
+
+use std::time::Duration;
+
+use raft_actor_core::{LogIndex, NodeId, Time};
+
+use super::BuildSetup;
+use super::reports::Reports;
+use crate::builds::{Duty, Group, LeaderReport, Plan, Report, StopRule, stop_rule};
+use crate::node::context::{Order, PartContext};
+use crate::node::requests::proposals::{self, OwnEntry};
+use crate::remedy::Remedy;
+use crate::revision;
+
+/// After a pause that has failed, the group serves this many times as long before the next one.
+const SERVES_PER_PAUSE: u32 = 10;
+
+/// What a member does in its present term as the leader.
+#[derive(Default)]
+pub(super) struct Leading {
+    elected_at: Time,
+    phase: Phase,
+    /// No pause begins before this time.
+    pause_not_before: Time,
+    /// The last text that was logged.
+    waits_for: Option<String>,
+}
+
+#[derive(Default, Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    #[default]
+    Serving,
+    Paused {
+        since: Time,
+        until: Time,
+    },
+    Proposing,
+    /// The switch is in the log at this index. No command may follow it until this member has applied it.
+    Appended(LogIndex),
+}
+
+impl Leading {
+    pub(super) fn since(elected_at: Time) -> Self {
+        Self { elected_at, ..Self::default() }
+    }
+
+    pub(super) fn is_busy(&self) -> bool {
+        self.phase != Phase::Serving
+    }
+
+    pub(super) fn next_deadline(&self) -> Time {
+        if let Phase::Paused { until, .. } = self.phase { until } else { Time::NEVER }
+    }
+
+    pub(super) fn on_proposed(&mut self, index: Option<LogIndex>) {
+        self.phase = index.map_or(Phase::Serving, Phase::Appended);
+    }
+
+    /// Adds the leader's part to its `own` report. Returns whether it has to hold the commands.
+    pub(super) fn run(
+        &mut self,
+        cx: &mut PartContext<'_>,
+        setup: &BuildSetup,
+        group: &Group<'_>,
+        reports: &Reports,
+        revision: u32,
+        own: &mut Report,
+    ) -> bool {
+        // A standby knows of a switch when it has seen it, and any other member when it has applied it.
+        let known = setup.standby.as_ref().map_or(cx.raft.applied(), |standby| standby.scanned);
+        if matches!(self.phase, Phase::Appended(index) if index <= known) {
+            self.phase = Phase::Serving;
+        }
+        let knows_charge = cx.raft.log().term_at(known) == Some(cx.raft.term()) || setup.fatal_entry.is_some();
+        let mut waits_for = None;
+        if knows_charge && matches!(self.phase, Phase::Serving | Phase::Paused { .. }) {
+            let has_heard_all = cx.now.since(self.elected_at) >= cx.raft.settings().election_timeout_min()
+                || group.members.iter().all(|member| member.report.is_some());
+            let plan = group.plan(own, cx.raft.log().last().index, has_heard_all);
+            waits_for = self.follow(cx, plan, revision);
+        }
+        self.log(cx, waits_for.as_ref(), own);
+        let stopping = Vec::from_iter(reports.stopping().chain(own.is_stopping.then(|| cx.node())));
+        let rule = (!stopping.is_empty() && setup.charge.release.is_some()).then(|| rule_for(cx, own, &stopping));
+        own.leader = Some(LeaderReport {
+            term: cx.raft.term(),
+            paused_at: matches!(self.phase, Phase::Paused { .. }).then(|| cx.raft.log().last().index),
+            may_stop: if rule.is_some_and(|rule| rule.lets_members_stop) { stopping } else { Vec::new() },
+            waits_for,
+        });
+        self.is_busy() || rule.is_some_and(|rule| rule.holds_commands)
+    }
+
+    /// Returns what the switch waits for.
+    fn follow(&mut self, cx: &mut PartContext<'_>, plan: Plan, revision: u32) -> Option<String> {
+        let may_append = proposals::may_propose_own(cx) && !cx.raft.log().configuration().is_joint();
+        match plan {
+            Plan::Nothing => {
+                self.end_pause(cx, "the members with the new build have left");
+                None
+            }
+            Plan::Wait(reason) => {
+                self.end_pause(cx, &reason);
+                Some(reason)
+            }
+            Plan::Append(_) if revision < revision::ONE_BUILD => {
+                Some(format!("the group has yet to rise to revision {}", revision::ONE_BUILD))
+            }
+            Plan::Append(_) | Plan::Pause(_) if !may_append => {
+                let reason = "the leader changes the members, hands over, or has a full disk";
+                self.end_pause(cx, reason);
+                Some(reason.to_owned())
+            }
+            Plan::Append(switch) => {
+                self.phase = Phase::Proposing;
+                cx.order(Order::Propose(OwnEntry::Switch(Box::new(switch))));
+                None
+            }
+            Plan::Pause(pause_ms_max) => Some(self.pause(cx, Duration::from_millis(pause_ms_max.into())).to_owned()),
+        }
+    }
+
+    fn pause(&mut self, cx: &PartContext<'_>, time_max: Duration) -> &'static str {
+        if self.next_deadline() <= cx.now {
+            self.end_pause(cx, "the state has not moved in time");
+        }
+        if cx.now < self.pause_not_before {
+            return "the last switch was abandoned, and the leader tries again soon";
+        }
+        if self.phase == Phase::Serving {
+            self.phase = Phase::Paused { since: cx.now, until: cx.now.after(time_max) };
+        }
+        "writes are paused while the state moves to the new build"
+    }
+
+    fn end_pause(&mut self, cx: &PartContext<'_>, why: &str) {
+        let Phase::Paused { since, .. } = self.phase else { return };
+        let took = cx.now.since(since);
+        tracing::warn!(node = %cx.node(), group = %cx.group(), ?took, "the switch is abandoned, and the old build goes on: {why}");
+        self.phase = Phase::Serving;
+        self.pause_not_before = cx.now.after((took * SERVES_PER_PAUSE).max(cx.raft.settings().election_timeout_min()));
+    }
+
+    fn log(&mut self, cx: &PartContext<'_>, waits_for: Option<&String>, own: &Report) {
+        let Some(reason) = waits_for.filter(|reason| self.waits_for.as_ref() != Some(reason)) else { return };
+        if own.duty == Duty::Serves {
+            tracing::info!(node = %cx.node(), group = %cx.group(), "{reason}");
+        } else {
+            tracing::warn!(node = %cx.node(), group = %cx.group(), remedy = Remedy::SteerRollout.logged(), "{reason}");
+        }
+        self.waits_for = Some(reason.clone());
+    }
+}
+
+fn rule_for(cx: &PartContext<'_>, own: &Report, stopping: &[NodeId]) -> StopRule {
+    let voters = &cx.raft.log().configuration().voters;
+    let patience = cx.raft.settings().election_timeout_min();
+    let is_present = |at: Time| cx.raft.is_quiescent() || cx.now.since(at) < patience;
+    let answering = cx.raft.peers().filter(|(_, peer)| peer.last_contact.is_some_and(is_present)).map(|(id, _)| id);
+    let staying = answering.chain([cx.node()]).filter(|id| voters.contains(id) && !stopping.contains(id));
+    let goes_on = own.duty == Duty::Serves && !own.is_stopping;
+    stop_rule(goes_on, staying.count(), voters.len(), cx.raft.commit() == cx.raft.log().last().index)
+}

@@ -1,0 +1,100 @@
+//! Keeps the latest report of each member, and sends this member's own.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use raft_actor_core::{LogIndex, NodeId, Settings, Time};
+
+use super::send_report;
+use crate::builds::{Charge, Group, Member, Report};
+use crate::node::context::PartContext;
+
+/// How often a member asks within the time for which a report counts.
+const QUESTIONS_PER_LIFETIME: u32 = 4;
+
+pub(super) struct Reports {
+    received: BTreeMap<NodeId, Received>,
+    /// The members that wait for this one's report.
+    askers: BTreeSet<NodeId>,
+    sent: Option<Report>,
+    ask_at: Time,
+    lifetime: Duration,
+}
+
+struct Received {
+    report: Report,
+    commit: LogIndex,
+    counts_until: Time,
+}
+
+impl Reports {
+    pub(super) fn new(settings: &Settings) -> Self {
+        let lifetime = settings.election_timeout_min();
+        Self { received: BTreeMap::new(), askers: BTreeSet::new(), sent: None, ask_at: Time::ZERO, lifetime }
+    }
+
+    pub(super) fn add(&mut self, now: Time, from: NodeId, report: Report, commit: LogIndex, wants_answer: bool) {
+        self.received.insert(from, Received { report, commit, counts_until: now.after(self.lifetime) });
+        self.askers.extend(wants_answer.then_some(from));
+    }
+
+    pub(super) fn forget(&mut self, peer: NodeId) {
+        self.received.remove(&peer);
+        self.ask_at = Time::ZERO;
+    }
+
+    pub(super) fn outdate(&mut self, peer: NodeId) {
+        if let Some(received) = self.received.get_mut(&peer) {
+            received.counts_until = Time::ZERO;
+        }
+    }
+
+    pub(super) fn owes_answer(&self) -> bool {
+        !self.askers.is_empty()
+    }
+
+    /// Returns the members that have begun to stop, and have not returned.
+    pub(super) fn stopping(&self) -> impl Iterator<Item = NodeId> {
+        self.received.iter().filter(|(_, received)| received.report.is_stopping).map(|(id, _)| *id)
+    }
+
+    fn fresh(&self, cx: &PartContext<'_>, peer: NodeId) -> Option<&Received> {
+        self.received.get(&peer).filter(|received| cx.now < received.counts_until)
+    }
+
+    /// Returns the report of another member that leads, and its commit index.
+    pub(super) fn of_leader(&self, cx: &PartContext<'_>) -> Option<(&Report, LogIndex)> {
+        let received = self.fresh(cx, cx.raft.leader()?)?;
+        let is_of_term = received.report.leader.as_ref()?.term == cx.raft.term();
+        is_of_term.then_some((&received.report, received.commit))
+    }
+
+    pub(super) fn group<'a>(&'a self, cx: &PartContext<'_>, own: &'a Report, charge: &'a Charge) -> Group<'a> {
+        let configuration = cx.raft.log().configuration();
+        let member = |id| {
+            let received = self.received.get(&id).map(|received| (&received.report, cx.now < received.counts_until));
+            Member::of(configuration, id, if id == cx.node() { Some((own, true)) } else { received })
+        };
+        Group { members: configuration.members().into_iter().map(member).collect(), charge }
+    }
+
+    /// Answers the members that have asked. An active member also tells all others of a change, and one that `is_asking` repeats its
+    /// report. Returns when to call this again.
+    pub(super) fn send(&mut self, cx: &PartContext<'_>, own: Report, is_active: bool, is_asking: bool) -> Time {
+        let is_due = is_asking && cx.now >= self.ask_at;
+        let mut receivers = std::mem::take(&mut self.askers);
+        if is_due || (is_active && self.sent.as_ref() != Some(&own)) {
+            receivers.extend(cx.raft.log().configuration().members());
+        }
+        for member in receivers.into_iter().filter(|member| *member != cx.node()) {
+            send_report(cx, member, &own, is_due);
+        }
+        if is_due {
+            self.ask_at = cx.now.after(self.lifetime / QUESTIONS_PER_LIFETIME);
+        }
+        self.sent = Some(own);
+        // A decision may rest on a report that is about to expire.
+        let expiries = self.received.values().map(|received| received.counts_until).filter(|until| *until > cx.now);
+        expiries.fold(if is_asking { self.ask_at } else { Time::NEVER }, Time::min)
+    }
+}

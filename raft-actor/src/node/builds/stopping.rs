@@ -1,0 +1,94 @@
+//! Lets a member that shuts down store its state, once its leader has [let it go](crate::builds::stop_rule).
+
+use std::time::Duration;
+
+use raft_actor_core::{LogIndex, Time};
+
+use super::BuildSetup;
+use super::fetching::{OwnSnapshot, snapshot_end};
+use crate::builds::Report;
+use crate::node::apply::ApplyProgress;
+use crate::node::context::PartContext;
+
+#[derive(Default)]
+pub(super) struct Stopping {
+    began: Option<Time>,
+    /// The leader's commit index when it let this member go.
+    permitted_at: Option<LogIndex>,
+    phase: Phase,
+}
+
+#[derive(Default, Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    #[default]
+    Applying,
+    Saving,
+    Done,
+}
+
+impl Stopping {
+    pub(super) fn is_done(&self) -> bool {
+        self.phase == Phase::Done
+    }
+
+    pub(super) fn on_permission(&mut self, commit: LogIndex) {
+        if self.began.is_some() {
+            self.permitted_at.get_or_insert(commit);
+        }
+    }
+
+    pub(super) fn run(
+        &mut self,
+        cx: &mut PartContext<'_>,
+        setup: &BuildSetup,
+        own: &Report,
+        snapshot: &mut OwnSnapshot,
+        apply: &ApplyProgress,
+    ) {
+        let waited = cx.now.since(*self.began.get_or_insert(cx.now));
+        if own.leader.as_ref().is_some_and(|leader| leader.may_stop.contains(&cx.node())) {
+            self.on_permission(cx.raft.commit());
+        }
+        if self.phase != Phase::Done && waited >= setup.stop_timeout {
+            tracing::warn!(node = %cx.node(), group = %cx.group(),
+                "this node has not stored its state within its stop timeout. If no other member with its build is left, start this \
+                 build once more before the next one, with a longer timeout");
+            self.phase = Phase::Done;
+        }
+        match self.phase {
+            Phase::Applying if self.has_applied_all(cx, setup, waited, apply) && snapshot.has_ended(cx.now) => {
+                let has_new_state = !cx.condition.is_halted() && cx.raft.applied() > snapshot_end(cx);
+                if has_new_state {
+                    snapshot.begin(cx);
+                }
+                self.phase = if has_new_state { Phase::Saving } else { Phase::Done };
+            }
+            Phase::Saving if snapshot.has_ended(cx.now) => self.phase = Phase::Done,
+            Phase::Applying | Phase::Saving | Phase::Done => {}
+        }
+    }
+
+    /// The member waits for its leader for an election timeout at most, but applies all that it knows to be committed.
+    fn has_applied_all(
+        &self,
+        cx: &PartContext<'_>,
+        setup: &BuildSetup,
+        waited: Duration,
+        apply: &ApplyProgress,
+    ) -> bool {
+        let is_late = waited >= cx.raft.settings().election_timeout_min();
+        let is_alone = cx.raft.leader().is_none() && cx.raft.commit() >= cx.raft.log().last().index;
+        let through = match self.permitted_at {
+            Some(commit) if is_late => commit.min(apply.allowed()),
+            Some(commit) => commit,
+            None if is_late || is_alone => apply.allowed(),
+            None => return false,
+        };
+        match &setup.standby {
+            // One of these entries may put it in charge, and only its snapshot would tell the next build of that.
+            Some(standby) => standby.is_blocked || standby.scanned >= through,
+            None if cx.condition.is_standby => false,
+            None => cx.condition.is_halted() || cx.raft.applied() >= through,
+        }
+    }
+}

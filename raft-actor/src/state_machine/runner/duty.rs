@@ -1,0 +1,196 @@
+//! Applies the rule of [one build at a time](crate::builds) to the log: a member stops before a switch to another build, follows the log
+//! as a standby, and takes charge at a switch to its own.
+
+use raft_actor_core::{Entries, LogIndex, LogPosition, Payload};
+
+use super::entry_error::EntryError;
+use super::machine_runner::MachineRunner;
+use super::service_state::ServiceState;
+use crate::builds::{Charge, EntryKind, LoadOutcome, StandbyProgress, Switch};
+use crate::callers::CannotApplyCause;
+use crate::state_machine::api::machine::StateMachine;
+use crate::state_machine::formats::entry::DecodedEntry;
+use crate::state_machine::parts::guard::{DutyNotice, GuardNotice};
+
+impl<S: StateMachine> MachineRunner<S> {
+    fn charge(&self) -> Charge {
+        self.state.sessions.shared().lock().charge.clone()
+    }
+
+    pub(super) fn tell_node(&self, notice: DutyNotice) {
+        self.guard.get().notify(GuardNotice::Duty(Box::new(notice)));
+    }
+
+    fn may_pass(&self, index: LogIndex, entry: EntryKind<'_>) -> bool {
+        let is_accepted = index <= self.duty.replays_through;
+        is_accepted || self.duty.executable.is_none_or(|own| self.charge().may_pass(own, entry))
+    }
+
+    /// Passes a switch that keeps this build in charge, or fails.
+    pub(super) fn apply_switch(&mut self, switch: &Switch) -> Result<(), EntryError> {
+        let index = self.applied();
+        if !self.may_pass(index, EntryKind::Switch(switch)) {
+            return Err(EntryError::OtherBuild);
+        }
+        self.enter_switch(switch, index);
+        Ok(())
+    }
+
+    fn enter_switch(&mut self, switch: &Switch, index: LogIndex) {
+        let charge = switch.charge_at(index);
+        self.state.sessions.shared().lock().charge = charge.clone();
+        self.duty.has_been_in_charge = true;
+        // Only a snapshot tells the next build that it must not replay the log.
+        self.news.ends_replay = true;
+        self.guard.with(|guard| guard.on_switch());
+        self.tell_node(DutyNotice::Charge(charge));
+    }
+
+    /// Stops serving, because the next of these entries is a switch that puts another build in charge.
+    pub(super) fn give_up_charge(&mut self, entries: &Entries) {
+        let load = match self.guard.get().divergence() {
+            Some(_) => LoadOutcome::Diverged,
+            None => LoadOutcome::Loaded { dropped: Default::default() },
+        };
+        let report = self.report();
+        self.feedback.applied.do_send(report);
+        self.stand_by(StandbyProgress::new(load, self.applied(), self.duty.has_been_in_charge));
+        self.follow_as_standby(entries);
+    }
+
+    /// Continues with a snapshot that was just loaded. `foreign`: what this build has made of it, if another one is in charge there.
+    pub(super) fn follow_charge_of_snapshot(&mut self, foreign: Option<LoadOutcome>) {
+        self.duty.replays_through = LogIndex::ZERO;
+        let charge = self.charge();
+        if charge.is_unset() {
+            return;
+        }
+        self.tell_node(DutyNotice::Charge(charge));
+        match foreign {
+            Some(load) => self.stand_by(StandbyProgress::new(load, self.applied(), self.duty.has_been_in_charge)),
+            None => {
+                self.duty.has_been_in_charge = true;
+                self.guard.with(|guard| guard.on_switch());
+                self.tell_node(DutyNotice::Standby(None));
+            }
+        }
+    }
+
+    fn stand_by(&mut self, progress: StandbyProgress) {
+        self.stop_serving(ServiceState::Standby(Box::new(progress.clone())));
+        self.tell_node(DutyNotice::Standby(Some(progress)));
+    }
+
+    /// Applies the neutral entries that directly follow a standby's state, and searches all others for switches. If the member takes
+    /// charge, the rest of the entries is left to the caller.
+    #[cold]
+    pub(super) fn follow_as_standby(&mut self, entries: &Entries) {
+        let ServiceState::Standby(progress) = &self.service else { return };
+        let mut progress = StandbyProgress::clone(progress);
+        for entry in entries.range(progress.scanned.next(), LogIndex::new(u64::MAX)).iter() {
+            let position = entry.position;
+            progress.scanned = position.index;
+            let decoded = match &entry.payload {
+                Payload::Command(framed) => Some(DecodedEntry::decode(framed)),
+                Payload::Noop | Payload::Configuration(_) => None,
+            };
+            let kind = decoded.as_ref().map_or(EntryKind::Neutral, DecodedEntry::kind_for_builds);
+            progress.is_blocked = progress.is_blocked || !self.may_pass(position.index, kind);
+            match kind {
+                EntryKind::Switch(switch) if progress.is_blocked => self.note_switch(switch, position.index, &progress),
+                EntryKind::Switch(switch) => return self.take_charge(switch, position),
+                EntryKind::Neutral | EntryKind::Command if progress.is_blocked => {}
+                EntryKind::Neutral => {
+                    self.apply_neutral(position, &entry.payload, decoded.as_ref());
+                    progress.reached = position.index;
+                }
+                EntryKind::Command => unreachable!("a standby passes no command"),
+            }
+        }
+        self.service = ServiceState::Standby(Box::new(progress.clone()));
+        self.tell_node(DutyNotice::Standby(Some(progress)));
+    }
+
+    fn apply_neutral(&mut self, position: LogPosition, payload: &Payload, decoded: Option<&DecodedEntry<'_>>) {
+        self.state.covered.position = position;
+        if let Payload::Configuration(configuration) = payload {
+            self.state.covered.configuration.clone_from(configuration);
+            self.state.covered.configured_at = position;
+        } else if let Some(session) = decoded.and_then(DecodedEntry::stored_session) {
+            self.state.sessions.keep_alive(&session);
+        }
+    }
+
+    /// A blocked standby has found a switch, which may ask it to replay.
+    fn note_switch(&mut self, switch: &Switch, index: LogIndex, progress: &StandbyProgress) {
+        self.tell_node(DutyNotice::Charge(switch.charge_at(index)));
+        let is_chosen = switch.replayed_by.is_some() && switch.replayed_by == self.duty.node;
+        let has_build = self.duty.executable.is_some_and(|own| switch.to.contains(own));
+        if is_chosen && has_build && matches!(progress.load, LoadOutcome::Loaded { .. }) {
+            self.tell_node(DutyNotice::MustReplay(index));
+        }
+    }
+
+    fn take_charge(&mut self, switch: &Switch, position: LogPosition) {
+        self.state.covered.position = position;
+        self.serve_loaded_state();
+        self.enter_switch(switch, position.index);
+        self.tell_node(DutyNotice::Resumed(position));
+    }
+
+    fn serve_loaded_state(&mut self) {
+        self.service = ServiceState::Serving;
+        self.guard.on_charge_taken(self.state.applied());
+        self.waiters.state_replaced();
+        self.tell_node(DutyNotice::Standby(None));
+    }
+
+    /// Runs all commands through the switch at this index, which has named this member.
+    pub(super) fn replay_through(&mut self, index: LogIndex) {
+        let has_state = |progress: &StandbyProgress| matches!(progress.load, LoadOutcome::Loaded { .. });
+        if matches!(&self.service, ServiceState::Standby(progress) if has_state(progress)) && self.applied() < index {
+            tracing::warn!(
+                "this node runs the commands of entries {} to {index} with another build than the one that has answered them, as it was \
+                 told to",
+                self.applied().next()
+            );
+            self.duty.replays_through = index;
+            self.serve_loaded_state();
+            self.tell_node(DutyNotice::Resumed(self.state.covered.position));
+        }
+    }
+
+    /// Returns whether an accepted replay goes on without the entry that has caused this error. A rollback cannot run a new handler.
+    #[cold]
+    pub(super) fn skips_in_accepted_replay(&self, error: &EntryError) -> bool {
+        let EntryError::CannotPass(entry) = error else { return false };
+        let skips = self.is_in_accepted_replay() && entry.cause == CannotApplyCause::Undecodable;
+        if skips {
+            tracing::warn!(
+                "the accepted replay leaves out entry {}, because this build does not know its command",
+                entry.index
+            );
+        }
+        skips
+    }
+
+    /// Returns whether the node has sent these entries before it learnt that a replay goes back. It sends them again.
+    pub(super) fn is_ahead_of_replay(&self, entries: &Entries) -> bool {
+        self.is_in_accepted_replay() && entries.first_index() > Some(self.applied().next())
+    }
+
+    /// Returns whether the state mixes the results of two builds, and its charge does not say so yet.
+    #[inline]
+    pub(super) fn is_in_accepted_replay(&self) -> bool {
+        self.applied() < self.duty.replays_through
+    }
+
+    /// Returns whether a snapshot that the member has fetched as a standby comes too late, because it has taken charge meanwhile.
+    pub(super) fn refuse_late_snapshot(&self, end: LogIndex) -> bool {
+        let is_late = self.service.applies_entries() && end <= self.applied() && !self.charge().is_unset();
+        if is_late {
+            self.tell_node(DutyNotice::RefusedSnapshot(self.state.covered.position));
+        }
+        is_late
+    }
+}

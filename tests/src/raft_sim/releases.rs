@@ -1,0 +1,58 @@
+//! The runs of `--mistakes --releases`: a program with one build at a time, whose builds differ in a rule, a response and fields.
+//!
+//! First an operator deploys carelessly amid faults, and then follows the advice until one build serves. Then the faults end, and the
+//! operator ships further releases by the manual, which have to need no advice.
+
+mod amid_faults;
+mod by_the_manual;
+mod checks;
+mod operator;
+mod shops;
+
+use raft_actor::consensus::Settings;
+use raft_simulator::programs::NoMachine;
+use raft_simulator::{Failure, FaultKind, Report, SimCluster, SimRng};
+
+use super::RunConfig;
+use super::mistakes::machines::{Machines, SPARES};
+use operator::Operator;
+
+/// The number of entries after which a member takes a snapshot, unless the run has none.
+const SNAPSHOT_ENTRIES: u64 = 30;
+
+/// Runs the cluster of this seed. If `traced`, every event goes to standard output.
+///
+/// # Errors
+/// If a check fails.
+pub fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
+    let mut chance = SimRng::new(run.seed ^ u64::from_be_bytes(*b"releases"));
+    let has_snapshots = chance.happens(600_000);
+    let settings = Settings {
+        election_timeout_ms_min: 300,
+        heartbeat_ms: 100,
+        snapshot_entries: if has_snapshots { SNAPSHOT_ENTRIES } else { 0 },
+        log_tail_entries: *chance.pick(&[0, 10]),
+        ..Settings::default()
+    };
+    let cluster = SimCluster::<NoMachine>::of(run.nodes)
+        .joiners(SPARES)
+        .settings(settings)
+        .work_takes_no_time(run.no_time)
+        .snapshot_message_bytes_max(*chance.pick(&[2_000, 8_000]));
+    // Only the operator changes the members or replaces a disk here.
+    let mut faults = run.planned();
+    faults
+        .retain(|fault| !matches!(fault.kind, FaultKind::BitFlip | FaultKind::WipedDisk | FaultKind::MembershipChange));
+    if traced { cluster.traced() } else { cluster }.run_program(run.seed, |world| {
+        let machines = Machines::new(world, run.nodes);
+        let mut operator = Operator::install(world, machines, chance);
+        operator.world.expect_standbys();
+        operator.adopt()?;
+        operator.world.add_faults(&faults, operator.world.now());
+        operator.deploy_amid_faults(run.lasting)?;
+        operator.settle()?;
+        operator.ship_by_the_manual(has_snapshots)?;
+        operator.check_waiting_work()?;
+        operator.end_with_restore_or_mixed_builds()
+    })
+}

@@ -1,0 +1,117 @@
+//! An operator who deploys any build on any node at any time, and afterwards follows the advice of the nodes.
+
+use std::time::Duration;
+
+use raft_actor::consensus::NodeId;
+use raft_simulator::Violation;
+
+use super::checks::observe;
+use super::operator::{Launch, Operator, Signal, TICK};
+use super::shops::Build;
+
+/// For how many ticks the operator has to read an advice before following it.
+const TICKS_BEFORE_ACTING: u32 = 20;
+
+impl Operator<'_> {
+    pub(super) fn deploy_amid_faults(&mut self, duration: Duration) -> Result<(), Violation> {
+        self.target = self.other_build();
+        let deploy_parts = *self.chance.pick(&[50_000, 100_000, 250_000]);
+        for _ in 0..duration.as_millis() / TICK.as_millis() {
+            let node = self.any_node();
+            let signal = self.any_signal();
+            if self.launch(node).build != self.target && self.chance.happens(deploy_parts) {
+                self.restart(node, Launch::of(self.target), signal);
+            } else if self.chance.happens(20_000) {
+                self.target = self.other_build();
+            } else if self.chance.happens(8_000) {
+                self.restart_all(signal);
+            } else if self.chance.happens(10_000) {
+                let build = *self.chance.pick(&Build::ALL);
+                self.restart(node, Launch::of(build), signal);
+            } else if self.chance.happens(10_000) && self.world.can_spare(node) {
+                self.replace_machine(node);
+            } else if self.chance.happens(300_000) {
+                self.accept_loss_of_coupons(node);
+            }
+            self.pause()?;
+        }
+        Ok(())
+    }
+
+    /// Stops all nodes at once, and starts them with the target.
+    pub(super) fn restart_all(&mut self, signal: Signal) {
+        for node in self.machines.ids() {
+            self.restart(node, Launch::of(self.target), signal);
+        }
+    }
+
+    /// Empties the disk of a server, or lets a spare one take its place.
+    fn replace_machine(&mut self, old: NodeId) {
+        let spare = if self.chance.happens(500_000) { self.machines.take_spare_for(old) } else { None };
+        let new = spare.unwrap_or(old);
+        self.set_launch(new, Launch::of(self.target));
+        self.machines.join(self.world, new);
+    }
+
+    /// Ends the faults, and gives all nodes the target.
+    pub(super) fn settle(&mut self) -> Result<(), Violation> {
+        self.world.heal_all();
+        self.wait_for("cluster_heals", |operator| {
+            operator.world.is_calm() && operator.machines.ids().into_iter().all(|node| operator.world.is_up(node))
+        })?;
+        for node in self.machines.ids() {
+            if self.launch(node).build != self.target || !self.is_current(node) {
+                let signal = self.any_signal();
+                self.restart(node, Launch::of(self.target), signal);
+            }
+        }
+        self.follow_advice()
+    }
+
+    /// Does what the nodes advise until the target serves on all of them.
+    pub(super) fn follow_advice(&mut self) -> Result<(), Violation> {
+        // Giving up the last old voter again may ask for a second round.
+        for _ in 0..3 {
+            let mut ticks = 0;
+            self.wait_for("advice_leads_out", |operator| {
+                operator.machines.ids().into_iter().for_each(|node| operator.accept_loss_of_coupons(node));
+                ticks = if operator.missed_build().is_some() { ticks + 1 } else { 0 };
+                ticks >= TICKS_BEFORE_ACTING || (operator.has_reached_target() && operator.machines.are_settled())
+            })?;
+            match self.missed_build() {
+                Some(build) if self.chance.happens(300_000) => self.accept_replay_of(build)?,
+                Some(build) => self.start_once_more(build)?,
+                None => return self.wait_for_sale("cluster_serves"),
+            }
+        }
+        Err(self.violation("advice_leads_out"))
+    }
+
+    fn start_once_more(&mut self, build: Build) -> Result<(), Violation> {
+        self.world.situations_mut().release_needed_old_build += 1;
+        let with_data = Vec::from_iter(self.machines.ids().into_iter().filter(|node| !self.machines.is_joining(*node)));
+        let node = *self.chance.pick(&with_data);
+        let launch = self.launch(node);
+        self.restart(node, Launch::of(build), Signal::Term);
+        self.wait_for("old_build_returns", |operator| operator.is_ready(node))?;
+        self.restart(node, launch, Signal::Term);
+        Ok(())
+    }
+
+    fn accept_replay_of(&mut self, build: Build) -> Result<(), Violation> {
+        self.world.situations_mut().release_replay_accepted += 1;
+        observe(|seen| seen.accepts_replay = true);
+        for node in self.machines.ids() {
+            let mut launch = self.launch(node);
+            launch.accepts.insert(build.name());
+            self.restart(node, launch, Signal::Term);
+        }
+        self.wait_for("accepted_replay_leads_out", |operator| {
+            operator.machines.ids().into_iter().for_each(|node| operator.accept_loss_of_coupons(node));
+            operator.has_reached_target()
+        })?;
+        let ledger = self.wait_for_ledger("cluster_serves", |_| true)?;
+        observe(|seen| seen.on_replay_ended(&ledger));
+        Ok(())
+    }
+}

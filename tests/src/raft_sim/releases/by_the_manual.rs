@@ -1,0 +1,194 @@
+//! An operator who ships releases as the manual says, in a cluster without faults.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use raft_actor::consensus::NodeId;
+use raft_simulator::Violation;
+
+use super::SNAPSHOT_ENTRIES;
+use super::checks::observe;
+use super::operator::{Launch, Operator, Signal};
+use super::shops::{Build, has_receipt};
+
+impl Operator<'_> {
+    /// Puts the first build in charge. A cluster that has begun without the line gets it by a rollout.
+    pub(super) fn adopt(&mut self) -> Result<(), Violation> {
+        self.wait_for_sale("cluster_serves")?;
+        if self.target == Build::Mixed {
+            self.target = Build::First;
+            let signal = self.any_signal();
+            self.replace_in_turn(signal, &Launch::of(Build::First))?;
+        }
+        self.wait_for("cluster_adopts_one_build", Self::has_reached_target)
+    }
+
+    pub(super) fn ship_by_the_manual(&mut self, has_snapshots: bool) -> Result<(), Violation> {
+        for _ in 0..2 {
+            let old = self.target;
+            self.target = self.other_build();
+            // A single node has to stop gracefully, and two cannot spare one.
+            let can_spare_one = self.machines.ids().len() >= 3;
+            match self.chance.between(0..=6) {
+                0 | 1 if can_spare_one => self.roll_out(Signal::Kill)?,
+                2 => self.stop_all_under_load()?,
+                3 => {
+                    self.restart_all(Signal::Kill);
+                    self.follow_advice()?;
+                }
+                4 => self.stall_at_moved_field(old)?,
+                5 if can_spare_one => self.hold_canary(old, has_snapshots)?,
+                _ => self.roll_out(Signal::Term)?,
+            }
+        }
+        Ok(())
+    }
+
+    fn roll_out(&mut self, signal: Signal) -> Result<(), Violation> {
+        // Going back to the first build may need the operator, who then restarts a node while another one is down.
+        if self.machines.ids().len() >= 3 && self.target != Build::First {
+            observe(|seen| seen.must_succeed_from = Some(self.orders.len() as u64));
+        }
+        self.replace_in_turn(signal, &Launch::of(self.target))?;
+        self.wait_for_target("rollout_ends")?;
+        self.world.situations_mut().release_rolled_out += 1;
+        observe(|seen| seen.must_succeed_from = None);
+        Ok(())
+    }
+
+    /// Replaces the nodes in any order, each as soon as the one before it is ready.
+    fn replace_in_turn(&mut self, signal: Signal, launch: &Launch) -> Result<(), Violation> {
+        let mut nodes = self.machines.ids();
+        while !nodes.is_empty() {
+            let node = nodes.swap_remove(self.chance.between(0..=nodes.len() as u64 - 1) as usize);
+            self.restart(node, launch.clone(), signal);
+            self.wait_for("rollout_ends", |operator| {
+                operator.machines.ids().into_iter().for_each(|node| operator.accept_loss_of_coupons(node));
+                operator.is_ready(node)
+            })?;
+        }
+        Ok(())
+    }
+
+    fn wait_for_target(&mut self, invariant: &'static str) -> Result<(), Violation> {
+        self.wait_for(invariant, |operator| {
+            operator.machines.ids().into_iter().for_each(|node| operator.accept_loss_of_coupons(node));
+            operator.has_reached_target()
+        })?;
+        self.wait_for_sale(invariant)
+    }
+
+    fn stop_all_under_load(&mut self) -> Result<(), Violation> {
+        self.restart_all(Signal::Term);
+        self.world.situations_mut().release_stopped_all += 1;
+        self.wait_for_target("full_stop_needs_no_operator")
+    }
+
+    /// The first node with the moved field names it, and stays unready while the old build serves. Then it gets that build again.
+    fn stall_at_moved_field(&mut self, old: Build) -> Result<(), Violation> {
+        self.target = old;
+        let node = self.any_node();
+        self.restart(node, Launch::of(Build::Moved), Signal::Term);
+        self.wait_for("stalled_rollout_names_the_field", |operator| {
+            operator.builds(node).and_then(|builds| builds.not_ready).is_some_and(|why| why.contains("`sales`"))
+        })?;
+        for _ in 0..10 {
+            if self.is_ready(node) {
+                return Err(self.violation("rollout_stalls"));
+            }
+            self.pause()?;
+        }
+        if self.machines.ids().len() > 1 {
+            self.wait_for_sale("old_build_serves")?;
+        }
+        self.world.situations_mut().release_stalled += 1;
+        let signal = self.any_signal();
+        self.restart(node, Launch::of(old), signal);
+        self.wait_for_target("stalled_rollout_goes_back")
+    }
+
+    /// Most voters get the target and hold the switch. The old build stays in charge, and their logs stay short.
+    fn hold_canary(&mut self, old: Build, has_snapshots: bool) -> Result<(), Violation> {
+        let nodes = self.machines.ids();
+        let canaries = &nodes[..=nodes.len() / 2];
+        for node in canaries {
+            self.restart(*node, Launch { holds_switch: true, ..Launch::of(self.target) }, Signal::Term);
+            self.wait_for("canary_starts", |operator| operator.is_current(*node))?;
+            self.wait_for_sale("old_build_serves")?;
+        }
+        let first = self.orders.len() as u64;
+        self.wait_for("old_build_serves", |_| observe(|seen| seen.sold.range(first..).count() >= 80))?;
+        for node in canaries {
+            if self.builds(*node).is_none_or(|builds| builds.in_charge != Some(old.name())) {
+                return Err(self.violation("switch_is_held"));
+            }
+            if has_snapshots {
+                self.wait_for("standby_has_bounded_disk", |operator| {
+                    let status = operator.process(*node).map(|process| process.admin.status());
+                    status
+                        .is_some_and(|its| its.last_log_index.get() < its.first_log_index.get() + 2 * SNAPSHOT_ENTRIES)
+                })?;
+            }
+        }
+        self.world.situations_mut().release_was_held += 1;
+        for node in canaries {
+            self.restart(*node, Launch::of(self.target), Signal::Term);
+            self.wait_for("canary_starts", |operator| operator.is_current(*node))?;
+        }
+        let name = Some(self.target.name());
+        self.wait_for("rollout_ends", |operator| {
+            canaries.iter().for_each(|node| operator.accept_loss_of_coupons(*node));
+            operator.builds(nodes[0]).is_some_and(|builds| builds.in_charge == name)
+        })?;
+        self.roll_out_rest(&nodes[canaries.len()..])
+    }
+
+    /// The members that the switch has left behind have to be ready.
+    fn roll_out_rest(&mut self, nodes: &[NodeId]) -> Result<(), Violation> {
+        for node in nodes {
+            self.wait_for("old_member_stays_ready", |operator| operator.is_ready(*node))?;
+            self.restart(*node, Launch::of(self.target), Signal::Term);
+        }
+        self.wait_for_target("rollout_ends")
+    }
+
+    /// Ends the orders, and checks that each one has fired its timer and sent its receipt.
+    pub(super) fn check_waiting_work(&mut self) -> Result<(), Violation> {
+        self.takes_orders = false;
+        // Every call has ended by then.
+        (0..55).try_for_each(|_| self.pause())?;
+        let ledger = self.wait_for_ledger("timers_fire_once", |ledger| ledger.fired.len() == ledger.sales.len())?;
+        self.wait_for("receipts_are_delivered", |_| {
+            observe(|seen| ledger.sales.iter().all(|sale| !has_receipt(sale.id) || seen.receipts.contains(&sale.id)))
+        })
+    }
+
+    pub(super) fn end_with_restore_or_mixed_builds(&mut self) -> Result<(), Violation> {
+        if self.chance.happens(500_000) {
+            return self.restore_with_later_build();
+        }
+        self.takes_orders = true;
+        let launch = Launch { allows_mixed_builds: true, ..Launch::of(self.target) };
+        self.replace_in_turn(Signal::Term, &launch)?;
+        self.wait_for("operator_can_allow_mixed_builds", |operator| {
+            operator.machines.ids().into_iter().all(|node| operator.is_ready(node) && operator.builds(node).is_none())
+        })?;
+        self.wait_for_sale("cluster_serves")
+    }
+
+    fn restore_with_later_build(&mut self) -> Result<(), Violation> {
+        let node = self.any_node();
+        let taken = Rc::new(RefCell::new(None));
+        let backup = Rc::clone(&taken);
+        self.spawn(node, async move |process| *backup.borrow_mut() = process.admin.stream_backup().await.ok());
+        self.wait_for("backup_is_taken", |_| taken.borrow().is_some())?;
+        self.target = if self.target == Build::Third { Build::Second } else { Build::Third };
+        self.set_launch(node, Launch::of(self.target));
+        observe(|seen| seen.on_restore());
+        self.machines.keep_only(node);
+        self.world.restore_onto(node, taken.take().expect("the backup was taken"))?;
+        self.takes_orders = true;
+        self.wait_for_target("later_build_restores_a_backup")?;
+        self.wait_for_ledger("cluster_serves", |_| true).map(drop)
+    }
+}

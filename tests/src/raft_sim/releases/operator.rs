@@ -1,0 +1,332 @@
+//! Starts the builds, keeps the clients busy, and reads what the nodes advise.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::{Rc, Weak};
+use std::time::Duration;
+
+use futures_util::future::LocalBoxFuture;
+use raft_actor::HostBuilder;
+use raft_actor::consensus::NodeId;
+use raft_actor::handle::BuildStatus;
+use raft_simulator::programs::World;
+use raft_simulator::{SimRng, Violation};
+
+use super::checks::{Seen, observe};
+use super::shops::{self, Build, Ledger, Order, Process};
+use crate::raft_sim::mistakes::machines::Machines;
+
+pub(super) const TICK: Duration = Duration::from_millis(100);
+/// Maximum time for each step after the faults.
+const PATIENCE: Duration = Duration::from_secs(60);
+/// The words before the name that an operator has to give to `accept_replay`.
+const BEFORE_LOSS: &str = "set the option accept_replay to ";
+const BEFORE_REPLAY: &str = "the option accept_replay set to ";
+
+/// How a server starts next time.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Launch {
+    pub(super) build: Build,
+    pub(super) holds_switch: bool,
+    pub(super) allows_mixed_builds: bool,
+    /// The names of losses and replays.
+    pub(super) accepts: BTreeSet<String>,
+}
+
+impl Launch {
+    pub(super) fn of(build: Build) -> Self {
+        Self { build, holds_switch: false, allows_mixed_builds: false, accepts: BTreeSet::new() }
+    }
+
+    fn configure(&self, mut builder: HostBuilder) -> HostBuilder {
+        if self.holds_switch {
+            builder = builder.hold_switch();
+        }
+        if self.allows_mixed_builds {
+            builder = builder.allow_mixed_builds();
+        }
+        if !self.accepts.is_empty() {
+            builder = builder.accept_replay(&Vec::from_iter(self.accepts.iter().cloned()).join(","));
+        }
+        builder
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Signal {
+    Term,
+    Kill,
+}
+
+struct Server {
+    next: Launch,
+    /// The running process, and how it was started.
+    process: Option<(Weak<Process>, Launch)>,
+    /// Whether that process has passed its last check of readiness.
+    is_ready: Rc<Cell<bool>>,
+}
+
+pub(super) struct Operator<'a> {
+    pub(super) world: &'a mut World,
+    pub(super) machines: Machines,
+    pub(super) chance: SimRng,
+    /// The build that the operator wants in charge.
+    pub(super) target: Build,
+    pub(super) takes_orders: bool,
+    servers: Rc<RefCell<BTreeMap<NodeId, Server>>>,
+    pub(super) orders: Vec<Order>,
+    has_coupons: bool,
+}
+
+impl<'a> Operator<'a> {
+    pub(super) fn install(world: &'a mut World, machines: Machines, mut chance: SimRng) -> Self {
+        observe(|seen| *seen = Seen::default());
+        let target = *chance.pick(&[Build::Mixed, Build::First, Build::First]);
+        let server = |node| (node, Server { next: Launch::of(target), process: None, is_ready: Rc::default() });
+        let servers = Rc::new(RefCell::new(BTreeMap::from_iter(world.ids().into_iter().map(server))));
+        let of_program = Rc::clone(&servers);
+        let program = move |node, builder: HostBuilder| -> LocalBoxFuture<'static, _> {
+            let servers = Rc::clone(&of_program);
+            let launch = servers.borrow()[&node].next.clone();
+            Box::pin(async move {
+                let process = Rc::new(shops::start(launch.configure(builder), launch.build).await?);
+                servers.borrow_mut().entry(node).and_modify(|server| {
+                    server.process = Some((Rc::downgrade(&process), launch));
+                    server.is_ready = Rc::default();
+                });
+                let worker = process.client.deliver_receipts();
+                tokio::task::spawn_local(async move {
+                    let Some(end) = worker.await else { return };
+                    observe(|seen| seen.require(false, "worker_outlasts_a_switch", || format!("n{node}: {end}")));
+                });
+                let host = process.host.clone();
+                tokio::task::spawn_local(async move { process.host.stopped().await });
+                Ok(host)
+            })
+        };
+        world.keep_default_state_checks();
+        world.install_program(Box::new(program), &[]);
+        let has_coupons = chance.happens(700_000);
+        Self { world, machines, chance, target, takes_orders: true, servers, orders: Vec::new(), has_coupons }
+    }
+
+    pub(super) fn process(&self, node: NodeId) -> Option<Rc<Process>> {
+        self.servers.borrow()[&node].process.as_ref().and_then(|(process, _)| process.upgrade())
+    }
+
+    pub(super) fn builds(&self, node: NodeId) -> Option<BuildStatus> {
+        self.process(node)?.admin.status().builds.as_deref().cloned()
+    }
+
+    pub(super) fn launch(&self, node: NodeId) -> Launch {
+        self.servers.borrow()[&node].next.clone()
+    }
+
+    /// Returns whether a server runs as it was last told to.
+    pub(super) fn is_current(&self, node: NodeId) -> bool {
+        let server = &self.servers.borrow()[&node];
+        server.process.as_ref().is_some_and(|(process, launch)| process.strong_count() > 0 && *launch == server.next)
+    }
+
+    /// Asks as `/health/ready` does, and returns the last answer.
+    pub(super) fn is_ready(&mut self, node: NodeId) -> bool {
+        let is_ready = Rc::clone(&self.servers.borrow()[&node].is_ready);
+        let was_ready = is_ready.get();
+        self.spawn(node, async move |process| {
+            let is_unready = process.admin.status().builds.as_ref().is_some_and(|builds| builds.not_ready.is_some());
+            is_ready.set(!is_unready && process.admin.read_barrier().await.is_ok());
+        });
+        was_ready && self.is_current(node)
+    }
+
+    /// Returns whether each member runs the target, and serves with it.
+    pub(super) fn has_reached_target(&mut self) -> bool {
+        let name = self.target.name();
+        let serves =
+            |builds: BuildStatus| !builds.is_standby && builds.own == name && builds.in_charge == Some(builds.own);
+        let nodes = self.machines.ids();
+        let count =
+            nodes.iter().filter(|node| self.is_ready(**node) && self.builds(**node).is_some_and(serves)).count();
+        count == nodes.len()
+    }
+
+    pub(super) fn set_launch(&mut self, node: NodeId, launch: Launch) {
+        self.world.note(
+            node,
+            match launch.build {
+                Build::Mixed => "gets the build without the line",
+                Build::First => "gets the first build",
+                Build::Second => "gets the second build",
+                Build::Third => "gets the third build",
+                Build::Moved => "gets the build with a moved field",
+            },
+        );
+        self.servers.borrow_mut().entry(node).and_modify(|server| server.next = launch);
+    }
+
+    pub(super) fn restart(&mut self, node: NodeId, launch: Launch, signal: Signal) {
+        self.set_launch(node, launch);
+        if signal == Signal::Kill || !self.world.shut_down(node) {
+            self.world.crash(node);
+            self.world.start(node);
+        }
+    }
+
+    pub(super) fn any_signal(&mut self) -> Signal {
+        *self.chance.pick(&[Signal::Term, Signal::Kill])
+    }
+
+    pub(super) fn any_node(&mut self) -> NodeId {
+        *self.chance.pick(&self.machines.ids())
+    }
+
+    /// Returns a build other than the target that can take charge.
+    pub(super) fn other_build(&mut self) -> Build {
+        let others = [Build::First, Build::Second, Build::Third].into_iter().filter(|build| *build != self.target);
+        *self.chance.pick(&Vec::from_iter(others))
+    }
+
+    /// Restarts a node with the first build if it asks for that, because going back gives up the coupons.
+    pub(super) fn accept_loss_of_coupons(&mut self, node: NodeId) {
+        let advice = self.builds(node).and_then(|builds| builds.not_ready).unwrap_or_default();
+        let mut launch = self.launch(node);
+        if let Some(name) = name_after(&advice, BEFORE_LOSS)
+            && advice.contains("`coupon`")
+            && launch.build == Build::First
+            && self.is_current(node)
+            && launch.accepts.insert(name)
+        {
+            self.world.situations_mut().release_loss_accepted += 1;
+            self.restart(node, launch, Signal::Term);
+        }
+    }
+
+    /// Returns the build in charge, if a node says that only that build knows the last results.
+    pub(super) fn missed_build(&self) -> Option<Build> {
+        let mut statuses = self.machines.ids().into_iter().filter_map(|node| self.builds(node));
+        let name = statuses.find_map(|builds| name_after(&builds.waits_for?, BEFORE_REPLAY))?;
+        Build::ALL.into_iter().find(|build| build.name() == name)
+    }
+
+    pub(super) fn spawn(&mut self, node: NodeId, request: impl AsyncFnOnce(Rc<Process>) + 'static) {
+        if let Some(process) = self.process(node) {
+            self.world.spawn_on(node, Box::pin(request(process)));
+        }
+    }
+
+    /// Waits until the first order is answered after this call.
+    pub(super) fn wait_for_sale(&mut self, invariant: &'static str) -> Result<(), Violation> {
+        let first = self.orders.len() as u64;
+        self.wait_for(invariant, |_| observe(|seen| seen.sold.range(first..).next().is_some()))
+    }
+
+    /// Waits until a read that begins after this call returns a ledger with the `wanted` content.
+    pub(super) fn wait_for_ledger(
+        &mut self,
+        invariant: &'static str,
+        wanted: impl Fn(&Ledger) -> bool,
+    ) -> Result<Ledger, Violation> {
+        let read = Rc::new(RefCell::new(None));
+        self.wait_for(invariant, |operator| {
+            let node = operator.any_node();
+            let answer = Rc::clone(&read);
+            operator.spawn(node, async move |process| {
+                let ledger = read_and_check(node, &process).await;
+                answer.replace_with(|earlier| ledger.or(earlier.take()));
+            });
+            read.borrow().as_ref().is_some_and(&wanted)
+        })?;
+        Ok(read.take().unwrap_or_default())
+    }
+
+    fn send_order(&mut self) {
+        let node = self.any_node();
+        let knows_coupons = self.process(node).is_some_and(|process| process.build.knows_coupons());
+        let id = self.orders.len() as u64;
+        let can_repeat = |order: &&Order| order.has_key && (knows_coupons || !order.has_coupon);
+        let recent = Vec::from_iter(self.orders.iter().rev().take(60).filter(can_repeat).copied());
+        let order = if !recent.is_empty() && self.chance.happens(300_000) {
+            *self.chance.pick(&recent)
+        } else {
+            let has_coupon = self.has_coupons && knows_coupons && self.chance.happens(50_000);
+            self.orders.push(Order { id, has_key: self.chance.happens(400_000), has_coupon });
+            self.orders[id as usize]
+        };
+        self.spawn(node, async move |process| match process.client.buy(order).await {
+            Ok(sale) => observe(|seen| seen.on_sale(node, order, sale)),
+            Err(error) => observe(|seen| seen.on_failed_order(node, order, &error)),
+        });
+    }
+
+    /// Lets the clients and the cluster work for one tick.
+    pub(super) fn pause(&mut self) -> Result<(), Violation> {
+        if self.takes_orders {
+            (0..self.chance.between(0..=2)).for_each(|_| self.send_order());
+        }
+        if self.chance.happens(300_000) {
+            let node = self.any_node();
+            self.spawn(node, async move |process| drop(read_and_check(node, &process).await));
+        }
+        for node in self.machines.ids() {
+            if self.world.is_lost(node) {
+                self.machines.join(self.world, node);
+            }
+        }
+        for change in self.machines.due_changes(self.world) {
+            let asked = self.any_node();
+            self.spawn(asked, async move |process| change.request(&process.host, None).await);
+        }
+        // The next step of the operator then meets calls that are under way.
+        self.world.run_for(TICK - Duration::from_millis(1))?;
+        if self.takes_orders && self.chance.happens(300_000) {
+            self.send_order();
+        }
+        self.world.run_for(Duration::from_micros(self.chance.between(0..=2_000)))?;
+        observe(|seen| seen.violation.take()).map_or(Ok(()), Err)
+    }
+
+    pub(super) fn wait_for(
+        &mut self,
+        invariant: &'static str,
+        mut holds: impl FnMut(&mut Self) -> bool,
+    ) -> Result<(), Violation> {
+        let end = self.world.now() + PATIENCE;
+        while !holds(self) {
+            if self.world.now() >= end {
+                return Err(self.violation(invariant));
+            }
+            self.pause()?;
+        }
+        Ok(())
+    }
+
+    /// Returns a violation that describes all members.
+    pub(super) fn violation(&self, invariant: &'static str) -> Violation {
+        let describe = |node| {
+            let Some(status) = self.process(node).map(|process| process.admin.status()) else {
+                return format!("n{node} is down");
+            };
+            let halt = status.cannot_apply.as_ref().map(|halt| &halt.reason);
+            let indexes = [status.snapshot_index, status.last_applied, status.commit_index, status.last_log_index];
+            format!(
+                "n{node} is {:?} at {:?}, halt {halt:?}, {:?}",
+                status.role,
+                indexes.map(|at| at.get()),
+                status.builds
+            )
+        };
+        let members = Vec::from_iter(self.machines.ids().into_iter().map(describe));
+        Violation { invariant, node: None, what: format!("the target is {:?}; {}", self.target, members.join("; ")) }
+    }
+}
+
+async fn read_and_check(node: NodeId, process: &Process) -> Option<Ledger> {
+    let known_sales = observe(|seen| seen.known_sales);
+    let ledger = process.client.ledger().await?;
+    observe(|seen| seen.on_ledger(node, &ledger, known_sales));
+    Some(ledger)
+}
+
+fn name_after(advice: &str, words: &str) -> Option<String> {
+    advice.split_once(words)?.1.split([';', ' ']).next().map(str::to_owned)
+}
