@@ -37,6 +37,7 @@ mod raftctl;
 mod raftctl_answers;
 mod released_api;
 mod released_data;
+mod releases;
 mod remote_client;
 mod rolling_restart;
 mod services;
