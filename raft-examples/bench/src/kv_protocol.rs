@@ -6,8 +6,9 @@ use std::collections::BTreeMap;
 use raft_actor::{ApplyContext, StateMachine};
 use serde::{Deserialize, Serialize};
 
-/// The part of the state machine that the benchmark uses. A remote client takes its types from it.
-#[derive(Clone, Serialize, Deserialize)]
+/// The part of the state machine that the benchmark uses. A remote client takes its types from it, and the nodes of
+/// `raft-bench switch` run it.
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct Kv(BTreeMap<String, String>);
 
 #[derive(Serialize, Deserialize)]

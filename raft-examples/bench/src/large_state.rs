@@ -99,7 +99,7 @@ async fn measure(options: &StateBench, keys: u32) -> Result<Value, Box<dyn Error
         "resting_rss_bytes": resting_bytes, "peak_rss_bytes": peak_bytes }))
 }
 
-async fn fill(kv: &RemoteClient<Kv>, keys: u32, payload: usize) -> io::Result<()> {
+pub(super) async fn fill(kv: &RemoteClient<Kv>, keys: u32, payload: usize) -> io::Result<()> {
     let value = &"Z".repeat(payload);
     let batch = (BATCH_BYTES / (payload + 128)).max(1);
     let write_batch = |first: u32| async move {
@@ -114,7 +114,7 @@ async fn put(kv: &RemoteClient<Kv>) -> io::Result<()> {
 }
 
 /// Returns how long `work` takes, and the longest write meanwhile.
-async fn time(kv: &RemoteClient<Kv>, work: impl Future<Output = io::Result<()>>) -> io::Result<Value> {
+pub(super) async fn time(kv: &RemoteClient<Kv>, work: impl Future<Output = io::Result<()>>) -> io::Result<Value> {
     let begun = Instant::now();
     let mut longest = Duration::ZERO;
     let mut work = pin!(async { work.await.map(|()| begun.elapsed()) });
@@ -136,7 +136,7 @@ async fn time(kv: &RemoteClient<Kv>, work: impl Future<Output = io::Result<()>>)
     Ok(json!({ "seconds": rounded(took.as_secs_f64(), 1000.0), "longest_write_ms": longest_ms }))
 }
 
-async fn run_to_end(mut command: Command) -> io::Result<()> {
+pub(super) async fn run_to_end(mut command: Command) -> io::Result<()> {
     let output = spawn_blocking(move || command.output()).await??;
     output.status.success().then_some(()).ok_or_else(|| io::Error::other(String::from_utf8_lossy(&output.stderr)))
 }

@@ -42,6 +42,7 @@ mod result_row;
 mod slow_transport;
 #[cfg(feature = "sqlite")]
 pub mod sqlite;
+pub mod switch;
 mod target_system;
 pub mod waiters_and_timers;
 mod write_counter;

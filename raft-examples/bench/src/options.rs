@@ -183,6 +183,7 @@ Examples:
   raft-bench entities                                    # entities beside plain groups; see raft-bench entities --help
   raft-bench http                                        # raft-kv beside a handler that does nothing; see raft-bench http --help
   raft-bench state                                       # snapshots and backups of a large state; see raft-bench state --help
+  raft-bench switch                                      # the pause of a release; see raft-bench switch --help
   raft-bench storage --batch 256 --data-dir .            # the log alone, on the disk of this directory
   raft-bench --clients 256 --rate 70%                    # latencies at 70 % of the peak, none of them hidden
   raft-bench --nodes 1,3,5,7,9 --json > rows.jsonl && raft-bench plot rows.jsonl --x nodes

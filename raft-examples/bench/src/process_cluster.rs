@@ -108,6 +108,11 @@ impl ProcessCluster {
         Ok(self.nodes.spawn(id, command)?)
     }
 
+    /// Sets the program of all later starts.
+    pub(super) fn set_program(&mut self, program: PathBuf) {
+        self.program = program;
+    }
+
     /// Starts one more node, and returns the command that asks node `through` to add it.
     pub(super) async fn start_new_node(&mut self, through: u64) -> Result<Command, BenchError> {
         let id = self.nodes.choose_addresses(1)?;
@@ -161,6 +166,10 @@ impl ProcessCluster {
         let timeout = std::mem::replace(&mut options.timeout, ANSWER_TIMEOUT);
         let kv = client.options(options).connect().await.map_err(io::Error::other)?.with_timeout(timeout);
         Ok(KvClient { kv, keys: KeySequence::default() })
+    }
+
+    pub(super) fn http_address(&self, id: u64) -> &str {
+        &self.nodes.addresses[&id].http
     }
 
     pub(super) fn http_addresses(&self) -> impl Iterator<Item = &str> {

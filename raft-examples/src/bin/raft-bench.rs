@@ -8,6 +8,7 @@ use raft_actor_bench::entities::{self, EntitiesBench};
 use raft_actor_bench::large_state::{self, StateBench};
 use raft_actor_bench::options::RaftBench;
 use raft_actor_bench::run_with_group_threads;
+use raft_actor_bench::switch::{self, SwitchBench};
 use raft_actor_bench::waiters_and_timers::{self, ActorsBench};
 use raft_examples::output::log_to_stderr;
 use tokio::task::LocalSet;
@@ -37,6 +38,7 @@ async fn run_command() -> Result<(), Box<dyn std::error::Error>> {
             Err("this build has no SQLite; build one: cargo build --release -p raft-examples --features sqlite".into())
         }
         Some("state") => large_state::run(StateBench::parse_from(rest())).await,
+        Some("switch") => switch::run(SwitchBench::parse_from(rest())).await,
         _ => {
             let CommandLine { bench, group_threads } = CommandLine::parse();
             Ok(run_with_group_threads(bench, group_threads.into()).await?)
@@ -45,6 +47,9 @@ async fn run_command() -> Result<(), Box<dyn std::error::Error>> {
 }
 
 fn main() -> ExitCode {
+    if switch::is_node() {
+        return switch::run_node();
+    }
     // `raft-bench entities --only supervision` starts its hosts with this command.
     if std::env::args_os().nth(1).is_some_and(|command| command == "node") {
         entities::run_bank_host()

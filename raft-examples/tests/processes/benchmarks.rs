@@ -37,6 +37,13 @@ fn state_benchmark_times_each_step() {
 }
 
 #[test]
+fn switch_benchmark_times_the_pause_and_compares_the_throughput() {
+    let rows = rows_of("switch --state-mb 1 --clients 2 --entries 20 --repeat 1");
+    assert!(rows[0]["pause_seconds"].is_f64() && rows[0]["new_member_seconds"].is_f64(), "{rows:?}");
+    assert!(rows.len() == 2 && rows[1]["ratio"].is_f64(), "{rows:?}");
+}
+
+#[test]
 fn entities_benchmark_compares_and_moves_shards() {
     let rows = rows_of(
         "entities --entities 500 --shards 4 --clients 4 --seconds 1 --repeat 1 --timeout-ms 120000 --followers 50 \
