@@ -4,26 +4,7 @@ use raft_actor::handle::{NotCompared, StateCheck};
 
 use super::errors::Failure;
 use super::node_client::NodeClient;
-use super::reports::{Builds, Status};
-use super::tables::format_ids;
-
-/// Returns the lines of `raftctl status`, each with its name.
-pub(super) fn status_rows(builds: &Builds) -> Vec<(&'static str, String)> {
-    let duty = if builds.is_standby { ", a standby: it passes all requests on to the leader" } else { "" };
-    let mut rows = vec![
-        ("build", format!("{}{duty}", builds.own)),
-        ("in charge", builds.in_charge.clone().unwrap_or_else(|| "no build yet".to_owned())),
-    ];
-    let members = builds.members.iter().map(|(id, build)| format!("node {id}: {build}"));
-    rows.extend(format_ids(members).map(|members| ("builds", members)));
-    rows.extend(builds.is_held.then(|| ("switch held", "yes, until no node has --hold-switch".to_owned())));
-    rows.extend(builds.waits_for.clone().map(|reason| ("switch waits", reason)));
-    let not_ready = builds.not_ready.clone().filter(|reason| builds.waits_for.as_ref() != Some(reason));
-    rows.extend(not_ready.map(|reason| ("not ready", reason)));
-    let Builds { snapshot_ms, stop_timeout_ms, .. } = builds;
-    rows.push(("stop", format!("a snapshot takes about {snapshot_ms} of the {stop_timeout_ms} ms that it may take")));
-    rows
-}
+use super::reports::Status;
 
 fn is_standby(status: &Status) -> bool {
     status.builds.as_ref().is_some_and(|builds| builds.is_standby)

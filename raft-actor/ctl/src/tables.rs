@@ -6,7 +6,7 @@ use comfy_table::{CellAlignment, Table, presets};
 use raft_actor::handle::JoiningNode;
 
 use super::members::Member;
-use super::reports::{CannotApply, PeerStatus, Slowness, Status};
+use super::reports::{Builds, CannotApply, PeerStatus, Slowness, Status};
 
 /// Formats a status with one line for each field, followed by the leader's view of the other members.
 pub(super) fn format_status(status: &Status) -> String {
@@ -33,7 +33,7 @@ pub(super) fn format_status(status: &Status) -> String {
     let last = status.last_log_index;
     row("log", if first > last { "empty".into() } else { format!("{first} to {last}") });
     row("snapshot", status.snapshot_index.to_string());
-    for (name, value) in status.builds.iter().flat_map(super::builds::status_rows) {
+    for (name, value) in status.builds.iter().flat_map(build_rows) {
         row(name, value);
     }
     if status.damaged {
@@ -162,6 +162,24 @@ pub(super) fn format_joining(newcomers: &[JoiningNode], url: &str) -> String {
         format!("\nnode {id} waits to be added{warning}: raftctl --node {url} add {id}={address}")
     };
     newcomers.iter().map(line).collect()
+}
+
+/// Returns the lines about the builds, each with its name.
+fn build_rows(builds: &Builds) -> Vec<(&'static str, String)> {
+    let duty = if builds.is_standby { ", a standby: it passes all requests on to the leader" } else { "" };
+    let mut rows = vec![
+        ("build", format!("{}{duty}", builds.own)),
+        ("in charge", builds.in_charge.clone().unwrap_or_else(|| "no build yet".to_owned())),
+    ];
+    let members = builds.members.iter().map(|(id, build)| format!("node {id}: {build}"));
+    rows.extend(format_ids(members).map(|members| ("builds", members)));
+    rows.extend(builds.is_held.then(|| ("switch held", "yes, until no node has --hold-switch".to_owned())));
+    rows.extend(builds.waits_for.clone().map(|reason| ("switch waits", reason)));
+    let not_ready = builds.not_ready.clone().filter(|reason| builds.waits_for.as_ref() != Some(reason));
+    rows.extend(not_ready.map(|reason| ("not ready", reason)));
+    let Builds { snapshot_ms, stop_timeout_ms, .. } = builds;
+    rows.push(("stop", format!("a snapshot takes about {snapshot_ms} of the {stop_timeout_ms} ms that it may take")));
+    rows
 }
 
 /// Formats numbers as `1, 2, 3`. Returns `None` for an empty list.

@@ -235,7 +235,7 @@ impl PendingRequests {
                 continue;
             }
             let Some(frame) = self.encode_request(&request, now) else {
-                self.give_up(request, ForwardError::SessionExpired, now);
+                self.give_up(request, ForwardError::SessionExpired, None, now);
                 continue;
             };
             bytes += frame.len();
@@ -413,7 +413,7 @@ impl PendingRequests {
                 match request.attempts.on_error(ForwardError::Unknown) {
                     // The wait for the next connection is the pause.
                     Next::Pause | Next::FindLeader(_) => self.enqueue(request),
-                    _ => self.give_up(request, ForwardError::Unknown, now),
+                    _ => self.give_up(request, ForwardError::Unknown, None, now),
                 }
             }
         }

@@ -16,7 +16,7 @@ const HAND_OVER: &str = "hand-over";
 pub(super) fn options() -> [Arg; 4] {
     let switch = |name, help: &'static str| Arg::new(name).long(name).action(ArgAction::SetTrue).help(help);
     let help = "How long writes may pause while the state moves to this node's build";
-    let pause = super::option(SWITCH_PAUSE_MAX, "TIME", help).default_value("4s");
+    let pause = Arg::new(SWITCH_PAUSE_MAX).long(SWITCH_PAUSE_MAX).value_name("TIME").help(help).default_value("4s");
     [
         switch(HOLD_SWITCH, "Keep the cluster with the build in charge, for example while this node is a canary"),
         pause.value_parser(|text: &str| parse_time_within(text, "1ms", "1h")),
