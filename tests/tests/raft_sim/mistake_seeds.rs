@@ -100,6 +100,18 @@ fn copy_of_a_disputed_state_overwrites_no_keeper() {
     [9_800_148, 9_810_265].into_iter().for_each(|seed| drop(report(seed, false)));
 }
 
+/// In this run, two members that have each computed one state are in a dispute with the third.
+#[test]
+fn two_disputed_members_confirm_each_other() {
+    report(9_820_617, false);
+}
+
+/// In this run, a member that has missed a dispute takes a snapshot from one side.
+#[test]
+fn copy_leaves_a_dispute_to_the_operator() {
+    report(9_820_332, false);
+}
+
 /// In this run, the only keeper is replaced, all others agree, and one of them is rolled back.
 #[test]
 fn rollback_keeps_the_state_on_which_all_have_agreed() {

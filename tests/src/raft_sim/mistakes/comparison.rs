@@ -134,7 +134,7 @@ impl Operator<'_> {
         let counts = self.plan.mistake == Mistake::Flaw || majority.iter().any(leads);
         let mut majority = if counts { majority } else { Vec::new() };
         let mut outvoted = if self.plan.is_strict && !majority.is_empty() { others } else { Vec::new() };
-        if self.leaves_choice_to_operator(till, &majority, &outvoted)? {
+        if self.leaves_choice_to_operator(till, states, &majority, &outvoted)? {
             majority.retain(|node| !self.is_refuted(*node, till));
             outvoted.retain(|node| self.is_out(*node, till));
         }
@@ -183,15 +183,21 @@ impl Operator<'_> {
     /// report the same standings, whether or not the minority is a keeper. A keeper must not be outvoted, so this check cannot demand that
     /// the minority stops. Nor need a member return that a keeper has refuted, only because its snapshot has reached the others before that.
     ///
+    /// With one build, the same holds only if a member of the majority may have copied its state. A copy of a flawed state and its source
+    /// are two of three, and report the same standings as a copy of the right state and its source. So neither pair may stop the third.
+    ///
     /// The difference must still be noticed, and a confirmed majority must still stop the minority, which the mutation
     /// `mistakes_majority_stops_no_member` tests. The tests of `Origin` show that a check does confirm a state.
     fn leaves_choice_to_operator(
         &mut self,
         till: u64,
+        states: &States,
         majority: &[NodeId],
         minority: &[NodeId],
     ) -> Result<bool, Violation> {
-        if self.plan.mistake != Mistake::Rule {
+        let has_copy = majority.iter().any(|node| observe(|seen| seen.may_have_copied(*node, &states[node])));
+        let may_be_in_doubt = self.plan.mistake == Mistake::Rule || (self.plan.mistake == Mistake::Flaw && has_copy);
+        if !may_be_in_doubt {
             return Ok(false);
         }
         let is_decided = |operator: &Self| {

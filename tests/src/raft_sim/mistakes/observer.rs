@@ -218,6 +218,13 @@ impl Observer {
         self.is_repairing = false;
     }
 
+    /// Returns whether a repair has begun since the members were last equal, or this member has a result that it has never computed.
+    pub(super) fn may_have_copied(&mut self, node: NodeId, bookings: &[Booking]) -> bool {
+        let computed = &self.server(node).computed;
+        let is_computed = |booking: &Booking| computed.get(&booking.id).is_some_and(|its| its.contains(&booking.cents));
+        !bookings.iter().all(is_computed) || self.is_repairing
+    }
+
     pub(super) fn on_applied(&mut self, bookings: &[Booking], is_constructed: bool) {
         let Some(&Booking { id, cents, .. }) = bookings.last() else { return };
         let node = self.running.get();
