@@ -15,7 +15,6 @@ use raft_actor::{GroupId, RaftAdmin, Status};
 use serde_json::json;
 use tokio::time::{sleep, timeout};
 
-use super::switch::is_standby;
 use crate::node_slot::NodeSlot;
 use crate::status_output::StatusPrinter;
 
@@ -95,6 +94,10 @@ fn lacks_digests(check: &StateCheck, members: &[RaftAdmin]) -> bool {
         reason == Some(&NotCompared::NoDigest) && !is_halted(status) && !awaits_state(status)
     };
     members.iter().any(|member| has_failed(&member.status()))
+}
+
+pub(super) fn is_standby(status: &Status) -> bool {
+    status.builds.as_ref().is_some_and(|builds| builds.is_standby)
 }
 
 /// Returns the members of all groups on the nodes that run.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use raft_actor::Status;
 use tokio::time::{Instant, sleep};
 
-use super::one_state::members_of;
+use super::one_state::{is_standby, members_of};
 use crate::node_slot::NodeSlot;
 
 /// Time between two looks at the nodes.
@@ -34,10 +34,6 @@ pub(super) async fn wait(slots: &[Arc<NodeSlot>]) {
         }
         sleep(LOOK_EVERY).await;
     }
-}
-
-pub(super) fn is_standby(status: &Status) -> bool {
-    status.builds.as_ref().is_some_and(|builds| builds.is_standby)
 }
 
 /// Returns what the switch waits for, if this member is a standby.
