@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Body, Forward, ForwardError, ForwardKind, ForwardReply, Standing};
 use crate::encoding::{decode_record, encode_to_bytes};
+use crate::executable::Executable;
 use crate::registry::Registry;
 
 /// The id of the reply that carries a message.
@@ -94,6 +95,9 @@ pub(crate) enum Carried {
     Standing {
         serves: bool,
         standing: Standing,
+        /// The earlier build of the sender, if it has refused its own replay too.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        needs: Option<Executable>,
     },
     /// What the sender knows of the builds, and its commit index. With `wants_answer`, the receiver sends its own report.
     Builds {
@@ -337,7 +341,7 @@ mod tests {
             (Carried::CommitNotice(term, index), b"\x81\xacCommitNotice\x92\x03\x09"),
             (Carried::Stopping, b"\xa8Stopping"),
             (Carried::AsksStanding, b"\xacAsksStanding"),
-            (Carried::Standing { serves: true, standing: Standing::default() },
+            (Carried::Standing { serves: true, standing: Standing::default(), needs: None },
                 b"\x81\xa8Standing\x82\xa6serves\xc3\xa8standing\x82\xa5trust\xa9Confirmed\xachas_answered\xc2"),
             (Carried::HasWaiters, b"\xaaHasWaiters"),
             (Carried::Speed(SpeedReport { disk: time, ..SpeedReport::default() }),

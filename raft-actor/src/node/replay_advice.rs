@@ -12,7 +12,7 @@ use super::MemberSetup;
 use super::context::{Order, PartContext};
 use super::parts::{Part, RoleChange};
 use crate::envelope::{Carried, Standing};
-use crate::executable::PeerExecutables;
+use crate::executable::{Executable, PeerExecutables};
 use crate::handle::CannotApplyCause;
 use crate::state_machine::guard::{RecentDigests, RefusedReplay, WayOn};
 
@@ -30,7 +30,8 @@ pub(crate) struct ReplayAdvice {
     executables: Arc<PeerExecutables>,
 }
 
-/// Returns the way on, given the answer of the member `peer`. `is_earlier_build`: whether it runs the build that the replay needs.
+/// Returns the way on, given the answer of the member `peer`. `is_earlier_build`: whether it runs or needs the build that
+/// the replay needs. All writes that it has answered are then those of that build.
 fn choose(peer: NodeId, is_earlier_build: bool, serves: bool, standing: Standing) -> WayOn {
     if is_earlier_build {
         WayOn::EarlierBuild
@@ -53,11 +54,20 @@ impl ReplayAdvice {
     /// Tells a member that has refused its replay whether this one serves. `is_replaying`: whether that is still open.
     pub(super) fn answer(&self, cx: &PartContext<'_>, asker: NodeId, is_replaying: bool) {
         if let Some(own) = self.own.as_ref().filter(|_| !is_replaying) {
-            cx.send(asker, Carried::Standing { serves: cx.condition.cannot_apply.is_none(), standing: own.standing() });
+            let serves = cx.condition.cannot_apply.is_none();
+            let needs = self.refused.as_ref().filter(|_| self.is_needed(cx)).map(|refused| refused.earlier);
+            cx.send(asker, Carried::Standing { serves, standing: own.standing(), needs });
         }
     }
 
-    pub(super) fn on_answer(&mut self, cx: &mut PartContext<'_>, from: NodeId, serves: bool, standing: Standing) {
+    pub(super) fn on_answer(
+        &mut self,
+        cx: &mut PartContext<'_>,
+        from: NodeId,
+        serves: bool,
+        standing: Standing,
+        needs: Option<Executable>,
+    ) {
         let Some(refused) = self.refused.as_ref().filter(|_| self.is_needed(cx)) else { return };
         if cx.raft.leader() == Some(from) {
             self.quick_questions_left = 0;
@@ -67,7 +77,8 @@ impl ReplayAdvice {
             return;
         }
         let executable = self.executables.other_than_own(from);
-        let way_on = choose(from, executable == Some(refused.earlier), serves, standing);
+        let is_earlier_build = [executable, needs].contains(&Some(refused.earlier));
+        let way_on = choose(from, is_earlier_build, serves, standing);
         if std::mem::replace(&mut self.way_on, way_on) != way_on {
             cx.order(Order::Advise(Box::new(refused.with_advice(way_on))));
         }

@@ -164,6 +164,10 @@ async fn loss_and_changed_replay_are_accepted_separately() {
 
     let only_loss = start::<MovedWithFee>(data.builder().accept_replay(&loss)).await;
     let mut both = String::new();
+    // The advice must last, although the earlier leader has answered writes.
+    for raft in only_loss.running() {
+        refusal(raft, CannotApplyCause::ReplayDiffers).await;
+    }
     for raft in only_loss.running() {
         let entry = refusal(raft, CannotApplyCause::ReplayDiffers).await;
         assert_eq!(entry.remedy(), Some(Remedy::AcceptReplay), "{}", entry.reason);

@@ -142,7 +142,7 @@ fn time_of_the_trial_does_not_matter_if_no_voter_serves() {
 #[test]
 fn stopping_leader_begins_no_pause() {
     let leader = Report { is_stopping: true, ..serving(OLD) };
-    assert_waits(plan(&[leader, standby(NEW, 5), standby(NEW, 5)]), "fetch the last state of build 0000000a");
+    assert_waits(plan(&[leader, standby(NEW, 5), standby(NEW, 5)]), "node 1 has yet to store the last state");
 }
 
 #[test]
@@ -224,7 +224,8 @@ fn replay_waits_for_every_newer_state() {
     let handing_over = |has_stored_all| Report { duty: Duty::HandsOver { has_stored_all }, ..serving(OLD) };
     let plan_with = |third| plan(&[accepting_replay(5), accepting_replay(5), third]);
     assert_waits(plan_with(standby(NEW, 7)), fetching);
-    assert_waits(plan_with(serving(OLD)), "node 3 has yet to store the last state");
+    assert_waits(plan_with(serving(OLD)), fetching);
+    assert_waits(plan_with(Report { is_stopping: true, ..serving(OLD) }), "node 3 has yet to store the last state");
     assert_waits(plan_with(handing_over(false)), "If it hangs, kill it");
     assert!(matches!(plan_with(handing_over(true)), Plan::Append(Switch { replayed_by: Some(_), .. })));
 

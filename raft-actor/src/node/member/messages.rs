@@ -222,7 +222,9 @@ impl Member {
                 let is_replaying = is_unproven || self.proposals.has_unapplied_noop();
                 self.parts.replay_advice().answer(cx, from, is_replaying && !cx.condition.is_halted());
             }
-            Carried::Standing { serves, standing } => self.parts.replay_advice().on_answer(cx, from, serves, standing),
+            Carried::Standing { serves, standing, needs } => {
+                self.parts.replay_advice().on_answer(cx, from, serves, standing, needs)
+            }
             Carried::Builds { report, commit, wants_answer } => {
                 self.parts.builds().on_report(cx, from, *report, commit, wants_answer)
             }
