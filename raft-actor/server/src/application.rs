@@ -29,6 +29,8 @@ pub(crate) struct Application {
     pub(crate) own_options: Vec<String>,
     pub(crate) roles: Option<Arc<Roles>>,
     pub(crate) retry_headers: RetryHeaders,
+    /// Whether the node checks `Origin` and `Host` on the application's routes. It always does on those for operators.
+    pub(crate) checks_origins: bool,
     /// Whether the node lets allowed origins use the application's routes.
     pub(crate) has_default_cors: bool,
     /// Whether the middleware of scopes has asked for the preflights, which have no token.

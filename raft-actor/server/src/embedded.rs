@@ -123,7 +123,10 @@ impl<S> EmbeddedNode<S> {
     /// Returns an `App` with the routes for operators. Use it in place of `App::new()`.
     ///
     /// The handlers that you add can take the node's `RaftHandle<S>` or `Entities<T>` as an argument, and are protected like
-    /// [those of a server](Server::routes). Opening a WebSocket counts as a change. Middleware of the `App` runs before these checks.
+    /// [those of a server](Server::routes). Opening a WebSocket counts as a change.
+    ///
+    /// Middleware of the `App` runs before these checks, and also for the routes for operators. So middleware that calls the actor belongs
+    /// on a scope, where it can take the handle as an argument. On the `App`, it would fail the probes and `raftctl` while there is no leader.
     pub fn app(
         &self,
     ) -> App<

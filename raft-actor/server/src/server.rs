@@ -43,6 +43,7 @@ pub struct Server<S, O = ()> {
     is_http_multi_threaded: bool,
     roles: Option<Arc<Roles>>,
     retry_headers: RetryHeaders,
+    checks_origins: bool,
     has_default_cors: bool,
     passes_preflights: bool,
     runs_one_build: bool,
@@ -99,6 +100,7 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
             is_http_multi_threaded: false,
             roles,
             retry_headers: RetryHeaders::Unknown { warning: Once::new() },
+            checks_origins: true,
             has_default_cors: true,
             passes_preflights: false,
             runs_one_build: false,
@@ -130,7 +132,8 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     /// [`multi_threaded_http`](Self::multi_threaded_http) or `--host-threads` asks for more threads.
     ///
     /// The paths `/`, `/raft/..` and `/health/..` are taken.
-    /// `web::Json` takes a body of any content type, so that `curl -d` works.
+    /// `web::Json` takes a body of any content type, so that `curl -d` works, unless the program runs
+    /// [without the check of origins](Self::without_origin_check).
     ///
     /// With `--tokens`, `GET` and `HEAD` need the role `read`, and all other methods `write`; see [`roles`](Self::roles).
     pub fn routes(mut self, routes: impl Fn(&mut ServiceConfig) -> &mut ServiceConfig + Send + Sync + 'static) -> Self {
@@ -173,6 +176,19 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     pub fn without_default_cors(mut self) -> Self {
         self.has_default_cors = false;
         self
+    }
+
+    /// Leaves it to the application which web pages may use its routes, as for a public API or a subdomain for each customer.
+    ///
+    /// On these routes, the node then accepts changes and WebSockets from every origin, and under every name in `Host`. It
+    /// [adds no CORS headers](Self::without_default_cors), and a route that needs no token gets its preflights like any request.
+    /// `web::Json` requires the content type of JSON, as is the default of actix-web.
+    ///
+    /// So the application has to prevent cross-site request forgery, wherever a cookie, a client certificate or a private network admits
+    /// a browser. Its routes still need the tokens of their [roles](Self::roles), and the routes for operators keep all their checks.
+    pub fn without_origin_check(mut self) -> Self {
+        self.checks_origins = false;
+        self.without_default_cors()
     }
 
     /// Lets actix-cors on a scope decide its preflights, also with `--tokens` or in an embedded node. Otherwise the node answers those.
@@ -370,6 +386,7 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
             own_options: own_names(O::augment_args),
             roles,
             retry_headers,
+            checks_origins: self.checks_origins,
             has_default_cors: self.has_default_cors,
             passes_preflights: self.passes_preflights,
             embedded_at: None,

@@ -155,6 +155,10 @@ pub(super) fn has_tokens(request: &ServiceRequest) -> bool {
     request.app_data::<Option<Arc<ReloadableAccessList>>>().is_some_and(Option::is_some)
 }
 
+pub(super) fn needs_token(request: &ServiceRequest) -> bool {
+    has_tokens(request) && role_of(request.request()).is_some()
+}
+
 pub(super) fn is_preflight(request: &ServiceRequest) -> bool {
     request.method() == Method::OPTIONS && request.headers().contains_key(ACCESS_CONTROL_REQUEST_METHOD)
 }

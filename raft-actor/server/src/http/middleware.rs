@@ -35,7 +35,10 @@ pub(crate) async fn check_request(
     let refusal = connection_limit::overload_response(&request)
         .or_else(|| check_headers(&request).err().map(|invalid| invalid.error_response()));
     let cors_headers = cors::DefaultHeaders::of(&request);
-    if refusal.is_none() && access::is_preflight(&request) && operator_path(request.request()).is_none() {
+    let is_preflight = access::is_preflight(&request) && operator_path(request.request()).is_none();
+    // Anybody can send `OPTIONS` to a route that needs no token, so its preflight reaches no handler that was out of reach.
+    let is_routed_preflight = is_preflight && !is_origin_checked(&request) && !access::needs_token(&request);
+    if refusal.is_none() && is_preflight && !is_routed_preflight {
         // The box keeps the future of all other requests small.
         let answer = Box::pin(cors::answer_preflight(request, next)).await;
         let cors_headers = cors_headers.for_preflight();
@@ -44,7 +47,7 @@ pub(crate) async fn check_request(
         return Ok(answer.map_into_right_body());
     }
     let refusal = refusal
-        .or_else(|| access::denial_response(&request))
+        .or_else(|| if is_routed_preflight { None } else { access::denial_response(&request) })
         .or_else(|| check_application(&request).err().map(|invalid| invalid.error_response()))
         .or_else(|| chaos::add_current_node(&mut request));
     let mut answer = match refusal {
@@ -84,9 +87,18 @@ pub(crate) async fn check_request(
     Ok(answer)
 }
 
+/// Returns whether the node decides which pages may send this request. An application can take that over only for its own routes.
+fn is_origin_checked(request: &ServiceRequest) -> bool {
+    request.app_data::<Arc<Application>>().is_none_or(|application| application.checks_origins)
+        || operator_path(request.request()).is_some()
+}
+
 /// Refuses a change that a page of another site asks for. The application's routes also take those of `--allow-origin`, and
 /// judge preconditions by themselves.
 fn check_headers(request: &ServiceRequest) -> Result<(), InvalidRequest> {
+    if !is_origin_checked(request) {
+        return Ok(());
+    }
     let http = request.request();
     let is_for_operators = operator_path(request.request()).is_some();
     host_names::check_if_open(http)?;

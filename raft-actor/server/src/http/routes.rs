@@ -36,7 +36,7 @@ pub(crate) fn add_all(config: &mut web::ServiceConfig, application: &Application
     }
     config.service(scope.default_service(web::to(no_such_route)));
     if application.embedded_at.is_none() {
-        config.app_data(json_config()).default_service(web::to(no_such_route));
+        config.app_data(json_config(application)).default_service(web::to(no_such_route));
     }
     application.routes.iter().for_each(|add| add(config));
 }
@@ -92,18 +92,20 @@ fn add_operator_routes(config: &mut web::ServiceConfig, service: &'static dyn Se
     config.service(web::resource("/").route(page()).default_service(web::to(|| wrong_method("GET, HEAD"))));
 }
 
-/// Lets `web::Json` take any content type, and answer errors as all other routes do. The content type need not keep the forms of
-/// other sites out, because the middleware does.
-fn json_config() -> web::JsonConfig {
-    web::JsonConfig::default().content_type_required(false).error_handler(|error, _| match error {
-        JsonPayloadError::Overflow { limit } | JsonPayloadError::OverflowKnownLength { limit, .. } => {
-            InvalidRequest::TooLarge { bytes_max: limit }.into()
-        }
-        JsonPayloadError::Deserialize(error) => {
-            InvalidRequest::BadJson { detail: JsonError::from(error).to_string() }.into()
-        }
-        other => InvalidRequest::BadJson { detail: other.to_string() }.into(),
-    })
+/// Lets `web::Json` answer errors as all other routes do. It takes any content type while the check of origins keeps the forms of other
+/// sites out.
+fn json_config(application: &Application) -> web::JsonConfig {
+    web::JsonConfig::default().content_type_required(!application.checks_origins).error_handler(
+        |error, _| match error {
+            JsonPayloadError::Overflow { limit } | JsonPayloadError::OverflowKnownLength { limit, .. } => {
+                InvalidRequest::TooLarge { bytes_max: limit }.into()
+            }
+            JsonPayloadError::Deserialize(error) => {
+                InvalidRequest::BadJson { detail: JsonError::from(error).to_string() }.into()
+            }
+            other => InvalidRequest::BadJson { detail: other.to_string() }.into(),
+        },
+    )
 }
 
 /// Answers a request whose path exists only with other methods.
