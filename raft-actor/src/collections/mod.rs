@@ -1,4 +1,4 @@
-//! Values for the state of a state machine that let it act: [`Timers`], an [`Outbox`] and a [`Feed`].
+//! Values for the state of a state machine that let it act: [`Timers`], an [`Outbox`] and a [`Feed`]. A [`StateMap`] lets it grow.
 //!
 //! They are plain data in the state. So they are the same on all members, and snapshots, backups and the simulator cover
 //! them like any other field. Each operation takes O(log n), and a clone shares all but a few small items with the original.
@@ -7,6 +7,7 @@ mod feed;
 mod outbox;
 mod search;
 mod small;
+pub mod state_map;
 mod timers;
 
 #[cfg(test)]
@@ -17,4 +18,5 @@ pub use feed::{Compacted, Feed, FeedEvent, FeedPage};
 pub use outbox::{AskOutbox, Delivery, Outbox, OutboxFull, OutboxStatus, OutboxStep, Retry, RetryTime};
 pub(crate) use outbox::{FinishedAttempt, RetryDelays};
 pub use search::CollectionsWithin;
+pub use state_map::StateMap;
 pub use timers::Timers;

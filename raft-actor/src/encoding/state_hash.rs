@@ -18,7 +18,7 @@ use super::fingerprint::mix_hash;
 use super::{DEPTH_MAX, on_large_stack};
 
 /// Number of items of a list or a map after which the hasher asks whether its result is still needed.
-const ASK_EVERY: u64 = 4096;
+const ASK_EVERY: u64 = 256;
 
 /// Binary data with a [nested value](crate::extension::nest) has these bytes, the value's [`hash_command`] (u64), and the encoded value.
 pub(crate) const NESTED: &[u8] = b"\xc1value";
@@ -82,6 +82,8 @@ fn is_hash_table(type_name: &str) -> bool {
 /// Returns the hash of the default of a standard type. The value alone would not do, because 0 and `false` differ in an untagged enum.
 fn hash_of_default(type_name: &str) -> Option<u64> {
     let path = type_name.trim_start_matches('&').split('<').next()?;
+    // A command keeps its hash when one of these maps replaces the other.
+    let path = if path == "raft_actor::collections::state_map::StateMap" { "alloc::BTreeMap" } else { path };
     let (module, name) = path.rsplit_once("::").unwrap_or(("core", path));
     if !matches!(module.split("::").next()?, "core" | "alloc" | "std") {
         return None;

@@ -4,6 +4,7 @@ mod changed_builds;
 mod divergence;
 mod false_alarms;
 mod halted_members;
+mod large_states;
 mod long_logs;
 mod mixed_builds;
 mod moved_fields;
@@ -14,6 +15,7 @@ mod renamed_fields;
 mod rooms;
 mod sieve;
 mod support;
+mod switched_maps;
 mod unstable_digests;
 #[path = "../clusters/warnings.rs"]
 mod warnings;

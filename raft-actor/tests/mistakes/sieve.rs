@@ -162,5 +162,5 @@ fn slow_clone_is_reported_once() {
     let warnings = Warnings::default();
     let _subscribed = tracing::subscriber::set_default(warnings.clone());
     with_hall(async |raft, _| assert!(has_failed(&raft.book(1_000).await)));
-    assert_eq!(warnings.0.lock().unwrap().iter().filter(|line| line.contains("imbl::OrdMap")).count(), 1);
+    assert_eq!(warnings.0.lock().unwrap().iter().filter(|line| line.contains("StateMap")).count(), 1);
 }

@@ -3,9 +3,8 @@
 use std::io;
 use std::path::Path;
 
+use raft_actor::StateMachine;
 use raft_transport::client::ClientBuilder;
-
-use super::kv_protocol::Kv;
 
 /// The name of the client.
 #[cfg(feature = "tls")]
@@ -46,7 +45,7 @@ pub(super) fn create(dir: &Path, cluster: &str, nodes: u64) -> io::Result<()> {
 
 /// Configures the client to use TLS with its certificate from `dir`.
 #[cfg(feature = "tls")]
-pub(super) fn configure_client(dir: &Path, client: ClientBuilder<Kv>) -> io::Result<ClientBuilder<Kv>> {
+pub(super) fn configure_client<S: StateMachine>(dir: &Path, client: ClientBuilder<S>) -> io::Result<ClientBuilder<S>> {
     let file = |end: &str| dir.join(format!("client-{CLIENT}.{end}"));
     let tls = raft_transport::tls::Tls::from_files(dir.join("ca.pem"), file("pem"), file("key"));
     Ok(client.tls(tls.map_err(io::Error::other)?))
@@ -58,6 +57,6 @@ pub(super) fn create(_: &Path, _: &str, _: u64) -> io::Result<()> {
 }
 
 #[cfg(not(feature = "tls"))]
-pub(super) fn configure_client(_: &Path, client: ClientBuilder<Kv>) -> io::Result<ClientBuilder<Kv>> {
+pub(super) fn configure_client<S: StateMachine>(_: &Path, client: ClientBuilder<S>) -> io::Result<ClientBuilder<S>> {
     Ok(client)
 }

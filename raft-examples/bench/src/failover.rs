@@ -14,11 +14,11 @@ use super::target_system::Target;
 use super::write_counter::Payload;
 
 /// A short election timeout and heartbeat interval, as for a local network.
-const FAST_TIMING: Timing = Timing { election_timeout_ms: 100, heartbeat_ms: 10 };
+pub(super) const FAST_TIMING: Timing = Timing { election_timeout_ms: 100, heartbeat_ms: 10 };
 
 /// The time between two failures. A client that loses several connections in a short time waits longer and longer
 /// before it connects again. After this time it has forgotten the last loss.
-const SETTLE_TIME: Duration = Duration::from_secs(1);
+pub(super) const SETTLE_TIME: Duration = Duration::from_secs(1);
 
 /// How long to wait until a write is accepted. After that, the measurement fails.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);

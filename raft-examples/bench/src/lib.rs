@@ -32,6 +32,7 @@ mod kv_protocol;
 pub mod large_state;
 mod load;
 mod log_throughput;
+pub mod maps;
 pub mod options;
 mod plot;
 mod process_cluster;

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, io};
 
+use raft_actor::StateMachine;
 use raft_transport::RemoteClient;
 use raft_transport::client::ClientOptions;
 use tempfile::TempDir;
@@ -157,6 +158,11 @@ impl ProcessCluster {
 
     /// Returns a client of the whole cluster.
     pub(super) async fn client(&self) -> Result<KvClient, BenchError> {
+        Ok(KvClient { kv: self.connect().await?, keys: KeySequence::default() })
+    }
+
+    /// Returns a client of the whole cluster, for any state machine.
+    pub(super) async fn connect<S: StateMachine>(&self) -> Result<RemoteClient<S>, BenchError> {
         let addresses = self.nodes.addresses.values().map(|node| node.raft.clone());
         let mut client = RemoteClient::builder(CLUSTER, addresses);
         if let Some(dir) = &self.certificates {
@@ -164,8 +170,7 @@ impl ProcessCluster {
         }
         let mut options = ClientOptions::default();
         let timeout = std::mem::replace(&mut options.timeout, ANSWER_TIMEOUT);
-        let kv = client.options(options).connect().await.map_err(io::Error::other)?.with_timeout(timeout);
-        Ok(KvClient { kv, keys: KeySequence::default() })
+        Ok(client.options(options).connect().await.map_err(io::Error::other)?.with_timeout(timeout))
     }
 
     pub(super) fn http_address(&self, id: u64) -> &str {

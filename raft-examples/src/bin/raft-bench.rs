@@ -6,6 +6,7 @@ use clap::Parser;
 use raft_actor_bench::bare_http::{self, HttpBench};
 use raft_actor_bench::entities::{self, EntitiesBench};
 use raft_actor_bench::large_state::{self, StateBench};
+use raft_actor_bench::maps::{self, MapsBench};
 use raft_actor_bench::options::RaftBench;
 use raft_actor_bench::run_with_group_threads;
 use raft_actor_bench::switch::{self, SwitchBench};
@@ -31,6 +32,7 @@ async fn run_command() -> Result<(), Box<dyn std::error::Error>> {
         Some("actors") => waiters_and_timers::run(ActorsBench::parse_from(rest())).await,
         Some("entities") => entities::run(EntitiesBench::parse_from(rest())).await,
         Some("http") => bare_http::run(HttpBench::parse_from(rest())).await,
+        Some("maps") => maps::run(MapsBench::parse_from(rest())).await,
         #[cfg(feature = "sqlite")]
         Some("sqlite") => raft_actor_bench::sqlite::run(Parser::parse_from(rest())).await,
         #[cfg(not(feature = "sqlite"))]
@@ -49,6 +51,9 @@ async fn run_command() -> Result<(), Box<dyn std::error::Error>> {
 fn main() -> ExitCode {
     if switch::is_node() {
         return switch::run_node();
+    }
+    if maps::is_node() {
+        return maps::run_node();
     }
     // `raft-bench entities --only supervision` starts its hosts with this command.
     if std::env::args_os().nth(1).is_some_and(|command| command == "node") {

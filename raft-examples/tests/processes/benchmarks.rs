@@ -37,6 +37,15 @@ fn state_benchmark_times_each_step() {
 }
 
 #[test]
+fn maps_benchmark_times_both_maps() {
+    let rows = rows_of("maps --entries 100 --writes 5 --repeat 1");
+    assert_eq!(Vec::from_iter(rows.iter().map(|row| &row["map"])), ["StateMap", "BTreeMap"]);
+    for time in ["write_ms", "panic_ms", "failover_ms"] {
+        assert!(rows.iter().all(|row| row[time].is_f64()), "{rows:?}");
+    }
+}
+
+#[test]
 fn switch_benchmark_times_the_pause_and_compares_the_throughput() {
     let rows = rows_of("switch --state-mb 1 --clients 2 --entries 20 --repeat 1");
     assert!(rows[0]["pause_seconds"].is_f64() && rows[0]["new_member_seconds"].is_f64(), "{rows:?}");

@@ -96,13 +96,13 @@ impl StateMachineActor {
         let saves_here = parts.saves_here;
         let budget = Arc::clone(&parts.budget);
         let takes_only_messages = parts.halts_at_panic || parts.panic_output != PanicOutput::Hook;
-        let rehearser = Rehearser::new(parts.failing_handlers.clone());
         let panic_log = PanicLog {
             output: parts.panic_output,
             budget: Arc::clone(&budget),
             may_start_threads: !saves_here,
             exists: parts.exists.clone(),
         };
+        let rehearser = Rehearser::new(parts.failing_handlers.clone(), panic_log.clone());
         let mut owned = Box::new(MachineRunner::new(machine, views, parts));
         owned.publish_state();
         Self {

@@ -25,7 +25,7 @@ type LoadNew<S> = fn(&mut dyn Read) -> io::Result<S>;
 /// it is saved and read back. Heartbeats and elections do not wait for this, nor for `save` and `check_saved`, which
 /// run on a thread of their own.
 ///
-/// If the pause is too long, keep the state in a persistent map (as `raft-kv` does, with the crate `imbl`). Its clone
+/// If the pause is too long, keep the state in a [`StateMap`](crate::collections::StateMap). Its clone
 /// shares all data and takes no time, with the same automatic implementation. Or implement the trait yourself: a
 /// machine [on disk](crate::OnDisk) freezes a read transaction, and loads within the transaction that its next commit
 /// ends.

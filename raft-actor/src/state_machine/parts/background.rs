@@ -24,6 +24,8 @@ pub(crate) struct HostBudget {
     pub(crate) checks: Arc<Semaphore>,
     /// Limits the states of a stop that are frozen. Their fsyncs take longest, so several at a time are faster.
     pub(crate) stops: Arc<Semaphore>,
+    /// Limits the forks that other threads are freeing.
+    pub(crate) disposals: Arc<Semaphore>,
     /// When the next automatic check may begin, in microseconds.
     next_check_us: AtomicU64,
     /// The time through which the budget for apply notes is spent, in microseconds.
@@ -91,9 +93,18 @@ impl HostBudget {
 
 impl Default for HostBudget {
     fn default() -> Self {
-        let [snapshots, checks, stops] = [2, 1, 8].map(|permits| Arc::new(Semaphore::new(permits)));
+        let [snapshots, checks, stops, disposals] = [2, 1, 8, 1].map(|permits| Arc::new(Semaphore::new(permits)));
         let [next_check_us, notes_spent_us, watch_spent_us] = Default::default();
-        Self { snapshots, checks, stops, next_check_us, notes_spent_us, watch_spent_us, panic_places: Mutex::default() }
+        Self {
+            snapshots,
+            checks,
+            stops,
+            disposals,
+            next_check_us,
+            notes_spent_us,
+            watch_spent_us,
+            panic_places: Mutex::default(),
+        }
     }
 }
 

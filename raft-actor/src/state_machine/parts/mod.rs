@@ -8,6 +8,7 @@
 //! | `supervision` | lets a panic fail only its own call |
 //! | `apply_limit`, `apply_note` | record how far the log was applied, for a recovery |
 //! | `saving`, `streaming` | write and load snapshots |
+//! | `slow_clones` | warns when a clone of the state makes the calls wait |
 //! | `replies` | answers the callers of a batch |
 //! | `queries`, `views`, `read_threads`, `waiters` | answer reads |
 //! | `alarm`, `backlog` | ask the state for its next deadline, and for its waiting jobs |
@@ -25,6 +26,7 @@ pub(crate) mod replies;
 pub(crate) mod requests;
 pub(crate) mod saving;
 pub(crate) mod sessions;
+pub(crate) mod slow_clones;
 pub(crate) mod streaming;
 pub(crate) mod supervision;
 pub(crate) mod views;

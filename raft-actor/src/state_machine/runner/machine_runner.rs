@@ -23,6 +23,7 @@ use crate::state_machine::parts::disk_commits::DiskCommits;
 use crate::state_machine::parts::guard::GuardLink;
 use crate::state_machine::parts::read_threads::ReadThreads;
 use crate::state_machine::parts::sessions::CachedSessions;
+use crate::state_machine::parts::slow_clones::SlowClones;
 use crate::state_machine::parts::supervision::Supervision;
 use crate::state_machine::parts::views::{ViewPublisher, Views};
 use crate::state_machine::parts::waiters::Waiters;
@@ -100,6 +101,7 @@ impl<S: StateMachine> MachineRunner<S> {
                 snapshots,
                 exists,
                 rollbacks: Rollbacks::default(),
+                slow_clones: Box::new(SlowClones::new(std::any::type_name::<S>(), clock.clone())),
             },
             service,
             duty: setup.duty,

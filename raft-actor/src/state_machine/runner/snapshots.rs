@@ -53,7 +53,7 @@ impl<S: StateMachine> MachineRunner<S> {
         if self.is_unproven() {
             return Err(IS_UNPROVEN);
         }
-        let frozen = saving::freeze(&self.state.machine)?;
+        let frozen = self.state.copy_with(saving::freeze)?;
         let snapshots = in_memory.unwrap_or_else(|| self.state.snapshots.clone());
         let meta = self.state.covered.clone();
         let sessions = self.state.sessions.shared().frozen();

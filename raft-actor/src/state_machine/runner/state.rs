@@ -22,6 +22,7 @@ use crate::state_machine::parts::disk_commits::DiskCommits;
 use crate::state_machine::parts::guard::{AnyState, Guarded, WriteState};
 use crate::state_machine::parts::saving;
 use crate::state_machine::parts::sessions::{CachedSessions, Sessions};
+use crate::state_machine::parts::slow_clones::SlowClones;
 
 /// The replicated state of one member. The guard sees only this part of the runner.
 pub(super) struct MachineState<S: StateMachine> {
@@ -35,6 +36,7 @@ pub(super) struct MachineState<S: StateMachine> {
     /// A group that stops waits until this and all its clones are dropped.
     pub(super) exists: Arc<watch::Sender<()>>,
     pub(super) rollbacks: Rollbacks,
+    pub(super) slow_clones: Box<SlowClones>,
 }
 
 /// What a database has reported of the commands that it has rolled back.
@@ -57,6 +59,16 @@ impl Rollbacks {
 }
 
 impl<S: StateMachine> MachineState<S> {
+    /// Returns whether the library copies this state with `Clone`, because it has no handwritten `Snapshot`.
+    pub(super) fn is_cloned() -> bool {
+        S::loader_of_new_state().is_some()
+    }
+
+    /// Copies the state with this function, and warns of a slow clone.
+    pub(super) fn copy_with<T>(&self, copy: fn(&S) -> T) -> T {
+        if Self::is_cloned() { self.slow_clones.time(|| copy(&self.machine)) } else { copy(&self.machine) }
+    }
+
     pub(super) fn applied(&self) -> LogIndex {
         self.covered.position.index
     }
@@ -130,7 +142,7 @@ impl<S: StateMachine> Guarded for MachineState<S> {
     }
 
     fn digest(&self) -> (Digest, Box<dyn Send>) {
-        (Digest::of_machine(&self.machine), Box::new(Arc::clone(&self.exists)))
+        (self.copy_with(Digest::of_machine), Box::new(Arc::clone(&self.exists)))
     }
 
     fn commit(&mut self) -> Result<(), MachineError> {

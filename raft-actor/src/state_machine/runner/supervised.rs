@@ -7,6 +7,7 @@ use raft_actor_core::{Entries, LogIndex, LogPosition};
 use super::entry_error::EntryError;
 use super::machine_runner::MachineRunner;
 use super::setup::LoadedMachineProgress;
+use super::state::MachineState;
 use crate::callers::{Failure, Refusal};
 use crate::state_machine::api::digest::Digest;
 use crate::state_machine::api::machine::StateMachine;
@@ -14,6 +15,7 @@ use crate::state_machine::formats::entry::{Command, DecodedEntry, Deduplication,
 use crate::state_machine::parts::apply_note::HandlerNotes;
 use crate::state_machine::parts::replies::{BatchReplies, CommandOutcome};
 use crate::state_machine::parts::sessions::DuplicateCheck;
+use crate::state_machine::parts::slow_clones::SlowClones;
 use crate::state_machine::parts::supervision::{Fork, Handlers, Original, Supervision};
 use crate::state_machine::parts::views::Views;
 
@@ -86,6 +88,14 @@ impl<S: StateMachine> Original for MachineRunner<S> {
         Digest::of_machine(&self.state.machine)
     }
 
+    fn is_initial(&self) -> bool {
+        !self.state.sessions.has_time_begun()
+    }
+
+    fn slow_clones(&self) -> &SlowClones {
+        &self.state.slow_clones
+    }
+
     fn note_rehearsal(&mut self) -> Option<HandlerNotes> {
         self.notes.as_mut()?.begin_rehearsal(self.clock.now(), &self.state.snapshots)
     }
@@ -114,6 +124,10 @@ impl<S: StateMachine> Fork for MachineRunner<S> {
 
     fn type_name(&self) -> &'static str {
         std::any::type_name::<S>()
+    }
+
+    fn into_clone(self: Box<Self>) -> Option<Box<dyn Send>> {
+        MachineState::<S>::is_cloned().then(|| Box::new(self.state.machine) as Box<dyn Send>)
     }
 }
 

@@ -4,17 +4,23 @@ use std::ops::{Deref, DerefMut};
 
 use raft_actor_core::{Entries, LogIndex, LogPosition};
 
+use super::disposal::dispose;
 use super::handlers::{FailedWork, Handlers};
+use super::panic_log::PanicLog;
 use super::silence::silently;
 use super::watch::HandlerWatch;
 use crate::state_machine::api::digest::Digest;
 use crate::state_machine::parts::apply_note::HandlerNotes;
+use crate::state_machine::parts::slow_clones::SlowClones;
 
 /// The state machine whose state the callers see.
 pub(crate) trait Original {
     /// Returns a copy, unless the state cannot be copied or applies no more entries.
     fn fork(&self) -> Option<Box<dyn Fork>>;
     fn digest(&self) -> Digest;
+    /// Returns whether the log time has yet to begin, as before the group's first command.
+    fn is_initial(&self) -> bool;
+    fn slow_clones(&self) -> &SlowClones;
     /// Returns the notes for a rehearsal, if it gets any.
     fn note_rehearsal(&mut self) -> Option<HandlerNotes>;
 }
@@ -29,6 +35,8 @@ pub(crate) trait Fork {
     fn move_to(&mut self, index: LogIndex);
     fn handlers(&mut self) -> &mut Handlers;
     fn type_name(&self) -> &'static str;
+    /// Returns the state if it is a plain clone. Drops one that a handwritten `Snapshot::fork` has made, which may rely on its thread.
+    fn into_clone(self: Box<Self>) -> Option<Box<dyn Send>>;
 }
 
 /// How one attempt to apply commands to a fork has ended.
@@ -44,11 +52,14 @@ pub(super) enum Attempt {
 }
 
 /// A fork whose `Drop` cannot end the thread, although it runs the user's code on a state that may be half changed.
-pub(super) struct OwnedFork(Option<Box<dyn Fork>>);
+pub(super) struct OwnedFork {
+    fork: Option<Box<dyn Fork>>,
+    panic_log: PanicLog,
+}
 
 impl OwnedFork {
-    pub(super) fn new(fork: Box<dyn Fork>) -> Self {
-        Self(Some(fork))
+    pub(super) fn new(fork: Box<dyn Fork>, panic_log: PanicLog) -> Self {
+        Self { fork: Some(fork), panic_log }
     }
 
     /// Applies those entries of the log that the fork lacks. Returns whether its state is still exact.
@@ -95,18 +106,22 @@ impl Deref for OwnedFork {
     type Target = dyn Fork;
 
     fn deref(&self) -> &Self::Target {
-        self.0.as_deref().expect("only the drop takes it")
+        self.fork.as_deref().expect("only the drop takes it")
     }
 }
 
 impl DerefMut for OwnedFork {
     fn deref_mut(&mut self) -> &mut Self::Target {
-        self.0.as_deref_mut().expect("only the drop takes it")
+        self.fork.as_deref_mut().expect("only the drop takes it")
     }
 }
 
 impl Drop for OwnedFork {
     fn drop(&mut self) {
-        _ = silently(|| drop(self.0.take()));
+        _ = silently(|| {
+            if let Some(state) = self.fork.take().and_then(Fork::into_clone) {
+                dispose(state, self.panic_log.clone());
+            }
+        });
     }
 }

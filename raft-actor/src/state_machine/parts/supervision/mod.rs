@@ -15,6 +15,7 @@
 //! **Progress.** By log matching (§5.3), an entry is applied after exactly the entries after which it was rehearsed. So a deterministic
 //! handler of the leader's build cannot panic there.
 
+mod disposal;
 mod fork;
 mod handlers;
 mod marking;

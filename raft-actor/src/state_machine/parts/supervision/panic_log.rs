@@ -36,6 +36,7 @@ pub(crate) enum PanicOutput {
 }
 
 /// Logs the panics of one member.
+#[derive(Clone)]
 pub(crate) struct PanicLog {
     pub(crate) output: PanicOutput,
     /// Knows the places that have had their backtrace.

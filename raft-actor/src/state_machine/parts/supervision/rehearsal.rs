@@ -10,6 +10,7 @@ use raft_actor_core::{Entries, LogIndex, Term, Time};
 use super::fork::{Attempt, Fork, Original, OwnedFork};
 use super::handlers::{FailedWork, HandlerId};
 use super::marking::{Marking, Purpose, Rehearse, Rehearsed};
+use super::panic_log::PanicLog;
 use super::sieve::Sieve;
 use super::silence::{CaughtPanic, silently};
 use super::watch::HandlerWatch;
@@ -22,13 +23,13 @@ use crate::state_machine::parts::background::HostBudget;
 const RENEW_AFTER: u32 = 1_000;
 /// How long after a panic the fork undoes further ones.
 const UNDOES_FOR: Duration = Duration::from_secs(1);
-/// How long a clone may take before a warning is logged.
-const SLOW_FORK: Duration = Duration::from_millis(10);
-/// How long the same trouble with clones is not logged again.
+/// How long a clone that panics is not logged again.
 const REPORTED_FOR: Duration = Duration::from_secs(3_600);
 /// The rehearsals of the entries before this one are checked for changes of the real state, for at most this long in all.
 const WATCHED_BEFORE: LogIndex = LogIndex::new(1_000);
 const WATCH_TIME_MAX: Duration = Duration::from_millis(100);
+/// The digest before a rehearsal is given up after this time, and none follows. Otherwise a new leader would hash all of a large state twice.
+const WATCH_DIGEST_TIME_MAX: Duration = Duration::from_millis(20);
 
 struct CurrentFork {
     machine: OwnedFork,
@@ -61,21 +62,28 @@ enum NextStep {
 }
 
 /// Keeps the fork of a leader.
-#[derive(Default)]
 pub(crate) struct Rehearser {
     failing: Option<Arc<str>>,
+    panic_log: PanicLog,
     fork: Option<CurrentFork>,
     sieve: Sieve,
     watch_time: Duration,
     undoes_until: Time,
     reports_failed_fork_at: Time,
-    reports_slow_fork_at: Time,
 }
 
 impl Rehearser {
     /// `failing`: the ids of the handlers that the operator lets fail.
-    pub(crate) fn new(failing: Option<Arc<str>>) -> Self {
-        Self { failing, ..Self::default() }
+    pub(crate) fn new(failing: Option<Arc<str>>, panic_log: PanicLog) -> Self {
+        Self {
+            failing,
+            panic_log,
+            fork: None,
+            sieve: Sieve::default(),
+            watch_time: Duration::ZERO,
+            undoes_until: Time::ZERO,
+            reports_failed_fork_at: Time::ZERO,
+        }
     }
 
     /// Gives the fork the entries that run no handler and so were not rehearsed. An entry of another term ends the leadership.
@@ -96,19 +104,11 @@ impl Rehearser {
 
     fn new_fork(&mut self, real: &dyn Original, term: Term, clock: &Clock) -> Option<CurrentFork> {
         let began = clock.now();
-        let machine = silently(|| real.fork()).map_err(|panic| self.report_failed_fork(panic, began)).ok()??;
+        let forked = real.slow_clones().time(|| silently(|| real.fork()));
+        let machine = forked.map_err(|panic| self.report_failed_fork(panic, began)).ok()??;
         let took = clock.now().since(began);
-        if took >= SLOW_FORK && self.reports_slow_fork_at <= began {
-            self.reports_slow_fork_at = began.after(REPORTED_FOR);
-            tracing::warn!(
-                state = machine.type_name(),
-                ?took,
-                "a clone of the state is slow, and all calls wait for one after each election and each panic. Keep large collections in \
-                 a type whose clones share their data, such as imbl::OrdMap; see docs/guide/STATE_MACHINES.md#what-a-snapshot-costs"
-            );
-        }
         let renew_at = began.after((took * RENEW_AFTER).max(Duration::from_secs(1)));
-        Some(CurrentFork { machine: OwnedFork::new(machine), term, rehearsals: 0, renew_at })
+        Some(CurrentFork { machine: OwnedFork::new(machine, self.panic_log.clone()), term, rehearsals: 0, renew_at })
     }
 
     fn report_failed_fork(&mut self, (text, place): CaughtPanic, now: Time) {
@@ -129,10 +129,12 @@ impl Rehearser {
     ) -> Result<Rehearsed, MachineError> {
         let is_new = request.first.index < WATCHED_BEFORE && self.watch_time < WATCH_TIME_MAX;
         let is_watched = is_new && budget.may_watch(clock.now());
-        let before = is_watched.then(|| self.watch(real, budget, clock)).flatten();
+        // The first command of a group is worth any wait, because a large first state would never be watched otherwise.
+        let time_max = if real.is_initial() { Duration::MAX } else { WATCH_DIGEST_TIME_MAX };
+        let before = is_watched.then(|| self.watch(real, time_max, budget, clock)).flatten();
         let rehearsed = self.run(real, request, clock);
-        let has_changed =
-            before.is_some_and(|before| self.watch(real, budget, clock).is_some_and(|after| after != before));
+        let has_changed = before
+            .is_some_and(|before| self.watch(real, Duration::MAX, budget, clock).is_some_and(|after| after != before));
         if has_changed {
             let source = io::Error::other(
                 "a clone of the state shares data with it, as behind an Arc<Mutex<_>>, so each command would change that twice. Let the \
@@ -228,12 +230,12 @@ impl Rehearser {
         }
     }
 
-    /// Returns the digest of the real state, and pays for it.
-    fn watch(&mut self, real: &dyn Original, budget: &HostBudget, clock: &Clock) -> Option<u64> {
+    /// Returns the digest of the real state, unless it takes longer than `time_max`, and pays for it.
+    fn watch(&mut self, real: &dyn Original, time_max: Duration, budget: &HostBudget, clock: &Clock) -> Option<u64> {
         let began = clock.now();
-        let hash = real.digest().compute(&|| true).ok();
+        let hash = real.digest().compute(&|| clock.now().since(began) < time_max).ok();
         let took = clock.now().since(began);
-        self.watch_time += took;
+        self.watch_time += if hash.is_none() && took >= time_max { WATCH_TIME_MAX } else { took };
         budget.pay_for_watch(began, took);
         hash.map(|hash| hash.whole)
     }
