@@ -5,8 +5,9 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use clap::Parser;
-use raft_actor::WriteError;
+
 use raft_transport::RemoteClient;
+use raft_transport::client::RemoteError;
 
 use super::MapsBench;
 use super::node::{Book, MapKind, Seats};
@@ -87,7 +88,7 @@ pub(super) async fn measure(bench: &MapsBench, kind: MapKind, entries: u32) -> R
 
 async fn cause_panic(client: &RemoteClient<Seats>) -> Result<(), String> {
     match client.write(Book { seats: 0..1, panics: true }).await {
-        Err(WriteError::Panicked { .. }) => Ok(()),
+        Err(RemoteError::Panicked { .. }) => Ok(()),
         outcome => Err(format!("a call that has to panic has ended with {outcome:?}")),
     }
 }
