@@ -26,7 +26,7 @@ pub struct MapsBench {
     #[arg(long, default_value = "10000,3000000", value_delimiter = ',', value_name = "N,N,..", value_parser = clap::value_parser!(u32).range(1..=100_000_000))]
     pub entries: Vec<u32>,
     /// Number of writes that are timed for each row
-    #[arg(long, default_value_t = 1000, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    #[arg(long, default_value_t = 3000, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub writes: u32,
     /// Number of panics and of failovers for each row; the row shows their medians
     #[arg(long, default_value_t = 5, value_name = "RUNS", value_parser = clap::value_parser!(u32).range(1..=1000))]
