@@ -37,6 +37,7 @@ pub(crate) mod survey;
 #[cfg(test)]
 mod tests;
 mod tokens;
+pub(crate) mod unused;
 pub(crate) mod walk;
 pub(crate) mod writer;
 
@@ -45,7 +46,7 @@ pub(crate) use field_hashes::{Comparison, SizeInBuild, StateHash};
 use fingerprint::Fingerprint;
 use head::is_nested_less_than;
 pub(crate) use head::value_length;
-pub(crate) use json::{to_json, variant_of};
+pub(crate) use json::{path_of_variant, to_json, variant_of};
 use large_stack::on_large_stack;
 use reader::Reader;
 pub(crate) use state_hash::{NESTED, hash_command, hash_in_order, hash_state, hash_value, split_nested};

@@ -181,6 +181,7 @@ pub mod manual;
 mod member_recipient;
 pub mod messages;
 mod metrics;
+pub mod nested;
 mod node;
 pub mod observer;
 pub mod prelude;
@@ -261,6 +262,10 @@ struct StateMachinesDoctests;
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/guide/ACTORS.md")]
 struct ActorsDoctests;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/guide/SEVERAL_ACTORS.md")]
+struct SeveralActorsDoctests;
 
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/guide/COMPATIBILITY.md")]

@@ -154,7 +154,7 @@ pub trait HandlesQuery<Q: Message>: StateMachine {
 #[macro_export]
 macro_rules! replicated_actor {
     ($state:ty {
-        $(@checked($checked:ty, $declaration:expr))?
+        $(@checked($checked:ty, $declaration:expr) @since { $($versions:tt)* } @actors { $($actors:tt)* })?
         $(commands { $($command:ident: $command_type:ty),* $(,)? })?
         $(queries { $($query:ident: $query_type:ty),* $(,)? })?
         $(timers { $($(#[since($since:expr)])? $timers:ident $(: $key:ty)?),* $(,)? })?
@@ -171,6 +171,8 @@ macro_rules! replicated_actor {
             [$($($outbox: $item,)*)?]
             [$($($feed: [$($feed_since)?],)*)?]
             [$($($freeing)*)?]
+            [$($($versions)*)?]
+            [$($($actors)*)?]
             $($($method)*)?
         }
     };
@@ -182,6 +184,8 @@ macro_rules! replicated_actor {
         [$($outbox:ident: $item:ty,)*]
         [$($feed:ident: [$($feed_since:expr)?],)*]
         [$($freeing:ident)*]
+        [$($versioned:ident: $version:expr),*]
+        [$(($actor:ident: $actor_type:ty, $field:ty, $variant:ident, $stored:literal, { $($impls:tt)* }))*]
         $($method:tt)*
     ) => {
         #[allow(missing_docs, non_camel_case_types, private_interfaces, unreachable_code, unreachable_patterns, unreachable_pub)]
@@ -189,6 +193,7 @@ macro_rules! replicated_actor {
         const _: () = {
             use ::core::option::Option::{self, None, Some};
             use $crate::messages::support as __support;
+            use $crate::nested::support as __nested;
 
             #[derive(__support::serde::Serialize, __support::serde::Deserialize)]
             #[serde(crate = "__support::serde")]
@@ -198,6 +203,7 @@ macro_rules! replicated_actor {
                 #[serde(rename = "$timers")]
                 __Timers(::std::vec::Vec<__TimerField>),
                 $($command($command_type),)*
+                $(#[serde(rename = $stored)] $variant(__nested::Command<$actor_type>),)*
             }
             #[derive(Clone, Copy, __support::serde::Serialize, __support::serde::Deserialize)]
             #[serde(crate = "__support::serde")]
@@ -210,17 +216,23 @@ macro_rules! replicated_actor {
                 #[serde(rename = "$alarm")]
                 __Alarm,
                 $($command(<$command_type as __support::Message>::Result),)*
+                $(#[serde(rename = $stored)] $variant(__nested::Response<$actor_type>),)*
             }
             #[derive(__support::serde::Serialize, __support::serde::Deserialize)]
             #[serde(crate = "__support::serde")]
             pub enum __Query {
                 $($query($query_type),)*
+                $(#[serde(rename = $stored)] $variant(__nested::Query<$actor_type>),)*
             }
             #[derive(__support::serde::Serialize, __support::serde::Deserialize)]
             #[serde(crate = "__support::serde")]
             pub enum __Answer {
                 $($query(<$query_type as __support::Message>::Result),)*
+                $(#[serde(rename = $stored)] $variant(__nested::Answer<$actor_type>),)*
             }
+
+            const __HAS_ACTORS: bool = !<[&str]>::is_empty(&[$($stored),*]);
+            $($($impls)*)*
 
             /// Returns the fields with timers that fire in this version of commands, in the order of the list.
             fn __listed_timers(version: u32) -> impl ::core::iter::Iterator<Item = (&'static str, __TimerField)> {
@@ -267,13 +279,22 @@ macro_rules! replicated_actor {
                 const HOOKS: $crate::extension::Hooks<Self> = {
                     let mut __hooks = $crate::extension::Hooks::<Self>::DEFAULT;
                     $(__hooks.declaration = $declaration;)?
+                    if __HAS_ACTORS || !<[u32]>::is_empty(&[$($version),*]) {
+                        __hooks.needed_version = Some(|command| match command {
+                            $(__Command::$versioned(_) => $version,)*
+                            $(__Command::$variant(command) => __nested::needed_version::<$field>(command),)*
+                            _ => 0,
+                        });
+                    }
                     __hooks.report_backlog = |state, ctx, __backlog| {
                         $(state.$outbox.report(::core::stringify!($outbox), ctx, __backlog);)*
+                        $(__nested::report_backlog::<$field>(&state.$actor, ctx, __backlog);)*
                     };
                     __hooks.erase_history = |state, ctx, through| {
                         $(if __support::has_begun(ctx.version(), &[$($feed_since)?]) {
                             state.$feed.forget_through(through);
                         })*
+                        $(__nested::erase_history::<$field>(&mut state.$actor, ctx, through);)*
                     };
                     __hooks
                 };
@@ -291,7 +312,13 @@ macro_rules! replicated_actor {
                             __ring(self, &fields, ctx)
                         }
                         __Command::__Timers(fields) => __ring(self, &fields, ctx),
+                        $(__Command::$variant(command) => {
+                            __Response::$variant(__nested::apply::<$field>(&mut self.$actor, ctx, command))
+                        })*
                     };
+                    if __nested::has_told(ctx) {
+                        __nested::apply_told(self, ctx, &[$(__nested::receiver::<$field>()),*]);
+                    }
                     ctx.stamp(response)
                 }
 
@@ -304,6 +331,9 @@ macro_rules! replicated_actor {
                         $(__Query::$query(query) => {
                             __Answer::$query($crate::messages::Answer::<$query_type>::answer(self, query, ctx))
                         })*
+                        $(__Query::$variant(query) => {
+                            __Answer::$variant(<$actor_type as $crate::StateMachine>::query_at(&self.$actor, ctx, query))
+                        })*
                     }
                 }
 
@@ -313,20 +343,29 @@ macro_rules! replicated_actor {
                         timers,
                         $(self.$outbox.next_deadline(),)*
                         $(self.$feed.next_deadline().filter(|_| __support::has_begun(ctx.version(), &[$($feed_since)?])),)*
-                    ])?;
-                    let has_timers = |field| __next_deadline(self, field).is_some();
-                    let fields = __support::fields_to_name(__listed_timers(ctx.version()), has_timers, ctx);
-                    Some((deadline, fields.map_or(__Command::__Alarm, __Command::__Timers)))
+                    ]);
+                    let alarm = deadline.map(|deadline| {
+                        let has_timers = |field| __next_deadline(self, field).is_some();
+                        let fields = __support::fields_to_name(__listed_timers(ctx.version()), has_timers, ctx);
+                        (deadline, fields.map_or(__Command::__Alarm, __Command::__Timers))
+                    });
+                    $(let alarm = __nested::earlier_alarm::<$field>(alarm, &self.$actor, ctx);)*
+                    alarm
                 }
 
                 fn alarms_due(&self, time: ::core::time::Duration) -> usize {
                     let state $(: &$checked)? = self;
-                    0 $(+ state.$timers.count_due(time))*
+                    // An alarm fires the timers of one actor.
+                    match if __HAS_ACTORS { __nested::latest_alarm(self) } else { None } {
+                        $(Some(__Command::$variant(_)) => <$actor_type as $crate::StateMachine>::alarms_due(&self.$actor, time),)*
+                        _ => 0 $(+ state.$timers.count_due(time))*,
+                    }
                 }
 
                 fn is_taken_on_low_disk(command: &__Command) -> bool {
                     match command {
                         __Command::__Alarm | __Command::__Timers(_) $(| __Command::$outbox(_))* $(| __Command::$freeing(_))* => true,
+                        $(__Command::$variant(command) => <$actor_type as $crate::StateMachine>::is_taken_on_low_disk(command),)*
                         _ => <Self as $crate::StateMachine>::frees_space(command),
                     }
                 }
@@ -337,10 +376,12 @@ macro_rules! replicated_actor {
 
                 fn erase_history(&mut self, through: $crate::LogIndex) {
                     $(self.$feed.forget_through(through);)*
+                    $(<$actor_type as $crate::StateMachine>::erase_history(&mut self.$actor, through);)*
                 }
 
                 fn needs_revision() -> bool {
                     !<[&str]>::is_empty(&[$(::core::stringify!($timers),)* $(::core::stringify!($outbox),)*])
+                        $(|| <$actor_type as $crate::StateMachine>::needs_revision())*
                 }
 
                 $($method)*

@@ -7,11 +7,13 @@ use quote::{format_ident, quote, quote_spanned};
 use syn::Type;
 use syn::ext::IdentExt;
 use syn::parse::ParseStream;
+use syn::spanned::Spanned;
 
 use crate::checks::Checks;
-use crate::handler::{Handler, Methods, is_job_result};
+use crate::handler::{Handler, Methods, is_job_result, is_method_of_clients};
 use crate::message::{Message, declare_module};
-use crate::state::{Collection, State};
+use crate::nested::NestedActor;
+use crate::state::{Collection, State, single_use_macro_name};
 use crate::syntax::{Mistakes, at, conditions, in_own_scope, text_of};
 
 /// Takes the options of `#[replicated]` in parentheses, the struct, and its `impl`.
@@ -19,11 +21,12 @@ pub(crate) fn expand(input: ParseStream<'_>) -> syn::Result<TokenStream> {
     let options;
     syn::parenthesized!(options in input);
     // Both attributes have reported their own mistakes.
-    let state = State::read(options.parse()?, input.parse()?, &mut Mistakes::default());
+    let mut state = State::read(options.parse()?, input.parse()?, &mut Mistakes::default());
     let name = &state.item.ident;
     let Methods { mut handlers, of_state_machine } = Methods::read(&mut input.parse()?, name, &mut Mistakes::default());
-    let mistakes = separate_stored_names(&state, &mut handlers);
+    let mut mistakes = separate_stored_names(&state, &mut handlers);
     let messages: Vec<_> = handlers.iter().map(|handler| Message::of(name, &state.module, handler)).collect();
+    separate_actor_names(&mut state.actors, &messages, &mut mistakes);
     let mut checks = Checks::new(name, Some(quote!(#name::__FIELDS_CHECKED)));
     let (types, impls): (Vec<_>, TokenStream) = messages.iter().map(|message| message.implement(&mut checks)).unzip();
     for timers in state.collections.iter().filter(|collection| collection.kind == "Timers") {
@@ -31,16 +34,54 @@ pub(crate) fn expand(input: ParseStream<'_>) -> syn::Result<TokenStream> {
     }
     let lists = lists(&state, &handlers, &types, &checks);
     let declaration = declaration(&state, &checks);
+    let declared = describe_for_roots(&state, !of_state_machine.is_empty());
+    let versions =
+        handlers.iter().filter_map(|handler| handler.since.as_ref()).map(|since| state.assert_reaches(since));
     let version = state.version.iter();
     let methods = quote!(#(fn version(&self) -> u32 { #version })* #(#of_state_machine)*);
-    let module = declare_module(name, &state.item.vis, &state.module, &messages);
+    let module = declare_module(name, &state.item.vis, &state.module, &messages, &state.actors);
     let (client_trait, client_impl) = client_methods(&state, &messages, &types);
     let checked = checks.checked(name);
     let machine = quote_spanned!(at(name)=> raft_actor::replicated_actor!(#name { @checked(#checked, #declaration) #lists methods { #methods } }););
     let scope = in_own_scope(quote! {
-        #checks #impls #client_impl #machine
+        #checks #impls #client_impl #declared #(#versions)* #machine
     });
-    Ok(quote!(#mistakes #module #client_trait #scope))
+    let once = single_use_macro_name(name);
+    let used_up = quote!(#[allow(unused_macros)] macro_rules! #once { ($($methods:tt)*) => {}; });
+    Ok(quote!(#mistakes #module #client_trait #scope #used_up))
+}
+
+/// Reports each field with `#[actor]` whose method or wrapper has a name that is taken, and leaves that name to its owner.
+fn separate_actor_names(actors: &mut [NestedActor], messages: &[Message<'_>], mistakes: &mut Mistakes) {
+    for NestedActor { field, wrapper, has_method, .. } in actors {
+        *has_method = !is_method_of_clients(field) && messages.iter().all(|message| message.handler.method != *field);
+        if !*has_method {
+            mistakes.add(&*field, format!("clients have a method `{field}` already. Give this field another name"));
+        } else if messages.iter().any(|message| message.existing().is_none() && message.name == *wrapper) {
+            mistakes
+                .add(&*field, format!("a handler has the message `{wrapper}` already. Give this field another name"));
+            *wrapper = format_ident!("__{}", wrapper);
+        }
+    }
+}
+
+/// Returns what a root has to know of this actor if it has it in a field.
+fn describe_for_roots(state: &State, has_own_methods: bool) -> TokenStream {
+    let name = &state.item.ident;
+    let version = state.constant_version();
+    let outboxes = state.collections.iter().filter(|collection| collection.kind == "Outbox");
+    let outboxes = outboxes.map(|outbox| outbox.field.unraw().to_string());
+    let has_actors = !state.actors.is_empty();
+    let is_supervised = state.is_supervised;
+    quote! {
+        impl raft_actor::nested::support::Declared for #name {
+            const VERSION: u32 = #version;
+            const OUTBOXES: &'static [&'static str] = &[#(#outboxes),*];
+            const HAS_ACTORS: bool = #has_actors;
+            const IS_SUPERVISED: bool = #is_supervised;
+            const HAS_OWN_METHODS: bool = #has_own_methods;
+        }
+    }
 }
 
 /// Reports each handler whose stored name is taken, and gives it another one.
@@ -79,7 +120,13 @@ fn lists(state: &State, handlers: &[Handler], types: &[Type], checks: &Checks) -
         quote!(#field: #item)
     });
     let freeing = handlers.iter().filter(|handler| handler.frees_space).map(|handler| &handler.stored_name);
+    let versioned = handlers
+        .iter()
+        .filter_map(|Handler { stored_name, since, .. }| since.as_ref().map(|since| quote!(#stored_name: #since)));
+    let actors = state.actors.iter().map(|actor| actor.list(&state.item.ident, &state.module, checks));
     quote! {
+        @since { #(#versioned),* }
+        @actors { #(#actors)* }
         commands { #(#commands),* }
         queries { #(#queries),* }
         timers { #(#timers),* }
@@ -96,13 +143,25 @@ fn declaration(state: &State, checks: &Checks) -> TokenStream {
         let ty = checks.checked(&field.ty);
         let search = if state.is_deserialized(field) { quote!(collection_within) } else { quote!(collection_named_by) };
         let conditions = conditions(field);
-        quote!(#conditions (#name, raft_actor::attributes::support::#search::<#ty>()))
+        let start = field.ty.span().unwrap();
+        let place = format!("{}:{}", start.file(), start.line());
+        quote!(#conditions (#name, #place, raft_actor::attributes::support::#search::<#ty>()))
     });
-    quote!(|| raft_actor::attributes::support::declare(::core::any::type_name::<Self>(), #is_supervised, &[#(#searches),*]))
+    let actors = state.actors.iter().map(|actor| checks.checked(&actor.ty));
+    quote! {
+        || raft_actor::attributes::support::join_declarations(
+            raft_actor::attributes::support::declare(::core::any::type_name::<Self>(), #is_supervised, &[#(#searches),*]),
+            &[#(<#actors as raft_actor::StateMachine>::HOOKS.declaration),*],
+        )
+    }
 }
 
 /// Returns the trait with a method for each handler, and its impl for all clients.
-fn client_methods(State { item, .. }: &State, messages: &[Message<'_>], types: &[Type]) -> (TokenStream, TokenStream) {
+fn client_methods(
+    State { item, module, actors, .. }: &State,
+    messages: &[Message<'_>],
+    types: &[Type],
+) -> (TokenStream, TokenStream) {
     let state = &item.ident;
     let visibility = &item.vis;
     let name = format_ident!("{}Methods", state, span = at(state));
@@ -122,8 +181,9 @@ fn client_methods(State { item, .. }: &State, messages: &[Message<'_>], types: &
         let literal = message.literal();
         (quote!(#(#docs)* #signature;), quote!(#signature { <Self as #client>::#send::<#ty>(self, #literal) }))
     };
+    let of_actors = actors.iter().filter(|actor| actor.has_method).map(|actor| actor.client_method(module));
     let (declared, implemented): (TokenStream, TokenStream) =
-        messages.iter().zip(types).filter(is_for_callers).map(method).unzip();
+        messages.iter().zip(types).filter(is_for_callers).map(method).chain(of_actors).unzip();
     let doc = format!("The handlers of `{state}`, as methods of each of its clients.");
     (
         quote! {

@@ -4,11 +4,11 @@ use proc_macro2::{Span, TokenStream};
 use quote::{format_ident, quote};
 use syn::ext::IdentExt;
 use syn::{
-    Attribute, FnArg, Ident, ImplItem, ImplItemFn, ItemImpl, Pat, PatType, ReturnType, Type, parse_quote,
+    Attribute, Expr, FnArg, Ident, ImplItem, ImplItemFn, ItemImpl, Pat, PatType, ReturnType, Type, parse_quote,
     parse_quote_spanned,
 };
 
-use crate::state::macro_name;
+use crate::state::{macro_name, single_use_macro_name};
 use crate::syntax::{
     Mistakes, at, has_option, head_of, identifier, is_one_of, mentions, stored_name, take_attributes, tokens_in,
     without_self,
@@ -41,6 +41,7 @@ pub(crate) struct Handler {
     pub(crate) docs: Vec<Attribute>,
     pub(crate) is_command: bool,
     pub(crate) frees_space: bool,
+    pub(crate) since: Option<Expr>,
     pub(crate) shape: Shape,
     pub(crate) parameters: Vec<Parameter>,
     /// The position of the context among the arguments.
@@ -72,8 +73,9 @@ pub(crate) fn expand(options: TokenStream, tokens: TokenStream) -> syn::Result<T
     }
     Methods::read(&mut block, &state, &mut mistakes);
     let holder = macro_name(&state);
+    let once = single_use_macro_name(&state);
     // The struct has reported its generic parameters.
-    let actor = block.generics.params.is_empty().then(|| quote!(#holder! { #tokens }));
+    let actor = block.generics.params.is_empty().then(|| quote!(#holder! { #once #tokens }));
     Ok(quote!(#mistakes #block #actor))
 }
 
@@ -130,6 +132,7 @@ impl Handler {
             docs: take_attributes(&mut method.attrs.clone(), "doc"),
             is_command: method.sig.receiver().is_some_and(|receiver| receiver.mutability.is_some()),
             frees_space: false,
+            since: None,
             shape: Shape::Default,
             parameters: Vec::new(),
             context: None,
@@ -139,6 +142,13 @@ impl Handler {
         for attribute in take_attributes(&mut method.attrs, "handler") {
             if !matches!(attribute.meta, syn::Meta::Path(_)) {
                 mistakes.note(attribute.parse_nested_meta(|option| handler.read_option(&option)));
+            }
+        }
+        for since in take_attributes(&mut method.attrs, "since") {
+            if handler.is_command {
+                handler.since = mistakes.note(since.parse_args());
+            } else {
+                mistakes.add(since, "a query does not reach the log, so it needs no version. Remove this");
             }
         }
         check_signature(method, mistakes);
@@ -240,8 +250,12 @@ impl Handler {
     }
 
     pub(crate) fn has_taken_name(&self) -> bool {
-        is_one_of(&self.method, CLIENT_METHODS)
+        is_method_of_clients(&self.method)
     }
+}
+
+pub(crate) fn is_method_of_clients(name: &Ident) -> bool {
+    is_one_of(name, CLIENT_METHODS)
 }
 
 pub(crate) fn is_job_result(ty: &Type) -> bool {

@@ -11,6 +11,7 @@ mod actor;
 mod checks;
 mod handler;
 mod message;
+mod nested;
 mod sharded;
 mod state;
 mod syntax;

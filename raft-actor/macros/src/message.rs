@@ -8,6 +8,7 @@ use syn::{Ident, Member, Type, Visibility, parse_quote};
 
 use crate::checks::Checks;
 use crate::handler::{Handler, Parameter, Shape, is_job_result};
+use crate::nested::NestedActor;
 use crate::syntax::{at, identifier, is_plain, text_of};
 
 pub(crate) struct Message<'a> {
@@ -15,7 +16,7 @@ pub(crate) struct Message<'a> {
     owner: &'a Ident,
     module: &'a Ident,
     pub(crate) handler: &'a Handler,
-    name: Ident,
+    pub(crate) name: Ident,
     /// The field for each parameter.
     members: Vec<Member>,
 }
@@ -219,6 +220,7 @@ pub(crate) fn declare_module(
     outer: &Visibility,
     module: &Ident,
     messages: &[Message<'_>],
+    actors: &[NestedActor],
 ) -> TokenStream {
     let doc = format!("The messages of `{owner}`.");
     // A message that is more visible than its state could not contain the state's private types.
@@ -231,6 +233,7 @@ pub(crate) fn declare_module(
         Visibility::Restricted(_) | Visibility::Public(_) => quote!(#outer),
     };
     let structs = messages.iter().filter(|message| message.existing().is_none()).map(|message| message.declare(&inner));
+    let wrappers = actors.iter().map(|actor| actor.declare(owner, &inner));
     quote! {
         #[doc = #doc]
         #[allow(dead_code, unreachable_pub, clippy::module_inception)]
@@ -238,6 +241,7 @@ pub(crate) fn declare_module(
             #[doc(hidden)]
             #inner trait __Parameter<const N: usize> { type Type; }
             #(#structs)*
+            #(#wrappers)*
         }
     }
 }

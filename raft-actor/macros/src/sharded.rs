@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use proc_macro2::{Span, TokenStream};
-use quote::{format_ident, quote};
+use quote::{format_ident, quote, quote_spanned};
 use syn::parse::Parser;
 use syn::{Field, ItemStruct, Type};
 
@@ -73,6 +73,13 @@ pub(crate) fn expand(options: TokenStream, tokens: TokenStream) -> syn::Result<T
         } else if kind == "entity" {
             let ty = checks.require(&ty, quote!(::raft_actor_entities::support::CanBeEntity));
             entities.extend(quote!(#name: #ty,));
+            impls.extend(quote_spanned! {at(&method)=>
+                const _: () = ::core::assert!(
+                    <#ty as ::raft_actor_entities::support::StateMachine>::HOOKS.needed_version.is_none(),
+                    "an entity can have no field with `#[actor]`, and no handler with `#[since]`. List each actor as an entity type of \
+                    its own, and let callers wait for the version"
+                );
+            });
             if is_one_of(&method, TAKEN) {
                 mistakes.add(
                     &method,
@@ -101,7 +108,7 @@ pub(crate) fn expand(options: TokenStream, tokens: TokenStream) -> syn::Result<T
     let name = format_ident!("{}Methods", types, span = at(&types));
     let doc = format!("Returns the addresses of the entities of `{types}`, by their keys.");
     let messages: Vec<_> = new_jobs.iter().map(|job| Message::of(&types, &module, job)).collect();
-    let module = (!messages.is_empty()).then(|| declare_module(&types, &vis, &module, &messages));
+    let module = (!messages.is_empty()).then(|| declare_module(&types, &vis, &module, &messages, &[]));
     let impls = in_own_scope(impls);
     // The compiler takes an impl for a checked type as public, and would not let it name a private struct.
     let hidden = (!matches!(vis, syn::Visibility::Public(_))).then(|| quote!(#[doc(hidden)] #[allow(unreachable_pub)]));

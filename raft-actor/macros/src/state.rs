@@ -8,6 +8,7 @@ use syn::{Data, DeriveInput, Expr, Field, Ident, LitBool, Type};
 
 use crate::checks::{Checks, has_own_decoding};
 use crate::message::module_name;
+use crate::nested::NestedActor;
 use crate::syntax::{
     Mistakes, at, conditions, fields_mut, has_option, head_of, in_own_scope, is_one_of, is_plain, mentions,
     take_attributes, text_of, tokens_in, without_self,
@@ -26,6 +27,7 @@ pub(crate) struct State {
     pub(crate) is_supervised: bool,
     handwritten: Vec<Ident>,
     pub(crate) collections: Vec<Collection>,
+    pub(crate) actors: Vec<NestedActor>,
     /// The fields whose types may hide a collection.
     pub(crate) searched: Vec<Field>,
 }
@@ -43,6 +45,12 @@ pub(crate) fn macro_name(state: &Ident) -> Ident {
     format_ident!("{}_needs_the_attribute_replicated_in_this_module", state, span = at(state))
 }
 
+/// Returns the macro that joins the struct and its methods. Its expansion defines it again, so the compiler calls its name ambiguous in
+/// a second `#[handlers]`, and reports nothing else.
+pub(crate) fn single_use_macro_name(state: &Ident) -> Ident {
+    format_ident!("{}_needs_all_its_handlers_in_one_block", state, span = at(state))
+}
+
 pub(crate) fn expand(options: TokenStream, tokens: TokenStream) -> syn::Result<TokenStream> {
     let item: DeriveInput = syn::parse2(tokens.clone()).map_err(|_| {
         syn::Error::new(Span::call_site(), "write `#[replicated]` on the struct, and `#[handlers]` on its `impl`")
@@ -56,13 +64,17 @@ pub(crate) fn expand(options: TokenStream, tokens: TokenStream) -> syn::Result<T
     for Collection { item, .. } in state.collections.iter().filter(|collection| collection.kind == "Timers") {
         checks.require(item, quote!(__support::TimerKey));
     }
+    for actor in &state.actors {
+        checks.require_stored(&actor.checked);
+    }
     let imports = take_over_derives(&mut state.item.attrs);
     let (derives, impls) = state.implement_traits(&mut checks);
-    let assertions = state.assertions();
+    let assertions = state.assertions(&checks);
     let outcome = checks.outcome();
     let item = &state.item;
     let name = &state.item.ident;
     let holder = macro_name(&state.item.ident);
+    let once = single_use_macro_name(name);
     let scope = in_own_scope(quote! {
         #(use #imports as _;)*
         #checks #impls #assertions
@@ -75,10 +87,16 @@ pub(crate) fn expand(options: TokenStream, tokens: TokenStream) -> syn::Result<T
 
         #[allow(unused_macros)]
         macro_rules! #holder {
-            ($($methods:tt)*) => { raft_actor::attributes::support::expand_actor! { (#options) #tokens $($methods)* } };
+            ($once:ident $($methods:tt)*) => { $once! { $($methods)* } };
+        }
+        #[allow(unused_macros)]
+        macro_rules! #once {
+            ($($methods:tt)*) => {
+                raft_actor::attributes::support::expand_actor! { (#options) #tokens $($methods)* }
+            };
         }
         #[allow(unused_imports, clippy::single_component_path_imports)]
-        use #holder;
+        use {#holder, #once};
     })
 }
 
@@ -92,6 +110,7 @@ impl State {
             is_supervised: true,
             handwritten: Vec::new(),
             collections: Vec::new(),
+            actors: Vec::new(),
             searched: Vec::new(),
         };
         mistakes.note(syn::meta::parser(|option| state.read_option(&option)).parse2(options));
@@ -100,6 +119,8 @@ impl State {
             state.read_field(field, mistakes);
         }
         state.item.data = data;
+        // Among equal deadlines, the first actor has its turn first. The order of the fields should not matter.
+        state.actors.sort_by_key(|actor| actor.field.to_string());
         state
     }
 
@@ -124,6 +145,11 @@ impl State {
 
     fn read_field(&mut self, field: &mut Field, mistakes: &mut Mistakes) {
         let since = take_attributes(&mut field.attrs, "since").pop();
+        // An attribute with this name and with arguments belongs to another macro.
+        let is_actor = |it: &mut syn::Attribute| matches!(&it.meta, syn::Meta::Path(path) if path.is_ident("actor"));
+        if field.attrs.extract_if(.., is_actor).count() > 0 {
+            return self.read_actor(field, since, mistakes);
+        }
         let is_unmanaged = !take_attributes(&mut field.attrs, "unmanaged").is_empty();
         let is_conditional = has_option(&field.attrs, "cfg", "cfg");
         let found = head_of(&field.ty).and_then(|(kind, item)| Some((kind, item?)));
@@ -131,7 +157,7 @@ impl State {
         if let Some(since) = since.as_ref().filter(|_| found.is_none_or(|(kind, _)| kind == "Outbox")) {
             mistakes.add(
                 since,
-                "only `Timers` and a `Feed` act by themselves. Remove this, and test `ctx.version()` in the handlers",
+                "only `Timers`, a `Feed` and an `#[actor]` act by themselves. Remove this, and test `ctx.version()` in the handlers",
             );
         }
         let Some((kind, item)) = found else {
@@ -164,6 +190,24 @@ impl State {
                 last.arguments = syn::PathArguments::AngleBracketed(checked);
             }
         }
+    }
+
+    fn read_actor(&mut self, field: &mut Field, since: Option<syn::Attribute>, mistakes: &mut Mistakes) {
+        let Some(name) = field.ident.clone().filter(|_| matches!(self.item.data, Data::Struct(_))) else {
+            return mistakes
+                .add(&field.ty, "the log stores the name of this field. Make the state a struct with named fields");
+        };
+        if let Some(unmanaged) = take_attributes(&mut field.attrs, "unmanaged").pop() {
+            return mistakes.add(unmanaged, "write either `#[actor]`, or `#[unmanaged]` for plain data");
+        }
+        let is_skipped = has_option(&field.attrs, "serde", "skip skip_serializing skip_deserializing");
+        if is_skipped || has_option(&field.attrs, "cfg", "cfg") {
+            return mistakes.add(name, "all members and snapshots need this field. Remove its `cfg` or `skip`");
+        }
+        let since = since.and_then(|since| mistakes.note(since.parse_args()));
+        let is_derived = |wanted: &str| !self.handwritten.iter().any(|own| own == wanted);
+        let derives_serde = is_derived("Serialize") || is_derived("Deserialize");
+        self.actors.push(NestedActor::read(name, field, since, derives_serde));
     }
 
     /// Returns the attributes and the impls for the traits that the user has not provided.
@@ -225,7 +269,7 @@ impl State {
     }
 
     /// Returns the checks that need the compiler's knowledge of types and constants.
-    fn assertions(&self) -> TokenStream {
+    fn assertions(&self, checks: &Checks) -> TokenStream {
         let aliases = self.searched.iter().map(|field| {
             let ty = &field.ty;
             let conditions = conditions(field);
@@ -237,16 +281,34 @@ impl State {
                 );
             }
         });
+        let of_collections = self.collections.iter().map(|collection| &collection.since);
+        let versions = of_collections.chain(self.actors.iter().map(|actor| &actor.since)).flatten();
+        let versions = versions.map(|since| self.assert_reaches(since));
+        let actors = self.actors.iter().map(|actor| actor.assertions(&self.constant_version(), checks));
+        quote!(#(#aliases)* #(#versions)* #(#actors)*)
+    }
+
+    /// Returns the check of the number in a `#[since]`.
+    pub(crate) fn assert_reaches(&self, since: &Expr) -> TokenStream {
         let version = self.version.as_ref().map_or(quote!(0), |version| quote!(#version));
-        let versions = self.collections.iter().filter_map(|collection| collection.since.as_ref()).map(|since| {
-            quote_spanned! {at(since)=>
-                const _: () = ::core::assert!(
-                    ::core::primitive::u32::saturating_sub(#since, #version) == 0,
-                    "the actor never reaches this version. Write it in `#[replicated(version = ..)]` too"
-                );
+        quote_spanned! {at(since)=>
+            const _: () = ::core::assert!(
+                ::core::primitive::u32::saturating_sub(#since, #version) == 0,
+                "the actor never reaches this version. Write it in `#[replicated(version = ..)]` too"
+            );
+        }
+    }
+
+    /// Returns the version, or the highest number if the compiler may not be able to compute it.
+    pub(crate) fn constant_version(&self) -> TokenStream {
+        let is_call = |token: proc_macro2::TokenTree| matches!(token, proc_macro2::TokenTree::Group(_));
+        match &self.version {
+            None => quote!(0),
+            Some(version) if quote!(#version).into_iter().any(is_call) || mentions(version, ". self Self") => {
+                quote!(::core::primitive::u32::MAX)
             }
-        });
-        quote!(#(#aliases)* #(#versions)*)
+            Some(version) => quote!(#version),
+        }
     }
 }
 

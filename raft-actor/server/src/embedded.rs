@@ -3,6 +3,7 @@
 use std::fmt::{self, Debug};
 use std::io::{self, Write};
 use std::marker::PhantomData;
+use std::panic::Location;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -46,7 +47,7 @@ const BACKLOG: i32 = 2048;
 impl<S: 'static> Server<S> {
     /// Starts one node for an application that has its own `main` and `HttpServer`. The routes for operators and the page lie
     /// below `scope`, so `"/admin"` gives `raftctl --node http://HOST:PORT/admin`.
-    /// [EMBEDDING](raft_actor::manual::guide::embedding) has a whole program.
+    /// [EMBEDDING](raft_actor::manual::guide::embedding) has a whole program. One node runs [all actors](raft_actor::nested) of an application.
     ///
     /// The node takes over SIGTERM, Ctrl-C and SIGHUP, and logs as [`run`](Self::run) does. So set a subscriber of your own before this
     /// call. The process exits with code 0 after `--check`, or if it is asked to stop before [`EmbeddedNode::run`].
@@ -56,13 +57,22 @@ impl<S: 'static> Server<S> {
     ///
     /// # Panics
     /// If `scope` is no plain path, or if the server has a [port for the application](Self::serve).
-    pub async fn embed(self, options: impl Into<NodeOptions>, scope: &str) -> Result<EmbeddedNode<S>, EmbeddedError> {
-        let log_target = self.log_target;
-        let options = options.into();
-        let started = Shared::start(self.into_application(()), options.clone(), plain_scope(scope), log_target).await;
-        let shared =
-            started.map_err(|error| EmbeddedError { message: error.message + &options.note_of_prefixes(), ..error })?;
-        Ok(EmbeddedNode { shared, state: PhantomData })
+    #[track_caller]
+    pub fn embed(
+        self,
+        options: impl Into<NodeOptions>,
+        scope: &str,
+    ) -> impl Future<Output = Result<EmbeddedNode<S>, EmbeddedError>> {
+        let place = Location::caller();
+        async move {
+            let log_target = self.log_target;
+            let options = options.into();
+            let started =
+                Shared::start(self.into_application(()), options.clone(), plain_scope(scope), log_target, place).await;
+            let shared = started
+                .map_err(|error| EmbeddedError { message: error.message + &options.note_of_prefixes(), ..error })?;
+            Ok(EmbeddedNode { shared, state: PhantomData })
+        }
     }
 }
 
@@ -209,13 +219,15 @@ struct Waiting {
 }
 
 impl Waiting {
-    fn start(serving: Serving, port: HttpPort, log: LineSender) -> Self {
+    fn start(serving: Serving, port: HttpPort, log: LineSender, embedded_at: &'static Location<'_>) -> Self {
         let (until_run, mut runs) = oneshot::channel();
         let runs = async move {
             if tokio::time::timeout(RUNS_WITHIN, &mut runs).await.is_err() {
                 tracing::warn!(
+                    %embedded_at,
                     "this program has not called EmbeddedNode::run yet, so it serves no HTTP, not even for raftctl init. If it \
-                     waits for the cluster, move that work into Server::task"
+                     waits for the cluster, move that work into Server::task. If this is a second node for a second actor, remove its \
+                     embed, and put that actor into a field of the first, with #[actor]; see docs/guide/SEVERAL_ACTORS.md"
                 );
                 let _ = runs.await;
             }
@@ -254,8 +266,9 @@ impl Shared {
         mut application: Application,
         options: NodeOptions,
         scope: String,
-        log_target: &str,
-    ) -> BoxFuture<'_, Result<Arc<Self>, EmbeddedError>> {
+        log_target: &'static str,
+        place: &'static Location<'static>,
+    ) -> BoxFuture<'static, Result<Arc<Self>, EmbeddedError>> {
         assert!(application.program.port.is_none(), "an embedded node has no --app; open that port in your main");
         application.embedded_at = Some(scope);
         Box::pin(async move {
@@ -287,7 +300,7 @@ impl Shared {
             socket2::SockRef::from(&port.listener).listen(BACKLOG).map_err(Failure::from)?;
             let data = port.data.clone();
             let first_start = data.slots.own.started().expect("no request could stop it yet");
-            let waiting = Mutex::new(Some(Waiting::start(serving, port, log.0.clone())));
+            let waiting = Mutex::new(Some(Waiting::start(serving, port, log.0.clone(), place)));
             let (has_app, stop, relay) = Default::default();
             Ok(Arc::new(Self { data, data_dir, first_start, waiting, has_app, stop, relay, out, log }))
         })

@@ -198,6 +198,9 @@ impl<S: StateMachine> StateMachine for ObservedMachine<S> {
         };
         hooks.is_taken_on_low_disk = |tagged| (S::HOOKS.is_taken_on_low_disk)(&tagged.command);
         hooks.needs_revision = S::HOOKS.needs_revision;
+        if S::HOOKS.needed_version.is_some() {
+            hooks.needed_version = Some(|tagged| S::HOOKS.needed_version.map_or(0, |needed| needed(&tagged.command)));
+        }
         hooks.repair_response = |response, bytes_max| (S::HOOKS.repair_response)(&mut response.value, bytes_max);
         hooks.command_decoder = |this| this.decoder.unwrap_or(decode_command);
         hooks.erase_history = |this, ctx, through| (S::HOOKS.erase_history)(&mut this.machine, ctx, through);

@@ -67,7 +67,8 @@ pub(crate) use type_search::hash_table_within;
 ///
 /// | on a field | meaning |
 /// |---|---|
-/// | `#[since(2)]` | these timers fire, or this feed is aged and purged, only from that version on |
+/// | `#[actor]` | the field holds [another actor](crate::nested). It implies `#[serde(default)]`, and the log stores its name |
+/// | `#[since(2)]` | these timers fire, this feed is aged and purged, or this actor gets commands, only from that version on |
 /// | `#[unmanaged]` | the collections in this field are plain data: no timer fires, no worker comes, and a purge erases nothing |
 ///
 /// A collection behind an alias does not compile, and with one inside another type the node does not start. That search follows
@@ -91,6 +92,7 @@ pub use raft_actor_macros::replicated;
 /// | `#[handler(tuple)]` | the message is `Add(product)`, which stores its values by position |
 /// | `#[handler(fields)]` | the message has named fields, even if there are none, or the only one is a message |
 /// | `#[handler(frees_space)]` | the command [only makes the state smaller](crate::StateMachine::frees_space) |
+/// | `#[since(2)]` | before that version, the leader refuses this command with [`UnknownToLeader`](crate::WriteError::UnknownToLeader). It is not for entities |
 /// | `#[state_machine]` | this is no handler, but a method of [`StateMachine`](crate::StateMachine), such as `digest` |
 ///
 /// A parameter is stored under its name, without a leading underscore. It takes the attributes of a field, so `#[serde(rename = "product")]`

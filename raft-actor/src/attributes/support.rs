@@ -117,14 +117,23 @@ pub fn collection_within<T: DeserializeOwned>() -> Option<&'static str> {
     find_type(names_collection, |search: &mut Search| drop(search.enter(PhantomData::<T>)))
 }
 
-/// `fields`: the name of each field that was searched, and the collection in it.
-pub fn declare(actor: &str, is_supervised: bool, fields: &[(&str, Option<&str>)]) -> Declaration {
-    let mistake = fields.iter().find_map(|(field, found)| {
+/// `fields`: the name of each field that was searched, its place in the source, and the collection in it.
+pub fn declare(actor: &str, is_supervised: bool, fields: &[(&str, &str, Option<&str>)]) -> Declaration {
+    let mistake = fields.iter().find_map(|(field, place, found)| {
         Some(format!(
-            "the field `{field}` of {actor} contains {}. An actor fires, delivers and purges only collections that are its own fields. \
-             Make this one a field of the actor, or write #[unmanaged] on `{field}` to keep it as plain data",
+            "the field `{field}` of {actor} at {place} contains {}. An actor fires, delivers and purges only collections that are its own \
+             fields. If `{field}` holds another actor, write #[actor] on it. Otherwise make the collection a field of the actor, or write \
+             #[unmanaged] on `{field}` to keep it as plain data",
             (*found)?
         ))
     });
     Declaration { is_supervised, mistake }
+}
+
+/// Returns what a root declares together with the actors in its fields.
+pub fn join_declarations(root: Declaration, actors: &[fn() -> Declaration]) -> Declaration {
+    actors.iter().map(|declare| declare()).fold(root, |joined, Declaration { is_supervised: _, mistake }| Declaration {
+        mistake: joined.mistake.or(mistake),
+        ..joined
+    })
 }

@@ -87,7 +87,7 @@ pub enum WriteError {
         /// The error of the encoder or decoder, if this node found the problem.
         reason: Option<Arc<str>>,
     },
-    /// The leader's build does not know the command, but that of this node does. Nothing was applied.
+    /// The leader's build does not know the command, or the group does not use the version in its `#[since]` yet. Nothing was applied.
     #[error(
         "the leader's build does not know this command, and did not take it; try again when all members run a build \
          that knows it"

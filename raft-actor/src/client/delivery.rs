@@ -106,7 +106,7 @@ where
     M: Send + 'static,
 {
     let host = client.delivery_host();
-    let stored_name = stored_name::<S, M>();
+    let stored_name = stored_name::<S, M>(&*host);
     let outbox = Box::new(TypedOutbox { client, worker, host: Arc::clone(&host), stored_name, machine: PhantomData });
     run_any(outbox, host, options)
         .await

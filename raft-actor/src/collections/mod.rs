@@ -15,6 +15,6 @@ mod tests;
 pub use crate::history::HistoryId;
 pub use feed::{Compacted, Feed, FeedEvent, FeedPage};
 pub use outbox::{AskOutbox, Delivery, Outbox, OutboxFull, OutboxStatus, OutboxStep, Retry, RetryTime};
-pub(crate) use outbox::{FinishedAttempt, RetryDelays};
+pub(crate) use outbox::{FinishedAttempt, OutboxName, RetryDelays};
 pub use search::CollectionsWithin;
 pub use timers::Timers;

@@ -20,8 +20,8 @@ mod retries;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use messages::FinishedAttempt;
 pub use messages::{AskOutbox, Delivery, OutboxStatus, OutboxStep, Retry, RetryTime};
+pub(crate) use messages::{FinishedAttempt, OutboxName};
 pub(crate) use retries::RetryDelays;
 use retries::{Retries, jitter};
 

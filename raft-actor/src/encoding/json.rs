@@ -26,9 +26,20 @@ pub(crate) fn to_json(encoded: &[u8], expand: &ExpandBinary<'_>) -> String {
 
 /// Returns the name of the variant, if the value is one with data. It reads no further.
 pub(crate) fn variant_of(encoded: &[u8]) -> Option<&str> {
+    split_variant(encoded).map(|(name, _)| name)
+}
+
+/// Like [`variant_of`], but names the command of a nested actor after its field, as in `limiter.admit`.
+pub(crate) fn path_of_variant(encoded: &[u8]) -> Option<String> {
+    let (name, content) = split_variant(encoded)?;
+    let nested = name.strip_prefix('@').zip(variant_of(content));
+    Some(nested.map_or_else(|| name.to_owned(), |(field, name)| format!("{field}.{name}")))
+}
+
+fn split_variant(encoded: &[u8]) -> Option<(&str, &[u8])> {
     let mut rest = if let [NOT_PLAIN, _, value @ ..] = encoded { value } else { encoded };
     rmp::decode::read_map_len(&mut rest).ok().filter(|entries| *entries == 1)?;
-    rmp::decode::read_str_from_slice(rest).ok().map(|(name, _)| name)
+    rmp::decode::read_str_from_slice(rest).ok()
 }
 
 /// A list or a map that has begun and not ended.

@@ -74,6 +74,11 @@ pub(crate) fn hash_in_order(value: impl Serialize + Send) -> io::Result<u64> {
     exact(on_large_stack(move || ValueHasher::new(Purpose::Change, &|| true).nested(&value, Hashes::ZERO))?)
 }
 
+/// Like [`hash_in_order`] on this stack, for a value that is known to be shallow.
+pub(super) fn hash_shallow_in_order(value: &impl Serialize) -> Option<u64> {
+    exact(ValueHasher::new(Purpose::Change, &|| true).nested(value, Hashes::ZERO)).ok()
+}
+
 fn is_hash_table(type_name: &str) -> bool {
     let name = type_name.split('<').next().and_then(|path| path.rsplit("::").next()).unwrap_or_default();
     ["HashMap", "HashSet", "DashMap", "DashSet"].contains(&name.trim_start_matches("Generic"))
@@ -377,6 +382,9 @@ impl<'a> Serializer for ValueHasher<'a> {
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &'static str, value: &T) -> Result<Hashes, Error> {
+        if name == super::unused::NAME {
+            return value.serialize(self);
+        }
         if name == SizeInBuild::NAME { self.at(Spot::default()) } else { self }.nested(value, Hashes::ZERO)
     }
 

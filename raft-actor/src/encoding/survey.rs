@@ -65,6 +65,8 @@ struct Unfinished {
     within: Option<u64>,
     next: Option<u64>,
     hash: u64,
+    /// Whether it is an [unused](super::unused) actor, which counts as blank.
+    is_unused: bool,
 }
 
 impl Survey {
@@ -78,7 +80,8 @@ impl Survey {
         self.has_readable_form |= encoded.starts_with(&[NOT_PLAIN, READABLE]);
         let mut rest = if let [NOT_PLAIN, _, value @ ..] = encoded { value } else { encoded };
         let mut unfinished = Vec::<Unfinished>::new();
-        while let Some((first, count, content)) = split_value(&mut rest) {
+        while let (is_unused, Some((first, count, content))) = (super::unused::is_marked(rest), split_value(&mut rest))
+        {
             let (left, may_be_struct) = match ValueHeader::of(first).content {
                 ContentKind::Bytes => (0, false),
                 ContentKind::Elements => (count, false),
@@ -86,7 +89,7 @@ impl Survey {
             };
             if left > 0 {
                 let within = unfinished.last().and_then(|outer| outer.next.or(outer.within));
-                unfinished.push(Unfinished { left, may_be_struct, within, next: None, hash: left });
+                unfinished.push(Unfinished { left, may_be_struct, within, next: None, hash: left, is_unused });
                 continue;
             }
             let mut text = is_text(first).then_some(content);
@@ -97,7 +100,7 @@ impl Survey {
                     unfinished.push(outer);
                     break;
                 }
-                hash = outer.hash;
+                hash = if outer.is_unused { 0 } else { outer.hash };
             }
         }
     }

@@ -177,7 +177,8 @@ impl<'de> Tokens<'de> {
 
     /// Notes that the type skips the value of the last field.
     pub(super) fn note_skipped(&mut self) {
-        match (self.name.take(), &self.stream) {
+        let value = self.stream.as_ref().map_or(self.bytes, |stream| stream.buffer());
+        match (self.name.take().filter(|_| !super::unused::is_marked(value)), &self.stream) {
             (Some(_), Some(stream)) => skipped::note(&self.buffer, stream.buffer().first().copied()),
             (Some(from_name), None) => {
                 skipped::scalars(from_name)

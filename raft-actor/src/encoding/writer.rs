@@ -210,6 +210,14 @@ impl<'w, 'a> ValueWriter<'w, 'a> {
         pair.write_to(ValueWriter { out: self.out, depth_left: 1, somes: 0 })?;
         self.out.end_extension(held)
     }
+
+    fn unused(self, value: &dyn Writable) -> Result<(), Error> {
+        let held = self.out.hold();
+        value.write_to(ValueWriter { out: self.out, depth_left: self.depth_left, somes: self.somes })?;
+        self.out.held_from = held.outer;
+        super::unused::mark(self.out.bytes, held.from);
+        Ok(())
+    }
 }
 
 macro_rules! write_numbers {
@@ -307,7 +315,11 @@ impl<'w, 'a> Serializer for ValueWriter<'w, 'a> {
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &str, value: &T) -> Result<(), Error> {
-        if name == MSGPACK_EXT_STRUCT_NAME { self.extension(&value) } else { value.serialize(self.nested(0)?) }
+        match name {
+            MSGPACK_EXT_STRUCT_NAME => self.extension(&value),
+            super::unused::NAME => self.unused(&value),
+            _ => value.serialize(self.nested(0)?),
+        }
     }
 
     fn serialize_newtype_variant<T: Serialize + ?Sized>(

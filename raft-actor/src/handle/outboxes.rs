@@ -3,9 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bytes::Bytes;
+
 use super::{RaftAdmin, ReadError, WriteError};
 use crate::collections::OutboxStep;
 use crate::encoding::encode_into;
+use crate::encoding::writer::Writable;
 use crate::state_machine::{OutboxReport, entry};
 
 /// The first order in a group with an earlier revision only makes the leader raise it.
@@ -88,15 +91,22 @@ impl RaftAdmin {
     async fn step_outbox(&self, name: &str, step: OutboxStep<()>) -> Result<(OutboxReport, OutboxReport), OutboxError> {
         let before = self.outbox(name).await?;
         let queue = &self.node.queue;
-        let mut framed = Vec::new();
-        entry::write_plain_header(&mut framed);
-        encode_into(&BTreeMap::from([(name, step)]), &mut framed).expect("it has only numbers and a text");
-        let framed = framed.into();
+        let own = frame(&BTreeMap::from([(name, &step)]));
+        let nested = name
+            .split_once('.')
+            .map(|(field, outbox)| frame(&BTreeMap::from([(format!("@{field}"), BTreeMap::from([(outbox, &step)]))])));
         // A handwritten state machine may have reported another name than that of its command.
-        if queue.validate_commands(std::slice::from_ref(&framed), false) != [true] {
-            return Err(WriteError::BadRequest { reason: None }.into());
-        }
+        let is_command = |framed: &Bytes| queue.validate_commands(std::slice::from_ref(framed), false) == [true];
+        let framed =
+            std::iter::once(own).chain(nested).find(is_command).ok_or(WriteError::BadRequest { reason: None })?;
         queue.write_encoded(framed, queue.deadline(self.timeout)).await?;
         Ok((before, self.outbox(name).await?))
     }
+}
+
+fn frame(command: &dyn Writable) -> Bytes {
+    let mut framed = Vec::new();
+    entry::write_plain_header(&mut framed);
+    encode_into(command, &mut framed).expect("it has only numbers and texts");
+    framed.into()
 }

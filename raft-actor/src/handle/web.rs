@@ -48,7 +48,12 @@ impl<S: StateMachine> FromRequest for RaftHandle<S> {
             .or_else(|| request.app_data::<web::Data<Self>>().map(web::Data::get_ref))
             .map(|handle| handle.for_request(request.extensions().contains::<NeedsWriteOnce>()));
         ready(handle.ok_or_else(|| {
-            tracing::error!(path = request.path(), "no RaftHandle: call App::app_data with a clone of it");
+            tracing::error!(
+                path = request.path(),
+                state = std::any::type_name::<S>(),
+                "no RaftHandle: call App::app_data with a clone of it. For a second actor, start no second node: put it into a field \
+                 with #[actor], and let the route take an ActorRef"
+            );
             error::ErrorInternalServerError("the server is not configured: its App has no RaftHandle in app_data")
         }))
     }

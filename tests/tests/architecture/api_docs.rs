@@ -49,6 +49,8 @@ fn examples_and_manual_need_only_the_prelude() {
     let mut found = Vec::new();
     for program in programs.chain(sources("raft-examples/examples")) {
         let paths = program.text.lines().filter(|line| line.contains("raft_actor::"));
+        // A released program may have a method `tell` or a type `ActorRef` of its own.
+        let paths = paths.filter(|line| !line.starts_with("use raft_actor::nested::"));
         let others = paths.filter(|line| *line != "use raft_actor::prelude::*;");
         found.extend(others.map(|line| format!("{}: {line}", program.path)));
     }

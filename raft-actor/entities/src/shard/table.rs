@@ -107,7 +107,15 @@ impl<E: Entity> AnyTable for Table<E> {
     }
 
     fn declaration(&self) -> Declaration {
-        (const { E::HOOKS.declaration })()
+        let mut declared = (const { E::HOOKS.declaration })();
+        if const { E::HOOKS.needed_version.is_some() } {
+            declared.mistake = Some(format!(
+                "the entity type `{}` has a field with #[actor], or a handler with #[since]. List each actor as an entity type of its own, \
+                 and let callers wait for the version",
+                E::NAME
+            ));
+        }
+        declared
     }
 
     fn has_digest(&self) -> bool {

@@ -97,6 +97,12 @@ fn mistake_in_a_handler() {
         ("#[handler(name = \"add\")] fn put(&mut self) {}", "Choose another name"),
         ("#[handler(rename = \"a\")] fn put(&mut self) {}", "write `name = "),
         ("#[cfg(test)] fn put(&mut self) {}", "Remove the `cfg`"),
+        ("#[since(1)] fn put(&mut self) {}", "#[replicated(version = ..)]"),
+        ("#[since(0)] fn get(&self) {}", "needs no version"),
+        (
+            "fn put(&mut self, ctx: &mut ApplyContext<'_>) { raft_actor::nested::Tell::tell::<Cart>(ctx, Socket) }",
+            "`Cart` does not handle the command `Socket`",
+        ),
     ];
     check(PROGRAM, "// METHOD", &cases);
 }
@@ -131,8 +137,40 @@ fn mistake_in_a_state() {
 }
 
 #[test]
+fn mistake_in_a_field_with_an_actor() {
+    let actors = "
+        #[replicated] #[derive(Default)] struct Till { mail: Outbox<u8> } #[handlers] impl Till {}
+        #[replicated] struct Safe; #[handlers] impl Safe {}
+        #[replicated] #[derive(Default)] struct Mall { #[actor] till: Till } #[handlers] impl Mall {}
+        #[replicated(version = 1)] #[derive(Default)] struct Later; #[handlers] impl Later {}
+        #[replicated(supervised = false)] #[derive(Default)] struct Bold; #[handlers] impl Bold {}
+        #[replicated] #[derive(Default)] struct Own; #[handlers] impl Own { #[state_machine] fn checks_snapshots() -> bool { false } }";
+    let program = PROGRAM.replace("// ITEM", actors).replace("// METHOD", "fn to_bank(&self) {}");
+    let cases = [
+        ("#[actor] socket: Socket", "write `#[replicated]` and `#[derive(Default)]`"),
+        ("#[actor] safe: Safe", "write `#[replicated]` and `#[derive(Default)]`"),
+        ("#[actor] mall: Mall", "only the root can have fields with `#[actor]`"),
+        ("#[actor] later: Later", "the root's version counts for all actors"),
+        ("#[actor] bold: Bold", "supervised together"),
+        ("#[actor] own: Own", "Move those of this actor to the root"),
+        ("#[actor] #[since(1)] till: Till", "#[replicated(version = ..)]"),
+        ("#[actor] #[serde(skip)] till: Till", "Remove its `cfg` or `skip`"),
+        ("#[actor] add: Till", "Give this field another name"),
+        ("#[actor] status: Till", "Give this field another name"),
+        ("#[actor] bank: Till", "Give this field another name"),
+    ];
+    check(&program, "// FIELD", &cases);
+}
+
+#[test]
 fn mistake_in_an_item() {
     let cases = [
+        ("#[handlers] impl Cart { fn clear(&mut self) {} }", "Cart_needs_all_its_handlers_in_one_block"),
+        ("#[replicated] struct Till(#[actor] Cart);", "with named fields"),
+        (
+            "#[replicated] #[derive(Default)] struct Till { #[actor] cart: Cart } #[handlers] impl Till {} #[sharded] struct Shop { till: Till }",
+            "an entity can have no field with `#[actor]`",
+        ),
         ("#[replicated(verison = 1)] struct Till;", "write `version = N`"),
         ("#[handlers] impl Socket { fn get(&self) {} }", "Socket_needs_the_attribute_replicated"),
         ("#[replicated] struct Till<T>(T); #[handlers] impl<T> Till<T> {}", "cannot be generic"),

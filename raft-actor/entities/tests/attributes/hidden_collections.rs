@@ -71,6 +71,29 @@ struct Chat {
 #[handlers]
 impl Chat {}
 
+#[test]
+fn nested_actor_with_collections_needs_its_attribute_and_is_searched_too() {
+    #[replicated]
+    #[derive(Default)]
+    struct Site {
+        #[actor]
+        chat: Chat,
+    }
+    #[handlers]
+    impl Site {}
+    assert!((Site::HOOKS.declaration)().mistake.is_some_and(|mistake| mistake.contains("`rooms`")));
+
+    let place = format!("{}:{}", file!(), line!() + 3);
+    #[replicated]
+    struct Forgetful {
+        chat: Chat,
+    }
+    #[handlers]
+    impl Forgetful {}
+    let mistake = (Forgetful::HOOKS.declaration)().mistake.expect("it is refused");
+    assert!(mistake.contains(&place) && mistake.contains("write #[actor] on it"), "{mistake}");
+}
+
 #[sharded]
 struct Chats {
     chat: Chat,

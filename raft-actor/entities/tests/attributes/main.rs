@@ -4,6 +4,8 @@
 mod compile_errors;
 mod hidden_collections;
 mod rewritten;
+mod second_actor;
+mod several_actors;
 mod shop;
 mod stored_forms;
 

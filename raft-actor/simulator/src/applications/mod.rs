@@ -11,6 +11,7 @@ use raft_actor::RaftHandle;
 use raft_actor::collections::{AskOutbox, FeedPage, OutboxStep};
 use raft_actor::consensus::{GroupId, LogIndex, NodeId};
 use raft_actor::messages::{HandlesCommand, HandlesQuery};
+use raft_actor::nested::ActorField;
 use raft_actor::{QueryContext, StateMachine};
 use serde::Serialize;
 
@@ -26,11 +27,14 @@ use crate::any_types::{AnyReplay, Handle, typed};
 
 mod client;
 mod feed_consumers;
+mod outbox_owner;
 mod outbox_workers;
 mod progress;
 
 use client::LostWakeUpAudit;
 pub use client::SimClient;
+use outbox_owner::{Nested, Root};
+use outbox_workers::OutboxWorkers;
 
 /// How long after its deadline the leader may write an alarm, according to the manual.
 const ALARM_LATENESS_MAX: Duration = Duration::from_millis(20);
@@ -176,8 +180,18 @@ impl<S: StateMachine> SimCluster<S> {
     where
         S: HandlesCommand<OutboxStep<M>> + HandlesQuery<AskOutbox<M>>,
     {
+        self.applications.push(Arc::new(|| Box::new(TypedTasks::<S>(Box::new(OutboxWorkers::<Root, M>::default())))));
+        self
+    }
+
+    /// Like [`outbox`](Self::outbox), for the [actor in a field](raft_actor::nested), as in `outbox_of::<lobby::ToLimiter, Flood>()`.
+    #[must_use]
+    pub fn outbox_of<F, M: Serialize + Send + 'static>(mut self) -> Self
+    where
+        F: ActorField<Root = S, Actor: HandlesCommand<OutboxStep<M>> + HandlesQuery<AskOutbox<M>>>,
+    {
         self.applications
-            .push(Arc::new(|| Box::new(TypedTasks::<S>(Box::new(outbox_workers::OutboxWorkers::<M>::default())))));
+            .push(Arc::new(|| Box::new(TypedTasks::<S>(Box::new(OutboxWorkers::<Nested<F>, M>::default())))));
         self
     }
 

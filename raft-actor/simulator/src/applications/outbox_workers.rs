@@ -12,9 +12,10 @@ use raft_actor::client::DeliveryOptions;
 use raft_actor::collections::{AskOutbox, Delivery, OutboxStatus, OutboxStep, Retry};
 use raft_actor::consensus::NodeId;
 use raft_actor::messages::{HandlesCommand, HandlesQuery};
-use raft_actor::{QueryContext, RaftClient};
+use raft_actor::{QueryContext, RaftClient, StateMachine};
 use serde::Serialize;
 
+use super::outbox_owner::OutboxOwner;
 use super::{ApplicationTasks, BadMessages, SimClient};
 use crate::checker::{RareSituationCounts, Verdict, Violation};
 use crate::oracle::Oracle;
@@ -55,9 +56,9 @@ const TROUBLES: [Behaviour; 6] = {
 };
 
 /// The workers of one outbox on all servers.
-pub(super) struct OutboxWorkers<M> {
+pub(super) struct OutboxWorkers<O, M> {
     seen: Arc<Mutex<SeenDeliveries>>,
-    message: PhantomData<M>,
+    outbox: PhantomData<(O, M)>,
 }
 
 #[derive(Default)]
@@ -77,9 +78,9 @@ struct SeenDeliveries {
     situations: RareSituationCounts,
 }
 
-impl<M> Default for OutboxWorkers<M> {
+impl<O, M> Default for OutboxWorkers<O, M> {
     fn default() -> Self {
-        Self { seen: Arc::default(), message: PhantomData }
+        Self { seen: Arc::default(), outbox: PhantomData }
     }
 }
 
@@ -87,13 +88,16 @@ fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
     shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn status<S: HandlesQuery<AskOutbox<M>>, M>(state: &S, ctx: &QueryContext) -> Option<OutboxStatus> {
-    S::unwrap_answer(state.query_at(ctx, S::wrap_query(AskOutbox::default())))
+fn status<S: StateMachine, O, M>(state: &S, ctx: &QueryContext) -> Option<OutboxStatus>
+where
+    O: OutboxOwner<S, Actor: HandlesQuery<AskOutbox<M>>>,
+{
+    O::Actor::unwrap_answer(O::answer(state, ctx, O::Actor::wrap_query(AskOutbox::default()))?)
 }
 
-impl<S, M> ApplicationTasks<S> for OutboxWorkers<M>
+impl<S: StateMachine, O, M> ApplicationTasks<S> for OutboxWorkers<O, M>
 where
-    S: HandlesCommand<OutboxStep<M>> + HandlesQuery<AskOutbox<M>>,
+    O: OutboxOwner<S, Actor: HandlesCommand<OutboxStep<M>> + HandlesQuery<AskOutbox<M>>>,
     M: Serialize + Send + 'static,
 {
     fn start(&self, client: SimClient<S>, mut chance: SimRng) -> LocalBoxFuture<'static, Verdict> {
@@ -106,11 +110,12 @@ where
         let chance = Mutex::new(chance);
         let weak = Arc::downgrade(&client);
         let work: Arc<Work<M>> = Arc::new(move |delivery| match weak.upgrade() {
-            Some(client) => attempt(&client, &seen, &chance, &delivery),
+            Some(client) => attempt::<S, O, M>(&client, &seen, &chance, &delivery),
             None => Box::pin(async { Err(Retry) }),
         });
         // It only ends when its node stops, which other checks judge.
         Box::pin(async move {
+            let client = O::client(&client);
             if is_actor {
                 while client.deliver_with(Worker(Arc::clone(&work)).start().recipient(), options.clone()).await.is_ok()
                 {
@@ -123,7 +128,7 @@ where
     }
 
     fn backlog(&self, state: &S, ctx: &QueryContext, _: &[NodeId]) -> Option<&'static str> {
-        let status = status::<S, M>(state, ctx)?;
+        let status = status::<S, O, M>(state, ctx)?;
         let seen = lock(&self.seen);
         match seen.phase {
             BadMessages::None => (status.pending > 0).then_some("every message of the outbox is delivered"),
@@ -146,7 +151,7 @@ where
     }
 
     fn check(&self, replay: &ReplayChecker<S>, oracle: &Oracle) -> Verdict {
-        let Some(status) = replay.state(oracle).and_then(|(state, ctx)| status::<S, M>(state, &ctx)) else {
+        let Some(status) = replay.state(oracle).and_then(|(state, ctx)| status::<S, O, M>(state, &ctx)) else {
             return Ok(());
         };
         let removed = status.pushed - status.pending - status.dropped;
@@ -155,7 +160,7 @@ where
             let what = format!("{removed} messages have left the outbox, but workers have finished only {done}");
             return Err(Violation { invariant: "delivered_at_least_once", node: None, what });
         }
-        check_failures_are_delayed::<S, M>(replay, oracle)
+        check_failures_are_delayed::<S, O, M>(replay, oracle)
     }
 
     fn on_history_lost(&self, has_replaced_commits: bool) {
@@ -174,13 +179,16 @@ where
 
 /// Checks that no message is ready right after its first failure. The counts show that only if no other message is failing,
 /// and once all messages from the rules of version 0.1.1 have left.
-fn check_failures_are_delayed<S: HandlesQuery<AskOutbox<M>>, M>(replay: &ReplayChecker<S>, oracle: &Oracle) -> Verdict {
+fn check_failures_are_delayed<S: StateMachine, O, M>(replay: &ReplayChecker<S>, oracle: &Oracle) -> Verdict
+where
+    O: OutboxOwner<S, Actor: HandlesQuery<AskOutbox<M>>>,
+{
     let mut last = None::<OutboxStatus>;
     let mut has_counted_failures = false;
     let mut has_new_rules = false;
     let mut verdict = Ok(());
     replay.for_each_state(oracle, |state, ctx| {
-        let Some(now) = status::<S, M>(state, &ctx) else { return };
+        let Some(now) = status::<S, O, M>(state, &ctx) else { return };
         if let Some(before) = last.replace(now)
             && has_new_rules
             && before.failing == 0
@@ -197,7 +205,7 @@ fn check_failures_are_delayed<S: HandlesQuery<AskOutbox<M>>, M>(replay: &ReplayC
 }
 
 /// Checks a delivery, and begins the worker's attempt.
-fn attempt<S: HandlesCommand<OutboxStep<M>>, M: Serialize + 'static>(
+fn attempt<S: StateMachine, O: OutboxOwner<S, Actor: HandlesCommand<OutboxStep<M>>>, M: Serialize + 'static>(
     client: &SimClient<S>,
     seen: &Arc<Mutex<SeenDeliveries>>,
     chance: &Mutex<SimRng>,
@@ -218,9 +226,9 @@ fn attempt<S: HandlesCommand<OutboxStep<M>>, M: Serialize + 'static>(
         Behaviour::PanicsAtOnce => resume_unwind(Box::new("a bad message")),
         Behaviour::DropsTheMessage => {
             let is_new = lock(&seen).done.insert(id);
-            let dropped = client.apply_once(S::wrap_command(OutboxStep::<M>::drop_message(id)));
+            let dropped = O::client(client).call(OutboxStep::<M>::drop_message(id));
             return Box::pin(async move {
-                if dropped.await.ok().and_then(S::unwrap_response).flatten().is_some() && is_new {
+                if dropped.await.ok().flatten().is_some() && is_new {
                     let seen = &mut *lock(&seen);
                     seen.done.remove(&id);
                     seen.situations.message_dropped += 1;

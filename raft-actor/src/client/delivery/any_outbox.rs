@@ -13,7 +13,7 @@ use super::worker::{Attempt, Worker};
 use crate::callers::{ReadError, WriteError};
 use crate::client::waiting_read::encode_query;
 use crate::client::{RaftClient, RequestError};
-use crate::collections::{AskOutbox, Delivery, OutboxStatus, OutboxStep};
+use crate::collections::{AskOutbox, Delivery, OutboxName, OutboxStatus, OutboxStep};
 use crate::encoding::{encode_request, variant_of, write_to_exact_buffer};
 use crate::messages::{HandlesCommand, HandlesQuery};
 
@@ -64,15 +64,20 @@ pub(super) struct TypedOutbox<S, C, M: Send> {
     pub(super) worker: Worker<M>,
     pub(super) host: Arc<dyn DeliveryHost>,
     /// See [`stored_name`].
-    pub(super) stored_name: Option<Arc<str>>,
+    pub(super) stored_name: Option<OutboxName>,
     pub(super) machine: PhantomData<fn() -> S>,
 }
 
 /// Returns the variant of the command with the steps of an outbox. The log stores it, so all builds have the same one.
-pub(super) fn stored_name<S: HandlesCommand<OutboxStep<M>>, M: 'static>() -> Option<Arc<str>> {
+pub(super) fn stored_name<S: HandlesCommand<OutboxStep<M>>, M: 'static>(host: &dyn DeliveryHost) -> Option<OutboxName> {
     let command = S::wrap_command(OutboxStep::<M>::new(None, None));
     let encoded = write_to_exact_buffer(|out| encode_request(command, out)).ok()?;
-    variant_of(&encoded).map(Arc::from)
+    let name = full_name(host, variant_of(&encoded)?).into();
+    Some(if host.actor_field().is_some() { OutboxName::Nested(name) } else { OutboxName::OfRoot(name) })
+}
+
+fn full_name(host: &dyn DeliveryHost, outbox: &str) -> String {
+    host.actor_field().map_or_else(|| outbox.to_owned(), |field| format!("{field}.{outbox}"))
 }
 
 impl<S, C, M> AnyOutbox for TypedOutbox<S, C, M>
@@ -83,7 +88,7 @@ where
 {
     fn name(&self) -> String {
         let query = encode_query::<S, C::ReadError>(S::wrap_query(AskOutbox::default())).unwrap_or_default();
-        variant_of(&query).unwrap_or(type_name::<M>()).to_owned()
+        full_name(&*self.host, variant_of(&query).unwrap_or(type_name::<M>()))
     }
 
     fn step(&self, step: OutboxStep<()>) -> BoxFuture<'_, Result<Option<Claimed>, Failed>> {

@@ -43,6 +43,11 @@ pub trait DeliveryHost: Send + Sync {
         None
     }
 
+    /// Returns the root's field whose actor has the outbox, if that actor is [nested](crate::nested).
+    fn actor_field(&self) -> Option<&str> {
+        None
+    }
+
     /// Returns the job of an entity that a message stands for.
     fn job_of(&self, message: &dyn Any) -> Option<Arc<dyn HostedJob>> {
         let _ = message;

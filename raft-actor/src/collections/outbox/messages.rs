@@ -32,7 +32,14 @@ pub struct Delivery<M> {
     pub retry: RetryTime,
     /// The name of the outbox, once the message is on its way to a worker.
     #[serde(skip)]
-    pub(crate) outbox: Option<Arc<str>>,
+    pub(crate) outbox: Option<OutboxName>,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) enum OutboxName {
+    OfRoot(Arc<str>),
+    /// The name begins with the field of its actor.
+    Nested(Arc<str>),
 }
 
 /// Compares only what the outbox stores.
@@ -48,7 +55,13 @@ impl<M: Eq> Eq for Delivery<M> {}
 impl<M> Delivery<M> {
     /// Returns an idempotency key for a provider: the id, and the origin if there is one. Two outboxes of one actor can give the same
     /// key, so use [`named_key`](Self::named_key) if they share a provider.
+    ///
+    /// For a [nested actor](crate::nested), this is the named key, so the keys of two actors never collide.
     pub fn key(&self) -> String {
+        if matches!(self.outbox, Some(OutboxName::Nested(_))) { self.named_key() } else { self.plain_key() }
+    }
+
+    fn plain_key(&self) -> String {
         if self.origin == 0 { self.id.to_string() } else { format!("{}-{:x}", self.id, self.origin) }
     }
 
@@ -58,7 +71,10 @@ impl<M> Delivery<M> {
     /// The name is the one that the log stores for the outbox's commands. Without a name, this returns the plain key: in a delivery that no
     /// worker has got, and if a handwritten state machine has no variant for its [`OutboxStep`].
     pub fn named_key(&self) -> String {
-        self.outbox.as_ref().map_or_else(|| self.key(), |name| format!("{name}-{}", self.key()))
+        match &self.outbox {
+            Some(OutboxName::OfRoot(name) | OutboxName::Nested(name)) => format!("{name}-{}", self.plain_key()),
+            None => self.plain_key(),
+        }
     }
 
     pub(crate) fn without_message(&self) -> Delivery<()> {

@@ -156,6 +156,7 @@ impl Member {
         if self.versions.has_preambles() {
             batch = self.proposals.prepare_for_database(cx, &self.versions, batch)?;
         }
+        batch = self.proposals.refuse_early_commands(cx, &self.versions, batch)?;
         if self.proposals.are_rehearsed(&self.versions) {
             self.parts.rehearsals().add_batch(batch, only_in);
         } else {

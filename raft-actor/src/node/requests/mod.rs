@@ -13,6 +13,7 @@ use crate::envelope::ID_COUNTER_BITS;
 
 mod commit_times;
 mod duplicates;
+mod early_commands;
 mod early_keys;
 pub(super) mod failing_handlers;
 pub(super) mod forwarding;

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use raft_actor_core::{Commands, Input, LogIndex, LogPosition, NodeId, ProposalId, ProposalOutcome, Role, Term, Time};
 
 use super::commit_times::CommitLatencyTracker;
+use super::early_commands::EarlyCommands;
 use super::early_keys::EarlyKeys;
 use super::new_sessions::UnappliedSessionStarts;
 use super::preambles::Preambles;
@@ -37,6 +38,7 @@ pub(in crate::node) struct Proposals {
     initial_state: Option<Bytes>,
     preambles: Option<Box<Preambles>>,
     early_keys: EarlyKeys,
+    early_commands: Option<EarlyCommands>,
     /// Whether this node has appended a command or the time since it was elected.
     has_appended: bool,
     new_sessions: UnappliedSessionStarts,
@@ -73,6 +75,7 @@ impl Proposals {
         Self {
             preambles: Preambles::new(setup).map(Box::new),
             early_keys: EarlyKeys::new(setup),
+            early_commands: EarlyCommands::new(setup),
             proposing: None,
             unapplied_noop: None,
             initial_state: setup.initial_state_entry.clone(),
@@ -126,6 +129,18 @@ impl Proposals {
             preambles.choose_note(versions.has_older_build(cx));
         }
         self.early_keys.refuse(batch, versions.version_of_next_entry(cx))
+    }
+
+    /// Refuses the commands that need a later version than the group's, and returns the others.
+    #[inline]
+    pub(in crate::node) fn refuse_early_commands(
+        &self,
+        cx: &PartContext<'_>,
+        versions: &CommandVersions,
+        batch: WriteBatch,
+    ) -> Option<WriteBatch> {
+        let Some(early_commands) = &self.early_commands else { return Some(batch) };
+        early_commands.refuse(batch, versions.version_of_next_entry(cx))
     }
 
     /// Proposes the commands of callers, except those that there is no space for.

@@ -26,7 +26,7 @@ pub struct Backlog {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct OutboxReport {
-    /// Its name under `outboxes`.
+    /// Its name under `outboxes`. That of a [nested actor](crate::nested) begins with its field, as in `limiter.floods`.
     pub name: &'static str,
     /// The number of its messages.
     pub pending: u64,

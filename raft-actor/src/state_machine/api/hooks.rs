@@ -39,6 +39,9 @@ pub struct Hooks<S: StateMachine> {
     pub report_backlog: fn(&S, &QueryContext, &mut Backlog),
     /// Returns what the [attributes](crate::attributes) of an actor say about its start.
     pub declaration: fn() -> Declaration,
+    /// Returns the [version](StateMachine::version) before which the leader refuses this command, as `#[since]` says. It is never above
+    /// the version of this build.
+    pub needed_version: Option<fn(&S::Command) -> u32>,
 }
 
 impl<S: StateMachine> Hooks<S> {
@@ -53,6 +56,7 @@ impl<S: StateMachine> Hooks<S> {
         erase_history: |state, _, through| state.erase_history(through),
         report_backlog: |_, _, _| {},
         declaration: Declaration::default,
+        needed_version: None,
     };
 }
 

@@ -19,6 +19,7 @@ pub(crate) mod query_context;
 pub(crate) mod reader;
 pub(crate) mod rollback;
 pub(crate) mod snapshot;
+pub(crate) mod told;
 pub(crate) mod topics;
 pub(crate) mod variants;
 pub(crate) mod view;

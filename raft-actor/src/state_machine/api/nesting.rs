@@ -11,6 +11,7 @@ use serde::Serialize;
 
 use super::apply_context::ApplyContext;
 use super::rollback::Rollback;
+use super::told::Told;
 use super::variants::VariantRecorder;
 
 /// The part of an [`ApplyContext`] for a state machine that contains others.
@@ -31,6 +32,9 @@ pub struct Nesting<'a> {
     pub(crate) rollback: Option<Rollback>,
     pub(crate) ends_replay: bool,
     pub(crate) may_await_snapshot: bool,
+    /// The field with `#[actor]` whose command is being applied.
+    pub(crate) actor_field: Option<&'static str>,
+    pub(crate) told: Option<Box<Told>>,
 }
 
 /// Decides which handlers of a command run, and learns of those that panic. The methods of [`Nesting`] with the same names explain these.
@@ -49,6 +53,8 @@ pub(crate) trait HandlerSupervisor: Debug + Send + Sync {
 pub(crate) struct FiredTimer {
     /// The entry of the alarm.
     pub(crate) index: LogIndex,
+    /// The root's field that holds the actor, if that is nested.
+    pub(crate) actor_field: Option<&'static str>,
     /// The actor's field that holds the timer.
     pub(crate) field: &'static str,
     /// The type of the timer's message.
@@ -74,6 +80,8 @@ impl Nesting<'_> {
             rollback: None,
             ends_replay: false,
             may_await_snapshot: true,
+            actor_field: None,
+            told: None,
         }
     }
 
@@ -179,8 +187,9 @@ impl Nesting<'_> {
 
     /// Returns whether to run the handler of a timer that was just removed. In an alarm, a mark of handler 0 drops the timer.
     pub(crate) fn begin_timer(&mut self, field: &'static str, message: &'static str) -> bool {
+        let timer = FiredTimer { index: self.index, actor_field: self.actor_field, field, message };
         match &mut self.handlers {
-            Some(handlers) => handlers.begin_timer(FiredTimer { index: self.index, field, message }, self.drops_timer),
+            Some(handlers) => handlers.begin_timer(timer, self.drops_timer),
             None => !self.drops_timer,
         }
     }

@@ -80,6 +80,9 @@ impl<S: StateMachine> MachineState<S> {
         ctx.nesting.handlers = supervisor;
         ctx.nesting.may_await_snapshot = self.rollbacks.may_await_snapshot_at(position.index);
         let response = self.machine.apply(&mut ctx, command);
+        if let Some(told) = &ctx.nesting.told {
+            told.refuse_leftover();
+        }
         needs.add(ctx.unmet_needs());
         self.rollbacks.last = ctx.nesting.rollback;
         self.rollbacks.ends_replay |= ctx.nesting.ends_replay;

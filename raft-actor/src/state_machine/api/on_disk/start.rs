@@ -16,13 +16,34 @@ pub(crate) type CommandCheck = Box<dyn Fn(&dyn Any) -> Result<(), String> + Send
 /// Says whether an encoded command comes too early for a group with this version.
 type EarlyCheck = Box<dyn Fn(&[u8], u32) -> bool + Send + Sync>;
 
-/// What a leader needs to know of its database while a migration rolls out.
+/// What a leader needs to know of its state machine while a migration or a new version rolls out.
 #[derive(Default)]
 pub(crate) struct MigrationHooks {
     /// See [`MachineStart::set_note_beside_older_builds`].
     pub(crate) note_beside_older_builds: Option<Bytes>,
     /// See [`MachineStart::refuse_early_keys`].
     pub(crate) is_too_early: Option<EarlyCheck>,
+    pub(crate) needed_versions: Option<NeededVersions>,
+}
+
+/// See [`Hooks::needed_version`](crate::extension::Hooks::needed_version).
+pub(crate) struct NeededVersions {
+    pub(crate) highest: u32,
+    /// Takes an encoded command.
+    pub(crate) of_command: fn(&[u8]) -> u32,
+}
+
+impl NeededVersions {
+    fn of<S: StateMachine>(machine: &S) -> Option<Self> {
+        if const { S::HOOKS.needed_version.is_none() } {
+            return None;
+        }
+        let of_command = |bytes: &[u8]| {
+            let needed = (const { S::HOOKS.needed_version }).zip(decode(bytes).ok());
+            needed.map_or(0, |(needed, command)| needed(&command))
+        };
+        Some(Self { highest: machine.version(), of_command })
+    }
 }
 
 /// The argument of [`OnDisk::on_start`](crate::OnDisk::on_start).
@@ -50,7 +71,10 @@ impl MachineStart {
             command: TypeId::of::<S::Command>(),
             is_supervised,
             undoes_panics: false,
-            migration_hooks: MigrationHooks::default(),
+            migration_hooks: MigrationHooks {
+                needed_versions: NeededVersions::of(machine),
+                ..MigrationHooks::default()
+            },
             revision: 0,
             command_check: None,
             space: None,

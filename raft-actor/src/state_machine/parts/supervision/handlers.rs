@@ -196,12 +196,13 @@ impl HandlerSupervisor for Handlers {
 
 /// Names a command by its variant. Its values may be secret, so they stay out of the program's output.
 pub(super) fn name_of_command(command: Option<&[u8]>, actor: &str) -> String {
-    match command.and_then(crate::encoding::variant_of) {
+    match command.and_then(crate::encoding::path_of_variant) {
         Some(variant) => format!("the command {variant:.100} of {actor}"),
         None => format!("a command of {actor}"),
     }
 }
 
-pub(super) fn name_of_timer(FiredTimer { field, message, .. }: FiredTimer, actor: &str) -> String {
-    format!("the timer {message} in the field {field} of {actor}")
+pub(super) fn name_of_timer(FiredTimer { actor_field, field, message, .. }: FiredTimer, actor: &str) -> String {
+    let within = actor_field.map(|outer| format!("{outer}.")).unwrap_or_default();
+    format!("the timer {message} in the field {within}{field} of {actor}")
 }

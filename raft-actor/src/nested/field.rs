@@ -1,0 +1,38 @@
+//! What the attributes say about a field with `#[actor]`.
+
+use crate::state_machine::StateMachine;
+
+/// Names a field with `#[actor]`. For the field `limiter` of `Lobby`, the attributes implement this for `lobby::ToLimiter`.
+pub trait ActorField: 'static {
+    /// The actor that has the field, and that the node runs.
+    type Root: StateMachine;
+    /// The actor in the field.
+    type Actor: StateMachine;
+    /// The name of the field.
+    const NAME: &'static str;
+
+    /// The number in the field's `#[since]`, or 0.
+    #[doc(hidden)]
+    const SINCE: u32;
+    /// The full names of the actor's outboxes, with a space after each.
+    #[doc(hidden)]
+    const OUTBOXES: &'static str;
+
+    #[doc(hidden)]
+    fn wrap_command(command: Command<Self::Actor>) -> Command<Self::Root>;
+    #[doc(hidden)]
+    fn unwrap_response(response: Response<Self::Root>) -> Option<Response<Self::Actor>>;
+    #[doc(hidden)]
+    fn wrap_query(query: Query<Self::Actor>) -> Query<Self::Root>;
+    #[doc(hidden)]
+    fn unwrap_answer(answer: Answer<Self::Root>) -> Option<Answer<Self::Actor>>;
+}
+
+/// The commands of an actor.
+pub type Command<S> = <S as StateMachine>::Command;
+/// Its responses.
+pub type Response<S> = <S as StateMachine>::Response;
+/// Its queries.
+pub type Query<S> = <S as StateMachine>::Query;
+/// Its answers.
+pub type Answer<S> = <S as StateMachine>::Answer;
