@@ -252,6 +252,12 @@ mod tests {
     }
 
     #[test]
+    fn command_of_a_nested_actor_is_named_after_its_field() {
+        assert_eq!(path_of_variant(b"\x81\xa8@limiter\x81\xa5admit\x80").as_deref(), Some("limiter.admit"));
+        assert_eq!(path_of_variant(b"\x81\xa4join\x81\xa6player\xa0").as_deref(), Some("join"));
+    }
+
+    #[test]
     fn deep_keys_need_no_stack_and_little_memory() {
         let bytes = [vec![0x81; 100_000], vec![0xa0; 100_001]].concat();
         assert!(plain(&bytes).len() < 5 * bytes.len());

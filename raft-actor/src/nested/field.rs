@@ -18,13 +18,13 @@ pub trait ActorField: 'static {
     #[doc(hidden)]
     const OUTBOXES: &'static str;
 
-    #[doc(hidden)]
+    /// Returns the root's command for one of the actor.
     fn wrap_command(command: Command<Self::Actor>) -> Command<Self::Root>;
-    #[doc(hidden)]
+    /// Returns the actor's response within one of the root, or `None` if another actor has given it.
     fn unwrap_response(response: Response<Self::Root>) -> Option<Response<Self::Actor>>;
-    #[doc(hidden)]
+    /// Returns the root's query for one of the actor.
     fn wrap_query(query: Query<Self::Actor>) -> Query<Self::Root>;
-    #[doc(hidden)]
+    /// Returns the actor's answer within one of the root, or `None` if another actor has given it.
     fn unwrap_answer(answer: Answer<Self::Root>) -> Option<Answer<Self::Actor>>;
 }
 

@@ -51,7 +51,7 @@ fn told<A: StateMachine, M: MessageOf<A>>(message: M) -> ToldMessage {
     note = "name the actor that has this handler, as in `ctx.tell::<Lobby>(lobby::Kick {{ player }})`. A query cannot be told"
 )]
 pub trait MessageOf<A: StateMachine>: Send + 'static {
-    #[doc(hidden)]
+    /// Returns the command for this message.
     fn into_command(self) -> A::Command;
 }
 
