@@ -16,7 +16,7 @@ mod tests;
 pub use crate::history::HistoryId;
 pub use feed::{Compacted, Feed, FeedEvent, FeedPage};
 pub use outbox::{AskOutbox, Delivery, Outbox, OutboxFull, OutboxStatus, OutboxStep, Retry, RetryTime};
-pub(crate) use outbox::{FinishedAttempt, RetryDelays};
+pub(crate) use outbox::{FinishedAttempt, OutboxName, RetryDelays};
 pub use search::CollectionsWithin;
 pub use state_map::StateMap;
 pub use timers::Timers;
