@@ -111,6 +111,13 @@ groups:
         annotations:
           summary: "Idempotency keys take {{ $value }} % of their memory on node {{ $labels.node }} of {{ $labels.cluster }}."
           what_to_do: docs/reference/METRICS.md#keys-fill-up
+      - alert: Date ahead
+        expr: raft_date_ahead_seconds > 60
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The date of the handlers in {{ $labels.cluster }} is {{ $value }} s ahead of the clock of node {{ $labels.node }}."
+          what_to_do: docs/reference/METRICS.md#date-ahead
       - alert: Another cluster
         expr: raft_nodes_of_other_clusters > 0
         for: 5m

@@ -53,6 +53,12 @@ pub trait TimeSource: Send + Sync + 'static {
     fn takes_no_time(&self) -> bool {
         false
     }
+
+    /// Returns what the simulated computer's calendar shows, as the time since 1970. It may jump in both directions. By default it is
+    /// 2027-01-15 08:00 UTC plus [`now`](Self::now).
+    fn calendar_since_1970(&self) -> Duration {
+        Duration::from_secs(1_800_000_000) + self.now().since(Time::ZERO)
+    }
 }
 
 /// Work that takes time on real hardware.
@@ -142,12 +148,12 @@ impl Clock {
         }
     }
 
-    /// Returns the date in milliseconds since 1970. It may jump in both directions. A simulation begins in 2027.
+    /// Returns the date in milliseconds since 1970. It may jump in both directions.
     #[expect(clippy::disallowed_methods, reason = "this is the place")]
     pub(crate) fn unix_ms(&self) -> u64 {
         match &self.source {
-            ClockSource::Machine { .. } => SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(0, millis),
-            ClockSource::Given(source) => 1_800_000_000_000 + millis(source.now().since(Time::ZERO)),
+            ClockSource::Machine { .. } => unix_millis(SystemTime::now()),
+            ClockSource::Given(source) => millis(source.calendar_since_1970()),
         }
     }
 
@@ -181,6 +187,11 @@ impl Clock {
 /// Returns the whole milliseconds of a duration.
 pub(crate) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Returns the whole milliseconds since 1970, or 0 for an earlier date.
+pub(crate) fn unix_millis(date: SystemTime) -> u64 {
+    date.duration_since(SystemTime::UNIX_EPOCH).map_or(0, millis)
 }
 
 /// Returns the milliseconds of a deadline, rounded up, so that nothing happens before it.

@@ -164,6 +164,7 @@ mod callers;
 pub mod client;
 pub mod clock;
 pub mod collections;
+pub mod date_and_random;
 mod encoding;
 pub mod envelope;
 pub mod events;

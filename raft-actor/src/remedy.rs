@@ -31,6 +31,8 @@ pub enum Remedy {
     AcceptLoss,
     /// Set the option that a rollout with [one build at a time](crate::HostBuilder::one_build_at_a_time) waits for, if it names one.
     SteerRollout,
+    /// See [`HostBuilder::set_date_back`](crate::HostBuilder::set_date_back).
+    SetDateBack,
 }
 
 impl Remedy {

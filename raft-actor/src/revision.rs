@@ -78,5 +78,8 @@ pub const FAILED_FUNCTIONS: u32 = 6;
 /// Since 0.1.5. The log and the snapshots can name [the build in charge](crate::HostBuilder::one_build_at_a_time).
 pub const ONE_BUILD: u32 = 6;
 
+/// Since 0.1.5. The log and the snapshots can hold [the date and a seed](crate::date_and_random) for handlers.
+pub const DATE_AND_RANDOM: u32 = 6;
+
 /// The newest revision that this version of the library understands. It rises with later versions.
 pub const NEWEST: u32 = 6;

@@ -1,6 +1,7 @@
 //! The program `raft-sim`: simulates whole clusters from seeds, one at a time or many in parallel.
 
 mod command;
+mod date_and_random;
 mod entities;
 mod event_recording;
 mod idempotency_keys;
@@ -23,6 +24,7 @@ mod stopwatch;
 mod two_builds;
 
 pub use command::{main, main_with};
+pub use date_and_random::run as run_date_and_random;
 pub use entities::run as run_entities;
 pub use event_recording::EventLogFile;
 pub use member_replacement::run as run_member_replacement;

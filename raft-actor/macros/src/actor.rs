@@ -32,7 +32,8 @@ pub(crate) fn expand(input: ParseStream<'_>) -> syn::Result<TokenStream> {
     let lists = lists(&state, &handlers, &types, &checks);
     let declaration = declaration(&state, &checks);
     let version = state.version.iter();
-    let methods = quote!(#(fn version(&self) -> u32 { #version })* #(#of_state_machine)*);
+    let dates = state.needs_date_and_random.then(|| quote! { fn needs_date_and_random() -> bool { true } });
+    let methods = quote!(#(fn version(&self) -> u32 { #version })* #dates #(#of_state_machine)*);
     let module = declare_module(name, &state.item.vis, &state.module, &messages);
     let (client_trait, client_impl) = client_methods(&state, &messages, &types);
     let checked = checks.checked(name);

@@ -24,6 +24,7 @@ pub(crate) struct State {
     pub(crate) module: Ident,
     pub(crate) version: Option<Expr>,
     pub(crate) is_supervised: bool,
+    pub(crate) needs_date_and_random: bool,
     handwritten: Vec<Ident>,
     pub(crate) collections: Vec<Collection>,
     /// The fields whose types may hide a collection.
@@ -90,6 +91,7 @@ impl State {
             item,
             version: None,
             is_supervised: true,
+            needs_date_and_random: false,
             handwritten: Vec::new(),
             collections: Vec::new(),
             searched: Vec::new(),
@@ -108,6 +110,7 @@ impl State {
             "version" => self.version = Some(option.value()?.parse()?),
             "module" => self.module = option.value()?.parse()?,
             "supervised" => self.is_supervised = option.value()?.parse::<LitBool>()?.value,
+            "date_and_random" => self.needs_date_and_random = true,
             "handwritten" => option.parse_nested_meta(|inner| {
                 let name = inner.path.get_ident().filter(|name| is_one_of(name, IMPLEMENTED));
                 self.handwritten.push(name.ok_or(inner.error("write `Clone`, `Serialize` or `Deserialize`"))?.clone());
@@ -115,7 +118,7 @@ impl State {
             })?,
             _ => {
                 return Err(
-                    option.error("write `version = N`, `module = NAME`, `supervised = false` or `handwritten(TRAIT)`")
+                    option.error("write `version = N`, `date_and_random`, `module = NAME`, `supervised = false` or `handwritten(TRAIT)`")
                 );
             }
         }

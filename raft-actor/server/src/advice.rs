@@ -16,6 +16,7 @@ pub(crate) fn options_for(remedy: Option<Remedy>) -> &'static str {
         Some(Remedy::AcceptReplay) => ". The option that accepts other results is --accept-replay",
         Some(Remedy::AcceptLoss) => ". The option that gives these values up is --accept-replay",
         Some(Remedy::FailHandler) => ". The option is --fail-handler",
+        Some(Remedy::SetDateBack) => ". The option is --set-date-back, with the output of date +%s",
         Some(Remedy::LiftVersionLimit) => ". Check that no node runs with --commands-version",
         Some(Remedy::SteerRollout) => {
             ". Where a rollout needs an option, that is --accept-replay, --switch-pause-max or --hand-over"

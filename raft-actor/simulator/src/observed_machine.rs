@@ -220,6 +220,9 @@ impl<S: StateMachine> StateMachine for ObservedMachine<S> {
             ),
             request => request,
         };
+        if let Some(given) = ctx.nesting.date_and_seed() {
+            self.checks.on_date(self.whose, ctx.index(), given);
+        }
         let value = self.machine.apply(ctx, command);
         let after = std::mem::replace(&mut self.applied, ctx.index());
         self.checks.on_apply(self.whose, after, (position, ctx.time(), ctx.version()), request, &value);
@@ -262,6 +265,10 @@ impl<S: StateMachine> StateMachine for ObservedMachine<S> {
 
     fn frees_space(tagged: &Self::Command) -> bool {
         S::frees_space(&tagged.command)
+    }
+
+    fn needs_date_and_random() -> bool {
+        S::needs_date_and_random()
     }
 
     fn first_revision() -> Option<u32> {

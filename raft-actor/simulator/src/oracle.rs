@@ -17,6 +17,7 @@ use raft_actor::consensus::{LogIndex, LogPosition, NodeId};
 
 use super::checker::{Verdict, Violation};
 
+mod dates;
 mod log_time;
 #[cfg(test)]
 mod tests;
@@ -93,6 +94,7 @@ pub struct Oracle {
     versions_through: LogIndex,
     /// The revision of the library's rules that state machines were given with each command.
     revisions: BTreeMap<LogIndex, (u32, HistoryId)>,
+    pub(crate) dates: dates::DateRecords,
     /// The latest index that a client has learned of from the answer to a write or a linearizable read.
     seen: LogIndex,
     /// The latest index that a client has learned of from a local read, for each node since its last start.
@@ -415,6 +417,7 @@ impl Oracle {
         self.times.split_off(&end.next());
         self.versions.split_off(&end.next());
         self.revisions.split_off(&end.next());
+        self.dates.forget_after(end);
         self.versions_through = self.versions_through.min(end);
         self.seen = self.seen.min(end);
         self.seen_locally.clear();

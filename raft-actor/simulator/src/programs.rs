@@ -139,6 +139,16 @@ impl World {
         Box::new(move || Duration::from_micros(time.now()))
     }
 
+    /// Sets by how many seconds a server's calendar is ahead of its monotonic clock, which stays as it is.
+    pub fn set_calendar_error(&mut self, node: NodeId, seconds: i64) {
+        self.engine.node(node).clock.set_calendar_error(seconds);
+    }
+
+    /// Returns what a server's calendar shows.
+    pub fn calendar(&self, node: NodeId) -> std::time::SystemTime {
+        std::time::UNIX_EPOCH + raft_actor::clock::TimeSource::calendar_since_1970(&*self.engine.node(node).clock)
+    }
+
     /// Runs a task in a server's process. It is dropped when that ends.
     pub fn spawn_on(&self, node: NodeId, task: LocalBoxFuture<'static, ()>) {
         if let Some(process) = &self.engine.node(node).process {

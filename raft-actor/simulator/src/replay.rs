@@ -263,7 +263,8 @@ fn apply_next<S: StateMachine>(
     let command = decode(command).expect("it was applied, so it can be decoded");
     let time = oracle.time_at(next.position.index);
     let version = oracle.version_at(next.position.index);
-    let ctx = ApplyContext::at_time(next.position, time).with_version(version);
+    let mut ctx = ApplyContext::at_time(next.position, time).with_version(version);
+    ctx.nesting.set_date_and_seed(oracle.dates.at(next.position.index));
     let (revision, history) = oracle.revision_at(next.position.index);
     Some(machine.apply(&mut ctx.with_revision(revision).with_history(history), command))
 }

@@ -48,6 +48,9 @@ impl VirtualTime {
 /// The rate of a correct clock: microseconds that it advances in a million microseconds of virtual time.
 pub(super) const CORRECT_RATE: u64 = 1_000_000;
 
+/// What a correct calendar shows when its clock shows 0, in seconds since 1970.
+const CALENDAR_START_S: u64 = 1_800_000_000;
+
 /// The clock of a server, which also decides how long its disk and its state machine take.
 #[derive(Debug)]
 pub(super) struct NodeClock {
@@ -77,6 +80,8 @@ struct ClockState {
     synced_at: Time,
     /// When all work that has begun ends or has ended.
     busy_until: Time,
+    /// How far the calendar is ahead of this clock, in seconds.
+    calendar_error_s: i64,
     chance: ChaCha8Rng,
 }
 
@@ -122,6 +127,7 @@ impl NodeClock {
             applies: 0,
             synced_at: Time::ZERO,
             busy_until: Time::ZERO,
+            calendar_error_s: 0,
             chance: ChaCha8Rng::seed_from_u64(seed),
         };
         Self { world, takes_no_time: false, state: Mutex::new(state) }
@@ -166,6 +172,10 @@ impl NodeClock {
         let by_us = u64::try_from(by.as_micros()).unwrap_or(u64::MAX / 4);
         self.state().local_base += by_us;
         self.world.clock_gain().us += by_us;
+    }
+
+    pub(super) fn set_calendar_error(&self, seconds: i64) {
+        self.state().calendar_error_s = seconds;
     }
 
     /// Sets the duration of syncs from now on.
@@ -246,6 +256,11 @@ impl TimeSource for NodeClock {
         state.sleepers_ever += 1;
         let key = (time, state.sleepers_ever);
         state.sleepers.insert(key, waker.clone());
+    }
+
+    fn calendar_since_1970(&self) -> Duration {
+        let start = CALENDAR_START_S.saturating_add_signed(self.state().calendar_error_s);
+        Duration::from_secs(start) + self.now().since(Time::ZERO)
     }
 
     fn takes_no_time(&self) -> bool {

@@ -71,6 +71,9 @@ impl Metrics {
         let help = "Failed messages to the addresses of this node: each Call, and each Write after do_send.";
         self.counter("raft_failed_messages_total", help, failed.sum());
         self.write_backlog(groups);
+        let ahead = groups.iter().map(|group| group.node.backlog.date_ahead()).max().unwrap_or_default();
+        let help = "How far the date of the handlers is ahead of this node's clock, in any of its groups.";
+        self.gauge("raft_date_ahead_seconds", help, ahead.as_secs());
         let help = "Nodes that refuse this one or are refused by it, because they belong to another cluster.";
         self.gauge("raft_nodes_of_other_clusters", help, node.conflicts().len() as u64);
         let commit = Latency::sum_of(groups.iter().map(|group| &*group.node.latencies.commit));

@@ -543,6 +543,7 @@ fn may_be_forwarded(framed: &[u8], is_valid_command: &dyn Fn(&[u8]) -> bool) -> 
         | DecodedEntry::Check(_) => true,
         DecodedEntry::Version { .. }
         | DecodedEntry::Preamble(_)
+        | DecodedEntry::Date(_)
         | DecodedEntry::Purge { .. }
         | DecodedEntry::Repair { .. }
         | DecodedEntry::Switch(_)

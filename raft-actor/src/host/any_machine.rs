@@ -81,6 +81,9 @@ pub(super) struct MachineTraits {
     pub(super) is_strict: bool,
     pub(super) is_in_memory: bool,
     pub(super) can_fork: bool,
+    pub(super) needs_dates: bool,
+    /// Whether the state is durable without the records of the framework.
+    pub(super) forgets_records: bool,
     pub(super) declaration: Declaration,
 }
 
@@ -166,6 +169,8 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
             is_strict: own.is_some_and(|digest| digest.makes_strict()),
             is_in_memory,
             declaration: (const { S::HOOKS.declaration })(),
+            needs_dates: S::needs_date_and_random(),
+            forgets_records: !is_in_memory && self.0.on_disk().is_none(),
             can_fork: is_in_memory && self.0.fork().is_some(),
         }
     }

@@ -148,6 +148,13 @@ impl HostExtension {
         (builder, opening)
     }
 
+    /// Says that the groups that follow the directory [need dates](crate::StateMachine::needs_date_and_random), so that it rises to their
+    /// revision.
+    pub fn with_dates_for_followers(mut builder: HostBuilder) -> HostBuilder {
+        builder.member.dates.are_needed = true;
+        builder
+    }
+
     /// Returns the options of a group whose version of commands and revision rise only by [`pass_on_versions`](Self::pass_on_versions).
     pub fn following_versions(mut options: GroupOptions) -> GroupOptions {
         options.member.follows_versions = true;

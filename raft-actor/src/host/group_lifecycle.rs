@@ -381,6 +381,7 @@ impl HostActor {
                 budget: Arc::clone(&resources.budget),
                 initial_state_entry: initial_state_entry.map(Into::into),
                 preamble_note,
+                dates: config.dates,
                 migration_hooks,
                 machine_version: versions.1,
                 sessions,

@@ -53,6 +53,7 @@ pub(crate) struct MemberOptions {
     pub(crate) accepts_replay_of: Option<Arc<str>>,
     pub(crate) accepts_any_replay: bool,
     pub(crate) failing_handlers: Option<Arc<str>>,
+    pub(crate) dates: crate::node::DateSetup,
     pub(crate) command_comparison_time: Option<Duration>,
     pub(crate) log_tail_entries: Option<u64>,
     pub(crate) quiesce_after: Option<Duration>,
@@ -102,6 +103,7 @@ pub(super) struct MemberConfig {
     pub(super) accepts_replay_of: Option<Arc<str>>,
     pub(super) accepts_any_replay: bool,
     pub(super) failing_handlers: Option<Arc<str>>,
+    pub(super) dates: crate::node::DateSetup,
     pub(super) command_comparison_time: Duration,
     pub(super) queue_limits: QueueLimits,
     pub(super) commands_version_max: u32,
@@ -143,6 +145,7 @@ impl MemberOptions {
             passes_panics_to_hook: self.passes_panics_to_hook || host.passes_panics_to_hook,
             accepts_replay_of: self.accepts_replay_of.clone().or_else(|| host.accepts_replay_of.clone()),
             accepts_any_replay: host.accepts_any_replay,
+            dates: host.dates,
             failing_handlers: self.failing_handlers.clone().or_else(|| host.failing_handlers.clone()),
             command_comparison_time: self.command_comparison_time.or(host.command_comparison_time),
             snapshot_entries: self.snapshot_entries.or(host.snapshot_entries),
@@ -195,6 +198,7 @@ impl MemberOptions {
             passes_panics_to_hook: self.passes_panics_to_hook,
             accepts_replay_of: self.accepts_replay_of.clone(),
             accepts_any_replay: self.accepts_any_replay,
+            dates: self.dates,
             failing_handlers: self.failing_handlers.clone(),
             command_comparison_time: self.command_comparison_time.unwrap_or_default(),
             queue_limits: self.queue_limits,
@@ -249,6 +253,7 @@ impl MemberConfig {
             (is_supervised, revision::SUPERVISION),
             (has_key_lifetime, revision::KEY_SETTINGS),
             (self.builds.is_wanted(), revision::ONE_BUILD),
+            (self.dates.are_needed, revision::DATE_AND_RANDOM),
         ];
         needs.into_iter().filter(|(is_needed, _)| *is_needed).map(|(_, revision)| revision).max().unwrap_or(0)
     }

@@ -31,6 +31,7 @@ mod build_options;
 mod builder;
 mod cluster_conflicts;
 mod connect;
+mod date_options;
 mod extension;
 mod group_error;
 mod group_lifecycle;

@@ -8,6 +8,7 @@ use raft_actor_core::GroupId;
 
 use super::actor::HostActor;
 use super::any_machine::{AnyMachine, StartedGroup};
+use super::date_options::check_dates;
 use super::group_lifecycle::GroupToStart;
 use super::group_table::GroupClaim;
 use super::member_options::MemberConfig;
@@ -48,6 +49,8 @@ impl RaftHost {
         let may_block = !home.is_memory() || machine.on_disk().is_some();
         let traits = machine.describe();
         config.adapt_to(&traits.declaration)?;
+        config.dates.are_written = traits.needs_dates;
+        config.dates.are_needed |= traits.needs_dates;
         config.builds.check(traits.is_in_memory, "this state is on disk")?;
         config.builds.check(self.shared.executable.is_some(), "it has to read the executable, which it cannot")?;
         let executable = self.shared.executable.unwrap_or_default();
@@ -108,6 +111,7 @@ impl RaftHost {
             opened.recovered.hard_state =
                 self.run_on_log(move |log| clear_discarded_note(log, group, hard_state)).await??;
         }
+        check_dates(&config, &traits, opened.recovered.log.last().index)?;
         check_preamble_fits(&mut opened.machine, config.queue_limits.effective_command_bytes_max())?;
         // A recovery drops a fatal entry only on a host that has no other group than this one.
         let (opened, claim, apply_limit) = if group == GROUP && !home.is_memory() {

@@ -63,6 +63,17 @@ pub(crate) struct MemberLinks {
     pub(crate) on_members_change: Recipient<MembersChanged>,
 }
 
+/// What a member does for the [date and the random numbers](crate::date_and_random) of handlers.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct DateSetup {
+    /// Whether the member writes them while it leads.
+    pub(crate) are_written: bool,
+    /// Whether the group needs their revision, for itself or for the groups that follow it.
+    pub(crate) are_needed: bool,
+    /// See [`HostBuilder::set_date_back`](crate::HostBuilder::set_date_back).
+    pub(crate) set_back_at: Option<std::time::SystemTime>,
+}
+
 /// Everything that the host passes to a new member. Each part takes from it what it needs.
 pub(crate) struct MemberSetup {
     pub(crate) raft: Raft,
@@ -102,6 +113,7 @@ pub(crate) struct MemberSetup {
     pub(crate) initial_state_entry: Option<bytes::Bytes>,
     /// The state machine's note, if it wants preambles.
     pub(crate) preamble_note: Option<bytes::Bytes>,
+    pub(crate) dates: DateSetup,
     pub(crate) migration_hooks: Rc<crate::state_machine::MigrationHooks>,
     /// The version that the state machine understands, whatever limit the operator has set.
     pub(crate) machine_version: u32,

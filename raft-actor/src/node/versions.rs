@@ -45,6 +45,7 @@ use crate::envelope::{Carried, PeerAnswer, PeerQuestion};
 use crate::revision;
 use crate::state_machine::{Applied, Needs, Versions};
 
+mod dates;
 mod hold;
 mod migrations;
 
@@ -84,6 +85,8 @@ pub(super) struct CommandVersions {
     /// Half of the minimum election timeout.
     first_wait_max: Duration,
     has_preambles: bool,
+    /// Whether the handlers of this group, or of those that follow it, need [dates].
+    needs_dates: bool,
     /// The number of migrations that this member's database lists, whatever limit the operator has set. 0 without preambles.
     migrations: u32,
     /// The members whose last answer has listed fewer migrations.
@@ -134,6 +137,7 @@ impl CommandVersions {
             first_waits_until: Time::NEVER,
             first_wait_max: Duration::ZERO,
             has_preambles: false,
+            needs_dates: false,
             migrations: 0,
             older_builds: Vec::new(),
             is_unused: false,
@@ -207,6 +211,7 @@ impl CommandVersions {
             lowest = lowest.lowest(*version);
         }
         let present = self.in_use.highest(self.appended);
+        let lowest = self.hold_version_for_dates(lowest, present);
         let can_migrate = !self.has_preambles || lowest.highest(present).revision >= revision::PREAMBLES;
         (lowest.exceeds(present) && can_migrate).then(|| lowest.highest(present))
     }
@@ -302,6 +307,7 @@ impl CommandVersions {
         Self {
             first_wait_max,
             has_preambles: setup.preamble_note.is_some(),
+            needs_dates: setup.dates.are_needed,
             migrations: if setup.preamble_note.is_some() { setup.machine_version } else { 0 },
             is_unused: time_ms == 0,
             needs: setup.needs,
@@ -351,7 +357,7 @@ impl CommandVersions {
     ) {
         self.leader_changed();
         reads.release_held_reads(cx);
-        let is_first = self.has_preambles || self.in_use == Versions::default();
+        let is_first = self.has_preambles || self.lacks_dates() || self.in_use == Versions::default();
         let waits = change.role == Role::Leader && is_first && self.needs_answers();
         if waits && self.has_preambles {
             reads.hold_reads();
@@ -449,15 +455,19 @@ impl CommandVersions {
     /// Lets commands pass once the version is decided or the time for that is over, or if they are not the first ones.
     fn unblock_commands_if_due(&mut self, cx: &mut PartContext<'_>, log_time: &LogTime, has_unapplied_noop: bool) {
         let needs_history = self.needs_history_at_once && self.founding != Founding::Over;
-        let insists = self.has_preambles || needs_history;
+        let insists = self.has_preambles || self.lacks_dates() || needs_history;
         if insists && has_unapplied_noop && !cx.condition.is_halted() {
             // Commands and reads wait for the no-op anyway, and the version cannot be raised before.
             self.first_waits_until = cx.now.after(self.first_wait_max);
             return;
         }
+        if self.has_founder_without_dates() {
+            self.first_waits_until = cx.now.after(self.first_wait_max);
+            return;
+        }
         let has_answered = |id| id == cx.node() || matches!(self.others.get(&id), Some(PeerVersion::Understands(_)));
         let is_decided = !self.must_check && cx.raft.log().configuration().members().into_iter().all(has_answered);
-        let has_begun = !self.has_preambles && log_time.has_commands();
+        let has_begun = !self.has_preambles && !self.lacks_dates() && log_time.has_commands();
         if is_decided || !self.needs_answers() || has_begun || cx.now >= self.first_waits_until {
             // A new group must not begin by the old rules only because a member is slow, if it has a database, is supervised, or gives out
             // ids. If that member has an older build, it applies nothing until it is upgraded.

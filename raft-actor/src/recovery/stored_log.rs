@@ -99,6 +99,7 @@ impl StoredCommand {
             | DecodedEntry::Check(_)
             | DecodedEntry::Version { .. }
             | DecodedEntry::Preamble(_)
+            | DecodedEntry::Date(_)
             | DecodedEntry::Purge { .. }
             | DecodedEntry::Repair { .. }
             | DecodedEntry::Switch(_)

@@ -177,6 +177,7 @@ fn can_be_dropped(unmarked: &[u8]) -> bool {
         | DecodedEntry::Check(_)
         | DecodedEntry::Version { .. }
         | DecodedEntry::Preamble(_)
+        | DecodedEntry::Date(_)
         | DecodedEntry::Purge { .. }
         | DecodedEntry::Repair { .. }
         | DecodedEntry::Switch(_)

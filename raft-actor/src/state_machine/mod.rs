@@ -49,7 +49,7 @@ pub(crate) use api::hooks::Declaration;
 pub(crate) use api::needs::Needs;
 pub(crate) use api::on_disk::{CommandCheck, LastCommit, MigrationHooks};
 pub(crate) use api::panics::panic_message;
-pub(crate) use api::{backlog, hooks, key_table, nesting, old_rules, rollback, variants};
+pub(crate) use api::{backlog, date_and_random, hooks, key_table, nesting, old_rules, random, rollback, variants};
 pub(crate) use formats::versions::Versions;
 pub(crate) use formats::{entry, snapshots};
 pub(crate) use parts::alarm::DueAlarm;

@@ -3,6 +3,7 @@
 mod bootstrap;
 mod busy_threads;
 mod changed_builds;
+mod date_and_random;
 mod deposed_leader;
 mod events;
 mod feed_positions;

@@ -105,6 +105,9 @@ pub fn attempt_recorded<S: Machine>(run: &RunConfig, traced: bool, recording: Op
                 if run.seed.is_multiple_of(4) {
                     super::ordered_calls::run(run, traced)?;
                 }
+                if run.seed % 4 == 2 {
+                    super::date_and_random::run(run, traced)?;
+                }
             }
             return Ok(report);
         }

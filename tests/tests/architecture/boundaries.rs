@@ -235,6 +235,7 @@ fn library_names_no_option_of_the_server() {
         "--commands-version",
         "--accept-replay",
         "--fail-handler",
+        "--set-date-back",
         "--fresh",
     ];
     let files = ["raft-actor/src", "raft-transport/src", "raft-actor/entities/src", "raft-actor/sqlite/src"]

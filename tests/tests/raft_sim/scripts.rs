@@ -3,7 +3,8 @@
 use raft_simulator::RareSituationCounts;
 use raft_tests::length::scaled;
 use raft_tests::raft_sim::{
-    SLOW_SCENES, run_member_replacement, run_remote_clients, run_returning_hosts, run_slow_parts,
+    RunConfig, SLOW_SCENES, run_date_and_random, run_member_replacement, run_remote_clients, run_returning_hosts,
+    run_slow_parts,
 };
 
 #[test]
@@ -30,6 +31,13 @@ fn returning_hosts_take_part_again() {
     if seeds >= 20 {
         assert!(seen.removed_node_returned_after_restarts >= 5 && seen.host_added_to_full_disks >= 5, "{seen:?}");
         assert!(seen.replaced_host_in_new_group >= 10 && seen.new_group_on_outdated_host >= 5, "{seen:?}");
+    }
+}
+
+#[test]
+fn dates_and_random_numbers_hold_with_wrong_clocks_and_restores() {
+    for seed in 0..scaled(3) {
+        run_date_and_random(&RunConfig::of(seed), false).unwrap_or_else(|failure| panic!("{failure}"));
     }
 }
 

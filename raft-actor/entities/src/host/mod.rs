@@ -25,6 +25,7 @@ mod shipment;
 use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, LocalBoxFuture, join};
+use raft_actor::host::HostExtension;
 use raft_actor::{HostBuilder, RaftHost, StartError};
 use tokio::sync::{mpsc, oneshot};
 
@@ -48,6 +49,7 @@ pub(crate) type Dispatch = Box<dyn FnOnce(&Router) -> LocalBoxFuture<'_, ()> + S
 pub(crate) struct TypedParts {
     /// An empty table of each type.
     tables: Vec<Box<dyn AnyTable>>,
+    needs_dates: bool,
     start_shard: StartShard,
     salvage_shard: SalvageShard,
     dispatch: Dispatch,
@@ -56,7 +58,8 @@ pub(crate) struct TypedParts {
 impl TypedParts {
     pub(crate) fn of<T: EntityTypes>(dispatch: Dispatch) -> Self {
         let tables = Shard::<T>::erase(T::default());
-        Self { tables, start_shard: start_shard::<T>, salvage_shard: salvage_shard::<T>, dispatch }
+        let needs_dates = T::any_needs_date_and_random();
+        Self { tables, needs_dates, start_shard: start_shard::<T>, salvage_shard: salvage_shard::<T>, dispatch }
     }
 
     pub(crate) fn type_names(&self) -> Arc<[&'static str]> {
@@ -80,7 +83,8 @@ pub(crate) fn start(
         let version = versions.iter().map(|(version, _)| *version).max().unwrap_or(0);
         let is_declared = !options.is_simulated && declared.iter().any(|declared| declared.is_supervised);
         let builder = if options.is_supervised || is_declared { builder.supervised() } else { builder };
-        let (builder, _opening) = raft_actor::host::HostExtension::with_directory(builder);
+        let builder = if parts.needs_dates { HostExtension::with_dates_for_followers(builder) } else { builder };
+        let (builder, _opening) = HostExtension::with_directory(builder);
         let (host, directory) =
             builder.start_host_with(DirectoryMachine { directory: Directory::default(), version }).await?;
         let started =

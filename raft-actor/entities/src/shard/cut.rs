@@ -12,7 +12,7 @@
 
 use std::cell::RefCell;
 use std::sync::{Arc, mpsc};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use imbl::OrdSet;
@@ -49,6 +49,9 @@ pub(super) enum Page {
         lives: Box<Lives>,
         #[serde(default)]
         last_job: u64,
+        /// No entity of the restored shard sees an earlier date.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        date: Option<SystemTime>,
     },
     /// It is left out if it would be empty. Version 0.1.2 refuses it.
     Unfinished {
@@ -80,6 +83,7 @@ impl ShardState {
                 commands: ctx.nesting.listed_commands(),
                 version: ctx.version(),
                 expires: ctx.time() + COPY_LIFETIME,
+                date: ctx.nesting.date_and_seed().map(|given| given.now()),
             });
             self.cut = cut;
         }
@@ -201,7 +205,15 @@ impl CutCopy {
                 let lives = Box::new(lives.clone());
                 let is_finished = set_aside.count() == 0 && set_aside.holds.is_empty() && draining.is_empty();
                 (
-                    Page::Head { version: self.version, timeline, received, commands, lives, last_job: *last_job },
+                    Page::Head {
+                        version: self.version,
+                        timeline,
+                        received,
+                        commands,
+                        lives,
+                        last_job: *last_job,
+                        date: self.date,
+                    },
                     Some(if is_finished { after_unfinished() } else { PageStart::Unfinished }),
                 )
             }

@@ -100,8 +100,9 @@ impl ShardCore {
         let contents = &mut self.state.contents;
         match page {
             Page::Head { version, .. } if version > ctx.version() => return Err(Refusal::OtherBuild),
-            Page::Head { timeline, received, commands, lives, last_job, version: _ } => {
+            Page::Head { timeline, received, commands, lives, last_job, date, version: _ } => {
                 ctx.nesting.adopt_listed_commands(&commands).map_err(|error| other_build(&error))?;
+                date.into_iter().for_each(|seen| ctx.nesting.raise_date_to(seen));
                 contents.timeline = timeline;
                 contents.inboxes =
                     received.into_iter().map(|(from, received)| (from, Inbox::after(received))).collect();

@@ -168,8 +168,10 @@ impl MessageNumbers {
     /// Returns the first page of a shard with corrected numbers. Without a page, it is that of an empty shard.
     pub(crate) fn correct_head(&self, shard: u32, head: Option<&[u8]>) -> Result<Bytes, Refusal> {
         let (timeline, received, commands, lives) = Default::default();
-        let mut page =
-            head.map_or(Ok(Page::Head { version: 0, timeline, received, commands, lives, last_job: 0 }), decode)?;
+        let mut page = head.map_or(
+            Ok(Page::Head { version: 0, timeline, received, commands, lives, last_job: 0, date: None }),
+            decode,
+        )?;
         if let Page::Head { received, .. } = &mut page {
             let pairs = self.0.range((shard, 0)..=(shard, u32::MAX));
             *received = pairs.map(|(&(_, from), pair)| (from, pair.corrected())).collect();

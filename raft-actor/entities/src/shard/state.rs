@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use imbl::OrdSet;
@@ -74,6 +74,9 @@ pub(super) struct CutCopy {
     /// The kinds of commands that were applied.
     pub(super) commands: Bytes,
     pub(super) expires: Duration,
+    /// The date of the cut, if entities need dates.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) date: Option<SystemTime>,
 }
 
 /// What a shard has got from another one.

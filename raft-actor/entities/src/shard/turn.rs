@@ -259,6 +259,7 @@ impl<'a, 'b> Turn<'a, 'b> {
     fn context(&mut self, number: u64, key: &str) -> ApplyContext<'static> {
         let state = &self.shard.state;
         let mut ctx = state.contents.timeline.apply_context(self.entry, number);
+        ctx.nesting.set_date_and_seed(self.entry.nesting.date_and_seed());
         if !state.follows(OldRule::NoLives) {
             *ctx.nesting.last_outbox_id_mut() = state.contents.last_job.max(1);
         }

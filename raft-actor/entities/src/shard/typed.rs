@@ -235,6 +235,10 @@ impl<T: EntityTypes> StateMachine for Shard<T> {
         self.0.state.contents.tables.iter().map(|table| table.version()).max().unwrap_or(0)
     }
 
+    fn needs_date_and_random() -> bool {
+        T::any_needs_date_and_random()
+    }
+
     fn frees_space(TypedCommand(command, typed): &Self::Command) -> bool {
         match command {
             ShardCommand::Calls(_) | ShardCommand::KeyedCalls(..) | ShardCommand::GuardedCalls(..) => {

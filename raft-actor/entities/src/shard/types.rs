@@ -39,6 +39,8 @@ pub trait EntityTypes: Clone + Default + Serialize + DeserializeOwned + Send + S
     const JOBS: &'static [&'static str] = &[];
 
     #[doc(hidden)]
+    fn any_needs_date_and_random() -> bool;
+    #[doc(hidden)]
     fn handle(key: &str, command: Self::Command, turn: &mut Turn<'_, '_>) -> Result<Self::Response, Refusal>;
     #[doc(hidden)]
     fn passes_low_disk(command: &Self::Command) -> bool;
@@ -167,6 +169,10 @@ macro_rules! entities {
                 type Command = __EntityCommand;
                 type Response = __EntityResponse;
                 const JOBS: &'static [&'static str] = &[$($(::core::stringify!($job_name)),*)?];
+
+                fn any_needs_date_and_random() -> bool {
+                    $(<$entity as __support::StateMachine>::needs_date_and_random())||+
+                }
 
                 fn handle(
                     key: &str,

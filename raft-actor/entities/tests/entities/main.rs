@@ -5,6 +5,7 @@ mod backups;
 mod builds;
 mod changed_fields;
 mod corrections;
+mod date_and_random;
 mod formats;
 mod handlers;
 mod incidents;

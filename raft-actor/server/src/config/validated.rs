@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, FromArgMatches};
@@ -37,6 +37,7 @@ pub(crate) struct MoreOptions {
     check_state_every: Option<Duration>,
     accept_replay: Option<String>,
     fail_handler: Option<String>,
+    set_date_back: Option<SystemTime>,
     key_lifetime: Option<Duration>,
     key_bytes_max: Option<u64>,
     pauses_jobs: bool,
@@ -92,6 +93,7 @@ impl MoreOptions {
             self.commands_version.into_iter().fold(self.snapshots.apply_to(host), HostBuilder::commands_version_max);
         let host = self.accept_replay.as_deref().into_iter().fold(host, HostBuilder::accept_replay);
         let host = self.fail_handler.as_deref().into_iter().fold(host, HostBuilder::fail_handler);
+        let host = self.set_date_back.into_iter().fold(host, HostBuilder::set_date_back);
         let host = self.key_lifetime.into_iter().fold(host, HostBuilder::key_lifetime);
         let host = self.key_bytes_max.into_iter().fold(host, HostBuilder::key_bytes_max);
         let host = if self.pauses_jobs { host.pause_jobs() } else { host };
@@ -208,6 +210,8 @@ impl ValidatedConfig {
                 .and_then(|time| options::parse_check_interval(time).ok()?),
             accept_replay: typed(options::ACCEPT_REPLAY).map(str::to_owned),
             fail_handler: typed(options::FAIL_HANDLER).map(str::to_owned),
+            set_date_back: typed(options::SET_DATE_BACK)
+                .and_then(|seconds| Some(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds.parse().ok()?))),
             http_as_typed: typed("http").map(str::to_owned),
             app: typed(options::APP).map(options::parse_listen_address).transpose().map_err(std::io::Error::other)?,
             app_base: typed(options::APP_BASE).and_then(|port| port.parse().ok()),

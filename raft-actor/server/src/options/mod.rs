@@ -52,11 +52,15 @@ pub enum Command {
     Node(Node),
 }
 
+/// The end of the year 9999, in seconds since 1970. A larger number is probably in milliseconds.
+const DATE_SECONDS_MAX: u64 = 253_402_300_799;
+
 // These options are no fields of `Node` and `Dev`, because programs construct those with all their fields.
 pub(crate) const COMMANDS_VERSION: &str = "commands-version";
 pub(crate) const CHECK_STATE_EVERY: &str = "check-state-every";
 pub(crate) const ACCEPT_REPLAY: &str = "accept-replay";
 pub(crate) const FAIL_HANDLER: &str = "fail-handler";
+pub(crate) const SET_DATE_BACK: &str = "set-date-back";
 pub(crate) const HOST_THREADS: &str = "host-threads";
 pub(crate) const HTTP_IDLE_TIMEOUT: &str = "http-idle-timeout";
 pub(crate) const KEY_TTL: &str = "key-ttl";
@@ -147,13 +151,15 @@ pub(crate) fn command_line(
     let accept = option(ACCEPT_REPLAY, "BUILD", help);
     let help = "Treat a handler that aborts or hangs as if it panicked; the start of a supervised leader names its id";
     let fail = option(FAIL_HANDLER, "ID,..", help).value_parser(parse_handler_ids);
+    let help = "Let the date of the handlers go back to this node's clock after a wrong one; give the output of date +%s, which counts for a day";
+    let set_back = option(SET_DATE_BACK, "SECONDS", help).value_parser(value_parser!(u64).range(..=DATE_SECONDS_MAX));
     let help = "Threads for HTTP, and as many for the shards of entities [default: half of the cores, shared by the nodes of dev; \
                 one for --http, unless the program asks for more]";
     let threads = option(HOST_THREADS, "N", help).value_parser(value_parser!(u16).range(1..=256));
     let help = "How long an HTTP connection without a request stays open; keep it above that time of your proxy and your clients";
     let idle = option(HTTP_IDLE_TIMEOUT, "TIME", help).default_value(HTTP_IDLE_TIMEOUT_DEFAULT);
     let own = own_names(add_own);
-    let mut later = vec![accept, fail, threads, idle.value_parser(parse_idle_timeout)];
+    let mut later = vec![accept, fail, set_back, threads, idle.value_parser(parse_idle_timeout)];
     later.extend(of_jobs_and_keys());
     let is_free = |option: &Arg| own.iter().all(|name| Some(name.as_str()) != option.get_long());
     later.retain(is_free);

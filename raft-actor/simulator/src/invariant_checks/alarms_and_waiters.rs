@@ -82,6 +82,18 @@ impl ClusterChecks {
         state.record_result(verdict);
     }
 
+    /// Checks the date and the seed that a member has got with a command.
+    pub(crate) fn on_date(
+        &self,
+        (group, node): GroupMemberKey,
+        index: LogIndex,
+        given: raft_actor::extension::DateAndSeed,
+    ) {
+        let state = &mut *self.lock_state();
+        let verdict = state.group_checks(group).oracle.dates.record(node, index, given);
+        state.record_result(verdict);
+    }
+
     /// Returns the version that state machines got with the latest command.
     pub(crate) fn version_in_use(&self, group: GroupId) -> u32 {
         self.lock_state().group_checks(group).oracle.version_at(LogIndex::new(u64::MAX))

@@ -134,7 +134,7 @@ impl Member {
             (Proposer::Own(OwnEntry::Switch(_)), first) => {
                 self.parts.builds().on_switch_proposed(first.ok().map(|at| at.index))
             }
-            (Proposer::Own(OwnEntry::Time | OwnEntry::Purge(..)), Err(_)) => {}
+            (Proposer::Own(OwnEntry::Time | OwnEntry::Purge(..)), Err(_)) | (Proposer::Own(OwnEntry::Date), _) => {}
             (Proposer::Own(OwnEntry::Alarm(due)), first) => {
                 self.parts.machine_alarm().on_proposed(cx, &self.log_time, due, first.is_ok())
             }

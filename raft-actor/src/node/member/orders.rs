@@ -19,6 +19,9 @@ impl Member {
     pub(super) fn carry_out(&mut self, order: Order, turn: &mut Turn) {
         let cx = context!(self, turn);
         match order {
+            Order::Propose(OwnEntry::Alarm(due)) if self.versions.delays_alarm() => {
+                self.parts.machine_alarm().on_proposed(cx, &self.log_time, due, false)
+            }
             Order::Propose(OwnEntry::Alarm(due)) if self.proposals.are_rehearsed(&self.versions) => {
                 self.parts.rehearsals().add_alarm(due)
             }
@@ -196,6 +199,7 @@ impl Member {
         if !cx.condition.is_standby
             && self.proposals.announce_leadership(&self.links.handles.subscriptions, applied.through)
         {
+            self.proposals.set_date_back_if_ordered(cx);
             // Commands and alarms have waited for the no-op.
             cx.order(Order::RetryParked);
             self.parts.mark_all();

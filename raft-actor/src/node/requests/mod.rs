@@ -12,6 +12,7 @@ use rand::{RngExt, SeedableRng};
 use crate::envelope::ID_COUNTER_BITS;
 
 mod commit_times;
+mod dates;
 mod duplicates;
 mod early_keys;
 pub(super) mod failing_handlers;

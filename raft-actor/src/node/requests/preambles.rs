@@ -24,6 +24,25 @@ const DRIFT_MS_MAX: u64 = 100;
 /// How long a seed is used. A backup contains the seed, so its reader can predict random numbers for this long.
 const SEED_LIFETIME: Duration = Duration::from_secs(60);
 
+/// What a leader's clock has shown when it wrote the date and a seed.
+#[derive(Clone, Copy)]
+pub(super) struct DateReading {
+    /// The date at log time zero. It is negative if the clock has been set back to 1970.
+    origin_ms: i128,
+    at: Time,
+}
+
+impl DateReading {
+    pub(super) fn new(unix_ms: u64, time_ms: u64, at: Time) -> Self {
+        Self { origin_ms: i128::from(unix_ms) - i128::from(time_ms), at }
+    }
+
+    /// Returns whether the date and the seed need no renewal yet.
+    pub(super) fn is_valid_at(self, present: Self) -> bool {
+        self.origin_ms.abs_diff(present.origin_ms) <= DRIFT_MS_MAX.into() && present.at.since(self.at) < SEED_LIFETIME
+    }
+}
+
 /// The preambles of a group whose state machine wants them.
 pub(super) struct Preambles {
     note: Bytes,
@@ -37,8 +56,8 @@ pub(super) struct Preambles {
     scarcity: u8,
     /// Whether this leader has appended a preamble.
     has_appended: bool,
-    /// The date at log time zero by the last preamble that this leader has proposed, and when it did that.
-    last: Option<(u64, Time)>,
+    /// The reading in the last preamble that this leader has proposed.
+    last: Option<DateReading>,
 }
 
 impl Preambles {
@@ -72,11 +91,8 @@ impl Preambles {
         if !(self.revision >= revision::PREAMBLES || self.has_appended) || cx.condition.is_halted() {
             return None;
         }
-        let origin_ms = self.clock.unix_ms().saturating_sub(log_time.time_ms(cx.now));
-        let is_valid = |(last_ms, at): (u64, Time)| {
-            last_ms.abs_diff(origin_ms) <= DRIFT_MS_MAX && cx.now.since(at) < SEED_LIFETIME
-        };
-        if self.last.is_some_and(is_valid) && self.scarcity == self.measure_scarcity(cx) {
+        let present = DateReading::new(self.clock.unix_ms(), log_time.time_ms(cx.now), cx.now);
+        if self.last.is_some_and(|last| last.is_valid_at(present)) && self.scarcity == self.measure_scarcity(cx) {
             return None;
         }
         Some(self.write(cx, log_time, Versions { commands: 0, revision: revision::PREAMBLES }, self.last.is_none()))
@@ -104,7 +120,7 @@ impl Preambles {
         let unix_ms = clock.unix_ms();
         let note = self.note_beside_older_builds.as_ref().filter(|_| self.has_older_build).unwrap_or(&self.note);
         let note = if has_note { &note[..] } else { &[] };
-        self.last = Some((unix_ms.saturating_sub(time_ms), cx.now));
+        self.last = Some(DateReading::new(unix_ms, time_ms, cx.now));
         PreambleEntry { versions, time_ms, unix_ms, scarcity: self.scarcity, seed: clock.seed(), note }.encode()
     }
 

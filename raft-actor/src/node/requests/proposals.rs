@@ -3,6 +3,7 @@
 //! The leader may put one entry of its own in front of them: the time, a [preamble](super::preambles), or the state machine's
 //! [initial state](crate::state_machine::InitialState). Members replace their state when they apply the latter, so no
 //! command may precede it. A leader knows of the commands of its predecessors once it has applied its no-op.
+//! The entry of a [date](super::dates) may come before all of these.
 
 use std::sync::Arc;
 
@@ -10,6 +11,7 @@ use bytes::Bytes;
 use raft_actor_core::{Commands, Input, LogIndex, LogPosition, NodeId, ProposalId, ProposalOutcome, Role, Term, Time};
 
 use super::commit_times::CommitLatencyTracker;
+use super::dates::Dates;
 use super::early_keys::EarlyKeys;
 use super::new_sessions::UnappliedSessionStarts;
 use super::preambles::Preambles;
@@ -18,7 +20,7 @@ use crate::handle::{BecameLeader, CannotApplyCause, ClientQueue, StopReason, Sub
 use crate::history::HistoryId;
 use crate::log_storage::LogCounters;
 use crate::node::MemberSetup;
-use crate::node::context::PartContext;
+use crate::node::context::{Order, PartContext};
 use crate::node::parts::RoleChange;
 use crate::node::snapshots::disk_space;
 use crate::node::time::log_time::LogTime;
@@ -28,14 +30,15 @@ use crate::state_machine::{DueAlarm, Versions, entry};
 
 /// What a leader remembers of the commands that it proposes. Their callers wait in [`pending`](super::pending).
 pub(in crate::node) struct Proposals {
-    /// Who has proposed the commands in the queue of inputs, and whether an entry of this leader precedes them. The
+    /// Who has proposed the commands in the queue of inputs, and how many entries of this leader precede them. The
     /// core appends or refuses them before anything else is proposed.
-    proposing: Option<(Proposer, bool)>,
+    proposing: Option<(Proposer, u8)>,
     /// The term that this node leads and the index of its no-op, until the no-op is applied here.
     unapplied_noop: Option<(Term, LogIndex)>,
     /// The entry with the initial state, as long as the group may still need it.
     initial_state: Option<Bytes>,
     preambles: Option<Box<Preambles>>,
+    dates: Option<Box<Dates>>,
     early_keys: EarlyKeys,
     /// Whether this node has appended a command or the time since it was elected.
     has_appended: bool,
@@ -52,6 +55,8 @@ pub(in crate::node) struct Proposals {
 pub(in crate::node) enum OwnEntry {
     Version(Versions),
     Time,
+    /// The date, which an operator wants set back.
+    Date,
     Alarm(DueAlarm),
     /// A purge entry with this index, and where its position goes.
     Purge(LogIndex, tokio::sync::oneshot::Sender<LogPosition>),
@@ -72,6 +77,7 @@ impl Proposals {
     pub(in crate::node) fn new(setup: &MemberSetup) -> Self {
         Self {
             preambles: Preambles::new(setup).map(Box::new),
+            dates: Dates::new(setup).map(Box::new),
             early_keys: EarlyKeys::new(setup),
             proposing: None,
             unapplied_noop: None,
@@ -137,8 +143,8 @@ impl Proposals {
         batch: WriteBatch,
     ) {
         let Some(WriteBatch { mut commands, waiting }) = self.refuse_if_full(cx, queue, batch) else { return };
-        let has_own_entry = self.stamp(cx, queue, log_time, &mut commands);
-        self.queue_input(cx, commands, Proposer::Callers(waiting), has_own_entry);
+        let own_entries = self.stamp(cx, queue, log_time, &mut commands);
+        self.queue_input(cx, commands, Proposer::Callers(waiting), own_entries);
     }
 
     #[inline(always)]
@@ -151,8 +157,8 @@ impl Proposals {
         disk_space::refuse_if_full(cx, queue, &self.log_counters, batch)
     }
 
-    /// Prepares the commands of callers for the end of the log. Returns whether it has put an entry before them. No other commands may
-    /// be stamped until the core has decided on these, or they are [forgotten](Self::forget_stamped).
+    /// Prepares the commands of callers for the end of the log. Returns how many entries it has put before them. No other commands
+    /// may be stamped until the core has decided on these, or they are [forgotten](Self::forget_stamped).
     #[inline(always)]
     pub(super) fn stamp(
         &mut self,
@@ -160,17 +166,20 @@ impl Proposals {
         queue: &ClientQueue,
         log_time: &mut LogTime,
         commands: &mut Commands,
-    ) -> bool {
+    ) -> u8 {
         let own_entry = self.entry_before_commands(cx, queue, log_time);
         let is_applying = !cx.condition.is_halted();
         // A tick may precede the commands, unless the first one has a stamp itself.
         let may_tick = commands.iter().next().is_some_and(|first| !entry::needs_time_stamp(first));
-        let lag = uncommitted(cx) + commands.len() as u64 + u64::from(may_tick || own_entry.is_some());
+        // So may a date.
+        let before = uncommitted(cx) + u64::from(self.dates.is_some());
+        let lag = before + commands.len() as u64 + u64::from(may_tick || own_entry.is_some());
         log_time.stamp(commands, cx.now, |framed, time_ms| {
             self.new_sessions.check(framed, time_ms, is_applying);
             entry::note_commit_lag(framed, lag);
         });
-        add_time(cx, log_time, commands, own_entry)
+        let has_time = add_time(cx, log_time, commands, own_entry, before);
+        u8::from(has_time) + u8::from(self.dates.is_some() && self.add_date(cx, log_time, commands))
     }
 
     /// Like [`stamp`](Self::stamp), and first fills `commands` with those of the alarm.
@@ -181,16 +190,30 @@ impl Proposals {
         log_time: &mut LogTime,
         due: &DueAlarm,
         commands: &mut Commands,
-    ) -> bool {
+    ) -> u8 {
         *commands = Commands::from(vec![due.command.clone(); due.copies]);
         log_time.forget_last_stamp();
         let own_entry = self.entry_before_commands(cx, queue, log_time);
-        add_time(cx, log_time, commands, own_entry)
+        let has_time = add_time(cx, log_time, commands, own_entry, uncommitted(cx) + u64::from(self.dates.is_some()));
+        u8::from(has_time) + u8::from(self.add_date(cx, log_time, commands))
+    }
+
+    /// Puts the entry of a date before commands that need one. Returns whether it did.
+    #[inline(never)]
+    fn add_date(&mut self, cx: &PartContext<'_>, log_time: &LogTime, commands: &mut Commands) -> bool {
+        let entry = self.dates.as_mut().and_then(|dates| dates.before_commands(cx, log_time));
+        entry.inspect(|entry| commands.prepend(entry)).is_some()
     }
 
     /// The commands that were stamped last are not appended.
     pub(super) fn forget_stamped(&mut self, log_time: &mut LogTime) {
         self.new_sessions.proposed(None);
+        self.forget_own_entries(log_time);
+    }
+
+    /// Makes the next commands get the time and the date again.
+    fn forget_own_entries(&mut self, log_time: &mut LogTime) {
+        self.dates.iter_mut().for_each(|dates| dates.forget_last());
         log_time.forget_last_stamp();
     }
 
@@ -207,8 +230,16 @@ impl Proposals {
             OwnEntry::Version(version) => {
                 let preamble =
                     self.preambles.as_mut().and_then(|preambles| preambles.with_versions(cx, log_time, *version));
-                single(preamble.unwrap_or_else(|| entry::version_entry(*version, self.history)))
+                let mut commands = single(preamble.unwrap_or_else(|| entry::version_entry(*version, self.history)));
+                if let Some(date) = self.dates.as_mut().and_then(|dates| dates.after_version(cx, log_time, *version)) {
+                    commands.append(single(date));
+                }
+                commands
             }
+            OwnEntry::Date => match self.dates.as_mut().and_then(|dates| dates.without_commands(cx, log_time)) {
+                Some(date) => single(date),
+                None => return,
+            },
             OwnEntry::Purge(through, _) => single(entry::purge_entry(*through)),
             OwnEntry::Repair(source) => single(entry::repair_entry(*source)),
             OwnEntry::Switch(switch) => single(entry::switch_entry(switch)),
@@ -219,11 +250,11 @@ impl Proposals {
             },
             OwnEntry::Alarm(due) => {
                 let mut commands = Commands::default();
-                let has_own_entry = self.stamp_alarm(cx, queue, log_time, due, &mut commands);
-                return self.queue_input(cx, commands, Proposer::Own(entry), has_own_entry);
+                let own_entries = self.stamp_alarm(cx, queue, log_time, due, &mut commands);
+                return self.queue_input(cx, commands, Proposer::Own(entry), own_entries);
             }
         };
-        self.queue_input(cx, commands, Proposer::Own(entry), false);
+        self.queue_input(cx, commands, Proposer::Own(entry), 0);
     }
 
     /// Returns the preamble or the initial state, if the next commands need it. Both have a time stamp.
@@ -263,9 +294,9 @@ impl Proposals {
         cx: &mut PartContext<'_>,
         commands: Commands,
         proposer: Proposer,
-        has_own_entry: bool,
+        own_entries: u8,
     ) {
-        self.proposing = Some((proposer, has_own_entry));
+        self.proposing = Some((proposer, own_entries));
         cx.input(Input::Propose { id: ProposalId(0), commands });
     }
 
@@ -277,10 +308,10 @@ impl Proposals {
         log_time: &mut LogTime,
         outcome: ProposalOutcome,
     ) -> Option<(Proposer, Result<LogPosition, Failure>)> {
-        let (proposer, has_own_entry) = self.proposing.take()?;
+        let (proposer, own_entries) = self.proposing.take()?;
         let first = match outcome {
             ProposalOutcome::Appended { first } => {
-                Ok(LogPosition::new(first.term, first.index.plus(has_own_entry.into())))
+                Ok(LogPosition::new(first.term, first.index.plus(own_entries.into())))
             }
             // During a leadership transfer the node parks commands, so this should not happen.
             ProposalOutcome::HandingOver => Err(Failure::NoLeader { leader: None }),
@@ -294,13 +325,16 @@ impl Proposals {
                 self.on_appended(cx, first.index, batches.iter().map(WaitingCallers::len).sum())
             }
             (Proposer::Own(OwnEntry::Time | OwnEntry::Alarm(_)), Ok(_)) => self.has_appended = true,
+            (Proposer::Own(OwnEntry::Version(versions)), Ok(_)) => {
+                self.dates.iter_mut().for_each(|dates| dates.on_version_appended(*versions))
+            }
             (
-                Proposer::Own(OwnEntry::Version(_) | OwnEntry::Purge(..) | OwnEntry::Repair(_) | OwnEntry::Switch(_)),
+                Proposer::Own(OwnEntry::Date | OwnEntry::Purge(..) | OwnEntry::Repair(_) | OwnEntry::Switch(_)),
                 Ok(_),
             ) => {}
             (Proposer::Callers(_) | Proposer::Rehearsed(_), Err(_)) => self.forget_stamped(log_time),
             // The commands of callers may be in a rehearsal.
-            (Proposer::Own(_), Err(_)) => log_time.forget_last_stamp(),
+            (Proposer::Own(_), Err(_)) => self.forget_own_entries(log_time),
         }
         Some((proposer, first))
     }
@@ -324,6 +358,14 @@ impl Proposals {
 
     pub(in crate::node) fn on_versions(&mut self, in_use: Versions) {
         self.preambles.iter_mut().for_each(|preambles| preambles.on_applied(in_use));
+        self.dates.iter_mut().for_each(|dates| dates.on_applied(in_use));
+    }
+
+    /// Lets a new leader that has applied its no-op carry out an operator's order to set the date back.
+    pub(in crate::node) fn set_date_back_if_ordered(&self, cx: &mut PartContext<'_>) {
+        if self.dates.as_ref().is_some_and(|dates| dates.must_set_back()) && cx.is_leader() && may_propose_own(cx) {
+            cx.order(Order::Propose(OwnEntry::Date));
+        }
     }
 
     /// Tells the subscribers that this node leads, once its no-op is applied here (§8). Returns whether it did.
@@ -338,6 +380,7 @@ impl Proposals {
         self.unapplied_noop = change.noop.map(|index| (change.term, index));
         self.has_appended = false;
         self.preambles.iter_mut().for_each(|preambles| preambles.on_role_change());
+        self.dates.iter_mut().for_each(|dates| dates.on_role_change());
         if change.role == Role::Leader {
             self.new_sessions.on_elected();
         }
@@ -356,15 +399,17 @@ impl Proposals {
 }
 
 /// Puts a tick before commands that need one. Another entry of the leader takes its place. Returns whether there is either.
+/// `uncommitted`: at most how many entries before the tick are not committed.
 #[inline(always)]
 fn add_time(
     cx: &PartContext<'_>,
     log_time: &mut LogTime,
     commands: &mut Commands,
     own_entry: Option<Commands>,
+    uncommitted: u64,
 ) -> bool {
     own_entry.iter().flat_map(Commands::iter).for_each(|entry| commands.prepend(entry));
-    log_time.tick(commands, cx.now, uncommitted(cx)) || own_entry.is_some()
+    log_time.tick(commands, cx.now, uncommitted) || own_entry.is_some()
 }
 
 /// Returns whether this leader may append an entry of its own: it is not transferring its leadership, and has space.

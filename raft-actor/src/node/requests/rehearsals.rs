@@ -49,7 +49,8 @@ struct Running {
     batches: Vec<HeldBatch>,
     alarm: Option<DueAlarm>,
     stamped: Commands,
-    has_own_entry: bool,
+    /// The number of the leader's own entries at the beginning of `stamped`.
+    own_entries: u8,
     /// The end of the log for which the commands were stamped.
     after: LogIndex,
     is_sent: bool,
@@ -155,12 +156,12 @@ impl Rehearsals {
             stamped.append(batch.commands.clone());
             batches.push((batch, only_in));
         }
-        let has_own_entry = match &alarm {
+        let own_entries = match &alarm {
             Some(due) => proposals.stamp_alarm(cx, queue, log_time, due, &mut stamped),
             None if batches.is_empty() => return None,
             None => proposals.stamp(cx, queue, log_time, &mut stamped),
         };
-        Some(Running { batches, alarm, stamped, has_own_entry, after: cx.raft.log().last().index, is_sent: false })
+        Some(Running { batches, alarm, stamped, own_entries, after: cx.raft.log().last().index, is_sent: false })
     }
 
     /// If the cache lacks an entry, the rehearsal waits until that is applied.
@@ -210,13 +211,13 @@ impl Rehearsals {
                 && !self.has_role_changed
                 && may_propose(cx)
         };
-        let Some(Running { batches, alarm, has_own_entry, .. }) = self.running.take_if(fits) else {
+        let Some(Running { batches, alarm, own_entries, .. }) = self.running.take_if(fits) else {
             self.is_fork_wrong = true;
             return None;
         };
         self.failing.on_rehearsed(cx, &rehearsed, alarm.is_some());
         let proposer = match alarm {
-            Some(due) if rehearsed.commands.len() == usize::from(has_own_entry) => {
+            Some(due) if rehearsed.commands.len() == usize::from(own_entries) => {
                 leader.proposals.forget_stamped(leader.log_time);
                 return Some(due);
             }
@@ -224,7 +225,7 @@ impl Rehearsals {
             None => Proposer::Rehearsed(batches.into_iter().map(|(batch, _)| batch.waiting).collect()),
         };
         cx.wake_group();
-        leader.proposals.queue_input(cx, rehearsed.commands, proposer, has_own_entry);
+        leader.proposals.queue_input(cx, rehearsed.commands, proposer, own_entries);
         None
     }
 

@@ -255,10 +255,10 @@ fn is_member(raft: &Raft, node: NodeId) -> bool {
     raft.leader() == Some(node) || raft.log().configuration().is_member(node)
 }
 
-/// A leader may raise the versions and put its build in charge before the group's first command, so only these entries do not count.
+/// A leader may raise the versions, write the date and put its build in charge before the group's first command, so these do not count.
 fn counts_as_command(framed: &[u8]) -> bool {
     match DecodedEntry::decode(framed) {
-        DecodedEntry::Version { .. } | DecodedEntry::Switch(_) => false,
+        DecodedEntry::Version { .. } | DecodedEntry::Date(_) | DecodedEntry::Switch(_) => false,
         DecodedEntry::Command(_)
         | DecodedEntry::KeepAlive(_)
         | DecodedEntry::Tick(_)

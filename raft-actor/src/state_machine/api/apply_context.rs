@@ -40,7 +40,9 @@ impl ApplyContext<'_> {
 
     /// Creates the context of a command with this index and log time, in term 1, for a unit test of `apply`.
     pub const fn for_test(index: u64, time: Duration) -> Self {
-        Self::new(LogPosition::new(Term::new(1), LogIndex::new(index)), time, 0)
+        let mut ctx = Self::new(LogPosition::new(Term::new(1), LogIndex::new(index)), time, 0);
+        ctx.nesting.is_for_test = true;
+        ctx
     }
 
     /// Creates the context of the entry at `position`, at time zero, for applying a command outside of a cluster.
@@ -91,7 +93,7 @@ impl ApplyContext<'_> {
     /// goes back. It is accurate to 10 ms. It stands still while there is no leader, so nothing expires while all nodes
     /// are stopped. A pause of the leader's process counts. Between two commands it advances no more than the members' clocks do.
     ///
-    /// It is not a date. If the state needs one, the caller has to send it in the command.
+    /// It is not a date. [`date_and_random`](crate::date_and_random) has that.
     ///
     /// ```
     /// # use std::collections::BTreeMap;

@@ -18,8 +18,8 @@ use super::view::View;
 
 /// A deterministic state machine that the cluster keeps identical on all members.
 ///
-/// `apply` must depend on the state and the command alone: no clock, no random numbers, no iteration over a `HashMap`,
-/// no I/O. Otherwise the states of the members diverge, which their [digests](StateMachine::digest) show.
+/// `apply` must depend on the state, the command and its context alone: no clock or random generator of its own, no iteration over a
+/// `HashMap`, no I/O. Otherwise the states of the members diverge, which their [digests](StateMachine::digest) show.
 ///
 /// Commands, responses, queries and answers travel between nodes as MessagePack with named fields, so a field with
 /// `#[serde(default)]` can be added later. Every value that serde can read back is restored exactly, including
@@ -190,6 +190,12 @@ pub trait StateMachine: Snapshot + Send + 'static {
     /// default, that follows from the collections in the state. A new group begins with the newest revision.
     fn first_revision() -> Option<u32> {
         None
+    }
+
+    /// Returns whether `apply` uses [the date or random numbers](crate::date_and_random) of its context. `#[replicated(date_and_random)]`
+    /// implements this. A state machine that wraps another one has to pass it on.
+    fn needs_date_and_random() -> bool {
+        false
     }
 
     /// Forgets what the state keeps only as a record of the commands through this index, for a [purge](crate::RaftAdmin::purge). Pass

@@ -5,6 +5,7 @@
 pub(crate) mod apply_context;
 pub(crate) mod backlog;
 pub(crate) mod blocking_runtime;
+pub(crate) mod date_and_random;
 pub(crate) mod digest;
 pub(crate) mod hooks;
 pub(crate) mod initial_state;
@@ -16,6 +17,7 @@ pub(crate) mod old_rules;
 pub(crate) mod on_disk;
 pub(crate) mod panics;
 pub(crate) mod query_context;
+pub(crate) mod random;
 pub(crate) mod reader;
 pub(crate) mod rollback;
 pub(crate) mod snapshot;

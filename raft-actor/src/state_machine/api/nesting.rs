@@ -10,6 +10,7 @@ use raft_actor_core::LogIndex;
 use serde::Serialize;
 
 use super::apply_context::ApplyContext;
+use super::date_and_random::GivenDate;
 use super::rollback::Rollback;
 use super::variants::VariantRecorder;
 
@@ -19,6 +20,9 @@ pub struct Nesting<'a> {
     /// A value that the enclosing state machine attaches, as a shard does for its entities. The framework leaves it empty.
     pub extension: Option<Box<dyn Any + Send + Sync>>,
     pub(crate) index: LogIndex,
+    pub(crate) date: Option<Box<GivenDate>>,
+    /// Whether a fixed date and seed stand in for missing ones.
+    pub(crate) is_for_test: bool,
     pub(crate) failed: Option<io::Error>,
     /// Only the framework's own contexts have it.
     pub(crate) variants: Option<&'a mut VariantRecorder>,
@@ -65,6 +69,8 @@ impl Nesting<'_> {
         Self {
             extension: None,
             index,
+            date: None,
+            is_for_test: false,
             failed: None,
             variants: None,
             handlers: None,

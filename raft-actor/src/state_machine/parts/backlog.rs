@@ -73,6 +73,11 @@ impl SharedBacklog {
         backlog
     }
 
+    /// Returns by how much the date of the handlers is ahead of this node's clock.
+    pub(crate) fn date_ahead(&self) -> Duration {
+        Duration::from_millis(self.sessions.lock().date_ahead_ms(self.clock.unix_ms()))
+    }
+
     /// The age also grows while no entry moves the log time.
     pub(crate) fn oldest_job_age(&self) -> Duration {
         let (backlog, _, since) = &*self.last.lock().unwrap_or_else(PoisonError::into_inner);

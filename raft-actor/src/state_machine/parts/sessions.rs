@@ -24,6 +24,7 @@ use crate::state_machine::formats::entry::{KeyHash, LeaderStamp, SessionHeader};
 use crate::state_machine::formats::versions::Versions;
 
 mod cached;
+mod calendar;
 mod erase;
 mod evicted;
 mod keys;
@@ -31,6 +32,7 @@ mod old_rules;
 mod shared;
 
 pub(crate) use cached::CachedSessions;
+pub(crate) use calendar::Calendar;
 use evicted::EvictedClients;
 pub(crate) use shared::SharedSessions;
 
@@ -78,6 +80,8 @@ pub(crate) struct Sessions {
     pub(crate) history: HistoryId,
     /// The build in charge. Only a state in memory has one.
     pub(crate) charge: Charge,
+    /// The date and the seed of commands, once a leader has written them.
+    pub(crate) calendar: Option<Arc<Calendar>>,
 }
 
 /// The key of one record, if a state machine on disk stores the sessions.
@@ -157,9 +161,11 @@ struct SessionsToSave<'a> {
     history: HistoryId,
     #[serde(skip_serializing_if = "keys::is_empty", with = "keys")]
     keys: &'a KeyTable,
-    /// The revision keeps earlier builds from skipping this field.
+    /// The revision keeps earlier builds from skipping this field and the next.
     #[serde(skip_serializing_if = "Charge::is_unset")]
     charge: &'a Charge,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    calendar: Option<&'a Calendar>,
 }
 
 /// The sessions, as they are read from a snapshot.
@@ -183,6 +189,8 @@ struct SavedSessions {
     keys: KeyTable,
     #[serde(default)]
     charge: Charge,
+    #[serde(default)]
+    calendar: Option<Arc<Calendar>>,
 }
 
 impl AsMut<AppliedVariants> for Sessions {
@@ -504,6 +512,7 @@ impl Sessions {
             gaps: self.gaps.clone(),
             history: self.history,
             charge: self.charge.clone(),
+            calendar: self.calendar.clone(),
         }
     }
 
@@ -513,8 +522,20 @@ impl Sessions {
         let Self { time_ms, version, revision, history, .. } = *self;
         let Self { variants, clients, gaps, keys, charge, .. } = self;
         let evicted = self.evicted.all();
-        let saving =
-            SessionsToSave { time_ms, version, revision, variants, clients, evicted, gaps, history, keys, charge };
+        let calendar = self.calendar.as_deref();
+        let saving = SessionsToSave {
+            time_ms,
+            version,
+            revision,
+            variants,
+            clients,
+            evicted,
+            gaps,
+            history,
+            keys,
+            charge,
+            calendar,
+        };
         let saved = encode_to_vec(&saving);
         let saved = saved.map_err(io::Error::other)?;
         out.write_all(&(saved.len() as u64).to_le_bytes())?;
@@ -527,18 +548,10 @@ impl Sessions {
         input.read_exact(&mut length)?;
         let mut saved = Vec::new();
         input.take(u64::from_le_bytes(length)).read_to_end(&mut saved)?;
-        let SavedSessions { time_ms, version, revision, variants, clients, evicted, gaps, history, keys, charge } =
-            decode_record(&saved).map_err(io::Error::other)?;
-        Ok(Self {
-            version,
-            revision,
-            variants,
-            gaps,
-            history,
-            keys,
-            charge,
-            ..Self::from_clients(time_ms, clients, evicted)
-        })
+        let saved: SavedSessions = decode_record(&saved).map_err(io::Error::other)?;
+        let SavedSessions { version, revision, variants, gaps, history, keys, charge, calendar, .. } = saved;
+        let of_clients = Self::from_clients(saved.time_ms, saved.clients, saved.evicted);
+        Ok(Self { version, revision, variants, gaps, history, keys, charge, calendar, ..of_clients })
     }
 }
 

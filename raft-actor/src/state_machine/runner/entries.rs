@@ -66,6 +66,7 @@ impl<S: StateMachine> MachineRunner<S> {
 
             DecodedEntry::Version { versions, history } => return self.raise_versions(versions, history),
             DecodedEntry::Preamble(preamble) => return self.apply_preamble(&preamble),
+            DecodedEntry::Date(date) => return self.apply_date(&date),
             DecodedEntry::Purge { through } => return self.apply_purge(through),
             DecodedEntry::Repair { source } => return self.apply_repair(source),
             DecodedEntry::Switch(switch) => return self.apply_switch(&switch),

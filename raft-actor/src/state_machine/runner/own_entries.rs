@@ -10,7 +10,7 @@ use crate::history::HistoryId;
 use crate::revision;
 use crate::state_machine::api::machine::StateMachine;
 use crate::state_machine::api::on_disk::MachineError;
-use crate::state_machine::formats::entry::{PreambleEntry, Tick};
+use crate::state_machine::formats::entry::{DateEntry, PreambleEntry, Tick};
 use crate::state_machine::formats::versions::Versions;
 use crate::state_machine::parts::disk_commits::erase_derived;
 use crate::state_machine::parts::replies::CommandOutcome;
@@ -101,6 +101,13 @@ impl<S: StateMachine> MachineRunner<S> {
         self.news.ends_replay |= outcome.ends_replay;
         self.state.sessions.tick(&Tick::at(entry.time_ms));
         Ok(self.state.commit()?)
+    }
+
+    /// Stores the date and the seed even if this build needs neither, because the next build may continue from its snapshot.
+    pub(super) fn apply_date(&mut self, entry: &DateEntry) -> Result<(), EntryError> {
+        self.state.sessions.apply_date(entry);
+        self.state.commits.rewrite_records();
+        Ok(self.state.commit_if_alone()?)
     }
 
     /// Erases what the state keeps of its past.

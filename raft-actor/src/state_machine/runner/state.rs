@@ -79,7 +79,16 @@ impl<S: StateMachine> MachineState<S> {
         ctx.nesting.variants = Some(&mut self.variants);
         ctx.nesting.handlers = supervisor;
         ctx.nesting.may_await_snapshot = self.rollbacks.may_await_snapshot_at(position.index);
+        if S::needs_date_and_random() {
+            ctx.nesting.set_date_and_seed(self.sessions.date_and_seed());
+        }
         let response = self.machine.apply(&mut ctx, command);
+        if S::needs_date_and_random()
+            && let Some(seen) = ctx.nesting.raised_date()
+        {
+            self.sessions.raise_date_to(seen);
+            self.commits.rewrite_records();
+        }
         needs.add(ctx.unmet_needs());
         self.rollbacks.last = ctx.nesting.rollback;
         self.rollbacks.ends_replay |= ctx.nesting.ends_replay;

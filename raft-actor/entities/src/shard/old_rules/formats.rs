@@ -118,6 +118,7 @@ impl FirstFormat<Tables> {
                 version,
                 expires,
                 commands: Default::default(),
+                date: None,
             })
         });
         let contents = whole(contents)?;

@@ -2,6 +2,7 @@
 
 use raft_actor_core::{LogIndex, NodeId};
 
+use super::date::DateEntry;
 use super::keyed::CommandKey;
 use super::leader_only::{read_number, read_versions};
 use super::mark::Mark;
@@ -37,6 +38,8 @@ pub(crate) enum DecodedEntry<'a> {
     Version { versions: Versions, history: HistoryId },
     /// The leader gives a database the date, a random seed and its migrations.
     Preamble(PreambleEntry<'a>),
+    /// The leader gives the handlers of later commands the date and a random seed.
+    Date(DateEntry),
     /// The state forgets its history through this index.
     Purge { through: LogIndex },
     /// All members take the state of one.
@@ -84,6 +87,7 @@ impl<'a> DecodedEntry<'a> {
             tags::SESSION => SessionEntry::read(framed).map(Self::of_session),
             tags::VERSION => read_versions(rest).map(|(versions, history)| Self::Version { versions, history }),
             tags::PREAMBLE => PreambleEntry::read(rest).map(Self::Preamble),
+            tags::DATE => DateEntry::read(rest).map(Self::Date),
             tags::PURGE => read_number(rest).map(|index| Self::Purge { through: LogIndex::new(index) }),
             tags::REPAIR => read_number(rest).map(|node| Self::Repair { source: NodeId::new(node) }),
             tags::SWITCH => decode_record(rest).ok().map(Self::Switch),
@@ -132,6 +136,7 @@ impl<'a> DecodedEntry<'a> {
             | Self::Check(_)
             | Self::Version { .. }
             | Self::Preamble(_)
+            | Self::Date(_)
             | Self::Purge { .. }
             | Self::Repair { .. }
             | Self::Switch(_)
@@ -151,6 +156,7 @@ impl<'a> DecodedEntry<'a> {
             | Self::OwnFirstState(_)
             | Self::Version { .. }
             | Self::Preamble(_)
+            | Self::Date(_)
             | Self::Purge { .. }
             | Self::Repair { .. }
             | Self::Marked { .. }
@@ -174,6 +180,7 @@ impl<'a> DecodedEntry<'a> {
             | Self::Check(tick) => Some(tick.as_keep_alive()),
             Self::Version { .. }
             | Self::Preamble(_)
+            | Self::Date(_)
             | Self::Purge { .. }
             | Self::Repair { .. }
             | Self::Switch(_)

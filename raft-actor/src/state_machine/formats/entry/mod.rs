@@ -13,6 +13,7 @@
 //! | 6 | the source of a repair (u64) |
 //! | 7 | a [mark], then an entry of kind 0 or 1 |
 //! | 8 | a [switch](crate::builds::Switch), in MessagePack |
+//! | 9 | a [date] and a seed |
 //!
 //! Six kinds are stored as the keep-alive of a client with a reserved name, so that older builds take the time from them and skip the
 //! rest: the five of [`ticks`], and the command with an [idempotency key](keyed). The decoder gives each its own variant, so no other
@@ -20,6 +21,7 @@
 //!
 //! Times are in milliseconds, and numbers are little-endian.
 
+mod date;
 mod decoded;
 mod keyed;
 mod leader_only;
@@ -32,6 +34,7 @@ mod tags;
 mod tests;
 mod ticks;
 
+pub(crate) use date::DateEntry;
 pub(crate) use decoded::{Command, DecodedEntry, Deduplication};
 pub(crate) use keyed::{CommandKey, KeyHash, KeyHashes, decide_on_new_key, hash_key, keyed_header};
 pub(crate) use leader_only::{purge_entry, repair_entry, switch_entry, version_entry};

@@ -8,6 +8,7 @@ pub(super) const PURGE: u8 = 5;
 pub(super) const REPAIR: u8 = 6;
 pub(super) const MARKED: u8 = 7;
 pub(super) const SWITCH: u8 = 8;
+pub(super) const DATE: u8 = 9;
 
 /// The name in an entry that carries only the log time, or also the initial state.
 pub(super) const CLOCK: &str = "\0clock";

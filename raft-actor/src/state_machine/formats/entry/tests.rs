@@ -8,10 +8,12 @@ use crate::encoding::StateHash;
 use crate::executable::Build;
 use crate::history::HistoryId;
 use crate::state_machine::api::initial_state::InitialState;
+use crate::state_machine::api::random::Seed;
 use crate::state_machine::formats::versions::Versions;
 
 const UNNAMED: HistoryId = HistoryId::new(0);
 const STAMP: LeaderStamp = LeaderStamp { time_ms: 1_234_567, lifetime_ms: 3_600_000 };
+const DATE: DateEntry = DateEntry { time_ms: 0x0102, unix_ms: 0x0304, sets_back: true, seed: Seed([7; 32]) };
 const PREAMBLE: PreambleEntry<'static> = PreambleEntry {
     versions: Versions { commands: 2, revision: 3 },
     time_ms: 5,
@@ -216,6 +218,14 @@ fn version_has_its_documented_bytes() {
 }
 
 #[test]
+fn date_has_its_documented_bytes() {
+    let framed = DATE.encode();
+    assert_eq!(framed, [&[9, 2, 1, 0, 0, 0, 0, 0, 0, 4, 3, 0, 0, 0, 0, 0, 0, 1][..], &[7; 32]].concat());
+    assert_eq!(decode(&framed), DecodedEntry::Date(DATE));
+    assert_cut_is_unknown(&framed, 0..framed.len());
+}
+
+#[test]
 fn preamble_has_its_documented_bytes() {
     let framed = PREAMBLE.encode();
     let numbers = b"\x03\x02\0\0\0\x03\0\0\0\x05\0\0\0\0\0\0\0\x06\0\0\0\0\0\0\0";
@@ -304,6 +314,7 @@ fn encode(entry: &DecodedEntry<'_>) -> Option<Vec<u8>> {
         }
         DecodedEntry::Version { versions, history } => version_entry(*versions, *history),
         DecodedEntry::Preamble(preamble) => preamble.encode(),
+        DecodedEntry::Date(date) => date.encode(),
         DecodedEntry::Purge { through } => purge_entry(*through),
         DecodedEntry::Repair { source } => repair_entry(*source),
         DecodedEntry::Switch(switch) => switch_entry(switch),
@@ -326,6 +337,7 @@ fn mutated_entries_are_unknown_or_round_trip() {
         check_entry(),
         version_entry(Versions { commands: 3, revision: 5 }, HistoryId::new(9)),
         PREAMBLE.encode(),
+        DATE.encode(),
         purge_entry(LogIndex::new(3)),
         repair_entry(NodeId::new(2)),
         failed_handlers_entry(&[1, 2], &framed()).into(),

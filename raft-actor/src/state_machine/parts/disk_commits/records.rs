@@ -4,7 +4,7 @@
 //! | key | value |
 //! |---|---|
 //! | 0 | version (u8): 5 if there are records of kind 5, otherwise 4 if the group uses a revision, otherwise 3 if it uses a version of its commands, otherwise 2 if there are records of kind 4, otherwise 1; group, term and index of the last applied entry, log time in ms, number of clients and keys, bytes of answers (u64 each); from version 3 on, the version of commands (u32); from version 4 on, the revision (u32); name of the cluster |
-//! | 1 | MessagePack map: `configuration`, the one in force at that entry; `configured_at`, its position in the log; `variants`, those of the applied commands; `gaps`, after a restore or a recovery; `history`, from revision 5 on |
+//! | 1 | MessagePack map: `configuration`, the one in force at that entry; `configured_at`, its position in the log; `variants`, those of the applied commands; `gaps`, after a restore or a recovery; `history`, from revision 5 on; `calendar`, once a leader has written a date |
 //! | 2, name | a client: end of its lifetime in ms of log time, the sequence number through which it has its answers (u64 each) |
 //! | 3, length of the name (u8), name, sequence number (u64) | an answer that the client received |
 //! | 4, hash of the name (u64) | an evicted client: end of its lifetime in ms of log time (u64) |
@@ -15,6 +15,7 @@
 //! records against bit rot, as it does for its data.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes};
 use raft_actor_core::{Configuration, GroupId, LogIndex, LogPosition, SnapshotMeta, Term};
@@ -26,7 +27,7 @@ use crate::history::{HistoryId, IndexGaps};
 use crate::state_machine::api::on_disk::{MachineError, RecordChanges, StateOwner};
 use crate::state_machine::api::variants::AppliedVariants;
 use crate::state_machine::formats::versions::Versions;
-use crate::state_machine::parts::sessions::{SessionKey, SessionValue, Sessions};
+use crate::state_machine::parts::sessions::{Calendar, SessionKey, SessionValue, Sessions};
 
 /// The newest format version of the records that this build writes and reads. It is written for groups that have
 /// idempotency keys.
@@ -86,6 +87,8 @@ struct StoredMembers {
     gaps: IndexGaps,
     #[serde(default, skip_serializing_if = "HistoryId::is_unnamed")]
     history: HistoryId,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    calendar: Option<Arc<Calendar>>,
 }
 
 /// Returns the records that have to be written with the entries applied since `stored`.
@@ -120,6 +123,7 @@ pub(super) fn changed_records(
             variants,
             gaps,
             history,
+            calendar: sessions.calendar.clone(),
         };
         let members = encode_to_vec(&members).map_err(|error| MachineError::Failed {
             action: "be given the list of the members",
@@ -167,11 +171,12 @@ pub(super) fn read(records: Vec<(Vec<u8>, Vec<u8>)>, owner: &StateOwner) -> Resu
     if sessions.usage() != head.extent {
         return Err(damaged("there are more or fewer sessions than there were"));
     }
-    let StoredMembers { configuration, configured_at, variants, gaps, history } =
+    let StoredMembers { configuration, configured_at, variants, gaps, history, calendar } =
         members.ok_or(damaged("the list of the members is missing"))?;
     sessions.variants = variants;
     sessions.gaps = gaps;
     sessions.history = history;
+    sessions.calendar = calendar;
     let covered = SnapshotMeta { position: head.position, configuration, configured_at };
     if configured_at > covered.position || covered.position == LogPosition::ZERO {
         return Err(damaged("they contradict each other"));

@@ -1,16 +1,19 @@
 //! The sessions as the state machine uses them, with copies of the values that every command needs.
 
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use raft_actor_core::{LogIndex, LogPosition, prefetch};
 
-use super::{DuplicateCheck, Sessions, SharedSessions};
+use super::{Calendar, DuplicateCheck, Sessions, SharedSessions};
+use crate::clock::unix_millis;
 use crate::history::{HistoryId, IndexGaps};
 use crate::state_machine::api::apply_context::ApplyContext;
+use crate::state_machine::api::date_and_random::DateAndSeed;
 use crate::state_machine::api::needs::Needs;
 use crate::state_machine::api::query_context::QueryContext;
-use crate::state_machine::formats::entry::{StampedSession, Tick};
+use crate::state_machine::formats::entry::{DateEntry, StampedSession, Tick};
 use crate::state_machine::formats::versions::Versions;
 
 /// The shared sessions. The other fields are copies of their values, which can be read without the lock.
@@ -22,6 +25,7 @@ pub(crate) struct CachedSessions {
     versions: Versions,
     gaps: IndexGaps,
     history: HistoryId,
+    calendar: Option<Arc<Calendar>>,
 }
 
 impl CachedSessions {
@@ -31,8 +35,9 @@ impl CachedSessions {
         let versions = sessions.versions();
         let gaps = sessions.gaps.clone();
         let history = sessions.history;
+        let calendar = sessions.calendar.clone();
         drop(sessions);
-        Self { shared, time_ms, versions, gaps, history }
+        Self { shared, time_ms, versions, gaps, history, calendar }
     }
 
     /// Continues with the sessions of a snapshot.
@@ -127,6 +132,27 @@ impl CachedSessions {
 
     pub(crate) fn history(&self) -> HistoryId {
         self.history
+    }
+
+    pub(crate) fn date_and_seed(&self) -> Option<DateAndSeed> {
+        Some(self.calendar.as_ref()?.date_and_seed(self.time_ms))
+    }
+
+    pub(crate) fn apply_date(&mut self, entry: &DateEntry) {
+        self.set_calendar(Calendar::after(self.calendar.as_deref(), entry, self.time_ms));
+    }
+
+    /// Lets no later command have an earlier date than this.
+    pub(crate) fn raise_date_to(&mut self, seen: SystemTime) {
+        if let Some(mut calendar) = self.calendar.as_deref().copied() {
+            calendar.raise_floor(unix_millis(seen));
+            self.set_calendar(calendar);
+        }
+    }
+
+    fn set_calendar(&mut self, calendar: Calendar) {
+        self.calendar = Some(Arc::new(calendar));
+        self.shared.lock().calendar.clone_from(&self.calendar);
     }
 
     /// Asks the processor for the memory of the sessions.

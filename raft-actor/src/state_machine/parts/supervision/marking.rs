@@ -81,6 +81,7 @@ impl Rehearsed {
             // The format has no mark for these.
             DecodedEntry::Version { .. }
             | DecodedEntry::Preamble(_)
+            | DecodedEntry::Date(_)
             | DecodedEntry::Purge { .. }
             | DecodedEntry::Repair { .. }
             | DecodedEntry::Switch(_)

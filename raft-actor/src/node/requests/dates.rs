@@ -1,0 +1,135 @@
+//! Decides when a leader writes the [entry](DateEntry) that gives commands their date and random numbers.
+//!
+//! **Each command has the entry of its own leader before it**, from revision 6 on. So a restored or recovered cluster, whose leader is
+//! new, never draws from an old seed. The leader writes the entry before its first commands, and [renews](DateReading) it as a preamble.
+//! It also writes one directly after each version, because commands that are being rehearsed may come after that version without being
+//! prepared again.
+
+use super::preambles::DateReading;
+use crate::clock::{Clock, millis, unix_millis};
+use crate::node::MemberSetup;
+use crate::node::context::PartContext;
+use crate::node::time::log_time::LogTime;
+use crate::remedy::Remedy;
+use crate::revision;
+use crate::state_machine::entry::DateEntry;
+use crate::state_machine::random::Seed;
+use crate::state_machine::{SharedSessions, Versions};
+
+/// How far the group's date may be ahead of the leader's clock without a warning, in milliseconds.
+const AHEAD_MS_MAX: u64 = 5_000;
+/// For how long an operator's order to set the date back counts, in milliseconds.
+const ORDER_LIFETIME_MS: u64 = 24 * 3_600_000;
+
+/// The date entries of a group whose state machine needs them.
+pub(super) struct Dates {
+    clock: Clock,
+    sessions: SharedSessions,
+    /// Makes the seeds of a simulation differ between its runs, starts and groups, where the clock alone would not.
+    salt: [u64; 2],
+    /// The date at which an operator has ordered to set the date back, in milliseconds since 1970.
+    ordered_at_ms: Option<u64>,
+    applied_revision: u32,
+    /// The last revision that this member has appended in its present term.
+    appended_revision: u32,
+    /// The reading in the entry before the last commands of this leader. It is `None` if that may not be the log's last one.
+    last: Option<DateReading>,
+}
+
+impl Dates {
+    /// Returns `None` if the state machine needs no dates.
+    pub(super) fn new(setup: &MemberSetup) -> Option<Self> {
+        setup.dates.are_written.then(|| Self {
+            clock: setup.links.streams.clock.clone(),
+            sessions: setup.sessions.clone(),
+            salt: [setup.run, setup.links.streams.group.get()],
+            ordered_at_ms: setup.dates.set_back_at.map(unix_millis),
+            applied_revision: setup.sessions.time_and_version().1.revision,
+            appended_revision: 0,
+            last: None,
+        })
+    }
+
+    fn is_understood(&self) -> bool {
+        self.applied_revision.max(self.appended_revision) >= revision::DATE_AND_RANDOM
+    }
+
+    /// Returns the entry that must precede the next commands, if they need one.
+    pub(super) fn before_commands(&mut self, cx: &PartContext<'_>, log_time: &LogTime) -> Option<Vec<u8>> {
+        let present = DateReading::new(self.clock.unix_ms(), log_time.time_ms(cx.now), cx.now);
+        if !self.is_understood() || self.last.is_some_and(|last| last.is_valid_at(present)) {
+            return None;
+        }
+        let entry = self.write(cx, log_time)?;
+        self.last = Some(DateReading::new(entry.unix_ms, entry.time_ms, cx.now));
+        Some(entry.encode())
+    }
+
+    /// Returns the entry that has to follow the entry of these versions, if they allow one.
+    pub(super) fn after_version(
+        &mut self,
+        cx: &PartContext<'_>,
+        log_time: &LogTime,
+        versions: Versions,
+    ) -> Option<Vec<u8>> {
+        (versions.revision >= revision::DATE_AND_RANDOM).then(|| self.without_commands(cx, log_time))?
+    }
+
+    /// Returns an entry that precedes no commands.
+    pub(super) fn without_commands(&mut self, cx: &PartContext<'_>, log_time: &LogTime) -> Option<Vec<u8>> {
+        self.forget_last();
+        Some(self.write(cx, log_time)?.encode())
+    }
+
+    /// Returns whether a new leader has to write an entry at once. An idle group would otherwise miss the operator's order.
+    pub(super) fn must_set_back(&self) -> bool {
+        let unix_ms = self.clock.unix_ms();
+        self.may_set_back(unix_ms) && self.sessions.lock().date_ahead_ms(unix_ms) > AHEAD_MS_MAX
+    }
+
+    /// The order names its own date. So a forgotten option ends by itself, and a clock that is far behind cannot use it.
+    fn may_set_back(&self, unix_ms: u64) -> bool {
+        self.ordered_at_ms.and_then(|at| unix_ms.checked_sub(at)).is_some_and(|age| age < ORDER_LIFETIME_MS)
+    }
+
+    /// Returns `None` if this leader applies nothing, and so knows no log time.
+    fn write(&self, cx: &PartContext<'_>, log_time: &LogTime) -> Option<DateEntry> {
+        let time_ms = millis(log_time.leader_time(cx.now).filter(|_| !cx.condition.is_halted())?);
+        let unix_ms = self.clock.unix_ms();
+        let ahead_ms = self.sessions.lock().date_ahead_ms(unix_ms);
+        let sets_back = ahead_ms > AHEAD_MS_MAX && self.may_set_back(unix_ms);
+        let seconds = ahead_ms / 1000;
+        if sets_back {
+            tracing::warn!(node = %cx.node(), group = %cx.group(),
+                "this leader sets the date of the handlers back by {seconds} s, as it was told to");
+        } else if ahead_ms > AHEAD_MS_MAX {
+            tracing::warn!(node = %cx.node(), group = %cx.group(), remedy = Remedy::SetDateBack.logged(),
+                "the date of the handlers is {seconds} s ahead of this leader's clock, and stands still until that has caught up. Correct \
+                 the clocks of all nodes. If this one is right and you cannot wait, restart the nodes one at a time with the option \
+                 set_date_back; see docs/operate/RECOVERY.md#a-wrong-date");
+        }
+        let mut seed = self.clock.seed();
+        seed.iter_mut()
+            .zip(self.salt.iter().flat_map(|salt| salt.to_le_bytes()))
+            .for_each(|(byte, salt)| *byte ^= salt);
+        Some(DateEntry { time_ms, unix_ms, sets_back, seed: Seed(seed) })
+    }
+
+    /// Makes the next commands get an entry, because the last one may not have been appended.
+    pub(super) fn forget_last(&mut self) {
+        self.last = None;
+    }
+
+    pub(super) fn on_version_appended(&mut self, versions: Versions) {
+        self.appended_revision = versions.revision;
+    }
+
+    pub(super) fn on_applied(&mut self, in_use: Versions) {
+        self.applied_revision = in_use.revision;
+    }
+
+    pub(super) fn on_role_change(&mut self) {
+        self.appended_revision = 0;
+        self.forget_last();
+    }
+}

@@ -1,0 +1,32 @@
+//! Two further runs for every fourth seed of `--actors`, with a program that uses the date and random numbers.
+//!
+//! The first has the faults, restores and recoveries of the seed. The simulator's own checks compare the dates and seeds of all members,
+//! and replay the log with them. The second is a [script](wrong_clocks) with a supervised program and an operator.
+
+mod lottery;
+mod wrong_clocks;
+
+use std::time::Duration;
+
+use raft_actor::messages::{HandlesCommand, HandlesQuery};
+use raft_simulator::{Failure, Report, Request, SimCluster, SimRng};
+
+use super::RunConfig;
+use lottery::{Last, Lottery, Sell};
+
+/// Runs the clusters of this seed. If `traced`, every event goes to standard output.
+///
+/// # Errors
+/// If a check fails.
+pub fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
+    let run = RunConfig { nodes: run.nodes.min(5), lasting: run.lasting.min(Duration::from_secs(10)), ..run.clone() };
+    let cluster =
+        run.configure(SimCluster::<Lottery<true>>::of(run.nodes)).clients(2).snapshot_message_bytes_max(4_000);
+    if traced { cluster.traced() } else { cluster }.run(run.seed, |_: usize, chance: &mut SimRng| {
+        match chance.happens(700_000) {
+            true => Request::Write(Lottery::<true>::wrap_command(Sell { has_blanks: false })),
+            false => Request::Read(Lottery::<true>::wrap_query(Last(3))),
+        }
+    })?;
+    wrong_clocks::run(&run, traced)
+}
