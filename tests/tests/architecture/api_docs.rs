@@ -49,7 +49,9 @@ fn examples_and_manual_need_only_the_prelude() {
     let mut found = Vec::new();
     for program in programs.chain(sources("raft-examples/examples")) {
         let paths = program.text.lines().filter(|line| line.contains("raft_actor::"));
-        let others = paths.filter(|line| *line != "use raft_actor::prelude::*;");
+        // In the prelude, this trait would clash with a released program's own `ctx.now()`.
+        let allowed = ["use raft_actor::prelude::*;", "use raft_actor::date_and_random::DateAndRandom;"];
+        let others = paths.filter(|line| !allowed.contains(line));
         found.extend(others.map(|line| format!("{}: {line}", program.path)));
     }
     assert_none(found, "use the prelude, and add to it what is missing");

@@ -101,7 +101,7 @@ fn framework_does_not_depend_on_its_transports() {
 
 /// The modules of the framework, from the bottom to the top.
 const MODULE_ORDER: &str = "revision remedy manual group tasks registry executable latency metrics clock busy_poll encoding member_recipient events builds envelope observer \
-    transport log_storage machine_errors history callers state_machine messages collections attributes client recovery backup \
+    transport log_storage machine_errors history callers state_machine date_and_random messages collections attributes client recovery backup \
     handle replication node host remote extension local_cluster test_counter web prelude";
 
 /// A module uses only those before it, so there is no cycle. Only the last two may use the crate's re-exports.
@@ -216,7 +216,8 @@ fn logs_know_neither_roles_nor_messages() {
 
 #[test]
 fn state_machines_know_no_wall_clock_and_no_network() {
-    let words = ["SystemTime", "Instant", "std::net", "tokio::net", "std::fs", "Role", "AppendEntries", "RequestVote"];
+    let words =
+        ["SystemTime::now", "Instant", "std::net", "tokio::net", "std::fs", "Role", "AppendEntries", "RequestVote"];
     assert_none(
         find_forbidden_words("raft-actor/src/state_machine", &words),
         "apply must see the same on every member",

@@ -1,6 +1,7 @@
 //! Entities get the date and random numbers from the log of their shard.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::task::Waker;
 use std::time::{Duration, SystemTime};
 
@@ -16,6 +17,9 @@ use raft_actor_entities::prelude::*;
 use crate::backups::back_up;
 use crate::builds::Site;
 use crate::office::{Outcome, PATIENCE, in_time};
+
+/// `WRITE_DATES=1` has written this file. Never write it again.
+const STORED_BACKUP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/dates.backup");
 
 type Draw = (SystemTime, u64);
 
@@ -105,6 +109,22 @@ async fn start(builder: HostBuilder) -> Outcome<(EntityHost<Game>, Entities<Game
     Ok((host, game))
 }
 
+async fn restore_with_slow_clock(site: &Site, backup: Vec<u8>) -> Outcome<(EntityHost<Game>, Entities<Game>)> {
+    let (host, game) = start(site.host(1).clock(Clock::of(Arc::new(Behind(Clock::start()))))).await?;
+    host.admin().restore(stream::iter([Ok(Bytes::from(backup))]), SystemTime::now()).await?;
+    Ok((host, game))
+}
+
+#[actix_rt::test]
+async fn stored_backup_keeps_its_date() -> Outcome {
+    let site = Site::of(1)?;
+    let (host, game) = restore_with_slow_clock(&site, std::fs::read(STORED_BACKUP)?).await?;
+    let (date, _) = game.die("a").roll().await?;
+    assert!(matches!(game.die("a").draws().await?[..], [_, (stored, _), _] if stored <= date));
+    host.shutdown().await;
+    Ok(())
+}
+
 #[actix_rt::test]
 async fn each_handler_has_its_own_numbers_also_after_a_replay_and_a_restore() -> Outcome {
     let site = Site::of(1)?;
@@ -122,9 +142,11 @@ async fn each_handler_has_its_own_numbers_also_after_a_replay_and_a_restore() ->
     assert_eq!(game.die("a").draws().await?, later);
     host.shutdown().await;
 
+    if std::env::var_os("WRITE_DATES").is_some() {
+        std::fs::write(STORED_BACKUP, &backup)?;
+    }
     let other = Site::of(1)?;
-    let (host, game) = start(other.host(1).clock(Clock::of(std::sync::Arc::new(Behind(Clock::start()))))).await?;
-    host.admin().restore(stream::iter([Ok(Bytes::from(backup))]), SystemTime::now()).await?;
+    let (host, game) = restore_with_slow_clock(&other, backup).await?;
     let restored = game.die("a").roll().await?;
     assert!(restored.0 >= later[1].0, "the backup has the date of the shard");
     drawn.extend([restored, game.die("b").roll().await?]);

@@ -22,6 +22,8 @@ use super::violation::{Verdict, ensure};
 const IN_A_SESSION: u8 = 1;
 /// The first byte of an entry that contains a version of commands, and no command.
 const VERSION: u8 = 2;
+/// The first byte of an entry that contains a date and a seed, and no command.
+const DATE: u8 = 9;
 /// Flag: the command may open its session.
 const MAY_OPEN: u8 = 1;
 /// Flag: the entry has no command, and only keeps the client's session alive.
@@ -79,6 +81,8 @@ pub(super) struct ExpectedSessions {
     written: BTreeMap<(LogIndex, Term), SessionHeader>,
     /// Entries in some log that contain a version of commands.
     versions: BTreeSet<LogPosition>,
+    /// Entries in some log that contain a date.
+    dates: BTreeSet<LogPosition>,
     /// Committed entries that contain a version of commands, and that no state machine has reached yet.
     committed_versions: BTreeSet<LogIndex>,
     /// The last index that is known to be committed.
@@ -143,6 +147,8 @@ impl ExpectedSessions {
         let LogPosition { term, index } = entry.position;
         if command.first() == Some(&VERSION) {
             self.versions.insert(entry.position);
+        } else if command.first() == Some(&DATE) {
+            self.dates.insert(entry.position);
         }
         if command.first() != Some(&IN_A_SESSION) || self.every.contains_key(&(index, term)) {
             return;
@@ -186,9 +192,10 @@ impl ExpectedSessions {
         let is_later = |((index, _), _): &(&(LogIndex, Term), &SessionHeader)| *index > through;
         let (written, committed): (Vec<_>, Vec<_>) = every.iter().partition(is_later);
         let versions = std::mem::take(&mut self.versions).into_iter().filter(|at| kept.contains(at)).collect();
+        let dates = self.dates.intersection(kept).copied().collect();
         let committed = committed.into_iter().map(|((index, _), numbered)| (*index, numbered.clone())).collect();
         let written = written.into_iter().map(|(at, numbered)| (*at, numbered.clone())).collect();
-        *self = Self { through, committed, written, every, versions, ..Self::default() };
+        *self = Self { through, committed, written, every, versions, dates, ..Self::default() };
         // The sizes of the answers to the replayed commands are not known any more. They matter only for the limit on
         // the total size of all answers.
         self.advance_to(through, situations);
@@ -283,6 +290,7 @@ impl ExpectedSessions {
     /// entry.
     pub(super) fn is_skipped(&self, position: LogPosition) -> bool {
         self.versions.contains(&position)
+            || self.dates.contains(&position)
             || self
                 .due
                 .get(&position.index)

@@ -1,7 +1,7 @@
 //! Decides when a leader writes the [entry](DateEntry) that gives commands their date and random numbers.
 //!
-//! **Each command has the entry of its own leader before it**, from revision 6 on. So a restored or recovered cluster, whose leader is
-//! new, never draws from an old seed. The leader writes the entry before its first commands, and [renews](DateReading) it as a preamble.
+//! **Each command has the entry of its own leader before it**, from revision 6 on, unless that leader has halted. So a restored or recovered
+//! cluster draws from no old seed. The leader writes the entry before its first commands, and [renews](DateReading) it as a preamble.
 //! It also writes one directly after each version, because commands that are being rehearsed may come after that version without being
 //! prepared again.
 

@@ -1,4 +1,4 @@
-//! A supervised program meets wrong calendars amid faults, an operator sets its date back, and a backup is restored twice.
+//! A supervised program meets wrong calendars amid faults, an operator sets its date back, and backups are restored.
 //!
 //! In half of the runs, the program first gains dates in a release with one build at a time.
 
@@ -235,16 +235,17 @@ impl<'a> Script<'a> {
         self.check_tickets().map(drop)
     }
 
-    /// Restores two backups of about the same state, each on a server whose calendar may be wrong. No number may come twice.
+    /// Restores a backup and then an older one, each on a server whose calendar may be wrong. No number may come twice.
     fn restore_twice(&mut self) -> Result<(), Violation> {
         let node = *self.chance.pick(&self.nodes);
-        let mut take_backup =
-            || self.ask(node, |raft| Box::pin(async move { raft.admin().stream_backup().await.ok() }));
-        let backups = [take_backup()?, take_backup()?];
-        self.sell_more()?;
+        let mut backups = Vec::new();
+        for _ in 0..2 {
+            backups.push(self.ask(node, |raft| Box::pin(async move { raft.admin().stream_backup().await.ok() }))?);
+            self.sell_more()?;
+        }
         let mut drawn = BTreeSet::from_iter(self.check_tickets()?.iter().map(|ticket| ticket.number));
         self.nodes = vec![node];
-        for backup in backups {
+        for backup in backups.into_iter().rev() {
             self.world.set_calendar_error(node, *self.chance.pick(&ERRORS_S));
             self.world.restore_onto(node, backup)?;
             self.shared.borrow_mut().sold.clear();
