@@ -38,7 +38,8 @@ pub(crate) fn expand(input: ParseStream<'_>) -> syn::Result<TokenStream> {
     let versions =
         handlers.iter().filter_map(|handler| handler.since.as_ref()).map(|since| state.assert_reaches(since));
     let version = state.version.iter();
-    let methods = quote!(#(fn version(&self) -> u32 { #version })* #(#of_state_machine)*);
+    let dates = need_for_dates(&state, &checks);
+    let methods = quote!(#(fn version(&self) -> u32 { #version })* #dates #(#of_state_machine)*);
     let module = declare_module(name, &state.item.vis, &state.module, &messages, &state.actors);
     let (client_trait, client_impl) = client_methods(&state, &messages, &types);
     let checked = checks.checked(name);
@@ -63,6 +64,14 @@ fn separate_actor_names(actors: &mut [NestedActor], messages: &[Message<'_>], mi
             *wrapper = format_ident!("__{}", wrapper);
         }
     }
+}
+
+/// Returns the method that asks for the date and random numbers, if this actor or one in its fields may need them.
+fn need_for_dates(state: &State, checks: &Checks) -> Option<TokenStream> {
+    let own = state.needs_date_and_random;
+    let actors = state.actors.iter().map(|actor| checks.checked(&actor.ty));
+    let needs = quote!([#own #(, <#actors as raft_actor::StateMachine>::needs_date_and_random())*].contains(&true));
+    (own || !state.actors.is_empty()).then(|| quote!(fn needs_date_and_random() -> bool { #needs }))
 }
 
 /// Returns what a root has to know of this actor if it has it in a field.

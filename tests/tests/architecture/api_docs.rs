@@ -50,7 +50,12 @@ fn examples_and_manual_need_only_the_prelude() {
     for program in programs.chain(sources("raft-examples/examples")) {
         let paths = program.text.lines().filter(|line| line.contains("raft_actor::"));
         // A new name in the prelude could clash with one that a released program imports from elsewhere.
-        let allowed = ["use raft_actor::prelude::*;", "use raft_actor::collections::StateMap;", "use raft_actor::nested::"];
+        let allowed = [
+            "use raft_actor::prelude::*;",
+            "use raft_actor::collections::StateMap;",
+            "use raft_actor::date_and_random::DateAndRandom;",
+            "use raft_actor::nested::",
+        ];
         let others = paths.filter(|line| !allowed.iter().any(|start| line.starts_with(start)));
         found.extend(others.map(|line| format!("{}: {line}", program.path)));
     }
