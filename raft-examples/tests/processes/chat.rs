@@ -11,7 +11,12 @@ use crate::tab::Tab;
 use crate::{kv, raftctl};
 
 fn start() -> ProcessCluster {
-    let mut cluster = ProcessCluster::new(Program::server(example_path("chat")), kv::ELECTION_TIMEOUT_MS);
+    start_embedded("chat")
+}
+
+/// Starts three nodes of an embedded example, and founds their cluster.
+pub(crate) fn start_embedded(example: &str) -> ProcessCluster {
+    let mut cluster = ProcessCluster::new(Program::server(example_path(example)), kv::ELECTION_TIMEOUT_MS);
     let all = [0, 1, 2].map(|at| cluster.ports.raft(at)).join(",");
     for at in 0..3 {
         cluster.add(&format!("--join {all} --stop-timeout 1h")).args.remove(0);

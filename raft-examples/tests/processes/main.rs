@@ -23,6 +23,7 @@ mod host_with_groups;
 mod http_api;
 mod jobs;
 mod kv;
+mod lobby;
 mod log_command;
 mod majority_loss_recovery;
 mod manual;
