@@ -304,7 +304,7 @@ impl State {
         let is_call = |token: proc_macro2::TokenTree| matches!(token, proc_macro2::TokenTree::Group(_));
         match &self.version {
             None => quote!(0),
-            Some(version) if quote!(#version).into_iter().any(is_call) || mentions(version, ". self Self") => {
+            Some(version) if quote!(#version).into_iter().any(is_call) || mentions(version, ". * self Self") => {
                 quote!(::core::primitive::u32::MAX)
             }
             Some(version) => quote!(#version),
