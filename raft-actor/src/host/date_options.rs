@@ -28,7 +28,7 @@ pub(super) fn check_dates(config: &MemberConfig, traits: &MachineTraits, last: L
         "this state machine needs the date and random numbers, but would forget them at each start, because it has durable_through \
          without on_disk. Implement OnDisk"
     } else if config.dates.are_needed && is_founder && config.commands_version_max != u32::MAX {
-        "this program needs the date and random numbers, which a new cluster cannot have with a limit on the version of commands. \
+        "this program needs the date and random numbers, which a new group cannot have with a limit on the version of commands. \
          Remove the limit"
     } else {
         return Ok(());

@@ -171,7 +171,7 @@ impl Proposals {
         let is_applying = !cx.condition.is_halted();
         // A tick may precede the commands, unless the first one has a stamp itself.
         let may_tick = commands.iter().next().is_some_and(|first| !entry::needs_time_stamp(first));
-        // So may a date.
+        // The lag must not be too small, so it also counts a date that may precede both.
         let before = uncommitted(cx) + u64::from(self.dates.is_some());
         let lag = before + commands.len() as u64 + u64::from(may_tick || own_entry.is_some());
         log_time.stamp(commands, cx.now, |framed, time_ms| {

@@ -113,6 +113,24 @@ fn release_with_one_build_at_a_time_needs_no_version() {
 }
 
 #[test]
+fn new_group_has_dates_with_one_build_and_with_a_silent_founder() {
+    in_virtual_time(async {
+        let members = Site::new().start::<Unversioned>(|host| host.one_build_at_a_time().executable(1)).await;
+        assert!(members[0].write(()).await.unwrap().is_some());
+        sleep(SETTLING).await;
+        assert!(members[0].status().builds.as_ref().is_some_and(|builds| builds.in_charge.is_some()));
+
+        let site = Site::new();
+        let members = site.start::<Unversioned>(|host| host).await;
+        while members.iter().any(|member| member.status().last_log_index == LogIndex::ZERO) {
+            sleep(Duration::from_millis(1)).await;
+        }
+        site.network.isolate(3);
+        assert!(members[0].write(()).await.unwrap().is_some());
+    });
+}
+
+#[test]
 fn new_group_refuses_a_limit_on_the_version() {
     in_virtual_time(async {
         let refusal = Site::new().host(1).commands_version_max(1).start(Versioned::default()).await.unwrap_err();

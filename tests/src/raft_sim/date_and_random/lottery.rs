@@ -49,7 +49,7 @@ impl<const HAS_DATES: bool> Update<Sell> for Lottery<HAS_DATES> {
         let ticket = self.draw(ctx)?;
         match ctx.random().below(8) {
             0 if has_blanks => panic!("a blank"),
-            1 | 2 => _ = self.timers.set(Bonus(ticket.number), Duration::from_millis(ctx.random().below(500)), ctx),
+            1 | 2 => self.timers.set(Bonus(ticket.number), Duration::from_millis(ctx.random().below(500)), ctx),
             _ => {}
         }
         Some(ticket)
