@@ -84,7 +84,7 @@ fn describe_for_roots(state: &State, has_own_methods: bool) -> TokenStream {
     let is_supervised = state.is_supervised;
     quote! {
         impl raft_actor::nested::support::Declared for #name {
-            const VERSION: u32 = #version;
+            const COMMANDS_VERSION_OF_ACTOR: u32 = #version;
             const OUTBOXES: &'static [&'static str] = &[#(#outboxes),*];
             const HAS_ACTORS: bool = #has_actors;
             const IS_SUPERVISED: bool = #is_supervised;

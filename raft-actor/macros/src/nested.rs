@@ -25,13 +25,20 @@ pub(crate) struct NestedActor {
 
 impl NestedActor {
     /// Leaves the field as the compiler should see it. `derives_serde`: whether the struct may have attributes of serde.
-    pub(crate) fn read(name: Ident, field: &mut Field, since: Option<Expr>, derives_serde: bool) -> Self {
+    /// `has_root_default`: whether serde takes missing fields from the struct's own `Default`.
+    pub(crate) fn read(
+        name: Ident,
+        field: &mut Field,
+        since: Option<Expr>,
+        derives_serde: bool,
+        has_root_default: bool,
+    ) -> Self {
         let ty = field.ty.clone();
         // The derives of the struct need the actor's traits, so the check has to stand in the type of its field.
         field.ty = parse_quote_spanned! {ty.span()=>
             raft_actor::attributes::support::Checked<(), #ty, { <#ty as raft_actor::nested::support::CanBeNested>::OK }>
         };
-        if derives_serde && !has_option(&field.attrs, "serde", "default flatten") {
+        if derives_serde && !has_root_default && !has_option(&field.attrs, "serde", "default flatten") {
             field.attrs.push(parse_quote!(#[serde(default)]));
         }
         if derives_serde && !has_option(&field.attrs, "serde", "with serialize_with flatten") {
@@ -66,7 +73,7 @@ impl NestedActor {
                     "a node calls only the root's methods with `#[state_machine]`. Move those of this actor to the root"
                 );
                 ::core::assert!(
-                    ::core::primitive::u32::saturating_sub(#actor::VERSION, #root_version) == 0,
+                    ::core::primitive::u32::saturating_sub(#actor::COMMANDS_VERSION_OF_ACTOR, #root_version) == 0,
                     "the root's version counts for all actors, and this actor has a higher one. Write one constant in the \
                     `#[replicated(version = ..)]` of both"
                 );

@@ -181,7 +181,7 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     /// Leaves it to the application which web pages may use its routes, as for a public API or a subdomain for each customer.
     ///
     /// On these routes, the node then accepts changes and WebSockets from every origin, and under every name in `Host`. It
-    /// [adds no CORS headers](Self::without_default_cors), and a route that needs no token gets its preflights like any request.
+    /// [adds no CORS headers](Self::without_default_cors), and a path whose `OPTIONS` needs no token gets its preflights like any request.
     /// `web::Json` requires the content type of JSON, as is the default of actix-web.
     ///
     /// So the application has to prevent cross-site request forgery, wherever a cookie, a client certificate or a private network admits

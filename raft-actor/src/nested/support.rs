@@ -15,8 +15,8 @@ pub type ActorIn<F> = <F as ActorField>::Actor;
 
 /// What `#[handlers]` says about each actor, for a root that has it in a field.
 pub trait Declared {
-    /// `u32::MAX` if the version is no constant.
-    const VERSION: u32;
+    /// `u32::MAX` if the version is no constant. A shorter name could be ambiguous in the user's `version = Lobby::VERSION`.
+    const COMMANDS_VERSION_OF_ACTOR: u32;
     const OUTBOXES: &'static [&'static str];
     const HAS_ACTORS: bool;
     const IS_SUPERVISED: bool;
@@ -132,6 +132,9 @@ pub const fn as_text(names: &[u8]) -> &str {
 /// An actor to which a root with the commands `C` passes told messages.
 pub struct Receiver<C> {
     actor: TypeId,
+    /// `None` for the root.
+    field: Option<&'static str>,
+    since: u32,
     wrap: fn(Box<dyn Any>) -> C,
 }
 
@@ -140,7 +143,8 @@ fn typed<C: 'static>(command: Box<dyn Any>) -> C {
 }
 
 pub fn receiver<F: ActorField>() -> Receiver<Command<F::Root>> {
-    Receiver { actor: TypeId::of::<F::Actor>(), wrap: |command| F::wrap_command(typed(command)) }
+    let wrap = |command| F::wrap_command(typed(command));
+    Receiver { actor: TypeId::of::<F::Actor>(), field: Some(F::NAME), since: F::SINCE, wrap }
 }
 
 #[inline]
@@ -154,19 +158,34 @@ pub fn apply_told<S: StateMachine>(root: &mut S, ctx: &mut ApplyContext<'_>, fie
     if !begin_to_apply_told(ctx) {
         return;
     }
-    let own = Receiver { actor: TypeId::of::<S>(), wrap: typed };
+    let own = Receiver { actor: TypeId::of::<S>(), field: None, since: 0, wrap: typed };
     while let Some(told) = ctx.nesting.told.as_mut().and_then(|told| told.pop()) {
-        let mut receivers = fields.iter().chain([&own]).filter(|receiver| receiver.actor == told.actor);
-        let Some(receiver) = receivers.next() else { refuse_unknown_actor(&told, type_name::<S>()) };
-        if receivers.next().is_some() {
-            refuse_ambiguous_actor(&told, type_name::<S>());
-        }
+        let receiver = find_receiver(fields.iter().chain([&own]), &told, ctx.version(), type_name::<S>());
         let command = (receiver.wrap)(told.into_command());
         if ctx.version() >= own_needed_version::<S>(&command) {
             root.apply(ctx, command);
         }
     }
     ctx.nesting.told = None;
+}
+
+/// An actor that tells its own type means itself. A field counts only from its version on, because the previous build lacks it.
+fn find_receiver<'a, C>(
+    all: impl Iterator<Item = &'a Receiver<C>> + Clone,
+    told: &ToldMessage,
+    version: u32,
+    root: &str,
+) -> &'a Receiver<C> {
+    let mut of_type = all.filter(|receiver| receiver.actor == told.actor);
+    if let Some(sender) = of_type.clone().find(|receiver| receiver.field == told.sender) {
+        return sender;
+    }
+    let mut begun = of_type.clone().filter(|receiver| receiver.since <= version);
+    let Some(receiver) = begun.next().or_else(|| of_type.next()) else { refuse_unknown_actor(told, root) };
+    if begun.next().is_some() {
+        refuse_ambiguous_actor(told, root);
+    }
+    receiver
 }
 
 fn begin_to_apply_told(ctx: &mut ApplyContext<'_>) -> bool {

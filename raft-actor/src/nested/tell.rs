@@ -29,7 +29,8 @@ pub trait Tell: sealed::Sealed {
 impl Tell for ApplyContext<'_> {
     #[track_caller]
     fn tell<A: StateMachine>(&mut self, message: impl MessageOf<A>) {
-        self.nesting.told.get_or_insert_default().push(told::<A, _>(message));
+        let told = told::<A, _>(message, self.nesting.actor_field);
+        self.nesting.told.get_or_insert_default().push(told);
     }
 
     fn take_told<M: 'static>(&mut self) -> Vec<M> {
@@ -38,11 +39,11 @@ impl Tell for ApplyContext<'_> {
 }
 
 #[track_caller]
-fn told<A: StateMachine, M: MessageOf<A>>(message: M) -> ToldMessage {
+fn told<A: StateMachine, M: MessageOf<A>>(message: M, sender: Option<&'static str>) -> ToldMessage {
     let into_command = |message: Box<dyn Any + Send>| -> Box<dyn Any> {
         Box::new(message.downcast::<M>().expect("it was told with this type").into_command())
     };
-    ToldMessage::new((TypeId::of::<A>(), type_name::<A>()), Box::new(message), into_command)
+    ToldMessage::new((TypeId::of::<A>(), type_name::<A>()), sender, Box::new(message), into_command)
 }
 
 /// A message for which the actor `A` has a handler with `&mut self`.

@@ -50,6 +50,7 @@ fn key_in_path(request: &HttpRequest) -> actix_web::Result<String> {
 
 /// A route for a command: `app.route("/carts/{user}", web::post().to(call_with_json::<Cart, cart::Add>))`. The path has the entity's key, the
 /// body has the parameters, and the response has the result. A request with an `Idempotency-Key` is applied [once](EntityRef::once).
+/// A command without parameters takes any body, also a form, so its content type prevents no cross-site request forgery.
 ///
 /// # Errors
 /// Those of the body and of the call. A handler that returns `Err` has not failed, so its response has the status 200.

@@ -40,6 +40,10 @@ mod limits {
             *used <= 2
         }
 
+        fn admit_later(&mut self, client: String, ctx: &mut ApplyContext<'_>) {
+            ctx.tell::<Self>(limiter::Admit { client });
+        }
+
         fn forgive(&mut self, client: String, ctx: &mut ApplyContext<'_>) {
             self.windows.set(limiter::Reset { client }, Duration::from_millis(1), ctx);
         }
@@ -157,6 +161,8 @@ async fn message_without_one_receiver_or_in_a_cycle_fails_its_call() -> Outcome 
     raft.tell_a_limiter(true).await?;
     assert_eq!(raft.limiter().used("ada".into()).await?, 0);
     assert_eq!(raft.chat_limiter().used("ada".into()).await?, 1);
+    raft.chat_limiter().admit_later("ada".into()).await?;
+    assert_eq!(raft.chat_limiter().used("ada".into()).await?, 2, "an actor that tells its own type means itself");
 
     let alone = LocalCluster::<Limiter>::start(1).await?;
     assert!(matches!(alone.node(1).reset("ada".into()).await, Err(WriteError::Panicked { .. })));

@@ -191,6 +191,14 @@ impl Nesting<'_> {
         self.drops_timer = true;
     }
 
+    /// Ends a command. It panics if the handler has told a message that no root has passed on.
+    #[inline]
+    pub fn refuse_told_messages(&self) {
+        if let Some(told) = &self.told {
+            told.refuse_leftover();
+        }
+    }
+
     /// Returns whether to run the handler of a timer that was just removed. In an alarm, a mark of handler 0 drops the timer.
     pub(crate) fn begin_timer(&mut self, field: &'static str, message: &'static str) -> bool {
         let timer = FiredTimer { index: self.index, actor_field: self.actor_field, field, message };

@@ -24,6 +24,8 @@ pub(crate) struct Told {
 pub(crate) struct ToldMessage {
     pub(crate) actor: TypeId,
     pub(crate) actor_name: &'static str,
+    /// The field whose actor the root has passed the telling command to.
+    pub(crate) sender: Option<&'static str>,
     /// The user's call of `tell`.
     pub(crate) place: &'static Location<'static>,
     /// The wrapper keeps the context `Sync`.
@@ -35,10 +37,11 @@ impl ToldMessage {
     #[track_caller]
     pub(crate) fn new(
         (actor, actor_name): (TypeId, &'static str),
+        sender: Option<&'static str>,
         message: AnyMessage,
         into_command: fn(AnyMessage) -> Box<dyn Any>,
     ) -> Self {
-        Self { actor, actor_name, place: Location::caller(), message: SyncWrapper::new(message), into_command }
+        Self { actor, actor_name, sender, place: Location::caller(), message: SyncWrapper::new(message), into_command }
     }
 
     /// Returns the message as a command of its actor.

@@ -95,9 +95,7 @@ impl<S: StateMachine> MachineState<S> {
             ctx.nesting.set_date_and_seed(self.sessions.date_and_seed());
         }
         let response = self.machine.apply(&mut ctx, command);
-        if let Some(told) = &ctx.nesting.told {
-            told.refuse_leftover();
-        }
+        ctx.nesting.refuse_told_messages();
         if S::needs_date_and_random()
             && let Some(seen) = ctx.nesting.raised_date()
         {

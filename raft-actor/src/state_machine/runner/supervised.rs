@@ -64,7 +64,7 @@ impl<S: StateMachine> MachineRunner<S> {
     /// No session remembers a refusal, so that its caller can repeat the command.
     fn skip_refused(&mut self, entry: &DecodedEntry<'_>) -> CommandOutcome<S> {
         if let Some(session) = entry.stored_session() {
-            self.state.sessions.pass_time(session.stamp.time_ms);
+            self.state.sessions.skip_to(session.stamp.time_ms);
         }
         CommandOutcome::Failed(Failure::Overloaded)
     }

@@ -183,7 +183,7 @@ impl Operator<'_> {
     /// report the same standings, whether or not the minority is a keeper. A keeper must not be outvoted, so this check cannot demand that
     /// the minority stops. Nor need a member return that a keeper has refuted, only because its snapshot has reached the others before that.
     ///
-    /// With one build, the same holds only if a member of the majority may have copied its state. A copy of a flawed state and its source
+    /// With one build, the same holds only if the majority needs members that may have copied their state. A copy of a flawed state and its source
     /// are two of three, and report the same standings as a copy of the right state and its source. So neither pair may stop the third.
     ///
     /// The difference must still be noticed, and a confirmed majority must still stop the minority, which the mutation
@@ -195,8 +195,10 @@ impl Operator<'_> {
         majority: &[NodeId],
         minority: &[NodeId],
     ) -> Result<bool, Violation> {
-        let has_copy = majority.iter().any(|node| observe(|seen| seen.may_have_copied(*node, &states[node])));
-        let may_be_in_doubt = self.plan.mistake == Mistake::Rule || (self.plan.mistake == Mistake::Flaw && has_copy);
+        let has_computed = |node: &&NodeId| !observe(|seen| seen.may_have_copied(**node, &states[*node]));
+        let needs_copies = 2 * majority.iter().filter(has_computed).count() <= states.len();
+        let may_be_in_doubt =
+            self.plan.mistake == Mistake::Rule || (self.plan.mistake == Mistake::Flaw && needs_copies);
         if !may_be_in_doubt {
             return Ok(false);
         }

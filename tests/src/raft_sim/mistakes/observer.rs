@@ -41,6 +41,8 @@ pub(super) struct Observer {
     pub(super) is_repairing: bool,
     /// The payments of each till in their order, and how many of them are known to be committed.
     pub(super) order: BTreeMap<u64, (Vec<u64>, usize)>,
+    /// The payments that all members had when they were last equal.
+    agreed: BTreeSet<u64>,
     /// The payments after which the states are compared.
     pub(super) probes: BTreeSet<u64>,
     /// The entry of each till's last finished repair.
@@ -119,6 +121,7 @@ impl Observer {
             order,
             probes,
             repaired_at,
+            agreed: BTreeSet::new(),
             told: BTreeSet::new(),
             delivered: BTreeSet::new(),
             has_accepted_loss: false,
@@ -213,13 +216,15 @@ impl Observer {
             server.covered.extend(bookings.iter().map(|booking| booking.id));
             server.outvoted.clear();
         }
+        self.agreed.extend(bookings.iter().map(|booking| booking.id));
         self.told.retain(|told| bookings.contains(told));
         self.has_differed = false;
         self.is_repairing = false;
     }
 
-    /// Returns whether a repair has begun since the members were last equal, or this member has a result that it has never computed.
+    /// Returns whether a repair has begun since the members were last equal, or this member has a later result that it has never computed.
     pub(super) fn may_have_copied(&mut self, node: NodeId, bookings: &[Booking]) -> bool {
+        let bookings = Vec::from_iter(bookings.iter().filter(|booking| !self.agreed.contains(&booking.id)).copied());
         let computed = &self.server(node).computed;
         let is_computed = |booking: &Booking| computed.get(&booking.id).is_some_and(|its| its.contains(&booking.cents));
         !bookings.iter().all(is_computed) || self.is_repairing

@@ -83,9 +83,15 @@ impl CachedSessions {
         ctx.with_revision(self.versions.revision)
     }
 
-    /// Moves on the time that later commands see. The sessions themselves learn it from the next entry that reaches them.
-    pub(crate) fn pass_time(&mut self, time_ms: u64) {
+    /// Moves on the time that later commands see. The caller passes it on to the sessions, which a snapshot stores.
+    fn pass_time(&mut self, time_ms: u64) {
         self.time_ms = self.time_ms.max(time_ms);
+    }
+
+    /// Moves the log time on for an entry that changes no session. A member that loads a snapshot must continue from that time too.
+    pub(crate) fn skip_to(&mut self, time_ms: u64) {
+        self.pass_time(time_ms);
+        self.shared.lock().time_ms = self.time_ms;
     }
 
     /// Moves the log time on, and forgets the clients and keys whose time is over. Returns whether a client has taken the

@@ -304,3 +304,10 @@ fn sizes_of_answers_do_not_decide_which_commands_are_applied() {
         assert_eq!(ask(&mut sessions, "99", 1, 1, 100), DuplicateCheck::Answered(large));
     }
 }
+
+#[test]
+fn snapshot_has_the_time_of_a_refused_entry() {
+    let mut cached = CachedSessions::new(SharedSessions::default());
+    cached.skip_to(70);
+    assert_eq!(CachedSessions::new(cached.shared().clone()).time_ms(), 70);
+}
