@@ -34,7 +34,7 @@ pub trait CanBeNested {
 #[diagnostic::do_not_recommend]
 impl<A: Declared + Default> CanBeNested for A {}
 
-/// Saves an actor as plain data. While it equals its default, it is [marked](unused), so that a build without it may drop it.
+/// Saves an actor as plain data. While it equals its default, it is marked as unused, so that a build without it may drop it.
 pub fn save<A: Serialize + Default, S: Serializer>(actor: &A, to: S) -> Result<S::Ok, S::Error> {
     if unused::is_equal(actor, &A::default()) {
         to.serialize_newtype_struct(unused::NAME, actor)

@@ -307,7 +307,7 @@ fn sizes_of_answers_do_not_decide_which_commands_are_applied() {
 
 #[test]
 fn snapshot_has_the_time_of_a_refused_entry() {
-    let mut cached = CachedSessions::new(SharedSessions::default());
+    let mut cached = CachedSessions::new(Sessions::default().into());
     cached.skip_to(70);
     assert_eq!(CachedSessions::new(cached.shared().clone()).time_ms(), 70);
 }
