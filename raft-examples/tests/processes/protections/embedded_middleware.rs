@@ -1,6 +1,5 @@
 //! The middleware of an application that embeds its node.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use actix_web::body::{BoxBody, MessageBody};
@@ -9,6 +8,7 @@ use actix_web::error::{ErrorTooManyRequests, ErrorUnauthorized};
 use actix_web::middleware::{Condition, Next, from_fn};
 use actix_web::{HttpServer, Result, web};
 use clap::Parser;
+use raft_actor::collections::StateMap;
 use raft_actor::prelude::*;
 use raft_actor_server::{EmbeddedError, NodeOptions, Server};
 use raft_test_clusters::{Client, Process, ProcessCluster, Program, eventually, service_args};
@@ -22,7 +22,7 @@ const TEST: &str = "protections::embedded_middleware::limiter_of_a_scope_lets_th
 #[replicated]
 #[derive(Default)]
 struct Limiter {
-    used: BTreeMap<String, u32>,
+    used: StateMap<String, u32>,
     windows: Timers<limiter::Reset>,
 }
 
