@@ -92,12 +92,13 @@ spec:
         - name: raft-kv
           image: raft-kv:latest
           # The pods are numbered from 0, the nodes from 1. The command is the same for any number of replicas, and never
-          # founds a cluster: raftctl init does that, once.
+          # founds a cluster: raftctl init does that, once. Where the kernel has IPv6, the address [::] also accepts IPv4.
           command: [sh, -c]
           args:
             - >-
+              any=0.0.0.0; if [ -e /proc/net/if_inet6 ]; then any='[::]'; fi;
               exec raft-kv node --id $((${HOSTNAME##*-} + 1)) --cluster raft-kv --data-dir /data/node
-              --listen 0.0.0.0:7101 --http 0.0.0.0:8101
+              --listen "$any:7101" --http "$any:8101"
               --join raft-kv-0.raft-kv:7101,raft-kv-1.raft-kv:7101,raft-kv-2.raft-kv:7101
               --peer $((${HOSTNAME##*-} + 1))=${HOSTNAME}.raft-kv:7101 --auto
               ${ZONE:+--label zone=$ZONE}

@@ -6,13 +6,16 @@
 //! curl 127.0.0.1:8103/auctions/vase
 //! ```
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use actix_web::web::{self, Json, Path};
 use actix_web::{HttpRequest, Result, error::ErrorBadRequest};
+use raft_actor::collections::StateMap;
 use raft_actor::prelude::*;
 use raft_actor_server::Server;
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// An auction ends when it has had no better bid for this long.
 const OPEN_FOR: Duration = Duration::from_secs(3600);
@@ -20,7 +23,7 @@ const OPEN_FOR: Duration = Duration::from_secs(3600);
 #[replicated]
 #[derive(Default)]
 struct Auctions {
-    best: BTreeMap<String, u64>,
+    best: StateMap<String, u64>,
     ends: Timers<auctions::Close>,
     sold: Outbox<auctions::Bid>,
 }

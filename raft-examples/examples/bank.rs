@@ -11,6 +11,9 @@ use actix_web::{HttpRequest, HttpResponse, Result, web, web::Json};
 use raft_actor_entities::{EntityRef, call_with_json, prelude::*};
 use serde_json::json;
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 #[replicated]
 #[derive(Default)]
 struct Account {

@@ -17,6 +17,9 @@ use raft_actor::prelude::*;
 use raft_actor_server::{BoxError, NodeOptions, Server};
 use serde::{Deserialize, Serialize};
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 #[replicated]
 #[derive(Default)]
 struct Rooms {

@@ -18,6 +18,9 @@ use raft_actor::prelude::*;
 use raft_actor_server::{BoxError, NodeOptions, Server};
 use serde::{Deserialize, Serialize};
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 const TABLES_PER_MINUTE: u32 = 3;
 
 /// Counts the tables that each player has opened within a minute.

@@ -14,6 +14,9 @@ use futures_util::TryStreamExt;
 use raft_actor_entities::{Done, EntityRef, Job, ScanCursor, call_with_json, prelude::*};
 use serde_json::{Value, json};
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 #[derive(Clone, Copy, PartialEq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum State {

@@ -13,6 +13,9 @@ use axum::{Json, Router};
 use raft_actor_server::{RunningNode, Server};
 use raft_actor_sqlite::{Sqlite, Statement};
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 const SCHEMA: &str = "CREATE TABLE notes (title TEXT PRIMARY KEY, text TEXT NOT NULL CHECK (text != ''))";
 
 #[derive(serde::Serialize, serde::Deserialize)]

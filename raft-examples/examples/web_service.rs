@@ -17,6 +17,9 @@ use raft_actor::prelude::*;
 use raft_transport::Tcp;
 use serde::{Deserialize, Serialize};
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// The seats and the names of their guests. Each node has a copy.
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Seats(BTreeMap<u32, String>);

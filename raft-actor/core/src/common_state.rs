@@ -8,13 +8,14 @@ use crate::election::{ElectionTimer, VoterState};
 use crate::identity::Identities;
 use crate::leadership_transfer::LeadershipTransfer;
 use crate::outbox::PeerOutbox;
+use crate::precedence::Precedences;
 use crate::quorum::Quorum;
 use crate::role::FollowerEntryLosses;
 use crate::snapshot_install::SnapshotInstall;
 use crate::{
-    AppendEntriesReply, AppendOutcome, Configuration, DamageId, Effects, Entries, HardState, IgnoreReason,
-    IgnoredCounts, Log, LogIndex, LogPosition, LogWrite, Message, NodeId, RepairTarget, Round, Settings, SnapshotMeta,
-    StartState, Term, Time, TransferOutcome, commit, election, leader_eligibility, log_repair,
+    AppendEntriesReply, AppendOutcome, DamageId, Effects, Entries, HardState, IgnoreReason, IgnoredCounts, Log,
+    LogIndex, LogPosition, LogWrite, Message, NodeId, RepairTarget, Round, Settings, SnapshotMeta, StartState, Term,
+    Time, commit, election, leader_eligibility, log_repair,
 };
 
 /// The state of a member that outlives its roles.
@@ -44,6 +45,7 @@ pub(crate) struct CommonState {
     pub(crate) can_apply: bool,
     /// Whether the state machine is far behind the committed entries.
     pub(crate) is_far_behind: bool,
+    pub(crate) precedences: Precedences,
     /// Whether a leader checks which voters are present before future voters get their votes.
     pub(crate) checks_presence: bool,
     /// The space that the storage has for more entries.
@@ -92,8 +94,8 @@ crate::state_key::key_fields!(CommonState {
     relative: [election_timer, outbox, outdated_candidate, transfer, leader_heard],
     exact: [id, suffrage, identities, quorum, is_voter, apply_ordered, applied, can_apply, checks_presence, space, compaction,
         installation, log, commit, leader_of_term, verified, announced, repair_target, pledge, is_far_behind],
-    // Constants, the origin of all times, and statistics.
-    left_out: [settings, now, ignored, losses, waits_since, longest_silence],
+    // Constants, the origin of all times, and statistics. No explored input changes a precedence.
+    left_out: [settings, now, ignored, losses, waits_since, longest_silence, precedences],
     // A member that is damaged or gets leases later hears a leader or restarts, which renews the promise.
     only_if: |common, _| common.is_far_behind || common.damage().is_some()
         || common.log.configuration().lease_reads.is_some() => promised_at
@@ -124,6 +126,7 @@ impl CommonState {
             applied: commit,
             can_apply: true,
             is_far_behind: false,
+            precedences: Precedences::default(),
             checks_presence: false,
             space: DiskSpaceState::default(),
             outdated_candidate: None,
@@ -347,11 +350,11 @@ impl CommonState {
         if self.log.configuration().lease_reads.is_some() {
             return self.forget_leader();
         }
-        let Configuration { voters, voters_outgoing, .. } = self.log.configuration();
-        let is_earlier = |voter: &&NodeId| **voter < self.id && Some(**voter) != self.leader_of_term;
-        let turn = voters.union(voters_outgoing).filter(is_earlier).count();
+        let followers = || self.quorum.voters().filter(|voter| Some(*voter) != self.leader_of_term);
+        let turn = followers().filter(|voter| *voter < self.id).count();
+        let turns = followers().count();
         self.leader_heard = None;
-        self.election_timer.expire_soon(self.now, u32::try_from(turn).unwrap_or(u32::MAX));
+        self.election_timer.expire_soon(self.now, turn, turns);
     }
 
     /// Returns when this member last heard from the leader of the current term.
@@ -449,11 +452,12 @@ impl CommonState {
         self.may_campaign() && !self.withholds_vote()
     }
 
-    /// Returns whether this member lets the others campaign first, because its state machine is far behind.
+    /// Returns whether this member lets the others campaign first, because its state machine is far behind or it stands back.
     pub(crate) fn lets_others_campaign(&self) -> bool {
-        self.is_far_behind
+        let leaderless_for = self.now.since(self.promised_at.max(self.precedences.gave_way_at()));
+        (self.is_far_behind || self.precedences.stands_back(self.now))
             && !self.quorum.is_only_voter(self.id)
-            && self.now.since(self.promised_at) < leader_eligibility::turn_of_others(&self.settings)
+            && leaderless_for < leader_eligibility::turn_of_others(&self.settings)
     }
 
     /// Appends entries after the last one.
@@ -560,25 +564,6 @@ impl CommonState {
             self.apply_ordered = through;
             through
         })
-    }
-
-    /// Answers a leadership transfer that ended in a later term, which `leader` now leads.
-    pub(crate) fn resolve_transfer(&mut self, leader: Option<NodeId>, effects: &mut Effects) {
-        let term = self.term();
-        if let Some(leader) = leader
-            && let Some(transfer) = self.transfer.take_if(|transfer| transfer.term < term)
-        {
-            let outcome = transfer.outcome_under(leader, term);
-            transfer.end(outcome, effects);
-        }
-    }
-
-    /// Ends a leadership transfer that has reached its deadline (dissertation 3.10).
-    pub(crate) fn expire_transfer(&mut self, effects: &mut Effects) {
-        let now = self.now;
-        if let Some(transfer) = self.transfer.take_if(|transfer| now >= transfer.until) {
-            transfer.end(TransferOutcome::TimedOut, effects);
-        }
     }
 
     pub(crate) fn send(&mut self, to: NodeId, message: Message, effects: &mut Effects) {

@@ -53,8 +53,8 @@ pub(crate) fn grants_pre_vote(voter: &VoterState, request: &PreVote) -> bool {
 /// The randomized election timeout (§5.2), drawn from `[min, max)` for each election.
 ///
 /// A member with a lower election priority waits longer, by at least the width of that range, so that members with a
-/// higher priority campaign first. Priority has no other effect. In particular, voters ignore it: if they refused
-/// members with a low priority, they might refuse the only member that can be elected.
+/// higher priority campaign first. Voters ignore the priority: if they refused members with a low one, they might refuse the
+/// only member that can be elected.
 ///
 /// An election takes two syncs in a row, the candidate's and a voter's. If they need longer than the timeout, each election
 /// would be ended by the next one. So a member that sees slow votes *prolongs* its elections, until it hears a leader. A later
@@ -75,7 +75,13 @@ pub(crate) struct ElectionTimer {
     prolongation: Duration,
     /// Maximum of `prolongation`, as a multiple of the range of timeouts.
     ranges_max: u32,
+    /// Until when this member repeats its pre-vote because the leader's process has ended, and the time between two attempts.
+    hurries_until: Time,
+    repeats_after: Duration,
 }
+
+/// How many turns fit into a minimum election timeout after the end of a leader's process.
+const TURNS_PER_TIMEOUT: u32 = 20;
 
 /// The limit for the prolongation of the first slow election, and of any later one, as multiples of the range of timeouts.
 /// It begins low, so that one long stall of a disk does not delay the next election for several times as long.
@@ -89,8 +95,8 @@ const SYNCS_PER_ELECTION: u32 = 3;
 crate::state_key::key_fields!(ElectionTimer {
     relative: [deadline],
     exact: [],
-    // The range of timeouts is empty. So these are constants, and no election is prolonged.
-    left_out: [rng, min, max, delay, timeout, election_began, prolongation, ranges_max]
+    // The range of timeouts is empty. So these are constants, and no election is prolonged. No explored input says that a process has ended.
+    left_out: [rng, min, max, delay, timeout, election_began, prolongation, ranges_max, hurries_until, repeats_after]
 });
 
 impl ElectionTimer {
@@ -109,6 +115,8 @@ impl ElectionTimer {
             election_began: now,
             prolongation: Duration::ZERO,
             ranges_max: FIRST_RANGES_MAX,
+            hurries_until: Time::ZERO,
+            repeats_after: Duration::ZERO,
         };
         timer.randomize();
         timer.restart(now);
@@ -154,6 +162,7 @@ impl ElectionTimer {
             self.ranges_max = (2 * self.ranges_max).min(RANGES_MAX);
         }
         self.election_began = now;
+        self.hurries_until = Time::ZERO;
         self.apply_prolongation();
     }
 
@@ -170,6 +179,7 @@ impl ElectionTimer {
     pub(crate) fn end_prolongation(&mut self) {
         self.prolongation = Duration::ZERO;
         self.ranges_max = FIRST_RANGES_MAX;
+        self.hurries_until = Time::ZERO;
     }
 
     pub(crate) fn is_prolonged(&self) -> bool {
@@ -198,13 +208,33 @@ impl ElectionTimer {
         self.deadline = now.after(extra.saturating_add(self.timeout));
     }
 
-    /// Makes the timer expire soon, because the leader's process has ended. All followers notice that at the same time.
-    /// So that they do not split the votes, they campaign one after another, and `turn` is the number of followers
-    /// before this one. Turns begin a twentieth of a minimum timeout apart, which is usually enough to elect the
-    /// candidate of an earlier turn. A member with a lower priority still waits its additional time.
-    pub(crate) fn expire_soon(&mut self, now: Time, turn: u32) {
-        let begin = (self.min / 20).saturating_mul(turn);
-        self.deadline = self.deadline.min(now.after(begin.saturating_add(self.delay)));
+    /// Makes the timer expire soon, because the leader's process has ended. So that the followers do not split the votes, they
+    /// campaign one after another. `turn` is the number of followers before this one, of `turns` in all. Turns begin a twentieth of a
+    /// minimum timeout apart, which is usually enough to elect the candidate of an earlier turn. A member with a lower priority still waits
+    /// its additional time.
+    pub(crate) fn expire_soon(&mut self, now: Time, turn: usize, turns: usize) {
+        let length = |turns| (self.min / TURNS_PER_TIMEOUT).saturating_mul(u32::try_from(turns).unwrap_or(u32::MAX));
+        self.deadline = self.deadline.min(now.after(length(turn).saturating_add(self.delay)));
+        self.repeats_after = length(turns.max(2));
+        self.hurries_until = now.after(self.min);
+    }
+
+    /// Gives this member another turn after those of the others, for one timeout after the end of the leader's process. A distant
+    /// voter notices that end later, and refuses its pre-vote until then.
+    pub(crate) fn repeat_if_hurrying(&mut self, now: Time) {
+        let next_turn = now.after(self.repeats_after);
+        if next_turn < self.hurries_until {
+            self.deadline = self.deadline.min(next_turn);
+        }
+    }
+
+    /// Gives up this member's turns, and waits a whole timeout. Returns whether it had any.
+    pub(crate) fn stop_hurrying(&mut self, now: Time) -> bool {
+        let has_hurried = now < std::mem::replace(&mut self.hurries_until, Time::ZERO);
+        if has_hurried {
+            self.restart(now);
+        }
+        has_hurried
     }
 
     /// Makes the timer expire at once.

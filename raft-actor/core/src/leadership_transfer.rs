@@ -6,6 +6,7 @@
 
 use thiserror::Error;
 
+use crate::common_state::CommonState;
 use crate::{Effect, Effects, NodeId, ProposalId, Term, Time};
 
 /// The result of [`Input::TransferLeadership`](crate::Input::TransferLeadership).
@@ -74,7 +75,8 @@ pub enum SuccessorRank {
     TooSlow,
     /// Nothing is known against the voter.
     Able,
-    /// The leader chooses this voter if a request names none, unless the voter is behind the others.
+    /// The leader chooses this voter if a request names none, unless the voter is behind the others or has a lower
+    /// [precedence](crate::Precedence).
     Preferred,
 }
 
@@ -126,5 +128,26 @@ impl LeadershipTransfer {
     /// Ends the transfer and answers all requests.
     pub(crate) fn end(self, outcome: TransferOutcome, effects: &mut Effects) {
         self.asked.into_iter().for_each(|id| effects.push(Effect::Transfer { id, outcome }));
+    }
+}
+
+impl CommonState {
+    /// Answers a leadership transfer that ended in a later term, which `leader` now leads.
+    pub(crate) fn resolve_transfer(&mut self, leader: Option<NodeId>, effects: &mut Effects) {
+        let term = self.term();
+        if let Some(leader) = leader
+            && let Some(transfer) = self.transfer.take_if(|transfer| transfer.term < term)
+        {
+            let outcome = transfer.outcome_under(leader, term);
+            transfer.end(outcome, effects);
+        }
+    }
+
+    /// Ends a leadership transfer that has reached its deadline (dissertation 3.10).
+    pub(crate) fn expire_transfer(&mut self, effects: &mut Effects) {
+        let now = self.now;
+        if let Some(transfer) = self.transfer.take_if(|transfer| now >= transfer.until) {
+            transfer.end(TransferOutcome::TimedOut, effects);
+        }
     }
 }

@@ -125,6 +125,7 @@ mod message_summary;
 pub mod notation;
 mod outbox;
 mod own_addresses;
+mod precedence;
 pub mod prefetch;
 mod progress;
 mod quorum;
@@ -172,6 +173,7 @@ pub use message::{
     RequestVote, RequestVoteReply, TimeoutNow,
 };
 pub use message_summary::MessageSummary;
+pub use precedence::Precedence;
 pub use raft::{Raft, StartState, TERM_JUMP_MAX};
 pub use rng::SeededRng;
 pub use settings::{ELECTION_PRIORITY_MAX, Settings};

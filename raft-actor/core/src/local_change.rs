@@ -1,6 +1,6 @@
 //! Changes at a member's own node, and in what that node knows of others.
 
-use crate::{ChangeOrigin, DirectoryId, DiskSpace, FollowerNotice, NodeId, SuccessorRank, Term};
+use crate::{ChangeOrigin, DirectoryId, DiskSpace, FollowerNotice, NodeId, Precedence, SuccessorRank, Term, Time};
 
 /// A change at a member's own node; the argument of [`Raft::step_local`](crate::Raft::step_local).
 ///
@@ -85,4 +85,23 @@ pub enum LocalChange {
     },
     /// The state machine has the right state again, and applies the log. This ends [`CannotApply`](Self::CannotApply).
     CanApply,
+    /// The node has received the report of another member; see [`Raft::precedence`](crate::Raft::precedence).
+    Precedence {
+        /// The member that has reported.
+        from: NodeId,
+        /// Its precedence.
+        precedence: Precedence,
+    },
+    /// Bytes of this leader's entries have arrived at a peer, or the node holds these entries back itself. In both cases, the path
+    /// to that peer does not count as blocked.
+    EntriesProgress {
+        /// The receiver of the entries.
+        peer: NodeId,
+        /// When that was the case.
+        at: Time,
+    },
+    /// Lets a leader give way if its entries have reached no majority for three election timeouts, and the other voters answer. The node
+    /// should send this a few times a second while entries wait for their commit, each time after the
+    /// [progress](Self::EntriesProgress) that it knows of. Without this input, no leader gives way.
+    CheckReplication,
 }

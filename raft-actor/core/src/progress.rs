@@ -64,6 +64,8 @@ pub(crate) struct Progress {
     contact: Time,
     /// When the peer was last heard from.
     heard_at: Option<Time>,
+    /// When entries were last known to arrive at the peer; see `blocked_entries`.
+    arrived_at: Time,
 }
 
 #[cfg(feature = "explore")]
@@ -71,8 +73,8 @@ crate::state_key::key_fields!(Progress {
     relative: [inflight, asked, contact],
     exact: [matched, matched_since, repair, next, state, snapshot, unreachable, inflight_bytes, joined_after,
         state_since, round_trip, echoed],
-    // No explored log fills the smallest window, and no explored snapshot has a size.
-    left_out: [window, follows_snapshot],
+    // No explored log fills the smallest window, and no explored snapshot has a size. No explored input checks the arrivals.
+    left_out: [window, follows_snapshot, arrived_at],
     // Otherwise it only serves the status.
     only_if: |_progress, key| key.checks_presence => heard_at
 });
@@ -156,6 +158,7 @@ impl Progress {
             echoed: Round::ZERO,
             contact: now,
             heard_at: None,
+            arrived_at: now,
         }
     }
 
@@ -234,6 +237,14 @@ impl Progress {
         self.contact
     }
 
+    pub(crate) fn arrived_at(&self) -> Time {
+        self.arrived_at
+    }
+
+    pub(crate) fn record_arrival(&mut self, at: Time) {
+        self.arrived_at = self.arrived_at.max(at);
+    }
+
     pub(crate) fn status(&self) -> PeerStatus {
         PeerStatus { matched: self.matched(), state: self.state, last_contact: self.heard_at }
     }
@@ -282,6 +293,15 @@ impl Progress {
                 self.inflight.back().is_none_or(|latest| now.since(latest.sent_at) >= pace)
             }
         }
+    }
+
+    /// Returns whether the peer can have the whole log well before a leadership transfer ends.
+    pub(crate) fn is_close_behind(&self, log: &Log, settings: &Settings, now: Time) -> bool {
+        self.state == PeerState::Replicate
+            && self.repair.is_none()
+            && self.next > log.base().index
+            && log.bytes_between(self.next.prev(), log.last().index) <= settings.append_batch_bytes_max
+            && self.oldest_inflight().is_none_or(|sent_at| now.since(sent_at) < settings.election_timeout_min() / 2)
     }
 
     /// Returns whether the peer needs a snapshot and none is being sent to it.
@@ -356,6 +376,9 @@ impl Progress {
         if has_moved {
             self.matched = durable;
             self.matched_since = last_round;
+        }
+        if has_moved || self.asked.is_some_and(|(asked, _)| asked == round) {
+            self.arrived_at = now;
         }
         self.next = self.next.max(self.matched.next());
         if self.state == PeerState::Snapshot {

@@ -15,6 +15,7 @@ mod disk_space;
 mod follower_notices;
 mod introductions;
 mod local_changes;
+mod precedences;
 mod presence_check;
 mod snapshots;
 

@@ -18,8 +18,8 @@ pub struct Settings {
     pub election_timeout_ms_max: u64,
     /// How soon this member campaigns compared with others, from 0 to [`ELECTION_PRIORITY_MAX`], the default. Each step
     /// below the default adds a minimum election timeout to its own timeouts (or the width of their range, if that is
-    /// larger). So members with a higher priority are elected first, if they can be. The priority changes no votes. If
-    /// no other member can be elected, this one is, only later.
+    /// larger). So members with a higher priority are elected first, if they can be, and a leader that chooses its
+    /// successor prefers them. The priority changes no votes. If no other member can be elected, this one is, only later.
     pub election_priority: u8,
     /// Maximum time between two heartbeats of a leader, in milliseconds. It should be well below the election timeout.
     /// At least 1.

@@ -37,7 +37,7 @@ use crate::relay::RelayAddress;
 use crate::serve::{HttpPort, Serving};
 use crate::server::Server;
 use crate::service::StartedNode;
-use crate::{commands, https, node};
+use crate::{commands, http_socket, https, node};
 
 /// How long the application may take from `embed` to `run` without a warning.
 const RUNS_WITHIN: Duration = Duration::from_secs(5);
@@ -185,6 +185,7 @@ impl<S> EmbeddedNode<S> {
         let limiter = ConnectionLimiter::default();
         let server = server.disable_signals().on_connect(move |connection, data| {
             if let Some(socket) = https::socket(connection, data) {
+                http_socket::prepare(socket);
                 limiter.check_connection(socket, data);
             }
         });

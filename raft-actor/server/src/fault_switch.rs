@@ -105,6 +105,10 @@ impl Transport for SwitchedTransport {
         self.tcp.check_peers(own, peers)
     }
 
+    fn monitor_links(&mut self, monitor: raft_actor::transport::LinkMonitor) -> bool {
+        self.tcp.monitor_links(monitor)
+    }
+
     fn metrics(&self) -> Option<MetricSource> {
         self.tcp.metrics()
     }

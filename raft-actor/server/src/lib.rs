@@ -44,6 +44,7 @@ mod entities;
 mod fault_switch;
 mod history;
 mod http_server;
+mod http_socket;
 mod https;
 mod job_orders;
 mod log_command;

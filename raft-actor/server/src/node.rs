@@ -66,8 +66,8 @@ pub(super) async fn start(
     log: Option<LineSender>,
     out: &Output,
 ) -> Result<Option<Serving>, Failure> {
-    let (guard, certificates) = load_files(&application, &options, &more)?;
     let mut signals = prepare_process()?;
+    let (guard, certificates) = load_files(&application, &options, &more)?;
     let report = StatusPrinter::new(out, options.json);
     let listener = listen(options.http, "--http")?;
     let Node { id, http, listen: raft, ref cluster, .. } = options;

@@ -27,6 +27,8 @@ pub(super) struct InstalledBuild {
     pub(super) holds_revision: bool,
     /// Stands for the hash of the executable. Zero for the cluster's own build.
     pub(super) number: u64,
+    /// The election priority, unless it is that of the cluster's settings.
+    pub(super) priority: Option<u8>,
 }
 
 impl InstalledBuild {
@@ -43,6 +45,10 @@ impl Engine {
             self.known_builds.push(address);
         }
         self.known_builds.iter().take_while(|known| **known != address).count() as u64 + 1
+    }
+
+    pub(crate) fn set_election_priority(&mut self, node: impl Into<NodeId>, priority: u8) {
+        self.node_mut(node.into()).build.priority = Some(priority);
     }
 
     pub(crate) fn hold_revision(&mut self, node: impl Into<NodeId>, holds: bool) {

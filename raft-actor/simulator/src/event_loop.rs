@@ -71,6 +71,10 @@ pub(crate) struct Engine {
     /// How much longer messages take between servers that are far apart, in microseconds.
     pub(super) distances: BTreeMap<Link, u64>,
     pub(super) limited_links: BTreeMap<Link, LimitedLink>,
+    /// The size of the largest frame that passes each link.
+    pub(super) frame_limits: BTreeMap<Link, u64>,
+    /// The links whose connections are stuck, with the run of the sender.
+    pub(super) stuck_links: BTreeMap<Link, (super::stuck_connections::Stuck, u64)>,
     pub(super) held: HeldMessages,
     pub(super) tally: FaultTally,
     /// The rare situations that the simulation counts itself. The checkers count the others.
@@ -162,6 +166,12 @@ pub(super) enum Event {
     Hello { link: Link, run: u64 },
     /// The peer's answer to the introduction arrives.
     Admitted { link: Link, run: u64, verdict: Result<Box<Hello>, Refusal> },
+    /// The sender of a limited link learns that a part of a message has arrived.
+    BytesArrive(Link),
+    /// The sender of a stuck link connects again.
+    GivesUpConnection(Link),
+    /// The sender of a link learns that the receiver's process has ended. `run` says which start of the sender this is.
+    NoticesExit { link: Link, run: u64 },
     /// A timer of a node expires.
     Alarm { node: NodeId },
     /// A server's process starts.
@@ -196,6 +206,8 @@ impl Engine {
             noise: NetworkFaultRates::default(),
             distances: BTreeMap::new(),
             limited_links: BTreeMap::new(),
+            frame_limits: BTreeMap::new(),
+            stuck_links: BTreeMap::new(),
             held: HeldMessages::default(),
             tally: FaultTally::default(),
             situations: RareSituationCounts::default(),
@@ -349,6 +361,9 @@ impl Engine {
         match event {
             Event::Deliver { envelope, number, disk, why } => self.deliver(*envelope, number, disk, why),
             Event::Hello { link, run } => self.deliver_hello(link, run),
+            Event::BytesArrive(link) => self.report_arrival(link),
+            Event::GivesUpConnection(link) => self.give_up_connection(link),
+            Event::NoticesExit { link, run } => self.notice_exit(link, run),
             Event::Admitted { link, run, verdict } => self.on_handshake_reply(link, run, verdict),
             Event::Alarm { node } => {
                 if !self.fire_timers(node) {

@@ -499,6 +499,7 @@ impl Engine {
         self.network.heal_all();
         self.sent_amid_faults = self.sent;
         self.limited_links.clear();
+        self.frame_limits.clear();
         self.noises = ActiveFaults::default();
         self.apply_network_faults();
         self.drop_held();

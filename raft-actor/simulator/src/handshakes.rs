@@ -1,5 +1,6 @@
 //! Opens connections between servers: a host introduces itself, and the other one admits or refuses it.
 
+use raft_actor::NodeId;
 use raft_actor::transport::{Hello, Refusal};
 
 use super::event_loop::{Engine, Event};
@@ -19,6 +20,26 @@ impl Engine {
         if self.network.begin_connecting(link) {
             let (delay, _) = self.link_delay(link, false);
             self.schedule_in(delay, Event::Hello { link, run: station.run });
+        }
+    }
+
+    /// Removes a node from the network. If `is_told` is true, its connections are reset, and each peer notices the end of the
+    /// process once a new connection is refused. That takes three times its distance.
+    pub(super) fn disconnect(&mut self, node: NodeId, is_told: bool) {
+        for peer in self.network.remove_node(node).into_iter().filter(|_| is_told) {
+            let link = (peer.hello.node, node);
+            match self.distances.get(&link) {
+                None | Some(0) => peer.inbound.hung_up(node),
+                Some(one_way_us) => self.schedule_in(3 * one_way_us, Event::NoticesExit { link, run: peer.run }),
+            }
+        }
+    }
+
+    pub(super) fn notice_exit(&mut self, link: Link, run: u64) {
+        if let Some(peer) = self.network.listening_host(link.0).filter(|peer| peer.run == run)
+            && !self.network.is_connected(link)
+        {
+            peer.inbound.hung_up(link.1);
         }
     }
 

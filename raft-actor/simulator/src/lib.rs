@@ -81,6 +81,7 @@ mod server_process;
 mod sim_setup;
 mod small_disks;
 mod stable_hash;
+mod stuck_connections;
 mod task_set;
 mod virtual_time;
 mod voter_replacement_check;

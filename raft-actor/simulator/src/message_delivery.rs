@@ -37,6 +37,10 @@ impl Engine {
             self.checks.on_drop(&envelope);
             return;
         }
+        if self.gets_stuck(&envelope, is_urgent) {
+            self.checks.on_drop(&envelope);
+            return;
+        }
         // Every transfer begins with a question at offset 0. Later ones may come seconds after the peer has the file.
         let begins = matches!(&envelope.body, Body::SnapshotChunk(chunk) if chunk.is_question() && chunk.offset == 0);
         self.snapshots_sent += u64::from(begins);

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use raft_actor::NodeId;
 use raft_actor::envelope::Envelope;
-use raft_actor::transport::{DirectoryId, Hello, Inbound, Outbound, Refusal, Transport};
+use raft_actor::transport::{DirectoryId, Hello, Inbound, LinkMonitor, Outbound, Refusal, Transport};
 
 use super::invariant_checks::ClusterChecks;
 
@@ -52,6 +52,7 @@ struct NetworkState {
 pub(super) struct ListeningHost {
     pub(super) hello: Hello,
     pub(super) inbound: Arc<dyn Inbound>,
+    pub(super) monitor: Option<LinkMonitor>,
     /// The number of the node's current run, which counts its starts.
     pub(super) run: u64,
 }
@@ -81,7 +82,7 @@ impl Network {
 
     /// Creates the transport for one run of a node. Snapshots travel in messages of at most `piece_bytes_max` bytes.
     pub(super) fn transport(&self, node: NodeId, run: u64, piece_bytes_max: u64) -> SimTransport {
-        SimTransport { network: self.clone(), node, run, piece_bytes_max }
+        SimTransport { network: self.clone(), node, run, piece_bytes_max, monitor: None }
     }
 
     pub(super) fn listening_host(&self, node: NodeId) -> Option<ListeningHost> {
@@ -196,16 +197,28 @@ impl Network {
         }
     }
 
-    /// Removes a node from the network. If `is_told` is true, the node's connections are reset, so its peers notice at
-    /// once.
-    pub(super) fn remove_node(&self, node: NodeId, is_told: bool) {
+    /// Closes the connection on this link without telling the receiver. The sender connects again.
+    pub(super) fn reconnect(&self, link: Link) {
+        let mut wire = self.lock_state();
+        if wire.connected.remove(&link) {
+            wire.outgoing.push(OutgoingPacket::Hello(link));
+        }
+    }
+
+    /// Returns whether the sender of this link has a connection.
+    pub(super) fn is_connected(&self, link: Link) -> bool {
+        self.lock_state().connected.contains(&link)
+    }
+
+    /// Removes a node from the network. Returns the hosts that were connected to it.
+    pub(super) fn remove_node(&self, node: NodeId) -> Vec<ListeningHost> {
         let mut wire = self.lock_state();
         wire.hosts.remove(&node);
         let is_of = |link: &Link| link.0 == node || link.1 == node;
         let peers: Vec<ListeningHost> = wire
             .connected
             .iter()
-            .filter(|link| link.1 == node && is_told)
+            .filter(|link| link.1 == node)
             .filter_map(|link| wire.hosts.get(&link.0).cloned())
             .collect();
         wire.connected.retain(|link| !is_of(link));
@@ -213,10 +226,7 @@ impl Network {
         wire.forgotten.retain(|link| link.0 != node);
         wire.addressed.retain(|link| link.0 != node);
         wire.waiting.retain(|link, _| link.0 != node);
-        drop(wire);
-        for peer in peers {
-            peer.inbound.hung_up(node);
-        }
+        peers
     }
 }
 
@@ -226,18 +236,24 @@ pub(super) struct SimTransport {
     node: NodeId,
     run: u64,
     piece_bytes_max: u64,
+    monitor: Option<LinkMonitor>,
 }
 
 impl Transport for SimTransport {
     fn start(self: Box<Self>, hello: Hello, inbound: Arc<dyn Inbound>) -> io::Result<Rc<dyn Outbound>> {
-        let Self { network, node, run, piece_bytes_max: _ } = *self;
+        let Self { network, node, run, piece_bytes_max: _, monitor } = *self;
         network.lock_state().disks.insert(node, hello.directory);
-        network.lock_state().hosts.insert(node, ListeningHost { hello, inbound: Arc::clone(&inbound), run });
+        network.lock_state().hosts.insert(node, ListeningHost { hello, inbound: Arc::clone(&inbound), monitor, run });
         Ok(Rc::new(SimOutbound { network, node, run, inbound }))
     }
 
     fn address(&self) -> String {
         format!("sim:{}", self.node)
+    }
+
+    fn monitor_links(&mut self, monitor: LinkMonitor) -> bool {
+        self.monitor = Some(monitor);
+        true
     }
 
     fn snapshot_message_bytes_max(&self) -> u64 {

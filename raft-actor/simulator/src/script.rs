@@ -234,6 +234,17 @@ impl<S: StateMachine> Sim<S> {
         /// Returns how long a [limited](Self::set_bandwidth) link needs for the messages that wait for it.
         fn link_backlog(&self, from: impl Into<NodeId>, to: impl Into<NodeId>) -> Duration;
 
+        /// Lets no frame above this size pass from one server to another, as behind a wrong MTU, or removes that limit. Later messages
+        /// wait behind such a frame, except for urgent ones, until the sender gives the connection up after three election timeouts.
+        fn limit_frames(&mut self, from: impl Into<NodeId>, to: impl Into<NodeId>, bytes_max: Option<u64>);
+
+        /// Lets the connections between two servers carry nothing more, as if a firewall had lost its state. The servers give
+        /// them up after three election timeouts, and new ones work.
+        fn kill_connections_in_silence(&mut self, one: impl Into<NodeId>, other: impl Into<NodeId>);
+
+        /// Sets the election priority of a server from its next start on.
+        fn set_election_priority(&mut self, node: impl Into<NodeId>, priority: u8);
+
         /// Sets whether a server, from its next start on, keeps timers and outboxes at the rules of version 0.1.1 of the
         /// library, as a server with that version does.
         fn hold_revision(&mut self, node: impl Into<NodeId>, holds: bool);
@@ -320,7 +331,8 @@ impl<S: StateMachine> Sim<S> {
         /// If that does not happen within `limit` of virtual time, or another check fails.
         fn recover(&mut self, limit: Duration) -> Result<(), Violation>;
 
-        /// Moves two servers apart. From now on, each message between them takes this much longer, in both directions.
+        /// Moves two servers apart. From now on, each message between them takes this much longer, in both directions. Each also
+        /// notices later that the other's process has ended.
         fn set_distance(&mut self, one: impl Into<NodeId>, other: impl Into<NodeId>, one_way: Duration);
 
         /// Returns how often this server has synced a file since the beginning, with snapshots.

@@ -113,6 +113,7 @@ impl Engine {
             .clock(Clock::of(Arc::clone(&node.clock) as _))
             .observer(observer)
             .settings(self.setup.settings.clone())
+            .election_priority(node.build.priority.unwrap_or(self.setup.settings.election_priority))
             .lease_reads(self.setup.lease_drift_percent_max)
             .session_lifetime(self.setup.session_lifetime)
             .add_nodes(self.setup.autopilot.adds_nodes)
@@ -232,7 +233,7 @@ impl Engine {
     /// does has an effect.
     pub(super) fn end_process(&mut self, id: NodeId, peers_are_told: bool) {
         self.forward_exit(id);
-        self.network.remove_node(id, peers_are_told);
+        self.disconnect(id, peers_are_told);
         self.checks.on_crash(id);
         let node = &mut self.nodes[node_index(id)];
         let process = node.process.take();

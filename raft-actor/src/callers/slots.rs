@@ -237,9 +237,7 @@ impl<R: RequestKind> SlotPage<R> {
     fn poll(&self, index: usize, cx: &mut Context<'_>) -> Poll<Outcome<R>> {
         let is_posted = self.post.as_ref().is_some_and(|post| busy_poll::can_wake_through_inbox(post, cx.waker()));
         if !is_posted {
-            // The caller may block this thread until it has its answer. If this thread has postponed waking any nodes,
-            // wake them now.
-            busy_poll::wake_nodes();
+            busy_poll::wake_nodes_unless_task(cx.waker());
         }
         let mut slot = self.slot(index);
         match &mut slot.state {

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_actor_core::{ClockReading, FollowerNotice, Introduction, LogIndex, NodeId, Term};
+use raft_actor_core::{ClockReading, FollowerNotice, Introduction, LogIndex, NodeId, Precedence, Term};
 use serde::{Deserialize, Serialize};
 
 use super::{Body, Forward, ForwardError, ForwardKind, ForwardReply, Standing};
@@ -105,6 +105,8 @@ pub(crate) enum Carried {
         commit: LogIndex,
         wants_answer: bool,
     },
+    /// The sender has a lower election priority, or stands back. It repeats this while the group is active.
+    Precedence(Precedence),
 }
 
 #[derive(Serialize, Deserialize)]

@@ -384,7 +384,8 @@ impl<S: StateMachine> PendingNodeWakeup for MutexGuard<'_, QueueState<S>> {
         let thread = busy_poll::polling_thread();
         // If the node is faster than its callers, few of them wait for the node. Most wait for their own thread.
         let callers = self.admission.in_use().requests.max(thread.map_or(0, |thread| thread.answered_tasks));
-        let gathers = if self.closed.is_some() { 0 } else { callers / GATHERED_SHARE };
+        let gathers_min = thread.map_or(0, |thread| thread.gathers_min);
+        let gathers = if self.closed.is_some() { 0 } else { gathers_min.max(callers / GATHERED_SHARE) };
         let here = thread.filter(|_| gathers > 0).map(|thread| thread.id);
         let (node, gathers) = match self.gatherer {
             // This thread is already going to wake the node, once its other tasks have sent their requests, too.

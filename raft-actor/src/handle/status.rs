@@ -102,6 +102,10 @@ pub struct Status {
     /// The JSON leaves out an empty list. See [SLOW](crate::manual::operate::slow).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub slow: Vec<Slowness>,
+    /// The members that should rather not lead, because they have a lower election priority or stand back. The JSON leaves out an
+    /// empty map. See [FAILOVER](crate::manual::operate::failover#election-priorities).
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub precedences: BTreeMap<NodeId, raft_actor_core::Precedence>,
     /// The members whose states differed from the others in the last [check](super::RaftAdmin::check_state) that compared
     /// them. The JSON leaves out an empty list.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -227,6 +231,11 @@ impl Serialize for PeerStatus {
 }
 
 impl Status {
+    /// Returns how much a member should lead, as far as this node has heard.
+    pub fn precedence(&self, member: NodeId) -> raft_actor_core::Precedence {
+        self.precedences.get(&member).copied().unwrap_or(raft_actor_core::Precedence::HIGHEST)
+    }
+
     /// Returns the voters, old and new, and the learners.
     pub(crate) fn members(&self) -> std::collections::BTreeSet<NodeId> {
         let (voters, learners) = self.members_after_change();
@@ -284,6 +293,7 @@ impl Status {
             peers: peers.collect(),
             longest_silence: core.longest_silence,
             slow: Vec::new(),
+            precedences: BTreeMap::new(),
             diverged: Vec::new(),
             handler_panics: 0,
             failing_timer: None,

@@ -59,6 +59,8 @@ pub(super) type HostTask = Box<dyn FnOnce(&mut HostActor, &mut Context<HostActor
 pub(super) struct SharedHostResources {
     pub(super) program_name: Option<Arc<str>>,
     pub(super) transport_metrics: Option<MetricSource>,
+    /// `None` if the transport reports no arrivals.
+    pub(super) link_monitor: Option<crate::transport::LinkMonitor>,
     pub(super) node: NodeId,
     pub(super) cluster: Arc<str>,
     pub(super) clock: Clock,

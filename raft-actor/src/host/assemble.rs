@@ -31,6 +31,7 @@ use crate::log_storage::{LogStorage, LogStorageActor, LogWriter, SharedLogState,
 use crate::member_recipient::MemberRecipient;
 use crate::node::{MembersChanged, Timer};
 use crate::transport::Hello;
+use crate::transport::LinkMonitor;
 
 /// Maximum delay between two attempts of other hosts to connect for which a single founder waits.
 const LISTEN_MAX: Duration = Duration::from_secs(10);
@@ -46,8 +47,10 @@ pub(super) fn assemble(
 ) -> Result<RaftHost, StartError> {
     let node = builder.node.expect("validated before");
     let founders = builder.founders();
-    let transport = builder.transport.take().expect("validated before");
+    let mut transport = builder.transport.take().expect("validated before");
     let clock = builder.clock.take().unwrap_or_else(Clock::start);
+    let monitor = LinkMonitor::new(clock.clone(), builder.member.election_timeout());
+    let link_monitor = transport.monitor_links(monitor.clone()).then_some(monitor);
     let seed = builder.draw_seed();
     let placement = builder.placement.clone();
     let mut gate = new_gate(&builder, &founders, transport.address(), &mut opened);
@@ -87,6 +90,7 @@ pub(super) fn assemble(
         snapshot_message_bytes_max: transport.snapshot_message_bytes_max(),
         address_rule: transport.address_rule(),
         transport_metrics: transport.metrics(),
+        link_monitor,
         program_name: builder.program_name,
         disk_check: opened.home.disk_check(),
         data_dir: opened.home.path.clone().map(|path| (Arc::clone(&opened.home.disk), path)),

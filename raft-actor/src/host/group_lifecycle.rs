@@ -358,6 +358,7 @@ impl HostActor {
                 on_members_change: host.recipient(),
             };
             Some(MemberSetup {
+                link_monitor: resources.link_monitor.clone(),
                 raft,
                 links,
                 machine,

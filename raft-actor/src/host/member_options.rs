@@ -163,6 +163,10 @@ impl MemberOptions {
         options.with_defaults(settings, quiesce_after, GROUP_CACHE_BYTES)
     }
 
+    pub(super) fn election_timeout(&self) -> Duration {
+        self.effective_settings(Settings::default).election_timeout_min()
+    }
+
     /// Returns the settings, with the options applied that take precedence over them.
     fn effective_settings(&self, default: impl FnOnce() -> Settings) -> Settings {
         let mut settings = self.settings.clone().unwrap_or_else(default);
@@ -316,8 +320,8 @@ macro_rules! member_option_setters {
         /// [`ELECTION_PRIORITY_MAX`](crate::ELECTION_PRIORITY_MAX), the default. This is one of the
         /// [`settings`](Self::settings), so call it after them.
         ///
-        /// Each step below the maximum lengthens this host's own election timeouts by a minimum election timeout. That
-        /// is the only effect: if no member with a higher priority can be elected, this host can.
+        /// Each step below the maximum lengthens this host's own election timeouts by a minimum election timeout. A leader
+        /// that chooses its successor prefers higher priorities too. If no member with a higher priority can lead, this host does.
         pub fn election_priority(mut self, priority: u8) -> Self {
             self.member.election_priority = Some(priority);
             self
@@ -365,9 +369,8 @@ macro_rules! member_option_setters {
         /// Sets whether the leaders of many groups spread evenly over their hosts. Set the same value on all members.
         /// Default: false.
         ///
-        /// The id of a group selects one of its voters. Any other leader hands over to that voter after a few election
-        /// timeouts, if it is up to date. This also undoes a transfer of yours, and overrides
-        /// [priorities](Self::election_priority).
+        /// The id of a group selects one of its voters with the highest [priority](Self::election_priority). Any other leader hands over
+        /// to that voter after a few election timeouts, if it is up to date. This also undoes a transfer of yours.
         pub fn spread_leaders(mut self, spreads: bool) -> Self {
             self.member.spreads_leaders = Some(spreads);
             self

@@ -122,6 +122,8 @@ pub(super) enum Order {
     HandOver(ProposalId, Option<NodeId>),
     /// Transfer the leadership to the voter that the group selects, unless that is too slow or declines.
     SpreadTo(NodeId),
+    /// The group may select another voter, because a priority has changed.
+    ReplanSpread,
     /// The core has decided whether to take the snapshot that callers have requested.
     SnapshotRequested,
     /// Replace the log through this entry by a snapshot.

@@ -205,6 +205,7 @@ parts! {
     rehearsals: requests::rehearsals::Rehearsals => run(status),
     waiting_reads: requests::waiting_reads::WaitingReads => run(leader_has),
     speeds: speed::Speeds => run(own_speed, status),
+    precedences: membership::precedences::ShownPrecedences => run(status),
     leader_spread: membership::leader_spread::LeaderSpread => run(),
     state_checks: state_checks::StateChecks => run(queue, status),
     repairs: repairs::Repairs => run(apply),

@@ -130,6 +130,8 @@ pub(crate) struct MemberSetup {
     pub(crate) staggers_snapshots_from_bytes: u64,
     /// See [`HostBuilder::spread_leaders`](crate::HostBuilder::spread_leaders).
     pub(crate) spreads_leaders: bool,
+    /// `None` if the transport reports no arrivals.
+    pub(crate) link_monitor: Option<crate::transport::LinkMonitor>,
     /// The digests of the state machine, if it gives any.
     pub(crate) digests: Option<Arc<RecentDigests>>,
     /// See [`HostBuilder::check_state_every`](crate::HostBuilder::check_state_every).

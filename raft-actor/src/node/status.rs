@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_actor_core::{LogIndex, LogPosition, NodeId, Role, Term, Time};
+use raft_actor_core::{LogIndex, LogPosition, NodeId, Precedence, Role, Term, Time};
 
 use super::context::PartContext;
 use super::parts::RoleChange;
@@ -40,6 +40,7 @@ pub(super) struct StatusPublisher {
     /// The core numbers each case in which another member has lost entries. This is the last one that was reported.
     losses_reported: u64,
     slow: Vec<Slowness>,
+    precedences: Box<[(NodeId, Precedence)]>,
     diverged: Box<[NodeId]>,
     handler_panics: u64,
     failing_timer: Option<Box<str>>,
@@ -74,6 +75,7 @@ impl StatusPublisher {
             results_kept_through,
             losses_reported: 0,
             slow: Vec::new(),
+            precedences: Box::default(),
             diverged: Box::default(),
             handler_panics: 0,
             failing_timer: None,
@@ -107,6 +109,16 @@ impl StatusPublisher {
             self.slow = slow;
             self.mark_urgent();
         }
+    }
+
+    /// Returns whether the precedences have changed.
+    pub(super) fn set_precedences(&mut self, precedences: Box<[(NodeId, Precedence)]>) -> bool {
+        let has_changed = self.precedences != precedences;
+        if has_changed {
+            self.precedences = precedences;
+            self.mark_urgent();
+        }
+        has_changed
     }
 
     pub(super) fn set_diverged(&mut self, members: &BTreeSet<NodeId>) {
@@ -182,6 +194,9 @@ impl StatusPublisher {
             "its state machine cannot apply the log"
         } else if cx.raft.is_storage_stuck() {
             "its disk has not confirmed a write for too long"
+        } else if cx.raft.has_just_given_way() {
+            "its entries reach no majority, although its heartbeats do. Check whether the network drops this node's large packets, \
+             for example because of a wrong MTU. This node now lets the others lead for a while"
         } else if cx.condition.is_shutting_down {
             // This is no fault if the whole cluster stops.
             return tracing::info!(%node, %group, "this leader steps down, because it shuts down and too few voters answer");
@@ -243,6 +258,7 @@ impl StatusPublisher {
         status.has_unchecked_replay = self.has_unchecked_replay;
         status.results_kept_through = self.results_kept_through;
         status.slow.clone_from(&self.slow);
+        status.precedences = self.precedences.iter().copied().collect();
         status.diverged = self.diverged.to_vec();
         status.handler_panics = self.handler_panics;
         status.failing_timer = self.failing_timer.as_deref().map(String::from);

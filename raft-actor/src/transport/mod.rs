@@ -7,6 +7,7 @@
 
 pub(crate) mod client_notice;
 mod founding;
+mod link_monitor;
 mod local;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,6 +26,7 @@ use crate::metrics::Metrics;
 use crate::remedy::Remedy;
 
 pub(crate) use founding::{Founding, FoundingWithPeers};
+pub use link_monitor::LinkMonitor;
 pub use local::{LocalNetwork, LocalTransport};
 pub use raft_actor_core::DirectoryId;
 
@@ -71,6 +73,16 @@ pub trait Transport: Send + 'static {
     /// alone listens for longer than this before it serves, so that it notices an existing cluster. The default is zero.
     fn reconnect_delay_max(&self) -> Duration {
         Duration::ZERO
+    }
+
+    /// Takes the host's monitor of its links, before the start. Returns whether this transport will
+    /// [report arrivals](LinkMonitor::record_arrival) to it. A transport that wraps another one has to pass this call on.
+    ///
+    /// The default reports none. A leader then cannot tell a blocked connection from a slow one, and
+    /// [gives way](crate::manual::operate::failover#when-entries-do-not-arrive) only if its entries are known to be lost.
+    fn monitor_links(&mut self, monitor: LinkMonitor) -> bool {
+        let _ = monitor;
+        false
     }
 
     /// Returns a function that adds the figures of this transport to the metrics of its host, for as long as that runs.

@@ -61,7 +61,7 @@ pub async fn run(bench: HttpBench) -> Result<(), Box<dyn std::error::Error>> {
     Ok(report.check_reliable()?)
 }
 
-async fn measure_bare_handler(options: &RaftBench, clients: usize) -> Result<Row, BenchError> {
+pub(super) async fn measure_bare_handler(options: &RaftBench, clients: usize) -> Result<Row, BenchError> {
     let memory = MemoryUsage::watch();
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let client = HttpClient::new(&listener.local_addr()?.to_string());

@@ -21,6 +21,7 @@ mod certificates;
 mod cluster;
 mod comparison;
 mod disk_latency;
+mod distance;
 pub mod entities;
 mod failover;
 mod groups;
@@ -40,6 +41,7 @@ mod processes;
 mod report;
 mod resource_usage;
 mod result_row;
+pub mod services;
 mod slow_transport;
 #[cfg(feature = "sqlite")]
 pub mod sqlite;

@@ -14,7 +14,7 @@ use tokio::task::{JoinSet, spawn_local, yield_now};
 
 use super::BenchError;
 use super::options::{RaftBench, Rate, ReadKind};
-use super::resource_usage::ResourceMeter;
+use super::resource_usage::{ResourceMeter, thread_cpu_seconds};
 use super::target_system::Target;
 use super::write_counter::Payload;
 
@@ -42,6 +42,8 @@ pub(super) struct LoadResult {
     /// The processor time used during the measurement by this process, and by the nodes if they are processes of their
     /// own.
     pub(super) cpu_seconds: f64,
+    /// The part of that time which the clients' thread has used.
+    pub(super) client_cpu_seconds: f64,
     pub(super) errors: u64,
     /// The maximum memory of a node, if the nodes are processes.
     pub(super) node_peak_rss_bytes: Option<u64>,
@@ -135,7 +137,7 @@ pub(super) async fn run<T: Target>(
         async move {
             tokio::time::sleep_until(begin.into()).await;
             // Sending cannot fail, because the receiver exists until the run ends.
-            let _ = cpu_known.send(meter.cpu_seconds());
+            let _ = cpu_known.send((meter.cpu_seconds(), thread_cpu_seconds()));
             if let Some(every) = every {
                 IntervalRecorder::new(notes, meter).run(Duration::from_secs(every)).await;
             }
@@ -180,7 +182,7 @@ pub(super) async fn run<T: Target>(
 
     busy_poll.abort();
     let seconds = begin.elapsed().as_secs_f64();
-    let cpu_at_begin = cpu_at_begin.await.map_err(io::Error::other)?;
+    let (cpu_at_begin, client_cpu_at_begin) = cpu_at_begin.await.map_err(io::Error::other)?;
     watcher.abort();
     let mut notes = notes.borrow_mut();
     notes.merge_interval();
@@ -191,6 +193,7 @@ pub(super) async fn run<T: Target>(
         latencies_ns: notes.latencies_ns.clone(),
         seconds,
         cpu_seconds: meter.cpu_seconds() - cpu_at_begin,
+        client_cpu_seconds: thread_cpu_seconds() - client_cpu_at_begin,
         errors: notes.errors,
         node_peak_rss_bytes: meter.node_peak_rss_bytes(),
         pace,

@@ -1,7 +1,9 @@
 //! The measured cluster, if each node is a process of a server such as `raft-kv`. The clients run in this process.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 use std::{env, io};
 
 use raft_actor::StateMachine;
@@ -9,6 +11,7 @@ use raft_transport::RemoteClient;
 use raft_transport::client::ClientOptions;
 use tempfile::TempDir;
 
+use super::distance::Relay;
 use super::heartbeat_gaps::LeaderContact;
 use super::http_client::HttpClient;
 use super::key_sequence::KeySequence;
@@ -33,17 +36,15 @@ pub(super) struct ProcessCluster {
     /// Nodes with higher ids join the cluster.
     founders: u64,
     nodes: Processes,
+    /// Through these, the others reach each node if the nodes are apart.
+    relays: BTreeMap<u64, Relay>,
     /// The directory with the nodes' certificates, or `None` without TLS.
     certificates: Option<PathBuf>,
 }
 
 impl ProcessCluster {
     pub(super) async fn start(options: &RaftBench, timing: Timing) -> Result<Self, BenchError> {
-        let program = env::current_exe()?.with_file_name(format!("raft-kv{}", env::consts::EXE_SUFFIX));
-        if !program.is_file() {
-            return Err(BenchError::NoProgram { program });
-        }
-        Self::start_program(program, Vec::new(), options, timing).await
+        Self::start_program(find_raft_kv()?, Vec::new(), options, timing).await
     }
 
     /// Starts a cluster of any program that is built on the server.
@@ -53,7 +54,24 @@ impl ProcessCluster {
         options: &RaftBench,
         timing: Timing,
     ) -> Result<Self, BenchError> {
+        Self::start_apart(program, own_options, None, options, timing).await
+    }
+
+    /// Like [`start_program`](Self::start_program), with a round trip between any two nodes.
+    pub(super) async fn start_apart(
+        program: PathBuf,
+        own_options: Vec<String>,
+        round_trip: Option<Duration>,
+        options: &RaftBench,
+        timing: Timing,
+    ) -> Result<Self, BenchError> {
         let nodes = Processes::new(options)?;
+        let mut relays = BTreeMap::new();
+        if let Some(round_trip) = round_trip {
+            for (id, addresses) in &nodes.addresses {
+                relays.insert(*id, Relay::start(addresses.raft.clone(), round_trip)?);
+            }
+        }
         let certificates = options.tls.then(|| nodes.directory().join("certs"));
         if let Some(certificates) = &certificates {
             certificates::create(certificates, CLUSTER, options.nodes())?;
@@ -67,6 +85,7 @@ impl ProcessCluster {
             lease_reads: options.read_kind == ReadKind::Lease,
             founders: options.nodes(),
             nodes,
+            relays,
             certificates,
         };
         for id in 1..=options.nodes() {
@@ -99,7 +118,8 @@ impl ProcessCluster {
             command.arg("--join");
         }
         for (peer, Addresses { raft, .. }) in self.nodes.addresses.range(..=self.founders.max(id)) {
-            command.args(["--peer", &format!("{peer}={raft}")]);
+            let address = self.relays.get(peer).map_or(raft, |relay| &relay.address);
+            command.args(["--peer", &format!("{peer}={address}")]);
         }
         if let Some(dir) = &self.certificates {
             command.arg("--tls-ca").arg(dir.join("ca.pem"));
@@ -207,6 +227,23 @@ impl ProcessCluster {
     pub(super) fn stop(self) -> TempDir {
         self.nodes.stop()
     }
+}
+
+/// Returns the `raft-kv` beside this program.
+pub(super) fn find_raft_kv() -> Result<PathBuf, BenchError> {
+    let program = env::current_exe()?.with_file_name(format!("raft-kv{}", env::consts::EXE_SUFFIX));
+    if program.is_file() { Ok(program) } else { Err(BenchError::NoProgram { program }) }
+}
+
+/// Returns an example that was built like this program.
+pub(super) fn find_example(name: &str) -> Result<PathBuf, Box<dyn std::error::Error>> {
+    let own = env::current_exe()?;
+    let file = format!("{name}{}", env::consts::EXE_SUFFIX);
+    let places = [own.with_file_name("examples").join(&file), own.with_file_name(file)];
+    let missing = || {
+        format!("{name} is not measured until you build it: cargo build --release -p raft-examples --example {name}")
+    };
+    Ok(places.into_iter().find(|place| place.is_file()).ok_or_else(missing)?)
 }
 
 fn no_leader() -> BenchError {

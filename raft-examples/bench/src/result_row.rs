@@ -78,6 +78,9 @@ pub(super) struct Row {
     pub(super) p999_us: f64,
     /// The processor time for one operation, including that of the clients, the nodes and their logs.
     pub(super) cpu_us_per_op: f64,
+    /// The same without the clients' thread.
+    #[serde(skip)]
+    pub(super) server_cpu_us_per_op: f64,
     /// The average number of entries that the log of one node writes with a single sync, for all its Raft groups.
     /// `None` if the log is in memory.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -164,6 +167,7 @@ impl Row {
             p99_us: quantile_us(&result.latencies_ns, 0.99),
             p999_us: quantile_us(&result.latencies_ns, 0.999),
             cpu_us_per_op: rounded(result.cpu_seconds * 1e6 / done, 100.0),
+            server_cpu_us_per_op: rounded((result.cpu_seconds - result.client_cpu_seconds) * 1e6 / done, 10.0),
             entries_per_sync: None,
             peak_rss_bytes: memory.peak_bytes,
             rss_before_bytes: memory.before_bytes,
@@ -274,6 +278,7 @@ pub(super) fn row_for_tests(ops_per_s: f64) -> Row {
     let mut latencies_ns = Histogram::new(3).expect("the precision is valid");
     latencies_ns.record_n(20_000, 1000).expect("it grows as needed");
     let result = LoadResult {
+        client_cpu_seconds: 0.0,
         latencies_ns,
         seconds: 1.0,
         cpu_seconds: 0.01,

@@ -9,6 +9,7 @@ use raft_actor_bench::large_state::{self, StateBench};
 use raft_actor_bench::maps::{self, MapsBench};
 use raft_actor_bench::options::RaftBench;
 use raft_actor_bench::run_with_group_threads;
+use raft_actor_bench::services::{self, ServicesBench};
 use raft_actor_bench::switch::{self, SwitchBench};
 use raft_actor_bench::waiters_and_timers::{self, ActorsBench};
 use raft_examples::output::log_to_stderr;
@@ -33,6 +34,7 @@ async fn run_command() -> Result<(), Box<dyn std::error::Error>> {
         Some("entities") => entities::run(EntitiesBench::parse_from(rest())).await,
         Some("http") => bare_http::run(HttpBench::parse_from(rest())).await,
         Some("maps") => maps::run(MapsBench::parse_from(rest())).await,
+        Some("services") => services::run(ServicesBench::parse_from(rest())).await,
         #[cfg(feature = "sqlite")]
         Some("sqlite") => raft_actor_bench::sqlite::run(Parser::parse_from(rest())).await,
         #[cfg(not(feature = "sqlite"))]

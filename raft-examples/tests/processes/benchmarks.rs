@@ -46,6 +46,15 @@ fn maps_benchmark_times_both_maps() {
 }
 
 #[test]
+fn services_benchmark_compares_an_actor_with_raft_kv_also_at_a_distance() {
+    let rows = rows_of("services --clients 2 --seconds 1 --repeat 1");
+    assert_eq!(Vec::from_iter(rows.iter().map(|row| &row["system"])), ["raft-kv", "actor", "bare handler"]);
+    assert!(rows[1]["share_of_raft_kv"]["median"].is_f64(), "{rows:?}");
+    let rows = rows_of("services --clients 2 --seconds 1 --repeat 1 --round-trip-ms 20");
+    assert!(rows.len() == 2 && rows[1]["ops_per_s_limit"] == 100.0, "{rows:?}");
+}
+
+#[test]
 fn switch_benchmark_times_the_pause_and_compares_the_throughput() {
     let rows = rows_of("switch --state-mb 1 --clients 2 --entries 20 --repeat 1");
     assert!(rows[0]["pause_seconds"].is_f64() && rows[0]["new_member_seconds"].is_f64(), "{rows:?}");

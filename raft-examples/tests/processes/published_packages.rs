@@ -65,6 +65,7 @@ edition = "2024"
 actix = {{ version = "0.13", default-features = false, features = ["macros"] }}
 actix-web = {{ version = "4", default-features = false, features = ["macros"] }}
 clap = {{ version = "4", features = ["derive"] }}
+mimalloc = {{ version = "0.1", default-features = false }}
 raft-actor = {{ version = "{version}", features = ["actix-web"] }}
 raft-actor-entities = "{version}"
 raft-actor-server = {{ version = "{version}", default-features = false }}

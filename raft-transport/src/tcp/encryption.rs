@@ -66,11 +66,12 @@ impl TransportState {
         &self,
         opened: Result<TcpStream, DialError>,
         whom: fmt::Arguments<'_>,
+        dead_after: Duration,
         greet: impl AsyncFn(Stream) -> Result<T, ConnectError>,
     ) -> Result<T, ConnectError> {
         let stream = opened?;
-        let TcpOptions { connect_timeout, handshake_timeout: limit, stall_timeout, .. } = self.options;
-        socket::configure_stream(&stream, stall_timeout).map_err(DialError::Io)?;
+        let TcpOptions { connect_timeout, handshake_timeout: limit, .. } = self.options;
+        socket::configure_stream(&stream, dead_after).map_err(DialError::Io)?;
         let Some(tls) = &self.tls else { return greet(Stream::Plain(stream)).await };
         let address = stream.peer_addr().map_err(DialError::Io)?;
         let introduced = match timeout(limit, tls.connect(stream)).await {
@@ -91,7 +92,7 @@ impl TransportState {
         }
         tracing::info!(%address, "connects to {whom} without TLS, because the other side does not use it");
         let stream = self.dialer.open(address, connect_timeout).await?;
-        socket::configure_stream(&stream, stall_timeout).map_err(DialError::Io)?;
+        socket::configure_stream(&stream, dead_after).map_err(DialError::Io)?;
         greet(Stream::Plain(stream)).await
     }
 

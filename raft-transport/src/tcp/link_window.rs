@@ -16,6 +16,8 @@ const BLOCKS_MIN: usize = 2;
 const BLOCKS_MAX: usize = 4096;
 /// A block that takes this much longer than the round trip has waited in a queue.
 const QUEUED_FROM: Duration = Duration::from_millis(50);
+/// Maximum time that a block gets for the retransmission of a lost packet. Without losses, the queue grows by this much.
+const RETRANSMISSION_MAX: Duration = Duration::from_millis(200);
 /// After a pause, the link may be slower than it was. A short link is then measured anew, which costs it little time.
 const PAUSE: Duration = Duration::from_millis(500);
 const SHORT_ROUND_TRIP: Duration = Duration::from_millis(10);
@@ -73,7 +75,9 @@ impl LinkWindow {
         let was_alone = inflight <= BLOCKS_MIN && own_queue.get().is_none_or(|seen_at| seen_at < written_at);
         self.round_trip = if was_alone { took } else { self.round_trip.min(took) };
         // All short links have the same target, so that none of them pushes another one out of a queue that they share.
-        let target = self.delay_max.max(self.round_trip + self.round_trip.min(self.delay_max));
+        // On a long link that loses packets, most blocks wait one more round trip for a retransmission, which is no queue.
+        let allowance = self.round_trip.min(self.delay_max) + self.round_trip.min(RETRANSMISSION_MAX);
+        let target = self.delay_max.max(self.round_trip + allowance);
         let work = inflight as u128 * target.as_micros();
         let took_us = took.as_micros().max(1);
         let blocks = |count| usize::try_from(count).unwrap_or(BLOCKS_MAX).clamp(BLOCKS_MIN, BLOCKS_MAX);
@@ -135,7 +139,7 @@ mod tests {
         for distance_ms in [30, 100, 200, 250, 400] {
             let (used, wait_ms) = share_a_link(1, 12_500, distance_ms);
             // A new distance of just the target looks like a full link, so that one takes longest to find.
-            assert!(used >= 75 && wait_ms <= 400, "{distance_ms} ms: {used} %, {wait_ms} ms");
+            assert!(used >= 75 && wait_ms <= 600, "{distance_ms} ms: {used} %, {wait_ms} ms");
         }
     }
 

@@ -42,7 +42,7 @@ use std::time::Duration;
 
 use raft_actor::NodeId;
 use raft_actor::envelope::Envelope;
-use raft_actor::transport::{AddressRule, Hello, Inbound, MetricSource, Outbound, Transport};
+use raft_actor::transport::{AddressRule, Hello, Inbound, LinkMonitor, MetricSource, Outbound, Transport};
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, Semaphore};
 use tokio::task::AbortHandle;
@@ -125,6 +125,7 @@ pub struct Tcp {
     counters: Arc<TcpCounters>,
     dialer: Dialer,
     tls: Option<Tls>,
+    monitor: Option<LinkMonitor>,
 }
 
 impl Tcp {
@@ -141,7 +142,7 @@ impl Tcp {
         let options = TcpOptions::default();
         let dialer = Dialer::of_system();
         let seeds = Vec::new();
-        Ok(Self { listener, local, advertised: None, seeds, options, counters, dialer, tls: None })
+        Ok(Self { listener, local, advertised: None, seeds, options, counters, dialer, tls: None, monitor: None })
     }
 
     /// Sets the address that others use, if it differs from the one listened on. That is the case with address
@@ -254,6 +255,7 @@ impl Transport for Tcp {
             dialer: self.dialer,
             port,
             tls: self.tls,
+            monitor: self.monitor,
             tls_warnings: RefCell::default(),
             search: Notify::new(),
             own_queue: link_window::OwnQueueSeenAt::default(),
@@ -273,6 +275,11 @@ impl Transport for Tcp {
 
     fn check_peers(&self, own: NodeId, peers: &BTreeMap<NodeId, String>) -> Result<(), String> {
         address::check_peer_addresses(own, peers)
+    }
+
+    fn monitor_links(&mut self, monitor: LinkMonitor) -> bool {
+        self.monitor = Some(monitor);
+        true
     }
 
     fn metrics(&self) -> Option<MetricSource> {
@@ -325,9 +332,23 @@ struct TransportState {
     /// another cluster has connected, which may be at the address of a seed.
     search: Notify,
     own_queue: link_window::OwnQueueSeenAt,
+    /// `None` if the host has given none.
+    monitor: Option<LinkMonitor>,
 }
 
 impl TransportState {
+    /// Returns how long the other end of an outgoing connection may give no sign of life.
+    fn dead_after(&self, lane: handshake::ConnectionKind) -> Duration {
+        let stall_timeout = self.options.stall_timeout;
+        match &self.monitor {
+            // No election waits for a snapshot, and its receiver stops reading while its disk is busy.
+            Some(monitor) if lane != handshake::ConnectionKind::Bulk => {
+                monitor.dead_after().max(socket::DEAD_AFTER_MIN).min(stall_timeout)
+            }
+            Some(_) | None => stall_timeout,
+        }
+    }
+
     fn may_warn(&self) -> bool {
         let now = Instant::now();
         let may = self.last_warning.get().is_none_or(|last| now.duration_since(last) >= WARNING_INTERVAL);

@@ -51,6 +51,8 @@ pub struct TcpOptions {
     pub reconnect_delay_max: Duration,
     /// How long a connection may make no progress, although there is data to send, before it is closed. Then the other
     /// end is stuck, or the network loses all packets. Default: 10 s.
+    ///
+    /// A connection to a peer whose machine gives no sign of life is replaced earlier: after three election timeouts, but at least 4 s.
     #[serde(with = "humantime_serde")]
     pub stall_timeout: Duration,
 }

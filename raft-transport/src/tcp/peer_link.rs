@@ -266,7 +266,8 @@ async fn try_all_addresses(
             }
         };
         let whom = format_args!("node {}", link.peer);
-        match shared.connect_tls(opened, whom, async |stream| greet(link, shared, stream).await).await {
+        let dead_after = shared.dead_after(link.lane);
+        match shared.connect_tls(opened, whom, dead_after, async |stream| greet(link, shared, stream).await).await {
             Ok((stream, welcome)) => {
                 link.peer_addresses.borrow_mut().record_reached(&place);
                 shared.addresses_changed.notify_waiters();
@@ -336,7 +337,8 @@ pub(super) async fn write_queue(
     welcome: &Welcome,
 ) -> io::Result<()> {
     let (reader, mut writer) = tokio::io::split(stream);
-    let receipts = Receipts::new(link.lane, welcome);
+    let monitor = shared.monitor.as_ref().filter(|_| link.lane != ConnectionKind::Urgent);
+    let receipts = Receipts::new(link.lane, welcome, monitor.map(|monitor| (monitor.clone(), link.peer)));
     let write = async {
         let mut buffer = Vec::new();
         loop {

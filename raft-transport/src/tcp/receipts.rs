@@ -8,6 +8,8 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use raft_actor::NodeId;
+use raft_actor::transport::LinkMonitor;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf, ReadHalf};
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -28,13 +30,21 @@ pub(super) struct Receipts {
     /// `None` if the peer sends no receipts.
     window: Option<RefCell<LinkWindow>>,
     arrived: Notify,
+    /// Where to report that data arrives, and at which peer.
+    monitor: Option<(LinkMonitor, NodeId)>,
 }
 
 impl Receipts {
-    pub(super) fn new(lane: ConnectionKind, welcome: &Welcome) -> Self {
+    pub(super) fn new(lane: ConnectionKind, welcome: &Welcome, monitor: Option<(LinkMonitor, NodeId)>) -> Self {
         let delay_max = if lane == ConnectionKind::Bulk { SNAPSHOTS_DELAY_MAX } else { ENTRIES_DELAY_MAX };
         let window = welcome.receipts.then(|| RefCell::new(LinkWindow::new(delay_max, Instant::now())));
-        Self { window, arrived: Notify::new() }
+        Self { window, arrived: Notify::new(), monitor }
+    }
+
+    fn report_arrival(&self) {
+        if let Some((monitor, peer)) = &self.monitor {
+            monitor.record_arrival(*peer);
+        }
     }
 
     /// Waits until the window has space, and returns the number of bytes that may be written.
@@ -50,7 +60,11 @@ impl Receipts {
     }
 
     pub(super) fn record_written(&self, bytes: usize) {
-        self.window.iter().for_each(|window| window.borrow_mut().record_written(bytes, Instant::now()));
+        match &self.window {
+            Some(window) => window.borrow_mut().record_written(bytes, Instant::now()),
+            // Nothing better is known about this peer.
+            None => self.report_arrival(),
+        }
     }
 
     /// Reads receipts until the connection ends, and returns why it has ended.
@@ -72,6 +86,7 @@ impl Receipts {
             if !bytes.iter().all(|byte| *byte == RECEIPT && record()) {
                 return io::Error::other("the peer has sent unexpected data");
             }
+            self.report_arrival();
             self.arrived.notify_one();
         }
     }

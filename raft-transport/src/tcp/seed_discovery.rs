@@ -91,7 +91,7 @@ pub(super) async fn query_seed(shared: &TransportState, seed: &str) -> Result<Cl
     let mut dial = shared.dialer.dial([seed.to_owned()], shared.options.connect_timeout);
     while let Some((place, opened)) = dial.next().await {
         let greet = async |stream| greet_member(stream, &shared.hello.cluster, shared.options.handshake_timeout).await;
-        match shared.connect_tls(opened, format_args!("a member"), greet).await {
+        match shared.connect_tls(opened, format_args!("a member"), shared.options.stall_timeout, greet).await {
             // The list of seeds may be the same on all hosts, so it may contain this one.
             Ok((_, ClientWelcome { hello, .. })) if hello.node == shared.hello.node => {
                 failures.0.push((place, HandshakeError::WrongNode { found: hello.node }.into()));

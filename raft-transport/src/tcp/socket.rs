@@ -10,6 +10,10 @@ use tokio::net::TcpStream;
 /// Number of unanswered probes after which the kernel closes a silent connection.
 const KEEPALIVE_PROBES: u32 = 3;
 
+/// The shortest time in which these probes find a dead connection, because the kernel counts in seconds. With fewer probes, a lossy
+/// link would lose idle connections.
+pub(super) const DEAD_AFTER_MIN: Duration = Duration::from_secs(KEEPALIVE_PROBES as u64 + 1);
+
 /// Maximum time between two probes that Linux accepts.
 const KEEPALIVE_INTERVAL_MAX: Duration = Duration::from_secs(32_767);
 /// Maximum deadline for unacknowledged bytes that Linux accepts. It counts milliseconds in 31 bits.

@@ -1,4 +1,4 @@
-//! A further run for some seeds: nothing is broken, but links, disks or state machines are slow.
+//! A further run for some seeds: no server is broken, but links, disks or state machines are slow, or a path loses some traffic.
 //!
 //! The seed chooses a scene and its speeds, and the bounds of the checks follow from these speeds:
 //!
@@ -6,6 +6,7 @@
 //! - `slow_is_not_dead`: there are no more elections than the scene needs.
 //! - `queues_stay_short`: a leader sends no more than its link carries in a moment.
 //! - `leader_can_serve`: the leadership leaves a slow member, and does not go to one.
+//! - `leader_is_near`: the leadership does not go to a lower priority while a higher one can take it.
 //! - `slow_part_is_named`: the status says what is slow.
 
 use std::time::Duration;
@@ -18,6 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::run_config::RunConfig;
 
+mod distance;
 mod leadership;
 mod links;
 
@@ -59,7 +61,7 @@ type CheckResult = Result<(), Violation>;
 type Script = fn(&mut Scene<'_>) -> CheckResult;
 
 /// The number of scenes with slow parts. This many seeds in a row run each scene once.
-pub const SCENES: u64 = 8;
+pub const SCENES: u64 = 12;
 
 /// Returns whether this run is followed by one with slow parts. That needs slow disks among its faults.
 pub(super) fn runs_for_seed(run: &RunConfig) -> bool {
@@ -88,7 +90,11 @@ pub fn run(seed: u64, traced: bool) -> Result<Report, Box<Failure>> {
         4 => (if chance.happens(500_000) { any.spread_leaders() } else { any }, leadership::slow_leader),
         5 => (any, leadership::replaying_member),
         6 => (any.spread_leaders(), leadership::selected_voter_cannot_win),
-        _ => (three.groups(leadership::GROUPS).spread_leaders(), leadership::host_stops),
+        7 => (three.groups(leadership::GROUPS).spread_leaders(), leadership::host_stops),
+        8 => (any.lease_reads(None), distance::distant_minority),
+        9 => (three.groups(leadership::GROUPS).spread_leaders(), distance::groups_avoid_a_distant_host),
+        10 => (if chance.happens(500_000) { any.spread_leaders() } else { any }, distance::tunnel),
+        _ => (any, distance::firewall_forgets),
     };
     if traced { cluster.traced() } else { cluster }.run_script(seed, |sim| {
         sim.set_request_timeout(300 * SECOND);

@@ -20,6 +20,10 @@ impl Raft {
         if let LocalChange::FollowerNotice { from, term, notice } = change {
             self.receive_notice(from, term, notice, effects);
         }
+        if let (LocalChange::CheckReplication, RoleState::Leader(leader)) = (change, &mut self.role) {
+            let transition = leader.check_replication(&mut self.common).into();
+            self.change_role(transition, effects);
+        }
         self.end_step(Ok(()), effects, first_effect);
     }
 
@@ -57,8 +61,17 @@ impl Raft {
             LocalChange::CheckPresenceBeforePromotions => common.checks_presence = true,
             LocalChange::SnapshotSize(bytes) => common.compaction.snapshot_bytes = bytes,
             LocalChange::FarBehind(is_far_behind) => common.is_far_behind = is_far_behind,
-            // A notice can have effects, so `step_local` handles it.
-            LocalChange::FollowerNotice { .. } => {}
+            // These can have effects, so `step_local` handles them.
+            LocalChange::FollowerNotice { .. } | LocalChange::CheckReplication => {}
+            LocalChange::Precedence { from, precedence } => {
+                let members = common.log().configuration().members();
+                common.precedences.record(from, precedence, common.now, |id| members.contains(&id));
+            }
+            LocalChange::EntriesProgress { peer, at } => match &mut self.role {
+                RoleState::Leader(leader) => leader.record_entries_progress(peer, at.min(common.now)),
+                // Only a leader sends entries.
+                RoleState::Follower(_) | RoleState::Candidate(_) => {}
+            },
             LocalChange::Successor { voter, rank } => match &mut self.role {
                 RoleState::Leader(leader) => leader.rank_successor(voter, rank),
                 // Only a leader hands over.

@@ -40,7 +40,7 @@ enum CampaignCause {
 #[derive(Debug)]
 pub(crate) enum NextRole {
     Stay,
-    /// The candidate lost the vote, or voted for another candidate.
+    /// The candidate lost the vote, or supports another candidate.
     BecomeFollower,
     /// The candidate received a message from the leader of its term, and follows that leader.
     Follow(NodeId, Box<Message>),
@@ -66,6 +66,7 @@ impl Candidate {
     pub(crate) fn start(common: &mut CommonState, effects: &mut Effects) -> Self {
         common.election_timer.randomize();
         common.election_timer.restart(common.now);
+        common.election_timer.repeat_if_hurrying(common.now);
         let request = PreVote { term: common.term().next(), last: common.log().last() };
         request_votes(common, &Message::PreVote(request), effects);
         let mut candidate = Self { phase: ElectionPhase::PreVote, votes: BTreeMap::new() };
@@ -169,8 +170,8 @@ impl Handle<PreVote> for Candidate {
     type Next = NextRole;
 
     fn handle(&mut self, common: &mut CommonState, from: NodeId, message: PreVote, effects: &mut Effects) -> NextRole {
-        answer_pre_vote(common, from, &message, common.has_recent_leader(), effects);
-        NextRole::Stay
+        let has_yielded = answer_pre_vote(common, from, &message, common.has_recent_leader(), effects);
+        if has_yielded { NextRole::BecomeFollower } else { NextRole::Stay }
     }
 }
 

@@ -14,6 +14,7 @@ use crate::{
     commit, prefetch,
 };
 
+mod blocked_entries;
 mod disk_space;
 mod follower_repair;
 mod leadership_transfer;
@@ -51,6 +52,7 @@ pub(crate) struct Leader {
     /// How well the voters would lead, as far as the node has said so.
     ranks: BTreeMap<NodeId, SuccessorRank>,
     overtaken: Option<slow_storage::OvertakenWrite>,
+    stalled: Option<blocked_entries::StalledCommit>,
     /// Followers that have said that their disks are full, and until when that counts.
     full: BTreeMap<NodeId, Time>,
     /// The voter that was last told to campaign because this leader cannot apply the log.
@@ -81,8 +83,8 @@ crate::state_key::key_fields!(Leader {
         counted_durable,
         has_match_moved
     ],
-    // Quiescence is switched off, and no storage is stuck.
-    left_out: [quiescence, woken_at, overtaken]
+    // Quiescence is switched off, no storage is stuck, and no input checks the replication.
+    left_out: [quiescence, woken_at, overtaken, stalled]
 });
 
 /// Another member of the cluster.
@@ -100,7 +102,7 @@ crate::state_key::key_fields!(ReplicatedPeer { relative: [progress], exact: [id]
 pub(crate) enum NextRole {
     Stay,
     /// The leader steps down: it lost contact with its quorum, its storage is stuck, it was removed from the cluster,
-    /// or it cannot apply the log.
+    /// its entries reach no majority, or it cannot apply the log.
     BecomeFollower,
 }
 
@@ -136,6 +138,7 @@ impl Leader {
             unwilling: BTreeSet::new(),
             ranks: BTreeMap::new(),
             overtaken: None,
+            stalled: None,
             full: BTreeMap::new(),
             timeout_now_sent_to: None,
             has_called_election: false,

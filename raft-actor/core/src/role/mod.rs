@@ -10,7 +10,7 @@
 //! | candidate | candidate | another election timeout |
 //! | candidate | follower | a message from a leader of its term; a lost vote; a vote given to another candidate; a stuck storage |
 //! | candidate | leader | votes of a quorum |
-//! | leader | follower | no contact with a quorum; a stuck storage; its committed removal from the cluster |
+//! | leader | follower | no contact with a quorum; a stuck storage; entries that reach no majority; its committed removal from the cluster |
 //!
 //! One transition belongs to no role: a higher term turns any member into a follower, in
 //! [`Raft::step`](crate::Raft::step).
@@ -150,13 +150,16 @@ impl RoleState {
 }
 
 /// Answers a PreVote, in any role. This does not change the member's term or vote (dissertation 9.6).
+///
+/// After the end of a leader's process, the requests of distant followers may cross, and both would campaign. So a member gives
+/// up its own turns when it grants the request of one with an earlier turn. Returns whether it has done so.
 fn answer_pre_vote(
     common: &mut CommonState,
     from: NodeId,
     request: &PreVote,
     leader_alive: bool,
     effects: &mut Effects,
-) {
+) -> bool {
     // A slow vote of this member may still elect a leader, which another election would depose at once.
     let is_voting = common.note_pending_vote();
     let granted = !is_voting && election::grants_pre_vote(&common.voter_state(leader_alive), request);
@@ -166,6 +169,7 @@ fn answer_pre_vote(
     // A refusal carries this member's own term. A sender with a lower term adopts it, and can win the next time.
     let term = if granted { request.term } else { common.term() };
     common.send(from, Message::PreVoteReply(PreVoteReply { term, granted }), effects);
+    granted && from < common.id && common.election_timer.stop_hurrying(common.now)
 }
 
 /// Answers a RequestVote of the current term, in any role. Returns whether the vote was granted.

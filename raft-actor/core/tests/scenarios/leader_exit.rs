@@ -113,3 +113,32 @@ fn member_with_a_lower_priority_still_waits_longer() {
     cluster.run(10);
     assert!(is_leader(&cluster, 2), "{:?}", cluster.leaders());
 }
+
+/// A distant voter notices the end of the leader later, and refuses the first pre-vote.
+#[test]
+fn near_follower_repeats_its_pre_vote_until_a_distant_one_agrees() {
+    let mut cluster = led_by_1(None);
+    cluster.crash(3);
+    cluster.member_mut(3).settings.election_priority = 0;
+    cluster.restart(3);
+    cluster.run(30);
+    cluster.crash(1);
+    close_connection(&mut cluster, 2, 1);
+    cluster.run(15);
+    assert_eq!(cluster.leaders(), [0_u64; 0], "member 3 still hears its leader");
+    close_connection(&mut cluster, 3, 1);
+    cluster.run(11);
+    assert_eq!(cluster.leaders(), [2]);
+}
+
+/// Both followers would get their pre-votes and split the votes, unless the later one gave up its turn.
+#[test]
+fn pre_votes_that_cross_elect_the_earlier_follower() {
+    let mut cluster = led_by_1(None);
+    let term = cluster.term(1);
+    cluster.crash(1);
+    [2, 3].into_iter().for_each(|n| cluster.input(node(n), Input::HungUp(node(1))));
+    cluster.advance_time(6, false);
+    cluster.settle();
+    assert_eq!((cluster.leaders(), cluster.term(2)), (vec![2], term.next()));
+}

@@ -17,6 +17,7 @@ mod log_repair;
 mod lost_entries;
 mod membership;
 mod message_costs;
+mod precedences;
 mod quiescence;
 mod reads;
 mod replaced_disks;

@@ -62,8 +62,28 @@ impl Planner<'_> {
         members.iter().filter_map(replace).max()
     }
 
+    /// Returns the planned members of a shard that have the highest priority among them.
+    pub(super) fn preferred_leaders(&self, shard: usize) -> impl Iterator<Item = NodeId> {
+        let hosts = self.shards[shard].planned().iter().copied();
+        let priority = |host: NodeId| self.members.get(&host).map(|host| host.priority);
+        let highest = hosts.clone().map(priority).max().flatten();
+        hosts.filter(move |host| priority(*host).is_none_or(|priority| Some(priority) == highest))
+    }
+
+    /// Takes the leadership away from hosts with a lower priority, unless an operator has given it to them.
+    fn respect_priorities(&mut self) {
+        for shard in 0..self.shards.len() {
+            let preferred: Vec<NodeId> = self.preferred_leaders(shard).collect();
+            let placement = &mut self.shards[shard];
+            if !placement.is_leader_pinned && !preferred.is_empty() && !preferred.contains(&placement.leader) {
+                placement.leader = preferred[shard % preferred.len()];
+            }
+        }
+    }
+
     /// Chooses the leaders once no shard moves. A host that is down keeps its share for its return. The shard `chosen` keeps its leader.
     pub(super) fn balance_leaders(&mut self, chosen: Option<usize>) {
+        self.respect_priorities();
         if self.shards.iter().any(|placement| placement.is_founded() && placement.target.is_some()) {
             return;
         }
@@ -95,9 +115,10 @@ impl Planner<'_> {
             if is_goal(&host) {
                 return Some(chain);
             }
-            for &shard in led.get(&host).into_iter().flatten().filter(|shard| Some(**shard) != chosen) {
-                let others = self.shards[shard].planned().iter().filter(|other| seen.insert(**other));
-                open.extend(others.map(|&other| (other, [&chain[..], &[(shard, other)]].concat())));
+            let may_move = |shard: &&usize| Some(**shard) != chosen && !self.shards[**shard].is_leader_pinned;
+            for &shard in led.get(&host).into_iter().flatten().filter(may_move) {
+                let others = self.preferred_leaders(shard).filter(|other| seen.insert(*other));
+                open.extend(others.map(|other| (other, [&chain[..], &[(shard, other)]].concat())));
             }
         }
         None

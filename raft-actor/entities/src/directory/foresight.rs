@@ -47,7 +47,8 @@ impl Wish {
 }
 
 /// Returns the plan that meets a wish, and makes up for it with other shards. The cluster is then as balanced as before, so the planner
-/// has no reason to undo it, and the directory need not remember it. Returns `None` if no other shard can make up for it.
+/// has no reason to undo it, and the directory need only remember a leader with a lower priority.
+/// Returns `None` if no other shard can make up for it.
 pub(crate) fn plan_wish(
     directory: &Directory,
     hosts: &BTreeMap<NodeId, HostStatus>,
@@ -61,7 +62,11 @@ pub(crate) fn plan_wish(
             let others = planner.shards[shard].members.iter().copied().filter(|host| *host != from);
             planner.set_target(shard, others.chain([to]).collect());
         }
-        Wish::Leader(host) => planner.shards[shard].leader = host,
+        Wish::Leader(host) => {
+            let is_preferred = planner.preferred_leaders(shard).any(|preferred| preferred == host);
+            planner.shards[shard].leader = host;
+            planner.shards[shard].is_leader_pinned = !is_preferred;
+        }
     }
     planner.balance_shards();
     planner.balance_leaders(Some(shard));

@@ -28,6 +28,8 @@ pub(crate) enum Health {
 pub(crate) struct HostStatus {
     pub(crate) health: Health,
     pub(crate) address: String,
+    /// Its election priority.
+    pub(crate) priority: u8,
 }
 
 pub(crate) struct Planner<'a> {
@@ -177,7 +179,9 @@ impl<'a> Planner<'a> {
     pub(super) fn set_target(&mut self, shard: usize, target: Hosts) {
         let before = &self.shards[shard];
         if let Some(&leader) = target.get(&before.leader).or(target.first()) {
-            self.set(shard, Placement { epoch: before.epoch + 1, target: Some(target), leader, ..before.clone() });
+            let is_leader_pinned = before.is_leader_pinned && leader == before.leader;
+            let epoch = before.epoch + 1;
+            self.set(shard, Placement { epoch, target: Some(target), leader, is_leader_pinned, ..before.clone() });
         }
     }
 
@@ -214,6 +218,7 @@ impl<'a> Planner<'a> {
             epoch: before.map_or(0, |before| before.epoch + 1),
             founders: target.iter().map(|host| (*host, self.members[host].address.clone())).collect(),
             leader: *target.iter().cycle().nth(shard % self.options.replicas)?,
+            is_leader_pinned: false,
             target: Some(target),
             members: Hosts::new(),
             prepared: Hosts::new(),

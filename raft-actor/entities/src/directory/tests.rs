@@ -35,7 +35,10 @@ impl Cluster {
     }
 
     fn set_health(&mut self, host: u64, health: Health) {
-        self.members.insert(host.into(), HostStatus { health, address: host.to_string() });
+        self.members.insert(
+            host.into(),
+            HostStatus { health, address: host.to_string(), priority: raft_actor::ELECTION_PRIORITY_MAX },
+        );
     }
 
     fn plan(&mut self) -> bool {
@@ -375,4 +378,23 @@ fn operators_wish_lasts_or_is_refused() {
         assert!(grant(wish).is_none_or(|counts| counts == (vec![6, 12, 12, 6], vec![3; 4])), "{wish:?}");
     }
     assert_eq!(cluster.directory.shards[0].leader, to);
+}
+
+#[test]
+fn host_with_a_lower_priority_leads_only_what_an_operator_gives_it() {
+    use foresight::{Wish, plan_wish};
+    let mut cluster = Cluster::of(16, &[None; 3]);
+    let led = |cluster: &Cluster| cluster.count(|placement, host| placement.leader == host);
+    cluster.settle();
+    assert_eq!(led(&cluster), [6, 5, 5]);
+    cluster.members.get_mut(&3.into()).unwrap().priority = 0;
+    cluster.settle();
+    assert_eq!(led(&cluster), [8, 8, 0]);
+    for (host, led_by_third) in [(3, 1), (2, 0)] {
+        let wish = (0, Wish::Leader(host.into()));
+        let plan = plan_wish(&cluster.directory, &cluster.members, &cluster.options, &cluster.room, wish).unwrap();
+        cluster.apply(DirectoryCommand::Plan(plan));
+        cluster.settle();
+        assert_eq!((cluster.directory.shards[0].leader, led(&cluster)[2]), (host.into(), led_by_third));
+    }
 }

@@ -93,10 +93,10 @@ impl Absences {
             Some(time) if self.total(*host, *time) < rebuild_after => Health::Silent,
             Some(_) => Health::Dead,
         };
-        status
-            .addresses
-            .iter()
-            .map(|(host, address)| (*host, HostStatus { health: health(host), address: address.clone() }))
-            .collect()
+        let describe = |(host, address): (&NodeId, &String)| {
+            let priority = status.precedence(*host).priority;
+            (*host, HostStatus { health: health(host), address: address.clone(), priority })
+        };
+        status.addresses.iter().map(describe).collect()
     }
 }

@@ -3,8 +3,10 @@
 //! It reads only committed state, and the receivers skip what they have. So only progress depends on it. Each receiving shard has one
 //! batch in flight, and waits for no other.
 //!
+//! An acknowledgement costs a round of replication, as a call does. So the receipts of small batches are collected for two seconds.
+//!
 //! On a busy host, small batches would cost more than the calls that cause them. So while a shard there has only such batches, its courier
-//! is *thrifty*: it looks for messages less often, lets them leave with calls, and collects receipts for longer.
+//! is *thrifty*: it looks for messages less often, and lets them leave with calls.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -24,9 +26,11 @@ use crate::protocol::{Receipt, Reply, ShardAnswer, ShardCommand, ShardQuery};
 
 /// How long receipts are collected for one entry in the sender's log.
 const ACKNOWLEDGE_AFTER: Duration = Duration::from_millis(50);
-/// How often a thrifty courier looks for messages, and how often it acknowledges them.
+/// The same for small batches, unless they add up to this many times the size of a small one.
+const ACKNOWLEDGE_SMALL_AFTER: Duration = Duration::from_secs(2);
+const COLLECTED_SMALL_MAX: u64 = 16;
+/// How often a thrifty courier looks for messages.
 const THRIFTY_LOOK_AFTER: Duration = Duration::from_millis(100);
-const THRIFTY_ACKNOWLEDGE_AFTER: Duration = Duration::from_secs(2);
 /// How long a courier is not thrifty after a batch that was not small.
 const HURRIES_FOR: Duration = Duration::from_millis(500);
 /// Maximum time for which messages wait for a call to their shard.
@@ -97,7 +101,9 @@ async fn deliver_all(member: &ShardMember, shards: u32) {
     let mut pacing = Pacing::new(shards);
     let small_bytes = SMALL_BYTES.min(router.options.queue_bytes_max / SMALL_SHARE);
     let mut hurries_until = Time::ZERO;
-    let mut acknowledged_at = Time::ZERO;
+    let mut collects_until = Time::ZERO;
+    let mut collected_bytes = 0;
+    let mut collecting = pin!(Fuse::terminated());
     loop {
         let only_full = !pause.is_terminated();
         let Ok(answer) = state.read_local(ShardQuery::Pending { skipped: skipped.clone(), only_full }).await else {
@@ -111,6 +117,7 @@ async fn deliver_all(member: &ShardMember, shards: u32) {
                 }
                 skipped[batch.to as usize] = IN_FLIGHT;
                 let is_new_version = batch.version > std::mem::replace(&mut versions[batch.to as usize], batch.version);
+                collected_bytes += batch.bytes();
                 if batch.bytes() >= small_bytes {
                     hurries_until = now.after(HURRIES_FOR);
                 }
@@ -133,9 +140,12 @@ async fn deliver_all(member: &ShardMember, shards: u32) {
         }
         let has_work = !deliveries.is_empty() || !unacknowledged.is_empty();
         let is_thrifty = has_work && now >= hurries_until && router.departures.is_busy(now);
-        let collects_receipts = is_thrifty && now.since(acknowledged_at) < THRIFTY_ACKNOWLEDGE_AFTER;
+        let is_little = is_thrifty || (now >= hurries_until && collected_bytes < COLLECTED_SMALL_MAX * small_bytes);
+        let collects_receipts = is_little && now < collects_until;
         if acknowledging.is_terminated() && !unacknowledged.is_empty() && !collects_receipts {
-            acknowledged_at = now;
+            collects_until = now.after(ACKNOWLEDGE_SMALL_AFTER);
+            collected_bytes = 0;
+            collecting.set(clock.sleep(ACKNOWLEDGE_SMALL_AFTER).fuse());
             acknowledging.set(acknowledge(member, std::mem::take(&mut unacknowledged)).fuse());
         }
         let mut next_look = pin!(if is_thrifty { clock.sleep(THRIFTY_LOOK_AFTER).fuse() } else { Fuse::terminated() });
@@ -143,6 +153,7 @@ async fn deliver_all(member: &ShardMember, shards: u32) {
             let mut delivered = tokio::select! {
                 biased;
                 () = &mut acknowledging => None,
+                () = &mut collecting => None,
                 () = &mut pause => None,
                 () = &mut next_look => None,
                 Some(delivered) = deliveries.next() => Some(delivered),

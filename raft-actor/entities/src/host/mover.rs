@@ -163,5 +163,6 @@ fn can_take_over(status: &Status, member: NodeId, election_timeout: Duration) ->
     answers
         && peer.state == PeerState::Replicate
         && !peer.damaged
+        && status.precedence(member).is_willing
         && status.slow.iter().all(|slow| slow.node_id != member)
 }

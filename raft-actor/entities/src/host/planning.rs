@@ -1,5 +1,6 @@
 //! Watches the hosts from the directory's leader, and carries out what the [`Planner`] decides.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -179,7 +180,9 @@ fn hosts_behind_cut_links(router: &Router, hosts: &BTreeMap<NodeId, HostStatus>)
 async fn hand_over(router: &Router, status: &Status, hosts: &BTreeMap<NodeId, HostStatus>, cut: &[NodeId]) {
     let unit = router.election_timeout();
     let is_alive = |host: &NodeId| hosts.get(host).is_some_and(|host| host.health == Health::Alive);
-    for voter in status.voters.iter().filter(|voter| **voter != router.node && is_alive(voter)) {
+    let mut voters = Vec::from_iter(status.voters.iter().filter(|voter| **voter != router.node && is_alive(voter)));
+    voters.sort_by_key(|voter| Reverse(status.precedence(**voter)));
+    for voter in voters {
         let pings = join_all(cut.iter().map(|host| router.tell_host(*voter, HostRequest::PingOther(*host), unit)));
         if router
             .within(unit, pings)

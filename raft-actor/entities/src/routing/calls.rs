@@ -4,7 +4,7 @@
 //! is given up after a failure. Sessions are part of the shard's state, so they move with it.
 
 use std::cell::LazyCell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::poll_fn;
 use std::pin::pin;
 use std::task::Poll;
@@ -21,6 +21,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::unconstrained;
 
+use super::pace::BatchPace;
 use super::{NOT_YET_PAUSE, Router};
 use crate::protocol::batch::{BYTES_MAX, MESSAGES_MAX, batch_length, join};
 use crate::protocol::{EntityError, Key, KeyHash, Refusal, Reply, ShardCommand, ShardResponse, decode_results, encode};
@@ -28,7 +29,7 @@ use crate::shard::old_rules::OldRule;
 
 /// Maximum timeout of a call.
 pub(crate) const TIMEOUT_MAX: Duration = Duration::from_secs(600);
-/// Maximum number of batches in flight to one shard.
+/// Maximum number of batches in flight to one shard, unless it is [distant](super::pace).
 const BATCHES_MAX: usize = 4;
 /// A further batch leaves only with this many calls for each batch in flight, because a batch costs as much as several calls.
 const CALLS_PER_BATCH_IN_FLIGHT: usize = 32;
@@ -175,10 +176,25 @@ struct ShardCalls<R> {
     waiting: WaitingCalls<R>,
     idle_sessions: Vec<ClientSession>,
     in_flight: usize,
+    pace: BatchPace,
+}
+
+impl<R> ShardCalls<R> {
+    /// Returns when the waiting calls may leave. `None` if there are none, or if they have to wait for a response.
+    fn next_batch_at(&self) -> Option<Time> {
+        if self.waiting.calls.is_empty() {
+            None
+        } else if self.in_flight < BATCHES_MAX && self.waiting.is_worth_sending(self.in_flight) {
+            Some(Time::ZERO)
+        } else {
+            self.pace.next_batch_at(self.in_flight)
+        }
+    }
 }
 
 struct SentBatch<R> {
     shard: u32,
+    sent_at: Time,
     calls: Vec<Call<R>>,
 }
 
@@ -191,23 +207,42 @@ struct Dispatcher<'a, R> {
     batch_count: u64,
     /// The shards to which another batch may be due.
     woken: Vec<u32>,
+    /// The shards to which another batch is due at a later time.
+    paced: BTreeSet<(Time, u32)>,
 }
 
 /// Serves calls until all handles of the entities are dropped.
 pub(crate) async fn dispatch<R: DeserializeOwned + Send>(router: &Router, mut queue: mpsc::Receiver<Call<R>>) {
     let Some(mut calls) = hold_until_founded(router, &mut queue).await else { return };
-    let new = |_| ShardCalls { waiting: WaitingCalls::new(), idle_sessions: Vec::new(), in_flight: 0 };
+    let new = |_| ShardCalls {
+        waiting: WaitingCalls::new(),
+        idle_sessions: Vec::new(),
+        in_flight: 0,
+        pace: BatchPace::default(),
+    };
     let shards = (0..router.directory.latest().shard_count()).map(new).collect();
-    let (sent, responses, woken) = Default::default();
-    let mut dispatcher = Dispatcher { router, shards, sent, responses, woken, batch_count: 0 };
+    let (sent, responses, woken, paced) = Default::default();
+    let mut dispatcher = Dispatcher { router, shards, sent, responses, woken, paced, batch_count: 0 };
     let mut sweep = pin!(router.sleep(SWEEP_INTERVAL));
+    let mut pause = pin!(router.sleep(Duration::ZERO));
+    let mut pause_until = None;
     loop {
         dispatcher.accept(&mut calls);
+        let next_batch_at = dispatcher.paced.first().map(|(at, _)| *at);
+        if std::mem::replace(&mut pause_until, next_batch_at) != next_batch_at
+            && let Some(at) = next_batch_at
+        {
+            pause.set(router.sleep(at.since(router.now())));
+        }
         tokio::select! {
             biased;
             () = &mut sweep, if !dispatcher.sent.is_empty() => {
                 dispatcher.expire();
                 sweep.set(router.sleep(SWEEP_INTERVAL));
+            }
+            () = &mut pause, if pause_until.is_some() => {
+                pause_until = None;
+                dispatcher.woken.extend(dispatcher.paced.pop_first().map(|(_, shard)| shard));
             }
             Some(first) = dispatcher.responses.next() => {
                 let mut finished = dispatcher.finish(first);
@@ -278,13 +313,18 @@ impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
 
     fn send(&mut self, shard: u32) {
         let router = self.router;
-        let ShardCalls { waiting, idle_sessions, in_flight } = &mut self.shards[shard as usize];
-        while *in_flight < BATCHES_MAX && waiting.is_worth_sending(*in_flight) {
+        while let Some(due_at) = self.shards[shard as usize].next_batch_at() {
+            let now = router.now();
+            if now < due_at {
+                self.paced.insert((due_at, shard));
+                return;
+            }
+            let ShardCalls { waiting, idle_sessions, in_flight, pace } = &mut self.shards[shard as usize];
+            pace.record_departure(now);
             *in_flight += 1;
             self.batch_count += 1;
             let calls = waiting.take_batch();
             let number = self.batch_count;
-            let now = router.now();
             let session =
                 idle_sessions.pop().filter(|idle| !idle.is_stale(now)).unwrap_or_else(|| router.new_session());
             let keyed = calls.iter().rposition(|call| call.once.is_some()).map_or(0, |last| last + 1);
@@ -294,19 +334,20 @@ impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
             let timeout = calls.iter().map(|call| call.deadline).max().unwrap_or(now).since(now);
             router.departures.record(shard, self.sent.len() + 1 >= router.options.busy_batches, now);
             self.responses.push(write_batch(router, session, (shard, number), batch, timeout));
-            self.sent.insert(number, SentBatch { shard, calls });
+            self.sent.insert(number, SentBatch { shard, sent_at: now, calls });
         }
     }
 
     /// Returns how many calls the batch had.
     fn finish(&mut self, (number, session, response): Outcome) -> usize {
-        let SentBatch { shard, mut calls } = self.sent.remove(&number).expect("each batch ends once");
+        let SentBatch { shard, sent_at, mut calls } = self.sent.remove(&number).expect("each batch ends once");
         let of_shard = &mut self.shards[shard as usize];
         let count = calls.len();
         of_shard.in_flight -= 1;
         let response = response.inspect(|response| of_shard.waiting.record_results(count, response.len()));
         match response.map(|response| decode_results(&response).or_else(|| decode_singly(&response)).ok_or(())) {
             Ok(Ok(Reply(Ok(ShardResponse::Calls(results))))) if results.len() == count => {
+                of_shard.pace.record_response(self.router.now().since(sent_at));
                 self.router.count_failed_calls(results.iter().filter(|result| result.is_err()).count());
                 calls.iter_mut().zip(results).for_each(|(call, result)| call.answer(result.map_err(Into::into)));
                 of_shard.idle_sessions.push(session);
@@ -332,7 +373,7 @@ impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
 
     fn expire(&mut self) {
         let now = self.router.now();
-        for SentBatch { shard, calls } in self.sent.values_mut() {
+        for SentBatch { shard, calls, .. } in self.sent.values_mut() {
             let [in_doubt, unsent] = [true, false].map(|maybe_applied| self.router.late(*shard, maybe_applied));
             calls.iter_mut().for_each(|call| _ = call.expire(self.router, now, &in_doubt));
             // Calls wait only for a shard that has batches in flight.

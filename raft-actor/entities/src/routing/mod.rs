@@ -13,6 +13,7 @@ mod leading;
 pub(crate) mod links;
 pub(crate) mod mirror_progress;
 pub(crate) mod observations;
+mod pace;
 pub(crate) mod probes;
 pub(crate) mod reader;
 

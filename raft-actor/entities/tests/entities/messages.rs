@@ -69,3 +69,25 @@ async fn full_queues_that_wait_for_each_other_drain() -> Outcome {
     assert_eq!(desk.ask(Balance).await?, 300);
     Ok(())
 }
+
+#[actix_rt::test]
+async fn quiet_shard_acknowledges_small_messages_together() -> Outcome {
+    let cluster = Cluster::start(1, EntityOptions::new(2)).await?;
+    let [payer, payee] = [0, 1].map(|shard| office(&cluster, 1).entity::<Desk>(key_in(shard, 2)));
+    let group = cluster.admin(1).shards()[0].group;
+    let shard = cluster.admin(1).host().admins().into_iter().find(|it| it.group() == group).expect("the host has it");
+    let entries = || shard.status().commit_index.get();
+    payer.call(add(0)).await?;
+    let before = entries();
+    let began = std::time::Instant::now();
+    for paid in 1..=10 {
+        payer.call(pay(payee.key())).await?;
+        in_time(payee.ask_until(Balance, |balance| *balance == paid)).await?;
+        actix_rt::time::sleep(Duration::from_millis(60)).await;
+    }
+    cluster.wait_until_delivered().await?;
+    // Besides the calls, the log has acknowledgements, timestamps and checks. Their number depends on the time, and not on the calls.
+    let others = entries() - before - 10;
+    assert!(others <= 3 + 2 * began.elapsed().as_secs(), "{others} entries besides the calls");
+    Ok(())
+}

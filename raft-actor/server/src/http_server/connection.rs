@@ -35,6 +35,10 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 /// reader, and a slow reader would have to take a third of them before its progress shows.
 #[cfg(target_os = "linux")]
 const UNSENT_BYTES_MAX: u32 = 64 << 10;
+/// How long the client's machine may acknowledge nothing. Otherwise the kernel would repeat the events of a stream for a quarter of an hour.
+/// It also ends a connection whose reader has stopped, so it lies above [`STALL_MAX`].
+#[cfg(target_os = "linux")]
+const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(65);
 
 /// The deadline for the readers of one server, and the count of those that have missed it. Clones share the count.
 #[derive(Clone)]
@@ -188,8 +192,9 @@ impl Connection {
             Self { stream: Box::new(stream), state: Rc::default(), stalled, stall: None, idle, stop_signal: None };
         #[cfg(target_os = "linux")]
         if let Some(socket) = connection.socket() {
-            // Without the option, the connection only needs more memory.
+            // Without these options, the connection only needs more memory, and for longer.
             let _ = SockRef::from(socket).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
+            let _ = SockRef::from(socket).set_tcp_user_timeout(Some(UNACKNOWLEDGED_MAX));
         }
         connection
     }

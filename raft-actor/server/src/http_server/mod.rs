@@ -17,7 +17,7 @@ use actix_web::dev::{AppConfig, ServiceResponse};
 use actix_web::rt::net::TcpStream;
 
 use super::connection_limit::ConnectionLimiter;
-use super::https;
+use super::{http_socket, https};
 
 mod app_config;
 mod connection;
@@ -65,6 +65,7 @@ where
             .on_connect_ext(move |connection: &Connection, data| {
                 data.insert(connection.state());
                 if let Some(socket) = https::socket(connection.stream(), data) {
+                    http_socket::prepare(socket);
                     limiter.check_connection(socket, data);
                 }
             })

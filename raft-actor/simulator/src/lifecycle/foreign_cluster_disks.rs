@@ -174,7 +174,7 @@ impl Engine {
         self.drop_held();
         let is_to_it = |event: &Event| matches!(event, Event::Admitted { link, .. } if link.1 == id);
         self.schedule.retain(|event| !is_to_it(event));
-        self.network.remove_node(id, true);
+        self.disconnect(id, true);
     }
 
     /// Remembers a message that arrives at a host of another history.

@@ -336,7 +336,7 @@ impl Builds {
 
 /// A member that takes no commands has to lead if no voter serves, because the group must still commit a switch. It hands over as soon as one does.
 fn lead_only_if_no_voter_serves(cx: &mut PartContext<'_>, group: &Group<'_>) {
-    let serving = group.serving_voters().next();
+    let serving = group.serving_voters().min_by_key(|voter| std::cmp::Reverse(cx.raft.precedence(*voter)));
     match (serving, cx.raft.can_apply()) {
         (Some(voter), true) => {
             if cx.is_leader() {

@@ -1,6 +1,6 @@
 //! Passes each effect of the core to the actor or the part that it is meant for.
 
-use raft_actor_core::{Effect, Input, LogIndex, NodeId, ProposalOutcome};
+use raft_actor_core::{Effect, Input, LocalChange, LogIndex, NodeId, ProposalOutcome};
 
 use super::Member;
 use crate::envelope::Body;
@@ -41,6 +41,8 @@ impl Member {
                 let is_urgent = cx.raft.is_urgent(to, &message);
                 if is_urgent || !self.streams.get(&to).is_some_and(PeerStream::waits_for_disk) {
                     cx.send_body(to, is_urgent, Body::Raft(message));
+                } else {
+                    cx.change(LocalChange::EntriesProgress { peer: to, at: cx.now });
                 }
             }
             Effect::Replicate(order) => {
@@ -103,6 +105,8 @@ impl Member {
             || self.parts.new_members().may_catch_up(cx, peer, has_unapplied_noop);
         if may_catch_up {
             self.parts.new_members().on_catch_up_begun(peer);
+        } else {
+            cx.change(LocalChange::EntriesProgress { peer, at: cx.now });
         }
         may_catch_up
     }

@@ -228,6 +228,10 @@ impl Member {
             Carried::Builds { report, commit, wants_answer } => {
                 self.parts.builds().on_report(cx, from, *report, commit, wants_answer)
             }
+            Carried::Precedence(precedence) => {
+                cx.change(LocalChange::Precedence { from, precedence });
+                self.parts.precedences().on_report(cx.now);
+            }
             Carried::HasWaiters => self.commit_notices.record_follower_waiters(cx, from),
             Carried::Speed(report) => self.parts.speeds().on_report(cx, from, report),
         }
@@ -266,6 +270,7 @@ impl Member {
         if cx.raft.is_request_for_whole_log(&message) {
             self.parts.new_members().on_empty_log(cx, from);
         }
+        self.precedence.report_if_due(cx);
         self.log_time.count_time_if_quiescent(cx.raft, cx.now);
         // Send the reading first, so that a candidate has it before the vote.
         self.log_time.send_reading_if_needed(cx, from, &message);

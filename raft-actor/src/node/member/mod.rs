@@ -19,6 +19,7 @@ use super::apply::MachineFeed;
 use super::commit_notices::CommitNoticeSchedule;
 use super::context::Condition;
 use super::membership::peer_addresses::ConfigurationMark;
+use super::membership::precedences::PrecedenceReporter;
 use super::parts::{self, Lent, Parts};
 use super::requests::RequestIds;
 use super::requests::pending::PendingRequests;
@@ -71,6 +72,7 @@ pub(super) struct Member {
     condition: Condition,
     ids: RequestIds,
     speed: OwnSpeed,
+    precedence: PrecedenceReporter,
     log_time: LogTime,
     reads: ReadIndexRequests,
     /// Where the log's actor reads how much space this group takes up.
@@ -104,6 +106,7 @@ impl Member {
             condition: Condition { cannot_apply: setup.divergence.clone(), ..Condition::default() },
             ids: RequestIds::new(setup.run),
             speed: OwnSpeed::new(&setup.raft, Arc::clone(&setup.log_counters)),
+            precedence: PrecedenceReporter::default(),
             log_time: LogTime::from_setup(&setup),
             reads: ReadIndexRequests::new(&setup.links.streams.clock),
             space_usage: Arc::default(),

@@ -64,6 +64,7 @@ impl Member {
                     self.parts.leader_spread().attempt(cx, voter);
                 }
             }
+            Order::ReplanSpread => self.parts.leader_spread().replan(),
             Order::SnapshotRequested => self.parts.snapshots().answer_covered_callers(cx),
             Order::CompactThrough(index) => self.parts.snapshots().purge_with_tail(cx, index),
             Order::Advise(entry) => self.change_advice(*entry),

@@ -167,6 +167,7 @@ impl Member {
                 | Order::ChangeAutomatically(_)
                 | Order::HandOver(..)
                 | Order::SpreadTo(_)
+                | Order::ReplanSpread
                 | Order::CompactThrough(_)
                 | Order::Advise(_)
                 | Order::SetBuildCondition(_)

@@ -1,7 +1,7 @@
 //! Spreads the leaders of many groups evenly over their hosts.
 //!
-//! The id of a group selects one of its voters, and any other leader hands over to that one. All members select the
-//! same voter. So they exchange no messages about it, and the leadership cannot move back and forth.
+//! The id of a group selects one of its voters with the highest priority, and any other leader hands over to that one. All members select
+//! the same voter, so the leadership cannot move back and forth.
 //!
 //! Nothing shows that a disk of an idle group has become slow. So the leader first appends an entry, and hands over only if
 //! the selected voter stores it promptly.
@@ -27,7 +27,7 @@ const RETRY_AFTER_MAX: u32 = 96;
 pub(crate) struct LeaderSpread {
     is_wanted: bool,
     election_timeout: Duration,
-    /// Whether the role or the members have changed since `check_at` was set.
+    /// Whether the role, the members or their priorities have changed since `check_at` was set.
     must_plan: bool,
     check_at: Time,
     /// The time between two attempts, in minimum election timeouts.
@@ -68,11 +68,15 @@ impl Part for LeaderSpread {
     }
 
     fn on_members_change(&mut self, _: &MembersChanged) {
-        self.must_plan = self.is_wanted;
+        self.replan();
     }
 }
 
 impl LeaderSpread {
+    pub(in crate::node) fn replan(&mut self) {
+        self.must_plan = self.is_wanted;
+    }
+
     fn begin_test(&mut self, cx: &mut PartContext<'_>) {
         // A leader knows the log time once it has applied an entry of its own term.
         let knows_time = cx.raft.log().term_at(cx.raft.applied()) == Some(cx.raft.term());
@@ -125,8 +129,16 @@ impl LeaderSpread {
 /// Returns the voter that should lead, unless the members are being changed.
 fn selected_voter(group: GroupId, raft: &Raft) -> Option<NodeId> {
     let configuration = Some(raft.log().configuration()).filter(|configuration| configuration.is_settled())?;
-    let rank = select(group, u32::try_from(configuration.voters.len()).ok()?);
-    configuration.voters.iter().copied().nth(rank as usize)
+    let highest = with_highest(configuration.voters.iter().copied().collect(), |id| raft.precedence(id).priority);
+    let rank = select(group, u32::try_from(highest.len()).ok()?);
+    highest.get(rank as usize).copied()
+}
+
+/// Keeps the voters that have the highest value.
+fn with_highest<V: Ord>(mut voters: Vec<NodeId>, value_of: impl Fn(NodeId) -> V) -> Vec<NodeId> {
+    let highest = voters.iter().map(|id| value_of(*id)).max();
+    voters.retain(|id| Some(value_of(*id)) == highest);
+    voters
 }
 
 /// Returns whether a peer of this leader answers, and is sent entries.
@@ -137,11 +149,12 @@ pub(in crate::node) fn answers(cx: &PartContext<'_>, peer: NodeId) -> bool {
     })
 }
 
-/// Chooses one of the other voters that are sent entries and qualify, so that the groups of a host go evenly to all of them.
+/// Chooses one of the other voters that are sent entries and qualify. The groups of a host go evenly to those with the highest precedence.
 pub(in crate::node) fn choose_successor(cx: &PartContext<'_>, qualifies: impl Fn(NodeId) -> bool) -> Option<NodeId> {
     let voters = &cx.raft.log().configuration().voters;
     let peers = cx.raft.peers().filter(|(_, peer)| peer.state == PeerState::Replicate).map(|(id, _)| id);
-    let able: Vec<NodeId> = peers.filter(|id| voters.contains(id) && qualifies(*id)).collect();
+    let able = peers.filter(|id| voters.contains(id) && qualifies(*id)).collect();
+    let able = with_highest(able, |id| cx.raft.precedence(id));
     // Divide the share of each selected voter again, because its groups would otherwise all choose alike.
     let shares = u32::try_from(voters.len() * able.len()).ok()?;
     Some(able[(select(cx.group(), shares) as usize).checked_rem(able.len())?])

@@ -11,5 +11,6 @@ pub(super) mod introductions;
 pub(super) mod leader_spread;
 pub(super) mod leadership;
 pub(super) mod peer_addresses;
+pub(super) mod precedences;
 pub(super) mod removal;
 pub(super) mod successors;

@@ -16,10 +16,13 @@ use super::status::StatusPublisher;
 use super::{MemberSetup, MembersChanged};
 use crate::envelope::{Carried, SpeedReport};
 use crate::handle::{SlowPart, Slowness};
+use crate::transport::LinkMonitor;
 
+mod arrivals;
 mod own;
 mod rules;
 
+use arrivals::CommitWatch;
 pub(super) use own::OwnSpeed;
 use rules::{HandOverRule, LastingDelay, NOTICED, SAMPLE_EVERY, is_much_slower};
 
@@ -38,6 +41,9 @@ pub(super) struct Speeds {
     reported: (Duration, Time),
     peers: LiteMap<NodeId, PeerSpeed>,
     hand_over: HandOverRule,
+    commits: CommitWatch,
+    /// `None` if the transport reports no arrivals.
+    links: Option<LinkMonitor>,
 }
 
 #[derive(Default, Clone, Copy)]
@@ -50,8 +56,8 @@ struct PeerSpeed {
 }
 
 impl Part for Speeds {
-    fn from_setup(_: &MemberSetup) -> Self {
-        Self::default()
+    fn from_setup(setup: &MemberSetup) -> Self {
+        Self { links: setup.link_monitor.clone(), ..Self::default() }
     }
 
     fn next_deadline(&self, _: &PartContext<'_>) -> Time {
@@ -108,7 +114,9 @@ impl Speeds {
 
     /// Returns whether this leader may hand over to a voter without being asked to.
     pub(super) fn is_willing(&self, cx: &PartContext<'_>, voter: NodeId) -> bool {
-        !self.is_too_slow(cx, voter) && self.peer(voter).declines_until <= cx.now
+        !self.is_too_slow(cx, voter)
+            && self.peer(voter).declines_until <= cx.now
+            && cx.raft.precedence(voter).is_willing
     }
 
     fn is_too_slow(&self, cx: &PartContext<'_>, voter: NodeId) -> bool {
@@ -128,11 +136,14 @@ impl Speeds {
         }
     }
 
-    fn sample(&mut self, cx: &PartContext<'_>, own_speed: &OwnSpeed) {
+    fn sample(&mut self, cx: &mut PartContext<'_>, own_speed: &OwnSpeed) {
+        if self.commits.is_stalled(cx) {
+            arrivals::check_replication(cx, self.links.as_ref());
+        }
         let own = own_speed.sample(cx);
         self.disk.record(own.disk);
         self.machine.record(own.machine);
-        let mut is_any_slow = self.disk.has_begun() || self.machine.has_begun();
+        let mut is_any_slow = self.commits.has_begun() || self.disk.has_begun() || self.machine.has_begun();
         for (id, _) in cx.raft.peers() {
             self.peers.entry(id).or_default();
         }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use raft_actor_core::{LocalChange, LogIndex, NodeId, Raft, Time};
 
+use super::arrivals::CommitWatch;
 use super::rules::{NOTICED, SAMPLE_EVERY};
 use crate::envelope::SpeedReport;
 use crate::latency::WorkTimer;
@@ -24,6 +25,7 @@ pub(in crate::node) struct OwnSpeed {
     timed: Option<LogIndex>,
     machine: WorkTimer,
     check_at: Time,
+    commits: CommitWatch,
     /// When the state machine was asked for a rehearsal that it has not answered. It commits nothing meanwhile, so no entry waits.
     pub(in crate::node) rehearses_since: Option<Time>,
     /// The end of the log with which this member was started.
@@ -42,6 +44,7 @@ impl OwnSpeed {
             timed: None,
             machine,
             check_at: Time::ZERO,
+            commits: CommitWatch::default(),
             rehearses_since: None,
             replays_through,
             is_far_behind: false,
@@ -64,7 +67,9 @@ impl OwnSpeed {
 
     fn seems_slow(&mut self, cx: &PartContext<'_>) -> bool {
         self.check_at = cx.now.after(SAMPLE_EVERY);
-        self.sample(cx).delay() >= NOTICED || cx.raft.peers().any(|(peer, _)| ack_delay(cx, peer) >= SAMPLE_EVERY)
+        self.commits.is_stalled(cx)
+            || self.sample(cx).delay() >= NOTICED
+            || cx.raft.peers().any(|(peer, _)| ack_delay(cx, peer) >= SAMPLE_EVERY)
     }
 
     /// Returns how slow the disk and the state machine are, as far as that is known.

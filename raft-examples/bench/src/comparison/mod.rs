@@ -16,7 +16,7 @@ mod cluster;
 #[cfg(not(feature = "openraft"))]
 #[path = "absent.rs"]
 mod cluster;
-mod etcd;
+pub(super) mod etcd;
 #[cfg(feature = "openraft")]
 mod log_file;
 #[cfg(feature = "openraft")]

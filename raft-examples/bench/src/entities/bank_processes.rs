@@ -1,8 +1,7 @@
 //! Measures the example `bank` over HTTP, with one shard and with many.
 
 use std::cell::Cell;
-use std::env;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -24,15 +23,6 @@ use crate::write_counter::Payload;
 
 const ACCOUNTS_MAX: u64 = 100_000;
 const DEFAULT_TIMING: Timing = Timing { election_timeout_ms: 1_000, heartbeat_ms: 100 };
-
-/// Returns the program, if it was built like this one.
-pub(super) fn find_program() -> Outcome<PathBuf> {
-    let own = env::current_exe()?;
-    let name = format!("bank{}", env::consts::EXE_SUFFIX);
-    let places = [own.with_file_name("examples").join(&name), own.with_file_name(name)];
-    let found = places.into_iter().find(|place| place.is_file());
-    Ok(found.ok_or("bank is not measured until you build it: cargo build --release -p raft-examples --example bank")?)
-}
 
 pub(super) const LARGE_ACCOUNT: &str = "large";
 

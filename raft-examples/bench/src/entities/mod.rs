@@ -150,7 +150,7 @@ pub async fn run(bench: EntitiesBench) -> Result<(), Box<dyn Error>> {
         measure_shop(&bench, &options, &mut report).await?;
     }
     if is_wanted(Part::Bank) {
-        match bank_processes::find_program() {
+        match crate::process_cluster::find_example("bank") {
             Err(error) if bench.only.is_none() => eprintln!("raft-bench: {error}"),
             program => bank_processes::measure(&program?, &bench, &report).await?,
         }

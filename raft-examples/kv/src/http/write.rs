@@ -88,9 +88,6 @@ async fn execute_write<S: KvStateMachine>(
         // On the heap, so that the future of a plain write stays small.
         Box::pin(await_version(raft, crate::store::VERSION, request.time_left())).await?;
     }
-    // Let the worker first read the other requests that have arrived. It then queues their writes one right after another,
-    // so the node's thread wakes once for all of them, and they share a sync and a message to each follower.
-    tokio::task::yield_now().await;
     request.write(raft, S::command(command, request.ttl_ms)).await.map_err(|error| explained(&raft.admin())(error))
 }
 

@@ -11,7 +11,8 @@
 //!
 //! A target refuses if its state machine cannot apply the log or is far behind, or if its storage has little space left
 //! (`disk_space`). A voter that is known to be too slow is not even asked. If the
-//! request left the choice of the target to the leader, the leader chooses another one.
+//! request left the choice of the target to the leader, the leader chooses another one. It never chooses a lower
+//! [precedence](crate::Precedence) than that of a voter which could take over in time.
 //!
 //! A leader whose own state machine cannot apply the log begins a transfer by itself (`leader_eligibility`), because it
 //! could not answer any write. It steps down if no voter takes over.
@@ -25,8 +26,8 @@ use crate::common_state::CommonState;
 use crate::leadership_transfer::LeadershipTransfer;
 use crate::progress::Progress;
 use crate::{
-    Effect, Effects, Message, NodeId, PeerState, ProposalId, SuccessorRank, Time, TimeoutNow, TransferOutcome,
-    TransferRefusal,
+    Effect, Effects, Message, NodeId, PeerState, Precedence, ProposalId, SuccessorRank, Time, TimeoutNow,
+    TransferOutcome, TransferRefusal,
 };
 
 impl Leader {
@@ -130,6 +131,11 @@ impl Leader {
         self.ranks.insert(voter, rank);
     }
 
+    pub(crate) fn precedence_of(&self, common: &CommonState, peer: NodeId) -> Precedence {
+        let answered_at = self.progress(peer).and_then(|progress| progress.status().last_contact);
+        common.precedences.of_peer(peer, answered_at, &common.settings)
+    }
+
     fn choose_transfer_target(&self, common: &CommonState, to: Option<NodeId>) -> Result<NodeId, TransferRefusal> {
         // Only the new voters of a joint configuration qualify, because the others are about to lose their votes.
         let voters = &common.log().configuration().voters;
@@ -142,11 +148,15 @@ impl Leader {
             Some(to) => Err(TransferRefusal::NotVoter { to }),
             None => {
                 let is_able = |id: &NodeId| voters.contains(id) && !self.unwilling.contains(id) && !is_too_slow(id);
-                let others =
-                    || self.peers().filter(|(id, progress)| is_able(id) && self.is_responsive(common, progress));
-                // The voter that holds most of the log needs the least time to catch up. Among equals, prefer the one
-                // that answered last.
-                let best = others().max_by_key(|(_, progress)| (progress.matched(), progress.last_contact()));
+                let able = || self.peers().filter(|(id, progress)| is_able(id) && self.is_responsive(common, progress));
+                let prompt =
+                    able().filter(|(_, peer)| peer.is_close_behind(common.log(), &common.settings, common.now));
+                let precedence_min = prompt.map(|(id, _)| self.precedence_of(common, id)).max();
+                let others = || able().filter(|(id, _)| Some(self.precedence_of(common, *id)) >= precedence_min);
+                // The voter that holds most of the log needs the least time to catch up. Among equals, prefer the higher
+                // precedence, and then the one that answered last.
+                let best = others()
+                    .max_by_key(|(id, peer)| (peer.matched(), self.precedence_of(common, *id), peer.last_contact()));
                 let (best_id, best) = best.ok_or(TransferRefusal::NobodyElse)?;
                 let preferred = others().find(|(id, _)| has_rank(id, SuccessorRank::Preferred));
                 Ok(preferred.filter(|(_, peer)| keeps_up_with(common, peer, best)).map_or(best_id, |(id, _)| id))

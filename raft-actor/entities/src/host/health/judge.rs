@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use raft_actor::NodeId;
+use raft_actor::consensus::Precedence;
 use raft_actor::remote::GROUP;
 
 use super::survey::Findings;
@@ -93,7 +94,11 @@ impl Findings {
     /// Returns the hosts as the planner sees them. Only the directory's leader knows whether a silent one is dead.
     pub(crate) fn statuses(&self) -> BTreeMap<NodeId, HostStatus> {
         let health = |host| if self.is_silent(host) { Health::Silent } else { Health::Alive };
-        self.answers.keys().map(|host| (*host, HostStatus { health: health(*host), address: String::new() })).collect()
+        let describe = |&host: &NodeId| {
+            let priority = self.precedences.get(&host).unwrap_or(&Precedence::HIGHEST).priority;
+            (host, HostStatus { health: health(host), address: String::new(), priority })
+        };
+        self.answers.keys().map(describe).collect()
     }
 
     pub(crate) fn look_ahead(&self, options: &EntityOptions, room: Room) -> Directory {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
+use raft_actor::consensus::Precedence;
 use raft_actor::remote::GROUP;
 use raft_actor::{GroupId, NodeId};
 
@@ -27,6 +28,8 @@ pub(crate) struct Findings {
     pub(super) directory_voters: Vec<NodeId>,
     /// The directory's leader, as far as the asking host knows.
     pub(super) directory_leader: Option<NodeId>,
+    /// The hosts that should rather not lead, as far as the asking host knows.
+    pub(super) precedences: BTreeMap<NodeId, Precedence>,
     pub(crate) answers: BTreeMap<NodeId, Result<HostReport, NoAnswer>>,
     /// The hosts that were asked through another one.
     pub(super) relays: BTreeMap<NodeId, NodeId>,
@@ -52,6 +55,7 @@ impl Findings {
             directory: router.directory.latest(),
             directory_voters: status.voters.clone(),
             directory_leader: status.leader_id,
+            precedences: status.precedences.clone(),
             answers,
             relays: hosts.iter().filter_map(relay_of).collect(),
             older_leaders: BTreeMap::new(),

@@ -51,6 +51,7 @@ fn cluster(zones: &str, shards: &[&[u64]]) -> Findings {
         }
         let (founders, prepared, lost) = Default::default();
         let placement = Placement {
+            is_leader_pinned: false,
             group: group(shard),
             epoch: 0,
             members,
@@ -65,6 +66,7 @@ fn cluster(zones: &str, shards: &[&[u64]]) -> Findings {
     let (directory_voters, directory_leader, relays, older_leaders) = Default::default();
     let answers = answers.into_iter().map(|(host, report)| (host, Ok(report))).collect();
     Findings {
+        precedences: BTreeMap::new(),
         asked: 1.into(),
         directory: Arc::new(directory),
         directory_voters,

@@ -5,10 +5,10 @@ use super::super::super::result_row::Row;
 use super::BenchError;
 
 /// Returns the error that this build does not support etcd.
-pub(super) fn require_available(_: &RaftBench) -> Result<(), BenchError> {
+pub(crate) fn require_available(_: &RaftBench) -> Result<(), BenchError> {
     Err(BenchError::PeerNotBuilt { peer: ComparedSystem::Etcd.name() })
 }
 
-pub(super) async fn measure(_: &RaftBench, _: usize, _: usize) -> Result<Row, BenchError> {
+pub(crate) async fn measure(_: &RaftBench, _: usize, _: usize) -> Result<Row, BenchError> {
     Err(BenchError::PeerNotBuilt { peer: ComparedSystem::Etcd.name() })
 }

@@ -19,7 +19,7 @@ use super::grpc::GrpcClient;
 const QUOTA_BYTES: u64 = 8 << 30;
 
 /// Checks that the program of etcd can be run.
-pub(super) fn require_available(options: &RaftBench) -> Result<(), BenchError> {
+pub(crate) fn require_available(options: &RaftBench) -> Result<(), BenchError> {
     let ran = Command::new(&options.etcd).arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status();
     match ran {
         Ok(status) if status.success() => Ok(()),
@@ -29,7 +29,7 @@ pub(super) fn require_available(options: &RaftBench) -> Result<(), BenchError> {
 }
 
 /// Measures the throughput once, on a new cluster of etcd.
-pub(super) async fn measure(options: &RaftBench, clients: usize, connections: usize) -> Result<Row, BenchError> {
+pub(crate) async fn measure(options: &RaftBench, clients: usize, connections: usize) -> Result<Row, BenchError> {
     let memory = MemoryUsage::watch();
     let mut members = start(options)?;
     let leader = await_leader_address(&mut members).await?;

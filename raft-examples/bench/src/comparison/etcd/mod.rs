@@ -18,9 +18,16 @@ mod grpc;
 #[cfg(feature = "etcd")]
 mod message;
 
+pub(crate) use cluster::{measure as measure_once, require_available};
+
 /// Each load runs with these numbers of HTTP/2 connections, which all clients share. One connection needs the fewest
 /// packets. Several connections spread the work over the threads of an etcd member.
 const CONNECTIONS: [usize; 3] = [1, 4, 16];
+
+/// Returns the numbers of connections to try. More connections than clients would be useless.
+pub(crate) fn connections_for(clients: usize) -> Vec<usize> {
+    CONNECTIONS.into_iter().filter(|connections| *connections <= clients).collect()
+}
 
 /// Measures both systems in alternating runs. Prints a row for each way to reach this system's nodes, a row for etcd,
 /// and their ratios.
@@ -28,10 +35,9 @@ const CONNECTIONS: [usize; 3] = [1, 4, 16];
 /// # Errors
 /// If etcd cannot be run, or one of the two systems fails.
 pub(super) async fn compare(options: &RaftBench, report: &mut Report) -> Result<(), BenchError> {
-    cluster::require_available(options)?;
+    require_available(options)?;
     for clients in &options.clients {
-        // More connections than clients would be useless.
-        let connections = CONNECTIONS.into_iter().filter(|connections| connections <= clients).collect::<Vec<_>>();
+        let connections = connections_for(*clients);
         let mut ours = vec![Vec::new(); options.through().len()];
         let mut theirs = vec![Vec::new(); connections.len()];
         for run in 1..=options.repeat {
@@ -42,7 +48,7 @@ pub(super) async fn compare(options: &RaftBench, report: &mut Report) -> Result<
             }
             for (connections, rows) in connections.iter().zip(&mut theirs) {
                 report.show_progress(&format!("{turn}: etcd, {connections} connections"));
-                rows.push(cluster::measure(options, *clients, *connections).await?);
+                rows.push(measure_once(options, *clients, *connections).await?);
             }
         }
         let (theirs, tried) = best_placement(theirs);

@@ -1,0 +1,22 @@
+//! Prepares each accepted HTTP connection, for the server of this crate and for that of an application.
+
+use std::time::Duration;
+
+use actix_web::rt::net::TcpStream;
+use socket2::{SockRef, TcpKeepalive};
+
+/// After this silence, the kernel asks whether the client's machine is still there. It gives up after three questions.
+const KEEPALIVE_AFTER: Duration = Duration::from_secs(15);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
+const KEEPALIVE_PROBES: u32 = 3;
+
+/// Call this on the thread that serves the connection.
+pub(crate) fn prepare(socket: &TcpStream) {
+    raft_actor::extension::gather_requests();
+    let keepalive =
+        TcpKeepalive::new().with_time(KEEPALIVE_AFTER).with_interval(KEEPALIVE_INTERVAL).with_retries(KEEPALIVE_PROBES);
+    // With Nagle's algorithm, an event of a stream would wait for a round trip to the client.
+    if let Err(error) = socket.set_nodelay(true).and_then(|()| SockRef::from(socket).set_tcp_keepalive(&keepalive)) {
+        tracing::debug!(%error, "cannot set the options of an HTTP connection");
+    }
+}
