@@ -16,15 +16,11 @@ use tokio::task::yield_now;
 use tokio::time::Instant;
 
 mod cpu_yield;
-mod gathering;
+pub(crate) mod gathering;
 mod waker_inbox;
 
 pub(crate) use cpu_yield::CpuYielder;
-pub use gathering::gather_requests;
 pub(crate) use waker_inbox::WakerInbox;
-
-/// The number of requests after which a thread that only [gathers](gather_requests) wakes the node although more tasks are ready.
-const GATHERED_MAX: u64 = 256;
 
 /// The state of busy polling on one thread.
 #[derive(Default)]
@@ -48,9 +44,6 @@ struct BusyPollState {
     wakes_by: Option<&'static RawWakerVTable>,
     /// The runtime that polls the busy-polling task. That task gets no turns while another runtime runs on this thread.
     runtime: Option<runtime::Id>,
-    /// Whether [`gather_requests`] has spawned its task, and the waker of that task once it has run.
-    has_gathering_task: bool,
-    gathering_task: Option<Waker>,
 }
 
 /// Returns the runtime that is running on this thread.
@@ -59,15 +52,10 @@ fn current_runtime() -> Option<runtime::Id> {
 }
 
 impl BusyPollState {
-    /// Returns whether nodes that have to be woken can be left for a task, because the thread gathers or is busy-polling now.
-    fn can_gather(&self) -> bool {
-        let is_polling = self.limit.is_some() && self.asleep.is_none();
-        (is_polling || self.gathering_task.is_some()) && self.is_on_current_runtime()
-    }
-
-    /// Returns whether `waker` belongs to a task of the runtime that runs this thread.
-    fn is_own_task(&self, waker: &Waker) -> bool {
-        self.wakes_by.is_some_and(|vtable| std::ptr::eq(vtable, waker.vtable())) && self.is_on_current_runtime()
+    /// Returns whether the thread is busy-polling now. If so, nodes and tasks that have to be woken can be left for the
+    /// busy-polling task.
+    fn is_awake(&self) -> bool {
+        self.limit.is_some() && self.asleep.is_none() && self.is_on_current_runtime()
     }
 
     /// Returns whether the busy-polling task belongs to the runtime that is running now, so that it gets turns between
@@ -98,55 +86,40 @@ pub(crate) fn note_activity() {
     }
 }
 
-/// Wakes an idle node for the first of perhaps many requests. On a thread that busy-polls or gathers, the node is woken only after
+/// Wakes an idle node for the first of perhaps many requests. On a busy-polling thread, the node is woken only after
 /// the other tasks have had their turns, or after `gathers` more requests have been made. Otherwise, the node would
 /// process this request alone, which costs as much as a whole batch, while the others arrive.
 pub(crate) fn wake_node(node: Waker, gathers: u64) {
     let now = WATCH.with_borrow_mut(|watch| {
-        if gathers == 0 || !watch.can_gather() {
+        if gathers == 0 || !watch.is_awake() {
             return Some(node);
         }
         watch.gathers = if watch.gathering.is_empty() { gathers } else { watch.gathers.min(gathers) };
         watch.gathering.push(node);
-        if let Some(task) = &watch.gathering_task {
-            task.wake_by_ref();
-        }
         None
     });
     now.into_iter().for_each(Waker::wake);
 }
 
-/// A thread that is busy-polling, or gathers. It can delay waking a node until more requests have been made.
+/// A thread that is busy-polling. It can delay waking a node until more requests have been made.
 #[derive(Clone, Copy)]
 pub(crate) struct PollingThread {
     pub(crate) id: usize,
     /// Number of its tasks that have just got answers from other threads, and so will probably make requests.
     pub(crate) answered_tasks: u64,
-    /// Number of requests that it gathers, however few callers wait.
-    pub(crate) gathers_min: u64,
 }
 
-/// Returns this thread if it is busy-polling, or gathers.
+/// Returns this thread if it is busy-polling.
 pub(crate) fn polling_thread() -> Option<PollingThread> {
     WATCH.with_borrow(|watch| {
         let id = Arc::as_ptr(&watch.post).addr();
-        let gathers_min = if watch.gathering_task.is_some() { GATHERED_MAX } else { 0 };
-        watch.can_gather().then_some(PollingThread { id, answered_tasks: watch.answered_tasks, gathers_min })
+        watch.is_awake().then_some(PollingThread { id, answered_tasks: watch.answered_tasks })
     })
 }
 
-/// Wakes the nodes that are still waiting for more requests, if the caller with this waker may block this thread until it has its answer.
-pub(crate) fn wake_nodes_unless_task(waker: &Waker) {
-    let may_wait = |watch: &BusyPollState| {
-        watch.gathering.is_empty() || (watch.gathering_task.is_some() && watch.is_own_task(waker))
-    };
-    if !WATCH.with_borrow(may_wait) {
-        wake_nodes();
-    }
-}
-
-/// Wakes the nodes that are still waiting for more requests.
-fn wake_nodes() {
+/// Wakes the nodes that are still waiting for more requests. Also called when a caller may block this thread until it
+/// has its answer.
+pub(crate) fn wake_nodes() {
     let nodes = WATCH.with_borrow_mut(|watch| std::mem::take(&mut watch.gathering));
     nodes.into_iter().for_each(Waker::wake);
 }
@@ -159,7 +132,10 @@ pub(crate) fn waker_inbox() -> Option<Arc<WakerInbox>> {
 /// Returns whether the task of `waker` can be woken by leaving its waker in the list `post`. The list has to belong to
 /// this thread, and the task to the runtime of the busy-polling task.
 pub(crate) fn can_wake_through_inbox(post: &Arc<WakerInbox>, waker: &Waker) -> bool {
-    WATCH.with_borrow(|watch| Arc::ptr_eq(&watch.post, post) && watch.is_own_task(waker))
+    WATCH.with_borrow(|watch| {
+        let is_task = watch.wakes_by.is_some_and(|vtable| std::ptr::eq(vtable, waker.vtable()));
+        is_task && Arc::ptr_eq(&watch.post, post) && watch.is_on_current_runtime()
+    })
 }
 
 /// Wakes a task of the thread that owns the waker list `post`. If possible, leaves the waker in that list, so that the

@@ -83,6 +83,11 @@ impl PeerExecutables {
         self.others.get(&host).filter(|executable| *executable != own)
     }
 
+    /// Returns whether a host has connected without naming its executable, as version 0.1.4 and earlier ones do.
+    pub(crate) fn is_unnamed(&self, host: NodeId) -> bool {
+        self.own.is_some() && self.others.get(&host) == Some(Executable::UNNAMED)
+    }
+
     /// Records what an admitted host has named. `members` returns the members of all groups, which are kept if there are too many hosts.
     pub(crate) fn record(&self, host: NodeId, named: Option<Executable>, members: impl FnOnce() -> BTreeSet<NodeId>) {
         self.others.make_space(HOSTS_MAX, members);

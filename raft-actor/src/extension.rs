@@ -25,7 +25,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-pub use crate::busy_poll::gather_requests;
+pub use crate::busy_poll::gathering::gather_requests;
 pub use crate::callers::ErrorCode;
 pub use crate::client::delivery::{DeliveryHost, HostedJob, Workers};
 use crate::encoding;

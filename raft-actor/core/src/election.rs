@@ -216,10 +216,10 @@ impl ElectionTimer {
         let length = |turns| (self.min / TURNS_PER_TIMEOUT).saturating_mul(u32::try_from(turns).unwrap_or(u32::MAX));
         self.deadline = self.deadline.min(now.after(length(turn).saturating_add(self.delay)));
         self.repeats_after = length(turns.max(2));
-        self.hurries_until = now.after(self.min);
+        self.hurries_until = now.after(self.delay.saturating_add(self.min));
     }
 
-    /// Gives this member another turn after those of the others, for one timeout after the end of the leader's process. A distant
+    /// Gives this member another turn after those of the others, until one timeout after the turns have begun. A distant
     /// voter notices that end later, and refuses its pre-vote until then.
     pub(crate) fn repeat_if_hurrying(&mut self, now: Time) {
         let next_turn = now.after(self.repeats_after);

@@ -34,11 +34,19 @@ impl Precedence {
     pub const HIGHEST: Self = Self { is_willing: true, priority: ELECTION_PRIORITY_MAX };
 }
 
+#[derive(Debug, Clone, Copy)]
+struct Report {
+    precedence: Precedence,
+    arrived_at: Time,
+    /// Whether the sender has connected again since, perhaps with another priority.
+    is_doubted: bool,
+}
+
 /// What a member knows about its own precedence and that of the others.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Precedences {
-    /// The last report of each member, and when it has arrived.
-    reports: BTreeMap<NodeId, (Precedence, Time)>,
+    /// The last report of each member.
+    reports: BTreeMap<NodeId, Report>,
     gave_way_at: Time,
     stands_back_until: Time,
     /// How often this member has given way in a row.
@@ -54,15 +62,23 @@ impl Precedences {
     /// Returns the precedence of a peer. `active_at` is when that peer last had a reason to repeat its report.
     pub(crate) fn of_peer(&self, peer: NodeId, active_at: Option<Time>, settings: &Settings) -> Precedence {
         let valid_for = settings.election_timeout_min().saturating_mul(REPORT_TIMEOUTS);
-        match self.reports.get(&peer) {
-            Some((precedence, at)) if active_at.is_none_or(|active_at| active_at.since(*at) < valid_for) => *precedence,
-            Some(_) | None => Precedence::HIGHEST,
+        let is_valid = |report: &&Report| match active_at {
+            Some(active_at) => active_at.since(report.arrived_at) < valid_for,
+            None => !report.is_doubted,
+        };
+        self.reports.get(&peer).filter(is_valid).map_or(Precedence::HIGHEST, |report| report.precedence)
+    }
+
+    pub(crate) fn on_peer_connected(&mut self, peer: NodeId) {
+        if let Some(report) = self.reports.get_mut(&peer) {
+            report.is_doubted = true;
         }
     }
 
     /// Records a report, and forgets those of servers that are no members.
     pub(crate) fn record(&mut self, from: NodeId, report: Precedence, now: Time, is_member: impl Fn(NodeId) -> bool) {
-        self.reports.insert(from, (report.min(Precedence::HIGHEST), now));
+        let precedence = report.min(Precedence::HIGHEST);
+        self.reports.insert(from, Report { precedence, arrived_at: now, is_doubted: false });
         self.reports.retain(|id, _| is_member(*id));
     }
 
@@ -117,6 +133,8 @@ mod tests {
         assert_eq!(known.of_peer(peer, None, SETTINGS), low, "a new leader has no answer yet");
         assert_eq!(known.of_peer(peer, Some(second(12)), SETTINGS), low);
         assert_eq!(known.of_peer(peer, Some(second(13)), SETTINGS), Precedence::HIGHEST);
+        known.on_peer_connected(peer);
+        assert_eq!(known.of_peer(peer, None, SETTINGS), Precedence::HIGHEST, "it may have restarted");
     }
 
     #[test]

@@ -56,6 +56,8 @@ pub(crate) struct Progress {
     state_since: Round,
     /// The last empty message that asked whether entries arrived: its number, and when it was sent.
     asked: Option<(Round, Time)>,
+    /// The same for an earlier question, whose answer may still be on its way.
+    awaited_answer: Option<(Round, Time)>,
     /// The smoothed time between sending entries and receiving their acknowledgement.
     round_trip: Duration,
     /// The highest number of a message that the peer has answered.
@@ -74,7 +76,7 @@ crate::state_key::key_fields!(Progress {
     exact: [matched, matched_since, repair, next, state, snapshot, unreachable, inflight_bytes, joined_after,
         state_since, round_trip, echoed],
     // No explored log fills the smallest window, and no explored snapshot has a size. No explored input checks the arrivals.
-    left_out: [window, follows_snapshot, arrived_at],
+    left_out: [window, follows_snapshot, arrived_at, awaited_answer],
     // Otherwise it only serves the status.
     only_if: |_progress, key| key.checks_presence => heard_at
 });
@@ -154,6 +156,7 @@ impl Progress {
             joined_after: last_round,
             state_since: last_round,
             asked: None,
+            awaited_answer: None,
             round_trip: Duration::ZERO,
             echoed: Round::ZERO,
             contact: now,
@@ -377,7 +380,7 @@ impl Progress {
             self.matched = durable;
             self.matched_since = last_round;
         }
-        if has_moved || self.asked.is_some_and(|(asked, _)| asked == round) {
+        if has_moved || self.awaited_answer.take_if(|(asked, _)| *asked == round).is_some() {
             self.arrived_at = now;
         }
         self.next = self.next.max(self.matched.next());
@@ -487,8 +490,11 @@ impl Progress {
     }
 
     /// Records that the leader asked, in message number `round`, whether all entries before `next` have arrived.
-    pub(crate) fn record_probe(&mut self, round: Round, now: Time) {
+    pub(crate) fn record_probe(&mut self, round: Round, settings: &Settings, now: Time) {
         self.asked = Some((round, now));
+        if self.awaited_answer.is_none_or(|(_, asked_at)| now.since(asked_at) >= settings.election_timeout_min()) {
+            self.awaited_answer = self.asked;
+        }
     }
 
     /// Returns a description of this state if its values contradict each other. Only the invariants call this.

@@ -305,6 +305,7 @@ impl Raft {
             },
             Input::Stirred => self.stop_campaign_unless_applying(effects),
             Input::Met { peer, directory } => {
+                common.precedences.on_peer_connected(peer);
                 if peer != common.id && common.identities.meet(peer, directory) {
                     match &mut self.role {
                         RoleState::Leader(leader) => leader.on_peer_disk_changed(peer),

@@ -6,11 +6,15 @@
 //! confirms all reads that arrived before it.
 //!
 //! Under load, reads that arrive while an earlier one is being confirmed share the next heartbeat. They do not wait for a
-//! heartbeat that was sent anyway. Between distant members, one of those is nearly always in flight.
+//! heartbeat that was sent anyway. Between distant members, one of those is nearly always in flight. There, waiting for the earlier
+//! confirmation would double the latency, so the next heartbeat also leaves when a read has waited for a moment.
 
 use std::collections::VecDeque;
 
 use crate::{LogIndex, ReadId, Round};
+
+/// A read waits for its heartbeat at most this part of the usual time between heartbeats.
+pub(crate) const READ_WAITS_PER_HEARTBEAT: u32 = 20;
 
 /// The reads that wait for confirmation by a quorum.
 #[derive(Debug, Clone, Hash, Default)]
@@ -51,7 +55,12 @@ impl ReadIndex {
     /// Returns whether to send a heartbeat to all peers now. That is so if a read has arrived since the last heartbeat
     /// was sent, and a quorum has answered the last one that was sent because of reads.
     pub(crate) fn wants_round(&self, confirmed: Round) -> bool {
-        self.waiting.back().is_some_and(|read| read.after >= self.asked) && confirmed >= self.asked_for_reads
+        self.lacks_round() && confirmed >= self.asked_for_reads
+    }
+
+    /// Returns whether a read has arrived since the last heartbeat was sent.
+    pub(crate) fn lacks_round(&self) -> bool {
+        self.waiting.back().is_some_and(|read| read.after >= self.asked)
     }
 
     /// Records that the last heartbeat was sent because of reads.

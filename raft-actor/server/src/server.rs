@@ -238,6 +238,7 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
         E: Into<BoxError>,
     {
         self.with_port(PortServer::Program, move |node, port| {
+            crate::http_socket::set_options(&socket2::SockRef::from(&port.listener));
             let port = port.listener.try_clone();
             let listener = port.and_then(|port| port.set_nonblocking(true).and_then(|()| TcpListener::from_std(port)));
             let serving = listener.map(|listener| serve(listener, node).into_future());

@@ -17,6 +17,7 @@ use tokio::task::coop::poll_proceed;
 
 use super::request::RequestKind;
 use super::slot_range::TypeErasedSlotPage;
+use crate::busy_poll::gathering::GatheredNodes;
 use crate::busy_poll::{self, WakerInbox};
 
 /// Maximum number of slots in a page. It is large enough that the allocation of the page costs little for each request,
@@ -237,7 +238,9 @@ impl<R: RequestKind> SlotPage<R> {
     fn poll(&self, index: usize, cx: &mut Context<'_>) -> Poll<Outcome<R>> {
         let is_posted = self.post.as_ref().is_some_and(|post| busy_poll::can_wake_through_inbox(post, cx.waker()));
         if !is_posted {
-            busy_poll::wake_nodes_unless_task(cx.waker());
+            // The caller may block this thread until it has its answer. If this thread has postponed waking any nodes,
+            // wake them now.
+            busy_poll::wake_nodes();
         }
         let mut slot = self.slot(index);
         match &mut slot.state {
@@ -356,6 +359,8 @@ impl PagesWithReturnedQueries {
 /// The future of a caller: its slot in a page, or an outcome that was known at once.
 pub(crate) struct CallerFuture<R: RequestKind> {
     place: Option<(Arc<SlotPage<R>>, usize)>,
+    /// Until the first poll: the nodes that the caller's thread has yet to wake, if it gathers requests.
+    gathered: Option<Arc<GatheredNodes>>,
     /// The mutex is never locked. It only makes this type `Sync` whatever the type of the answer is.
     ready: Mutex<Option<Outcome<R>>>,
 }
@@ -363,12 +368,12 @@ pub(crate) struct CallerFuture<R: RequestKind> {
 impl<R: RequestKind> CallerFuture<R> {
     /// Returns a future for a slot that was filled with [`WakeUp::Future`].
     pub(crate) fn waiting(page: Arc<SlotPage<R>>, index: usize) -> Self {
-        Self { place: Some((page, index)), ready: Mutex::new(None) }
+        Self { place: Some((page, index)), gathered: GatheredNodes::of_this_thread(), ready: Mutex::new(None) }
     }
 
     /// Returns a future with this outcome, for a caller that needs no slot.
     pub(crate) fn ready(outcome: Outcome<R>) -> Self {
-        Self { place: None, ready: Mutex::new(Some(outcome)) }
+        Self { place: None, gathered: None, ready: Mutex::new(Some(outcome)) }
     }
 
     fn take_ready(&mut self) -> Outcome<R> {
@@ -386,6 +391,9 @@ impl<R: RequestKind> Future for CallerFuture<R> {
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Outcome<R>> {
         let this = self.get_mut();
         if let Some((page, index)) = &this.place {
+            if let Some(nodes) = this.gathered.take() {
+                nodes.wake_unless_task(cx.waker());
+            }
             let outcome = ready!(page.poll(*index, cx));
             this.place = None;
             return Poll::Ready(outcome);

@@ -16,7 +16,7 @@ use futures_core::future::BoxFuture;
 use raft_actor_core::{CommandPacker, Commands, Time};
 
 use super::ClientQueue;
-use crate::busy_poll;
+use crate::busy_poll::{self, gathering};
 use crate::callers::WriteError;
 use crate::callers::incoming_callers::IncomingCallers;
 use crate::callers::permits::{AdmissionControl, Permit, QueueLimits, RequestCountAndBytes};
@@ -384,9 +384,9 @@ impl<S: StateMachine> PendingNodeWakeup for MutexGuard<'_, QueueState<S>> {
         let thread = busy_poll::polling_thread();
         // If the node is faster than its callers, few of them wait for the node. Most wait for their own thread.
         let callers = self.admission.in_use().requests.max(thread.map_or(0, |thread| thread.answered_tasks));
-        let gathers_min = thread.map_or(0, |thread| thread.gathers_min);
-        let gathers = if self.closed.is_some() { 0 } else { gathers_min.max(callers / GATHERED_SHARE) };
-        let here = thread.filter(|_| gathers > 0).map(|thread| thread.id);
+        let gathers = if self.closed.is_some() { 0 } else { callers / GATHERED_SHARE };
+        let gathering_thread = gathering::gathering_thread().filter(|_| self.closed.is_none());
+        let here = gathering_thread.or(thread.filter(|_| gathers > 0).map(|thread| thread.id));
         let (node, gathers) = match self.gatherer {
             // This thread is already going to wake the node, once its other tasks have sent their requests, too.
             Some(_) if self.gatherer == here => (None, 0),
@@ -395,10 +395,13 @@ impl<S: StateMachine> PendingNodeWakeup for MutexGuard<'_, QueueState<S>> {
             Some(_) | None => (self.node.take(), 0),
         };
         self.gatherer = here.filter(|_| self.node.is_some());
+        let is_gathered = self.gatherer.is_some() && gathering_thread.is_some();
         drop(self);
         busy_poll::note_activity();
-        if let Some(node) = node {
-            busy_poll::wake_node(node, gathers);
+        match node {
+            Some(node) if is_gathered => gathering::wake_after_other_tasks(node),
+            Some(node) => busy_poll::wake_node(node, gathers),
+            None => {}
         }
     }
 }

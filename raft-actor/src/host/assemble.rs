@@ -67,10 +67,11 @@ pub(super) fn assemble(
     let mut threads = OwnedThreads::default();
     let group_threads = GroupThreads::start(&placement, node, &mut threads)?;
     threads.others.extend(own_thread);
+    let poll_limit = placement.busy_poll_limit(opened.storage.is_volatile());
     let log_is_inline = opened.storage.is_volatile() || placement.is_current_thread();
     threads.log = (!log_is_inline).then(spawn_arbiter);
     let (storage, log, writers) = start_log(opened.storage, threads.log.as_ref(), clock.clone(), &group_threads);
-    group_threads.start_nodes(writers, &clock, placement.busy_poll);
+    group_threads.start_nodes(writers, &clock, poll_limit);
 
     crate::state_machine::supervision::warn_if_panics_abort(builder.panics_abort);
     if builder.member.pauses_jobs {

@@ -30,7 +30,8 @@ pub struct Placement {
     more_threads: Vec<NodeThread>,
     pub(super) group_threads: usize,
     pub(super) apply_inline: bool,
-    pub(super) busy_poll: Duration,
+    /// `None` leaves the choice to [`busy_poll_limit`](Self::busy_poll_limit).
+    busy_poll: Option<Duration>,
 }
 
 #[derive(Debug, Clone)]
@@ -44,7 +45,7 @@ impl Placement {
     /// Runs every part that may block or take long on a thread of its own.
     pub fn own_threads() -> Self {
         let more_threads = Vec::new();
-        Self { node: NodePlacement::Own, more_threads, group_threads: 1, apply_inline: false, busy_poll: BUSY_POLL }
+        Self { node: NodePlacement::Own, more_threads, group_threads: 1, apply_inline: false, busy_poll: None }
     }
 
     /// Runs the node on `thread`, which other nodes may share. Their messages to each other then wake no thread. The
@@ -63,7 +64,12 @@ impl Placement {
     /// Runs everything on the calling thread, including the log, and starts no other thread. The calling thread must be
     /// in an actix System. Use this in simulations. Everything that blocks this thread also blocks the node.
     pub fn current_thread() -> Self {
-        Self { node: NodePlacement::Current, apply_inline: true, busy_poll: Duration::ZERO, ..Self::own_threads() }
+        Self {
+            node: NodePlacement::Current,
+            apply_inline: true,
+            busy_poll: Some(Duration::ZERO),
+            ..Self::own_threads()
+        }
     }
 
     /// Spreads the groups of a [host](super::HostBuilder::start_host) over this many threads, from 1, the default, to
@@ -92,11 +98,17 @@ impl Placement {
     /// A request that arrives within this time does not have to wake the thread. In return, the thread uses the
     /// processor for this time after each activity.
     ///
-    /// Default: 20 microseconds, which is what waking the thread costs, and zero on the
+    /// Default: 20 microseconds, which is what waking the thread costs. It is zero with a log on disk, and on the
     /// [current thread](Placement::current_thread). Zero: the thread sleeps at once.
     pub fn busy_poll(mut self, limit: Duration) -> Self {
-        self.busy_poll = limit;
+        self.busy_poll = Some(limit);
         self
+    }
+
+    /// Returns how long the node's thread polls. A sync takes much longer than a wake-up, so with a log on disk, polling would
+    /// mostly cost system calls.
+    pub(super) fn busy_poll_limit(&self, is_log_volatile: bool) -> Duration {
+        self.busy_poll.unwrap_or(if is_log_volatile { BUSY_POLL } else { Duration::ZERO })
     }
 
     /// Returns whether no thread may be started.

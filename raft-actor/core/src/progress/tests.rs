@@ -171,7 +171,7 @@ fn overdue_entries_are_probed_once_per_heartbeat() {
     assert!(!wants(&peer));
     peer.now = peer.now.after(10 * MS);
     assert!(wants(&peer));
-    peer.progress.record_probe(Round::new(7), peer.now);
+    peer.progress.record_probe(Round::new(7), &Settings::DEFAULT, peer.now);
     assert!(!wants(&peer));
     peer.now = peer.now.after(10 * MS);
     assert!(wants(&peer));
@@ -197,7 +197,7 @@ fn peer_with_slow_disk_is_not_sent_entries_again() {
     peer.append(1);
     peer.send();
     peer.now = peer.now.after(10 * MS);
-    peer.progress.record_probe(Round::new(2), peer.now);
+    peer.progress.record_probe(Round::new(2), &Settings::DEFAULT, peer.now);
     peer.acknowledge(0, 2);
     assert_eq!(peer.progress.state, PeerState::Replicate, "the peer has the entries, but not on its disk yet");
     peer.append(1);

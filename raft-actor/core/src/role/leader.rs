@@ -6,7 +6,7 @@ use super::{Handle, Transition, answer_pre_vote, answer_request_vote};
 use crate::check_quorum::AppendRoundTracker;
 use crate::common_state::CommonState;
 use crate::progress::{AppendBatch, Progress, RejectionAction};
-use crate::read_index::ReadIndex;
+use crate::read_index::{READ_WAITS_PER_HEARTBEAT, ReadIndex};
 use crate::{
     AppendEntries, AppendEntriesReply, AppendOutcome, Commands, Effect, Effects, Entries, Entry, IgnoreReason,
     InstallSnapshot, LogIndex, LogPosition, Message, NodeId, PreVote, PreVoteReply, ProposalId, ProposalOutcome,
@@ -333,6 +333,9 @@ impl Leader {
         if self.reads.wants_round(confirmed) {
             self.send_heartbeats(common, effects);
             self.reads.mark_heartbeat_as_for_reads();
+        } else if self.reads.lacks_round() {
+            let waits_until = common.now.after(common.settings.heartbeat() / READ_WAITS_PER_HEARTBEAT);
+            self.heartbeat_at = self.heartbeat_at.min(waits_until);
         }
     }
 
@@ -403,7 +406,7 @@ impl Leader {
             && progress.should_probe(&common.settings, now)
         {
             let prev = LogPosition::new(term, sent_through);
-            progress.record_probe(self.rounds.last().next(), now);
+            progress.record_probe(self.rounds.last().next(), &common.settings, now);
             send_empty(&mut self.rounds, common, peer, (prev, sent_through), HeartbeatFields::default(), effects);
         }
     }

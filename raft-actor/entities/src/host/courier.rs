@@ -3,13 +3,14 @@
 //! It reads only committed state, and the receivers skip what they have. So only progress depends on it. Each receiving shard has one
 //! batch in flight, and waits for no other.
 //!
-//! An acknowledgement costs a round of replication, as a call does. So the receipts of small batches are collected for two seconds.
+//! An acknowledgement costs a round of replication, as a call does. So the receipts of small batches are collected for a second or two.
 //!
 //! On a busy host, small batches would cost more than the calls that cause them. So while a shard there has only such batches, its courier
 //! is *thrifty*: it looks for messages less often, and lets them leave with calls.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::{Fuse, FusedFuture, select};
@@ -26,11 +27,12 @@ use crate::protocol::{Receipt, Reply, ShardAnswer, ShardCommand, ShardQuery};
 
 /// How long receipts are collected for one entry in the sender's log.
 const ACKNOWLEDGE_AFTER: Duration = Duration::from_millis(50);
-/// The same for small batches, unless they add up to this many times the size of a small one.
-const ACKNOWLEDGE_SMALL_AFTER: Duration = Duration::from_secs(2);
+/// The same for small batches, unless they add up to this many times the size of a small one. A purge waits twice as long for them.
+const ACKNOWLEDGE_SMALL_AFTER: Duration = Duration::from_secs(1);
 const COLLECTED_SMALL_MAX: u64 = 16;
-/// How often a thrifty courier looks for messages.
+/// How often a thrifty courier looks for messages, and how often it acknowledges them.
 const THRIFTY_LOOK_AFTER: Duration = Duration::from_millis(100);
+const THRIFTY_ACKNOWLEDGE_AFTER: Duration = Duration::from_secs(2);
 /// How long a courier is not thrifty after a batch that was not small.
 const HURRIES_FOR: Duration = Duration::from_millis(500);
 /// Maximum time for which messages wait for a call to their shard.
@@ -42,6 +44,16 @@ const SMALL_SHARE: u64 = 64;
 const OLD_JOB: Duration = Duration::from_secs(900);
 /// Skips all messages for a shard that has a batch in flight.
 const IN_FLIGHT: u64 = u64::MAX;
+
+/// A batch that has arrived.
+struct Delivered {
+    to: u32,
+    receipt: Receipt,
+    /// Whether the receipt covers only messages that this courier has seen.
+    were_sent: bool,
+    bytes: u64,
+    took: Duration,
+}
 
 pub(super) async fn run(member: &ShardMember) {
     let ShardMember { raft, router, elected, .. } = member;
@@ -101,9 +113,9 @@ async fn deliver_all(member: &ShardMember, shards: u32) {
     let mut pacing = Pacing::new(shards);
     let small_bytes = SMALL_BYTES.min(router.options.queue_bytes_max / SMALL_SHARE);
     let mut hurries_until = Time::ZERO;
-    let mut collects_until = Time::ZERO;
+    let mut acknowledged_at = Time::ZERO;
     let mut collected_bytes = 0;
-    let mut collecting = pin!(Fuse::terminated());
+    let mut collecting = pin!(clock.sleep(ACKNOWLEDGE_SMALL_AFTER).fuse());
     loop {
         let only_full = !pause.is_terminated();
         let Ok(answer) = state.read_local(ShardQuery::Pending { skipped: skipped.clone(), only_full }).await else {
@@ -117,7 +129,6 @@ async fn deliver_all(member: &ShardMember, shards: u32) {
                 }
                 skipped[batch.to as usize] = IN_FLIGHT;
                 let is_new_version = batch.version > std::mem::replace(&mut versions[batch.to as usize], batch.version);
-                collected_bytes += batch.bytes();
                 if batch.bytes() >= small_bytes {
                     hurries_until = now.after(HURRIES_FOR);
                 }
@@ -130,8 +141,15 @@ async fn deliver_all(member: &ShardMember, shards: u32) {
                     }
                     let began = router.now();
                     let end = shipment.batch.first + shipment.batch.messages.len() as u64;
+                    let bytes = shipment.batch.bytes();
                     let (to, receipt) = shipment.deliver(is_new_version).await;
-                    (to, receipt, receipt.received <= end, router.now().since(began))
+                    Delivered {
+                        to,
+                        receipt,
+                        were_sent: receipt.received <= end,
+                        bytes,
+                        took: router.now().since(began),
+                    }
                 });
             }
         }
@@ -140,11 +158,18 @@ async fn deliver_all(member: &ShardMember, shards: u32) {
         }
         let has_work = !deliveries.is_empty() || !unacknowledged.is_empty();
         let is_thrifty = has_work && now >= hurries_until && router.departures.is_busy(now);
-        let is_little = is_thrifty || (now >= hurries_until && collected_bytes < COLLECTED_SMALL_MAX * small_bytes);
-        let collects_receipts = is_little && now < collects_until;
-        if acknowledging.is_terminated() && !unacknowledged.is_empty() && !collects_receipts {
-            collects_until = now.after(ACKNOWLEDGE_SMALL_AFTER);
+        let is_watched = &member.signals.is_watched;
+        let collects_for = if is_thrifty {
+            THRIFTY_ACKNOWLEDGE_AFTER
+        } else if collected_bytes < COLLECTED_SMALL_MAX * small_bytes && !is_watched.load(Ordering::Relaxed) {
+            ACKNOWLEDGE_SMALL_AFTER
+        } else {
+            Duration::ZERO
+        };
+        if acknowledging.is_terminated() && !unacknowledged.is_empty() && now.since(acknowledged_at) >= collects_for {
+            acknowledged_at = now;
             collected_bytes = 0;
+            is_watched.store(false, Ordering::Relaxed);
             collecting.set(clock.sleep(ACKNOWLEDGE_SMALL_AFTER).fuse());
             acknowledging.set(acknowledge(member, std::mem::take(&mut unacknowledged)).fuse());
         }
@@ -159,7 +184,8 @@ async fn deliver_all(member: &ShardMember, shards: u32) {
                 Some(delivered) = deliveries.next() => Some(delivered),
                 () = member.signals.has_sent.notified(), if !is_thrifty => None,
             };
-            while let Some((to, receipt, were_sent, took)) = delivered {
+            while let Some(Delivered { to, receipt, were_sent, bytes, took }) = delivered {
+                collected_bytes += bytes;
                 pacing.record_delivery(took);
                 skipped[to as usize] = receipt.received;
                 unacknowledged.insert(to, (receipt, were_sent));

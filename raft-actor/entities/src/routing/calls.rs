@@ -184,17 +184,24 @@ impl<R> ShardCalls<R> {
     fn next_batch_at(&self) -> Option<Time> {
         if self.waiting.calls.is_empty() {
             None
-        } else if self.in_flight < BATCHES_MAX && self.waiting.is_worth_sending(self.in_flight) {
+        } else if self.is_due_anywhere() {
             Some(Time::ZERO)
         } else {
-            self.pace.next_batch_at(self.in_flight)
+            let is_full = self.waiting.calls.len() >= self.waiting.batch_length_max;
+            self.pace.next_batch_at(self.in_flight).map(|at| if is_full { Time::ZERO } else { at })
         }
+    }
+
+    /// Returns whether the waiting calls would also leave for a near shard.
+    fn is_due_anywhere(&self) -> bool {
+        self.in_flight < BATCHES_MAX && self.waiting.is_worth_sending(self.in_flight)
     }
 }
 
 struct SentBatch<R> {
     shard: u32,
     sent_at: Time,
+    is_overlapping: bool,
     calls: Vec<Call<R>>,
 }
 
@@ -209,6 +216,8 @@ struct Dispatcher<'a, R> {
     woken: Vec<u32>,
     /// The shards to which another batch is due at a later time.
     paced: BTreeSet<(Time, u32)>,
+    /// How many of the batches in flight overlap only because their shards are distant. They do not make this host busy.
+    overlapping: usize,
 }
 
 /// Serves calls until all handles of the entities are dropped.
@@ -222,7 +231,7 @@ pub(crate) async fn dispatch<R: DeserializeOwned + Send>(router: &Router, mut qu
     };
     let shards = (0..router.directory.latest().shard_count()).map(new).collect();
     let (sent, responses, woken, paced) = Default::default();
-    let mut dispatcher = Dispatcher { router, shards, sent, responses, woken, paced, batch_count: 0 };
+    let mut dispatcher = Dispatcher { router, shards, sent, responses, woken, paced, overlapping: 0, batch_count: 0 };
     let mut sweep = pin!(router.sleep(SWEEP_INTERVAL));
     let mut pause = pin!(router.sleep(Duration::ZERO));
     let mut pause_until = None;
@@ -319,6 +328,8 @@ impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
                 self.paced.insert((due_at, shard));
                 return;
             }
+            let is_overlapping = !self.shards[shard as usize].is_due_anywhere();
+            self.overlapping += usize::from(is_overlapping);
             let ShardCalls { waiting, idle_sessions, in_flight, pace } = &mut self.shards[shard as usize];
             pace.record_departure(now);
             *in_flight += 1;
@@ -332,15 +343,17 @@ impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
             let guarded = (0..calls.len()).filter(|at| calls[*at].needs_entity).collect();
             let batch = ShardCommand::of_calls(join(calls.iter().map(|call| &call.message)), keys, guarded);
             let timeout = calls.iter().map(|call| call.deadline).max().unwrap_or(now).since(now);
-            router.departures.record(shard, self.sent.len() + 1 >= router.options.busy_batches, now);
+            router.departures.record(shard, self.sent.len() + 1 - self.overlapping >= router.options.busy_batches, now);
             self.responses.push(write_batch(router, session, (shard, number), batch, timeout));
-            self.sent.insert(number, SentBatch { shard, sent_at: now, calls });
+            self.sent.insert(number, SentBatch { shard, sent_at: now, is_overlapping, calls });
         }
     }
 
     /// Returns how many calls the batch had.
     fn finish(&mut self, (number, session, response): Outcome) -> usize {
-        let SentBatch { shard, sent_at, mut calls } = self.sent.remove(&number).expect("each batch ends once");
+        let SentBatch { shard, sent_at, is_overlapping, mut calls } =
+            self.sent.remove(&number).expect("each batch ends once");
+        self.overlapping -= usize::from(is_overlapping);
         let of_shard = &mut self.shards[shard as usize];
         let count = calls.len();
         of_shard.in_flight -= 1;

@@ -23,8 +23,10 @@ use crate::protocol::{EntityId, JOB_BYTES_MAX, Key, Refusal, Stage};
 /// What a member tells the tasks beside it.
 #[derive(Default)]
 pub(crate) struct Signals {
-    /// There are new messages.
+    /// There are new messages, or [`is_watched`](Self::is_watched) is set.
     pub(crate) has_sent: Notify,
+    /// A caller has asked how many messages wait, so the courier should not collect receipts.
+    pub(crate) is_watched: AtomicBool,
     /// The shard [waits for a decision](Stage::is_undecided) of a restore.
     pub(crate) is_undecided: AtomicBool,
     panicked: Mutex<Option<PanickedHandler>>,

@@ -1,6 +1,7 @@
 //! Answers the queries of callers, couriers and operators.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use raft_actor::{LogIndex, QueryContext};
@@ -47,6 +48,9 @@ impl ShardCore {
         let Contents { tables, queues, inboxes, set_aside, draining, outside, timeline, .. } = &state.contents;
         if !matches!(query, ShardQuery::Summary) {
             self.check_serving()?;
+        } else if queues.message_count() > 0 {
+            self.signals.is_watched.store(true, Ordering::Relaxed);
+            self.signals.has_sent.notify_one();
         }
         Ok(match query {
             ShardQuery::Entity { name, key, query, position } => {

@@ -205,7 +205,7 @@ impl HostFile {
 
 impl Drop for HostFile {
     fn drop(&mut self) {
-        if let Some(RealFile(file)) = self.file.take() {
+        if let Some(RealFile { file, .. }) = self.file.take() {
             self.reserve.close_into_reserve(file);
         }
     }

@@ -30,7 +30,7 @@ impl Disk for ReadOnlyDisk {
 
     /// Opens an existing file for reading only.
     fn open(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
-        Ok(Box::new(RealFile(File::open(path)?)))
+        Ok(Box::new(RealFile::open_to_read(path)?))
     }
 
     fn rename(&self, _: &Path, _: &Path) -> io::Result<()> {

@@ -4,6 +4,7 @@ use std::fs::{self, DirBuilder, File, OpenOptions, Permissions, TryLockError};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use rustix::fs::Access;
@@ -146,34 +147,54 @@ impl Disk for RealDisk {
 }
 
 #[derive(Debug)]
-pub(super) struct RealFile(pub(super) File);
+pub(super) struct RealFile {
+    pub(super) file: File,
+    /// It is read once, because the log asks at each sync whether the file still has its name.
+    id: OnceLock<FileId>,
+}
 
 impl RealFile {
+    fn new(file: File) -> Self {
+        Self { file, id: OnceLock::new() }
+    }
+
+    /// Returns whether `path` has the device and the inode of this file.
+    fn is_at(&self, path: &Path) -> io::Result<bool> {
+        let id = match self.id.get() {
+            Some(id) => *id,
+            None => {
+                let id = id_of_file(&self.file)?;
+                *self.id.get_or_init(|| id)
+            }
+        };
+        Ok(id == id_of_path(path)?)
+    }
+
     pub(super) fn create(path: &Path) -> io::Result<Self> {
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(true).mode(FILE_MODE).open(path)?;
         // The file may have existed with other permissions. Ignore an error, because some file systems have none.
         let _ = file.set_permissions(Permissions::from_mode(FILE_MODE));
-        Ok(Self(file))
+        Ok(Self::new(file))
     }
 
     pub(super) fn open(path: &Path) -> io::Result<Self> {
-        OpenOptions::new().read(true).write(true).open(path).map(Self)
+        OpenOptions::new().read(true).write(true).open(path).map(Self::new)
     }
 
     pub(super) fn open_to_read(path: &Path) -> io::Result<Self> {
-        File::open(path).map(Self)
+        File::open(path).map(Self::new)
     }
 }
 
 impl DiskFile for RealFile {
     fn length(&self) -> io::Result<u64> {
-        Ok(self.0.metadata()?.len())
+        Ok(self.file.metadata()?.len())
     }
 
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
         let mut done = 0;
         while done < buffer.len() {
-            match self.0.read_at(&mut buffer[done..], offset + done as u64) {
+            match self.file.read_at(&mut buffer[done..], offset + done as u64) {
                 Ok(0) => break,
                 Ok(count) => done += count,
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
@@ -184,48 +205,59 @@ impl DiskFile for RealFile {
     }
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
-        self.0.write_all_at(bytes, offset)
+        self.file.write_all_at(bytes, offset)
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.0.sync_data()
+        self.file.sync_data()
     }
 
     #[cfg(target_os = "linux")]
     fn allocate(&self, length: u64) -> io::Result<()> {
         use rustix::fs::{FallocateFlags, fallocate};
         use rustix::io::Errno;
-        match fallocate(&self.0, FallocateFlags::empty(), 0, length) {
+        match fallocate(&self.file, FallocateFlags::empty(), 0, length) {
             Err(Errno::OPNOTSUPP | Errno::NOSYS) => Err(ErrorKind::Unsupported.into()),
             other => Ok(other?),
         }
     }
 
     fn truncate(&self, length: u64) -> io::Result<()> {
-        self.0.set_len(length)
+        self.file.set_len(length)
     }
 
     fn is_named(&self, path: &Path) -> Option<bool> {
-        match is_same_file(&self.0, path) {
+        match self.is_at(path) {
             Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => Some(false),
             answer => answer.ok(),
         }
     }
 }
 
-/// Returns whether `path` has the device and the inode of an open file.
-fn is_same_file(file: &File, path: &Path) -> io::Result<bool> {
-    // Ask for no timestamps. After that, some file systems record the time of the next write, which slows down its sync.
+/// The device and the inode of a file.
+type FileId = (u64, u64);
+
+fn id_of_file(file: &File) -> io::Result<FileId> {
     #[cfg(target_os = "linux")]
-    {
-        use rustix::fs::{AtFlags, CWD, Statx, StatxFlags, statx};
-        let id = |found: Statx| (found.stx_dev_major, found.stx_dev_minor, found.stx_ino);
-        if let Ok(open) = statx(file, "", AtFlags::EMPTY_PATH, StatxFlags::INO) {
-            return Ok(id(open) == id(statx(CWD, path, AtFlags::empty(), StatxFlags::INO)?));
-        }
+    if let Ok(id) = id_without_times(file, Path::new(""), rustix::fs::AtFlags::EMPTY_PATH) {
+        return Ok(id);
     }
-    let id = |found: fs::Metadata| (found.dev(), found.ino());
-    Ok(id(file.metadata()?) == id(fs::metadata(path)?))
+    file.metadata().map(|found| (found.dev(), found.ino()))
+}
+
+fn id_of_path(path: &Path) -> io::Result<FileId> {
+    #[cfg(target_os = "linux")]
+    if let Ok(id) = id_without_times(rustix::fs::CWD, path, rustix::fs::AtFlags::empty()) {
+        return Ok(id);
+    }
+    fs::metadata(path).map(|found| (found.dev(), found.ino()))
+}
+
+/// Asks for no timestamps. After that, some file systems record the time of the next write, which slows down its sync.
+#[cfg(target_os = "linux")]
+fn id_without_times(at: impl std::os::fd::AsFd, path: &Path, flags: rustix::fs::AtFlags) -> io::Result<FileId> {
+    let found = rustix::fs::statx(at, path, flags, rustix::fs::StatxFlags::INO)?;
+    Ok((rustix::fs::makedev(found.stx_dev_major, found.stx_dev_minor), found.stx_ino))
 }
 
 /// How long to wait before the next attempt to take a lock that is held, and the maximum number of attempts.

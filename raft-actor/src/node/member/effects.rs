@@ -153,6 +153,7 @@ impl Member {
         self.proposals.on_role_change(change);
         self.versions.on_role_change(cx, &mut self.reads, change);
         self.commit_notices.on_role_change();
+        self.precedence.repeat_soon();
         self.parts.on_role_change(change);
         self.parts.leadership().transfer_if_being_removed(cx);
     }
@@ -167,6 +168,7 @@ impl Member {
         self.streams.retain(|peer, _| !change.is_gone(*peer));
         self.status.mark_urgent();
         self.versions.on_members_change();
+        self.precedence.repeat_soon();
         self.parts.on_members_change(&change);
         // A new member needs the introduction before the first entries.
         self.parts.introductions().offer(cx);

@@ -270,7 +270,7 @@ impl Member {
         if cx.raft.is_request_for_whole_log(&message) {
             self.parts.new_members().on_empty_log(cx, from);
         }
-        self.precedence.report_if_due(cx);
+        self.precedence.report_if_due(cx, from);
         self.log_time.count_time_if_quiescent(cx.raft, cx.now);
         // Send the reading first, so that a candidate has it before the vote.
         self.log_time.send_reading_if_needed(cx, from, &message);

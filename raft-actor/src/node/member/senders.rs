@@ -17,6 +17,7 @@ impl Member {
         let cx = context!(self, turn);
         self.parts.new_members().on_disk(cx, peer, directory);
         self.log_time.on_peer_connected(peer);
+        self.precedence.repeat_soon();
         if let Some(directory) = bound {
             cx.change(LocalChange::DiskBound { peer, directory });
         }

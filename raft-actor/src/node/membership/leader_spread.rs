@@ -6,10 +6,13 @@
 //! Nothing shows that a disk of an idle group has become slow. So the leader first appends an entry, and hands over only if
 //! the selected voter stores it promptly.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use raft_actor_core::{GroupId, LogIndex, NodeId, PeerState, ProposalId, Raft, Time};
 
+use super::precedences;
+use crate::executable::PeerExecutables;
 use crate::node::context::{Order, PartContext};
 use crate::node::parts::{Part, RoleChange};
 use crate::node::requests::proposals::{self, OwnEntry};
@@ -23,8 +26,8 @@ const CHECK_AFTER: u32 = 3;
 const RETRY_AFTER_MAX: u32 = 96;
 
 /// When a leader next checks whether to hand over to the voter that its group selects.
-#[derive(Default)]
 pub(crate) struct LeaderSpread {
+    executables: Arc<PeerExecutables>,
     is_wanted: bool,
     election_timeout: Duration,
     /// Whether the role, the members or their priorities have changed since `check_at` was set.
@@ -48,7 +51,12 @@ impl Part for LeaderSpread {
             election_timeout: setup.raft.settings().election_timeout_min(),
             check_at: Time::NEVER,
             retry_after: CHECK_AFTER,
-            ..Self::default()
+            executables: Arc::clone(&setup.executables),
+            must_plan: false,
+            test_entry: None,
+            retry_at: Time::ZERO,
+            selected: None,
+            selected_leads_since: None,
         }
     }
 
@@ -104,7 +112,7 @@ impl LeaderSpread {
             return;
         }
         self.check_at = Time::NEVER;
-        self.selected = selected_voter(cx.group(), cx.raft);
+        self.selected = selected_voter(cx.group(), cx.raft, &self.executables);
         let test_entry = self.test_entry.take();
         let Some(to) = self.selected.filter(|to| cx.is_leader() && *to != cx.node() && !cx.condition.is_shutting_down)
         else {
@@ -127,11 +135,22 @@ impl LeaderSpread {
 }
 
 /// Returns the voter that should lead, unless the members are being changed.
-fn selected_voter(group: GroupId, raft: &Raft) -> Option<NodeId> {
+fn selected_voter(group: GroupId, raft: &Raft, executables: &PeerExecutables) -> Option<NodeId> {
     let configuration = Some(raft.log().configuration()).filter(|configuration| configuration.is_settled())?;
-    let highest = with_highest(configuration.voters.iter().copied().collect(), |id| raft.precedence(id).priority);
-    let rank = select(group, u32::try_from(highest.len()).ok()?);
-    highest.get(rank as usize).copied()
+    let voters = Vec::from_iter(configuration.voters.iter().copied());
+    let first = *voters.get(select(group, u32::try_from(voters.len()).ok()?) as usize)?;
+    let highest = with_highest(voters, |id| raft.precedence(id).priority);
+    // Members differ in what they know about a voter that is down. So only the groups of that voter may depend on its priority.
+    if highest.contains(&first) || !precedences::do_all_report(raft, executables) {
+        return Some(first);
+    }
+    select_again(group, configuration.voters.len(), &highest)
+}
+
+/// Selects one of `among`. It divides the share of each of the `voters` again, because the groups of a voter would otherwise all choose alike.
+fn select_again(group: GroupId, voters: usize, among: &[NodeId]) -> Option<NodeId> {
+    let shares = u32::try_from(voters * among.len()).ok()?;
+    Some(among[(select(group, shares) as usize).checked_rem(among.len())?])
 }
 
 /// Keeps the voters that have the highest value.
@@ -154,10 +173,7 @@ pub(in crate::node) fn choose_successor(cx: &PartContext<'_>, qualifies: impl Fn
     let voters = &cx.raft.log().configuration().voters;
     let peers = cx.raft.peers().filter(|(_, peer)| peer.state == PeerState::Replicate).map(|(id, _)| id);
     let able = peers.filter(|id| voters.contains(id) && qualifies(*id)).collect();
-    let able = with_highest(able, |id| cx.raft.precedence(id));
-    // Divide the share of each selected voter again, because its groups would otherwise all choose alike.
-    let shares = u32::try_from(voters.len() * able.len()).ok()?;
-    Some(able[(select(cx.group(), shares) as usize).checked_rem(able.len())?])
+    select_again(cx.group(), voters.len(), &with_highest(able, |id| cx.raft.precedence(id)))
 }
 
 /// Maps a group to a number below `count`. Multiples of the golden ratio spread evenly, also if the ids of the groups

@@ -1,8 +1,11 @@
 //! Tells the other members that this one should rather not lead, and shows what they have said.
 
-use raft_actor_core::{Precedence, Time};
+use std::sync::Arc;
+
+use raft_actor_core::{NodeId, Precedence, Raft, Time};
 
 use crate::envelope::Carried;
+use crate::executable::PeerExecutables;
 use crate::node::MemberSetup;
 use crate::node::context::{Order, PartContext};
 use crate::node::parts::Part;
@@ -16,36 +19,51 @@ const CHECK_AFTER: u32 = 3;
 pub(in crate::node) struct PrecedenceReporter(Option<(Precedence, Time)>);
 
 impl PrecedenceReporter {
+    /// Lets the next message bring a report, because a member may lack the last one.
+    pub(in crate::node) fn repeat_soon(&mut self) {
+        self.0 = None;
+    }
+
     /// Call this before each message of the protocol is handled, so that the report arrives ahead of the reply.
     #[inline]
-    pub(in crate::node) fn report_if_due(&mut self, cx: &PartContext<'_>) {
+    pub(in crate::node) fn report_if_due(&mut self, cx: &PartContext<'_>, sender: NodeId) {
         let own = cx.raft.precedence(cx.raft.id());
         if own != Precedence::HIGHEST {
-            self.report(cx, own);
+            self.report(cx, own, sender);
         }
     }
 
     #[cold]
-    fn report(&mut self, cx: &PartContext<'_>, own: Precedence) {
+    fn report(&mut self, cx: &PartContext<'_>, own: Precedence, sender: NodeId) {
         let repeat_after = cx.raft.settings().election_timeout_min();
         if self.0.is_some_and(|(reported, at)| reported == own && cx.now.since(at) < repeat_after) {
             return;
         }
         self.0 = Some((own, cx.now));
         for member in cx.raft.log().configuration().members().into_iter().filter(|id| *id != cx.node()) {
-            cx.send(member, Carried::Precedence(own));
+            // The connection to a member that has just returned may not be open yet.
+            if !cx.send(member, Carried::Precedence(own)) && member == sender {
+                self.repeat_soon();
+            }
         }
     }
 }
 
-/// Keeps the precedences in the status up to date.
+/// Returns whether no member is known to run an earlier release. That would report no priority, and would spread leaders without them.
+/// So the members would hand the leadership back and forth.
+pub(super) fn do_all_report(raft: &Raft, executables: &PeerExecutables) -> bool {
+    !raft.log().configuration().members().into_iter().any(|member| executables.is_unnamed(member))
+}
+
+/// Keeps the precedences in the status up to date. It shows none until [all members report](do_all_report), because the entities plan by it.
 pub(crate) struct ShownPrecedences {
+    executables: Arc<PeerExecutables>,
     check_at: Time,
 }
 
 impl Part for ShownPrecedences {
-    fn from_setup(_: &MemberSetup) -> Self {
-        Self { check_at: Time::NEVER }
+    fn from_setup(setup: &MemberSetup) -> Self {
+        Self { executables: Arc::clone(&setup.executables), check_at: Time::NEVER }
     }
 
     fn next_deadline(&self, _: &PartContext<'_>) -> Time {
@@ -63,7 +81,8 @@ impl ShownPrecedences {
         let lower: Box<[_]> = cx.raft.lower_precedences().collect();
         let check_after = cx.raft.settings().election_timeout_min() * CHECK_AFTER;
         self.check_at = if lower.is_empty() { Time::NEVER } else { cx.now.after(check_after) };
-        if status.set_precedences(lower) {
+        let is_shown = lower.is_empty() || do_all_report(cx.raft, &self.executables);
+        if status.set_precedences(if is_shown { lower } else { Box::default() }) {
             cx.order(Order::ReplanSpread);
         }
     }

@@ -63,6 +63,11 @@ pub(super) fn distant_minority(scene: &mut Scene<'_>) -> CheckResult {
     }
     make_leader(scene, distant[0])?;
     let term = scene.term();
+    // A read does not wait for the confirmation of an earlier one.
+    scene.sim.read(distant[0], ());
+    scene.sim.run_for(Duration::from_millis(2))?;
+    let read = scene.sim.read(distant[0], ()).expect("the server runs");
+    scene.await_answer(read, round_trip + Duration::from_millis(10))?;
     scene.keep_writing(near[0], 10 * SECOND, 3 * round_trip + SECOND / 10)?;
     scene.ensure_elections(term, 0)
 }

@@ -21,8 +21,9 @@ use crate::{LogIndex, NodeId, PeerState, Time};
 /// For how many election timeouts no entry may arrive, and the least time for that. TCP may pause for a few retransmissions.
 const PATIENCE_TIMEOUTS: u32 = 3;
 const PATIENCE_MIN: Duration = Duration::from_secs(3);
-/// How often the patience doubles at most. If no other voter can be elected, the leader returns, and then serves reads for longer.
-const DOUBLINGS_MAX: u32 = 6;
+/// How often the patience doubles at most. If no other voter can be elected, the leader returns although it stands back. It then serves
+/// reads for longer each time.
+const DOUBLINGS_MAX: u32 = 4;
 
 /// A commit index that entries wait behind, and since when they do.
 #[derive(Debug, Clone, Copy)]
@@ -82,5 +83,8 @@ impl Leader {
 
 fn patience(common: &CommonState) -> Duration {
     let first = common.settings.election_timeout_min().saturating_mul(PATIENCE_TIMEOUTS).max(PATIENCE_MIN);
+    if !common.precedences.stands_back(common.now) {
+        return first;
+    }
     first.saturating_mul(1 << common.precedences.times_given_way(&common.settings, common.now).min(DOUBLINGS_MAX))
 }
