@@ -149,10 +149,12 @@ impl<'a> Group<'a> {
         do_all_give_up.then(|| Switch { ends: true, ..Switch::to(extended) })
     }
 
-    /// Returns the build that most standbys among the voters run. A standby with the build in charge needs no switch while a voter serves.
+    /// Returns the build that most standbys among the voters run. While a voter serves, no switch is needed for a standby that stops,
+    /// or for one with the build in charge.
     fn target(&self, current: &Release, is_served: bool) -> Option<Release> {
         let is_candidate = |report: &Report| {
-            report.standby().is_some() && (!is_served || self.charge.excludes(report.build.executable))
+            let awaits_switch = !report.is_stopping && self.charge.excludes(report.build.executable);
+            report.standby().is_some() && (!is_served || awaits_switch)
         };
         let candidates = self.reports().filter(|(_, report)| is_candidate(report));
         let releases = candidates.map(|(_, report)| current.successor(&report.build, self.builds()));
@@ -177,7 +179,7 @@ impl<'a> Group<'a> {
         let count = standbys.len();
         let majority = self.majority();
         if is_served && count > 0 && count < majority && standbys.iter().all(|(_, _, standby)| standby.is_left_behind) {
-            format!("the rollout has yet to replace the earlier build {name} on {count} of the voters")
+            format!("the switch is done, and the rollout has yet to replace the earlier build {name} on {count} of the voters")
         } else if let Some(failure) = failure {
             failure
         } else if count >= majority {

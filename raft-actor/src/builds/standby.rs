@@ -70,7 +70,8 @@ impl TrialRules {
             let fields = Vec::from_iter(dropped.iter().take(NAMED_MAX).map(|field| format!("`{field}`"))).join(", ");
             return Trial::Failed(format!(
                 "it would drop the stored values of {fields}. If a field was moved or renamed, keep its stored name with \
-                 #[serde(rename)] or #[serde(flatten)]. To give the values up for good, set the option accept_replay to {name}"
+                 #[serde(rename)] or #[serde(flatten)]. If it was removed, as by a rollback, you can delete its values for good: until \
+                 the switch is done, set the option accept_replay to {name}"
             ));
         }
         match took {

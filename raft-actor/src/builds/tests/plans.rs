@@ -146,6 +146,12 @@ fn stopping_leader_begins_no_pause() {
 }
 
 #[test]
+fn standby_that_stops_asks_for_no_switch() {
+    let left = Report { is_stopping: true, ..standby(OLD, 5) };
+    assert_eq!(plan_in(&group(&charge(NEW), &[serving(NEW), serving(NEW), left])), Plan::Nothing);
+}
+
+#[test]
 fn members_left_behind_are_no_failed_rollout() {
     let left = StandbyReport { is_left_behind: true, trial: Trial::Failed("lossy".to_owned()), ..passed() };
     let reports = [serving(NEW), serving(NEW), standby_with(OLD, left)];

@@ -15,6 +15,10 @@ use crate::revision;
 /// After a pause that has failed, the group serves this many times as long before the next one.
 const SERVES_PER_PAUSE: u32 = 10;
 
+/// A leader that a switch has left behind makes no plan for this long. No voter serves until the new build has taken over, and the
+/// plan would take that for a crash of all members.
+const TAKEOVER_TIME: Duration = Duration::from_secs(3);
+
 /// What a member does in its present term as the leader.
 #[derive(Default)]
 pub(super) struct Leading {
@@ -22,6 +26,8 @@ pub(super) struct Leading {
     phase: Phase,
     /// No pause begins before this time.
     pause_not_before: Time,
+    /// The new build has until this time to take over from this leader.
+    takeover_until: Time,
     /// The last text that was logged.
     waits_for: Option<String>,
 }
@@ -70,10 +76,12 @@ impl Leading {
         let known = setup.standby.as_ref().map_or(cx.raft.applied(), |standby| standby.scanned);
         if matches!(self.phase, Phase::Appended(index) if index <= known) {
             self.phase = Phase::Serving;
+            self.takeover_until = cx.now.after(TAKEOVER_TIME);
         }
+        let awaits_takeover = own.duty != Duty::Serves && cx.now < self.takeover_until;
         let knows_charge = cx.raft.log().term_at(known) == Some(cx.raft.term()) || setup.fatal_entry.is_some();
         let mut waits_for = None;
-        if knows_charge && matches!(self.phase, Phase::Serving | Phase::Paused { .. }) {
+        if knows_charge && !awaits_takeover && matches!(self.phase, Phase::Serving | Phase::Paused { .. }) {
             let has_heard_all = cx.now.since(self.elected_at) >= cx.raft.settings().election_timeout_min()
                 || group.members.iter().all(|member| member.report.is_some());
             let plan = group.plan(own, cx.raft.log().last().index, has_heard_all);

@@ -20,6 +20,9 @@ use site::{Signal, Site, send};
 #[track_caller]
 fn ship_from(first: usize, release: Release, site: &mut Site, load: &Load) {
     site.roll_out_from(first, release, Signal::Terminate);
+    for node in &site.cluster.nodes {
+        assert!(!node.printed().contains("#after-a-crash-of-all-nodes"), "a healthy switch is no crash");
+    }
     load.await_progress(site);
     expect_success_on(site.node(0), &["check"]);
 }
