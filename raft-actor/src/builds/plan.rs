@@ -179,7 +179,9 @@ impl<'a> Group<'a> {
         let count = standbys.len();
         let majority = self.majority();
         if is_served && count > 0 && count < majority && standbys.iter().all(|(_, _, standby)| standby.is_left_behind) {
-            format!("the switch is done, and the rollout has yet to replace the earlier build {name} on {count} of the voters")
+            format!(
+                "the switch is done, and the rollout has yet to replace the earlier build {name} on {count} of the voters"
+            )
         } else if let Some(failure) = failure {
             failure
         } else if count >= majority {

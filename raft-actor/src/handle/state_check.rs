@@ -201,7 +201,7 @@ impl StateCheck {
         let own = states.iter().find(|state| state.members.contains(&member))?.standing;
         let is_in_majority = self.majority.contains(&member);
         let is_outvoted = self.outvotes(member, digests, configuration);
-        let is_majority_settled = self.state_of_majority(&states).is_some_and(|state| state.standing.is_settled());
+        let is_majority_settled = self.state_of_majority(&states).is_some_and(SharedState::is_settled);
         if !is_majority_settled && !has_ended {
             // A member that has yet to answer may have the only state that clients have seen.
             None
@@ -401,6 +401,17 @@ mod tests {
         let (advice, stopped) = judge_three(CONFIRMED, Standing::of(Trust::Disputed), Standing::of(Trust::Copied));
         assert_eq!(stopped, [0; 0]);
         assert!(advice.contains("cannot know") && advice.contains("Probably apply is not deterministic"), "{advice}");
+    }
+
+    #[test]
+    fn copy_does_not_decide_between_its_source_and_another_member() {
+        for (first, source) in [(CONFIRMED, CONFIRMED), (Standing::of(Trust::Disputed), answered(CONFIRMED))] {
+            let (advice, stopped) = judge_three(first, source, Standing::of(Trust::Copied));
+            assert_eq!(stopped, [0; 0]);
+            assert!(advice.contains("cannot know"), "{advice}");
+        }
+        assert_eq!(judge_three(CONFIRMED, CONFIRMED, CONFIRMED).1, [1]);
+        assert_eq!(judge_three(UNCONFIRMED, CONFIRMED, Standing::of(Trust::Copied)).1, [1]);
     }
 
     #[test]

@@ -195,7 +195,7 @@ impl StatusPublisher {
         } else if cx.raft.is_storage_stuck() {
             "its disk has not confirmed a write for too long"
         } else if cx.raft.has_just_given_way() {
-            "its entries reach no majority, although its heartbeats do. Check whether the network drops this node's large packets, \
+            "its entries reach too few voters, although its heartbeats arrive. Check whether the network drops this node's large packets, \
              for example because of a wrong MTU. This node now lets the others lead for a while"
         } else if cx.condition.is_shutting_down {
             // This is no fault if the whole cluster stops.

@@ -128,9 +128,9 @@ fn modules_use_only_lower_modules() {
 }
 
 /// The files that may have thread-local state: a buffer and a stack that are empty between uses, whether the thread
-/// polls for work, the key of the entity that is answering, and the span of the command that is being applied. The simulated
+/// polls for work or gathers requests, the key of the entity that is answering, and the span of the command that is being applied. The simulated
 /// program with mistakes also reaches its observer in this way, and SQLite's progress handler its connection.
-const THREAD_LOCAL_FILES: [&str; 11] = [
+const THREAD_LOCAL_FILES: [&str; 12] = [
     "raft-actor/sqlite/src/large_values.rs",
     "tests/src/raft_sim/releases/checks.rs",
     "tests/src/raft_sim/mistakes/observer.rs",
@@ -142,6 +142,7 @@ const THREAD_LOCAL_FILES: [&str; 11] = [
     "raft-actor/src/encoding.rs",
     "raft-actor/src/encoding/large_stack.rs",
     "raft-actor/src/busy_poll.rs",
+    "raft-actor/src/busy_poll/gathering.rs",
 ];
 
 #[test]

@@ -16,6 +16,8 @@ pub(super) struct SharedState {
     pub(super) members: BTreeSet<NodeId>,
     pub(super) builds: BTreeSet<u64>,
     pub(super) standing: Standing,
+    /// How many of the members have this state from a snapshot that no check has confirmed since.
+    copies: usize,
 }
 
 impl SharedState {
@@ -29,6 +31,22 @@ impl SharedState {
         self.standing.is_confirmed()
     }
 
+    /// Returns whether this state is confirmed, whatever the members say that have yet to answer.
+    pub(super) fn is_settled(&self) -> bool {
+        self.standing.is_settled() && self.copies == 0
+    }
+
+    /// Returns whether only its copies give this state more members than another one that is as credible. A copy repeats the
+    /// mistake of its source, so it cannot decide between the two.
+    fn depends_on_copies_against(&self, rival: &Self) -> bool {
+        let is_computed = |state: &Self| matches!(state.standing.trust, Trust::Confirmed | Trust::Secondhand);
+        let computing_members = |state: &Self| state.members.len() - state.copies;
+        let is_rival = rival != self && rival.shares_build_with(self);
+        let is_rival_credible = is_computed(rival) || rival.standing.trust == Trust::Disputed;
+        let is_tied = self.copies > 0 && computing_members(self) <= computing_members(rival);
+        is_computed(self) && is_rival && is_rival_credible && is_tied
+    }
+
     /// Returns whether clients have seen this state, or it is one that they may have seen.
     fn is_in_use(&self) -> bool {
         self.standing.is_confirmed() || self.standing.has_answered || self.standing.trust == Trust::Disputed
@@ -40,15 +58,22 @@ pub(super) fn states_of(digests: &BTreeMap<NodeId, MemberDigest>) -> Vec<SharedS
     let mut states = BTreeMap::new();
     for (&member, &digest) in digests {
         let MemberDigest::Ready { build, hash, standing, .. } = digest else { continue };
-        let state =
-            states.entry(hash).or_insert(SharedState { members: BTreeSet::new(), builds: BTreeSet::new(), standing });
+        let empty = SharedState { members: BTreeSet::new(), builds: BTreeSet::new(), standing, copies: 0 };
+        let state = states.entry(hash).or_insert(empty);
         if !state.members.is_empty() {
             state.standing = state.standing.merged(standing);
         }
         state.members.insert(member);
         state.builds.insert(build);
+        state.copies += usize::from(standing.trust == Trust::Copied);
     }
-    states.into_values().collect()
+    let mut judged = Vec::from_iter(states.values().cloned());
+    for state in &mut judged {
+        if states.values().any(|rival| state.depends_on_copies_against(rival)) {
+            state.standing.trust = Trust::Disputed;
+        }
+    }
+    judged
 }
 
 /// Returns the state that is right whatever most voters have. It alone has answered writes or is confirmed, and each other state comes from
