@@ -164,7 +164,8 @@ fn simultaneous_candidates_yield_one_leader() {
         sim.run_for(TIMEOUT + ms(1))?;
         sim.jump_clock(2, TIMEOUT * 2);
         sim.jump_clock(3, TIMEOUT * 2);
-        sim.expect("both ask", |sim| sim.held().count() == 2)?;
+        let has_asked = |sim: &Script, from, to| sim.held().any(|sent| is_link(sent, from, to));
+        sim.expect("both ask", |sim| has_asked(sim, 2, 3) && has_asked(sim, 3, 2))?;
         sim.intercept_nothing();
         sim.send_held();
         let leader = sim.await_leader()?;

@@ -117,6 +117,8 @@ fn waiter_stays_on_a_follower_that_is_slow_but_applies() {
 #[test]
 fn waiters_outlast_a_leader_that_commits_nothing() {
     run_with_waiters(|sim, [leader, follower], outcome_at| {
+        // Without the third server, no other leader is possible, so this one does not give way.
+        sim.crash(follower.get() % 3 + 1);
         sim.intercept(|envelope| match &envelope.body {
             Body::Raft(Message::AppendEntries(append)) if !append.entries.is_empty() => InterceptAction::Lost,
             _ => InterceptAction::Arrives,
