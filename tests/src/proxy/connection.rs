@@ -28,6 +28,8 @@ enum CloseReason {
     Requested,
     /// The test has requested a reset at one end only.
     Abandoned,
+    /// The test has requested that all packets are dropped.
+    Forgotten,
     /// The test has requested a reset in the middle of a frame.
     Cut,
     /// Bytes were dropped while the test wanted that. Now data can pass again, but TCP never delivers data after a gap.
@@ -134,16 +136,27 @@ impl Connection {
         end.record_in_counters(&self.shared);
         reset_on_close(&client);
         reset_on_close(&server);
-        drop(client);
-        if end == CloseReason::Abandoned {
+        if end == CloseReason::Forgotten {
+            [&client, &server].into_iter().for_each(drop_arriving_packets);
+        } else {
+            drop(client);
+        }
+        if matches!(end, CloseReason::Abandoned | CloseReason::Forgotten) {
             self.await_faults(|orders| orders.resets != self.opened_at.resets).await;
         }
     }
 
     async fn wait_until_ended_by_test(&self) -> CloseReason {
-        let RequestedFaults { resets, abandons, .. } = self.opened_at;
-        self.await_faults(|orders| orders.resets != resets || orders.abandons != abandons).await;
-        if self.orders.borrow().resets != resets { CloseReason::Requested } else { CloseReason::Abandoned }
+        let RequestedFaults { resets, abandons, forgets, .. } = self.opened_at;
+        self.await_faults(|now| (now.resets, now.abandons, now.forgets) != (resets, abandons, forgets)).await;
+        let now = *self.orders.borrow();
+        if now.resets != resets {
+            CloseReason::Requested
+        } else if now.abandons != abandons {
+            CloseReason::Abandoned
+        } else {
+            CloseReason::Forgotten
+        }
     }
 
     async fn await_faults(&self, wanted: impl Fn(&RequestedFaults) -> bool) {
@@ -324,7 +337,7 @@ impl CloseReason {
     fn record_in_counters(self, shared: &LinkState) {
         match self {
             Self::Requested => increment(&shared.counts.resets),
-            Self::Abandoned => increment(&shared.counts.abandoned),
+            Self::Abandoned | Self::Forgotten => increment(&shared.counts.abandoned),
             Self::Cut => increment(&shared.counts.cuts),
             Self::Gap => increment(&shared.counts.broken),
             Self::Broken => {}
@@ -359,3 +372,15 @@ fn reset_on_close(stream: &TcpStream) {
     // If setting the option fails, the connection is closed normally, but still counts as reset.
     let _ = SockRef::from(stream).set_linger(Some(Duration::ZERO));
 }
+
+/// Makes the kernel drop all packets for this stream, so that it acknowledges neither data nor keepalive probes.
+#[cfg(target_os = "linux")]
+fn drop_arriving_packets(stream: &TcpStream) {
+    // This instruction of a Berkeley packet filter returns how many bytes of the packet to keep.
+    const RETURN_CONSTANT: u16 = 0x06;
+    let keep_nothing = socket2::SockFilter::new(RETURN_CONSTANT, 0, 0, 0);
+    SockRef::from(stream).attach_filter(&[keep_nothing]).expect("the filter is valid");
+}
+
+#[cfg(not(target_os = "linux"))]
+fn drop_arriving_packets(_: &TcpStream) {}

@@ -42,6 +42,8 @@ pub(super) struct RequestedFaults {
     pub(super) resets: u64,
     /// Number of times that the test has requested to abandon all connections; see [`Link::abandon`].
     pub(super) abandons: u64,
+    /// Number of times that the test has requested to forget all connections; see [`Link::forget`].
+    pub(super) forgets: u64,
 }
 
 impl Link {
@@ -78,6 +80,12 @@ impl Link {
     /// until the link is [reset](Link::reset).
     pub fn abandon(&self) {
         self.shared.orders.send_modify(|orders| orders.abandons += 1);
+    }
+
+    /// Drops all packets of the open connections from now on, as a firewall that has lost its state does. Neither end gets a notice
+    /// until the link is [reset](Link::reset), and new connections work. Only on Linux does the kernel stop acknowledging too.
+    pub fn forget(&self) {
+        self.shared.orders.send_modify(|orders| orders.forgets += 1);
     }
 
     /// Returns the counters of this link's traffic and faults.

@@ -10,6 +10,7 @@
 //! |---|---|
 //! | black hole | [`FlowMode::Swallow`] in both directions: connections open, but no data arrives |
 //! | half-open connection | [`FlowMode::Swallow`] in one direction; [`Link::abandon`] |
+//! | a firewall that loses its state | [`Link::forget`] |
 //! | temporary interruption | [`FlowMode::Hold`]: no data arrives until the link works again, then all of it |
 //! | slow reader | [`FlowMode::Trickle`] |
 //! | high latency | [`FlowMode::Delay`] |
