@@ -130,6 +130,9 @@ impl Operator<'_> {
                 })?;
             }
         }
+        if nodes.len() - canaries.len() == 1 {
+            self.check_rollout_waits_at(canaries[canaries.len() - 1])?;
+        }
         self.world.situations_mut().release_was_held += 1;
         for node in canaries {
             self.restart(*node, Launch::of(self.target), Signal::Term);
@@ -141,6 +144,17 @@ impl Operator<'_> {
             operator.builds(nodes[0]).is_some_and(|builds| builds.in_charge == name)
         })?;
         self.roll_out_rest(&nodes[canaries.len()..])
+    }
+
+    /// Only one voter still serves. If this standby were ready, a rollout would kill that voter, and the last state with it.
+    fn check_rollout_waits_at(&mut self, standby: NodeId) -> Result<(), Violation> {
+        for _ in 0..5 {
+            if self.is_ready(standby) {
+                return Err(self.violation("rollout_spares_the_last_state"));
+            }
+            self.pause()?;
+        }
+        Ok(())
     }
 
     /// The members that the switch has left behind have to be ready.

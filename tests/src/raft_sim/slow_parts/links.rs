@@ -24,7 +24,8 @@ pub(super) fn large_writes(scene: &mut Scene<'_>) -> CheckResult {
     let rate = scene.chance.between(80_000..=200_000);
     let one_way = scene.millis(&[0, 5, 40]);
     let time_of = limit_links(scene, rate, one_way);
-    let bytes = *scene.chance.pick(&[10_000, 60_000, 300_000]);
+    // The largest command takes longer than a leader waits for entries that do not arrive.
+    let bytes = *scene.chance.pick(&[10_000, 60_000, 300_000, 600_000]);
     let terms = [2, 1].map(|group| {
         scene.sim.select_group(group);
         (group, scene.term())
