@@ -16,8 +16,6 @@ const BLOCKS_MIN: usize = 2;
 const BLOCKS_MAX: usize = 4096;
 /// A block that takes this much longer than the round trip has waited in a queue.
 const QUEUED_FROM: Duration = Duration::from_millis(50);
-/// Maximum time that a block gets for the retransmission of a lost packet. Without losses, the queue grows by this much.
-const RETRANSMISSION_MAX: Duration = Duration::from_millis(200);
 /// After a pause, the link may be slower than it was. A short link is then measured anew, which costs it little time.
 const PAUSE: Duration = Duration::from_millis(500);
 const SHORT_ROUND_TRIP: Duration = Duration::from_millis(10);
@@ -75,8 +73,9 @@ impl LinkWindow {
         let was_alone = inflight <= BLOCKS_MIN && own_queue.get().is_none_or(|seen_at| seen_at < written_at);
         self.round_trip = if was_alone { took } else { self.round_trip.min(took) };
         // All short links have the same target, so that none of them pushes another one out of a queue that they share.
-        // On a long link that loses packets, most blocks wait one more round trip for a retransmission, which is no queue.
-        let allowance = self.round_trip.min(self.delay_max) + self.round_trip.min(RETRANSMISSION_MAX);
+        // On a long link that loses packets, most blocks wait for a retransmission, which is no queue. It takes one more round
+        // trip, and TCP begins it up to a quarter of a round trip late.
+        let allowance = self.round_trip.min(self.delay_max) * 4 / 3;
         let target = self.delay_max.max(self.round_trip + allowance);
         let work = inflight as u128 * target.as_micros();
         let took_us = took.as_micros().max(1);
@@ -139,8 +138,35 @@ mod tests {
         for distance_ms in [30, 100, 200, 250, 400] {
             let (used, wait_ms) = share_a_link(1, 12_500, distance_ms);
             // A new distance of just the target looks like a full link, so that one takes longest to find.
-            assert!(used >= 75 && wait_ms <= 600, "{distance_ms} ms: {used} %, {wait_ms} ms");
+            assert!(used >= 75 && wait_ms <= 400, "{distance_ms} ms: {used} %, {wait_ms} ms");
         }
+    }
+
+    /// With a loss of 1 %, every ninth block needs a retransmission, and the blocks behind it wait too.
+    #[test]
+    fn retransmissions_on_a_long_link_are_no_queue() {
+        const ROUND_TRIP_MS: u64 = 150;
+        let start = Instant::now();
+        let own_queue = OwnQueueSeenAt::default();
+        let mut window = LinkWindow::new(Duration::from_millis(200), start);
+        let mut receipts = VecDeque::new();
+        let mut written = 0;
+        for now_ms in 0..60_000 {
+            let now = start + Duration::from_millis(now_ms);
+            while receipts.front().is_some_and(|due_ms| *due_ms <= now_ms) {
+                assert!(window.record_receipt(&own_queue, now));
+                receipts.pop_front();
+            }
+            // The link carries a block every two milliseconds.
+            if now_ms % 2 == 0 && window.free_bytes(now) > 0 {
+                window.record_written(BLOCK_BYTES, now);
+                written += 1;
+                let retransmission_ms = if written % 9 == 0 { ROUND_TRIP_MS * 5 / 4 } else { 0 };
+                receipts.push_back(now_ms + ROUND_TRIP_MS + retransmission_ms);
+            }
+        }
+        let percent = written / 300;
+        assert!(percent >= 90, "the connection uses {percent} % of the link");
     }
 
     #[test]
