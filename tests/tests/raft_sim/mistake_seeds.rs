@@ -148,12 +148,12 @@ fn renamed_field_loses_no_values_in_silence() {
 
 #[test]
 fn operator_accepts_a_replay_of_the_same_build() {
-    assert!(report(9_730_000, false).situations.replay_of_same_build_accepted > 0);
+    assert!(report(9_730_013, false).situations.replay_of_same_build_accepted > 0);
 }
 
 #[test]
 fn outvoted_source_finishes_its_repair() {
-    assert!(report(9_730_501, false).situations.repair_source_was_outvoted_and_behind > 0);
+    assert!(report(9_730_389, false).situations.repair_source_was_outvoted_and_behind > 0);
 }
 
 #[test]
