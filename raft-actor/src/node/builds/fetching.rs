@@ -15,8 +15,9 @@ use crate::node::apply::ApplyProgress;
 use crate::node::context::{Order, PartContext};
 use crate::node::requests::proposals::{self, OwnEntry};
 
-/// A trial that was too slow is repeated after this many times its duration, because a busy moment may have caused that.
-const RESTS_PER_TRIAL: u32 = 20;
+/// A trial that was too slow is repeated, because a busy moment may have caused that. The first rest is as long as the trial. Each
+/// further one is twice as long, up to this many times the trial's duration.
+const RESTS_PER_TRIAL_MAX: u32 = 20;
 /// How long a member waits after a snapshot that has failed.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
@@ -28,6 +29,8 @@ pub(super) struct Fetching {
     trial: Option<(LogIndex, Time)>,
     /// How long the last trial took, and when it ended.
     measured: Option<(Duration, Time)>,
+    /// How many times the duration of that trial the member rests before the next one.
+    rests: u32,
     /// The callers that wait for a snapshot, with the entry that it has to cover and their deadlines.
     callers: Vec<(LogIndex, Time, oneshot::Sender<SnapshotOutcome>)>,
     /// The member that was asked, and the entry that its snapshot has to cover.
@@ -63,6 +66,7 @@ impl Fetching {
     pub(super) fn measure_trial(&mut self, cx: &PartContext<'_>) {
         if let Some((_, began)) = self.trial.take_if(|(through, _)| *through <= snapshot_end(cx)) {
             self.measured = Some((cx.now.since(began), cx.now));
+            self.rests = (2 * self.rests).clamp(1, RESTS_PER_TRIAL_MAX);
         }
     }
 
@@ -134,7 +138,7 @@ impl Fetching {
         let is_due = match (verdict, self.measured) {
             (Trial::Passed, _) => false,
             (_, None) => true,
-            (Trial::TooSlow(_), Some((took, ended))) => cx.now >= ended.after(took * RESTS_PER_TRIAL),
+            (Trial::TooSlow(_), Some((took, ended))) => cx.now >= ended.after(took * self.rests),
             (Trial::NotBegun | Trial::Untimed | Trial::Failed(_), Some(_)) => false,
         };
         // The time in which a member catches up with the log is no part of a switch.
