@@ -123,6 +123,14 @@ pub(crate) fn why_not_ready(
     own: &StandbyReport,
     was_ready: bool,
 ) -> Option<String> {
+    let is_last_state_stored = group.newest_snapshot().is_some_and(|(_, end)| end >= group.charge.since);
+    if group.charge.release.is_none() && !is_last_state_stored && group.serving_voters().next().is_none() {
+        return Some(
+            "the previous build has allowed mixed builds, but no member that answers has stored its state since. Start that build once \
+             more on one node, and replace it after it has taken a snapshot"
+                .to_owned(),
+        );
+    }
     if !group.charge.excludes(executable) {
         return Some("this node fetches the state of its build".to_owned());
     }

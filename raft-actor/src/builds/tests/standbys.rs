@@ -107,6 +107,14 @@ fn standby_first_becomes_ready_while_two_voters_serve() {
 }
 
 #[test]
+fn standby_asks_for_the_build_that_has_allowed_mixed_builds() {
+    let ended = Charge { release: None, since: LogIndex::new(1_000) };
+    let reports = [standby(NEW, 5)];
+    let why = why_not_ready(&group(&ended, &reports), NEW, &passed(), false).expect("it serves nothing");
+    assert!(why.contains("Start that build once more"), "{why}");
+}
+
+#[test]
 fn serving_learner_makes_no_standby_ready() {
     let charge = charge(OLD);
     let reports = [standby(NEW, 5), standby(NEW, 5), serving(OLD), serving(OLD)];

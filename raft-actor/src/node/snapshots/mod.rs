@@ -134,12 +134,13 @@ impl Part for Snapshots {
     }
 
     fn next_deadline(&self, cx: &PartContext<'_>) -> Time {
-        let callers = self.callers.iter().map(|caller| caller.deadline).chain(self.purge.map(|(_, at)| at));
+        let purge_at = self.purge.filter(|_| !cx.raft.is_taking_snapshot()).map(|(_, at)| at);
+        let callers = self.callers.iter().map(|caller| caller.deadline).chain(purge_at);
         callers.fold(self.turns.next_deadline().min(self.space.next_deadline(cx)), Time::min)
     }
 
     fn watches(&self, _: &PartContext<'_>) -> bool {
-        !self.callers.is_empty() || self.turns.is_waiting() || self.awaits_proof
+        !self.callers.is_empty() || self.turns.is_waiting() || self.awaits_proof || self.purge.is_some()
     }
 
     fn on_role_change(&mut self, _: &RoleChange) {
@@ -267,7 +268,8 @@ impl Snapshots {
             if !self.space.is_freeing() {
                 cx.change(LocalChange::LogTailLimit(None));
             }
-        } else if cx.now >= at {
+        } else if cx.now >= at && !cx.raft.is_taking_snapshot() {
+            // A snapshot that has already begun may end before the entry, and the core would ignore a request for another one.
             self.purge = Some((through, cx.now.after(10 * cx.raft.settings().election_timeout_min())));
             cx.change(LocalChange::LogTailLimit(Some(0)));
             cx.input(Input::TakeSnapshot);

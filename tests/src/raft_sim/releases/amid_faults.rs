@@ -27,7 +27,9 @@ impl Operator<'_> {
                 self.restart_all(signal);
             } else if self.chance.happens(10_000) {
                 let build = *self.chance.pick(&Build::ALL);
-                self.restart(node, Launch::of(build), signal);
+                if build != Build::Mixed || self.may_lack_the_line(node) {
+                    self.restart(node, Launch::of(build), signal);
+                }
             } else if self.chance.happens(10_000) && self.world.can_spare(node) {
                 self.replace_machine(node);
             } else if self.chance.happens(300_000) {
@@ -36,6 +38,13 @@ impl Operator<'_> {
             self.pause()?;
         }
         Ok(())
+    }
+
+    /// Returns whether the build without the line stays out of charge if this node gets it. In charge, it allows mixed builds again, so
+    /// a changed rule would need a version, which these builds do not have.
+    fn may_lack_the_line(&self, node: NodeId) -> bool {
+        let others = Vec::from_iter(self.machines.ids().into_iter().filter(|other| *other != node));
+        !others.is_empty() && others.iter().all(|other| self.launch(*other).build != Build::Mixed)
     }
 
     /// Stops all nodes at once, and starts them with the target.
