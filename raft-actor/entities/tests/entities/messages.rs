@@ -86,8 +86,10 @@ async fn quiet_shard_acknowledges_small_messages_together() -> Outcome {
         actix_rt::time::sleep(Duration::from_millis(60)).await;
     }
     cluster.wait_until_delivered().await?;
-    // Besides the calls, the log has acknowledgements, timestamps and checks. Their number depends on the time, and not on the calls.
+    // Besides the calls, the log has the first and the last acknowledgement, and may have a check with its result. Each second that has
+    // begun may add an acknowledgement and a timestamp. None of this depends on the number of calls.
     let others = entries() - before - 10;
-    assert!(others <= 3 + 2 * began.elapsed().as_secs(), "{others} entries besides the calls");
+    let seconds_begun = began.elapsed().as_secs() + 1;
+    assert!(others <= 4 + 2 * seconds_begun, "{others} entries besides the calls");
     Ok(())
 }
