@@ -24,13 +24,19 @@ impl Engine {
     }
 
     /// Removes a node from the network. If `is_told` is true, its connections are reset, and each peer notices the end of the
-    /// process once a new connection is refused. That takes three times its distance.
+    /// process once a new connection is refused. That takes three times its distance. Like the TCP transport, the peer reports the
+    /// next two refusals too.
     pub(super) fn disconnect(&mut self, node: NodeId, is_told: bool) {
         for peer in self.network.remove_node(node).into_iter().filter(|_| is_told) {
             let link = (peer.hello.node, node);
             match self.distances.get(&link) {
                 None | Some(0) => peer.inbound.hung_up(node),
-                Some(one_way_us) => self.schedule_in(3 * one_way_us, Event::NoticesExit { link, run: peer.run }),
+                Some(&one_way_us) => {
+                    for earlier_refusals in 0..3 {
+                        let after_us = 3 * one_way_us + earlier_refusals * (2 * one_way_us + RECONNECT_US.start());
+                        self.schedule_in(after_us, Event::NoticesExit { link, run: peer.run });
+                    }
+                }
             }
         }
     }

@@ -185,8 +185,8 @@ pub trait Inbound: Send + Sync {
 
     /// Reports that the process of `peer` has probably ended: it was connected before, and its machine now refuses
     /// connections. Do not call this if the peer is only silent, or if a proxy or firewall may have closed the
-    /// connection, because the followers of leaders on that peer start an election at once. The default treats this
-    /// like any other loss of messages.
+    /// connection, because the followers of leaders on that peer start an election at once. Repeat the call after a short
+    /// time if a message of that process may still arrive. The default treats this like any other loss of messages.
     fn hung_up(&self, peer: NodeId) {
         self.unreachable(peer);
     }

@@ -162,16 +162,20 @@ impl ConnectFailures {
     }
 }
 
+/// How many refused connections are reported as the end of the peer's process. One report is not enough, because the peer's last
+/// heartbeat comes over another connection. If it arrives after the report, the followers believe in their leader again.
+const EXIT_REPORTS: u8 = 3;
+
 /// Keeps the connection for Raft messages open, and reconnects for ever.
 pub(super) async fn run(link: Rc<PeerLink>, shared: Rc<TransportState>) {
     let mut wait = Backoff::new(shared.options.reconnect_delay_min, shared.options.reconnect_delay_max);
     let mut last_refusal = None;
-    let mut was_there = false;
+    let mut exit_reports_left = 0;
     loop {
-        match connect(&link, &shared, &mut was_there).await {
+        match connect(&link, &shared, &mut exit_reports_left).await {
             Ok((stream, welcome, place)) => {
                 last_refusal = None;
-                was_there = true;
+                exit_reports_left = EXIT_REPORTS;
                 let since = Instant::now();
                 serve_connection(&link, &shared, stream, &welcome, &place).await;
                 // A connection that closes soon after it was opened is not a success, so it does not reset the
@@ -225,20 +229,20 @@ fn report_refusal(link: &PeerLink, shared: &TransportState, refusal: Refusal, la
     }
 }
 
-/// Connects to the first address at which the peer answers and accepts this host. `was_there` is true from a successful
-/// connection until the transport reports that the peer's process has ended.
+/// Connects to the first address at which the peer answers and accepts this host. Reports a refused connection as the end of the
+/// peer's process, as long as `exit_reports_left` is above zero.
 pub(super) async fn connect(
     link: &PeerLink,
     shared: &TransportState,
-    was_there: &mut bool,
+    exit_reports_left: &mut u8,
 ) -> Result<Connection, ConnectFailures> {
     let mut failures = ConnectFailures::default();
     let promising = link.peer_addresses.borrow().preferred();
-    if let Some(connection) = try_all_addresses(link, shared, promising, was_there, &mut failures).await {
+    if let Some(connection) = try_all_addresses(link, shared, promising, exit_reports_left, &mut failures).await {
         return Ok(connection);
     }
     let elsewhere = if failures.indicate_peer_moved() { link.peer_addresses.borrow().fallbacks() } else { Vec::new() };
-    try_all_addresses(link, shared, elsewhere, was_there, &mut failures).await.ok_or(failures)
+    try_all_addresses(link, shared, elsewhere, exit_reports_left, &mut failures).await.ok_or(failures)
 }
 
 /// A connection that is ready for messages, the answer of the peer, and its address.
@@ -248,7 +252,7 @@ async fn try_all_addresses(
     link: &PeerLink,
     shared: &TransportState,
     addresses: Vec<String>,
-    was_there: &mut bool,
+    exit_reports_left: &mut u8,
     failures: &mut ConnectFailures,
 ) -> Option<Connection> {
     let before = failures.0.len();
@@ -275,7 +279,8 @@ async fn try_all_addresses(
             }
             Err(error) => {
                 let is_gone = error.is_connection_refused() && link.peer_addresses.borrow().last_answered_at(&place);
-                if is_gone && std::mem::take(was_there) {
+                if is_gone && *exit_reports_left > 0 {
+                    *exit_reports_left -= 1;
                     // The process of the peer has ended, not only the connection.
                     shared.inbound.hung_up(link.peer);
                 }

@@ -14,7 +14,7 @@ use crate::stream::Stream;
 
 /// Runs one connection, from the first message in the queue to the last.
 pub(super) async fn run(link: Rc<PeerLink>, shared: Rc<TransportState>) {
-    let pause = match peer_link::connect(&link, &shared, &mut false).await {
+    let pause = match peer_link::connect(&link, &shared, &mut 0).await {
         Ok((stream, welcome, place)) => match serve_connection(&link, &shared, stream, &welcome).await {
             Ok(()) => {
                 tracing::debug!(peer = %link.peer, "closed the connection for snapshots, which was idle");

@@ -16,7 +16,7 @@ pub(super) async fn run(link: &PeerLink, shared: &TransportState) -> io::Result<
     link.wait_for_messages().await;
     let mut wait = Backoff::new(shared.options.reconnect_delay_min, shared.options.reconnect_delay_max);
     loop {
-        match peer_link::connect(link, shared, &mut false).await {
+        match peer_link::connect(link, shared, &mut 0).await {
             Ok((stream, welcome, _)) => {
                 link.set_connected(true);
                 return peer_link::write_queue(link, shared, stream, &welcome).await;

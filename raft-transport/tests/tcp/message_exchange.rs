@@ -186,6 +186,16 @@ fn dropping_transport_frees_port_and_connections() {
     b.wait_for_disconnect(a.id);
 }
 
+/// The peer's last heartbeat may arrive after the first report.
+#[test]
+fn exit_of_a_peer_is_reported_again() {
+    let (a, b) = connected_pair();
+    b.connect(&a);
+    a.stop_transport();
+    b.wait_for_disconnect(a.id);
+    b.wait_for_disconnect(a.id);
+}
+
 #[test]
 fn connections_made_before_the_start_are_served() {
     let tcp = Tcp::bind("127.0.0.1:0").unwrap().options(options());

@@ -41,6 +41,12 @@ fn dates_and_random_numbers_hold_with_wrong_clocks_and_restores() {
     }
 }
 
+/// In this scene, the last heartbeat of a leader reaches a follower after the first report that the leader's process has ended.
+#[test]
+fn late_heartbeat_does_not_delay_a_failover() {
+    run_slow_parts(20_240, false).unwrap_or_else(|failure| panic!("{failure}"));
+}
+
 #[test]
 fn slow_clusters_make_progress() {
     for seed in 0..SLOW_SCENES * scaled(3) {
