@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use bytes::{Buf, BufMut};
 use raft_actor_core::{DirectoryId, GroupId, LogIndex, LogPosition, NodeId, Term, Time};
+use tokio::sync::OwnedSemaphorePermit;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::background::HostBudget;
@@ -85,6 +86,8 @@ pub(crate) struct NoteWriter {
     /// `None` if only the suspects get notes.
     budget: Option<Arc<HostBudget>>,
     notes_all_handlers_until: Option<Time>,
+    /// The file, if this member [may keep it open](HostBudget::open_notes). Other members open it for each batch.
+    kept_file: Option<(Arc<dyn DiskFile>, OwnedSemaphorePermit)>,
 }
 
 /// Returns the id by which an operator names a handler.
@@ -95,7 +98,7 @@ pub(crate) fn handler_id(name: &str) -> String {
 /// The notes of one rehearsal. When this is dropped, no handler runs any more.
 #[derive(Debug)]
 pub(crate) struct HandlerNotes {
-    file: Box<dyn DiskFile>,
+    file: Arc<dyn DiskFile>,
     /// The budget that pays for the notes afterwards, because their number is unknown at first.
     budget: Option<Arc<HostBudget>>,
     count: u64,
@@ -131,7 +134,7 @@ impl Drop for HandlerNotes {
 
 /// The notes of one batch of entries.
 pub(crate) struct BatchNotes {
-    file: Box<dyn DiskFile>,
+    file: Arc<dyn DiskFile>,
     /// Whether each entry gets a note, and not only the end of the batch.
     pub(crate) has_each_entry: bool,
 }
@@ -163,7 +166,16 @@ impl NoteWriter {
                 docs/operate/RECOVERY.md#a-handler-that-aborts-or-hangs-in-a-supervised-program", handler_id(&noted));
         }
         let suspects = (note.reached, log_end);
-        Some(Box::new(Self { disk, path, directory, note, suspects, budget: None, notes_all_handlers_until: None }))
+        Some(Box::new(Self {
+            disk,
+            path,
+            directory,
+            note,
+            suspects,
+            budget: None,
+            notes_all_handlers_until: None,
+            kept_file: None,
+        }))
     }
 
     /// Returns the entry that an earlier run has begun and not finished.
@@ -184,11 +196,20 @@ impl NoteWriter {
         Some(HandlerNotes { file, budget, count: 0 })
     }
 
-    fn open_file(&self, snapshots: &SnapshotStore) -> Option<Box<dyn DiskFile>> {
-        match (!snapshots.is_closed()).then(|| self.disk.open_without_waiting(&self.path))? {
-            Err(error) if error.kind() == ErrorKind::NotFound => snapshots.create_unless_closed(&self.path).ok(),
-            opened => opened.ok(),
+    fn open_file(&mut self, snapshots: &SnapshotStore) -> Option<Arc<dyn DiskFile>> {
+        if snapshots.is_closed() {
+            return None;
         }
+        if let Some((file, _)) = &self.kept_file {
+            return Some(Arc::clone(file));
+        }
+        let file = Arc::from(match self.disk.open_without_waiting(&self.path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => snapshots.create_unless_closed(&self.path).ok()?,
+            opened => opened.ok()?,
+        });
+        let permit = self.budget.as_ref().and_then(|budget| Arc::clone(&budget.open_notes).try_acquire_owned().ok());
+        self.kept_file = permit.map(|permit| (Arc::clone(&file), permit));
+        Some(file)
     }
 
     /// Returns the notes for a batch with the entries after `applied` and through `last`, if it gets any.

@@ -26,6 +26,8 @@ pub(crate) struct HostBudget {
     pub(crate) stops: Arc<Semaphore>,
     /// Limits the forks that other threads are freeing.
     pub(crate) disposals: Arc<Semaphore>,
+    /// Limits the members that keep the file of their apply notes open, because a host may have more groups than file descriptors.
+    pub(crate) open_notes: Arc<Semaphore>,
     /// When the next automatic check may begin, in microseconds.
     next_check_us: AtomicU64,
     /// The time through which the budget for apply notes is spent, in microseconds.
@@ -93,13 +95,15 @@ impl HostBudget {
 
 impl Default for HostBudget {
     fn default() -> Self {
-        let [snapshots, checks, stops, disposals] = [2, 1, 8, 1].map(|permits| Arc::new(Semaphore::new(permits)));
+        let [snapshots, checks, stops, disposals, open_notes] =
+            [2, 1, 8, 1, 4].map(|permits| Arc::new(Semaphore::new(permits)));
         let [next_check_us, notes_spent_us, watch_spent_us] = Default::default();
         Self {
             snapshots,
             checks,
             stops,
             disposals,
+            open_notes,
             next_check_us,
             notes_spent_us,
             watch_spent_us,
