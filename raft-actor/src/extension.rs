@@ -32,6 +32,7 @@ use crate::encoding;
 use crate::host::HostBuilder;
 pub use crate::remedy::Remedy;
 use crate::remote::{Malformed, encode_request};
+pub use crate::state_machine::apply_span::ApplySpan;
 pub use crate::state_machine::backlog::Backlog;
 pub use crate::state_machine::date_and_random::DateAndSeed;
 pub use crate::state_machine::hooks::{Declaration, Hooks};

@@ -19,7 +19,7 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::SubscriberExt;
 
-mod apply_span;
+mod exceptions;
 mod line_format;
 #[cfg(test)]
 mod line_tests;
@@ -168,7 +168,7 @@ fn subscriber(
         .log_internal_errors(false)
         .event_format(line_format::LineFormat)
         .with_writer(LogWriter { lines, may_be_last: false });
-    (filter, apply_span::WithApplySpans(tracing_subscriber::registry().with(selects).with(layer)))
+    (filter, tracing_subscriber::registry().with(exceptions::WithExceptions(selects)).with(layer))
 }
 
 impl Output {

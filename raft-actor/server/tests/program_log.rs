@@ -21,6 +21,7 @@ impl StateMachine for Till {
 
     fn apply(&mut self, _: &mut ApplyContext<'_>, cents: u64) {
         tracing::info!("booked {cents}");
+        tracing::info_span!("receipt", cents).in_scope(|| log::info!("printed"));
     }
 
     fn query(&self, (): ()) {}
@@ -70,6 +71,7 @@ fn dev_and_node_log_the_lines_of_the_program() {
         expect(" INFO actix_web::middleware::logger: POST /pay HTTP/1.1 answers 200");
         expect(" INFO program_log: a customer pays");
         expect(" replay=false}: program_log: booked 5");
+        expect(" replay=false}:receipt{cents=5}: program_log: printed");
         expect("apply{node=1 group=1 index=");
         assert!(!service.printed().contains(" detail"), "{command}");
         assert_eq!(service.printed().matches("the routes are built").count(), 1, "{command}");

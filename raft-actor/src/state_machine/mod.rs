@@ -59,6 +59,7 @@ pub(crate) use parts::alarm::DueAlarm;
 pub(crate) use parts::apply_limit::ApplyStop;
 pub(crate) use parts::apply_limit::{ApplyLimit, ApplyRecord, covers};
 pub(crate) use parts::apply_note::{ApplyNote, NoteWriter};
+pub(crate) use parts::apply_span;
 pub(crate) use parts::background::HostBudget;
 pub(crate) use parts::backlog::SharedBacklog;
 pub(crate) use parts::replies::BatchCallers;

@@ -137,7 +137,7 @@ const THREAD_LOCAL_FILES: [&str; 12] = [
     "raft-actor/src/state_machine/parts/supervision/panic_log.rs",
     "raft-actor/src/state_machine/parts/supervision/silence.rs",
     "raft-actor/src/encoding/skipped.rs",
-    "raft-actor/server/src/output/apply_span.rs",
+    "raft-actor/src/state_machine/parts/apply_span.rs",
     "raft-actor/entities/src/shard/scope.rs",
     "raft-actor/src/encoding.rs",
     "raft-actor/src/encoding/large_stack.rs",

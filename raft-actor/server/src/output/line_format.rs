@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Debug, Write};
 
-use raft_actor::extension::Remedy;
+use raft_actor::extension::{ApplySpan, Remedy};
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::field::VisitOutput;
@@ -11,7 +11,6 @@ use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, FormattedFields};
 use tracing_subscriber::registry::LookupSpan;
 
-use super::apply_span;
 use super::log_crate::{self, Origin};
 
 /// Writes `TIME LEVEL span{field=value}: target: message field=value`, and the options for the event's remedy.
@@ -27,7 +26,7 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> FormatEvent<S, DefaultFields> for L
         let Origin { level, target } = Origin::of(event);
         let [dim, colour, plain] =
             if line.has_ansi_escapes() { ["\x1b[2m", colour_of(level), "\x1b[0m"] } else { [""; 3] };
-        let mut spans = apply_span::entered();
+        let mut spans = ApplySpan::current().map(|span| format!("{span}:")).unwrap_or_default();
         for span in context.event_scope().into_iter().flat_map(|scope| scope.from_root()) {
             match span.extensions().get::<FormattedFields<DefaultFields>>().filter(|fields| !fields.is_empty()) {
                 Some(fields) => write!(spans, "{}{{{fields}}}:", span.name())?,

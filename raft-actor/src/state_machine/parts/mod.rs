@@ -7,6 +7,7 @@
 //! | `guard` | finds a state that differs from that of other members, or from that of an earlier run |
 //! | `supervision` | lets a panic fail only its own call |
 //! | `apply_limit`, `apply_note` | record how far the log was applied, for a recovery |
+//! | `apply_span` | tells the program's log which command runs |
 //! | `saving`, `streaming` | write and load snapshots |
 //! | `slow_clones` | warns when a clone of the state makes the calls wait |
 //! | `replies` | answers the callers of a batch |
@@ -16,6 +17,7 @@
 pub(crate) mod alarm;
 pub(crate) mod apply_limit;
 pub(crate) mod apply_note;
+pub(crate) mod apply_span;
 pub(crate) mod background;
 pub(crate) mod backlog;
 pub(crate) mod disk_commits;

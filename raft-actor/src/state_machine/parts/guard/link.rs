@@ -7,6 +7,7 @@ use super::{Guarded, StateGuard};
 use crate::callers::UndecodableEntry;
 use crate::encoding::skipped::take_skipped;
 use crate::state_machine::api::on_disk::MachineError;
+use crate::state_machine::parts::apply_span::{ApplySpan, EnteredApplySpan};
 
 /// The guard, with a copy of all that an ordinary write needs of it. So such a write does not read the guard's memory.
 pub(crate) struct GuardLink {
@@ -79,14 +80,10 @@ impl GuardLink {
         Ok(())
     }
 
-    /// Notes that a command is about to change the state, and returns the span of the lines that it logs. The span has the highest
-    /// level, so that no filter by level shows such a line without it.
-    pub(crate) fn begin_command(&mut self, index: LogIndex) -> EnteredSpan {
+    /// Notes that a command is about to change the state, and returns the span of the lines that it logs.
+    pub(crate) fn begin_command(&mut self, index: LogIndex) -> EnteredApplySpan {
         self.is_unchecked = true;
-        let node = self.node.map(NodeId::get);
-        let group = self.group.get();
-        let replay = index <= self.replays_through;
-        tracing::error_span!(target: "raft_actor::apply", "apply", node, group, index = index.get(), replay).entered()
+        ApplySpan::enter(self.node, self.group, index, index <= self.replays_through)
     }
 
     /// Notes that the state has changed without a command.

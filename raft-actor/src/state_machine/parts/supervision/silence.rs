@@ -13,6 +13,7 @@ use tracing::subscriber::{Interest, NoSubscriber};
 use tracing::{Dispatch, Event, Metadata, Subscriber, dispatcher};
 
 use crate::state_machine::api::panics::panic_message;
+use crate::state_machine::parts::apply_span::ApplySpan;
 
 thread_local! {
     static IS_REHEARSING: Cell<bool> = const { Cell::new(false) };
@@ -60,7 +61,7 @@ impl Subscriber for NoOutput {
     }
 
     fn enabled(&self, line: &Metadata<'_>) -> bool {
-        line.target() != "raft_actor::apply"
+        line.target() != ApplySpan::TARGET
     }
 
     fn max_level_hint(&self) -> Option<LevelFilter> {
