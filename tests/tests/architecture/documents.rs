@@ -84,20 +84,20 @@ fn pages_named_in_code_exist() {
 /// The other pages describe the present product. Only a measurement has to name the build that it comes from.
 #[test]
 fn releases_have_one_page() {
-    let page = read("docs/operate/RELEASES.md");
+    let page = read("CHANGELOG.md");
     let rows = page.lines().skip_while(|line| !line.starts_with("|-")).skip(1).take_while(|line| line.starts_with('|'));
     let cells = rows.flat_map(|row| row.split('|').skip(1).take(2)).map(str::trim);
     let versions_and_commits: BTreeSet<&str> = cells.filter(|cell| !cell.contains(' ')).collect();
     assert!(versions_and_commits.contains("0.1.0"), "the first table lists the releases");
     let mut found = Vec::new();
-    let may_name_them = ["docs/operate/RELEASES.md", "CHANGELOG.md", "docs/internals/BENCHMARKS.md"];
+    let may_name_them = ["CHANGELOG.md", "docs/internals/BENCHMARKS.md"];
     for page in pages().iter().filter(|page| !may_name_them.contains(&page.path.as_str())) {
         let words = page.text.split(|c: char| !c.is_alphanumeric() && c != '.').map(|word| word.trim_matches('.'));
         found.extend(
             words.filter(|word| versions_and_commits.contains(word)).map(|word| format!("{}: {word}", page.path)),
         );
     }
-    assert_none(found, "say this in docs/operate/RELEASES.md, and link to it");
+    assert_none(found, "say this in the entry of that release in CHANGELOG.md, and link to it");
 }
 
 /// The core's own tests check the paths in `PROTOCOL.md`, because most are relative to that package.
