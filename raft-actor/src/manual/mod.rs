@@ -54,12 +54,15 @@ pub mod operate {
     page!(membership, "operate/MEMBERSHIP.md");
     page!(operating, "operate/OPERATING.md");
     page!(recovery, "operate/RECOVERY.md");
-    page!(releases, "operate/RELEASES.md");
     page!(scale, "operate/SCALE.md");
     page!(security, "operate/SECURITY.md");
     page!(shards, "operate/SHARDS.md");
     page!(slow, "operate/SLOW.md");
     page!(upgrading, "operate/UPGRADING.md");
+
+    // The released name of a page that has moved into the changelog.
+    #[doc(hidden)]
+    pub use self::upgrading as releases;
 }
 
 page!(deploy, "deploy/README.md");
