@@ -33,6 +33,10 @@ mod sealed {
 }
 
 /// The methods that an [`ApplyContext`] has in the handlers of an entity. They panic in any other state machine.
+///
+/// `ctx.index()` and `ctx.time()` are the log index and the log time of this entity's shard, so do not compare them between entities.
+/// With `#[replicated(date_and_random)]`, handlers also have `ctx.now()` and `ctx.random()`. Another shard may have a slightly earlier
+/// date.
 pub trait EntityContext: sealed::Sealed {
     /// Returns the key of this entity.
     fn key(&self) -> &str;
@@ -40,9 +44,24 @@ pub trait EntityContext: sealed::Sealed {
     /// Sends a message to the entity of type `E` with this key. It is applied exactly once, after all earlier messages from this
     /// entity to that one. Its result is dropped, so the receiver answers with a message of its own.
     ///
-    /// This cannot fail. If [too many messages wait](crate::EntityOptions::queue_bytes_max) for the receiver's shard, everything that
-    /// the handler has done is undone, and its caller gets [`QueueFull`](crate::EntityError::QueueFull). A handler without a caller runs
-    /// again later.
+    /// # Full queues
+    /// This call cannot fail. If [too many messages wait](crate::EntityOptions::queue_bytes_max) for the receiver's shard, the result
+    /// depends on what started the handler:
+    ///
+    /// - **A client's call** fails with [`QueueFull`](crate::EntityError::QueueFull). The library undoes all that the handler has done,
+    ///   so the client can safely repeat the call.
+    /// - **A timer** is undone too, and fires again when the queue has room. The deadlines of an entity keep their order, so its later
+    ///   timers and the retries of its jobs wait too.
+    /// - **A message from another entity** is still applied, so that work that has already begun can finish. Its handler may fill the
+    ///   queue to twice the limit. Beyond that, the incoming message waits in its sender's shard.
+    ///
+    /// So a shard that is down can block messages between two healthy shards. Suppose that carts send to products, and products send
+    /// to a warehouse whose shard is down. Once the products' queue has reached twice its limit, a cart's message has to wait. So do
+    /// all later messages from that cart's shard to that product's shard.
+    ///
+    /// If entities answer each other with ever more messages, their queues stop growing at a
+    /// [ceiling](raft_actor::manual::internals::sharding#full-queues). An operator can then
+    /// [set those messages aside](crate::EntityAdmin::set_aside).
     ///
     /// # Panics
     /// If serde cannot write the message and read it back, or if `E` belongs to another list of entity types.
@@ -66,6 +85,20 @@ pub trait EntityContext: sealed::Sealed {
 
     /// Deletes this entity with its timers when the handler returns. What it has sent still arrives, and workers still get the messages
     /// of its outboxes. Followers get its last events, and then `Compacted`. The next message to its key begins a new entity.
+    ///
+    /// No job of the new entity has the id of one of the deleted entity's jobs.
+    ///
+    /// # Feeds of a deleted entity
+    /// A *life* of an entity lasts from the command that creates it until its deletion. A stream of `follow` gets the remaining events of
+    /// the life to which its index belongs, and then the error `Compacted`. So the stream never continues with the next entity of that
+    /// key. `LogIndex::ZERO` belongs to the latest life.
+    ///
+    /// For those streams, a shard keeps a deleted entity that has a feed for one minute. It keeps up to 16 384 such entities, and backups
+    /// leave them out. A stream that comes later gets `Compacted` at once.
+    ///
+    /// After that minute, the shard remembers only the index of the latest deletion in each of 1 024 buckets of keys. So a stream that
+    /// begins at an index from before its entity was created can get `Compacted` because another key of its bucket was deleted. For the
+    /// same reason, creating or deleting an entity can wake a few reads that wait for other entities that do not exist.
     fn delete(&mut self);
 
     /// Returns the context for a unit test of an entity with this key. It [shows](crate::HandlerEffects) what handlers have done.
