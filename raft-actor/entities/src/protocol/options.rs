@@ -37,8 +37,8 @@ pub struct EntityOptions {
 }
 
 impl EntityOptions {
-    /// Sets the number of shards, from 1 to 4 096. It counts only when the cluster is founded, and can never change. Take about
-    /// four for each host that the cluster may ever have.
+    /// Sets the number of shards, from 1 to 4 096. It counts only when the cluster is founded, and can never change. Take one or
+    /// two for each host that the cluster may ever have, and enough to keep each shard below 1 GB. More shards lower the throughput.
     pub fn new(shards: u32) -> Self {
         Self {
             shards,
@@ -79,6 +79,10 @@ impl EntityOptions {
 
     /// Sets how many bytes of messages may wait in one shard for another one, before calls that send more are refused. Each message
     /// counts with 64 bytes beyond its encoded size. Default: 4 MiB. It counts only when the cluster is founded.
+    ///
+    /// A sudden burst of large messages can exceed the limit, because a shard learns their sizes one log entry later, and an entry runs up
+    /// to 255 handlers. While a queue is full, the library clones the entities that use it before their handlers run, so that it can undo
+    /// a handler. [`send`](crate::EntityContext::send) says what happens at the limit.
     pub fn queue_bytes_max(mut self, bytes: u64) -> Self {
         self.queue_bytes_max = bytes;
         self
