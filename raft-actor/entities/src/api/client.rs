@@ -65,6 +65,10 @@ impl<T: EntityTypes> Entities<T> {
     /// Returns the entities for a program that is no host. Connect the client as usual, with any of your entity types:
     /// `Entities::through(&RemoteClient::<Account>::connect("bank", addresses).await?).await?`. It follows the shards when they move.
     ///
+    /// The program depends on the crate `raft-transport` for the client, and usually shares the entity types with the hosts in a library.
+    /// The client's type is an entity type such as `Account`, and not the `#[sharded]` struct. `connect` takes the name of the cluster and
+    /// the Raft address of any host. Under the command `dev`, these are `"dev"` and `127.0.0.1:7101`.
+    ///
     /// # Errors
     /// If the cluster does not answer, or its shards are not founded yet.
     pub async fn through<E: Entity<Types = T>>(client: &RemoteClient<E>) -> Result<Self, EntityError> {
@@ -154,6 +158,12 @@ impl<T: EntityTypes> fmt::Debug for Entities<T> {
 /// replicated actor does.
 ///
 /// Calls that are in progress at the same time may be applied in any order.
+///
+/// These methods keep their guarantees while the entity's shard moves to another host. There are no lease reads or stale reads:
+/// `ask_lease` and `ask_local` make a linearizable read at the shard's leader, as `ask` does.
+///
+/// A call or a query may have up to 8 MB. The results of up to 255 calls share one message of 30 MiB. If they do not fit, the largest
+/// ones fail with [`BadResponse`](EntityError::BadResponse), although their calls are applied. So read large data with a query.
 #[derive(Clone)]
 pub struct EntityRef<E: Entity> {
     entities: Entities<E::Types>,
@@ -179,6 +189,8 @@ impl<E: Entity> EntityRef<E> {
     ///
     /// For a day by default, a call to this entity with the same key gets the first result, and is not applied. That holds at any host, and after a
     /// deletion. Backups contain the keys. Another message under that key gets [`KeyReused`](EntityError::KeyReused).
+    ///
+    /// With axum, pass the header in the same way, and turn errors into responses with [`EntityError::http_status_and_name`].
     #[must_use]
     pub fn once(self, key: Option<impl AsRef<[u8]>>) -> Self {
         Self { once: key.map(|key| check_key(key.as_ref())), ..self }
