@@ -105,6 +105,10 @@ impl<T: EntityTypes> Entities<T> {
     /// return a result that says so. By default, each shard runs one such job at a time, and
     /// [`host_concurrency`](DeliveryOptions::host_concurrency) limits all together.
     ///
+    /// Before you give up because of [`Job::attempt`], ask your provider about the job's id, because a crash can lose the result of an
+    /// attempt that has succeeded. A result cancels all other attempts of its job. A planned stop, a leadership transfer or the move of a
+    /// shard lets running attempts finish. The jobs of a deleted entity still run, and their results are dropped.
+    ///
     /// # Errors
     /// When this host has stopped, and at once in a remote client.
     pub fn work<M, F>(
