@@ -50,6 +50,13 @@ impl<T: EntityTypes> Entities<T> {
     /// in two of them. Store the update's [`scan_id`](MirrorUpdate::scan_id) with each row, and delete the shard's other rows at
     /// [`ends_scan`](MirrorUpdate::ends_scan). So all live rows stay visible during a scan.
     ///
+    /// `position` and `store` must not block, and need their own timeouts. After an error, the task resumes a second later. If scans keep
+    /// failing, the pause doubles up to a minute.
+    ///
+    /// The mirror scans its shard again whenever it may have missed a change: after a restore or a purge, when it finds the position of
+    /// another cluster, or when it is 32 MiB of events behind. To rebuild a copy, delete its stored positions and histories. Even an idle
+    /// mirror reads them every ten election timeouts.
+    ///
     /// # Errors
     /// When this host has stopped, and at once in a remote client.
     pub fn mirror_in_parts<E, C, P, S>(
