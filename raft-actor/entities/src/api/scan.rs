@@ -127,6 +127,9 @@ impl<E: Entity> Scan<E> {
     /// Like [`ask`](Self::ask), but returns only the page at a cursor, with at most [`page_size`](Self::page_size) entities. All pages together
     /// have the guarantees of a scan, however long their client pauses.
     ///
+    /// Begin with `ScanCursor::default()`. After a restore, an earlier cursor is refused, with the HTTP status 400. The example `orders`
+    /// answers `GET /orders?limit=100&cursor=C` in this way, with `{"orders":[..],"next":..}`.
+    ///
     /// # Errors
     /// Those of a query, and [`BadCursor`](EntityError::BadCursor).
     pub fn page<Q: Message>(
