@@ -104,6 +104,8 @@ pub use shard::types::{Entity, EntityTypes};
 /// Logs, snapshots and backups store the names of the fields, so never remove one. To rename one, pin its old name, as in
 /// `#[entity(name = "cart")] basket: Cart` or `#[job(name = "charge")]`. You may rename the types, reorder the fields, and add some.
 ///
+/// In another module, import `ShopMethods` to get those methods.
+///
 /// `#[sharded(module = jobs)]` gives the module of the jobs another name than `shop`.
 ///
 /// All types share their shards, so the program is supervised if one of them is.
