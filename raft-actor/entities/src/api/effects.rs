@@ -19,6 +19,8 @@ use crate::shard::types::Entity;
 /// fields of the state, and each has a method `iter`. [ENTITIES](raft_actor::manual::guide::entities) has such a test.
 ///
 /// The values are decoded from what a shard would store. The methods panic for any other context than that of an entity.
+///
+/// To test a query, give its context a key with [`in_entity`](crate::EntityQueryContext::in_entity).
 pub trait HandlerEffects: EntityContext {
     /// Returns the messages `M` to entities of type `E`, each after the key of its receiver.
     fn sent<E: Entity + HandlesCommand<M>, M: Message>(&self) -> Vec<(String, M)>;
