@@ -43,6 +43,9 @@ impl EntityAdmin {
     /// Lets the receiving shards set these messages aside, so that their queues drain. That holds for the waiting messages and for all later
     /// ones, until you [deliver](Self::deliver_set_aside) them. Other messages overtake them, and calls are not affected.
     ///
+    /// These messages (dead letters) are replicated, and are part of backups. A shard keeps 64 MiB of them, or 16 times the limit of a
+    /// queue if that is more. Further ones wait in their queues.
+    ///
     /// # Errors
     /// If a shard has no leader within the timeout, or the filter has an unknown name. In the first case, the other shards have obeyed.
     pub async fn set_aside(&self, filter: MessageFilter) -> Result<(), AdminError> {
