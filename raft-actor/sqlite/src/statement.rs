@@ -21,6 +21,51 @@ const FREES_SPACE: &str = "frees_space";
 
 /// One SQL statement with the values of its parameters. In JSON: `{"sql":"SELECT * FROM notes WHERE id = ?","params":[7]}`, or
 /// `{"sql":"SELECT * FROM notes WHERE id = :id","named":{"id":7}}`.
+///
+/// Every member runs the statements of a command on its own copy of the database. [`SqlError`] lists the statements that are refused
+/// because the copies would differ.
+///
+/// # What is equal on all members
+/// | in a command | all members get |
+/// |---|---|
+/// | `CURRENT_TIMESTAMP` and `'now'`, also in defaults and triggers | the leader's clock when it accepted the command, to about 0.1 s. It stands still within a command |
+/// | `random()`, `randomblob()` | numbers from `ChaCha20`, with a seed from the leader's operating system. Each seed is used for a minute, and a backup contains it |
+/// | `last_insert_rowid()`, `changes()`, `total_changes()` | values that begin at 0 in each command |
+/// | `sqrt()`, `ln()` and the other mathematical functions | the same bits on every platform |
+/// | query plans | the plans of a new connection, also after `ANALYZE` or a change of the schema |
+/// | `PRAGMA recursive_triggers`, `case_sensitive_like`, `legacy_alter_table`, `reverse_unordered_selects`, `automatic_index` | a setting that lasts for the command. In the schema, the setting is permanent |
+///
+/// Two things differ between members, and the library does not refuse them: the value of an FTS5 table's hidden column, and a join with
+/// `sqlite_schema` by `USING`. If a command stores either, only a state check finds the difference.
+///
+/// # Limits
+/// | what | at most |
+/// |---|---|
+/// | steps of SQLite's virtual machine in a command | 100 million, or what [`with_steps_max`](crate::Sqlite::with_steps_max) sets |
+/// | steps of a migration | 100 times as many. Other commands wait meanwhile |
+/// | steps of a waiting read (long poll) or of `read_stamped` | 100 million. These two run between the commands, so keep them short |
+/// | rows that a command or a query returns | 16 MiB |
+/// | a value or a row | 128 MiB |
+/// | a `LIKE` or `GLOB` pattern | 5 000 bytes |
+/// | tables in the `WITH` clauses of a statement | 500 |
+/// | the schema and all migrations together | the size of a command, 8 MiB |
+/// | queries that a member runs at a time | 16. Further queries wait |
+///
+/// SQLite checks the limit of steps and a query's deadline only between its steps. So one SQL function, such as `LIKE` on megabytes,
+/// always runs to its end. To make up for that, some work counts as additional steps:
+///
+/// - Eight bytes of `randomblob` or `zeroblob` count as one step.
+/// - Each statement of a Rust [`Function`](crate::Function) counts 200 more steps, and one for every eight bytes of its text and values.
+/// - In a recursive statement without virtual tables, the 2 000 steps around a large value weigh more: each counts once for about every
+///   2 KiB of the largest value. After 256 such places, or if the parameters are large, all steps of the statement count in this way.
+/// - If such a statement begins with a large value and calls an SQL function, each of its other steps counts up to 16 times.
+///
+/// # Costs
+/// - A command that writes the child or the parent table of a deferred foreign key runs twice. Only `COMMIT` can check those keys, and
+///   the library needs the response before it commits.
+/// - After a change of the schema, each member opens its connections again, which reads all definitions.
+/// - If a command uses `'now'` and writes a table `WITHOUT ROWID` that has a function of dates in an index or a constraint, the library
+///   checks all rows of that table. `CURRENT_TIMESTAMP` needs no such check.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Statement {
