@@ -7,6 +7,38 @@ use rusqlite::{Error, ErrorCode, ffi};
 use serde::{Deserialize, Serialize};
 
 /// Why SQLite has refused a statement. A command with such a statement has changed nothing.
+///
+/// # What the library refuses
+/// Besides the errors of SQLite, the library refuses a command that could give the members different rows. The error says what to write
+/// instead, and the command changes nothing. Queries may do what the first three rows forbid.
+///
+/// | a command that | is refused because |
+/// |---|---|
+/// | uses `'localtime'` or `'utc'` | members can have different time zones |
+/// | reads the layout of the file or the build of SQLite, as `dbstat`, `PRAGMA page_count` and `sqlite_version()` do | members have different files |
+/// | reads `sqlite_schema` or the statistics in a statement that writes | their rows have another order after a snapshot |
+/// | gives a row the id 9223372036854775807 without `AUTOINCREMENT` | SQLite would pick the next ids at random |
+/// | drops a table, and thereby deletes or changes rows of other tables | a rebuild of the table would lose those rows. Use a migration, or make `PRAGMA foreign_keys = OFF` the command's first statement |
+/// | leaves a table or an index that cannot be created again, or uses `PRAGMA case_sensitive_like` beside an index with `LIKE` | SQLite could not read or copy that schema |
+/// | uses `bind` for parameters such as `$2` and `$1`, whose numbers disagree with their order in the text | SQLite counts them by that order, and sqlx by their numbers. Write `?2` and `?1`. This also holds for queries |
+/// | writes to the inner tables of a full-text index | that damages the index |
+/// | uses `BEGIN`, `COMMIT`, `ATTACH`, `VACUUM`, temporary tables, the library's tables, or a `PRAGMA` that [`Statement`](crate::Statement) does not list | the library manages the transactions and the file |
+///
+/// # Schemas and migrations
+/// A schema or a [migration](crate::Sqlite::with_migrations) may contain temporary tables. It may also contain `BEGIN`, `COMMIT` and a
+/// `PRAGMA` such as `journal_mode`, which the library skips. So the schema may be the output of `.dump`. `PRAGMA foreign_keys` works
+/// there, and the keys are checked at the end. After a migration, that check reads the tables that the script has written or altered,
+/// and the child tables of those that may have lost a key.
+///
+/// A migration is refused if it adds one of the following parts, because no command could use them:
+///
+/// - `'localtime'` in a table, an index or a trigger
+/// - `'now'` in an index, a `CHECK` or a generated column
+/// - a function that SQLite lacks
+///
+/// The migration passes if a later one, which is applied together with it, removes the part again. A migration may also keep, rename
+/// and rebuild tables that already have such parts. A foreign key or a trigger may name a missing table, as in plain SQLite, because a
+/// later migration may create that table.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub struct SqlError {
