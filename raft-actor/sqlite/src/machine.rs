@@ -142,6 +142,9 @@ impl Sqlite {
     /// Each is applied once, as soon as all members list it, and the group's [version](raft_actor::RaftHandle::version) then is its
     /// number. A script runs with foreign keys off, which are checked at its end. If it fails, it changes nothing.
     ///
+    /// All members run the leader's text of a script, and the table `raft_sqlite_migrations` lists the applied ones. [`SqlError`]
+    /// says what a script may contain.
+    ///
     /// # Errors
     /// If the database has had more scripts, or another one under one of these numbers. White space does not count.
     pub fn with_migrations(mut self, scripts: impl IntoIterator<Item = impl AsRef<str>>) -> io::Result<Self> {
