@@ -16,6 +16,41 @@ use crate::{Rows, SqlError, Sqlite, Statement, Value};
 ///
 /// Every member runs it, some more than once. So it must depend only on its arguments and on the rows that it reads, and change nothing
 /// else. [DATABASES](raft_actor::manual::guide::databases#rust-inside-a-transaction) has an example.
+///
+/// `A`, `T` and `E` need `Serialize` and `Deserialize`, and an error type of your own also needs `From<SqlError>`. A remote client sends
+/// calls with the same methods as a node's handle.
+///
+/// # Special cases
+/// | case | what happens |
+/// |---|---|
+/// | A statement violates a constraint | The function gets the error, and may go on |
+/// | A statement rolls back or fails in another way, or the steps are used up | The transaction ends, and the caller gets that error, whatever the function does next. If the cause is a fault of the member's machine, the member stops |
+/// | In a command, the function reads `sqlite_schema`, the statistics or an `EXPLAIN` | The statement is refused, because these differ between members |
+/// | The leader's build lacks the function, or the migration of its [`since`](Self::since) is pending | All members refuse the call. A call with an idempotency key fails with `UnknownToLeader`, and the key stays unused |
+/// | The leader cannot decode the arguments | The call fails before it reaches the log |
+/// | Another member lacks the function, or cannot decode the arguments | That member still votes, but applies nothing until it runs the right build |
+/// | The function panics in a command of a supervised program | All members roll back, and log the panic. The call fails with `Panicked`, and its idempotency key stays unused. Correcting the panic changes a rule |
+/// | It panics in a command of a program that is not supervised | The member stops, and has committed nothing of the call. Start a corrected build, or [drop the entry](raft_actor::manual::operate::recovery) |
+/// | It panics in a query | Only the query fails |
+/// | The arguments contain a `HashMap` or a `HashSet` | The node warns at its start. If the function's writes depend on the order of the entries, the members diverge, and only a state check finds that. Sorting the entries changes a rule |
+/// | Another state machine contains `Sqlite`, and has its own type of commands | The leader cannot check the arguments, so build the call in `apply`, from typed values |
+///
+/// Tie each change of a rule to a [new migration](raft_actor::manual::guide::databases#adding-or-changing-a-function).
+///
+/// # A function that runs before its migration
+/// A function of a new build may need a column, a table or an index of a migration that is still pending. The earlier build has other
+/// code, and may apply the same call without an error. So a member does not trust its own outcome if SQLite cannot compile a statement,
+/// if [`Rows::parse`] fails, or if a supervised function panics. That holds even if the function ignores the error. A member cannot
+/// notice a missing column that causes no error, as for a field with `#[serde(default)]` or an `Option` after `SELECT *`.
+///
+/// | the members | what happens to such a call |
+/// |---|---|
+/// | The leader, or a member that is connected to it, lacks the migration | The earlier build applies the call. Each upgraded member rolls back, and serves nothing until it has loaded the snapshot of a member that has applied the call. Its status shows the cause `awaits_snapshot`. An upgraded leader hands over its leadership, and its callers do not learn their outcome |
+/// | All connected members list the migration, but it is held back, has failed, or waits for a stopped member | All members keep the outcome of the new function, which usually is a refusal. The call's idempotency key then stays unused, and at the first refusal the members replace their logs by a snapshot |
+/// | A member returns with the earlier build, while all others list the migration | This member cannot know which calls the others have refused. So if it has missed any call of a function, it waits for their snapshot in the same way. This also holds for the first member of a rollback |
+/// | The members that could give the snapshot have stopped | The others wait, because the stopped members may have answered the call. Start these with either build. If no member has applied the call, the builds that now run decide its outcome |
+///
+/// In the first case, each call can cost a copy of the database. To avoid all these cases, test [`Transaction::version`] in the function.
 pub struct Function<A, T, E = SqlError> {
     pub(crate) name: &'static str,
     pub(crate) since: u32,
