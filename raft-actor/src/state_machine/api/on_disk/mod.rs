@@ -1,4 +1,4 @@
-//! State machines that keep their state on a disk of their own. `docs/guide/DATABASES.md#another-database-such-as-rocksdb-or-redb` has their contract.
+//! State machines that keep their state on a disk of their own. The trait [`OnDisk`] states their contract.
 //!
 //! Such a state machine stores the effects of a batch of commands in one transaction with the [`Records`] that the
 //! framework needs after a restart.
@@ -24,7 +24,7 @@ pub(crate) use start::{CommandCheck, MigrationHooks};
 
 /// Storage of a state machine that keeps its state in a database or in files of its own.
 ///
-/// [DATABASES](crate::manual::guide::databases) is the guide, and has the whole contract.
+/// [DATABASES](crate::manual::guide::databases) is the guide. The example `on_disk` implements this trait for redb.
 ///
 /// Commands take effect in transactions, one for each batch: [`apply`] and [`load`] begin a transaction if none is
 /// open, and [`commit`](OnDisk::commit) ends it. The transaction also contains the framework's [`Records`]: the last
@@ -32,15 +32,56 @@ pub(crate) use start::{CommandCheck, MigrationHooks};
 /// continues with the next entry. No command that the machine contains is applied again, and a client that repeats a
 /// request gets its first answer.
 ///
-/// **A command that is refused must leave the earlier commands of its batch intact**, because members form different batches.
-/// [`check_on_disk`] tests this rule and the others.
-///
 /// `load` may also replace the files of the database, outside of any transaction. After a crash, the machine must then have
 /// the old files, the new ones, or no records. The next `commit` writes all records again.
 ///
 /// All methods run where the state machine runs, and never at the same time: on its actor, or on another thread
 /// while a snapshot is loaded. After an error or a panic in any of them, the framework does not use the machine again
 /// and stops its group. Effects that were not committed may be missing at the next start.
+///
+/// # What else to implement
+/// | method | what it must do |
+/// |---|---|
+/// | [`StateMachine::on_disk`](crate::StateMachine::on_disk) | return `Some(self)` |
+/// | [`apply`] | begin a transaction if none is open, and report a failing disk with `ctx.fail(error)` |
+/// | [`Snapshot::freeze`](crate::Snapshot::freeze) | begin a read transaction |
+/// | [`Snapshot::save`](crate::Snapshot::save) | write the data that this read transaction sees |
+/// | [`load`] | replace all data with the snapshot's data. It need not preserve the records, and a `commit` follows it |
+/// | [`StateMachine::digest`](crate::StateMachine::digest), optional | begin a read transaction, and hash its rows. Without a digest, the members are not compared |
+/// | [`StateMachine::reader`](crate::StateMachine::reader), optional | answer queries on other threads, beside the commands |
+///
+/// If you roll back a handler that panics, call [`MachineStart::offer_to_undo_panics`] in [`on_start`](OnDisk::on_start), and
+/// `ctx.nesting.report_rollback` in `apply`. [`check_on_disk`] tests your implementation.
+///
+/// # A refused command must not roll back its batch
+/// Your `apply` may refuse a command, for example a withdrawal from an empty account. It must not then roll back the transaction, because
+/// each member divides the commands into batches differently. Suppose that command A succeeds, and command B rolls back. A member with A
+/// and B in one batch loses A. A member that committed A in an earlier batch keeps it, so the two members diverge.
+///
+/// To refuse a command safely, validate it before it changes any data, or undo only that command with a savepoint.
+///
+/// Some databases can abort a whole transaction by themselves, as SQLite does for `INSERT OR ROLLBACK`. For such a database, return `true`
+/// from [`commits_each_command`](OnDisk::commits_each_command). Each command then has its own transaction, which is slower.
+/// [`commit_or_defer`](OnDisk::commit_or_defer) makes up for that.
+///
+/// # Failures and crashes
+/// If the state machine reports a failed write, its group stops on this node, and the node applies the command at its next start. Callers
+/// get their responses only for commands that the database has committed. So a command that no member can commit is never acknowledged,
+/// and an operator [can drop it](crate::manual::operate::recovery).
+///
+/// A crash may lose the latest commits. The node can replay them, because it deletes a log entry only after [`sync`](OnDisk::sync) has
+/// made the entry's effect durable. If a crash interrupts the loading of a snapshot, the node loads the snapshot again. A node refuses to
+/// start with a database that does not match its log.
+///
+/// # Limits and costs
+/// - Each change is written twice: to the log and to the database. The log must be on disk too, so give the node a data directory.
+/// - If your database allows it, call fsync only in `sync`, and not in `commit`. An fsync in `commit` delays every batch, and also the
+///   other state machines on the same thread.
+/// - Each snapshot is a complete copy of the state. If `save` or `load` writes temporary files, report their size with
+///   [`MachineStart::plan_space`] in `on_start`, and size the disk for them too.
+/// - With each batch, the framework stores about 50 bytes of records. It also stores client sessions there when they change, and keeps a
+///   copy of them in memory.
+/// - Destroying a group does not delete its database.
 ///
 /// # Example
 /// ```
