@@ -266,7 +266,8 @@ pub trait StateMachine: Snapshot + Send + 'static {
     /// that clients received are forgotten when it restarts, so a request that a client repeats after that may be
     /// applied twice. For the first commands after a restart, [`ApplyContext::time`] may also be behind that of other
     /// members. [`ApplyContext::version`] is 0 until the group uses a later version, so `apply` must not depend on it.
-    /// For the same reason, it must not contain timers or an outbox.
+    /// The state must not contain timers or an outbox either: the library's rules for them differ between releases, and a restarted
+    /// member forgets which rules the group uses. Idempotency keys also require `on_disk`.
     fn durable_through(&self) -> Option<LogIndex> {
         None
     }
