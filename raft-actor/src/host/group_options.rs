@@ -36,6 +36,33 @@ impl GroupOptions {
     /// and on a host that the list does not name, this works like [`join`](Self::join). So the group is never founded twice
     /// while one of these hosts keeps its disk. One of them must already belong to the cluster: it has founded the cluster, or is a
     /// member of another group. If a founder fails before the group has begun, open the group again with a list that leaves it out.
+    ///
+    /// Founders that may all have new disks, as after a recovery, first look for the group on the other running hosts that they know. If
+    /// you move a group away from all its founders, add one of its present hosts to the list. The group is then safe from a second
+    /// founding even while its present hosts are down.
+    ///
+    /// # If a founder is down
+    /// A new group waits for all its founders, without a timeout, because a silent host may have the group already. `waiting_for` in the
+    /// status names the missing founders, and so does a warning in the log. To begin without one of them:
+    ///
+    /// 1. Make sure that the group is new. Hosts that have lost their disks wait in the same way, and would found it a second time.
+    /// 2. On the other founders, leave that host out of the list, and start the group again. Add no host to the list. From now on, one
+    ///    host of this shorter list must keep its disk.
+    /// 3. Once the group has a leader, use the full list again. If the missing host had already agreed to the founding, it is a voter:
+    ///    remove it, or let it return. Its vote counts once a leader has reached it. If it had not agreed, add it later. If it reports
+    ///    `other_founding`, destroy its member, and let it [`rejoin`](Self::rejoin).
+    ///
+    /// Leave out only a minority, because two lists without a common host can found two groups. If no majority remains, use another group
+    /// id. If the host that has founded the cluster dies before the first group has begun, empty the other hosts' directories, and found
+    /// the cluster again.
+    ///
+    /// # Using an id again
+    /// Two groups with one id never merge. A host that was down when you destroyed group 7 still has its old member. That member and a
+    /// new group 7 ignore each other, log a warning, and report `other_founding` under `uncounted` in their status. Destroy all old
+    /// members, and let their hosts [`rejoin`](Self::rejoin) with the founders of the new group.
+    ///
+    /// To use an id again with the same founders, first destroy the old group everywhere. A host with an empty disk cannot tell that you
+    /// mean a new group, so it joins the old group if that still has a leader.
     pub fn founders<I, N, A>(mut self, founders: I) -> Self
     where
         I: IntoIterator<Item = (N, A)>,
@@ -52,6 +79,9 @@ impl GroupOptions {
     ///
     /// A majority of these members founds the group. So a host that has lost its disk must not create the group in this way
     /// again: with a member that has missed the founding, it could found a second one.
+    ///
+    /// A host that knows that its disk is new waits for all members, but it cannot always know that. So use [`founders`](Self::founders).
+    /// You can switch an existing group to it. A new group begins only if all its founders create it in the same way.
     #[deprecated(since = "0.1.3", note = "use `founders`, which is also safe after a lost disk")]
     pub fn members<I, N, A>(self, members: I) -> Self
     where
@@ -75,6 +105,9 @@ impl GroupOptions {
     ///
     /// This is safe even if the host was never removed from the members. But the new member counts only once a leader has
     /// brought it up to date, so the others must be able to elect one without it.
+    ///
+    /// So in a group of three, let one host rejoin and catch up before a second host destroys the group. If the host was removed from the
+    /// group's members, add it again with `change_membership`.
     pub fn rejoin(mut self) -> Self {
         self.rejoin = true;
         self.join()
