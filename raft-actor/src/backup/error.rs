@@ -9,18 +9,18 @@ use crate::callers::{ReadError, TakeSnapshotError};
 use crate::log_storage::LogError;
 use crate::state_machine::SnapshotError;
 
-/// Why a node cannot make a backup now.
+/// Why a node cannot make a backup now. It is safe to ask again.
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum TakeBackupError {
-    /// A node makes one backup at a time.
+    /// A node makes one backup at a time. Wait until the other one has ended.
     #[error("another backup of this node is under way; wait until it is complete, or ask another node")]
     #[non_exhaustive]
     InProgress {},
     /// The node cannot learn which entries were committed before the backup was requested.
     #[error("{}", unconfirmed_message(.0))]
     Read(#[from] ReadError),
-    /// The node has no state, because it has no snapshot and no leader has told it what is committed.
+    /// The node has no state, because it has no snapshot and no leader has told it what is committed. Ask another node.
     #[error(
         "this node has applied nothing since its start, so a backup would be empty. Ask another node, or stop this one and \
          copy its data directory; raftctl recover can continue from the copy"

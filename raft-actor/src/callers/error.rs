@@ -9,6 +9,13 @@ use super::{ErrorCode, Failure, Refusal, StopReason};
 /// The reason why a write has no response. Check [`maybe_applied`](WriteError::maybe_applied) before you write the
 /// command again.
 ///
+/// - If it returns false, the command was not applied and never will be, so a retry is safe.
+/// - If it returns true, the command may have been applied. It may also be applied later, even after a read has shown no effect.
+///   Retry only if the command is idempotent. Writes in a [`Session`](crate::Session) rarely end this way, because the session
+///   retries them safely.
+/// - After [`BadResponse`](Self::BadResponse) and [`ResultErased`](Self::ResultErased), it returns true because the command was
+///   certainly applied. Do not retry.
+///
 /// ```
 /// use raft_actor::{RaftHandle, StateMachine, WriteError};
 ///
@@ -33,7 +40,8 @@ use super::{ErrorCode, Failure, Refusal, StopReason};
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum WriteError {
-    /// No leader could be found or reached before the deadline. Nothing was applied.
+    /// No leader could be found or reached before the deadline. Nothing was applied. Check that a majority of the voters is
+    /// running, and that the cluster was bootstrapped.
     #[error("{}", no_leader(leader, *is_member, "try again"))]
     #[non_exhaustive]
     NoLeader {
@@ -42,20 +50,21 @@ pub enum WriteError {
         /// Whether this node is a member. A node that was removed no longer hears of leaders, so use another one.
         is_member: bool,
     },
-    /// Too many requests are in progress: more than the [queue's limits](crate::HostBuilder::queue_limits) allow.
-    /// Nothing was applied.
+    /// Too many requests are in progress (backpressure), or calls like this one keep panicking in a
+    /// [supervised](crate::HostBuilder::supervised) program. Nothing was applied. Retry after a pause, or raise the [queue's
+    /// limits](crate::HostBuilder::queue_limits).
     #[error("too many requests are under way; send fewer at the same time, and try again")]
     #[non_exhaustive]
     Overloaded {},
-    /// The disk of the leader is nearly full and no other voter has more space, or too many followers have full disks.
-    /// Reads work. Nothing was applied.
+    /// The disk of the leader is nearly full and no other voter has more space, or too many followers have full disks. Reads
+    /// work. Nothing was applied. [Free some space](crate::manual::operate::operating#a-full-disk) on the disks of the voters.
     #[error("{}", disk_full(*free_bytes))]
     #[non_exhaustive]
     DiskFull {
         /// The free space of this node's disk in bytes, if it is known.
         free_bytes: Option<u64>,
     },
-    /// The deadline passed.
+    /// The deadline passed. [`with_timeout`](crate::RaftHandle::with_timeout) allows more time.
     #[error(
         "no answer before the deadline; {}",
         if *maybe_applied { "it may have been or may yet be applied: read before you try again" }
@@ -66,11 +75,11 @@ pub enum WriteError {
         /// Whether the command may have been applied, or may still be applied.
         maybe_applied: bool,
     },
-    /// The node is shutting down. Nothing was applied.
+    /// The node is shutting down. Nothing was applied. Use another node.
     #[error("this node is shutting down and did not apply it; use another one")]
     #[non_exhaustive]
     ShuttingDown {},
-    /// The node has stopped.
+    /// The node has stopped. Use another node.
     #[error("this node stopped: {reason}")]
     #[non_exhaustive]
     NodeStopped {
@@ -79,22 +88,24 @@ pub enum WriteError {
         /// Whether other members may have applied the command, or may still apply it.
         maybe_applied: bool,
     },
-    /// The command cannot be encoded and decoded again, or the client's name or numbers are not valid. Nothing was
-    /// applied.
+    /// The command cannot be encoded and decoded again, or the client's name or numbers are not valid. Nothing was applied. Check
+    /// the serde attributes of the command, and with `write_once` also the client's name and the sequence number.
     #[error("{}", refused(reason.as_deref()))]
     #[non_exhaustive]
     BadRequest {
         /// The error of the encoder or decoder, if this node found the problem.
         reason: Option<Arc<str>>,
     },
-    /// The leader's build does not know the command, or the group does not use the version in its `#[since]` yet. Nothing was applied.
+    /// The leader's build does not know the command or one of its fields, or the command waits for the version or the migration
+    /// in its `since`. Nothing was applied. Upgrade all members.
     #[error(
         "the leader's build does not know this command, and did not take it; try again when all members run a build \
          that knows it"
     )]
     #[non_exhaustive]
     UnknownToLeader {},
-    /// The command is larger than the [queue's limits](crate::HostBuilder::queue_limits) allow. Nothing was applied.
+    /// The command is larger than the [queue's limits](crate::HostBuilder::queue_limits) allow. Nothing was applied. Split the
+    /// command, or raise `command_bytes_max`. For binary data, use [`Bytes`](crate::Bytes) instead of `Vec<u8>`.
     #[error(
         "the command takes {bytes} bytes of at most {bytes_max}; split it, or raise the queue's limit. In Rust, binary data takes up to \
          twice its size as a Vec<u8>, so use raft_actor::Bytes"
@@ -107,7 +118,7 @@ pub enum WriteError {
         bytes_max: u64,
     },
     /// This node [cannot apply the log](crate::Status::cannot_apply), so it does not know the response. Other members may have
-    /// applied the command.
+    /// applied the command. Use another node.
     #[error("{}{reason}", if *maybe_applied { "" } else { "no member that can apply the log leads, and " })]
     #[non_exhaustive]
     CannotApply {
@@ -118,9 +129,9 @@ pub enum WriteError {
         /// False if the command has waited for a leader in vain.
         maybe_applied: bool,
     },
-    /// The cluster no longer remembers the session, or the answer to this command. The session was idle for longer than
-    /// its lifetime, or had too many commands in progress. The command was not applied now, but it may have been
-    /// applied before.
+    /// The cluster no longer remembers the session, or the answer to this command. The session was idle for longer than its
+    /// lifetime, or had too many commands in progress. The command was not applied now, but it may have been applied before. Read
+    /// the state, and continue in a new session.
     #[error(
         "the session of this client is not remembered any more, and the command may have been applied before: read \
          whether it was, then go on in a new session"
@@ -129,60 +140,70 @@ pub enum WriteError {
     SessionExpired {},
     /// The leader changed while the command was in progress, or did not answer in time. The command may have been
     /// applied, or may still be applied.
+    ///
+    /// A [`Session`](crate::Session) retries such a command. It returns this error only if 16 attempts had unknown outcomes, if a
+    /// retry was refused (for example with `NoLeader` or `Overloaded`), or if this build cannot decode the stored response.
     #[error(
         "the leader changed or gave no answer in time; it may have been or may yet be applied: read before you try again"
     )]
     #[non_exhaustive]
     Unknown {},
-    /// The command was [only to be written](crate::RaftHandle::write_as_leader) if this node leads in this term. Nothing
-    /// was applied.
+    /// The command was [only to be written](crate::RaftHandle::write_as_leader) if this node leads in this term. Nothing was
+    /// applied. Stop the work that only the leader may do.
     #[error("this node does not lead in term {term}, and did not write the command; stop the work of that term")]
     #[non_exhaustive]
     NotLeading {
         /// The term that the caller has named.
         term: Term,
     },
-    /// The command was applied, but its response is not the result of the [message](crate::messages) that was sent.
+    /// The command was applied, but its response is not the result of the [message](crate::messages) that was sent. Correct your
+    /// implementation of `HandlesCommand`.
     #[error("the command was applied, but its response belongs to another message; check the impl of HandlesCommand")]
     #[non_exhaustive]
     BadResponse {},
     /// An HTTP request has `Raft-Client-Id` or `Raft-Sequence`, and its route has written without
-    /// [`write_once`](crate::RaftHandle::write_once).
+    /// [`write_once`](crate::RaftHandle::write_once). Nothing was applied. In a web server of your own,
+    /// `web::support::require_write_once` turns this check on for a request.
     #[error(
         "this route does not support Raft-Client-Id and Raft-Sequence, and would apply a retry twice; leave them out"
     )]
     #[non_exhaustive]
     UnsafeRetry {},
-    /// The [idempotency key](crate::RaftHandle::once) belongs to another command. Nothing was applied.
+    /// The [idempotency key](crate::RaftHandle::once) belongs to another command. Nothing was applied. Give each command a key of
+    /// its own.
     #[error(
         "the idempotency key was used for another request. Nothing was applied: give each request a key of its own"
     )]
     #[non_exhaustive]
     KeyReused {},
-    /// The idempotency key is empty, too long, or no text. Nothing was applied.
+    /// The idempotency key is empty, too long, or no text. Nothing was applied. A key is a text of 1 to 255 bytes.
     #[error("an idempotency key is a text of 1 to 255 bytes")]
     #[non_exhaustive]
     BadKey {},
-    /// The idempotency keys fill [their memory](crate::HostBuilder::key_bytes_max). Nothing was applied.
+    /// The idempotency keys fill [their memory](crate::HostBuilder::key_bytes_max). Nothing was applied. Try again when older
+    /// keys have expired.
     #[error(
         "the group takes no new idempotency keys until older ones have expired. Nothing was applied: try again later"
     )]
     #[non_exhaustive]
     TooManyKeys {},
-    /// The group does not use the [revision with keys](crate::revision::IDEMPOTENCY_KEYS) yet, and a member is down, has an earlier
-    /// build, or limits the version of commands. Nothing was applied.
+    /// The group does not use the [revision with keys](crate::revision::IDEMPOTENCY_KEYS) yet, and a member is down, has an
+    /// earlier build, or limits the version of commands. Nothing was applied. Start and upgrade all members, without a [limit on
+    /// that version](crate::HostBuilder::commands_version_max).
     #[error(
         "idempotency keys begin to work once all members run, are upgraded, and have no limit on the version of commands. Nothing was applied"
     )]
     #[non_exhaustive]
     KeysNeedUpgrade {},
-    /// The command was applied before under its idempotency key. Its response was erased, or this build cannot decode it.
+    /// The command was applied before under its idempotency key. Its response was erased, or this build cannot decode it. Do not
+    /// retry; read the state instead.
     #[error(
         "a request with this idempotency key was handled before, and may have been refused. Its result is no longer kept; do not repeat it"
     )]
     #[non_exhaustive]
     ResultErased {},
     /// The handler of the command has panicked in a [supervised](crate::HostBuilder::supervised) program. Nothing was applied.
+    /// Correct the handler. The log of the leader names the place of the panic.
     #[error("the handler of this command has panicked; see the log of the leader. Nothing was applied")]
     #[non_exhaustive]
     Panicked {},
@@ -312,38 +333,42 @@ pub enum ReadError {
         /// Whether this node is a member. A node that was removed cannot answer such reads, so use another one.
         is_member: bool,
     },
-    /// Too many requests are in progress: more than the [queue's limits](crate::HostBuilder::queue_limits) allow.
+    /// Too many requests are in progress: more than the [queue's limits](crate::HostBuilder::queue_limits) allow. Retry after a
+    /// pause.
     #[error("too many requests are under way; send fewer at the same time, and try again")]
     #[non_exhaustive]
     Overloaded {},
-    /// The deadline passed, or the leader changed before the read was answered.
+    /// The deadline passed, or the leader changed before the read was answered. Retry, or accept stale data from
+    /// [`read_local`](crate::RaftHandle::read_local).
     #[error("no answer before the deadline; try again")]
     #[non_exhaustive]
     TimedOut {},
-    /// The node is shutting down.
+    /// The node is shutting down. Read at another node.
     #[error("this node is shutting down; use another one")]
     #[non_exhaustive]
     ShuttingDown {},
-    /// The node has stopped.
+    /// The node has stopped. Read at another node.
     #[error("this node stopped: {reason}")]
     #[non_exhaustive]
     NodeStopped {
         /// The reason why it stopped.
         reason: StopReason,
     },
-    /// The query or its answer cannot be encoded and decoded again, at this node or at the leader.
+    /// The query or its answer cannot be encoded and decoded again, at this node or at the leader. Check their serde attributes.
     #[error("the query cannot be encoded and decoded again; check its serde attributes and the members' builds")]
     #[non_exhaustive]
     BadRequest {},
     /// This node is a [standby](crate::handle::BuildStatus::is_standby), and the build in charge cannot read all of the query.
+    /// Try again after the rollout.
     #[error("the build in charge does not know this query, or one of its fields; try again when the rollout has ended")]
     #[non_exhaustive]
     UnknownToLeader {},
-    /// This node is a [standby](crate::handle::BuildStatus::is_standby), and cannot pass this request on.
+    /// This node is a [standby](crate::handle::BuildStatus::is_standby), and cannot pass this request on. It has no state of its
+    /// own, so ask the leader.
     #[error("this node is a standby, so it has no state of its own to show; ask the leader")]
     #[non_exhaustive]
     Standby {},
-    /// This node [cannot apply the log](crate::Status::cannot_apply), so its state is out of date or wrong.
+    /// This node [cannot apply the log](crate::Status::cannot_apply), so its state is out of date or wrong. Read at another node.
     #[error("{reason}")]
     #[non_exhaustive]
     CannotApply {
@@ -352,11 +377,12 @@ pub enum ReadError {
         /// What has happened, and what to do.
         reason: Arc<str>,
     },
-    /// The state machine's `query` panicked on this query. The state is not affected.
+    /// The state machine's `query` panicked on this query. The state is not affected. Correct the query or the state machine.
     #[error("the state machine panicked on this query; see the log")]
     #[non_exhaustive]
     QueryPanicked {},
-    /// This node has as many waiting reads as its [limit](crate::HostBuilder::waiters_max) allows.
+    /// This node has as many waiting reads as its [limit](crate::HostBuilder::waiters_max) allows. End some of them, or raise the
+    /// limit.
     #[error(
         "this node allows {max} waiting reads, and a query counts once for each KiB; end some, or raise waiters_max"
     )]

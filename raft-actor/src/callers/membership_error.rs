@@ -10,7 +10,7 @@ use super::error::no_leader;
 ///
 /// It is always safe to request the same membership again. If the cluster already has it, or is changing to it, nothing
 /// changes a second time, and the answer is that of the first change. Only make sure that no other change was requested
-/// in between.
+/// in between, because your repeated request could undo that change.
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum MembershipError {
@@ -24,8 +24,8 @@ pub enum MembershipError {
         /// The address, and what is wrong with it.
         detail: String,
     },
-    /// Too few voters are present: the change would stop the group. Nothing was changed.
-    /// [`force_membership`](crate::RaftAdmin::force_membership) makes it all the same.
+    /// Too few voters are present, so the change would stop the group. Nothing was changed. First start the voters that are down,
+    /// or remove them. [`force_membership`](crate::RaftAdmin::force_membership) skips this check.
     #[error(
         "the cluster would lose its majority: {shortfall}. Nothing was changed. First bring the absent voters back, or \
          remove them. If the change is forced, the cluster stands still until enough of them are back"
@@ -35,20 +35,20 @@ pub enum MembershipError {
         /// The voters, and why too few of them count.
         shortfall: QuorumShortfall,
     },
-    /// Another change is in progress and can no longer be cancelled. Nothing was changed.
+    /// Another change is in progress and can no longer be cancelled. Nothing was changed. Wait until it has ended.
     #[error("another change of the membership is under way; wait until it has ended and ask again")]
     #[non_exhaustive]
     InProgress {},
-    /// Another membership was requested and committed before this one.
+    /// Another membership was requested and committed before this one. Look at the status, and decide again.
     #[error("another membership was asked for meanwhile; look at the status before you ask again")]
     #[non_exhaustive]
     Superseded {},
-    /// The present membership is not the one that was to be replaced. Nothing was changed.
+    /// The present membership is not the one that was to be replaced. Nothing was changed. Look at the status, and decide again.
     #[error("the membership has changed since you looked at it; look again, and ask for what follows from that")]
     #[non_exhaustive]
     Outdated {},
-    /// The new voters did not catch up before the deadline. The voters are unchanged. The new ones are learners, and
-    /// become voters as soon as all of them have caught up.
+    /// The new voters did not catch up before the deadline. The voters are unchanged. The new ones are learners, and become
+    /// voters as soon as all of them have caught up. Check that they are running.
     #[error(
         "node {} did not catch up before the deadline and has no vote yet. Check that it runs, that it was started to join \
          with an empty directory, and that it can be reached at its address. Its log says so if other nodes refuse \
@@ -62,7 +62,8 @@ pub enum MembershipError {
         /// The members that are to get a vote. At least one of them has not caught up.
         waiting_for: Vec<NodeId>,
     },
-    /// No leader could be found or reached before the deadline. Nothing was changed.
+    /// No leader could be found or reached before the deadline. Nothing was changed. Check that a majority of the voters is
+    /// running.
     #[error("{}", no_leader(leader, *is_member, "try again"))]
     #[non_exhaustive]
     NoLeader {
@@ -71,7 +72,7 @@ pub enum MembershipError {
         /// Whether this node is a member. A node that was removed no longer hears of leaders, so use another one.
         is_member: bool,
     },
-    /// The deadline passed.
+    /// The deadline passed. Look at the status, or repeat the request.
     #[error(
         "no answer before the deadline; {}",
         if *maybe_applied { "the membership may have changed or may yet change: look at the status, or ask again" }
@@ -82,12 +83,12 @@ pub enum MembershipError {
         /// Whether the change may have happened, or may still happen.
         maybe_applied: bool,
     },
-    /// The leader changed while the request was in progress, or its answer could not be decoded. The change may have
-    /// happened, or may still happen.
+    /// The leader changed while the request was in progress, or its answer could not be decoded. The change may have happened, or
+    /// may still happen. Look at the status, or repeat the request.
     #[error("the leader changed; the membership may have changed or may yet change: look at the status, or ask again")]
     #[non_exhaustive]
     Unknown {},
-    /// The node that received the request has stopped.
+    /// The node that received the request has stopped. Use another node, and look at the status.
     #[error("this node stopped: {reason}")]
     #[non_exhaustive]
     NodeStopped {

@@ -9,7 +9,7 @@ use super::{MembershipError, RaftAdmin, StopReason};
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum CanStopError {
-    /// The other voters that are present are no majority.
+    /// The other voters that are present are no majority. Start the missing voters before you stop this node.
     #[error("do not stop node {node} now: {shortfall}")]
     #[non_exhaustive]
     MajorityAtRisk {
@@ -25,20 +25,21 @@ pub enum CanStopError {
         /// The node that was to be stopped.
         node: NodeId,
     },
-    /// No leader could be found before the deadline.
+    /// No leader could be found before the deadline. Nothing was checked. Ask again, perhaps at another node.
     #[error("no leader can say whether the node is needed; stop nothing until there is one, or ask another member")]
     #[non_exhaustive]
     NoLeader {
         /// The leader, as far as this node knows.
         leader: Option<NodeId>,
     },
-    /// The leader has not answered before the deadline, or runs a build that does not know the question.
+    /// The leader has not answered before the deadline, or runs a build that does not know the question. Nothing was checked. Ask
+    /// again, perhaps at another node.
     #[error(
         "the leader has not said whether the node is needed; ask again. A leader with an older build cannot say it"
     )]
     #[non_exhaustive]
     NoAnswer {},
-    /// The node that received the question has stopped.
+    /// The node that received the question has stopped. Nothing was checked. Ask again, perhaps at another node.
     #[error("this node stopped: {reason}")]
     #[non_exhaustive]
     NodeStopped {

@@ -25,11 +25,12 @@ pub enum OutboxError {
         /// The names of its outboxes.
         known: Vec<&'static str>,
     },
-    /// The outbox has no message with this id.
+    /// The outbox has no message with this id. The message may have ended.
     #[error("the outbox has no message with this id; it may have ended")]
     #[non_exhaustive]
     UnknownMessage {},
-    /// The group does not use the [revision with pauses](crate::revision::JOB_CONTROL).
+    /// The group does not use the [revision with pauses](crate::revision::JOB_CONTROL). Start and upgrade all members, without a
+    /// [limit on the version of commands](crate::HostBuilder::commands_version_max).
     #[error("jobs can be paused once all members are upgraded, run, and do not limit the version of commands")]
     #[non_exhaustive]
     NeedsUpgrade {},

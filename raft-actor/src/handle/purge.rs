@@ -24,7 +24,7 @@ pub struct Purged {
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum PurgeError {
-    /// Some hosts do not answer, cannot erase their data, or have not finished in time.
+    /// Some hosts do not answer, cannot erase their data, or have not finished in time. Remove the causes, and purge again.
     #[error("deleted data may be left on any node. Correct the following, and purge again. {}", list(problems))]
     #[non_exhaustive]
     Incomplete {

@@ -48,28 +48,31 @@ pub struct Repaired {
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum RepairError {
-    /// The repair cannot begin.
+    /// The repair cannot begin, for example because the source cannot apply the log, or a member could not save its old state.
+    /// Nothing was repaired.
     #[error("nothing was repaired: {reason}")]
     #[non_exhaustive]
     Refused {
         /// The reason, for the operator.
         reason: String,
     },
-    /// The repair might replace the state of a majority, or miss a member.
+    /// The repair might replace the state of a majority, or miss a member. Nothing was repaired. If you are sure, use
+    /// [`RepairOptions::force`].
     #[error("nothing was repaired: {reason}. To repair nevertheless, force it")]
     #[non_exhaustive]
     NeedsForce {
         /// The reason, for the operator.
         reason: String,
     },
-    /// The repair has begun, or may have.
+    /// The repair has not ended. If it has begun, each member still takes the state as soon as it can.
     #[error("the repair has not ended: {reason}. If it has begun, each member still takes the state as soon as it can")]
     #[non_exhaustive]
     Incomplete {
         /// The reason, for the operator.
         reason: String,
     },
-    /// This node has stopped.
+    /// This node has stopped, so the outcome of the repair is unknown. If it has begun, each member still takes the state as soon
+    /// as it can.
     #[error("this node has stopped, so the outcome of the repair is unknown: {reason}")]
     #[non_exhaustive]
     NodeStopped {

@@ -13,7 +13,8 @@ use crate::state_machine::guard::Verdict;
 mod advice;
 mod right_state;
 
-/// The result of comparing the states of all members. It serializes to the JSON of `POST /raft/check`.
+/// The result of comparing the states of all members. It serializes to the JSON of `POST /raft/check`. The JSON leaves out
+/// `acknowledged`, `first_difference` and `advice` if they are empty.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "operator-client", derive(serde::Deserialize))]
 #[non_exhaustive]
@@ -27,7 +28,7 @@ pub struct StateCheck {
     /// The members that differ from the [`acknowledged`](Self::acknowledged) ones, or else from the majority of those with the same
     /// build. Without such a majority, all of them.
     pub diverged: BTreeSet<NodeId>,
-    /// The members of which the check says nothing.
+    /// The members that could not be compared, each with the reason.
     pub not_compared: BTreeMap<NodeId, NotCompared>,
     /// The members with the state that more than half of all voters have. Empty if no state has so many.
     #[serde(default)]
@@ -57,7 +58,7 @@ pub struct FirstDifference {
     pub command: Option<String>,
 }
 
-/// Why a check says nothing of a member.
+/// Why a check could not compare a member. The JSON has these names in snake case, such as `no_answer`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 #[cfg_attr(feature = "operator-client", derive(serde::Deserialize))]
@@ -65,7 +66,8 @@ pub struct FirstDifference {
 pub enum NotCompared {
     /// It does not answer, or has not finished in time.
     NoAnswer,
-    /// It has no digest at this index: its build gives none, its data cannot be read, or it has restarted or loaded a snapshot meanwhile.
+    /// It has no digest at this index: it is a standby, its build gives no digest, its data cannot be read, or it has restarted
+    /// or loaded a snapshot meanwhile.
     NoDigest,
     /// The members from which it differs run another executable.
     OtherBuild,
@@ -74,21 +76,24 @@ pub enum NotCompared {
     Unknown,
 }
 
-/// Why the members were not compared.
+/// Why the members were not compared. States that differ are no error, so also read `diverged` and `not_compared` of the
+/// [`StateCheck`].
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum StateCheckError {
-    /// The state machine gives no [digest](crate::StateMachine::digest), and serde does not save its state.
+    /// The state machine gives no [digest](crate::StateMachine::digest), and serde does not save its state. Implement that
+    /// method.
     #[error("this state machine gives no digest; see docs/guide/STATE_MACHINES.md#finding-members-that-diverge")]
     #[non_exhaustive]
     NoDigest {},
-    /// This node has no digest yet.
+    /// This node has not computed its digest in time. Allow more time for a large state, and check that the cluster accepts
+    /// writes.
     #[error(
         "the check has not ended in time; a large state needs a longer timeout, and the cluster has to take writes"
     )]
     #[non_exhaustive]
     TimedOut {},
-    /// This node is a [standby](super::BuildStatus::is_standby), so it never reaches the entry of a check.
+    /// This node is a [standby](super::BuildStatus::is_standby), so it never reaches the entry of a check. Ask the leader.
     #[error("this node is a standby, so it has no state to compare; ask the leader")]
     #[non_exhaustive]
     Standby {},

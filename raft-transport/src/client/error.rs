@@ -14,7 +14,8 @@ use crate::tcp::peer_link;
 #[cfg(feature = "tls")]
 use crate::tls::TlsProblem;
 
-/// Why a request was not answered. Check [`maybe_applied`](RemoteError::maybe_applied) before you retry.
+/// Why a request was not answered. Check [`maybe_applied`](RemoteError::maybe_applied) before you retry. If it returns false, a
+/// retry is safe. Otherwise read the state first.
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum RemoteError {
@@ -27,21 +28,22 @@ pub enum RemoteError {
         /// Whether the request may have been applied, or may still be applied.
         maybe_applied: bool,
     },
-    /// Too many requests of this client are in progress. Nothing was applied.
+    /// Too many requests of this client are in progress. Nothing was applied. Retry after a pause.
     #[error("too many requests of this client are in progress; slow down and try again, or raise its limits")]
     #[non_exhaustive]
     Overloaded {},
-    /// The command or query cannot be encoded here, or cannot be decoded by the leader. Nothing was applied.
+    /// The command or query cannot be encoded here, or cannot be decoded by the leader. Nothing was applied. Correct the request.
     #[error("the request cannot be encoded and decoded again; check its serde attributes and the members' builds")]
     #[non_exhaustive]
     BadRequest {},
     /// The [build in charge](raft_actor::HostBuilder::one_build_at_a_time) cannot read all of the request. Nothing was applied.
+    /// Try again after the rollout.
     #[error(
         "the build in charge does not know this request, or one of its fields; try again when the rollout has ended"
     )]
     #[non_exhaustive]
     UnknownToLeader {},
-    /// The request is larger than a message may be. Nothing was applied.
+    /// The request is larger than a message may be. Nothing was applied. Nothing was applied. Split the request.
     #[error("the request takes {bytes} bytes of at most {bytes_max}; split it")]
     #[non_exhaustive]
     TooLarge {
@@ -66,40 +68,45 @@ pub enum RemoteError {
         /// Whether the request may have been applied, or may still be applied.
         maybe_applied: bool,
     },
-    /// The request was answered, but the answer cannot be decoded.
+    /// The request was answered, but this client cannot decode the answer, because its build does not match that of the members.
+    /// Do not retry.
     #[error("the answer cannot be decoded; check that this client and the members run compatible builds")]
     #[non_exhaustive]
     BadAnswer {
         /// Whether the request was a command. If so, the command was applied.
         maybe_applied: bool,
     },
-    /// The handler of the command has panicked in a [supervised](raft_actor::HostBuilder::supervised) program. Nothing was applied.
+    /// The handler of the command has panicked in a [supervised](raft_actor::HostBuilder::supervised) program. Nothing was
+    /// applied. Correct the handler. The log of the leader names the place of the panic.
     #[error("the handler of this command has panicked; see the log of the leader. Nothing was applied")]
     #[non_exhaustive]
     Panicked {},
-    /// The group knows the [idempotency key](super::RemoteClient::once) from another command.
+    /// The group knows the [idempotency key](super::RemoteClient::once) from another command. Nothing was applied. Give each
+    /// command a key of its own.
     #[error(
         "the idempotency key was used for another request. Nothing was applied: give each request a key of its own"
     )]
     #[non_exhaustive]
     KeyReused {},
-    /// The idempotency key is empty, too long, or no text.
+    /// The idempotency key is empty, too long, or no text. Nothing was applied. A key is a text of 1 to 255 bytes.
     #[error("an idempotency key is a text of 1 to 255 bytes")]
     #[non_exhaustive]
     BadKey {},
-    /// The group's table of idempotency keys is full.
+    /// The group's table of idempotency keys is full. Nothing was applied. Try again when older keys have expired.
     #[error(
         "the group takes no new idempotency keys until older ones have expired. Nothing was applied: try again later"
     )]
     #[non_exhaustive]
     TooManyKeys {},
-    /// A member is down, has a build without idempotency keys, or limits the version of commands.
+    /// A member is down, has a build without idempotency keys, or limits the version of commands. Nothing was applied. Start and
+    /// upgrade all members, without such a limit.
     #[error(
         "idempotency keys work once all members are upgraded, and do not limit the version of commands. Nothing was applied"
     )]
     #[non_exhaustive]
     KeysNeedUpgrade {},
-    /// The command was handled before under its idempotency key, and its response is no longer kept.
+    /// The command was handled before under its idempotency key, and its response is no longer kept. Do not retry; read the state
+    /// instead.
     #[error(
         "a request with this idempotency key was handled before, and may have been refused. Its result is no longer kept; do not repeat it"
     )]
@@ -112,11 +119,16 @@ pub enum RemoteError {
         /// Whether the request may have been applied, or may still be applied.
         maybe_applied: bool,
     },
-    /// This client or its node has too many waiting reads.
+    /// This client or its node has too many waiting reads. Retry after a pause.
     #[error("too many reads are waiting; end some, or raise waiters_max of the nodes and requests_max of this client")]
     #[non_exhaustive]
     TooManyWaiters {},
-    /// The group was destroyed: some hosts say so, and none of the others has it.
+    /// Some hosts have destroyed the group, and all other hosts never had it. Stop using the group. This error is final, so it
+    /// also ends the delivery of a worker.
+    ///
+    /// The client reports it only when every host has answered. While one is unreachable, the client reports
+    /// [`TimedOut`](Self::TimedOut), because the group may have moved to that host: a move also destroys the members on the old
+    /// hosts.
     #[error("the group was destroyed, and no host has it any more; stop using it")]
     #[non_exhaustive]
     GroupDestroyed {
@@ -195,35 +207,39 @@ fn retry_advice(maybe_applied: bool) -> &'static str {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum WaitingFor {
-    /// No node could be reached.
+    /// No node could be reached. Check that the nodes run, and that their addresses are right.
     #[error("no node could be reached; check that they run and that the addresses are right")]
     Unconnected,
-    /// There was no leader, or it could not be reached.
+    /// There was no leader, or it could not be reached. Check that a majority of the voters is running.
     #[error(
         "no leader could be reached; check that a majority of the members runs (at the first start of a cluster, all \
          of them)"
     )]
     NoLeader,
-    /// The leader was overloaded.
+    /// The leader was overloaded. Send fewer requests, and retry.
     #[error("the leader was overloaded")]
     Overloaded,
-    /// The leader did not answer.
+    /// The leader did not answer. Check that a majority of the voters is running.
     #[error("the leader did not answer")]
     Unanswered,
-    /// The nodes that were asked do not run the group, or are shutting down.
+    /// The nodes that were asked do not run the group, or are shutting down. Check the id of the group, and that the hosts have
+    /// opened it.
     #[error(
         "no node that was asked serves the group; check its id, and that the nodes have started it and keep running"
     )]
     NoSuchGroup,
-    /// The leader refused the command, because its disk or those of too many followers are nearly full.
+    /// The leader refused the command, because its disk or those of too many followers are nearly full. Delete data, or add
+    /// space.
     #[error("the disks of the members are nearly full; delete data, or give them more space")]
     DiskFull,
-    /// The node that was asked last cannot apply the log, and knows no leader that can.
+    /// The node that was asked last cannot apply the log, and knows no leader that can. The status and the log of each node say
+    /// why.
     #[error("no member that can apply the log leads; the status and the log of each node say why, and what to do")]
     CannotApply,
 }
 
-/// Why a client could not connect: the result of the last attempt at each address.
+/// Why a client could not connect: the result of the last attempt at each address. It is safe to try again.
+/// [`attempts`](Self::attempts) says what failed at each address.
 #[derive(Debug, Clone)]
 pub struct ConnectError {
     pub(super) attempts: Vec<(String, AttemptError)>,

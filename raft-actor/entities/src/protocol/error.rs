@@ -8,6 +8,9 @@ use raft_transport::client::RemoteError;
 use super::refusal::{Obstacle, Refusal};
 
 /// Why a call or a query to an entity has no result. [`maybe_applied`](Self::maybe_applied) says whether a call may have happened.
+///
+/// If it returns false, a retry is safe. Otherwise repeat the call only under its [idempotency key](crate::EntityRef::once).
+/// [`http_status_and_name`](Self::http_status_and_name) turns the error into an HTTP response for any web framework.
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum EntityError {
@@ -20,7 +23,8 @@ pub enum EntityError {
         /// Whether the call may have been applied, or may still be.
         maybe_applied: bool,
     },
-    /// The deadline has passed, while members of the entity's shard could not apply its log, and no other member led.
+    /// The deadline has passed, while members of the entity's shard could not apply its log, and no other member led. Run
+    /// `raftctl groups`, which says why, before you retry.
     #[error("no member that can apply the log of shard {shard} leads; raftctl groups says why, and what to do. {}", advice(*maybe_applied))]
     #[non_exhaustive]
     CannotApply {
@@ -29,13 +33,13 @@ pub enum EntityError {
         /// Whether the call may have been applied, or may still be.
         maybe_applied: bool,
     },
-    /// The shards do not exist yet, or this host has not learned where they are.
+    /// The shards do not exist yet, or this host has not learned where they are. Retry when the bootstrap has ended.
     #[error(
         "no shards are known yet. Found a new cluster (for a service: raftctl init), or add this host (raftctl add)"
     )]
     #[non_exhaustive]
     NoShards {},
-    /// The handler has sent a message to a shard for which too many wait. All that it had done was undone.
+    /// The handler has sent a message to a shard for which too many wait. All that it had done was undone. Retry after a pause.
     #[error(
         "too many messages wait for shard {shard}, which is down or slow; raftctl messages lists them. Nothing was applied: try again later"
     )]
@@ -44,17 +48,19 @@ pub enum EntityError {
         /// The shard of the message's receiver.
         shard: u32,
     },
-    /// The handler has started a job, and its shard has too many of that type. All that it had done was undone.
+    /// The handler has started a job, and its shard has too many of that type. All that it had done was undone. Retry after a
+    /// pause.
     #[error("too many jobs wait; check that their workers run and succeed. Nothing was applied: try again later")]
     #[non_exhaustive]
     TooManyJobs {},
-    /// The entity knows the [idempotency key](crate::EntityRef::once) from another message.
+    /// The entity knows the [idempotency key](crate::EntityRef::once) from another message. Give each call a key of its own.
     #[error(
         "the idempotency key was used for another request. Nothing was applied: give each request a key of its own"
     )]
     #[non_exhaustive]
     KeyReused {},
-    /// A call was handled before under this idempotency key, and a purge or a full table has erased its result.
+    /// A call was handled before under this idempotency key, and a purge or a full table has erased its result. Do not retry; ask
+    /// the entity instead.
     #[error(
         "a request with this idempotency key was handled before, and may have been refused. Its result was erased; do not repeat it"
     )]
@@ -64,56 +70,59 @@ pub enum EntityError {
     #[error("an idempotency key is a text of 1 to 255 bytes")]
     #[non_exhaustive]
     BadKey {},
-    /// The idempotency keys of the entity's shard fill [their memory](raft_actor::HostBuilder::key_bytes_max).
+    /// The idempotency keys of the entity's shard fill [their memory](raft_actor::HostBuilder::key_bytes_max). Retry after a
+    /// pause.
     #[error(
         "the shard takes no new idempotency keys until older ones have expired. Nothing was applied: try again later"
     )]
     #[non_exhaustive]
     TooManyKeys {},
-    /// A host runs a build without idempotency keys, or limits the version of commands.
+    /// A host runs a build without idempotency keys, or limits the version of commands. Retry when the upgrade has ended.
     #[error(
         "idempotency keys work once all hosts are upgraded, and do not limit the version of commands. Nothing was applied"
     )]
     #[non_exhaustive]
     KeysNeedUpgrade {},
-    /// The call was [only for an entity that exists](crate::EntityRef::if_exists).
+    /// The call was [only for an entity that exists](crate::EntityRef::if_exists). There is no such entity.
     #[error("there is no such entity. Nothing was applied")]
     #[non_exhaustive]
     NotFound {},
-    /// The request needs a later [revision](raft_actor::revision) than the cluster uses.
+    /// The request needs a later [revision](raft_actor::revision) than the cluster uses. Retry when the upgrade has ended.
     #[error("this works once all hosts are upgraded, and do not limit the version of commands. Nothing was applied")]
     #[non_exhaustive]
     NeedsUpgrade {},
-    /// The [cursor](crate::ScanCursor) is malformed, or belongs to another cluster or to the time before a restore.
+    /// The [cursor](crate::ScanCursor) is malformed, or belongs to another cluster or to the time before a restore. Begin the
+    /// scan again.
     #[error("this cluster has not given that cursor; begin the scan again without one")]
     #[non_exhaustive]
     BadCursor {},
-    /// A remote client has tried to run what belongs beside the leaders of shards.
+    /// A remote client has tried to run a worker or another task that runs only on the hosts of the cluster.
     #[error("workers and the tasks of shards run only on the hosts of the cluster")]
     #[non_exhaustive]
     NotAHost {},
-    /// Too many requests are in progress, or too many reads wait.
+    /// Too many requests are in progress, or too many reads wait. Retry after a pause.
     #[error("too many requests are in progress. Nothing was applied: slow down and try again")]
     #[non_exhaustive]
     Overloaded {},
-    /// The disks of the shard's hosts are nearly full.
+    /// The disks of the shard's hosts are nearly full. Retry when they have space again.
     #[error("the disks of shard {shard} are nearly full. Nothing was applied: delete data, or add space or hosts")]
     #[non_exhaustive]
     DiskFull {
         /// The entity's shard.
         shard: u32,
     },
-    /// A restore has begun and is not complete, or the cluster [awaits one](crate::EntityOptions::await_restore).
+    /// A restore has begun and is not complete, or the cluster [awaits one](crate::EntityOptions::await_restore). Retry when the
+    /// restore has ended.
     #[error("a backup is being restored. Wait for that, or run the restore if it has failed or not begun")]
     #[non_exhaustive]
     Restoring {},
-    /// The request cannot be encoded, or the build of the shard's leader does not know it.
+    /// The request cannot be encoded, or the build of the shard's leader does not know it. Correct the request.
     #[error(
         "the request cannot be encoded or decoded; check its serde attributes, and that all hosts run a build that knows it"
     )]
     #[non_exhaustive]
     BadRequest {},
-    /// The encoded request is too large.
+    /// The encoded request is too large. Split it.
     #[error("the request takes {bytes} bytes of at most {bytes_max}; split it")]
     #[non_exhaustive]
     TooLarge {
@@ -122,22 +131,23 @@ pub enum EntityError {
         /// The limit.
         bytes_max: usize,
     },
-    /// The handler of the call has panicked in a [supervised](crate::EntityOptions::supervised) program.
+    /// The handler of the call has panicked in a [supervised](crate::EntityOptions::supervised) program. Nothing was applied.
+    /// Correct the handler.
     #[error("the handler of this call has panicked; see the log of the shard's leader. Nothing was applied")]
     #[non_exhaustive]
     Panicked {},
-    /// The handler of the query has panicked, or its answer cannot be encoded.
+    /// The handler of the query has panicked, or its answer cannot be encoded. Correct the handler or its answer.
     #[error("the query has panicked, or its answer cannot be encoded; see the log of the shard's leader")]
     #[non_exhaustive]
     QueryFailed {},
-    /// The result cannot be encoded or decoded, is too large, or was lost.
+    /// The result cannot be encoded or decoded, is too large, or was lost. Correct the handler or its result.
     #[error("the result cannot be encoded or decoded, is too large, or was lost; check its serde attributes and its size, and that all hosts run compatible builds. {}", advice(*maybe_applied))]
     #[non_exhaustive]
     BadResponse {
         /// Whether the call may have been applied.
         maybe_applied: bool,
     },
-    /// This host has stopped.
+    /// This host has stopped. Use another host.
     #[error("this host has stopped; use another one. {}", advice(*maybe_applied))]
     #[non_exhaustive]
     HostStopped {

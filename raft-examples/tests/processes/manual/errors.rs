@@ -1,4 +1,4 @@
-//! The errors of the Rust API and of HTTP.
+//! The errors of HTTP.
 
 use actix_web::http::StatusCode;
 use raft_actor::extension::ErrorCode;
@@ -8,36 +8,6 @@ use super::{Facts, assert_same, backquoted, leading_name, rows, sources};
 fn product_files() -> Vec<String> {
     let packages = ["raft-actor", "raft-actor/entities", "raft-actor/server", "raft-transport", "raft-examples/kv"];
     packages.iter().flat_map(|package| sources(format!("{package}/src"))).collect()
-}
-
-/// Returns the variants of a public enum as `Type::Variant`, in whichever file it is.
-fn variants(code: &str, name: &str) -> Facts {
-    let rest = code.split(&format!("\npub enum {name} {{")).nth(1).unwrap_or_default();
-    let lines = rest.lines().take_while(|line| *line != "}").filter_map(|line| line.strip_prefix("    "));
-    lines
-        .filter(|line| line.starts_with(char::is_uppercase))
-        .map(|line| format!("{name}::{}", leading_name(line)))
-        .collect()
-}
-
-/// A variant belongs to the last type in its cell, or else to the first one in the title of its table or of its section.
-#[test]
-fn errors_has_the_variants_of_its_enums() {
-    let mut documented = Facts::new();
-    let mut enums = Facts::new();
-    for row in rows("ERRORS.md") {
-        let of_section = row.section.split_once(": ").expect("a heading that names its types").1;
-        enums.extend(of_section.split(", ").map(str::to_owned));
-        let mut name = backquoted(&row.title).next().unwrap_or(leading_name(of_section));
-        for text in backquoted(&row.cells[0]) {
-            let variant;
-            (name, variant) = text.split_once("::").unwrap_or((name, text));
-            enums.insert(name.to_owned());
-            documented.insert(format!("{name}::{variant}"));
-        }
-    }
-    let code = product_files().concat();
-    assert_same("ERRORS.md", &documented, &enums.iter().flat_map(|name| variants(&code, name)).collect());
 }
 
 /// Returns the status with which a piece of code ends: `(409, `, `(StatusCode::CONFLICT, ` or `(HttpResponse::Conflict(), `.

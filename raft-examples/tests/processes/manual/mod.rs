@@ -1,5 +1,5 @@
 //! Compares the tables of the reference with the programs, in both directions. The sources are read only for what no program can
-//! list, such as the variants of an enum.
+//! list, such as the names of errors.
 
 mod errors;
 mod options;
