@@ -109,7 +109,14 @@ pub fn split_value(values: &[u8]) -> Option<(&[u8], &[u8])> {
 ///
 /// Binary data, and bytes that are no encoded value, become `{"$utf8":".."}` or `{"$hex":".."}`. But `expand` may return other JSON for
 /// binary data. It gets the name of the nearest field or variant around the data.
-/// [SETTINGS](crate::manual::reference::settings#the-command-log) lists the other values that JSON lacks.
+///
+/// | value that JSON lacks | shown as |
+/// |---|---|
+/// | bytes, a 128-bit number, or data that is no MessagePack | `{"$utf8":"text"}` if it is text, otherwise `{"$hex":"00ff"}` |
+/// | a key of a map that is no text | its JSON as a text, such as `"[1,2]"` |
+/// | `Some(None)`, `Some(())` | `{"$some":1}`, with the number of `Some` |
+/// | a float that is not finite | `"NaN"`, `"inf"`, `"-inf"` |
+/// | an extension of MessagePack | `{"$extension":[TYPE,BYTES]}` |
 pub fn to_json(encoded: &[u8], expand: &dyn Fn(&str, &[u8]) -> Option<String>) -> String {
     encoding::to_json(encoded, expand)
 }

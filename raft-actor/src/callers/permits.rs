@@ -4,16 +4,23 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The capacity of the client queue and of the node behind it. Further requests fail with `Overloaded` at once.
+/// The capacity of the client queue and of the node behind it. Further requests fail with `Overloaded` at once. This provides
+/// backpressure. Pass it to [`HostBuilder::queue_limits`](crate::HostBuilder::queue_limits).
+///
+/// With serde, it can be part of your own configuration file. A missing field gets its default, and an unknown field is an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct QueueLimits {
-    /// Maximum number of requests in progress; at least 1.
+    /// Maximum number of requests in progress; at least 1. Lower it if clients should learn of an overload sooner. Default:
+    /// 65 536.
     pub requests_max: u64,
-    /// Maximum total size of the encoded commands in progress, in bytes.
+    /// Maximum total size of the encoded commands in progress, in bytes. Lower it on machines with little memory. Default:
+    /// 64 MiB.
     pub bytes_max: u64,
-    /// Maximum size of one encoded command, in bytes. A larger one is refused with `TooLarge`. The transport must be
-    /// able to send the command, so keep this well below the transport's limit for one message (32 MiB over TCP).
+    /// Maximum size of one encoded command, in bytes. A larger one is refused with `TooLarge`. Keep `bytes_max` at least as high,
+    /// and the transport's `frame_bytes_max` (32 MiB over TCP) at least 1 MiB higher. Default: 8 MiB.
+    ///
+    /// Use [`Bytes`](crate::Bytes) for binary data, because an encoded `Vec<u8>` takes up to twice its size.
     pub command_bytes_max: u64,
 }
 

@@ -67,14 +67,16 @@ impl HostBuilder {
         self
     }
 
-    /// Lets this node only give its state to the next build. It takes no commands and fires no timers, and stops applying before an
-    /// entry at which its last run has failed. That is the way out of a build in charge that aborts or hangs.
+    /// Lets this node only give its state to the next build. It takes no commands and fires no timers, and stops applying before
+    /// an entry at which its last run has failed. That is the way out of a build in charge that aborts or hangs. You have to
+    /// leave out your own routes and tasks.
     pub fn only_hand_over(mut self) -> Self {
         self.member.builds.only_hands_over = true;
         self.pause_jobs()
     }
 
-    /// Sets how long a shutdown may take to store the state for the next build, while one build is in charge. Default: 9 s.
+    /// Sets how long a shutdown may take to store the state for the next build, while one build is in charge. Default: 9 s. In a
+    /// service, use `--stop-timeout`.
     pub fn stop_timeout(mut self, timeout: Duration) -> Self {
         self.member.builds.stop_timeout = Some(timeout);
         self

@@ -25,6 +25,11 @@ pub(super) enum LogLocation {
 /// Builds a host. [`start`](HostBuilder::start) starts it with one group, [`start_host`](HostBuilder::start_host) with
 /// none.
 ///
+/// You must give it four things: the node's id ([`node`](Self::node)), the network ([`transport`](Self::transport)), the other nodes
+/// ([`peers`](Self::peers) or [`join`](Self::join)), and the storage ([`data_dir`](Self::data_dir), [`in_memory`](Self::in_memory) or
+/// [`log_storage`](Self::log_storage)). In a service, `Server` sets these four, and `Server::host` changes the others. If two settings
+/// contradict each other, the host refuses to start and names them.
+///
 /// Options of groups, from [`settings`](HostBuilder::settings) to [`session_lifetime`](HostBuilder::session_lifetime),
 /// apply to the group of `start`. For the groups of `start_host` they are defaults; see
 /// [`GroupOptions`](super::GroupOptions).
@@ -116,7 +121,8 @@ impl HostBuilder {
         self
     }
 
-    /// Sets the name of the cluster, `raft` by default. Hosts of clusters with other names are refused.
+    /// Sets the name of the cluster, with 1 to 255 bytes. Default: `raft`. Always set it, because the name keeps the hosts of
+    /// other clusters out.
     pub fn cluster(mut self, name: impl Into<String>) -> Self {
         self.cluster = name.into();
         self
@@ -135,16 +141,19 @@ impl HostBuilder {
         self
     }
 
-    /// Keeps the log in a storage of your own. The identity of this host is then kept in memory, so it does not survive
-    /// a restart.
+    /// Keeps the log in a storage of your own. Test that storage with [`contract::check`](crate::log_storage::contract::check).
+    ///
+    /// In production, use [`data_dir`](Self::data_dir), because only it saves the id by which the other members recognize a
+    /// node's disk. With a storage of your own, they take each restart for a lost disk, and you must remove the node and add it
+    /// again.
     pub fn log_storage(mut self, storage: impl LogStorage) -> Self {
         self.log = Some(LogLocation::Custom(Box::new(storage)));
         self
     }
 
-    /// Sets the size of the files of a log in a [directory](HostBuilder::data_dir), in bytes. Default: 64 MiB. Values
-    /// outside of 16 KiB ..= 1 GiB are changed to the nearest limit. The disk always holds at least two of these files
-    /// at full size.
+    /// Sets the size of the files of a log in a [directory](HostBuilder::data_dir), in bytes. Default: 64 MiB. Values outside of
+    /// 16 KiB ..= 1 GiB are changed to the nearest limit. The disk always holds at least two of these files at full size. So
+    /// lower it on small disks.
     pub fn log_segment_bytes(mut self, bytes: u64) -> Self {
         self.log_segment_bytes = bytes;
         self
@@ -159,7 +168,7 @@ impl HostBuilder {
         self
     }
 
-    /// Sets how this host reaches the others.
+    /// Sets how this host reaches the others. For a network of your own, implement [`Transport`].
     pub fn transport(mut self, transport: impl Transport) -> Self {
         self.transport = Some(Box::new(transport));
         self

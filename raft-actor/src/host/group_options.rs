@@ -10,8 +10,10 @@ use super::member_options::{MemberOptions, member_option_setters};
 ///
 /// Say with [`founders`](Self::founders) or [`join`](Self::join) how the group begins. Without either, the
 /// [peers](super::HostBuilder::peers) of the host are its [`members`](Self::members). Most other options default to those of the
-/// host's builder. [`settings`](Self::settings) replaces all settings of the host, including those for snapshots.
-/// [`queue_limits`](Self::queue_limits) and [`session_lifetime`](Self::session_lifetime) are not taken from the host.
+/// host's builder. [`settings`](Self::settings) replaces all settings of the host, so set `snapshot_every`,
+/// `snapshot_every_bytes`, `log_tail` and `election_priority` again for such a group.
+/// [`queue_limits`](Self::queue_limits) and [`session_lifetime`](Self::session_lifetime) are not taken from the host. Each group has
+/// its own queue.
 #[derive(Debug, Clone, Default)]
 #[must_use]
 pub struct GroupOptions {

@@ -423,9 +423,10 @@ macro_rules! member_option_setters {
             self
         }
 
-        /// Takes a digest after each command, so that a [state check](crate::handle::StateCheck::first_difference) can name the first command
-        /// that members apply differently. That is slow, so the member spends at most this time on it between two checks. It is meant
-        /// for development and tests, and its messages contain the command.
+        /// Takes a digest after each command, so that a [state check](crate::handle::StateCheck::first_difference) can name the
+        /// first command that members apply differently. That is slow, so the member spends at most this time on it between two
+        /// checks. It is meant for development and tests, and its messages contain the command. The command `dev` of a service
+        /// sets 100 ms.
         pub fn compare_each_command(mut self, time_max: std::time::Duration) -> Self {
             self.member.command_comparison_time = Some(time_max);
             self
@@ -442,8 +443,8 @@ macro_rules! member_option_setters {
             self
         }
 
-        /// Keeps this many entries in the log that a snapshot already covers, so that followers that lag a little do
-        /// not need the snapshot. Takes precedence over the [`settings`](Self::settings).
+        /// Keeps this many entries in the log that a snapshot already covers, so that followers that lag a little do not need the
+        /// snapshot. Takes precedence over the [`settings`](Self::settings). Default: 1000.
         pub fn log_tail(mut self, entries: u64) -> Self {
             self.member.log_tail_entries = Some(entries);
             self
@@ -485,7 +486,8 @@ macro_rules! member_option_setters {
         /// durable yet. The state machine and peers that lag a little get these entries without reading the log.
         /// A member drops an entry earlier if it has applied it, and need not send it to any peer.
         ///
-        /// Default: 16 MiB for a host's only group, 1 MiB for each of several groups.
+        /// Default: 16 MiB for a host's only group, 1 MiB for each of several groups. Raise it if followers often lag and the
+        /// disk is busy reading.
         pub fn log_cache_bytes(mut self, bytes: u64) -> Self {
             self.member.log_cache_bytes = Some(bytes);
             self
@@ -539,8 +541,9 @@ macro_rules! member_option_setters {
         /// Sets how long a [`Session`](crate::Session) is remembered after its last command. Default: an hour. Maximum:
         /// 49 days.
         ///
-        /// This is log time: it passes while the group has a leader, as measured by that leader's clock. The leader's
-        /// value applies to all members. A new session lives longer if its client relies on that.
+        /// This is log time: it passes while the group has a leader, as measured by that leader's clock. The leader's value
+        /// applies to all members. A new session lives longer if its client relies on that. Keep the lifetime longer than clients
+        /// wait before they retry a command.
         pub fn session_lifetime(mut self, lifetime: std::time::Duration) -> Self {
             self.member.session_lifetime = Some(lifetime);
             self
@@ -561,9 +564,9 @@ macro_rules! member_option_setters {
             self
         }
 
-        /// Sets how long a shutdown waits for the attempts of this node's [workers](crate::RaftClient::deliver_to). The leadership moves
-        /// first. Attempts that take longer are cancelled, and other workers get their jobs at once. The calls that wait at
-        /// [`addr`](crate::RaftHandle::addr) get the same time. Default: 5 s.
+        /// Sets how long a shutdown waits for the attempts of this node's [workers](crate::RaftClient::deliver_to). The
+        /// leadership moves first. Attempts that take longer are cancelled, and other workers get their jobs at once. The calls
+        /// that wait at [`addr`](crate::RaftHandle::addr) get the same time. Default: 5 s. In a service, use `--stop-timeout`.
         pub fn stop_grace(mut self, grace: std::time::Duration) -> Self {
             self.member.stop_grace = Some(grace);
             self

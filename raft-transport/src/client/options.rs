@@ -4,7 +4,14 @@ use std::time::Duration;
 
 use raft_actor::{GroupId, remote};
 
-/// Limits of a [`RemoteClient`](super::RemoteClient). The defaults suit a cluster in one data centre.
+/// Limits of a [`RemoteClient`](super::RemoteClient). The defaults suit a cluster in one data centre. Pass them to
+/// `RemoteClient::connect_with`, or to `RemoteClient::builder(..).options(..)`.
+///
+/// On a slow network, raise `connect_timeout` and `handshake_timeout`. If the leader is often slow, raise `patience`. To save
+/// memory, lower `requests_max` and `bytes_max`.
+///
+/// With serde, the options can be part of your own configuration file. A missing field gets its default, and an unknown field is
+/// an error. Write a `Duration` as a string with a unit, for example `stall_timeout = "3s"`.
 #[derive(Debug, Clone, serde::Serialize, serde::Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ClientOptions {

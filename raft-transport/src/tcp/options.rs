@@ -2,7 +2,14 @@
 
 use std::time::Duration;
 
-/// Limits of a [`Tcp`](super::Tcp) transport. The defaults suit a cluster in one data centre.
+/// Limits of a [`Tcp`](super::Tcp) transport. The defaults suit a cluster in one data centre. Pass them to
+/// `Tcp::bind(..)?.options(..)`.
+///
+/// On a slow network, raise `connect_timeout`, `handshake_timeout` and `handshakes_max`. To save memory when a peer is slow,
+/// lower `queue_bytes_max` and `queue_messages_max`. For larger commands, raise `frame_bytes_max` on all nodes and clients.
+///
+/// With serde, the options can be part of your own configuration file. A missing field gets its default, and an unknown field is
+/// an error. Write a `Duration` as a string with a unit, for example `stall_timeout = "3s"`.
 #[derive(Debug, Clone, serde::Serialize, serde::Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct TcpOptions {

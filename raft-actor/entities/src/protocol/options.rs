@@ -10,7 +10,8 @@ pub(crate) const SHARDS_MAX: u32 = 4_096;
 /// Size of the jobs of one kind from which a shard refuses calls that start another.
 pub(crate) const JOB_BYTES_MAX: u64 = 256 << 20;
 
-/// How a cluster divides and places its entities. Give all hosts the same options.
+/// How a cluster divides and places its entities. Give all hosts the same options. Pass them to `Server::entities`, or build them
+/// from your own command-line options with `Server::entities_with_options`.
 #[derive(Debug, Clone)]
 #[must_use]
 pub struct EntityOptions {
@@ -60,18 +61,21 @@ impl EntityOptions {
     }
 
     /// Sets how many hosts hold each shard, from 1 to 7. Default: 3. A cluster with fewer hosts has each shard on all of them.
+    /// Five replicas survive the loss of two hosts at once.
     pub fn replicas(mut self, replicas: usize) -> Self {
         self.replicas = replicas;
         self
     }
 
-    /// Sets how long a host may be down before its shards are rebuilt on other hosts. Default: five minutes.
+    /// Sets how long a host may be down before its shards are rebuilt on other hosts. Keep it longer than a reboot takes. The
+    /// option `--replace-after` of a service overrides it. Default: 5 min.
     pub fn rebuild_after(mut self, time: Duration) -> Self {
         self.rebuild_after = time;
         self
     }
 
-    /// Sets how many shards may move to one host at the same time. Default: 2.
+    /// Sets how many shards may move to one host at the same time. Default: 2. Raise it for faster rebalancing, if the network
+    /// has spare bandwidth.
     pub fn moves_max(mut self, moves: usize) -> Self {
         self.moves_max = moves;
         self
@@ -80,15 +84,17 @@ impl EntityOptions {
     /// Sets how many bytes of messages may wait in one shard for another one, before calls that send more are refused. Each message
     /// counts with 64 bytes beyond its encoded size. Default: 4 MiB. It counts only when the cluster is founded.
     ///
-    /// A sudden burst of large messages can exceed the limit, because a shard learns their sizes one log entry later, and an entry runs up
-    /// to 255 handlers. While a queue is full, the library clones the entities that use it before their handlers run, so that it can undo
-    /// a handler. [`send`](crate::EntityContext::send) says what happens at the limit.
+    /// A sudden burst of large messages can exceed the limit, because a shard learns their sizes one log entry later, and an
+    /// entry runs up to 255 handlers. While a queue is full, the library clones the entities that use it before their handlers
+    /// run, so that it can undo a handler. [`send`](crate::EntityContext::send) says what happens at the limit. Raise it so that
+    /// entities can keep sending during a longer outage of the receiving shard.
     pub fn queue_bytes_max(mut self, bytes: u64) -> Self {
         self.queue_bytes_max = bytes;
         self
     }
 
     /// Makes the hosts strict and [supervised](raft_actor::HostBuilder::supervised), as their builders or their `Server` can.
+    /// That is the default if an entity is `#[replicated]`.
     pub fn supervised(mut self) -> Self {
         self.is_supervised = true;
         self

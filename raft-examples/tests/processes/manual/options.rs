@@ -1,6 +1,7 @@
 //! The options and commands of the programs, and the settings of the library.
 
 use std::collections::BTreeMap;
+use std::fs;
 use std::path::Path;
 use std::process::Command;
 
@@ -8,7 +9,7 @@ use raft_actor::{QueueLimits, Settings};
 use raft_actor_entities::EntityOptions;
 use raft_transport::{ClientOptions, TcpOptions};
 
-use super::{Facts, RAFTCTL, Row, assert_same, backquoted, leading_name, output, rows, sources};
+use super::{Facts, RAFTCTL, Row, assert_same, backquoted, leading_name, output, rows, workspace};
 use crate::examples::example_path;
 
 /// What a command prints for `-h`.
@@ -119,10 +120,10 @@ fn raftctl_has_the_commands_and_their_options() {
     assert_same("RAFTCTL.md", &documented, &real);
 }
 
-/// Reads the beginning of a text such as "4 MiB for each peer" or "10s", in bytes or milliseconds.
+/// Reads the beginning of a text such as "4 MiB for each peer", "65 536" or "10s", in bytes or milliseconds.
 fn quantity(text: &str) -> Option<u64> {
-    let (number, rest) = text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()));
-    let unit = match leading_name(rest.trim_start()) {
+    let (number, rest) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != ' ').unwrap_or(text.len()));
+    let unit = match leading_name(rest) {
         "KiB" => 1 << 10,
         "MiB" => 1 << 20,
         "GiB" => 1 << 30,
@@ -130,71 +131,48 @@ fn quantity(text: &str) -> Option<u64> {
         "min" => 60_000,
         _ => 1,
     };
-    Some(number.parse::<u64>().ok()? * unit)
+    Some(number.replace(' ', "").parse::<u64>().ok()? * unit)
 }
 
-/// Returns the fields or methods in the table of a type, each with its default if that is a number.
-fn documented_settings(section: &str) -> BTreeMap<String, Option<u64>> {
-    let mut settings = BTreeMap::new();
-    for row in rows("SETTINGS.md").iter().filter(|row| row.section == section) {
-        let names =
-            backquoted(&row.cells[0]).map(|name| name.trim_start_matches("Placement::").trim_start_matches('.'));
-        settings.extend(
-            names.map(|name| leading_name(name).to_owned()).zip(row.cells[1].split(", ").map(quantity).cycle()),
-        );
+/// Returns the public fields and methods of a file whose doc comments name a number as their default.
+fn documented_defaults(path: &str) -> BTreeMap<String, u64> {
+    let text = fs::read_to_string(workspace().join(path)).expect("a source file");
+    let mut defaults = BTreeMap::new();
+    let mut comment = String::new();
+    for line in text.lines().map(str::trim).filter(|line| !line.starts_with("#[")) {
+        if let Some(words) = line.strip_prefix("///") {
+            comment.push_str(words);
+            continue;
+        }
+        let default = comment.split_once("Default: ").and_then(|(_, rest)| quantity(rest));
+        if let (Some(item), Some(default)) = (line.strip_prefix("pub "), default) {
+            let name = leading_name(item.trim_start_matches("const ").trim_start_matches("fn "));
+            defaults.insert(name.to_owned(), default);
+        }
+        comment.clear();
     }
-    settings
+    defaults
 }
 
 #[test]
-fn settings_has_the_fields_and_their_defaults() {
-    let mut documented = Facts::new();
-    let mut real = Facts::new();
-    for (section, defaults) in [
-        ("Settings of the protocol", format!("{:#?}", Settings::default())),
-        ("QueueLimits", format!("{:#?}", QueueLimits::default())),
-        ("TcpOptions", format!("{:#?}", TcpOptions::default())),
-        ("ClientOptions", format!("{:#?}", ClientOptions::default())),
-        ("EntityOptions", format!("{:#?}", EntityOptions::new(1))),
+fn api_docs_have_the_defaults_of_the_settings() {
+    const ENTITY_OPTIONS: &str = "raft-actor/entities/src/protocol/options.rs";
+    for (path, defaults) in [
+        ("raft-actor/core/src/settings.rs", format!("{:#?}", Settings::default())),
+        ("raft-actor/src/callers/permits.rs", format!("{:#?}", QueueLimits::default())),
+        ("raft-transport/src/tcp/options.rs", format!("{:#?}", TcpOptions::default())),
+        ("raft-transport/src/client/options.rs", format!("{:#?}", ClientOptions::default())),
+        (ENTITY_OPTIONS, format!("{:#?}", EntityOptions::new(1))),
     ] {
+        let documented = documented_defaults(path);
         let fields = defaults.lines().filter_map(|line| line.trim().split_once(": "));
-        let mut fields = BTreeMap::from_iter(fields.map(|(name, value)| (name.to_owned(), quantity(value))));
-        let mut settings = documented_settings(section);
-        if section == "EntityOptions" {
+        let mut real =
+            BTreeMap::from_iter(fields.filter_map(|(name, value)| Some((name.to_owned(), quantity(value)?))));
+        if path == ENTITY_OPTIONS {
             // Its fields are private, but those with numbers have the names of their methods.
-            settings.retain(|_, default| default.is_some());
-            fields.retain(|name, _| settings.contains_key(name));
+            real.retain(|name, _| documented.contains_key(name));
         }
-        let describe = |(name, default): (String, Option<u64>)| format!("{section}: {name} = {default:?}");
-        documented.extend(settings.into_iter().map(describe));
-        real.extend(fields.into_iter().map(describe));
-    }
-    assert_same("SETTINGS.md", &documented, &real);
-}
-
-/// Returns the public functions that return `Self` and are not hidden, in the blocks that begin with this line.
-fn builder_methods(code: &str, block: &str) -> Facts {
-    let blocks = code.split(block).skip(1).filter_map(|rest| rest.split("\n}").next());
-    let items = blocks.flat_map(|block| block.split("\n\n")).filter(|item| !item.contains("#[doc(hidden)]"));
-    let signatures = items.filter_map(|item| item.split_once("pub fn ")?.1.split('{').next());
-    signatures.filter(|text| text.contains("-> Self")).map(|text| leading_name(text).to_owned()).collect()
-}
-
-#[test]
-fn settings_has_the_methods_of_the_builders() {
-    let code = ["raft-actor/src/host", "raft-actor/entities/src"].map(|folder| sources(folder).concat());
-    let of_members = builder_methods(&code[0], "macro_rules! member_option_setters {");
-    for (builder, code) in
-        [("HostBuilder", &code[0]), ("GroupOptions", &code[0]), ("Placement", &code[0]), ("EntityOptions", &code[1])]
-    {
-        let documented = Facts::from_iter(documented_settings(builder).into_keys());
-        let mut real = builder_methods(code, &format!("impl {builder} {{"));
-        match builder {
-            "HostBuilder" => real.extend(of_members.clone()),
-            // Its table repeats only the methods that differ for a group.
-            "GroupOptions" => real.extend(&of_members & &documented),
-            _ => {}
-        }
-        assert_same(&format!("{builder} in SETTINGS.md"), &documented, &real);
+        let describe = |(name, default): (String, u64)| format!("{name} = {default}");
+        assert_same(path, &documented.into_iter().map(describe).collect(), &real.into_iter().map(describe).collect());
     }
 }
