@@ -23,15 +23,16 @@ use super::view::View;
 ///
 /// Commands, responses, queries and answers travel between nodes as MessagePack with named fields, so a field with
 /// `#[serde(default)]` can be added later. Every value that serde can read back is restored exactly, including
-/// `Some(None)` and `Some(())`; see [STATE_MACHINES](crate::manual::guide::state_machines). A command
+/// `Some(None)` and `Some(())`; see [Special values](#special-values). A command
 /// that cannot be read back, or is nested deeper than 4 096 levels, is refused with
 /// [`BadRequest`](crate::WriteError::BadRequest) before it reaches the log. Every member applies a command as it was
 /// decoded from the log, even the node that encoded it.
 ///
 /// # Panics
-/// A panic in `apply` stops the group on this node, and the error names the index of the entry. The command stays in
-/// the log, so the panic would recur on every restart and on every member. Return an error as the response instead.
-/// If it has happened, an operator can [drop the entry](crate::manual::operate::recovery#a-fatal-entry).
+/// Unless the program is [supervised](crate::HostBuilder::supervised), a panic in `apply` stops the group on this node, with a message
+/// such as `the state machine panicked while applying entry 57: ..`. The command stays in the log, so the panic would recur on every
+/// restart and on every member. Return an error as the response instead. If it has happened, start all members with a build that
+/// responds to this command with an error, or [drop the entry](crate::manual::operate::recovery#a-fatal-entry).
 ///
 /// # Example
 /// ```
@@ -59,6 +60,49 @@ use super::view::View;
 ///     }
 /// }
 /// ```
+///
+/// # Typed messages for your own enum
+/// To use `call` and `ask` with a handwritten state machine, implement [`HandlesCommand`](crate::messages::HandlesCommand) for each
+/// message that writes, and [`HandlesQuery`](crate::messages::HandlesQuery) for each message that reads. Your command enum and your
+/// stored data stay unchanged. To tell the caller the log index and the log time of its command, return
+/// [`ctx.stamp(value)`](ApplyContext::stamp) from `apply`. A query gets these two values in [`query_at`](Self::query_at).
+///
+/// # Special values
+/// Plain MessagePack would not preserve the following special values, so the library extends the format for them.
+///
+/// - `Some(None)`, `Some(())` and `Some(Value::Null)` are deserialized unchanged, and do not turn into `None`.
+/// - A unit struct inside an enum with `#[serde(untagged)]` is deserialized unchanged.
+/// - `IpAddr` is deserialized unchanged, even under the serde attributes `flatten`, `untagged` and `tag = ".."`. So are
+///   other types that choose their encoding with serde's `is_human_readable`.
+///
+/// The library refuses the following values, because it could not deserialize them again:
+/// - A 128-bit number is refused inside the serde attributes `flatten`, `untagged` and `tag = ".."`, because serde cannot
+///   deserialize it there.
+/// - A value is refused if its serde attributes do not fit together. For example, `skip_serializing_if` without `default`
+///   omits a field that deserialization then requires.
+/// - A value is refused if it is nested too deeply. Lists, maps and structs may be nested 1 023 levels deep. A second limit of
+///   4 096 levels also counts each `Option`, newtype and enum variant.
+///
+/// | the refused value is in | result |
+/// |---|---|
+/// | a command | the write fails with `BadRequest` before it reaches the log |
+/// | a response or an answer | the caller gets an error. If the request was a command, it has still been applied |
+/// | the state | the member takes no snapshot, and keeps its log |
+///
+/// # The first state
+/// The group's first leader writes the first state into the log, so that a later build with another `Default` changes nothing. A
+/// member loads that state, or the state of its last clean stop, only if it finds a difference, because loading resets the fields
+/// that serde skips.
+///
+/// - The log lacks the first state if that is larger than 4 MiB, if it has a handwritten [`Snapshot`], or if the group was founded
+///   by a release of this library that did not store it. The log also lacks the first value of a field that was added later. In
+///   these cases, a changed `Default` counts as a changed rule of `apply`. The same holds for a field that your
+///   [`digest`](Self::digest) leaves out.
+/// - One executable may give each member its own first values, such as the member's name or the time. A
+///   [strict](crate::HostBuilder::strict) program must leave these values out of its digest. In a program that is not strict, the
+///   members keep their own first values once a member has seen that they differ.
+/// - If the state has an outbox or a feed, and its constructor puts several entries into a `HashMap` or a `HashSet`, its bytes
+///   differ from run to run. The member then loads the first state from the log.
 pub trait StateMachine: Snapshot + Send + 'static {
     /// A request that changes the state. It goes through the log.
     type Command: Serialize + DeserializeOwned + Send + 'static;
@@ -109,6 +153,13 @@ pub trait StateMachine: Snapshot + Send + 'static {
     /// Other commands may be applied first, so this one must check what is due at its `ctx.time()`, and remove that.
     /// An alarm that its own command leaves due, or sets again without a delay, is logged as a mistake after 100
     /// commands, and then repeated only ten times a second.
+    ///
+    /// The leader may write the command twice, so it must be idempotent. Schedule "remove the keys that have expired by
+    /// `ctx.time()`", and not "remove key x", which a client may just have renewed. The member also calls this method after it has
+    /// loaded a snapshot. Return `true` from [`frees_space`](Self::frees_space) for the command. A new alarm is a new command, so
+    /// raise [`version`](Self::version), and schedule the alarm only once `ctx.version()` has reached that number.
+    ///
+    /// [`Timers`](crate::collections::Timers#when-a-timer-fires) says exactly when an alarm can be late.
     ///
     /// ```
     /// use std::time::Duration;
@@ -164,6 +215,8 @@ pub trait StateMachine: Snapshot + Send + 'static {
     /// Returns how many times the leader writes the [alarm](Self::alarm)'s command at this log time: by default once,
     /// and at most 1 024 times. For a command that handles a single deadline, so that each has an index of its own, return
     /// the number of deadlines that have passed.
+    ///
+    /// The leader writes these commands in one batch, which holds at most 256 KiB.
     fn alarms_due(&self, time: Duration) -> usize {
         let _ = time;
         1
@@ -174,6 +227,31 @@ pub trait StateMachine: Snapshot + Send + 'static {
     ///
     /// While a cluster is upgraded, members of both builds apply the same log. So the group [uses](ApplyContext::version)
     /// a version only once all of its members understand it.
+    ///
+    /// # Snapshots with unknown commands
+    /// A member that catches up from a snapshot never sees the commands. An old build could therefore load the state, and silently
+    /// lose a field that it does not know, such as `refunds`. To prevent this, each snapshot lists the enum variants of the
+    /// commands
+    /// that have been applied, including nested ones: `Pay(Method::Card)` adds both `Pay` and `Card`.
+    ///
+    /// If a member does not know a variant in this list, its build is either too old, or has removed the command on purpose. To
+    /// find out
+    /// which, the member compares its own version with the version of the build that applied the command:
+    ///
+    /// | the member's version is | what the member does |
+    /// |---|---|
+    /// | lower | It stops, and does not start again until it runs a build that knows the command |
+    /// | the same | It stops if it would lose a field of the state, or if its state is on disk. Otherwise the snapshot gives it the right state, and it continues |
+    /// | higher | It continues, because its build has removed the command on purpose |
+    ///
+    /// The check has these gaps:
+    ///
+    /// - It does not notice a new field in a known command.
+    /// - It does not notice a new variant of an enum with `#[serde(untagged)]`.
+    /// - It can miss variants in very complex commands. It lists at most 4 096 variants, looks only 16 levels deep into a command,
+    ///   and
+    ///   reads only the first 8 elements of a tuple.
+    /// - It notices nothing in a snapshot from a release of this library that did not write the list.
     fn version(&self) -> u32 {
         0
     }
@@ -181,6 +259,9 @@ pub trait StateMachine: Snapshot + Send + 'static {
     /// Returns whether this command can only make the state smaller, as a deletion does. A leader whose disk is nearly
     /// full still takes such commands, if they have at most 4 KiB. So a cluster whose state has outgrown its disks can
     /// get out of that. By default no command is taken then.
+    ///
+    /// Return `true` for the commands of [alarms](Self::alarm), and for the [`OutboxStep`](crate::collections::OutboxStep) of an
+    /// outbox. A replicated actor does this for you.
     fn frees_space(command: &Self::Command) -> bool {
         let _ = command;
         false
@@ -225,6 +306,19 @@ pub trait StateMachine: Snapshot + Send + 'static {
     /// [on disk](Self::on_disk): after its commit). While there is no view, it is also called after each batch of
     /// queries. A view must contain everything that was applied before. It may also show later commands, but none
     /// of them in part.
+    ///
+    /// | your state is | return |
+    /// |---|---|
+    /// | small, or in maps that are cheap to clone, such as [`StateMap`](crate::collections::StateMap) | `Some(View::of(self.clone()))` |
+    /// | in a database | a [`View::new`] whose closure uses a read transaction, as in `raft-examples/src/accounts.rs` |
+    /// | behind an `Arc` with a lock | a `View::new` with a clone of the `Arc`. Hold the lock during a whole command and a whole [`Snapshot::load`], so that no query sees half of a change |
+    /// | a large `BTreeMap` or `HashMap` | `None`, because each batch of commands would copy the map |
+    ///
+    /// This method should take only microseconds, because the responses of a batch wait for it. A view can take extra memory, so
+    /// the member makes none until a read arrives, and drops it after 256 batches without a read.
+    ///
+    /// Some reads always run on the state machine's thread: those of a `RemoteClient`, [`Read`](crate::handle::Read) messages to
+    /// the address, `read_stamped`, `ask_stamped`, and waiting reads.
     fn view(&self) -> Option<View<Self>> {
         None
     }
