@@ -17,7 +17,7 @@ type LoadNew<S> = fn(&mut dyn Read) -> io::Result<S>;
 ///
 /// Every type that is `Clone + Serialize + DeserializeOwned + Send` implements this trait automatically. Freezing
 /// clones the state, and saving writes it as MessagePack with named fields. Every value that serde can read back is
-/// restored exactly; see [STATE_MACHINES](crate::manual::guide::state_machines).
+/// [restored exactly](crate::StateMachine#special-values). Loading resets the fields that serde skips.
 ///
 /// # What it costs
 /// No command is applied and no query is answered while `freeze` runs. With the automatic implementation, that is the
@@ -46,6 +46,60 @@ type LoadNew<S> = fn(&mut dyn Read) -> io::Result<S>;
 /// assert_eq!(restored, state);
 /// # Ok::<(), std::io::Error>(())
 /// ```
+///
+/// # How a member takes a snapshot
+/// A member takes a snapshot in three steps. If one fails, it keeps its log, and tries again after the usual interval.
+///
+/// 1. [`freeze`](Self::freeze) clones the state between two batches of commands.
+/// 2. On another thread, [`save`](Self::save) writes the clone, and [`check_saved`](Self::check_saved) verifies that it can be
+///    loaded.
+/// 3. The member deletes the entries that the snapshot covers. It keeps the [latest ones](crate::HostBuilder::log_tail) and those
+///    that an active follower still needs, up to `log_tail_bytes_max`, so that a follower that lags a little needs no snapshot. A
+///    new build drops these entries at its start, so that no other member applies them by changed rules.
+///
+/// A node without a data directory keeps its snapshots in memory. A node that takes no regular snapshots takes one only when its
+/// disk is short of space. It warns when its log has 100 000 entries or 1 GiB, and each time that the log has doubled after that.
+///
+/// A snapshot of [4 MiB or more](crate::HostBuilder::stagger_snapshots_from) slows a member down, so the leader lets only a
+/// minority of the voters write one at the same time. A voter waits for its turn for at most five minutes. It also stops waiting
+/// when its log has doubled in size, or when the leader has not answered for an election timeout. It does not wait if you have
+/// requested the snapshot, or if its disk is full. A host with several groups writes at most two snapshots at a time, and freezes a
+/// state only when its turn has come.
+///
+/// # Memory
+/// The verification needs as much memory as the whole state, even if the state is cheap to clone. You can
+/// [skip it](crate::StateMachine::checks_snapshots).
+///
+/// A state with [special values such as `Some(None)`](crate::StateMachine#special-values) cannot be streamed to the disk, so its
+/// serialized form needs memory too. Loading and verifying also keep the texts and bytes that a type may borrow, until the whole
+/// state is read. These are the ones inside `flatten`, `untagged` and `tag = ".."`, and those that a `Deserialize` asks for with
+/// `deserialize_str`, `deserialize_bytes` or `deserialize_any`. Elsewhere, `String`, `Bytes` and `serde_json::Value` need no such
+/// memory.
+///
+/// # Changing the fields of the state
+/// [COMPATIBILITY](crate::manual::guide::compatibility#changing-the-state) has the rules. These are the special cases:
+///
+/// - If the state has an outbox or a feed, and a new field has another value in the constructor than in its `#[serde(default)]`,
+///   the member loads the first state from the log. That resets the fields that serde skips.
+/// - You may add `skip_serializing_if` for a field's default value if the previous release has `#[serde(default)]` on that field.
+///   Otherwise that release cannot load the new snapshots, for example in a rollback. Add no field in the same release, because an
+///   older member could mistake the two changes for a rename, and halt.
+/// - If you turn a number into an `Option`, the stored values become `Some`. So let your code, and the `Default` of an entity, keep
+///   writing `Some(0)` where it wrote 0, until a new [version](crate::StateMachine::version). Let your constructor give `Some(0)`
+///   too. Otherwise the member loads the first state from the log.
+///
+/// # How a lost field is detected
+/// A [strict](crate::HostBuilder::strict) member serves nothing if it skips stored values of the previous build, and also has a
+/// field that the previous build's state lacks. A stored zero counts as a value if the new field has another value. If the member
+/// skips any other stored field, it only warns, once for each name. If its replay of the log then gives other values in the
+/// remaining fields, that counts as a changed rule.
+///
+/// | case | what happens |
+/// |---|---|
+/// | The replay of the log rebuilds the values of a renamed field | The member continues, unless the release also adds a field with a value. It warns that it has not compared these values |
+/// | The member has no record of the previous build's state, for example because it has received the snapshot | It judges by the snapshot alone. So it misses a new field that `skip_serializing_if` leaves out, and it treats a snapshot from two releases ago as one of the last release |
+/// | A field is renamed in a state with a handwritten `load`, or in an entity of a backup that you restore | The values are lost. There is a warning only if one of the library's decoders reads them |
+/// | A field is renamed in an enum with `tag` or `untagged`, or beside a field with `flatten` | A strict member finds the loss in its own files, but not in a snapshot that it receives. Any other member skips the values without a warning. Such a field in a command does cause a warning |
 pub trait Snapshot: Sized {
     /// The state at one moment. Commands that are applied later do not affect it.
     type Frozen: Send + 'static;
