@@ -18,6 +18,29 @@ type Compute = dyn FnOnce(IsNeeded<'_>) -> io::Result<StateHash> + Send;
 
 /// The state at one moment, which another thread hashes while later commands are applied. A state machine returns it from
 /// [`StateMachine::digest`].
+///
+/// If your code saves a `HashMap` through a `Vec`, equal states have different digests. The members notice that by loading a copy
+/// of the state several times. They then warn, and compare the values without the order of any list. Sort such a list to get the
+/// full check back. Only lists get this treatment: if the order of a `HashMap` shows in a text or in [`of_bytes`](Self::of_bytes),
+/// the checks report that the members have diverged.
+///
+/// Different digests count only between members that run the same executable. The members warn if the digests of two executables
+/// keep differing for 15 seconds in which no node is upgraded, and sooner if there are more executables.
+///
+/// # What the comparison misses
+/// Members with the same executable compare everything in the digest. A new build also compares its replay of the log with the
+/// state that the previous build has recorded, but only in the fields that both builds have.
+///
+/// | case | what happens |
+/// |---|---|
+/// | A state has a handwritten `Snapshot` or is on disk, and has no digest | Nothing is compared |
+/// | A program that is not strict reads a clock in `apply` | Members that differ have never agreed on a state, so their replays are not checked. If they do agree, for example on whole seconds, each new build counts as a changed rule. So leave the time out of a [lenient](Self::lenient) digest |
+/// | `skip_serializing_if` leaves a field out in only one of two builds | After a crash, a difference in the other values of that field proves nothing, so the member warns and continues |
+/// | The digest is [`of_bytes`](Self::of_bytes), or the state has more than 4 096 paths of fields | A different digest of another build proves nothing, so the member warns and continues. After a clean stop, a state that serde saves is still checked |
+/// | A difference is more than 8 field names deep, in an `untagged` enum, or behind a key with named fields; or zero has replaced `None` | A build that also changes the state's fields or types can miss that difference |
+/// | Messages and jobs wait in a shard of entities | Only their number is compared, and not their content |
+/// | The data directory was last used by a release of this library that recorded no states | Its first replay is not checked |
+/// | A state is on disk | It has no replay to check, because the database keeps the results. The first start of another executable takes a snapshot and drops the log, so that no member applies those commands again. The members are compared as usual, and also after each start |
 pub struct Digest {
     compute: Box<Compute>,
     is_lenient: bool,
@@ -43,6 +66,9 @@ impl Digest {
     }
 
     /// Returns the same digest, but one that does not make its program [strict](crate::HostBuilder::strict).
+    ///
+    /// Entities are always compared with all that serde saves, so the digest of an entity makes the program strict only if it
+    /// covers all of that.
     #[must_use]
     pub fn lenient(self) -> Self {
         Self { is_lenient: true, ..self }
