@@ -25,6 +25,10 @@ pub trait DateAndRandom: sealed::Sealed {
     /// [set it back](crate::HostBuilder::set_date_back). It may stand still or jump ahead, so let things expire by
     /// [`time`](ApplyContext::time).
     ///
+    /// After a leader whose clock was ahead, the date stands still until the clocks of the other members have caught up. Timers
+    /// count log time, so an outage makes them late by the calendar. To meet a date, set a short timer that compares the date with
+    /// `now()`, and sets itself again.
+    ///
     /// # Panics
     /// If the program has not declared its need, or if the group still has members of a release without that declaration.
     fn now(&self) -> SystemTime;
@@ -32,6 +36,9 @@ pub trait DateAndRandom: sealed::Sealed {
     /// Returns the random numbers of this command. Each call continues where the last one has ended.
     ///
     /// Clients cannot predict them, but a reader of the log or of a backup can compute them. So draw no long-lived key.
+    ///
+    /// A restored cluster draws new numbers. For a UUID, write
+    /// `uuid::Builder::from_random_bytes(ctx.random().bytes()).into_uuid()`.
     ///
     /// # Panics
     /// As [`now`](Self::now) does.
