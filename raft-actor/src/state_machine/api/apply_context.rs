@@ -79,6 +79,9 @@ impl ApplyContext<'_> {
     /// After a [recovery](crate::recovery::recover) or a restore, the indexes continue above those of the lost commands,
     /// unless the restore was told to [keep them](crate::backup::NewCluster::keep_indexes). The pair of
     /// [`term`](Self::term) and index grows in every case.
+    ///
+    /// The index can serve as a unique id that clients may guess. It also serves as a *fencing token* for a lock: once a file
+    /// server has seen a request from the holder with index 57, it can reject a late request from the former holder with index 40.
     pub const fn index(&self) -> LogIndex {
         self.position.index
     }
@@ -94,6 +97,19 @@ impl ApplyContext<'_> {
     /// are stopped. A pause of the leader's process counts. Between two commands it advances no more than the members' clocks do.
     ///
     /// It is not a date. [`date_and_random`](crate::date_and_random) has that.
+    ///
+    /// A frozen leader shows why a pause counts. Suppose that SIGSTOP or a paused container freezes the leader for a minute, and no
+    /// other node is elected. When the leader resumes, a lock of 30 seconds may expire at once, although its client had no chance
+    /// to renew it.
+    ///
+    /// Log time [can fall behind](crate::manual::reference::limits#how-exact-log-time-is). To limit the loss in a power failure,
+    /// the leader also writes a timestamp when the group has been idle for 1, 2, 4, 8 minutes, and so on. So if all nodes of an
+    /// idle group keep crashing within a minute, no timestamp is written, and its timers may never fire. In a quiescent group,
+    /// these timestamps may be late by up to `rest_ms_max` (30 s by default).
+    ///
+    /// A clean shutdown saves the log time, so timers fire even if you restart all nodes every few seconds. The leader writes a
+    /// timestamp, unless its disk is nearly full. While a timer or an alarm is pending, a follower that stops asks the leader for a
+    /// timestamp too, because it may be the next leader. It waits up to one heartbeat interval for that entry.
     ///
     /// ```
     /// # use std::collections::BTreeMap;
