@@ -46,6 +46,48 @@
 //! | an outbox that the list omits | `#[unmanaged]` |
 //! | `timers { b, a }`, and a log from version 0.1.1 | the fields in that order |
 //! | members whose states may differ, or clones that share data | `supervised = false` |
+//!
+//! # Supervision
+//! A replicated actor is [supervised](crate::manual::guide::state_machines#supervision): a handler that panics fails its own call,
+//! and changes nothing. The following also holds for any other program that calls [`supervised`](crate::HostBuilder::supervised).
+//!
+//! The leader's rehearsal (dry run) of a command writes no line that goes through `tracing`. In a `Server`, the lines of `log` go
+//! through it too. A call that has failed stays failed under every later build. A retry in a session gets the same error, and an
+//! idempotency key stays unused.
+//!
+//! The node logs a backtrace of the first panic at each place, unless `RUST_BACKTRACE` is `0`. Without a subscriber of `tracing`,
+//! the backtrace goes to standard error. For that, the node installs a panic hook for the whole process. A hook that you have
+//! installed before the start gets all other panics, such as those of routes. It gets no panic of a handler, because it might end
+//! the process, unless you call [`pass_panics_to_hook`](crate::HostBuilder::pass_panics_to_hook).
+//!
+//! | case | what happens |
+//! |---|---|
+//! | A member panics although the leader has not, as the old build does while a correction rolls out | That member serves nothing, but votes and stores the log. The cluster serves while a majority runs and one voter can apply the log |
+//! | A call with an idempotency key panics, and was sent twice, for example because a follower had no answer within half an election timeout | The call gets `Unknown`. The key stays unused, so the other copy could still succeed |
+//! | A handler panics while it holds a lock outside the state, such as a `static` `Mutex` | The lock is poisoned on that leader, so each call that unwraps it there fails too, and the log says so. Restart that node. To avoid this, lock with `unwrap_or_else(PoisonError::into_inner)` |
+//! | The `Serialize` or `Deserialize` of a result panics | Only that call fails. It gets `Panicked` if the rehearsal has met the panic. Otherwise the command is applied, and its caller gets an error with `maybe_applied()` |
+//! | Clones of the state share data, as behind an `Arc<Mutex<_>>` | This is not allowed. A new group stops with an error at a command that changes such data. If that check misses it, the leader diverges |
+//! | The state has a handwritten `Snapshot` without [`fork`](crate::Snapshot::fork) | The start warns, and a panic halts all members |
+//! | A member runs a release of this library without supervision, or has [`commands_version_max`](crate::HostBuilder::commands_version_max) | Nothing is rehearsed until all members are upgraded, so a panic halts all of them. With that option, the start warns |
+//!
+//! The check for shared data covers the first 1 000 entries of a new group, and takes at most 100 ms in all. After the first
+//! command, it continues only while a digest takes less than 20 ms. The groups of a host share 300 ms for these checks, plus 1 % of
+//! the host's time. One digest of a large state counts as at most 100 ms.
+//!
+//! ## What a panic costs
+//! The leader of a group keeps the state twice, and clones it after each election and each panic. Calls wait for these clones, so
+//! make them cheap with a [`StateMap`](crate::collections::StateMap). Another thread frees the previous clone meanwhile, one clone
+//! at a time for each host.
+//!
+//! Once panics have cost half a second, the leader keeps a third copy of the state, which a panic has left half changed. It tries
+//! each call on that copy first. A call that repeats a known panic gets `Overloaded`, so clones take about a fifth of the time. If
+//! the commands that panic differ from each other, the third copy can mislead the leader. The leader may then refuse a healthy call
+//! to the same handler, or miss a panic, which costs another clone.
+//!
+//! After a panic in an entity, the shard clones only that entity, and the shard's other calls wait for the clone. For at least a
+//! minute after the entity's last panic, the leader keeps a third copy of it, and runs its handlers there too. A shard keeps such
+//! copies of at most 1 024 entities. Without such a copy, a panic can also cost one clone of the other entities that change. That
+//! happens if a further message reaches the entity before the panic is committed.
 
 #[doc(hidden)]
 pub mod support;
@@ -75,6 +117,9 @@ pub(crate) use type_search::hash_table_within;
 /// A collection behind an alias does not compile, and with one inside another type the node does not start. That search follows
 /// `Deserialize`, so it cannot see into an enum with `tag` or `untagged`, a struct with `flatten` or a field with `with`, nor past an
 /// element of a tuple that refuses made-up values.
+///
+/// Fields, parameters and results own their data. Your own types among them derive `Clone`, `Serialize` and `Deserialize`, and are
+/// as public as the state.
 ///
 pub use raft_actor_macros::replicated;
 
