@@ -38,6 +38,19 @@
 //! # Ok(())
 //! # }
 //! ```
+//!
+//! # Special cases
+//! - Only the options of the root count. So a nested actor has no higher `version`, no `supervised = false`, no method with
+//!   `#[state_machine]`, and no field with `#[actor]`. An entity has no field with `#[actor]` either.
+//! - The root must be a `#[replicated]` struct with named fields. A tuple struct or a handwritten `StateMachine` can have no field
+//!   with `#[actor]`.
+//! - Without `#[actor]`, a field is plain data. The node does not start if such a field hides timers, an outbox or a feed.
+//! - Two fields may have the same type. To [tell](Tell::tell) one of them, name the field:
+//!   `ctx.tell::<Site>(site::ToSales(message))`. Such an actor can still tell itself, unless the root has called it as a method.
+//! - An outbox of a nested actor has a name such as `limiter.floods`, also for `raftctl jobs`. Its
+//!   [`Delivery::key`](crate::collections::Delivery::key) begins with that name. The keys of the root's outboxes stay as they are.
+//! - An actor usually has a module of its own, such as `mod limits`. Make its struct `pub` there. Its messages are then
+//!   `limits::limiter::Admit`, and its routes take `ActorRef<crate::lobby::ToLimiter>`.
 
 mod actor_ref;
 mod field;
