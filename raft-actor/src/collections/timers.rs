@@ -32,6 +32,28 @@ const OVERDUE: Duration = Duration::from_secs(5);
 /// assert_eq!(timers.pop_due(&at(189)), None);
 /// assert_eq!(timers.pop_due(&at(190)), Some("tea"));
 /// ```
+///
+/// # When a timer fires
+/// The following also holds for the [alarm](crate::StateMachine::alarm) of any state machine. A timer never fires before
+/// `ctx.time()` has reached its deadline. By a client's clock, it may still be up to 11 ms early, because commands within 10 ms
+/// share one timestamp, which is rounded.
+///
+/// The leader writes the command that fires a timer, the *alarm*, at most 20 ms after the deadline, even in a quiescent group.
+/// These are the exceptions:
+///
+/// - It writes the next alarm only after it has applied the previous one, so a slow disk or state machine delays alarms.
+/// - No alarm fires without a leader, during a leadership transfer, or before a new leader has applied the first entry of its term.
+/// - No alarm fires while the leader has no disk space, or runs a release of this library without alarms.
+/// - If a timer sets itself again with no delay 100 times in a row, the leader logs a warning, and fires it only ten times a
+///   second. Other timers stay punctual. To split long work into steps, use a delay of 1 ms.
+///
+/// # The order of timers
+/// Timers fire in the order of their deadlines. Timers with equal deadlines fire in the order of their fields' names, and within
+/// one field in the order in which they were set. A group has another order before
+/// [revision 1](crate::revision::TIMERS_AND_OUTBOXES).
+///
+/// Timers of different fields can fire out of order in one case. While the command that gives an empty field a timer is still being
+/// committed, the leader does not see that timer. So it may first write the alarm for a later deadline in another field.
 #[derive(Clone)]
 pub struct Timers<K> {
     deadlines: SmallMap<K, Due>,
