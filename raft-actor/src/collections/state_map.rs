@@ -29,6 +29,12 @@ pub use iterators::{IntoIter, Iter, Keys, Range, Values};
 ///   `Arc::make_mut`, or make it a `StateMap` too.
 /// - Clones share their values, so a value must not change through `&self`, as a `Mutex` or an atomic does.
 ///
+/// To serialize an `Arc`, enable the feature `rc` of `serde`. For a new set, use a `StateMap<K, ()>`, which cannot read a stored
+/// `BTreeSet`.
+///
+/// Digests and snapshots still read the whole map, but on other threads. A node that starts, and a member that receives a snapshot,
+/// wait until the whole state is loaded.
+///
 /// # Example
 /// ```
 /// use raft_actor::collections::StateMap;
