@@ -33,9 +33,51 @@ const NO_ATTEMPT: u32 = 0;
 /// Messages from the state machine to the world outside. [`deliver_to`](crate::RaftClient::deliver_to) passes each
 /// of them to a worker **at least once**, and tries again until the worker has succeeded or the message is dropped.
 ///
-/// List the field under `outboxes` in [`replicated_actor!`](crate::replicated_actor). Another state machine passes the
+/// A field of a [`#[replicated]`](crate::attributes) struct needs nothing more. With
+/// [`replicated_actor!`](crate::replicated_actor), list the field under `outboxes`. Another state machine passes the
 /// messages [`OutboxStep`] and [`AskOutbox`] to [`step`](Self::step) and [`answer`](Self::answer), and lets its
 /// [alarm](crate::StateMachine::alarm) call [`release_due`](Self::release_due) at [`next_deadline`](Self::next_deadline).
+///
+/// The messages are part of the state, so every snapshot contains them. A worker writes one log entry to claim a message, and a
+/// second to report the result. A busy worker needs only one entry per message, because each report also claims the next message.
+///
+/// # Order of attempts
+/// Workers get new outbox messages in the order of their ids. A failed message is retried after a delay. If several retries
+/// are due, the one that became due first goes first.
+///
+/// Retries and new messages take turns, so that neither kind starves the other. A slow retry is an exception: after it, new
+/// messages have priority for as long as the retry took, up to 10 s.
+///
+/// # Messages that keep failing
+/// The query [`AskOutbox`] counts the failing messages, [`failing`](Self::failing) lists them, and the command
+/// [`OutboxStep::drop_message`] removes one:
+///
+/// ```
+/// use raft_actor::prelude::*;
+///
+/// #[replicated]
+/// struct Shop {
+///     mail: Outbox<String>,
+/// }
+///
+/// #[handlers]
+/// impl Shop {}
+///
+/// async fn drop_oldest_failure(raft: &RaftHandle<Shop>) -> Result<(), Box<dyn std::error::Error>> {
+///     let status = raft.ask(AskOutbox::<String>::default()).await?;
+///     println!("{} of {} pending messages have failed", status.failing, status.pending);
+///     if let Some(id) = status.oldest_failing {
+///         println!("dropped {:?}", raft.call(OutboxStep::<String>::drop_message(id)).await?);
+///     }
+///     Ok(())
+/// }
+/// # fn main() {}
+/// ```
+///
+/// [`RaftAdmin`](crate::RaftAdmin) has `outboxes`, `set_outbox_paused` and `drop_outbox_message`, which `raftctl jobs` uses. These
+/// methods and the alert for old jobs see the outboxes of a replicated actor. Any other state machine must call
+/// [`report`](Self::report) for that. Without that call, a group that was upgraded to [histories](crate::revision::HISTORIES) also
+/// gets its history only after its next push.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outbox<M: Clone> {
     capacity: u64,
@@ -99,6 +141,8 @@ pub struct OutboxFull {
 impl<M: Clone> Outbox<M> {
     /// Creates an outbox for at most this many messages. The default is 65 536. The capacity is part of the state, so
     /// change that of an existing outbox with [`set_capacity`](Self::set_capacity).
+    ///
+    /// Create a field that you add to an existing state with `Outbox::default()`.
     pub fn with_capacity(capacity: u64) -> Self {
         Self {
             capacity,
