@@ -17,6 +17,24 @@ pub(super) const WAIT_LIMITS: (Duration, Duration) = (Duration::from_millis(100)
 /// How [`deliver_to`](crate::RaftClient::deliver_to) and [`deliver_with`](crate::RaftClient::deliver_with) pass messages to a worker.
 ///
 /// Clones share the pause of [`RetryTime::all_after`](crate::collections::RetryTime::all_after), so create the options anew for each provider.
+///
+/// # Slow workers
+/// - A worker's time limit for each message is the duration of the claim, or `renew_up_to` if that is longer, and at least 100 ms.
+/// - An attempt that exceeds the time limit is *overdue*: it counts as failed, and the message is retried. The overdue attempt
+///   keeps
+///   running, so the same message may be processed twice at the same time. It does not count for the concurrency, and a planned
+///   stop does
+///   not wait for it.
+/// - An overdue attempt that succeeds still removes the message from the outbox. Any success cancels the other attempts for that
+///   message, also at other workers. That cannot take back a request that is already on its way to a provider.
+/// - A worker can have 32 overdue attempts running for each message that it may handle at the same time.
+///   - When a 33rd attempt becomes overdue, the library cancels the 17th oldest. It keeps the oldest attempts, because they are
+///     first
+///     in the mailbox of a slow worker. It keeps the newest attempts, because they may still succeed if the oldest hang for ever.
+///   - Cancelling an attempt drops its future, which stops a worker that is an async function. A worker that is an actor is
+///     not interrupted: it skips the message only if the message is still in its mailbox.
+/// - A worker that did not finish its last message in time may be unhealthy. When it is idle, it waits 500 ms before it
+///   takes a new message, so that healthy workers can take the message first.
 #[derive(Debug, Clone)]
 #[must_use]
 pub struct DeliveryOptions {
@@ -51,6 +69,8 @@ impl DeliveryOptions {
     /// Sets how many attempts run at a time in all shards of this host together, and in all other deliveries with clones of these options.
     /// A message is claimed only when it may begin, so waiting uses up no claim. [`concurrency`](Self::concurrency) holds too, and overdue
     /// attempts do not count. Neither does a job whose result waits for its shard. Default: no limit.
+    ///
+    /// Use this limit instead of a semaphore in your worker, in which a message would wait while its claim runs out.
     pub fn host_concurrency(self, attempts: usize) -> Self {
         let total = Semaphore::new(attempts.clamp(1, Semaphore::MAX_PERMITS));
         Self { total: Some(Arc::new(AssertUnwindSafe(total))), ..self }
@@ -58,6 +78,8 @@ impl DeliveryOptions {
 
     /// Renews the [claim](Self::claim_for) of a running attempt three times within its duration, until the attempt has taken this long. So
     /// a long job runs once, and that of a dead worker still runs again soon. Default: no renewals.
+    ///
+    /// Each renewal writes a log entry.
     pub fn renew_up_to(self, longest: Duration) -> Self {
         Self { renews_up_to: longest.min(WAIT_LIMITS.1), ..self }
     }
