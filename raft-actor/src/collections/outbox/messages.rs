@@ -118,6 +118,10 @@ impl RetryTime {
     /// The pause begins when this attempt ends. It covers all shards of this host, and all workers with clones of the same
     /// [`DeliveryOptions`](crate::client::DeliveryOptions). Attempts that have their claims go on, and so do the workers of other hosts.
     ///
+    /// The pause is not replicated: each host pauses only after the provider has refused one of its own attempts, and a restart
+    /// ends the pause. Bound the provider's value, for example with `seconds.clamp(1, 3600)`. Otherwise 0 repeats the call at once,
+    /// and a Unix time pauses the worker for a year.
+    ///
     /// ```
     /// # use std::time::Duration;
     /// # use raft_actor::prelude::*;
