@@ -45,6 +45,26 @@ const UNSHARED_BYTES_MAX: u64 = 4 << 10;
 /// assert_eq!((events.len(), events[0].index.get(), &*events[0].event), (1, 7, "closed"));
 /// # Ok::<(), Compacted>(())
 /// ```
+///
+/// # Costs
+/// The events are part of the state, so every snapshot contains them.
+///
+/// A consumer fetches a feed's events in pages of about 1 024 events or 1 MiB. The events of one command are always in the
+/// same page.
+///
+/// Each consumer costs CPU time, because the node runs its *filter*, the function that you pass to `Feed::after`, on every
+/// event. For a busy feed, run only one consumer in each process. Let it pass the events on to all tasks in that process that
+/// need them.
+///
+/// # Bursts of events
+/// A full feed drops its oldest events, so a burst could remove events before a consumer has fetched them. To prevent that,
+/// a member keeps dropped events in an extra buffer for the consumers that have fetched within the last five seconds. The
+/// buffer holds up to 262 144 events or 96 MiB, and is not replicated. Only `RaftClient::follow` reads from this buffer. If you
+/// send
+/// the feed's query yourself, you get the error `Compacted` for dropped events.
+///
+/// The buffer helps only a consumer that wants a part of a burst. If the events that match its filter, and that it has not
+/// fetched yet, exceed the feed's own limits, it gets `Compacted` even though the buffer is not full.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Feed<E: Clone> {
     events_max: u64,
@@ -143,6 +163,8 @@ impl<E> FeedPage<E> {
 impl<E: Clone + Serialize> Feed<E> {
     /// Creates a feed that keeps this many events, with at most this many [bytes](Self::push) in total. The defaults are 32 768
     /// events and 32 MiB. The limits are part of the state. The events of the latest command are kept in any case.
+    ///
+    /// Create a field that you add to an existing state with `Feed::default()`.
     pub fn with_limits(events_max: u64, bytes_max: u64) -> Self {
         let events = SmallQueue::new();
         let reserve = Reserve::new();
@@ -177,6 +199,9 @@ impl<E: Clone + Serialize> Feed<E> {
     ///
     /// A [replicated actor](crate::attributes) needs nothing more. Another state machine lets its
     /// [alarm](crate::StateMachine::alarm) call [`forget_due`](Self::forget_due) at [`next_deadline`](Self::next_deadline).
+    ///
+    /// With a maximum of one hour, an event stays for 30 to 60 minutes, and is then in no later snapshot or backup. A full feed may
+    /// drop an event earlier. With [`replicated_actor!`](crate::replicated_actor), list the field under `feeds`.
     pub fn set_age_max(&mut self, age_max: Option<Duration>, ctx: &ApplyContext<'_>) {
         if age_max != self.age_max() {
             let old_through = self.compacted;
@@ -214,6 +239,10 @@ impl<E: Clone + Serialize> Feed<E> {
     ///
     /// Its size must be the same in every build, so it is not quite the encoded one. A struct counts as 32 bytes, plus the items of its
     /// lists and maps, and its texts of more than 32 bytes. So a new field with an ordinary default changes nothing.
+    ///
+    /// A release that adds or removes such lists, maps or texts changes what `apply` does, unless you pass sizes of your own to
+    /// [`push_sized`](Self::push_sized). Use that method also for a large map with `#[serde(flatten)]`, whose entries count like
+    /// fields.
     pub fn push(&mut self, event: E, ctx: &ApplyContext<'_>) {
         let of_struct = content_size(&event).filter(|_| old_rules::has_stable_sizes(ctx));
         let bytes = of_struct.unwrap_or_else(|| encoded_size(&event));
