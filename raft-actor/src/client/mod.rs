@@ -204,6 +204,52 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
     /// # Ok(())
     /// # }
     /// ```
+    ///
+    /// # Costs
+    /// - Keep the query cheap. The caller is woken whenever the bytes of the encoded answer change, so do not put a `HashMap`, a
+    ///   log index or a timestamp into the answer.
+    /// - The metric `raft_waiters` shows how many reads are waiting. Beyond the limit, a new one fails with `TooManyWaiters`.
+    /// - A caller that is slow or has disappeared cannot fill the node's memory. The node stores only the query, and does not
+    ///   queue the answers that the caller has missed.
+    /// - With many waiting reads, callers may learn of a change later. Their queries run on the same thread that applies the
+    ///   writes.
+    ///   To leave time for the writes, the node pauses between the queries. Those whose answers stay the same get up to 2.5 % of
+    ///   the
+    ///   thread's time, and the others up to 25 %. No pause is longer than one second, even after a query during which the process
+    ///   was frozen.
+    /// - Waiting reads never block a write or the shutdown of the node.
+    /// - A `RemoteClient` sends its waiting read to the leader, which holds it for up to ten seconds. The client then sends it
+    ///   again automatically. If the leader runs an older build without waiting reads, the client polls every 100 ms instead.
+    ///
+    /// # How soon a waiter on a follower wakes
+    /// A follower sees a change only after it has learned that the change is committed. The leader normally tells it at once, in a
+    /// *commit notice*, but sends fewer of these under load:
+    ///
+    /// - If a later entry is already in the leader's log, the `AppendEntries` with that entry carries the news. If that message has
+    ///   already left, the follower learns of both commits together.
+    /// - After 16 commits in a row that are less than 2 ms apart, the leader holds each notice back for 2 ms, because the next
+    ///   `AppendEntries` will probably replace it. New waiters restart this count, so a read that waits for only a few commits is
+    ///   not
+    ///   delayed.
+    /// - A leader whose thread is overloaded with many groups omits the notices in groups where no follower has a waiter. Those
+    ///   followers may learn of a commit only with the next heartbeat.
+    ///
+    /// # When a node ends a wait
+    /// On a node that has stopped applying the log, for example in a network partition, a waiter could hang for ever. When the node
+    /// suspects this, it *ends the wait*: the query runs once as a linearizable read. If that read times out, the caller gets an
+    /// error. Otherwise the caller gets the answer if it meets the condition, or keeps waiting.
+    ///
+    /// | the node | ends the wait |
+    /// |---|---|
+    /// | has lost its leader | after an election timeout |
+    /// | knows of further entries, but applies none. Its disk is full or hangs, its state machine hangs, or it waits for a snapshot | after two election timeouts, but at least one second. The node also logs a warning. A follower may need another second to learn of the entries |
+    /// | holds entries that its leader does not commit | after two election timeouts, but at least one second. The linearizable read then succeeds, unless the leader has committed nothing in its term |
+    /// | shuts down, or stops at a command that it does not know | at once |
+    ///
+    /// A wait continues on a node that is only slow or idle, and in a quiescent group.
+    ///
+    /// A `RemoteClient` that gets no reply, because the state machine's thread hangs, ends the wait by itself after 20 s. With
+    /// `Placement::apply_inline`, a state machine that hangs blocks its node too, so the node cannot end its waits.
     fn wait_for<'a>(
         &self,
         query: S::Query,
@@ -328,6 +374,9 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
     /// It returns `Ok` when the actor has stopped. **actix stops an actor whose handler panics**, so one message can stop
     /// the actors on all nodes in turn. Start a new actor and deliver again, or use `deliver_to`:
     /// `while raft.deliver(Mailer.start().recipient()).await.is_ok() {}`.
+    ///
+    /// An actix actor needs an actix `System`, so starting the actor panics under `#[tokio::main]`. Use `deliver_to` in such a
+    /// program.
     fn deliver<M>(&self, worker: Recipient<Delivery<M>>) -> BoxFuture<'static, Result<(), Self::ReadError>>
     where
         S: HandlesCommand<OutboxStep<M>> + HandlesQuery<AskOutbox<M>>,
