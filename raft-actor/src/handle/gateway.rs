@@ -44,8 +44,7 @@ const MAILBOX_CAPACITY: usize = 1 << 20;
 /// - [`Write`] and [`Read`] have no place in that order.
 /// - Each `Call` that fails, and each `Write` that fails after `do_send`, is logged and counted in `raft_failed_messages_total`.
 ///
-/// [CLIENTS](crate::manual::guide::clients#the-order-of-an-address) has the timeouts and limits, and says when a group with old
-/// members gives up the order.
+/// All clones of a handle have the same address. Each node has its own, and gets a new one when it restarts.
 ///
 /// The compiler rejects a command of another state machine:
 ///
@@ -68,6 +67,33 @@ const MAILBOX_CAPACITY: usize = 1 << 20;
 /// }
 /// # fn main() {}
 /// ```
+///
+/// # Timeouts and limits
+/// - A call waits for its turn as long as earlier calls are answered, and otherwise for five seconds. It then has five seconds for
+///   its attempts. Its error may wait for other attempts in flight, so expect the error up to about 15 seconds after an outage has
+///   begun.
+/// - An address holds as much as the node's queue, by default 65 536 messages or 64 MiB. Further messages fail with `Overloaded`.
+/// - Up to 1 024 calls are in flight. After a pause, a panic or a large response, the address keeps fewer in flight.
+/// - Failed calls are logged at most once in ten seconds. But actix discards a message without a trace if you drop the future of
+///   `send` before the address has taken it, or if the node has stopped.
+/// - A shutdown gives the waiting calls the time of [`stop_grace`](crate::HostBuilder::stop_grace). A crash loses them, because
+///   they are only in memory.
+///
+/// The address has a session of its own, which it opens again after an expiry or an eviction. Only calls with an unknown outcome
+/// then get `SessionExpired`. If one of them was the first call of its session, and the cluster has evicted that session, all calls
+/// get that error for up to half of a session's lifetime.
+///
+/// # Groups with older members
+/// The order needs [revision 5](crate::revision::ORDERED_CALLS) of the library's rules, with which a new group begins. If one of
+/// the founders starts late, the first leader raises the revision at the first call, and a later leader waits for that founder. In
+/// an existing group, the first call raises the revision once all members run and understand it. That never happens with
+/// [`commands_version_max`](crate::HostBuilder::commands_version_max), or for a state machine that has `durable_through` without
+/// `OnDisk`.
+///
+/// Below revision 5, the address keeps the order by sending one call at a time. But it gives up the order if, after an answer, more
+/// than eight calls are waiting, or one call has waited for 20 ms. It then sends many calls at once until none is left, and warns
+/// once in the log. A retried or failed call can then be applied after later ones. Each call is still applied at most once, and an
+/// `Ask` still sees the calls before it.
 pub struct Gateway<S: StateMachine> {
     queue: Arc<RequestQueue<S>>,
     timeout: Duration,
