@@ -46,6 +46,27 @@ impl<S: StateMachine> RaftHandle<S> {
     /// # Ok(())
     /// # }
     /// ```
+    ///
+    /// # When two commands count as the same
+    /// A repeat must have the same command as the first call.
+    ///
+    /// - A group keeps only a hash of the command. It ignores the order in a `HashMap`, and in other collections except arrays,
+    ///   `Vec` and
+    ///   `VecDeque`. It also ignores a field of a standard type that is `None`, zero, `false` or empty, so a later build can add
+    ///   such a field. After any other change of the command's type, a repeat gets `KeyReused`.
+    /// - A shard of entities keeps messages of up to 16 KiB whole. A larger one counts as another message once a build has added a
+    ///   field to it.
+    ///
+    /// # Special cases
+    /// - Quotes around a key do not count.
+    /// - A state machine with a database takes keys only if it implements [`OnDisk`](crate::OnDisk). `durable_through` alone is not
+    ///   enough.
+    /// - The library's own retries are safe with any [lifetime of keys](crate::HostBuilder::key_lifetime). A group keeps each key
+    ///   for at least twice the timeout of its call, and that timeout is limited to 12 hours. The retries of entities use sessions.
+    /// - Keys need [revision 4](crate::revision::IDEMPOTENCY_KEYS) of the library's rules, which a new group has. In a group that
+    ///   was founded with an older release, or with [`commands_version_max`](crate::HostBuilder::commands_version_max), the first
+    ///   key raises the revision. That write gets `KeysNeedUpgrade` while a member is down, has an older build, or has that option.
+    ///   Afterwards, you cannot roll back to a build without keys.
     pub fn once(&self, key: Option<impl AsRef<[u8]>>) -> KeyedHandle<S> {
         KeyedHandle {
             raft: self.clone(),
