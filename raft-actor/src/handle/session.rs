@@ -44,6 +44,37 @@ use crate::state_machine::{StateMachine, WriteRequests};
 /// # Ok(())
 /// # }
 /// ```
+///
+/// # What the cluster forgets
+/// | the cluster forgets | when |
+/// |---|---|
+/// | a response | the client confirms that it has the response. `apply_once` and `call` confirm it with their next command. If you number commands yourself, set `acknowledged` in `write_sequenced` |
+/// | a client's oldest response | the client has more than 1 024 stored responses |
+/// | the responses of the clients that have been idle longest | all responses take more than 64 MiB |
+/// | a client | its lifetime ends |
+/// | the client that has been idle longest (*eviction*) | there are more than 65 536 clients, or more than 524 288 responses. Before [revision 2](crate::revision::STABLE_SIZES), also if the responses take more than 64 MiB |
+///
+/// The retry of a command whose response is forgotten fails with `SessionExpired`, and is not applied.
+///
+/// A client's first command opens its session, so a retry of that command after an eviction would be applied again. To refuse
+/// it, the cluster keeps a hash of each evicted client's name until its lifetime ends. At 524 288 such hashes, every new client
+/// gets `SessionExpired` until some expire. So use one client name per process instead of one per request, or shorten the
+/// lifetime.
+///
+/// The library's own retries are safe with any lifetime. They can open a session only for half of the lifetime, and later fail with
+/// `SessionExpired` if they find none. A `RemoteClient` learns the lifetime from the cluster. The command that opens a session
+/// names the lifetime on which its client relies, and the leader grants at least that. `apply_once` and `call` replace a session
+/// that has been idle for half of its lifetime, so a pause causes no error.
+///
+/// # What a session costs
+/// - Opening a session writes no extra log entry.
+/// - In a session, each command takes 30 more bytes in the log, plus the length of the client's name, which is 32 bytes for a
+///   `RemoteClient`.
+/// - An idle `RemoteClient` keeps its session open with *keep-alives*, which are log entries of about 64 bytes. It sends
+///   three keep-alives in each session lifetime, so that the session survives if two are lost.
+/// - One session can have at most 1 024 commands in progress. If you send more through a `RemoteClient`, they wait; its method
+///   `session()` returns a client with another session on the same connection. If you send more through a `RaftHandle`, it opens
+///   additional sessions, which count towards the cluster's limit of clients.
 pub struct Session<S: StateMachine> {
     raft: RaftHandle<S>,
     client: Arc<SessionState>,
@@ -161,6 +192,12 @@ impl<S: StateMachine> RaftHandle<S> {
     ///
     /// The first command of a client must have the `sequence` 1, unless the cluster still remembers the client. It
     /// remembers the last 1 024 answers of each client, for as long as those of a [`Session`].
+    ///
+    /// A client must never give two different commands the same sequence number. The second command would not be applied, and would
+    /// get the response of the first.
+    ///
+    /// **Never retry a client's first command after the [session's lifetime](crate::HostBuilder::session_lifetime).** By then the
+    /// cluster has forgotten the client, so the sequence number 1 opens a new session, and the command is applied twice.
     ///
     /// # Errors
     /// The errors of [`Session::write`]. [`WriteError::BadRequest`] if the client's name is empty or longer than 128
