@@ -167,6 +167,15 @@ impl<S: StateMachine> RaftHandle<S> {
     /// with a [change of the membership](crate::DesiredMembership::lease_reads). Both set a bound on how far clocks may
     /// be off. If a clock is off by more, the answer may be stale.
     ///
+    /// The leader's clock may be slow while a follower's is fast, so the lease is shorter than the minimum election timeout by
+    /// twice the bound. With a timeout of 1000 ms and a bound of 10 %, it lasts 800 ms. With a bound of 1 %, chrony can make that
+    /// lease 146 ms too long, if it slows the leader's clock and speeds up those of the followers. A bound of 1 % is enough only if
+    /// the NTP daemons of *all* hosts change the clock's speed by at most 0.05 %. That holds for ntpd, for systemd-timesyncd, and
+    /// for chrony with `maxslewrate 500` in `chrony.conf`.
+    ///
+    /// Lease reads can delay an election. A restarted member does not know when it last heard from a leader, so it waits one
+    /// minimum election timeout before it votes.
+    ///
     /// # Errors
     /// See [`ReadError`].
     ///
