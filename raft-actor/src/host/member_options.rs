@@ -378,7 +378,7 @@ macro_rules! member_option_setters {
 
         /// Makes the program *strict*: a member whose state is proven wrong serves nothing, and not only reports it. So `apply` must
         /// be deterministic in everything that serde saves. A state machine with its own [digest](crate::StateMachine::digest) is strict
-        /// anyway. See [STATE_MACHINES](crate::manual::guide::state_machines#what-the-library-catches).
+        /// anyway, and so is a `#[replicated]` one. See [STATE_MACHINES](crate::manual::guide::state_machines#what-the-library-catches).
         ///
         /// Unless you say when to take snapshots, the member also takes them as a `Server` does. Loading one resets the fields that
         /// serde skips.
@@ -475,7 +475,7 @@ macro_rules! member_option_setters {
         /// `drift_percent_max` is the maximum error of any host's clock over a minimum election timeout, in percent of
         /// that timeout. If a clock deviates more, a read may return old data. The maximum is
         /// [`LEASE_DRIFT_PERCENT_MAX`](crate::LEASE_DRIFT_PERCENT_MAX). Use 10, because chrony changes the speed of
-        /// clocks by up to 8.3 % by default; [READS](crate::manual::guide::reads) says when less is
+        /// clocks by up to 8.3 % by default; [`read_lease`](crate::RaftHandle::read_lease) says when less is
         /// safe. No value covers clocks that stop while a machine is suspended.
         pub fn lease_reads(mut self, drift_percent_max: impl Into<Option<u8>>) -> Self {
             self.member.lease_drift_percent_max = Some(drift_percent_max.into());
