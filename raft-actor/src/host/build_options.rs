@@ -35,6 +35,19 @@ impl HostBuilder {
     /// moves to it as a snapshot. Add this call in a release that changes no rule.
     ///
     /// It is only for [a host with one group](Self::start) whose state is in memory. Any other host refuses to start.
+    ///
+    /// # Special cases
+    /// A *standby* is a node whose executable is not the build in charge.
+    ///
+    /// - The leader answers the local reads, waiting reads and feeds of a standby, so these need a leader. Waiting reads and feeds
+    ///   at a standby poll the leader, every 50 ms or less often.
+    /// - If a query that a standby has passed on panics, the caller gets a timeout, and not `QueryPanicked`.
+    /// - The workers of a standby claim no job, and only the leader fires timers. So a corrected handler first runs after the
+    ///   switch.
+    /// - If a command or a query has a field that the build in charge does not know, the call is refused, unless the value is
+    ///   empty, zero or `false`.
+    /// - A standby loads a snapshot as a trial. That trial [can miss a lost field](crate::Snapshot#how-a-lost-field-is-detected),
+    ///   for example with a handwritten `load`.
     pub fn one_build_at_a_time(mut self) -> Self {
         self.member.builds.is_asked_for = true;
         self.strict()
