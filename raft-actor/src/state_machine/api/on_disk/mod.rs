@@ -192,6 +192,23 @@ pub(crate) use start::{CommandCheck, MigrationHooks};
 ///
 /// [`apply`]: crate::StateMachine::apply
 /// [`load`]: crate::Snapshot::load
+///
+/// # At the start of a node
+/// When the node starts, it compares the index of the last entry that the database has applied with the Raft log and the latest
+/// snapshot:
+///
+/// | the database | what happens |
+/// |---|---|
+/// | is ahead of the snapshot, and within the log | the node continues with the next entry |
+/// | is behind the snapshot, because it is empty or an older copy | the node loads the snapshot |
+/// | is behind the first entry of the log, and no snapshot fills the gap | `StartError::SnapshotMissing` |
+/// | is ahead of the log | `StartError::MachineMismatch`, because the log has lost entries or belongs to another node |
+/// | is ahead of a log that is known to be damaged | the node takes a snapshot of the database, and gets the remaining entries from its peers |
+/// | has applied a different entry than the log has at that index | `StartError::MachineDiverges` |
+/// | belongs to another group or cluster | `MachineError::OtherGroup` |
+/// | has records from a later version of the library | `MachineError::Version` |
+/// | has incomplete records | `MachineError::Records` |
+/// | has records that are older than its data | `MachineError::Apart` |
 pub trait OnDisk {
     /// Ends a batch: commits everything since the last call in one transaction, together with these records. Records
     /// are inserted, replaced and removed by their keys. No other data of the machine may use the same keys.
