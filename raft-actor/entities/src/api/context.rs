@@ -73,6 +73,18 @@ pub trait EntityContext: sealed::Sealed {
     /// If the shard has 65 536 jobs of this type, or 256 MiB of them, the handler is undone as for a full queue, and its caller gets
     /// [`TooManyJobs`](crate::EntityError::TooManyJobs).
     ///
+    /// The handler of a job's result may still start jobs, so that accepted work can finish:
+    ///
+    /// - It may always start one job, because that only replaces the job that has ended.
+    /// - It may start several while their types are below four times the limit. Otherwise the result waits until other jobs end, or
+    ///   you drop them.
+    /// - While any type is at four times the limit, no other handler in that shard can start a job of any type.
+    ///
+    /// Keep a job, its result and the events of a handler below 8 MB each. A larger result counts as a failed attempt.
+    ///
+    /// To add or remove the handler of a job's result in a running cluster, begin a new type of job, because a worker sends the
+    /// result before all hosts know that handler.
+    ///
     /// # Panics
     /// If serde cannot write the message and read it back, or if `M` belongs to another list of entity types.
     fn start<M: JobMessage>(&mut self, message: M) -> JobId;
