@@ -26,6 +26,9 @@ impl<T: EntityTypes> Entities<T> {
     ///
     /// [`mirror_in_parts`](Self::mirror_in_parts) also bounds the updates, and always recognises the position of another cluster.
     ///
+    /// This method stores no history, and passes a whole shard in one update, so prefer `mirror_in_parts`. To change to that
+    /// method, add a column for the history, with the value 0. Each shard is then scanned again.
+    ///
     /// # Errors
     /// When this host has stopped, and at once in a remote client.
     pub fn mirror<E, C, P, S>(
@@ -56,6 +59,12 @@ impl<T: EntityTypes> Entities<T> {
     /// The mirror scans its shard again whenever it may have missed a change: after a restore or a purge, when it finds the position of
     /// another cluster, or when it is 32 MiB of events behind. To rebuild a copy, delete its stored positions and histories. Even an idle
     /// mirror reads them every ten election timeouts.
+    ///
+    /// Instead of using `scan_id` and `ends_scan`, a store may delete all rows of the shard at `replaces_all`. That hides live rows
+    /// until the scan ends.
+    ///
+    /// To add a mirror to a running cluster, start its task in the build whose handlers begin to publish. The task needs no
+    /// `wait_for_version`: it waits by itself, and its scan covers the writes during the upgrade.
     ///
     /// # Errors
     /// When this host has stopped, and at once in a remote client.
