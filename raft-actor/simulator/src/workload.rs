@@ -9,6 +9,53 @@ use super::seeded_rng::SimRng;
 /// Decides what the clients of a simulated cluster request, and sees the answers.
 ///
 /// A closure `FnMut(client, &mut SimRng) -> Request<..>` is a workload that ignores the answers.
+///
+/// To check an invariant of your own, pass a workload to [`SimCluster::run`](crate::SimCluster::run), and return an error if an
+/// outcome is wrong. A write with the outcome `Unknown` may have been applied, or may still be. For key-value data, the modules
+/// [`history`](crate::history) and [`linearizable`](crate::linearizable) record the outcomes and check their linearizability.
+///
+/// In this example, `happens` takes a probability in parts per million.
+///
+/// ```
+/// # use raft_actor::prelude::*;
+/// use raft_simulator::{EndedRequest, Outcome, Request, SimCluster, SimRng, Workload};
+/// # #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
+/// # struct Counter(u64);
+/// # impl StateMachine for Counter {
+/// #     type Command = u64;
+/// #     type Response = u64;
+/// #     type Query = ();
+/// #     type Answer = u64;
+/// #     fn apply(&mut self, _: &mut ApplyContext<'_>, add: u64) -> u64 {
+/// #         self.0 = self.0.wrapping_add(add);
+/// #         self.0
+/// #     }
+/// #     fn query(&self, (): ()) -> u64 {
+/// #         self.0
+/// #     }
+/// # }
+///
+/// // A client that has seen the counter at some value never sees it lower.
+/// #[derive(Default)]
+/// struct OnlyUp {
+///     seen: std::collections::BTreeMap<usize, u64>,
+/// }
+///
+/// impl Workload<Counter> for OnlyUp {
+///     fn next(&mut self, _client: usize, chance: &mut SimRng) -> Request<u64, ()> {
+///         if chance.happens(300_000) { Request::Read(()) } else { Request::Write(chance.between(1..=9)) }
+///     }
+///
+///     fn returned(&mut self, back: &EndedRequest<'_, Counter>) -> Result<(), String> {
+///         let (Outcome::Applied(now) | Outcome::Answered(now)) = back.outcome else { return Ok(()) };
+///         let before = self.seen.insert(back.client, *now).unwrap_or(0);
+///         if *now < before { Err(format!("client {} saw {before} and then {now}", back.client)) } else { Ok(()) }
+///     }
+/// }
+///
+/// SimCluster::<Counter>::of(3).fault_duration(std::time::Duration::from_secs(5)).run(1, OnlyUp::default())?;
+/// # Ok::<(), Box<raft_simulator::Failure>>(())
+/// ```
 pub trait Workload<S: StateMachine>: 'static {
     /// Returns the next request of this client.
     fn next(&mut self, client: usize, chance: &mut SimRng) -> Request<S::Command, S::Query>;
