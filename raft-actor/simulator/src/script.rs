@@ -23,6 +23,69 @@ use crate::{InterceptAction, ObservedState, Outcome, RareSituationCounts, Reques
 ///
 /// Every fault is a method here. Scripts call these methods in any order, and a [storm](super::SimCluster::faults)
 /// calls them at random. The checks run all the time.
+///
+/// # Scripts
+/// In [`run_script`](crate::SimCluster::run_script), only the faults that your script injects happen. This script checks that the
+/// write at an isolated leader is lost, and that its client is not told otherwise:
+///
+/// ```
+/// # use raft_actor::prelude::*;
+/// use raft_simulator::{Outcome, SimCluster};
+/// # #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
+/// # struct Counter(u64);
+/// # impl StateMachine for Counter {
+/// #     type Command = u64;
+/// #     type Response = u64;
+/// #     type Query = ();
+/// #     type Answer = u64;
+/// #     fn apply(&mut self, _: &mut ApplyContext<'_>, add: u64) -> u64 {
+/// #         self.0 = self.0.wrapping_add(add);
+/// #         self.0
+/// #     }
+/// #     fn query(&self, (): ()) -> u64 {
+/// #         self.0
+/// #     }
+/// # }
+///
+/// SimCluster::<Counter>::of(3).run_script(1, |sim| {
+///     let leader = sim.await_leader()?;
+///     // A leader appends no command before it has applied its own first entry.
+///     sim.expect("the leader serves", |sim| sim.observed_state(leader).is_some_and(|seen| seen.applied == seen.last))?;
+///     sim.isolate(leader);
+///     let lost = sim.write(leader, 5).expect("it runs");
+///     sim.expect("the others elect another leader", |sim| sim.leader() != Some(leader))?;
+///     let other = sim.await_leader()?;
+///     let kept = sim.write(other, 7).expect("it runs");
+///     sim.expect("the write is answered", |sim| sim.is_done(kept))?;
+///     sim.require(sim.outcome(kept) == Some(Outcome::Applied(&7)), "seven it is")?;
+///     sim.heal_network();
+///     sim.expect("the first client is told", |sim| sim.is_done(lost))?;
+///     sim.require(!matches!(sim.outcome(lost), Some(Outcome::Applied(_))), "that it was not applied")
+/// })?;
+/// # Ok::<(), Box<raft_simulator::Failure>>(())
+/// ```
+///
+/// The folder `tests/tests/scenarios` of the repository has many more scripts. These are the main methods:
+///
+/// | to | use |
+/// |---|---|
+/// | send requests, and look at the results | `write`, `read`, `outcome`, `leader`, `observed_state`, `status`, `durable` |
+/// | let time pass | `run_for`, `run_until`, `expect` (which fails after a simulated minute) |
+/// | crash and pause servers | `crash`, `crash_machine`, `start`, `pause`, `resume` |
+/// | cut connections; lose, hold or copy single messages | `cut`, `isolate`, `intercept`, `held`, `send_held` |
+/// | break disks | `slow_disk`, `fail_next_sync`, `fill_disk`, `damage_disk`, `wipe` |
+/// | change clocks, speed and latency | `jump_clock`, `slow_machine`, `set_distance`, `set_bandwidth`, `link_backlog`, `limit_frames`, `kill_connections_in_silence`, `set_election_priority`, `set_request_timeout` |
+/// | change members and groups | `change_membership`, `create_group`, `stop_group`, `open_group`, `destroy_group` |
+/// | add random clients | `add_clients`, `stop_new_requests` |
+///
+/// # Testing a rolling upgrade
+/// Give a server another implementation of your actor with `install_build`, and restart it. For an upgrade of the library itself,
+/// `hold_revision(server, true)` keeps a server's timers and outboxes at the rules of revision 0 from its next start, and
+/// `hold_revision(server, false)` ends that.
+///
+/// For example, `tests/src/raft_sim/two_builds.rs` runs two builds with different timers, commands and limits. It checks that all
+/// members that apply a command reach the same state, even if a new command is sent too early.
+/// `cargo run --release -p raft-tests --bin raft-sim -- --actors --seeds 0..100` runs it for about 75 % of the seeds.
 pub struct Sim<S: StateMachine> {
     pub(crate) engine: Engine,
     pub(crate) machine: PhantomData<S>,
