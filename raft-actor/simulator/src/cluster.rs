@@ -62,6 +62,25 @@ use super::workload::Workload;
 /// assert!(report.acked_writes > 0);
 /// # Ok::<(), Box<raft_simulator::Failure>>(())
 /// ```
+///
+/// # Choosing the faults
+/// | option | effect |
+/// |---|---|
+/// | `"net,clock".parse::<Faults>()` | injects only these families or kinds of faults. The run's [`Report`] counts the faults that happened |
+/// | `Faults::all().with(LifecycleEvent::Growth)` | adds an event from a cluster's life, here its growth |
+/// | `Faults::all().then_recovery()` | ends the run with a disaster recovery: the majority is lost, and one server continues alone. It has no effect with several groups |
+/// | `.joiners(2).replace_after(time)` | starts two spare servers, which replace voters that have been down for that time |
+/// | `.only_faults(numbers)` | keeps only these faults from the list `planned(seed)`. To shrink a failing run, leave out one fault after another |
+///
+/// With about half of the seeds, the nodes take frequent snapshots. If your state machine has a [version](StateMachine::version), a
+/// run also performs a rolling upgrade. All nodes run your current code, but the initial members report the previous version until
+/// they restart. A [script](Sim) can run two real builds.
+///
+/// # Speed
+/// With `opt-level = 1` in the Cargo profile, one core simulates about 300 seconds of a cluster's time in one real second. That was
+/// measured with `raft-examples/examples/simulate.rs`, which has three servers, six clients and all faults. A build without
+/// optimisation is much slower. Memory use grows with the length of a run. Runs share nothing, so you can run one seed on each
+/// core.
 pub struct SimCluster<S> {
     nodes: u64,
     joiners: Option<u64>,
@@ -173,6 +192,8 @@ impl<S: StateMachine> SimCluster<S> {
     ///
     /// The state machine's [`durable_through`](StateMachine::durable_through) must return the index of the last command
     /// that is in the state.
+    ///
+    /// `tests/src/register/on_disk.rs` in the repository is an example.
     pub fn on_disk(nodes: u64, machine: fn(Arc<dyn Disk>) -> S) -> Self {
         Self::with_factory(nodes, MachineFactory::OnDisk(machine))
     }
