@@ -108,7 +108,3 @@ pub use workload::{EndedRequest, StartedRequest, Workload};
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/guide/SIMULATION.md")]
 struct SimulationDoctests;
-
-#[cfg(doctest)]
-#[doc = include_str!("../../../docs/reference/SIMULATOR.md")]
-struct SimulatorReferenceDoctests;
