@@ -1,4 +1,4 @@
-//! Saves the events of all nodes of a cluster to a file, for the page "Raft made visible". docs/reference/EVENTS.md describes the
+//! Saves the events of all nodes of a cluster to a file, for the page "Raft made visible". docs/internals/LAB.md describes the
 //! file.
 
 use std::collections::BTreeSet;

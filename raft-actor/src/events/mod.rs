@@ -6,7 +6,25 @@
 //! a listener. Without a listener, an event costs one check of a flag, and no buffer exists. To observe changes without
 //! loss, [subscribe](crate::RaftAdmin::subscribe) instead.
 //!
-//! An event serializes as one flat JSON object; [EVENTS](crate::manual::reference::events) lists them.
+//! The events of a node come in the order in which they happened, each once. The buffer holds 4 096 of them.
+//!
+//! An event reports a *decision*, which may not have taken effect yet. For example, [`EventKind::Appended`] means that entries are
+//! being written, and [`EventKind::Durable`] follows after their fsync. Likewise, a message can be lost after
+//! [`EventKind::MessageSent`].
+//!
+//! An [`Event`] serializes as one flat JSON object.
+//!
+//! # The stream over HTTP
+//! `GET /raft/events` sends the node's status first, and the events continue from that status without a gap or a repetition.
+//! [`RaftAdmin::status_and_events`](crate::RaftAdmin::status_and_events) gives the same guarantee. The stream stays open until the node
+//! stops. It has a comment line after ten seconds without an event, so that it does not look dead.
+//!
+//! Some fields of the status change without an event, so poll the status for them: `disk_room`, `damaged`, `diverged`, `joining`,
+//! `conflicts`, `labels` and `versions`.
+//!
+//! When the stream reaches the limit in its parameter `per_second`, it skips events for up to half a second. It then sends a `status`
+//! event with the node's present state, and continues. The node does not even create the skipped events, so a limited stream adds
+//! almost no load.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,12 +49,23 @@ pub use raft_actor_core::MessageSummary;
 pub(crate) use publisher::EventPublisher;
 
 /// An event in a node.
+///
+/// # JSON
+/// The field `event` has the name of the variant of [`EventKind`] in snake case, and the fields of that variant keep their names.
+/// `at_us` is [`at`](Self::at) in microseconds. A role is `leader`, `follower`, `candidate` or `learner`. A `message` is an object
+/// with the fields of a [`MessageSummary`], and with the name of its variant in `kind`, such as `append_entries`.
+///
+/// ```json
+/// {"event":"appended","node":1,"group":1,"term":3,"at_us":52108,"first":{"term":3,"index":7},"last":{"term":3,"index":9}}
+/// ```
+///
+/// Later releases keep all names and fields, but may add new ones. Ignore the events and fields that you do not know.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Event {
     /// The node in which it happened.
     pub node: NodeId,
-    /// The group in which it happened.
+    /// The group in which it happened. It is 1 unless the host has several.
     pub group: GroupId,
     /// The node's term after the event.
     pub term: Term,
@@ -70,7 +99,8 @@ pub enum EventKind {
         /// The candidate that gets the vote.
         candidate: NodeId,
     },
-    /// The node sends a message to a peer, or is about to read the entries of that message from its log.
+    /// The node sends a message to a peer, or is about to read the entries of that message from its log. If a new leader replaces
+    /// these entries before they are read, the node drops the message without a further event.
     #[non_exhaustive]
     MessageSent {
         /// The sender, which is this node.
@@ -173,12 +203,12 @@ pub enum EventKind {
         /// The last entry that the peer may still hold.
         holds_index: LogIndex,
     },
-    /// This node's build cannot decode a committed entry. The node stops applying entries, and does not lead.
+    /// This node [cannot apply the log](crate::Status::cannot_apply) from this entry on, so it serves nothing and does not lead.
     #[non_exhaustive]
     CannotApply {
         /// The index of the entry.
         index: LogIndex,
-        /// The decoder's error message.
+        /// The reason, as text for people.
         reason: String,
     },
     /// A peer could not be reached, or the connection to it broke.

@@ -1,5 +1,5 @@
 //! Saves the events that the nodes of a simulated run report, its faults and its verdict. The page "Raft made visible"
-//! plays them, and docs/reference/EVENTS.md describes the file.
+//! plays them, and docs/internals/LAB.md describes the file.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Write};

@@ -31,9 +31,52 @@ fn table_row_names(text: &str) -> BTreeMap<String, BTreeSet<String>> {
     rows
 }
 
+/// Returns the lines of the type that begins with this text.
+fn lines_of_type<'a>(code: &'a str, head: &str) -> impl Iterator<Item = &'a str> + use<'a> {
+    code.split_once(head).expect("the type exists").1.lines().take_while(|line| *line != "}").map(str::trim)
+}
+
+fn field_name(line: &str) -> Option<String> {
+    let (name, _) = line.trim_start_matches("pub ").split_once(": ")?;
+    name.chars().all(|c| c.is_ascii_lowercase() || c == '_').then(|| name.to_owned())
+}
+
+/// Returns the variants of an enum with the names that they have in JSON, each with its fields.
+fn variants_in_json(code: &str, head: &str) -> BTreeMap<String, BTreeSet<String>> {
+    let mut variants: Vec<(String, BTreeSet<String>)> = Vec::new();
+    for line in lines_of_type(code, head) {
+        if line.starts_with(char::is_uppercase) {
+            let letters = line.chars().take_while(char::is_ascii_alphanumeric);
+            let words = letters.flat_map(|c| c.is_uppercase().then_some('_').into_iter().chain(c.to_lowercase()));
+            variants.push((words.skip(1).collect(), BTreeSet::new()));
+        } else if let Some((_, fields)) = variants.last_mut() {
+            fields.extend(field_name(line));
+        }
+    }
+    variants.into_iter().collect()
+}
+
+/// Returns the events of production nodes, each with its fields.
+fn production_events() -> BTreeMap<String, BTreeSet<String>> {
+    let code = read("../src/events/mod.rs");
+    let mut events = variants_in_json(&code, "pub enum EventKind {");
+    let configuration = lines_of_type(&code, "pub struct ConfigurationSummary {").filter_map(field_name);
+    events.insert("configuration_changed".to_owned(), configuration.collect());
+    events
+}
+
+#[test]
+fn manual_names_every_event() {
+    let page = read("../../docs/reference/EVENTS.md");
+    for name in production_events().keys() {
+        assert!(page.contains(&format!("`{name}`")), "docs/reference/EVENTS.md does not name {name}");
+    }
+}
+
 #[test]
 fn lab_events_match_production_names_and_fields() {
-    let mut known = table_row_names(&read("../../docs/reference/EVENTS.md"));
+    let mut known = production_events();
+    known.extend(variants_in_json(&read("../core/src/message_summary.rs"), "pub enum MessageSummary {"));
     for (name, fields) in table_row_names(&read("src/events.rs")) {
         known.entry(name).or_default().extend(fields);
     }
