@@ -70,11 +70,9 @@ page!(deploy, "deploy/README.md");
 /// Settings, errors, routes, metrics and limits.
 pub mod reference {
     page!(comparison, "reference/COMPARISON.md");
-    page!(errors, "reference/ERRORS.md");
     page!(events, "reference/EVENTS.md");
     page!(glossary, "reference/GLOSSARY.md");
     page!(http, "reference/HTTP.md");
-    page!(kv, "reference/KV.md");
     page!(licences, "reference/LICENCES.md");
     page!(limits, "reference/LIMITS.md");
     page!(metrics, "reference/METRICS.md");
@@ -84,6 +82,10 @@ pub mod reference {
     page!(simulator, "reference/SIMULATOR.md");
     page!(sqlite, "reference/SQLITE.md");
     page!(versions, "reference/VERSIONS.md");
+
+    // The released names of pages that have moved to the error types, and to the README of `raft-kv`.
+    #[doc(hidden)]
+    pub use self::{http as errors, http as kv};
 
     // The released names of pages that were merged into the guide.
     #[doc(hidden)]

@@ -19,9 +19,9 @@ fn backquoted_texts(page: &str) -> impl Iterator<Item = &str> {
     prose_lines(page).flat_map(|line| line.split('`').skip(1).step_by(2))
 }
 
-/// Returns the pages in `docs` and those at the root.
+/// Returns the pages in `docs`, those at the root, and the reference of `raft-kv`.
 fn pages() -> Vec<SourceFile> {
-    let root = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", ".github/SECURITY.md"];
+    let root = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", ".github/SECURITY.md", "raft-examples/kv/README.md"];
     root.map(|path| SourceFile { path: path.into(), text: read(path) })
         .into_iter()
         .chain(files("docs", ".md"))
