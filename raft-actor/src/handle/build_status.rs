@@ -6,8 +6,8 @@ use std::time::Duration;
 use raft_actor_core::NodeId;
 use serde::{Serialize, Serializer};
 
-/// The builds of a group that runs [one build at a time](crate::HostBuilder::one_build_at_a_time). A build is named by eight hex digits
-/// of the hash of its executable.
+/// The builds of a group that runs [one build at a time](crate::HostBuilder::one_build_at_a_time). A build is named by eight hex
+/// digits of the hash of its executable. In JSON, the two durations are `snapshot_ms` and `stop_timeout_ms`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct BuildStatus {
@@ -23,7 +23,7 @@ pub struct BuildStatus {
     pub waits_for: Option<String>,
     /// Whether a member [holds the switch](crate::HostBuilder::hold_switch).
     pub is_held: bool,
-    /// Why a rollout must not go on after this standby.
+    /// Why a rollout must not go on after this standby. It is the `detail` in the answer of `/health/ready`.
     pub not_ready: Option<String>,
     /// About how long this node takes to store its state. It has to do that when it stops.
     #[serde(rename = "snapshot_ms", serialize_with = "as_millis")]

@@ -48,6 +48,9 @@ pub struct ExpectedMembers {
 }
 
 /// The answer of `POST /raft/membership`.
+///
+/// In a cluster of entities, `voters` has only the voters of the directory. The cluster chooses them, and the other hosts appear
+/// in `learners`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "operator-client", derive(Deserialize))]
 #[non_exhaustive]

@@ -188,6 +188,14 @@ pub struct ShardsAnswer<Row> {
 }
 
 /// What one shard reports.
+///
+/// In `GET /raft/jobs`, the report is `jobs`. For each type of job, it has `job`, `count`, `bytes`, `ready`, `failing`,
+/// `is_paused`, the id of the `oldest`, its `age_seconds`, and the ten `oldest_failing` with `id`, `type`, `key` and `attempts`.
+/// A service with one group lists its outboxes as shard 0, with at most one `oldest_failing`, and without `bytes`, `age_seconds`,
+/// `type` and `key`.
+///
+/// In `GET /raft/messages`, the report has `holds`, `is_estimated` and `groups`. A group of messages has `state`, `to_shard`,
+/// `type`, `kind`, `count`, `bytes` and `keys`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "operator-client", derive(Deserialize))]
 #[non_exhaustive]

@@ -1,4 +1,13 @@
 //! Helps an application's routes to behave like those of the server.
+//!
+//! # Connections
+//! - Idle connections may use a quarter of the process's file descriptors, and at most 4 096. The node closes each further one after
+//!   five to ten seconds. The others stay open for `--http-idle-timeout`, and at most five seconds longer.
+//! - A new connection has five seconds to send its first request, and gets 408 otherwise.
+//! - A node that stops closes its idle connections, and does not wait for their timeout.
+//! - TCP's keepalive probes end the connection of a client whose machine has vanished, after 65 s. The server of an embedded node needs
+//!   30 s, but while it still has bytes to send, it waits as long as the operating system does.
+//! - Both servers set `TCP_NODELAY`, so the events of a stream leave at once.
 
 pub(crate) mod access;
 pub mod answers;

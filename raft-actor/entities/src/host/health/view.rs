@@ -8,6 +8,7 @@ use serde::{Serialize, Serializer};
 use crate::protocol::Hosts;
 
 /// The hosts and the shards of a cluster, and how they differ from the plan; see [`EntityAdmin::view`](crate::EntityAdmin::view).
+/// It serializes to the JSON of `GET /raft/cluster`, in which a value that no host has reported is null.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct ClusterView {
@@ -50,7 +51,7 @@ pub struct HostView {
     pub answers: bool,
     /// Whether it is being removed.
     pub draining: bool,
-    /// For how long it has been drained.
+    /// For how long it has been drained. In JSON, it is `draining_ms`.
     #[serde(rename = "draining_ms", serialize_with = "millis")]
     pub draining_for: Option<Duration>,
     /// The free space of its disk.
@@ -75,7 +76,7 @@ pub struct HostView {
     pub(crate) has_own_fault: bool,
 }
 
-/// What is wrong with a host, the worst first.
+/// What is wrong with a host, the worst first. The JSON has these names in snake case, such as `disk_hangs`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -93,6 +94,10 @@ pub enum HostProblem {
 }
 
 /// A shard in a [`ClusterView`]. Its figures are `None` if no leader has given them.
+///
+/// The routes of a service add the field `problem`, which is the worst of its problems. `GET /raft/groups` also adds `learners`,
+/// which are the hosts that are receiving the shard, and `term` and `last_applied` of this host's member. There, `problem` may
+/// also be a mild problem of that member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct ShardView {
@@ -110,7 +115,7 @@ pub struct ShardView {
     pub zones: Vec<String>,
     /// The hosts that will hold it, while it moves.
     pub moving_to: Option<Vec<NodeId>>,
-    /// For how long it has been moving.
+    /// For how long it has been moving. In JSON, it is `moving_ms`.
     #[serde(rename = "moving_ms", serialize_with = "millis")]
     pub moving_for: Option<Duration>,
     /// The number of its entities.
@@ -123,7 +128,8 @@ pub struct ShardView {
     pub waiting_messages: Option<u64>,
     /// The number of messages that it has [set aside](crate::EntityAdmin::set_aside).
     pub set_aside_messages: Option<u64>,
-    /// For how long its oldest message has waited at least. A restart of all its hosts begins that anew.
+    /// For how long its oldest message has waited at least. A restart of all its hosts begins that anew. In JSON, it is
+    /// `oldest_message_ms`.
     #[serde(rename = "oldest_message_ms", serialize_with = "millis")]
     pub oldest_message_age: Option<Duration>,
     /// The shard for which that message waits.
