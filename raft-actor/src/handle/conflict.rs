@@ -79,13 +79,15 @@ impl RaftAdmin {
         self.node.conflicts.list()
     }
 
-    /// Returns whether the [conflicts](Self::conflicts) show that this node is not in the cluster that it is meant for.
-    /// Never waits.
+    /// Returns whether the [conflicts](Self::conflicts) show that this node is not in the cluster that it is meant for. Never
+    /// waits. Such a node still serves requests as long as it has a leader, but `/health/ready` fails.
     ///
-    /// Only nodes count that this one connects to, because they are members or were given at its start. The result is
-    /// true if such a node refuses this one, and this one has no leader. With a leader, it is true if at least as many
-    /// nodes refuse it as its own cluster has, as when each node has restored the same backup. Members from before a
-    /// restore or a recovery do not count then. Such a node still serves requests, but `/health/ready` fails.
+    /// Only the peers count that this node expects in its own cluster: the members, and the nodes that it was given at its start.
+    /// Without a leader, the result is true if at least one of them refuses the connection of this node.
+    ///
+    /// With a leader, it is true if the peers that use this node's cluster name and refuse it are at least as many as the members
+    /// that do not, including itself. So if node 3 of three has formed its own cluster, the result is true only on node 3. A
+    /// restored or recovered node does not count the members of the old cluster for either side.
     pub fn is_in_wrong_cluster(&self) -> bool {
         let status = self.status();
         let members = [&status.voters[..], &status.learners[..]].concat();

@@ -327,9 +327,10 @@ macro_rules! member_option_setters {
             self
         }
 
-        /// Takes a snapshot whenever this many entries were applied since the last one, and then compacts the log before
-        /// it. With 0, the default unless the program is [strict](Self::strict), their number does not matter.
-        /// Takes precedence over the [`settings`](Self::settings).
+        /// Takes a snapshot whenever this many entries were applied since the last one, and then compacts the log before it. With
+        /// 0, the default unless the program is [strict](Self::strict), their number does not matter. Takes precedence over the
+        /// [`settings`](Self::settings). If both this and `snapshot_every_bytes` are 0, the log grows until the disk is short of
+        /// space.
         pub fn snapshot_every(mut self, entries: u64) -> Self {
             self.member.snapshot_entries = Some(entries);
             self

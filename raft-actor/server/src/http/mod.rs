@@ -7,7 +7,7 @@
 //! - A node that stops closes its idle connections, and does not wait for their timeout.
 //! - TCP's keepalive probes end the connection of a client whose machine has vanished, after 65 s. The server of an embedded node needs
 //!   30 s, but while it still has bytes to send, it waits as long as the operating system does.
-//! - Both servers set `TCP_NODELAY`, so the events of a stream leave at once.
+//! - Every connection has `TCP_NODELAY`, so the events of a stream leave at once.
 
 pub(crate) mod access;
 pub mod answers;

@@ -17,8 +17,6 @@ type Facts = BTreeSet<String>;
 
 /// A row of a table, without the head.
 struct Row {
-    /// The last heading above the table.
-    section: String,
     /// The title of the first column.
     title: String,
     cells: Vec<String>,
@@ -32,15 +30,13 @@ fn workspace() -> &'static Path {
 fn rows(page: &str) -> Vec<Row> {
     let text = fs::read_to_string(workspace().join("docs/reference").join(page)).expect("the page exists");
     let mut rows = Vec::new();
-    let mut section = "";
     let mut title = None::<String>;
     for line in text.lines().filter(|line| !line.starts_with("|-")) {
         let cells = Vec::from_iter(line.replace("\\|", "/").split('|').skip(1).map(|cell| cell.trim().to_owned()));
         if !line.starts_with('|') {
-            section = line.strip_prefix("## ").unwrap_or(section);
             title = None;
         } else if let Some(title) = &title {
-            rows.push(Row { section: section.to_owned(), title: title.clone(), cells });
+            rows.push(Row { title: title.clone(), cells });
         } else {
             title = Some(cells[0].clone());
         }

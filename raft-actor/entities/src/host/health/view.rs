@@ -39,7 +39,7 @@ pub struct DirectorySummary {
     pub voters: Vec<NodeId>,
 }
 
-/// A host in a [`ClusterView`].
+/// A host in a [`ClusterView`]. The routes of a service add the field `http`, which is the HTTP address of the host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct HostView {
