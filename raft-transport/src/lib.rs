@@ -4,13 +4,56 @@
 //! [`LocalNetwork`] connects hosts within one process. Neither of them interprets the messages. [`RemoteClient`] uses a
 //! cluster from a service that runs no node.
 //!
-//! The guide shows how to [start a node with `Tcp`](raft_actor::manual::guide::embedding), and how to
-//! [connect a client](raft_actor::manual::guide::clients#a-client-without-a-node).
+//! The guide shows how to [connect a client](raft_actor::manual::guide::clients#a-client-without-a-node).
 //!
 //! | feature | adds |
 //! |---|---|
 //! | `tls` | the module `tls`: encrypted connections, with a certificate on both sides |
 //! | `sim` | the module `sim`, which is another name for the package `raft-simulator` |
+//!
+//! # A node on each of three machines
+//! `Server` of the crate `raft-actor-server` sets up the transport for you. With the low-level API, each machine calls a function such as
+//! `start` with its own node id, as in `start(2, false, Counter::default())`:
+//!
+//! ```rust
+//! use std::{error::Error, time::Duration};
+//!
+//! use raft_actor::prelude::*;
+//! use raft_transport::Tcp;
+//!
+//! const PEERS: [(u64, &str); 3] = [(1, "10.0.0.1:7101"), (2, "10.0.0.2:7101"), (3, "10.0.0.3:7101")];
+//!
+//! async fn start<S: StateMachine>(id: u64, init: bool, machine: S) -> Result<RaftHandle<S>, Box<dyn Error>> {
+//!     let host = RaftHost::builder()
+//!         .node(id)
+//!         .cluster("counter")
+//!         .data_dir("/var/lib/counter")
+//!         .transport(Tcp::bind("0.0.0.0:7101")?)
+//!         .peers(PEERS)
+//!         .supervised() // also turns on snapshots
+//!         .join(); // with an empty directory, wait to be added
+//!     if !init {
+//!         return Ok(host.start(machine).await?);
+//!     }
+//!     let raft = host.found().start(machine).await?; // a new cluster of this node alone
+//!     let all = DesiredMembership::of_voters([1, 2, 3]).address(2, PEERS[1].1).address(3, PEERS[2].1);
+//!     raft.with_timeout(Duration::from_secs(60)).change_membership(all).await?;
+//!     Ok(raft)
+//! }
+//! ```
+//!
+//! Start nodes 2 and 3. Then start node 1 with the argument `init` set to `true`, for instance by a flag of your program. Node 1 founds
+//! (bootstraps) the cluster, and adds the two other nodes. From then on, the nodes can start in any order, and two of them are enough
+//! to serve. [More nodes can join later](raft_actor::manual::operate::membership).
+//!
+//! **Never set `init` after the bootstrap.** With `init`, a node whose disk is lost or not mounted would create a second, empty cluster
+//! (split brain). Without `init`, that node waits to be added.
+//!
+//! `start` returns when the node is running. The node keeps running as long as a `RaftHandle` exists, so keep one. Clones of the handle
+//! are cheap. A request waits up to five seconds for a leader, and `with_timeout` changes that time.
+//!
+//! In a test, call `in_memory()` instead of `data_dir`, bind port 0, and get the chosen port from `Tcp::local_addr`.
+//! [`HostBuilder`](raft_actor::HostBuilder) lists what else your program has to add, such as TLS and a log.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 #![cfg_attr(docsrs, feature(doc_cfg))]
