@@ -33,6 +33,23 @@ pub(super) enum LogLocation {
 /// Options of groups, from [`settings`](HostBuilder::settings) to [`session_lifetime`](HostBuilder::session_lifetime),
 /// apply to the group of `start`. For the groups of `start_host` they are defaults; see
 /// [`GroupOptions`](super::GroupOptions).
+///
+/// # What your program adds
+/// This is the low-level API, and the front page of the crate `raft-transport` starts a cluster of three machines with it. Without the
+/// crate `raft-actor-server`, your own code bootstraps the cluster, protects the ports, and adds these parts:
+///
+/// | for | do this |
+/// |---|---|
+/// | TLS between the nodes | Turn on the feature `tls` of `raft-transport`, and use `Tcp::bind(..)?.tls(Tls::from_files(ca, certificate, key)?)` |
+/// | settings from a file | Deserialize `Settings`, `QueueLimits`, `TcpOptions` and `ClientOptions` with serde |
+/// | a log | Call `tracing_subscriber::fmt::init()`. Otherwise the library prints nothing, not even why a node has stopped, unless tracing's feature `log` passes its lines to a logger of yours |
+/// | `raftctl` and the operator's routes | Turn on the feature `actix-web`, and add `.app_data(raft.clone()).configure(admin_routes::<S>)`. **These routes check no token**, so keep them private. You can also [add the status page](crate::manual::internals::lab) |
+/// | metrics and status in another framework | Serve `Metrics::of(&raft.admin()).to_string()` and `raft.admin().status_report()` |
+/// | a shutdown | Wait for a signal or for `raft.stopped()`. Call `raft.shutdown()`, and only then stop your HTTP server |
+/// | many connections | Raise the limit of open files, because the log needs file descriptors too |
+///
+/// The node runs on threads of its own, so writes and reads work in any async runtime. `RemoteClient` and `deliver_to` need tokio. A
+/// worker that is an actix actor needs an actix `System`, as under `#[actix::main]`.
 #[must_use]
 pub struct HostBuilder {
     pub(super) node: Option<NodeId>,
