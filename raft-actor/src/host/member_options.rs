@@ -451,12 +451,12 @@ macro_rules! member_option_setters {
             self
         }
 
-        /// Sets after how long without activity a group becomes quiescent. Its leader then sends no heartbeats, as long
-        /// as the hosts of its members tell each other that they are alive. Zero: never. Set the same time on all
-        /// members.
+        /// Sets after how long without activity a group becomes quiescent. All members must also be up to date. Its leader
+        /// then sends a heartbeat only every 30 seconds, as long as the hosts of its members tell each other that they are
+        /// alive. Zero: never. Set the same time on all members.
         ///
         /// Default: two minimum election timeouts for each of several groups on a host. A host's only group is never
-        /// quiescent by default.
+        /// quiescent by default, because the pulses between the hosts cost as much as the heartbeats of one group.
         pub fn quiesce_after(mut self, time: std::time::Duration) -> Self {
             self.member.quiesce_after = Some(time);
             self
