@@ -34,6 +34,9 @@ use crate::state_machine::StateMachine;
 /// A `RaftHost` is cheap to clone, `Send` and `Sync`. The host runs as long as there is a handle of it or of one of its
 /// groups.
 ///
+/// A remote client talks to one group, and `client.group(id)` returns a client for another group on the same connections. In a test,
+/// `LocalCluster::<Counter>::builder(3).groups(8).start(Counter::default)` runs eight groups on three hosts.
+///
 /// # Example
 /// ```
 /// use raft_actor::transport::LocalNetwork;
