@@ -68,6 +68,80 @@ impl<T: EntityTypes> Entities<T> {
     ///
     /// # Errors
     /// When this host has stopped, and at once in a remote client.
+    ///
+    /// # Example
+    /// `store` must fail unless it finds the old history and position, because two tasks can overlap during a failover. Each of these numbers
+    /// fits a `BIGINT`. This program prints the SQL that your functions would run:
+    ///
+    /// ```no_run
+    /// use std::error::Error;
+    ///
+    /// use raft_actor_entities::prelude::*;
+    /// use raft_actor_entities::{MirrorPosition, MirrorUpdate};
+    /// use serde::{Deserialize, Serialize};
+    ///
+    /// #[replicated]
+    /// #[derive(Default)]
+    /// struct Order {
+    ///     is_paid: bool,
+    /// }
+    ///
+    /// #[derive(Serialize, Deserialize)]
+    /// struct Changed(Option<Order>); // `None` after a deletion
+    ///
+    /// #[handlers]
+    /// impl Order {
+    ///     fn pay(&mut self, ctx: &mut ApplyContext<'_>) {
+    ///         self.is_paid = true;
+    ///         ctx.publish(Changed(Some(self.clone())));
+    ///     }
+    ///
+    ///     fn forget(&mut self, ctx: &mut ApplyContext<'_>) {
+    ///         ctx.delete();
+    ///         ctx.publish(Changed(None));
+    ///     }
+    /// }
+    ///
+    /// #[sharded]
+    /// struct Shop {
+    ///     order: Order,
+    ///     #[change]
+    ///     changed: Changed,
+    /// }
+    ///
+    /// // Every host runs this, for example in `Server::task`.
+    /// async fn copy_orders(shop: Entities<Shop>) -> Result<(), EntityError> {
+    ///     shop.mirror_in_parts(1_000, |order| Changed(Some(order)), stored_position, store).await
+    /// }
+    ///
+    /// type Outcome<T = ()> = Result<T, Box<dyn Error + Send + Sync>>;
+    ///
+    /// async fn stored_position(shard: u32) -> Outcome<MirrorPosition> {
+    ///     println!("SELECT history, position FROM shards WHERE shard = {shard}");
+    ///     Ok(MirrorPosition::new(0, 0)) // if there is no such row
+    /// }
+    ///
+    /// async fn store(update: MirrorUpdate<Changed>) -> Outcome {
+    ///     let shard = update.shard;
+    ///     let scan_id = update.scan_id;
+    ///     let old = (update.old_history, update.old_position);
+    ///     let new = (update.new_history, update.new_position);
+    ///     println!("BEGIN, and set the history and position of {shard} to {new:?}; fail unless they were {old:?}");
+    ///     for (id, Changed(order)) in update.events {
+    ///         match order {
+    ///             Some(order) => println!("REPLACE INTO orders the row {:?}", (id, shard, scan_id, order.is_paid)),
+    ///             None => println!("DELETE FROM orders the row {id:?}"),
+    ///         }
+    ///     }
+    ///     if update.ends_scan {
+    ///         // The column is `scan_id BIGINT NOT NULL DEFAULT 0`.
+    ///         println!("DELETE FROM orders WHERE shard = {shard} AND scan_id <> {scan_id}");
+    ///     }
+    ///     println!("COMMIT");
+    ///     Ok(())
+    /// }
+    /// # fn main() {}
+    /// ```
     pub fn mirror_in_parts<E, C, P, S>(
         &self,
         part_size: u32,
