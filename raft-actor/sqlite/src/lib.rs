@@ -16,6 +16,24 @@
 //!     Ok(raft.read(Statement::new("SELECT id, text FROM notes")).await??.parse()?)
 //! }
 //! ```
+//!
+//! [`Sqlite`] is also a model for other databases. This test checks that it keeps the contract of [`OnDisk`](raft_actor::OnDisk). A command
+//! that succeeds comes before one that is refused, so that the test notices if the refusal undoes both:
+//!
+//! ```test_harness
+//! use raft_actor::prelude::*;
+//! use raft_actor_sqlite::{Sqlite, Statement};
+//!
+//! #[test]
+//! fn the_database_keeps_the_contract() {
+//!     let reserve = |seat: i64| vec![Statement::new("INSERT OR ROLLBACK INTO seats VALUES (?)").bind(seat)];
+//!     check_on_disk(
+//!         |directory| Sqlite::open(directory, "CREATE TABLE seats (seat INTEGER PRIMARY KEY)"),
+//!         [reserve(1), reserve(1), reserve(2)], // the second command is refused
+//!         [Statement::new("SELECT seat FROM seats ORDER BY seat")],
+//!     );
+//! }
+//! ```
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
