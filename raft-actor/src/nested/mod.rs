@@ -51,6 +51,39 @@
 //!   [`Delivery::key`](crate::collections::Delivery::key) begins with that name. The keys of the root's outboxes stay as they are.
 //! - An actor usually has a module of its own, such as `mod limits`. Make its struct `pub` there. Its messages are then
 //!   `limits::limiter::Admit`, and its routes take `ActorRef<crate::lobby::ToLimiter>`.
+//!
+//! # Adding an actor with a version
+//! Unless the program runs one build at a time, a new actor needs a
+//! [version](crate::manual::guide::compatibility#adding-a-command):
+//!
+//! ```text
+//! -#[replicated]
+//! +#[replicated(version = 1)]
+//!  struct Lobby {
+//!      players: Vec<String>,
+//! +    #[actor]
+//! +    #[since(1)]
+//! +    limiter: Limiter,
+//!  }
+//!
+//!  #[handlers]
+//!  impl Lobby {
+//!      fn join(&mut self, player: String, ctx: &mut ApplyContext<'_>) -> bool {
+//! +        if ctx.version() >= 1 && !self.limiter.admit(player.clone(), ctx) {
+//! +            return false;
+//! +        }
+//!          self.players.push(player);
+//!          true
+//!      }
+//! +
+//! +    #[since(1)]
+//! +    fn kick(&mut self, player: String) { .. }
+//!  }
+//! ```
+//!
+//! Until all members run this build, the limiter's commands and `kick` fail with `unknown_to_leader` (503), and change nothing.
+//! Messages that are told to them are dropped, because the old build sends none either. Only a direct call, as in `join`, has to
+//! test the version. The limiter's workers on the nodes may start at once, but release remote clients last.
 
 mod actor_ref;
 mod field;
