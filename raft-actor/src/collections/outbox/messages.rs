@@ -228,6 +228,9 @@ impl<M> OutboxStep<M> {
     ///
     /// The result is the message with the number of its attempts, or `None` if the outbox has no such message. While the
     /// group still follows the rules of version 0.1.1, the message is removed too, but the result is always `None`.
+    ///
+    /// `raftctl jobs drop` sends this command, and takes an id such as `mail-17` or a [named key](Delivery::named_key). That tool
+    /// does not reach an outbox within an entity, so drop such a message in code.
     pub fn drop_message(id: u64) -> Self {
         Self::new(Some(FinishedAttempt { id, attempt: NO_ATTEMPT, retry_ms: None }), None)
     }
