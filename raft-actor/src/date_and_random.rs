@@ -32,7 +32,8 @@
 //! # }
 //! ```
 //!
-//! A state machine without the attributes implements [`needs_date_and_random`](crate::StateMachine::needs_date_and_random).
+//! An entity takes the same option. A state machine without the attributes implements
+//! [`needs_date_and_random`](crate::StateMachine::needs_date_and_random).
 //! [STATE_MACHINES](crate::manual::guide::state_machines#dates-and-random-numbers) is the guide.
 
 // No other module exports the trait. A glob import would bring it into a program whose own trait has a method `now`.
