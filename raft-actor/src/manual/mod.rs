@@ -76,16 +76,18 @@ pub mod reference {
     page!(licences, "reference/LICENCES.md");
     page!(limits, "reference/LIMITS.md");
     page!(metrics, "reference/METRICS.md");
-    page!(outboxes_and_feeds, "reference/OUTBOXES_AND_FEEDS.md");
     page!(raftctl, "reference/RAFTCTL.md");
     page!(settings, "reference/SETTINGS.md");
-    page!(simulator, "reference/SIMULATOR.md");
     page!(sqlite, "reference/SQLITE.md");
     page!(versions, "reference/VERSIONS.md");
 
     // The released names of pages that have moved to the error types, and to the README of `raft-kv`.
     #[doc(hidden)]
     pub use self::{http as errors, http as kv};
+
+    // The released names of pages whose text is now in the API documentation of their items.
+    #[doc(hidden)]
+    pub use super::guide::{actors as outboxes_and_feeds, simulation as simulator};
 
     // The released names of pages that were merged into the guide.
     #[doc(hidden)]
