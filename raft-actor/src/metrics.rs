@@ -16,6 +16,12 @@ use crate::latency::Latency;
 ///     metrics.to_string()
 /// }
 /// ```
+///
+/// [`of`](Self::of) sees only one group, so it lacks the three metrics that count groups. [`of_groups`](Self::of_groups) has
+/// them.
+///
+/// To get numbers instead of text, call `RaftHandle::status`, `RaftHandle::log_counts`, `RaftAdmin::latencies` and
+/// `Tcp::counters`.
 #[derive(Debug, Clone, Default)]
 pub struct Metrics {
     /// The name and the lines of each metric. The format requires the samples of all groups to stand together.
