@@ -64,6 +64,26 @@ impl<S: StateMachine, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     /// Like [`new`](Server::new), for an application with options of its own. They can come from the command line, the
     /// configuration file and variables, like all others. Routes get them as `web::Data<O>`. They must not change what `apply`
     /// does, because they may differ between members.
+    ///
+    /// Describe the options with clap's `#[derive(clap::Args)]`. A task gets them from [`RunningNode::options`], and the closure of
+    /// [`host`](Self::host) can use them to change the settings of each node. This example adds the option `--waiting-customers`:
+    ///
+    /// ```rust
+    /// use raft_actor::prelude::*;
+    /// use raft_actor_server::{NodeSetup, Server};
+    ///
+    /// #[derive(clap::Args)]
+    /// struct ShopOptions {
+    ///     /// Maximum number of customers who wait for a change on one node
+    ///     #[arg(long, default_value_t = 10_000)]
+    ///     waiting_customers: u32,
+    /// }
+    ///
+    /// fn server<S: StateMachine + Default>() -> Server<S, ShopOptions> {
+    ///     Server::with_options("shop", |_: &NodeSetup<ShopOptions>| Ok(S::default()))
+    ///         .host(|host, options| host.waiters_max(options.waiting_customers))
+    /// }
+    /// ```
     pub fn with_options(
         name: &'static str,
         open: impl Fn(&NodeSetup<O>) -> Result<S, BoxError> + Send + Sync + 'static,
@@ -136,6 +156,12 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     /// [without the check of origins](Self::without_origin_check).
     ///
     /// With `--tokens`, `GET` and `HEAD` need the role `read`, and all other methods `write`; see [`roles`](Self::roles).
+    ///
+    /// `web::Json` refuses a body of more than 2 MiB. For larger bodies, use `raft_actor::web::support::JsonReader`, which limits texts and
+    /// lists while it parses.
+    ///
+    /// The writes of requests that arrive together share one fsync, because each HTTP thread wakes the node only after its other ready
+    /// requests. So a write begins when its handler awaits something, or returns. The same holds for the routes of an embedded node.
     pub fn routes(mut self, routes: impl Fn(&mut ServiceConfig) -> &mut ServiceConfig + Send + Sync + 'static) -> Self {
         self.routes.push(Box::new(move |config| _ = routes(config)));
         self
@@ -155,6 +181,9 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     ///
     /// A path with `%2F`, `//` or `..` has several readings. The function then gets each of them, and the highest role counts. `HEAD`
     /// also needs the role of `GET`.
+    ///
+    /// The server does not know how a handler parses a segment of the path, so do not tie a role to a number: `Path<u64>` reads both
+    /// `/users/1` and `/users/01` as 1.
     pub fn roles(mut self, roles: impl Fn(&str, &str) -> Option<Role> + Send + Sync + 'static) -> Self {
         self.roles = Some(Arc::new(roles));
         self
@@ -173,6 +202,11 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
 
     /// Keeps the pages of `--allow-origin` from reading the answers of the application's routes, unless a CORS middleware of the
     /// application allows that. By default, the node adds the CORS headers where no middleware has.
+    ///
+    /// For CORS rules of your own, [embed](Self::embed) the node, make this call, and wrap the whole `App` in actix-cors:
+    /// `node.app().wrap(Cors::default()..)`. That middleware also covers the routes for operators, so let it allow the origins of all nodes,
+    /// which the status page needs. The node still refuses changes from an origin that `--allow-origin` does not name, unless you call
+    /// [`without_origin_check`](Self::without_origin_check).
     pub fn without_default_cors(mut self) -> Self {
         self.has_default_cors = false;
         self
@@ -186,15 +220,30 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     ///
     /// So the application has to prevent cross-site request forgery, wherever a cookie, a client certificate or a private network admits
     /// a browser. Its routes still need the tokens of their [roles](Self::roles), and the routes for operators keep all their checks.
+    ///
+    /// | after this call | the application's routes | the routes for operators |
+    /// |---|---|---|
+    /// | changes and WebSockets from other origins | reach your code | are refused |
+    /// | an unknown name in `Host` | reaches your code | is refused as before |
+    /// | CORS headers | are those that you add. If the node refuses a token, its response follows `--allow-origin` | follow `--allow-origin` |
+    /// | a preflight | reaches your code, if `OPTIONS` on that path needs no token | is answered by the node |
+    /// | tokens | are needed as `roles` says | are needed as before |
+    ///
+    /// Put actix-cors on a scope, because around the whole `App` it would also let its origins read the cluster's status. If any method of
+    /// the scope's paths needs the node's tokens, also call [`pass_preflights`](Self::pass_preflights).
     pub fn without_origin_check(mut self) -> Self {
         self.checks_origins = false;
         self.without_default_cors()
     }
 
-    /// Lets actix-cors on a scope decide its preflights, also with `--tokens` or in an embedded node. Otherwise the node answers those.
+    /// Lets actix-cors on a scope decide its preflights, also with `--tokens` or in an embedded node.
     ///
-    /// Prefer to [embed](Self::embed) the node, with `Cors` around the whole `App`, as [SERVICES](raft_actor::manual::guide::services)
-    /// shows. After this call, the middleware of every scope gets preflights, and has these limits:
+    /// A preflight carries no token. So with `--tokens`, and in an embedded node, the node normally answers it according to
+    /// `--allow-origin`, and runs no handler. One exception applies if the node is not embedded and you do not make this call: a
+    /// preflight from an origin that `--allow-origin` does not list reaches a route that needs no token, like any request.
+    ///
+    /// Prefer to [embed](Self::embed) the node, with `Cors` around the whole `App`, as [`without_default_cors`](Self::without_default_cors)
+    /// describes. After this call, the middleware of every scope gets preflights, and has these limits:
     ///
     /// - It must answer within `Service::call`, and not in its future. actix-cors 0.7.2 does so, but does not promise it. Otherwise, or if
     ///   an `async` middleware (`from_fn`) comes first, the node answers by `--allow-origin`, which may allow more.
@@ -215,6 +264,9 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     ///
     /// When the node restarts, the task is dropped and begins again with the new handle. When the program ends, the node stops
     /// first, and the task then has one second to finish.
+    ///
+    /// On a host of entities, a task that fails while a shard cannot apply its log begins again after a second, because other hosts may
+    /// serve that shard. In a graceful shutdown, workers first finish their jobs.
     pub fn task<F, E>(mut self, task: impl Fn(RunningNode<S, O>) -> F + Send + Sync + 'static) -> Self
     where
         F: IntoFuture<Output = Result<(), E>, IntoFuture: Send + 'static>,
@@ -306,6 +358,11 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     ///
     /// It logs to standard error, unless the program has set a subscriber of `tracing`. `raftctl log-level` cannot change that one.
     /// Its own log also has the records of the crate `log`, unless the program has set a logger for them.
+    ///
+    /// So `web::scope("/orders").wrap(Logger::default())` gives you the access log of actix-web. Each line of the log names its spans, such
+    /// as that of `apply`.
+    ///
+    /// The file `program` in the data directory holds the program's name, so that `raftctl` can use that name when it suggests a command.
     pub async fn run(self) -> ExitCode {
         let name = self.program.name;
         let log_target = self.log_target;
