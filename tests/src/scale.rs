@@ -1,7 +1,7 @@
 //! The program `raft-scale`: where to put the members and the leader of a cluster, and how many groups hosts can run.
 //!
 //! Each figure comes from a formula, and is compared with clusters of production code in simulated time. `docs/operate/SCALE.md`
-//! and `docs/guide/GROUPS.md` explain the results.
+//! and `docs/internals/SHARDING.md` explain the results.
 
 mod command;
 mod entity_traffic;
