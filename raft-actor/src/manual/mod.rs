@@ -51,6 +51,7 @@ pub mod operate {
     page!(backups, "operate/BACKUPS.md");
     page!(deploying, "operate/DEPLOYING.md");
     page!(failover, "operate/FAILOVER.md");
+    page!(incidents, "operate/INCIDENTS.md");
     page!(membership, "operate/MEMBERSHIP.md");
     page!(operating, "operate/OPERATING.md");
     page!(recovery, "operate/RECOVERY.md");
@@ -101,6 +102,7 @@ pub mod internals {
     page!(architecture, "internals/ARCHITECTURE.md");
     page!(benchmarks, "internals/BENCHMARKS.md");
     page!(disk_format, "internals/DISK_FORMAT.md");
+    page!(faults, "internals/FAULTS.md");
     page!(lab, "internals/LAB.md");
     page!(protocol, "internals/PROTOCOL.md");
     page!(sharding, "internals/SHARDING.md");
