@@ -84,6 +84,21 @@ pub(super) fn open_to_read(path: &Path) -> Result<(Box<dyn Lock>, Identity, Disk
 /// If the process or the machine crashes, call this again. On a node that is the only member of its groups already, it
 /// does nothing.
 ///
+/// # What is kept
+/// The node commits all entries in its log, and does not serve until the recovery is complete. It refuses to start with a build that does
+/// not know all commands in the log. A client session that began after the end of this log counts as expired. The copy of the directory
+/// holds the identity file, the log, the snapshots and `state/`.
+///
+/// A consumer can resume a feed from any index that the node knew to be committed. At later indexes, the old cluster may have committed
+/// other entries. The new indexes and terms are chosen as for a [restore](crate::backup::restore()).
+///
+/// | special case | result |
+/// |---|---|
+/// | The log is damaged | The recovery keeps the newest readable snapshot and the entries after it. It stops at the first entry that is unreadable, or that may not belong after the previous one. It also reads the files `damaged-*.wal` of an earlier repair. The report names the lost entries |
+/// | A disk sector is lost | The report may warn that further entries are lost, and that the last remaining entries may be failed writes. After this warning, empty the database of an on-disk state machine, unless the database stores the library's records |
+/// | The very end of the log is lost | The report says that the log ends abruptly, unless the loss [left no trace](crate::manual::internals::disk_format#limits-of-the-log) |
+/// | The state machine is on disk | Its database stays as it is, even if it has applied entries that the damaged log has lost |
+///
 /// # Errors
 /// If the directory is in use, if it has lost too much, or if it cannot be written to.
 pub fn recover(path: impl AsRef<Path>) -> Result<RecoveryReport, RecoveryError> {
@@ -106,6 +121,21 @@ pub fn recover_copying(path: impl AsRef<Path>, names: &[&str]) -> Result<Recover
 ///
 /// `evidence` has the copies of the files that [`write_evidence`](super::write_evidence) has written on the other
 /// members. Call this without any to learn which are needed. The other members join with empty directories afterwards.
+/// A member need not have reached the entry to give evidence.
+///
+/// In a database, several commands share a commit, and fail together. None of them is acknowledged, and the recovery drops all entries
+/// after the last commit. At its next start, a member commits these commands one by one. So restart the members once before you recover:
+/// they then stop at the very command that fails, and keep those before it.
+///
+/// # When nothing can be proved
+/// - A process that is aborted (`panic = "abort"`, out of memory) or hangs in the entry leaves no record that it has stopped there.
+/// - A member that had the entry in an earlier run may have applied it then, and fail only now that it replays its log. A member that is
+///   killed just after it has received the entry looks the same. A member records how far it got when it stops gracefully, and a voter also
+///   after two election timeouts without a leader.
+/// - If the disk of a member is lost, or its log is damaged, nothing shows what that member has acknowledged.
+/// - On a host with several groups or with entities, a recovery would lose writes of the other groups.
+///
+/// [`drop_without_proof`](super::drop_without_proof) is for these cases.
 ///
 /// # Errors
 /// [`RecoveryError::Cut`] unless it is certain that no member has ever applied the entry. Otherwise as for [`recover`].
