@@ -69,6 +69,10 @@ pub fn plan_without_proof(
 ///
 /// The entry and all later ones of its group are lost. A host with one group is recovered. A host with several groups is not, and its other
 /// groups stay as they are. Call this on every member of the entry's group then, and start them as before.
+/// In that case, the call is refused if the group's members have changed after the entry.
+///
+/// The node's next start and [`inspect`](super::inspect) name the unfinished entry. If the host has applied more than about 250 entries a
+/// second, or applies them inline, they may name it only after one more start has reached it.
 ///
 /// # Errors
 /// [`RecoveryError::Cut`] if a member is known to have applied the entry, if evidence is missing, or if another entry could be lost.
