@@ -115,6 +115,23 @@ pub struct RestoreReport {
 ///
 /// If this fails, or the machine crashes, the directory cannot be used by a node. Call it again.
 ///
+/// Start the first node with the restored directory and the old [name of the cluster](crate::HostBuilder::cluster), which a restore keeps
+/// by default. If the state is in a database, start it with an empty one, because it refuses the old database. Start the other nodes with
+/// empty directories, and [add them](crate::RaftAdmin::change_membership).
+///
+/// # Indexes and terms
+/// Clients may still hold indexes of the old cluster, for example as the fencing tokens of locks, so the new indexes must be higher. A backup
+/// cannot show how far the old cluster has counted since, so the new numbers come from the wall clock. The first index is 4 000 000 times the
+/// seconds since the start of 2025, and the first term is 250 times these seconds.
+///
+/// These numbers are above all earlier ones, whichever backup you restore, and however often. They can repeat if the clock is behind, or if
+/// the old cluster has used more than four million indexes or 250 terms per second, on average since its last restore. See also
+/// [`NewCluster::above`] and [`NewCluster::keep_indexes`].
+///
+/// A consumer can resume a feed from any index up to the end of the backup, if the feed still has it. From a later index, it gets
+/// [`Compacted`](crate::collections::Compacted). A consumer that names the history (timeline id) of its position always gets that error,
+/// also with `keep_indexes`.
+///
 /// # Errors
 /// [`BackupError::Directory`] if the directory is not empty or cannot be written, [`BackupError::NoAddress`],
 /// [`BackupError::Together`], [`BackupError::ClockBehind`], and the errors of [`BackupFile::open`] if a file was damaged since it was opened.
