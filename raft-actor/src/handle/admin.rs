@@ -318,6 +318,17 @@ impl RaftAdmin {
     /// Dropping the future does not cancel the change. If new voters do not catch up before the deadline, the change
     /// continues. To cancel it, request the former membership.
     ///
+    /// To replace the disk of a member, call this twice: first without that member, and then with it.
+    ///
+    /// # Guarantees
+    /// - A change causes no split brain, whichever nodes crash. The cluster passes through a joint configuration, in which each decision
+    ///   needs a majority of the old voters and a majority of the new voters.
+    /// - A change completes even if the leader dies, and it is safe to repeat the request.
+    /// - A learner becomes a voter only if it answers the leader after your request, so a dead learner is not promoted.
+    /// - A leader that is removed transfers the leadership to a remaining voter.
+    /// - One change runs at a time. While it waits for new voters to catch up, a second change replaces it. After that stage, a second
+    ///   change is refused until the first has ended.
+    ///
     /// # Errors
     /// See [`MembershipError`]. Its [`maybe_applied`](MembershipError::maybe_applied) says whether the change may have
     /// happened.
@@ -475,11 +486,16 @@ impl RaftAdmin {
         async move { taken.await.map_err(|reason| TakeSnapshotError::NodeStopped { reason })? }
     }
 
-    /// Makes another node the leader (dissertation 3.10). With `None`, the leader chooses the voter that is closest to
-    /// being up to date. Any node accepts the request. Resolves when the former leader hears that the other node leads.
+    /// Makes another node the leader (dissertation 3.10). With `None`, the leader [chooses a voter](crate::manual::internals::faults#who-gets-the-leadership)
+    /// that is up to date, is not slow, and has the highest priority. Any node accepts the request.
+    /// Resolves when the former leader hears that the other node leads.
     ///
     /// During the transfer, the leader delays writes and serves reads. If the other node does not take over within one
-    /// election timeout, the former leader continues. No request fails because of a transfer.
+    /// election timeout, the former leader continues. A delayed write fails only if the connection to the former leader is lost.
+    /// Lease reads take a round trip to a majority meanwhile.
+    ///
+    /// It is safe to repeat a failed transfer. After [`TimedOut`](TransferError::TimedOut) or
+    /// [`NodeStopped`](TransferError::NodeStopped), the other node may still become the leader.
     ///
     /// Dropping the future does not cancel the transfer.
     ///
