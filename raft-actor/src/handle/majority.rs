@@ -61,7 +61,8 @@ impl RaftAdmin {
     /// nor a damaged disk. A refusal can take an election timeout. The answer reserves nothing, so stop one node at a
     /// time. On a host with several groups, ask each of them.
     ///
-    /// If all voters answer that they [cannot apply the log](crate::Status::cannot_apply), there is no leader, and any one may stop.
+    /// A voter that [cannot apply the log](crate::Status::cannot_apply) counts for the majority, but one voter that can lead has to remain.
+    /// If all voters answer that they cannot apply the log, there is no leader, and any one may stop.
     ///
     /// # Errors
     /// If stopping the node is not safe, or not known to be.
