@@ -95,7 +95,7 @@ impl MachineStart {
         self.revision = self.revision.max(revision);
     }
 
-    /// Lets the node [plan its disk](crate::manual::operate::operating#how-a-node-saves-space) for a machine that needs temporary files to
+    /// Lets the node [plan its disk](crate::manual::internals::faults#how-a-node-saves-space) for a machine that needs temporary files to
     /// save or load its state. They count as files on the disk of the log. The log's thread calls `needs` often, so it must neither
     /// wait nor panic.
     pub fn plan_space(&mut self, needs: impl Fn() -> SpaceNeeds + Send + Sync + 'static) {
