@@ -1,4 +1,4 @@
-//! Checks that between two commands, log time advances no more than real time (`docs/reference/LIMITS.md`).
+//! Checks that between two commands, log time advances no more than real time (`docs/reference/LIMITS.md#how-exact-log-time-is`).
 //!
 //! It compares the time that state machines get with the moment at which a leader appended the command. Clocks may be
 //! fast, so these moments are those of a clock that always runs as fast as the fastest one, and makes all jumps.
