@@ -19,11 +19,12 @@ fn backquoted_texts(page: &str) -> impl Iterator<Item = &str> {
     prose_lines(page).flat_map(|line| line.split('`').skip(1).step_by(2))
 }
 
-/// Returns the pages in `docs`, those at the root, and the reference of `raft-kv`.
+/// Returns the pages in `docs`, those at the root, and the READMEs of `raft-kv` and `raftctl`.
 fn pages() -> Vec<SourceFile> {
-    let root = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", ".github/SECURITY.md", "raft-examples/kv/README.md"];
-    root.map(|path| SourceFile { path: path.into(), text: read(path) })
-        .into_iter()
+    let root = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", ".github/SECURITY.md"];
+    root.into_iter()
+        .chain(["raft-examples/kv/README.md", "raft-actor/ctl/README.md"])
+        .map(|path| SourceFile { path: path.into(), text: read(path) })
         .chain(files("docs", ".md"))
         .collect()
 }
