@@ -1,62 +1,69 @@
-//! Raft as actix actors. You write a state machine; this crate replicates it, keeps it durable and makes it
-//! linearizable.
+//! Replicated actors for actix applications. You write an actor as a struct with methods. This crate keeps a copy of it on each
+//! node of a cluster with the Raft algorithm, so it survives crashes and lost machines.
 //!
-//! This program runs three nodes in one process. **[The guide](manual::guide)** turns it into a durable service.
+//! This program runs three nodes in one process, as a test would:
 //!
 //! ```
+//! use raft_actor::collections::StateMap;
 //! use raft_actor::prelude::*;
-//! use serde::{Deserialize, Serialize};
 //!
-//! #[derive(Clone, Default, Serialize, Deserialize)]
-//! struct Counter(u64);
+//! #[replicated]
+//! #[derive(Default)]
+//! struct Seats {
+//!     guests: StateMap<u32, String>,
+//! }
 //!
-//! impl StateMachine for Counter {
-//!     type Command = u64; // how much to add
-//!     type Response = u64; // the sum after it
-//!     type Query = ();
-//!     type Answer = u64;
-//!
-//!     fn apply(&mut self, _: &mut ApplyContext<'_>, add: u64) -> u64 {
-//!         self.0 = self.0.wrapping_add(add);
-//!         self.0
+//! #[handlers]
+//! impl Seats {
+//!     /// Returns the guest who has the seat.
+//!     fn book(&mut self, seat: u32, guest: String) -> String {
+//!         self.guests.entry(seat).or_insert(guest).clone()
 //!     }
 //!
-//!     fn query(&self, (): ()) -> u64 {
-//!         self.0
+//!     fn guest(&self, seat: u32) -> Option<String> {
+//!         self.guests.get(&seat).cloned()
 //!     }
 //! }
 //!
 //! #[actix_rt::main]
 //! async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//!     let cluster = LocalCluster::<Counter>::start(3).await?;
-//!     // Any node accepts any request.
-//!     assert_eq!(cluster.node(1).apply_once(5).await?, 5);
-//!     assert_eq!(cluster.node(2).read(()).await?, 5);
+//!     let mut cluster = LocalCluster::<Seats>::start(3).await?;
+//!     assert_eq!(cluster.node(1).book(7, "ada".into()).await?, "ada");
+//!     cluster.stop(1).await;
+//!     // The other nodes still have the booking, and each of them accepts any request.
+//!     assert_eq!(cluster.node(2).book(7, "grace".into()).await?, "ada");
+//!     assert_eq!(cluster.node(3).guest(7).await?.as_deref(), Some("ada"));
 //!     Ok(())
 //! }
 //! ```
 //!
-//! # Where to start
-//! The first five rows are the path of the guide. The [manual] also says how to [operate](manual::operate) a cluster.
+//! In your actix-web application, `Server::embed` from the crate `raft-actor-server` starts a durable node. Your routes then take a
+//! [`RaftHandle`], which has the same methods. **[The tutorial](manual::tutorial)** builds such an application.
 //!
+//! # Where to start
 //! | to | use | read |
 //! |---|---|---|
-//! | write and test a state machine | [`StateMachine`], [`LocalCluster`] | [A counter](manual::guide::start) |
-//! | write an actor, with timers and workers | [`attributes`], [`collections`] | [Actors](manual::guide::actors) |
-//! | make it a program that you can deploy | the crate `raft-actor-server` | [Services](manual::guide::services) |
-//! | run it with TLS and metrics | the tool `raftctl` | [A cluster](manual::guide::cluster) |
-//! | shard it, with an actor for each key | the crate `raft-actor-entities` | [Entities](manual::guide::entities) |
-//! | keep the state in a database | [`OnDisk`], or the crate `raft-actor-sqlite` | [Databases](manual::guide::databases) |
-//! | run a node inside your application | [`RaftHost::builder`], [`RaftHandle`] | [Embedding](manual::guide::embedding) |
-//! | use a cluster without running a node | the crate `raft-transport` | [Clients](manual::guide::clients) |
+//! | write an actor, with timers, jobs and feeds | [`attributes`], [`collections`] | [Actors](manual::guide::actors) |
+//! | run it in your actix-web application | `Server::embed` | [Embedding](manual::guide::embedding) |
+//! | take it to production | the tool `raftctl` | [Checklist](manual::operate::checklist) |
 //! | test with crashes and partitions | the crate `raft-simulator` | [Simulation](manual::guide::simulation) |
 //! | watch, back up and recover nodes | [`RaftAdmin`], [`events`], [`backup`], [`recovery`] | [Operating](manual::operate::operating) |
 //!
-//! Nodes log through [tracing](https://docs.rs/tracing). Without a subscriber, nothing is printed.
+//! The module [`manual`] has all pages. Nodes log through [tracing](https://docs.rs/tracing). `Server` prints that log, but a node of
+//! the low-level API prints nothing unless you install a subscriber.
 //!
 // The first definition of a link counts, so these replace the links of the included page.
 //! [`StateMachine`]: StateMachine
-//! [replicated actor]: manual::guide::actors
+//! [`OnDisk`]: OnDisk
+//! [`RaftHost`]: RaftHost
+//! [`LocalCluster`]: LocalCluster
+//! [tutorial]: manual::tutorial
+//! [actors]: manual::guide::actors
+//! [entities]: manual::guide::entities
+//! [databases]: manual::guide::databases
+//! [embedding]: manual::guide::embedding
+//! [services]: manual::guide::services
+//! [clients]: manual::guide::clients
 //! [`Call(message)`]: handle::Call
 //! [`Ask(query)`]: handle::Ask
 //! [`RaftHandle::write`]: RaftHandle::write
@@ -71,6 +78,7 @@
 //! [`read_local`]: RaftHandle::read_local
 //! [`apply_once`]: RaftClient::apply_once
 //! [`call`]: RaftClient::call
+//! [`call_stamped`]: RaftClient::call_stamped
 //! [`ask`]: RaftClient::ask
 //! [`ask_lease`]: RaftClient::ask_lease
 //! [`ask_local`]: RaftClient::ask_local
@@ -81,7 +89,7 @@
 //! [`follow`]: RaftClient::follow
 //! [`deliver_to`]: RaftClient::deliver_to
 //!
-#![cfg_attr(all(doc, unix, not(doctest)), doc = include_str!("../docs/guide/CALLS.md"))]
+#![cfg_attr(all(doc, unix, not(doctest)), doc = include_str!("../docs/guide/WHICH_API.md"))]
 //!
 //! # Cargo features
 //! No feature is on by default.
