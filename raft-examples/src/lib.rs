@@ -25,10 +25,6 @@ pub use raft_kv as kv;
 pub struct Readme;
 
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/guide/START.md")]
-struct StartGuideDoctests;
-
-#[cfg(doctest)]
 #[doc = include_str!("../../docs/guide/CLIENTS.md")]
 struct ClientsGuideDoctests;
 
