@@ -1,24 +1,42 @@
-//! Makes a service of any state machine: a program with options, a configuration file, TLS, tokens, metrics, health checks, a
-//! page that shows the cluster, and all that `raftctl` needs.
+//! Runs a replicated actor, or any other state machine, as a node that you can deploy: with options, a configuration file, TLS,
+//! tokens, metrics, health checks, a page that shows the cluster, and all that `raftctl` needs.
 //!
 //! ```no_run
-//! use actix_web::web::{self, Json};
+//! use actix_web::{HttpServer, web};
+//! use clap::Parser;
 //! use raft_actor::prelude::*;
-//! use raft_actor_server::Server;
-//! # use raft_actor::test_counter::Counter;
+//! use raft_actor_server::{BoxError, NodeOptions, Server};
 //!
-//! async fn add(raft: RaftHandle<Counter>, Json(amount): Json<u64>) -> actix_web::Result<Json<u64>> {
-//!     Ok(Json(raft.apply_once(amount).await?))
+//! #[replicated]
+//! #[derive(Default)]
+//! struct Visits {
+//!     count: u64,
 //! }
 //!
-//! fn main() -> std::process::ExitCode {
-//!     Server::new("counter", |_| Ok(Counter::default())).routes(|app| app.route("/add", web::post().to(add))).main()
+//! #[handlers]
+//! impl Visits {
+//!     fn visit(&mut self) -> u64 {
+//!         self.count += 1;
+//!         self.count
+//!     }
+//! }
+//!
+//! async fn visit(visits: RaftHandle<Visits>) -> actix_web::Result<web::Json<u64>> {
+//!     Ok(web::Json(visits.visit().await?))
+//! }
+//!
+//! #[actix_web::main]
+//! async fn main() -> Result<(), BoxError> {
+//!     let server = Server::new("visits", |_| Ok(Visits::default())).one_build_at_a_time();
+//!     let node = server.embed(NodeOptions::parse(), "/admin").await?;
+//!     let shared = node.clone();
+//!     Ok(node.run(HttpServer::new(move || shared.app().route("/visits", web::post().to(visit)))).await?)
 //! }
 //! ```
 //!
-//! `counter dev` then runs a cluster of three in one process, and `counter node` runs one node of a real cluster. Begin with
-//! [`Server`], or with [SERVICES](raft_actor::manual::guide::services). [`Server::entities`] runs entities in shards in the same way.
-//! An application with its own `main` and `HttpServer` calls [`Server::embed`].
+//! Begin with the [tutorial](raft_actor::manual::tutorial), or with [`Server::embed`]. A program without a `main` and an `HttpServer`
+//! of its own calls [`Server::main`] instead, as [SERVICES](raft_actor::manual::guide::services) shows. [`Server::entities`] runs entities
+//! in shards in both ways.
 //!
 //! Most programs need none of the modules. [`http`] and [`input`] help with routes and options of your own, and [`data_dir`],
 //! [`access`] and [`signals`] with tools for operators. The others let a program [run with options](Server::run_config) that it has built itself.
