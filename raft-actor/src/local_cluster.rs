@@ -327,6 +327,9 @@ impl<S: StateMachine> LocalCluster<S> {
     }
 
     /// Shuts a node down. Does nothing if it does not run.
+    ///
+    /// This call and [`restart`](Self::restart) borrow the cluster mutably, so clone a handle that you need afterwards:
+    /// `let raft = cluster.node(1).clone();`.
     pub async fn stop(&mut self, id: impl Into<NodeId>) {
         let id = id.into();
         let members: Vec<_> = self.members.extract_if(.., |(_, node), _| *node == id).collect();
