@@ -172,11 +172,9 @@ impl<S: StateMachine> SimCluster<S> {
     /// - One follower gets a full disk, a hanging disk or a hanging state machine, and its waiting reads must return or fail within
     ///   seconds. This is skipped if the majority needs every running voter.
     /// - In half of the runs, each outbox gets up to 30 messages that always fail. The workers must keep retrying them, deliver all
-    ///   other
-    ///   messages, and drop the failing ones at the end.
+    ///   other messages, and drop the failing ones at the end.
     /// - A server is paused within the query of a waiting read, and its waiting reads must still return afterwards. This is tried
-    ///   in about
-    ///   80 % of the runs that have no lease reads, and in which a clock has jumped.
+    ///   in about 80 % of the runs that have no lease reads, and in which a clock has jumped.
     #[must_use]
     pub fn server_task<T>(mut self, task: impl Fn(SimClient<S>) -> T + Clone + Send + Sync + 'static) -> Self
     where
