@@ -56,10 +56,9 @@ use crate::state_machine::{StateMachine, WriteRequests};
 ///
 /// The retry of a command whose response is forgotten fails with `SessionExpired`, and is not applied.
 ///
-/// A client's first command opens its session, so a retry of that command after an eviction would be applied again. To refuse
-/// it, the cluster keeps a hash of each evicted client's name until its lifetime ends. At 524 288 such hashes, every new client
-/// gets `SessionExpired` until some expire. So use one client name per process instead of one per request, or shorten the
-/// lifetime.
+/// A client's first command opens its session, so a retry of that command after an eviction would be applied again. To refuse it,
+/// the cluster keeps a hash of each evicted client's name until its lifetime ends. At 524 288 such hashes, every new client gets
+/// `SessionExpired` until some expire. So use one client name per process instead of one per request, or shorten the lifetime.
 ///
 /// The library's own retries are safe with any lifetime. They can open a session only for half of the lifetime, and later fail with
 /// `SessionExpired` if they find none. A `RemoteClient` learns the lifetime from the cluster. The command that opens a session
@@ -70,8 +69,8 @@ use crate::state_machine::{StateMachine, WriteRequests};
 /// - Opening a session writes no extra log entry.
 /// - In a session, each command takes 30 more bytes in the log, plus the length of the client's name, which is 32 bytes for a
 ///   `RemoteClient`.
-/// - An idle `RemoteClient` keeps its session open with *keep-alives*, which are log entries of about 64 bytes. It sends
-///   three keep-alives in each session lifetime, so that the session survives if two are lost.
+/// - An idle `RemoteClient` keeps its session open with *keep-alives*, which are log entries of about 64 bytes. It sends three
+///   keep-alives in each session lifetime, so that the session survives if two are lost.
 /// - One session can have at most 1 024 commands in progress. If you send more through a `RemoteClient`, they wait; its method
 ///   `session()` returns a client with another session on the same connection. If you send more through a `RaftHandle`, it opens
 ///   additional sessions, which count towards the cluster's limit of clients.
