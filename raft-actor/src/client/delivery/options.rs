@@ -21,20 +21,18 @@ pub(super) const WAIT_LIMITS: (Duration, Duration) = (Duration::from_millis(100)
 /// # Slow workers
 /// - A worker's time limit for each message is the duration of the claim, or `renew_up_to` if that is longer, and at least 100 ms.
 /// - An attempt that exceeds the time limit is *overdue*: it counts as failed, and the message is retried. The overdue attempt
-///   keeps
-///   running, so the same message may be processed twice at the same time. It does not count for the concurrency, and a planned
-///   stop does
-///   not wait for it.
+///   keeps running, so the same message may be processed twice at the same time. It does not count for the concurrency, and a
+///   planned stop does not wait for it.
 /// - An overdue attempt that succeeds still removes the message from the outbox. Any success cancels the other attempts for that
 ///   message, also at other workers. That cannot take back a request that is already on its way to a provider.
 /// - A worker can have 32 overdue attempts running for each message that it may handle at the same time.
 ///   - When a 33rd attempt becomes overdue, the library cancels the 17th oldest. It keeps the oldest attempts, because they are
-///     first
-///     in the mailbox of a slow worker. It keeps the newest attempts, because they may still succeed if the oldest hang for ever.
-///   - Cancelling an attempt drops its future, which stops a worker that is an async function. A worker that is an actor is
-///     not interrupted: it skips the message only if the message is still in its mailbox.
-/// - A worker that did not finish its last message in time may be unhealthy. When it is idle, it waits 500 ms before it
-///   takes a new message, so that healthy workers can take the message first.
+///     first in the mailbox of a slow worker. It keeps the newest attempts, because they may still succeed if the oldest hang for
+///     ever.
+///   - Cancelling an attempt drops its future, which stops a worker that is an async function. A worker that is an actor is not
+///     interrupted: it skips the message only if the message is still in its mailbox.
+/// - A worker that did not finish its last message in time may be unhealthy. When it is idle, it waits 500 ms before it takes a new
+///   message, so that healthy workers can take the message first.
 #[derive(Debug, Clone)]
 #[must_use]
 pub struct DeliveryOptions {
