@@ -49,22 +49,20 @@ const UNSHARED_BYTES_MAX: u64 = 4 << 10;
 /// # Costs
 /// The events are part of the state, so every snapshot contains them.
 ///
-/// A consumer fetches a feed's events in pages of about 1 024 events or 1 MiB. The events of one command are always in the
-/// same page.
+/// A consumer fetches a feed's events in pages of about 1 024 events or 1 MiB. The events of one command are always in the same
+/// page.
 ///
-/// Each consumer costs CPU time, because the node runs its *filter*, the function that you pass to `Feed::after`, on every
-/// event. For a busy feed, run only one consumer in each process. Let it pass the events on to all tasks in that process that
-/// need them.
+/// Each consumer costs CPU time, because the node runs its *filter*, the function that you pass to `Feed::after`, on every event.
+/// For a busy feed, run only one consumer in each process. Let it pass the events on to all tasks in that process that need them.
 ///
 /// # Bursts of events
-/// A full feed drops its oldest events, so a burst could remove events before a consumer has fetched them. To prevent that,
-/// a member keeps dropped events in an extra buffer for the consumers that have fetched within the last five seconds. The
-/// buffer holds up to 262 144 events or 96 MiB, and is not replicated. Only `RaftClient::follow` reads from this buffer. If you
-/// send
-/// the feed's query yourself, you get the error `Compacted` for dropped events.
+/// A full feed drops its oldest events, so a burst could remove events before a consumer has fetched them. To prevent that, a
+/// member keeps dropped events in an extra buffer for the consumers that have fetched within the last five seconds. The buffer
+/// holds up to 262 144 events or 96 MiB, and is not replicated. Only `RaftClient::follow` reads from this buffer. If you send the
+/// feed's query yourself, you get the error `Compacted` for dropped events.
 ///
-/// The buffer helps only a consumer that wants a part of a burst. If the events that match its filter, and that it has not
-/// fetched yet, exceed the feed's own limits, it gets `Compacted` even though the buffer is not full.
+/// The buffer helps only a consumer that wants a part of a burst. If the events that match its filter, and that it has not fetched
+/// yet, exceed the feed's own limits, it gets `Compacted` even though the buffer is not full.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Feed<E: Clone> {
     events_max: u64,
