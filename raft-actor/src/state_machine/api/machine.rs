@@ -29,10 +29,10 @@ use super::view::View;
 /// decoded from the log, even the node that encoded it.
 ///
 /// # Panics
-/// Unless the program is [supervised](crate::HostBuilder::supervised), a panic in `apply` stops the group on this node, with a message
-/// such as `the state machine panicked while applying entry 57: ..`. The command stays in the log, so the panic would recur on every
-/// restart and on every member. Return an error as the response instead. If it has happened, start all members with a build that
-/// responds to this command with an error, or [drop the entry](crate::manual::operate::recovery#a-fatal-entry).
+/// Unless the program is [supervised](crate::HostBuilder::supervised), a panic in `apply` stops the group on this node, with a
+/// message such as `the state machine panicked while applying entry 57: ..`. The command stays in the log, so the panic would recur
+/// on every restart and on every member. Return an error as the response instead. If it has happened, start all members with a
+/// build that responds to this command with an error, or [drop the entry](crate::manual::operate::recovery#a-fatal-entry).
 ///
 /// # Example
 /// ```
@@ -72,16 +72,16 @@ use super::view::View;
 ///
 /// - `Some(None)`, `Some(())` and `Some(Value::Null)` are deserialized unchanged, and do not turn into `None`.
 /// - A unit struct inside an enum with `#[serde(untagged)]` is deserialized unchanged.
-/// - `IpAddr` is deserialized unchanged, even under the serde attributes `flatten`, `untagged` and `tag = ".."`. So are
-///   other types that choose their encoding with serde's `is_human_readable`.
+/// - `IpAddr` is deserialized unchanged, even under the serde attributes `flatten`, `untagged` and `tag = ".."`. So are other types
+///   that choose their encoding with serde's `is_human_readable`.
 ///
 /// The library refuses the following values, because it could not deserialize them again:
 /// - A 128-bit number is refused inside the serde attributes `flatten`, `untagged` and `tag = ".."`, because serde cannot
 ///   deserialize it there.
-/// - A value is refused if its serde attributes do not fit together. For example, `skip_serializing_if` without `default`
-///   omits a field that deserialization then requires.
-/// - A value is refused if it is nested too deeply. Lists, maps and structs may be nested 1 023 levels deep. A second limit of
-///   4 096 levels also counts each `Option`, newtype and enum variant.
+/// - A value is refused if its serde attributes do not fit together. For example, `skip_serializing_if` without `default` omits a
+///   field that deserialization then requires.
+/// - A value is refused if it is nested too deeply. Lists, maps and structs may be nested 1 023 levels deep. A second limit of 4
+///   096 levels also counts each `Option`, newtype and enum variant.
 ///
 /// | the refused value is in | result |
 /// |---|---|
@@ -231,12 +231,10 @@ pub trait StateMachine: Snapshot + Send + 'static {
     /// # Snapshots with unknown commands
     /// A member that catches up from a snapshot never sees the commands. An old build could therefore load the state, and silently
     /// lose a field that it does not know, such as `refunds`. To prevent this, each snapshot lists the enum variants of the
-    /// commands
-    /// that have been applied, including nested ones: `Pay(Method::Card)` adds both `Pay` and `Card`.
+    /// commands that have been applied, including nested ones: `Pay(Method::Card)` adds both `Pay` and `Card`.
     ///
     /// If a member does not know a variant in this list, its build is either too old, or has removed the command on purpose. To
-    /// find out
-    /// which, the member compares its own version with the version of the build that applied the command:
+    /// find out which, the member compares its own version with the version of the build that applied the command:
     ///
     /// | the member's version is | what the member does |
     /// |---|---|
@@ -249,8 +247,7 @@ pub trait StateMachine: Snapshot + Send + 'static {
     /// - It does not notice a new field in a known command.
     /// - It does not notice a new variant of an enum with `#[serde(untagged)]`.
     /// - It can miss variants in very complex commands. It lists at most 4 096 variants, looks only 16 levels deep into a command,
-    ///   and
-    ///   reads only the first 8 elements of a tuple.
+    ///   and reads only the first 8 elements of a tuple.
     /// - It notices nothing in a snapshot from a release of this library that did not write the list.
     fn version(&self) -> u32 {
         0
