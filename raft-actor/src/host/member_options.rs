@@ -379,7 +379,8 @@ macro_rules! member_option_setters {
 
         /// Makes the program *strict*: a member whose state is proven wrong serves nothing, and not only reports it. So `apply` must
         /// be deterministic in everything that serde saves. A state machine with its own [digest](crate::StateMachine::digest) is strict
-        /// anyway, and so is a `#[replicated]` one. See [STATE_MACHINES](crate::manual::guide::state_machines#what-the-library-catches).
+        /// anyway, and so is a `#[replicated]` one. See
+        /// [STATE_MACHINES](crate::manual::guide::state_machines#what-the-library-catches).
         ///
         /// Unless you say when to take snapshots, the member also takes them as a `Server` does. Loading one resets the fields that
         /// serde skips.
