@@ -8,8 +8,7 @@ use raft_actor::consensus::NodeId;
 ///
 /// # The main checks
 /// A failure's message begins with the name of the check that failed. The checks are implemented independently of the code that
-/// they
-/// test, and run for each group separately. These are the most important ones:
+/// they test, and run for each group separately. These are the most important ones:
 ///
 /// | what must hold | names of the checks |
 /// |---|---|
