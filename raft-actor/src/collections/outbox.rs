@@ -42,8 +42,8 @@ const NO_ATTEMPT: u32 = 0;
 /// second to report the result. A busy worker needs only one entry per message, because each report also claims the next message.
 ///
 /// # Order of attempts
-/// Workers get new outbox messages in the order of their ids. A failed message is retried after a delay. If several retries
-/// are due, the one that became due first goes first.
+/// Workers get new outbox messages in the order of their ids. A failed message is retried after a delay. If several retries are
+/// due, the one that became due first goes first.
 ///
 /// Retries and new messages take turns, so that neither kind starves the other. A slow retry is an exception: after it, new
 /// messages have priority for as long as the retry took, up to 10 s.
