@@ -209,14 +209,12 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
     /// - Keep the query cheap. The caller is woken whenever the bytes of the encoded answer change, so do not put a `HashMap`, a
     ///   log index or a timestamp into the answer.
     /// - The metric `raft_waiters` shows how many reads are waiting. Beyond the limit, a new one fails with `TooManyWaiters`.
-    /// - A caller that is slow or has disappeared cannot fill the node's memory. The node stores only the query, and does not
-    ///   queue the answers that the caller has missed.
+    /// - A caller that is slow or has disappeared cannot fill the node's memory. The node stores only the query, and does not queue
+    ///   the answers that the caller has missed.
     /// - With many waiting reads, callers may learn of a change later. Their queries run on the same thread that applies the
-    ///   writes.
-    ///   To leave time for the writes, the node pauses between the queries. Those whose answers stay the same get up to 2.5 % of
-    ///   the
-    ///   thread's time, and the others up to 25 %. No pause is longer than one second, even after a query during which the process
-    ///   was frozen.
+    ///   writes. To leave time for the writes, the node pauses between the queries. Those whose answers stay the same get up to 2.5
+    ///   % of the thread's time, and the others up to 25 %. No pause is longer than one second, even after a query during which the
+    ///   process was frozen.
     /// - Waiting reads never block a write or the shutdown of the node.
     /// - A `RemoteClient` sends its waiting read to the leader, which holds it for up to ten seconds. The client then sends it
     ///   again automatically. If the leader runs an older build without waiting reads, the client polls every 100 ms instead.
@@ -229,8 +227,7 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
     ///   already left, the follower learns of both commits together.
     /// - After 16 commits in a row that are less than 2 ms apart, the leader holds each notice back for 2 ms, because the next
     ///   `AppendEntries` will probably replace it. New waiters restart this count, so a read that waits for only a few commits is
-    ///   not
-    ///   delayed.
+    ///   not delayed.
     /// - A leader whose thread is overloaded with many groups omits the notices in groups where no follower has a waiter. Those
     ///   followers may learn of a commit only with the next heartbeat.
     ///
