@@ -118,9 +118,9 @@ const FRAME_OVERHEAD_BYTES: u32 = 4096;
 /// An idle client pings its node every five seconds. The client switches to another node if the current node does not answer, was
 /// removed from the cluster, or has no leader any more.
 ///
-/// With several groups, the clients that `client.group(id)` returns share one list of addresses, and one connection
-/// to each host. If a host stops answering for one group, only that group's client switches to another host. If it stops
-/// answering for all, for example because a proxy has silently dropped the connection, the clients close the connection.
+/// With several groups, the clients that `client.group(id)` returns share one list of addresses, and one connection to each host.
+/// If a host stops answering for one group, only that group's client switches to another host. If it stops answering for all, for
+/// example because a proxy has silently dropped the connection, the clients close the connection.
 ///
 /// # Order and backpressure
 /// If you send several commands without waiting for their responses, they are applied in the order of sending. This holds only
@@ -132,16 +132,15 @@ const FRAME_OVERHEAD_BYTES: u32 = 4096;
 ///
 /// # Large answers and slow networks
 /// A client can safely start many large reads at once, for example 250 reads of 1 MiB each on one connection. The node keeps the
-/// answers in a limited buffer until it can send them. Large reads may fill only a part of
-/// this buffer. While that part is full, further large reads wait for their turn. The answers to commands and small reads still
-/// fit,
-/// so these requests can finish before the large reads.
+/// answers in a limited buffer until it can send them. Large reads may fill only a part of this buffer. While that part is full,
+/// further large reads wait for their turn. The answers to commands and small reads still fit, so these requests can finish before
+/// the large reads.
 ///
 /// On a slow network, raise the request timeout (five seconds by default) with `with_timeout`, because the timeout includes the
 /// transfer of large messages. The client does not mistake a long transfer for a failed node, so it stays connected.
 ///
-/// If a client stops reading from its socket for ten seconds while the node has answers to send, the node closes the
-/// connection and logs a warning. To change that time, set `TcpOptions::stall_timeout` on the node.
+/// If a client stops reading from its socket for ten seconds while the node has answers to send, the node closes the connection and
+/// logs a warning. To change that time, set `TcpOptions::stall_timeout` on the node.
 pub struct RemoteClient<S: StateMachine> {
     core: Arc<GroupClient>,
     session: Option<Arc<SessionGuard>>,
