@@ -51,9 +51,8 @@ impl<S: StateMachine> RaftHandle<S> {
     /// A repeat must have the same command as the first call.
     ///
     /// - A group keeps only a hash of the command. It ignores the order in a `HashMap`, and in other collections except arrays,
-    ///   `Vec` and
-    ///   `VecDeque`. It also ignores a field of a standard type that is `None`, zero, `false` or empty, so a later build can add
-    ///   such a field. After any other change of the command's type, a repeat gets `KeyReused`.
+    ///   `Vec` and `VecDeque`. It also ignores a field of a standard type that is `None`, zero, `false` or empty, so a later build
+    ///   can add such a field. After any other change of the command's type, a repeat gets `KeyReused`.
     /// - A shard of entities keeps messages of up to 16 KiB whole. A larger one counts as another message once a build has added a
     ///   field to it.
     ///
