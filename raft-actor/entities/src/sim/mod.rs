@@ -63,19 +63,18 @@
 //! }
 //! ```
 //!
-//! Few shards and a short `rebuild_after` in the `EntityOptions` keep the simulation fast. A small
-//! `queue_bytes_max` tests how your handlers deal with full queues.
+//! Few shards and a short `rebuild_after` in the `EntityOptions` keep the simulation fast. A small `queue_bytes_max` tests how your
+//! handlers deal with full queues.
 //!
 //! # Upgrades and salvages
 //! To test an upgrade, keep the types of your previous build in a module, and call
-//! `run_upgrade::<old::Bank>(seed, old_workload, workload)` in
-//! place of `run`. Hosts then change between the two builds amid the faults, and replay their logs. One stays behind, and is
-//! upgraded last.
-//! In every other run, messages above 128 bytes travel in pieces. To check progress *during* the faults, let a request ask
-//! `caller.stay_healthy(from, to)` whether any fault excuses a delay.
+//! `run_upgrade::<old::Bank>(seed, old_workload, workload)` in place of `run`. Hosts then change between the two builds amid the
+//! faults, and replay their logs. One stays behind, and is upgraded last. In every other run, messages above 128 bytes travel in
+//! pieces. To check progress *during* the faults, let a request ask `caller.stay_healthy(from, to)` whether any fault excuses a
+//! delay.
 //!
-//! To test what your application does after a salvage, use `salvage_onto` in place of `restore_onto`. Half of the
-//! hosts or more then die amid the requests, and `caller.salvage()` gives your check the report.
+//! To test what your application does after a salvage, use `salvage_onto` in place of `restore_onto`. Half of the hosts or more
+//! then die amid the requests, and `caller.salvage()` gives your check the report.
 //!
 //! # Faults
 //! Some kinds of faults have further effects on entities:
@@ -90,8 +89,7 @@
 //!
 //! # Checks
 //! The simulator leaves the results of calls and queries to your workload. It checks Raft's invariants in the directory and in
-//! every
-//! shard, and also the following:
+//! every shard, and also the following:
 //!
 //! | what must hold | names of the checks |
 //! |---|---|
