@@ -53,7 +53,7 @@ fn cargo_offline(directory: &Path, args: &[&str]) -> Command {
     cargo
 }
 
-/// Writes a package with three programs into `place`: two examples, and the counter of the manual's first page.
+/// Writes a package with three programs into `place`: two examples, and the smallest service.
 fn write_application(workspace: &Path, place: &Path) {
     let manifest = format!(
         r#"
@@ -87,12 +87,7 @@ tokio = {{ version = "1", features = ["macros"] }}
     write("Cargo.lock", &read("Cargo.lock"));
     write("src/bin/seats.rs", &read("raft-examples/examples/web_service.rs"));
     write("src/bin/bank.rs", &read("raft-examples/examples/bank.rs"));
-    write("src/bin/counter.rs", &first_rust_block(&read("docs/guide/START.md")));
-}
-
-fn first_rust_block(page: &str) -> String {
-    let after_fence = page.lines().skip_while(|line| !line.starts_with("```rust")).skip(1);
-    Vec::from_iter(after_fence.take_while(|line| !line.starts_with("```"))).join("\n")
+    write("src/bin/counter.rs", include_str!("published_packages_counter.rs"));
 }
 
 /// Builds a program of the application with these options for the compiler. The libraries need no optimisation.

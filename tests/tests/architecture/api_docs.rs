@@ -6,7 +6,7 @@ use crate::source::{SourceFile, files, read, sources};
 
 fn pages_for_programmers() -> impl Iterator<Item = SourceFile> {
     let readme = SourceFile { path: "README.md".into(), text: read("README.md") };
-    ["docs/guide", "docs/reference"].into_iter().flat_map(|folder| files(folder, ".md")).chain([readme])
+    ["docs/tutorial", "docs/guide", "docs/reference"].into_iter().flat_map(|at| files(at, ".md")).chain([readme])
 }
 
 fn rust_blocks(page: &str) -> impl Iterator<Item = &str> {
@@ -16,7 +16,8 @@ fn rust_blocks(page: &str) -> impl Iterator<Item = &str> {
 #[test]
 fn every_page_has_a_module() {
     let modules = read("raft-actor/src/manual/mod.rs");
-    let lines = files("docs", ".md").into_iter().filter(|page| page.path != "docs/README.md").map(|page| {
+    // The pages directly in `docs` are the table of contents, and those that forward to a new place.
+    let lines = files("docs", ".md").into_iter().filter(|page| page.path.matches('/').count() > 1).map(|page| {
         let path = page.path.trim_start_matches("docs/");
         let name = path.trim_end_matches(".md").trim_end_matches("/README").rsplit('/').next().expect("a name");
         format!("page!({}, \"{path}\");", name.to_lowercase())
@@ -25,8 +26,8 @@ fn every_page_has_a_module() {
 }
 
 #[test]
-fn front_page_replaces_every_link_of_the_table_of_calls() {
-    let page = read("docs/guide/CALLS.md");
+fn front_page_replaces_every_link_of_the_page_on_apis() {
+    let page = read("docs/guide/WHICH_API.md");
     let front_page = read("raft-actor/src/lib.rs");
     assert!(!page.contains("]("), "the front page cannot replace an inline link");
     let lines = page.lines().filter_map(link_definition).map(|(label, _)| format!("//! [{label}]: "));
@@ -36,11 +37,29 @@ fn front_page_replaces_every_link_of_the_table_of_calls() {
 #[test]
 fn every_program_of_the_manual_is_one_doctest() {
     let roots: String = files("", "lib.rs").into_iter().map(|root| root.text).collect();
-    for page in pages_for_programmers().filter(|page| rust_blocks(&page.text).next().is_some()) {
+    let pages = pages_for_programmers().filter(|page| !page.path.starts_with("docs/tutorial"));
+    for page in pages.filter(|page| rust_blocks(&page.text).next().is_some()) {
         assert!(!page.text.contains("```rust,ignore"), "{} has a program that is not compiled", page.path);
         let inclusions = roots.matches(&format!("../{}\")]", page.path)).count();
         assert_eq!(inclusions, 1, "exactly one lib.rs must include {} under cfg(doctest)", page.path);
     }
+}
+
+/// The program of the tutorial has several files, so it cannot be a doctest.
+#[test]
+fn every_page_of_the_tutorial_is_followed_by_a_test() {
+    let test = read("raft-examples/tests/processes/tutorial/mod.rs");
+    let paths = files("docs/tutorial", ".md").into_iter().map(|page| page.path);
+    assert_none(paths.filter(|path| !test.contains(path)).collect(), "add these to the test of the tutorial");
+}
+
+#[test]
+fn contents_list_every_page_for_users() {
+    let contents = read("docs/README.md");
+    let folders = ["docs/tutorial", "docs/guide", "docs/operate", "docs/deploy", "docs/reference"];
+    let paths = folders.into_iter().flat_map(|folder| files(folder, ".md")).map(|page| page.path);
+    let missing = paths.filter(|path| !contents.contains(&format!("]({})", path.trim_start_matches("docs/"))));
+    assert_none(missing.collect(), "add these to docs/README.md");
 }
 
 #[test]

@@ -30,7 +30,7 @@ fn pages() -> Vec<SourceFile> {
 }
 
 /// Returns whether the anchor is empty, or GitHub makes it from one of the page's headings.
-fn has_anchor(page: &str, anchor: &str) -> bool {
+pub(crate) fn has_anchor(page: &str, anchor: &str) -> bool {
     let mut headings =
         prose_lines(page).filter(|line| line.starts_with('#')).map(|line| line.trim_start_matches('#').trim());
     let is_kept = |c: &char| c.is_alphanumeric() || "-_".contains(*c);
@@ -74,7 +74,9 @@ fn pages_named_in_code_exist() {
             let is_named = |page: &SourceFile| {
                 format!("/{}", page.path.trim_start_matches('.')).ends_with(&path) && has_anchor(&page.text, anchor)
             };
-            if path.ends_with(".md") && !pages.iter().any(is_named) {
+            // A long doc comment may be a file beside its source.
+            let is_included = || workspace().join(&source.path).with_file_name(word).is_file();
+            if path.ends_with(".md") && !is_included() && !pages.iter().any(is_named) {
                 broken.push(format!("{}: {word}", source.path));
             }
         }

@@ -10,6 +10,7 @@ mod documents;
 mod features;
 mod licences;
 mod old_rules;
+mod released_links;
 mod source;
 mod text_searches;
 mod tiers;
