@@ -98,7 +98,7 @@ pub trait EntityContext: sealed::Sealed {
     /// Deletes this entity with its timers when the handler returns. What it has sent still arrives, and workers still get the messages
     /// of its outboxes. Followers get its last events, and then `Compacted`. The next message to its key begins a new entity.
     ///
-    /// No job of the new entity has the id of one of the deleted entity's jobs.
+    /// Until then, queries see the default value. No job of the new entity has the id of one of the deleted entity's jobs.
     ///
     /// # Feeds of a deleted entity
     /// A *life* of an entity lasts from the command that creates it until its deletion. A stream of `follow` gets the remaining events of
