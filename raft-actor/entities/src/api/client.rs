@@ -164,6 +164,8 @@ impl<T: EntityTypes> fmt::Debug for Entities<T> {
 ///
 /// A call or a query may have up to 8 MB. The results of up to 255 calls share one message of 30 MiB. If they do not fit, the largest
 /// ones fail with [`BadResponse`](EntityError::BadResponse), although their calls are applied. So read large data with a query.
+///
+/// To serve the events of `follow` over HTTP, map each item to `web::Bytes`, and pass the stream to `HttpResponse::Ok().streaming(..)`.
 #[derive(Clone)]
 pub struct EntityRef<E: Entity> {
     entities: Entities<E::Types>,
