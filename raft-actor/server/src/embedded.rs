@@ -52,6 +52,8 @@ impl<S: 'static> Server<S> {
     /// The node takes over SIGTERM, Ctrl-C and SIGHUP, and logs as [`run`](Self::run) does. So set a subscriber of your own before this
     /// call. The process exits with code 0 after `--check`, or if it is asked to stop before [`EmbeddedNode::run`].
     ///
+    /// The node takes snapshots by itself.
+    ///
     /// With the scope `"/admin"`, the node takes the paths `/admin`, `/admin/` and `/admin/raft-page`, and all paths below `/admin/raft/` and
     /// `/admin/health/`.
     ///
