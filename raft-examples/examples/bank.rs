@@ -7,17 +7,26 @@
 //! curl 127.0.0.1:8103/accounts/grace
 //! ```
 
-use actix_web::{HttpRequest, HttpResponse, Result, web, web::Json};
-use raft_actor_entities::{EntityRef, call_with_json, prelude::*};
+use std::process::ExitCode;
+
+use actix_web::web::{self, Json, ServiceConfig};
+use actix_web::{HttpRequest, HttpResponse, Result};
+use raft_actor_entities::prelude::*;
+use raft_actor_entities::{EntityRef, call_with_json};
+use raft_actor_server::Server;
 use serde_json::json;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+/// Maximum length of an account's name. A path cannot name a longer one.
+const NAME_BYTES_MAX: usize = 1024;
+
 #[replicated]
 #[derive(Default)]
 struct Account {
-    balance: u128, // wider than an amount, so that a transfer always fits: an overflow would take 2^64 deposits
+    /// Wider than an amount, so that a transfer always fits. An overflow would take 2^64 deposits.
+    balance: u128,
 }
 
 #[handlers]
@@ -44,15 +53,47 @@ struct Bank {
     account: Account,
 }
 
-async fn transfer(from: EntityRef<Account>, http: HttpRequest, body: Json<account::Transfer>) -> Result<HttpResponse> {
-    // No path could name such an account, so the money would be out of reach.
-    if !(1..=1024).contains(&body.to.len()) {
-        return Ok(HttpResponse::BadRequest().json(json!({ "error": "bad_name", "detail": "use 1 to 1024 bytes" })));
+/// `EntityRef` takes the name of the account from the path.
+async fn show_account(account: EntityRef<Account>) -> Result<Json<Account>, EntityError> {
+    Ok(Json(account.show().await?))
+}
+
+async fn transfer_money(
+    sender: EntityRef<Account>,
+    request: HttpRequest,
+    Json(transfer): Json<account::Transfer>,
+) -> Result<HttpResponse> {
+    // Money in an account that no path can name would be out of reach.
+    if transfer.to.is_empty() || transfer.to.len() > NAME_BYTES_MAX {
+        let refusal = json!({ "error": "bad_name", "detail": format!("use 1 to {NAME_BYTES_MAX} bytes") });
+        return Ok(HttpResponse::BadRequest().json(refusal));
     }
-    Ok(match from.once(http.headers().get("Idempotency-Key")).call(body.0).await? {
-        Some(account) => HttpResponse::Ok().json(account),
-        None => HttpResponse::Conflict().json(json!({ "error": "balance_too_low", "detail": "nothing was sent" })),
-    })
+
+    // A client that repeats the request with the same key sends the money only once.
+    let idempotency_key = request.headers().get("Idempotency-Key");
+    match sender.once(idempotency_key).call(transfer).await? {
+        Some(account) => Ok(HttpResponse::Ok().json(account)),
+        None => {
+            let refusal = json!({ "error": "balance_too_low", "detail": "nothing was sent" });
+            Ok(HttpResponse::Conflict().json(refusal))
+        }
+    }
+}
+
+fn routes(app: &mut ServiceConfig) -> &mut ServiceConfig {
+    // A deposit needs no check, so its route passes the body straight to the handler.
+    let deposit_money = call_with_json::<Account, account::Deposit>;
+
+    app.route("/accounts/{name}/deposit", web::post().to(deposit_money))
+        .route("/accounts/{name}/transfer", web::post().to(transfer_money))
+        .route("/accounts/{name}", web::get().to(show_account))
+}
+
+/// Returns the requests that `--help` and `dev` suggest.
+fn example_requests(first_node: &str, second_node: &str) -> String {
+    let deposit = format!(r#"curl {first_node}/accounts/ada/deposit -d '{{"amount":5}}'"#);
+    let show = format!("curl {second_node}/accounts/ada");
+    format!("{deposit}\n{show}")
 }
 
 #[derive(clap::Args)]
@@ -62,16 +103,12 @@ struct Options {
     shards: u32,
 }
 
-fn main() -> std::process::ExitCode {
-    let show = async |account: EntityRef<Account>| account.show().await.map(Json);
-    raft_actor_server::Server::entities_with_options::<Bank, Options>("bank", |args| EntityOptions::new(args.shards))
-        .example(|one, two| format!("curl {one}/accounts/ada/deposit -d '{{\"amount\":5}}'\ncurl {two}/accounts/ada"))
-        .routes(|app| {
-            app.route("/accounts/{name}/deposit", web::post().to(call_with_json::<Account, account::Deposit>))
-        })
-        .routes(|app| app.route("/accounts/{name}/transfer", web::post().to(transfer)))
-        .routes(move |app| app.route("/accounts/{name}", web::get().to(show)))
+fn main() -> ExitCode {
+    Server::entities_with_options::<Bank, Options>("bank", |options| EntityOptions::new(options.shards))
+        .example(example_requests)
+        .routes(routes)
         .multi_threaded_http()
+        // The routes recognize a retry by `Idempotency-Key`, so refuse `Raft-Client-Id` and `Raft-Sequence`.
         .retry_headers(|_method, _path| false)
         .main()
 }

@@ -32,6 +32,13 @@ impl StateMachine for Counter {
     }
 }
 
+async fn increment_ten_times(raft: &RaftHandle<Counter>) -> Result<(), WriteError> {
+    for _ in 0..10 {
+        raft.apply_once(1).await?;
+    }
+    Ok(())
+}
+
 #[actix_rt::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let mut cluster = LocalCluster::<Counter>::start(3).await?;
@@ -40,16 +47,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
 
     // Each client uses one of the nodes. A follower forwards its requests to the leader.
     let begun = Instant::now();
-    let writes = (0..100_u64).map(|client| {
-        let raft = cluster.node(client % 3 + 1);
-        async move {
-            for _ in 0..10 {
-                raft.apply_once(1).await?;
-            }
-            Ok::<_, WriteError>(())
-        }
-    });
-    try_join_all(writes).await?;
+    let clients = (0..100_u64).map(|client| increment_ten_times(cluster.node(client % 3 + 1)));
+    try_join_all(clients).await?;
     println!("1000 increments by 100 clients in {:?}", begun.elapsed());
 
     for id in 1..=3_u64 {

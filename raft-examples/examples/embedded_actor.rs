@@ -1,4 +1,4 @@
-//! An actix application with an embedded node. Each node has a worker, which only works while its node is the leader.
+//! An ordinary actix actor beside each node. This worker only works while its node is the leader.
 //!
 //! Run it with: cargo run -p raft-demos --bin embedded_actor
 
@@ -11,7 +11,9 @@ use serde::{Deserialize, Serialize};
 
 /// The state machine: the number of the worker that did each job, in the same order on every node.
 #[derive(Clone, Default, Serialize, Deserialize)]
-struct Journal(Vec<u64>);
+struct Journal {
+    workers: Vec<u64>,
+}
 
 impl StateMachine for Journal {
     type Command = u64; // the worker
@@ -20,18 +22,19 @@ impl StateMachine for Journal {
     type Answer = Vec<u64>;
 
     fn apply(&mut self, _: &mut ApplyContext<'_>, worker: u64) -> usize {
-        self.0.push(worker);
-        self.0.len()
+        self.workers.push(worker);
+        self.workers.len()
     }
 
     fn query(&self, (): ()) -> Vec<u64> {
-        self.0.clone()
+        self.workers.clone()
     }
 }
 
 struct Worker {
     node: u64,
     raft: RaftHandle<Journal>,
+    /// The interval that runs while this node is the leader.
     job: Option<SpawnHandle>,
 }
 
@@ -42,37 +45,53 @@ impl Actor for Worker {
 impl Handler<BecameLeader> for Worker {
     type Result = ();
 
-    fn handle(&mut self, now: BecameLeader, ctx: &mut Context<Self>) {
-        println!("worker {}: my node leads in term {}, I go to work", self.node, now.term);
-        self.job = Some(ctx.run_interval(Duration::from_millis(50), move |worker, _| {
-            drop(worker.raft.write_as_leader(now.term, worker.node)); // refused as soon as that term is over
-        }));
+    fn handle(&mut self, elected: BecameLeader, ctx: &mut Context<Self>) {
+        let term = elected.term;
+        println!("worker {}: my node leads in term {term}, I go to work", self.node);
+
+        let job = ctx.run_interval(Duration::from_millis(50), move |worker, _| {
+            // The worker does not wait for the result. The write is refused as soon as this term is over.
+            drop(worker.raft.write_as_leader(term, worker.node));
+        });
+        self.job = Some(job);
     }
 }
 
 impl Handler<BecameFollower> for Worker {
     type Result = ();
 
-    fn handle(&mut self, now: BecameFollower, ctx: &mut Context<Self>) {
-        println!("worker {}: my node follows in term {}, I rest", self.node, now.term);
-        self.job.take().map(|job| ctx.cancel_future(job));
+    fn handle(&mut self, follower: BecameFollower, ctx: &mut Context<Self>) {
+        println!("worker {}: my node follows in term {}, I rest", self.node, follower.term);
+        if let Some(job) = self.job.take() {
+            ctx.cancel_future(job);
+        }
     }
+}
+
+/// Starts a worker, and tells it whenever its node gains or loses the leadership.
+fn start_worker(node: u64, raft: &RaftHandle<Journal>) -> Addr<Worker> {
+    let worker = Worker { node, raft: raft.clone(), job: None }.start();
+    raft.subscribe::<BecameLeader>(worker.clone());
+    raft.subscribe::<BecameFollower>(worker.clone());
+    worker
 }
 
 #[actix::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let mut cluster = LocalCluster::<Journal>::start(3).await?;
-    let workers = [1, 2, 3_u64].map(|node| Worker { node, raft: cluster.node(node).clone(), job: None }.start());
-    for (node, worker) in (1_u64..).zip(&workers) {
-        cluster.node(node).subscribe::<BecameLeader>(worker.clone());
-        cluster.node(node).subscribe::<BecameFollower>(worker.clone());
-    }
+    let _workers = [1, 2, 3].map(|node| start_worker(node, cluster.node(node)));
+
+    // Let the first leader's worker do some jobs.
     let leader = cluster.leader().await.status().node_id.get();
-    let mut elsewhere = cluster.node(leader % 3 + 1).watch();
-    let enough = elsewhere.wait_for(|status| status.last_applied.get() >= 6).await?.last_applied.get();
+    let survivor = leader % 3 + 1;
+    let mut progress = cluster.node(survivor).watch();
+    let applied = progress.wait_for(|status| status.last_applied.get() >= 6).await?.last_applied.get();
+
+    // The worker of the next leader takes over.
     cluster.stop(leader).await;
     println!("node {leader} is stopped");
-    elsewhere.wait_for(|status| status.last_applied.get() >= enough + 6).await?;
-    println!("the journal: {:?}", cluster.node(leader % 3 + 1).read(()).await?);
+    progress.wait_for(|status| status.last_applied.get() >= applied + 6).await?;
+
+    println!("the journal: {:?}", cluster.node(survivor).read(()).await?);
     Ok(())
 }

@@ -35,14 +35,20 @@ async fn send_mail(node: u64, job: Delivery<String>) -> Result<(), Retry> {
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let cluster = LocalCluster::<Jobs>::start(3).await?;
     for node in 1..=3 {
-        actix::spawn(cluster.node(node).deliver_to(DeliveryOptions::default(), move |job| send_mail(node, job)));
+        let worker = cluster.node(node).deliver_to(DeliveryOptions::default(), move |job| send_mail(node, job));
+        actix::spawn(worker);
     }
+
     for to in ["nobody", "ann", "bob", "cleo"] {
         cluster.node(1).send_mail(to.into()).await??;
     }
-    // The first job never succeeds, and holds up no other.
+
+    // The first job never succeeds, and holds up no other. Wait until it is the only one left.
     let raft = cluster.node(2);
-    let outbox = raft.ask_until(AskOutbox::<String>::default(), |now| now.pending == 1 && now.failing == 1).await?;
+    let ask_outbox = AskOutbox::<String>::default();
+    let outbox = raft.ask_until(ask_outbox, |outbox| outbox.pending == 1 && outbox.failing == 1).await?;
+
+    // Give up on that job, as an operator would.
     if let Some(id) = outbox.oldest_failing
         && let Some(job) = raft.call(OutboxStep::<String>::drop_message(id)).await?
     {

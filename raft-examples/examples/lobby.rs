@@ -84,25 +84,30 @@ impl Lobby {
 
 #[post("/tables")]
 async fn open_table(lobby: RaftHandle<Lobby>, request: HttpRequest, host: String) -> Result<Json<String>> {
-    let id = lobby.once(request.headers().get("Idempotency-Key")).open(host).await?;
+    let idempotency_key = request.headers().get("Idempotency-Key");
+    let id = lobby.once(idempotency_key).open(host).await?;
     id.map(Json).ok_or(ErrorTooManyRequests("wait a minute before you open another table"))
 }
 
 #[get("/tables/{id}")]
 async fn show_table(lobby: RaftHandle<Lobby>, id: Path<String>) -> Result<Json<Table>> {
-    lobby.table(id.into_inner()).await?.map(Json).ok_or(ErrorNotFound("there is no such table"))
+    let table = lobby.table(id.into_inner()).await?;
+    table.map(Json).ok_or(ErrorNotFound("there is no such table"))
 }
 
 #[get("/quotas/{player}")]
 async fn show_quota(limiter: ActorRef<lobby::ToLimiter>, player: Path<String>) -> Result<Json<u32>> {
-    Ok(Json(limiter.left(player.into_inner()).await?))
+    let tables_left = limiter.left(player.into_inner()).await?;
+    Ok(Json(tables_left))
 }
 
 #[actix_web::main]
 async fn main() -> Result<(), BoxError> {
     let lobby = Server::new("lobby", |_| Ok(Lobby::default())).one_build_at_a_time();
     let node = lobby.embed(NodeOptions::parse(), "/admin").await?;
+
     let shared = node.clone();
     let server = HttpServer::new(move || shared.app().service(open_table).service(show_table).service(show_quota));
-    Ok(node.run(server).await?)
+    node.run(server).await?;
+    Ok(())
 }

@@ -2,7 +2,9 @@
 //!
 //! Run it with: cargo run -p raft-demos --bin lock_service
 
-use std::{collections::BTreeMap, time::Duration};
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::time::Duration;
 
 use raft_actor::prelude::*;
 
@@ -29,11 +31,20 @@ impl Locks {
 
     fn release(&mut self, name: String, token: u64, ctx: &mut ApplyContext<'_>) {
         self.leases.cancel(&locks::Release { name: name.clone(), token });
-        let queue = self.queues.entry(name.clone()).or_default();
-        match queue.remove(&token).and(queue.first_key_value()) {
-            Some((&next, &lease)) if next > token => self.leases.set(locks::Release { name, token: next }, lease, ctx),
-            _ if queue.is_empty() => drop(self.queues.remove(&name)),
-            _ => {} // a waiter has given up, or a lease had ended already
+        let Some(queue) = self.queues.get_mut(&name) else { return };
+        if queue.remove(&token).is_none() {
+            // The lease had ended already.
+            return;
+        }
+
+        let Some((&next, &lease)) = queue.first_key_value() else {
+            self.queues.remove(&name);
+            return;
+        };
+        // If only a waiter has given up, the holder keeps its lease.
+        let was_holder = token < next;
+        if was_holder {
+            self.leases.set(locks::Release { name, token: next }, lease, ctx);
         }
     }
 
@@ -42,15 +53,23 @@ impl Locks {
     }
 }
 
+/// Asks for the lock, and waits until all earlier tokens have lost it.
+async fn take_printer(node: u64, locks: &RaftHandle<Locks>, lease: Duration) -> Result<(), Box<dyn Error>> {
+    let token = locks.acquire("printer".into(), lease).await?;
+
+    let ask_holder = locks::Holder { name: "printer".into() };
+    let holder = locks.ask_until(ask_holder, |holder| holder.is_none_or(|holder| holder >= token)).await?;
+
+    println!("node {node} has token {token}, and the printer is held by {holder:?}; it never releases it");
+    Ok(())
+}
+
 #[actix::main]
-async fn main() -> Result<(), Box<dyn std::error::Error>> {
+async fn main() -> Result<(), Box<dyn Error>> {
     let cluster = LocalCluster::<Locks>::start(3).await?;
-    for (node, lease) in [(1, Duration::from_millis(500)), (2, Duration::from_secs(30))] {
-        let raft = cluster.node(node);
-        let token = raft.acquire("printer".into(), lease).await?;
-        let query = locks::Holder { name: "printer".into() };
-        let holder = raft.ask_until(query, |holder| holder.is_none_or(|at| at >= token)).await?;
-        println!("node {node} has token {token}, and the printer is held by {holder:?}; it never releases it");
-    }
+
+    // Node 1 never releases the printer, so node 2 gets it when the first lease ends.
+    take_printer(1, cluster.node(1), Duration::from_millis(500)).await?;
+    take_printer(2, cluster.node(2), Duration::from_secs(30)).await?;
     Ok(())
 }

@@ -13,13 +13,13 @@ use raft_examples::accounts::{Accounts, Deposit};
 use raft_transport::LocalNetwork;
 
 /// Starts the only node of a cluster. Returns the node, and a counter of the deposits that it applies.
-async fn start(host: HostBuilder, place: &Path) -> Result<(RaftHandle<Accounts>, Arc<AtomicU64>), Box<dyn Error>> {
-    let accounts = Accounts::open(place.join("accounts.redb"))?;
+async fn start(host: HostBuilder, directory: &Path) -> Result<(RaftHandle<Accounts>, Arc<AtomicU64>), Box<dyn Error>> {
+    let accounts = Accounts::open(directory.join("accounts.redb"))?;
     let applied = accounts.applied();
     let raft = host
         .node(1)
         .cluster("bank")
-        .data_dir(place.join("node"))
+        .data_dir(directory.join("node"))
         .strict()
         .transport(LocalNetwork::default().transport(1))
         .join() // never founds a second cluster, even if the directory is lost
@@ -34,21 +34,27 @@ fn deposit(amount: u64) -> Deposit {
 
 #[actix_rt::main]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let place = tempfile::tempdir()?;
-    let (raft, applied) = start(RaftHost::builder().found(), place.path()).await?;
+    let directory = tempfile::tempdir()?;
+
+    // The first start bootstraps the cluster.
+    let (raft, applied) = start(RaftHost::builder().found(), directory.path()).await?;
     for outcome in raft.write_many((0..1_000).map(|_| deposit(1))).await {
         outcome?;
     }
+
+    // A till numbers its requests, so that the cluster recognizes a repeat.
     let answer = raft.write_once("till-7", 1, deposit(100)).await?;
     println!("{} deposits applied; the last one, of a till, came to {answer}", applied.load(Ordering::Relaxed));
     raft.shutdown().await;
 
     println!("the node is started again ...");
-    let (raft, applied) = start(RaftHost::builder(), place.path()).await?;
+    let (raft, applied) = start(RaftHost::builder(), directory.path()).await?;
     let balance = raft.read("alice".to_owned()).await?;
     println!("... it holds {balance:?}, with {} deposits applied again", applied.load(Ordering::Relaxed));
+
     let answer = raft.write_once("till-7", 1, deposit(100)).await?;
     println!("the till, which has lost the answer, asks again: it came to {answer}");
+
     raft.apply_once(deposit(1)).await?;
     println!("and one more: {:?}", raft.read("alice".to_owned()).await?);
     raft.shutdown().await;

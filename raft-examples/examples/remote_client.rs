@@ -37,7 +37,9 @@ async fn main() -> Result<(), Box<dyn Error>> {
     }
 
     let kv = RemoteClient::<Kv>::connect(cluster, nodes).await?;
-    try_join_all((0..TASKS).map(|task| count(kv.clone(), format!("task-{task}")))).await?;
+    let tasks = (0..TASKS).map(|task| count(kv.clone(), format!("task-{task}")));
+    try_join_all(tasks).await?;
+
     for task in 0..TASKS {
         let value = kv.read(Query::Get { key: format!("task-{task}") }).await?;
         println!("task-{task} came to {}", value.as_deref().unwrap_or("nothing"));

@@ -4,6 +4,7 @@
 //! Run the same in two other terminals, with 2 and 3 instead of 1. On several machines, use their addresses.
 //! Then type a line and press enter. Ctrl-D stops a node; the other two are still a majority.
 
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::io::BufRead;
 use std::time::Duration;
@@ -11,6 +12,7 @@ use std::time::Duration;
 use raft_actor::prelude::*;
 use raft_transport::Tcp;
 use serde::{Deserialize, Serialize};
+use tokio::sync::mpsc;
 
 /// The state machine: all lines, in the same order on every node.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -33,6 +35,19 @@ impl StateMachine for Chat {
     }
 }
 
+/// Returns the lines that the user types. Reading the terminal blocks, so it has a thread of its own.
+fn read_terminal() -> mpsc::Receiver<String> {
+    let (sender, receiver) = mpsc::channel(8);
+    std::thread::spawn(move || {
+        for line in std::io::stdin().lock().lines().map_while(Result::ok) {
+            if sender.blocking_send(line).is_err() {
+                break;
+            }
+        }
+    });
+    receiver
+}
+
 #[actix_rt::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let args: Vec<String> = std::env::args().skip(1).collect();
@@ -40,38 +55,41 @@ async fn main() -> Result<(), Box<dyn Error>> {
         return Err("usage: remote_nodes ID ADDRESS-OF-1 ADDRESS-OF-2 ...".into());
     };
     let id: u64 = id.parse()?;
-    let own = addresses.get(usize::try_from(id)?.wrapping_sub(1)).ok_or("ID counts the addresses, from 1")?;
+    let peers: BTreeMap<u64, String> = (1..).zip(addresses.iter().cloned()).collect();
+    let own_address = peers.get(&id).ok_or("ID counts the addresses, from 1")?;
 
     let raft = RaftHost::builder()
         .node(id)
         .cluster("chat")
         .in_memory()
         .supervised()
-        .transport(Tcp::bind(own)?)
-        .peers((1_u64..).zip(addresses.iter().cloned()))
+        .transport(Tcp::bind(own_address)?)
+        .peers(peers)
         .start(Chat::default())
         .await?;
 
-    let (typed, mut lines) = tokio::sync::mpsc::channel(8);
-    std::thread::spawn(move || {
-        std::io::stdin().lock().lines().map_while(Result::ok).try_for_each(|line| typed.blocking_send(line))
-    });
+    let mut typed_lines = read_terminal();
     let mut status = raft.watch();
-    let mut known = 0;
+    let mut lines_shown = 0;
     loop {
         tokio::select! {
-            line = lines.recv() => match line {
+            line = typed_lines.recv() => {
+                let Some(line) = line else { break };
                 // A long timeout, because the other nodes may not have been started yet.
-                Some(line) => raft.with_timeout(Duration::from_secs(60)).apply_once(format!("{id}: {line}")).await?,
-                None => break,
-            },
-            changed = status.changed() => { changed?; }
+                raft.with_timeout(Duration::from_secs(60)).apply_once(format!("{id}: {line}")).await?;
+            }
+            // The status changes whenever this node applies a line.
+            changed = status.changed() => {
+                changed?;
+            }
         }
-        for line in raft.read_local(known).await? {
+
+        for line in raft.read_local(lines_shown).await? {
             println!("{line}");
-            known += 1;
+            lines_shown += 1;
         }
     }
+
     raft.shutdown().await;
     Ok(())
 }

@@ -36,10 +36,10 @@ impl<const BY_ORDER: bool> StateMachine for Jobs<BY_ORDER> {
             }
             Command::Take => {
                 // Each HashSet has its own order, so its first job differs from server to server.
-                let jobs = self.waiting.iter().copied();
-                let taken = if BY_ORDER { jobs.min() } else { jobs.into_iter().next() };
-                self.waiting.remove(&taken?);
-                taken
+                let mut jobs = self.waiting.iter().copied();
+                let job = if BY_ORDER { jobs.min()? } else { jobs.next()? };
+                self.waiting.remove(&job);
+                Some(job)
             }
         }
     }
@@ -49,30 +49,51 @@ impl<const BY_ORDER: bool> StateMachine for Jobs<BY_ORDER> {
     }
 }
 
-/// Simulates three servers and six clients for five seconds, with every kind of fault.
-fn simulate<const BY_ORDER: bool>(seed: u64) -> Result<Report, Box<Failure>> {
-    let ask = |_client: usize, chance: &mut SimRng| match chance.between(0..=5) {
+/// Chooses the next request of a simulated client.
+fn next_request(_client: usize, random: &mut SimRng) -> Request<Command, ()> {
+    match random.between(0..=5) {
         0 => Request::Read(()),
         1 | 2 => Request::Write(Command::Take),
-        _ => Request::Write(Command::Add { job: chance.between(0..=9_999) as u32 }),
-    };
-    let cluster = SimCluster::<Jobs<BY_ORDER>>::of(3).faults(Faults::all()).fault_duration(Duration::from_secs(5));
-    // Do not compare the servers' saved states: a HashSet is saved in any order, so equal sets may have different
-    // bytes.
-    cluster.compare_states(false).run(seed, ask)
+        _ => Request::Write(Command::Add { job: random.between(0..=9_999) as u32 }),
+    }
+}
+
+/// Simulates three servers and six clients for five seconds, with every kind of fault.
+fn simulate<const BY_ORDER: bool>(seed: u64) -> Result<Report, Box<Failure>> {
+    SimCluster::<Jobs<BY_ORDER>>::of(3)
+        .faults(Faults::all())
+        .fault_duration(Duration::from_secs(5))
+        // A HashSet is saved in any order, so equal sets may have different bytes.
+        .compare_states(false)
+        .run(seed, next_request)
+}
+
+fn find_the_bug() {
+    let failure = (0..100).find_map(|seed| simulate::<false>(seed).err()).expect("a bug that shows within seconds");
+    println!("seed {} after {:?} of virtual time:\n  {}", failure.seed, failure.at, failure.violation);
+
+    let last_events = &failure.trace[failure.trace.len().saturating_sub(5)..];
+    println!("the last events before it:\n  {}", last_events.join("\n  "));
+}
+
+fn check_the_correction(seeds: u64) {
+    let mut writes = 0;
+    let mut faults = 0;
+    for seed in 0..seeds {
+        let report = simulate::<true>(seed).unwrap_or_else(|failure| panic!("{failure}"));
+        writes += report.acked_writes;
+        for (_kind, count) in report.tally.faults() {
+            faults += count;
+        }
+    }
+    println!("{seeds} seeds, {writes} writes answered, {faults} faults: nothing found");
 }
 
 fn main() {
     println!("Jobs are taken in the order of a HashSet:");
-    let failure = (0..100).find_map(|seed| simulate::<false>(seed).err()).expect("a bug that shows within seconds");
-    println!("seed {} after {:?} of virtual time:\n  {}", failure.seed, failure.at, failure.violation);
-    println!("the last events before it:\n  {}", failure.trace[failure.trace.len().saturating_sub(5)..].join("\n  "));
+    find_the_bug();
 
     println!("\nThe smallest job is taken first:");
     let seeds = std::env::args().nth(1).map_or(20, |seeds| seeds.parse().expect("a number of seeds"));
-    let runs: Vec<Report> =
-        (0..seeds).map(|seed| simulate::<true>(seed).unwrap_or_else(|failure| panic!("{failure}"))).collect();
-    let writes: u64 = runs.iter().map(|run| run.acked_writes).sum();
-    let faults: u64 = runs.iter().flat_map(|run| run.tally.faults()).map(|(_, count)| count).sum();
-    println!("{seeds} seeds, {writes} writes answered, {faults} faults: nothing found");
+    check_the_correction(seeds);
 }

@@ -54,11 +54,13 @@ impl StateMachine for Stock {
 /// Takes 100 pieces. Once all nodes understand `TakeUpTo`, takes what is left if the stock has fewer.
 async fn take(raft: &RaftHandle<Stock>) -> Result<u64, WriteError> {
     let is_known_to_all = raft.version() >= 2;
-    raft.apply_once(if is_known_to_all { Command::TakeUpTo(100) } else { Command::Take(100) }).await
+    let command = if is_known_to_all { Command::TakeUpTo(100) } else { Command::Take(100) };
+    raft.apply_once(command).await
 }
 
 #[actix_rt::main]
 async fn main() -> Result<(), Box<dyn Error>> {
+    // A node runs the build that is installed when it starts.
     let installed = Arc::new(AtomicU32::new(1));
     let build = Arc::clone(&installed);
     let machine = move || Stock { pieces: 30, build: build.load(Ordering::Relaxed) };
@@ -66,12 +68,15 @@ async fn main() -> Result<(), Box<dyn Error>> {
 
     installed.store(2, Ordering::Relaxed);
     for id in 1..=3_u64 {
-        println!("took {} of 30 pieces; node {id} is upgraded", take(cluster.node(id)).await?);
+        let taken = take(cluster.node(id)).await?;
+        println!("took {taken} of 30 pieces; node {id} is upgraded");
         cluster.stop(id).await;
         cluster.restart(id).await?;
     }
+
     cluster.node(1).wait_for_version(2).await?;
-    println!("all nodes know the new command: took {} pieces", take(cluster.node(1)).await?);
+    let taken = take(cluster.node(1)).await?;
+    println!("all nodes know the new command: took {taken} pieces");
     cluster.shutdown().await;
     Ok(())
 }
