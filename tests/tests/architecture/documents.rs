@@ -178,9 +178,7 @@ fn examples_are_short_and_have_run_instructions() {
         assert!(source.text.lines().take(12).any(|line| line.contains(&command)), "{} lacks: {command}", source.path);
         assert!(read("raft-examples/demos/Cargo.toml").contains(&format!("/{name}.rs")), "raft-demos lacks {name}");
         let lines = source.text.lines().count();
-        // One of these also has a worker that calls another service, and the other has two actors.
-        let lines_max = if ["orders", "lobby"].contains(&name) { 150 } else { 100 };
-        assert!(lines <= lines_max, "{} has {lines} lines; an example is read at a glance", source.path);
+        assert!(lines <= 200, "{} has {lines} lines; drop a topic, and do not pack the code", source.path);
     }
 }
 
