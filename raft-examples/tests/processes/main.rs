@@ -15,6 +15,7 @@ mod cluster_founding;
 mod connection_limits;
 mod crashes;
 mod data_directories;
+mod deployment_files;
 mod dev_cluster;
 mod entity_tasks;
 mod examples;
