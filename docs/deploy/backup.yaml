@@ -28,6 +28,7 @@ spec:
           containers:
             - name: backup
               image: raft-kv:latest
+              # EMBEDDED: add the prefix of the operator's routes after the port.
               command: [raftctl, --node, "raft-kv-http:8101", --timeout, 10m, backup, /backups, --keep, "14"]
               env:
                 - name: RAFT_TOKEN

@@ -92,8 +92,9 @@ spec:
         - name: raft-kv
           image: raft-kv:latest
           # The pods are numbered from 0, the nodes from 1. The command is the same for any number of replicas, and never
-          # founds a cluster: raftctl init does that, once. Where the kernel has IPv6, the address [::] also accepts IPv4.
+          # bootstraps a cluster: raftctl init does that, once. Where the kernel has IPv6, the address [::] also accepts IPv4.
           command: [sh, -c]
+          # EMBEDDED: remove the word node after the name of the program.
           args:
             - >-
               any=0.0.0.0; if [ -e /proc/net/if_inet6 ]; then any='[::]'; fi;
@@ -114,6 +115,8 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
           # A node answers only when it has loaded its state. That may take an hour.
+          # With --https, add scheme: HTTPS to each httpGet.
+          # EMBEDDED: put the prefix of the operator's routes before the three paths.
           startupProbe:
             httpGet: {path: /health/live, port: http}
             periodSeconds: 2

@@ -10,14 +10,22 @@
 #   UPGRADE_TIMEOUT_SECONDS    when to give up; 3600 by default
 set -eu
 
+# Where raftctl finds the node of its own pod, unless RAFTCTL_OPTIONS has a --node.
+# EMBEDDED: add the prefix of the operator's routes after the port.
+own_node=127.0.0.1:8101
+case " ${RAFTCTL_OPTIONS:-}" in
+  *' --node'*) ;;
+  *) RAFTCTL_OPTIONS="--node $own_node ${RAFTCTL_OPTIONS:-}" ;;
+esac
+
 # Succeeds if no up-to-date pod has a halted member. A host of entities stays ready with one, because it cannot know whether its build is
 # the faulty one. Halted members of the other pods do not count, because they wait for their correction.
 new_build_works() {
   new_pods=$(kubectl "$@" get pods -l "app=raft-kv,controller-revision-hash=$revision" -o jsonpath='{.items[*].metadata.name}') || return 1
   for new_pod in $new_pods; do
-    own=$(kubectl "$@" exec "$new_pod" -c raft-kv -- raftctl ${RAFTCTL_OPTIONS:-} --json status) || return 1
+    own=$(kubectl "$@" exec "$new_pod" -c raft-kv -- raftctl $RAFTCTL_OPTIONS --json status) || return 1
     case $own in
-      *'"group":'[0-9]*) groups=$(kubectl "$@" exec "$new_pod" -c raft-kv -- raftctl ${RAFTCTL_OPTIONS:-} --json groups) || return 1 ;;
+      *'"group":'[0-9]*) groups=$(kubectl "$@" exec "$new_pod" -c raft-kv -- raftctl $RAFTCTL_OPTIONS --json groups) || return 1 ;;
       # A rollback may start a release that has no such command.
       *) groups= ;;
     esac
@@ -46,7 +54,7 @@ can_stop() {
     *) return 0 ;;
   esac
   # The options are split into words on purpose. The pods are numbered from 0, the nodes from 1.
-  kubectl "$@" exec "${asked:-$pod}" -c raft-kv -- raftctl ${RAFTCTL_OPTIONS:-} can-stop $((${pod##*-} + 1)) || return 1
+  kubectl "$@" exec "${asked:-$pod}" -c raft-kv -- raftctl $RAFTCTL_OPTIONS can-stop $((${pod##*-} + 1)) || return 1
   new_build_works "$@"
 }
 
@@ -63,7 +71,7 @@ may_delete() {
 outdated_pods() {
   others=
   for old_pod in $(kubectl "$@" get pods -l "app=raft-kv,controller-revision-hash!=$revision" -o jsonpath='{.items[*].metadata.name}'); do
-    case $(kubectl "$@" exec "$old_pod" -c raft-kv -- raftctl ${RAFTCTL_OPTIONS:-} --json status 2>/dev/null) in
+    case $(kubectl "$@" exec "$old_pod" -c raft-kv -- raftctl $RAFTCTL_OPTIONS --json status 2>/dev/null) in
       *'"is_standby":true'*) echo "$old_pod" ;;
       *) others="$others $old_pod" ;;
     esac

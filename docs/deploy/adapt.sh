@@ -1,0 +1,61 @@
+#!/bin/sh
+# Writes copies of the deployment files that fit your own program. docs/deploy/README.md says how to use them.
+#
+#   adapt.sh NAME DIRECTORY [PREFIX]
+#
+#   NAME         the name of the executable, which must also be the name in Server::new
+#   DIRECTORY    where the copies go; it must not exist yet
+#   PREFIX       what the program passes to Server::embed, such as /admin; leave it out for Server::main
+set -eu
+
+refuse() {
+  echo "$1" >&2
+  exit 2
+}
+
+[ $# = 2 ] || [ $# = 3 ] || refuse "usage: adapt.sh NAME DIRECTORY [PREFIX], as in: adapt.sh shop deploy /admin"
+name=$1
+directory=$2
+export LC_ALL=C
+case $name in
+  '' | [!a-z]* | *[!a-z0-9_-]*) refuse "the name must begin with a small letter, and have only small letters, digits, - and _" ;;
+esac
+case ${3:-} in
+  *[!A-Za-z0-9/_.-]*) refuse "the prefix must be a plain path, such as /admin" ;;
+esac
+[ ! -e "$directory" ] || refuse "$directory exists already; name a new directory"
+
+prefix=$(echo "/${3:-}" | sed 's|//*|/|g; s|/$||')
+variables=$(echo "$name" | tr 'a-z-' 'A-Z_')
+# Kubernetes allows no underscore in a name.
+resource=$(echo "$name" | tr _ -)
+
+# The lines that are marked with YOUR PROGRAM.
+build="ARG RAFT_ACTOR_GIT\\
+RUN cargo install --locked --git \"\$RAFT_ACTOR_GIT\" --root /tools raft-actor-ctl\\
+RUN cargo build --release --locked --bin raft-kv \\&\\& cp /tools/bin/raftctl target/release/"
+own_program="/# YOUR PROGRAM:/d; s|^RUN cargo build .*|$build|"
+
+# The lines that are marked with EMBEDDED.
+embedded='/# EMBEDDED:/d'
+if [ $# = 3 ]; then
+  embedded="$embedded
+    s|raft-kv node --|raft-kv --|
+    s|path: /health/|path: $prefix/health/|
+    s|\"raft-kv-http:8101\"|\"raft-kv-http:8101$prefix\"|
+    s|^own_node=.*|&$prefix|"
+fi
+
+mkdir -p "$directory"
+for source in "$(dirname "$0")"/*; do
+  file=${source##*/}
+  case $file in
+    README.md | adapt.sh) continue ;;
+    kubernetes.yaml | backup.yaml | restore.yaml | upgrade.sh) rename="s|raft-kv|$resource|g; s|exec $resource |exec $name |" ;;
+    *) rename="s|raft-kv|$name|g; s|RAFT_KV_|${variables}_|g" ;;
+  esac
+  copy=$directory/$(echo "$file" | sed "s|raft-kv|$name|")
+  sed -e "$own_program" -e "$embedded" -e "$rename" "$source" >"$copy"
+  echo "$copy"
+done
+chmod +x "$directory/upgrade.sh"
