@@ -25,6 +25,8 @@ pub struct Delivery<M> {
     pub message: M,
     /// Tells this message from those with its id in other clusters, and in lost histories. It is below 2^53, and stays through restores. It
     /// is 0 for a message from before the [revision with histories](crate::revision::HISTORIES).
+    ///
+    /// A pending message also keeps its id and its origin through upgrades and recoveries.
     #[serde(default, skip_serializing_if = "is_default")]
     pub origin: u64,
     /// Names the delay before the next attempt: `Err(delivery.retry.after(delay))`.
