@@ -335,6 +335,8 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
     /// It continues through elections and outages, and waits while its node [cannot apply the log](crate::Status::cannot_apply). It only
     /// ends with an error when this client is of no further use, for example because its node was shut down.
     ///
+    /// Before a node that cannot apply the log waits, its workers finish their running attempts.
+    ///
     /// A node that was removed from its group claims no more messages. A worker in a remote client has no planned stop, so its jobs
     /// run again when their claims end.
     ///
