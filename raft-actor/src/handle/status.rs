@@ -107,7 +107,8 @@ pub struct Status {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub precedences: BTreeMap<NodeId, raft_actor_core::Precedence>,
     /// The members whose states differed from the others in the last [check](super::RaftAdmin::check_state) that compared
-    /// them. The JSON leaves out an empty list.
+    /// them. If no state is known to be right, all members are listed. A member stays here until a later check finds that it
+    /// agrees, or until it leaves the group. The JSON leaves out an empty list.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub diverged: Vec<NodeId>,
     /// How often a handler has [panicked](crate::HostBuilder::supervised) while this node led, since its start. The JSON leaves out 0.
