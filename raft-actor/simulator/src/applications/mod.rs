@@ -165,6 +165,7 @@ impl<S: StateMachine> SimCluster<S> {
     /// writing once the simulated clients have stopped.
     ///
     /// A task gets its server's address from `call_recipient` and `ask_recipient`, as in `tests/src/raft_sim/ordered_calls.rs`.
+    /// `tests/src/raft_sim/replicated_actor.rs` shows tasks, workers and consumers together.
     ///
     /// After the random faults, the simulator checks that these tasks, and those of [`outbox`](Self::outbox) and
     /// [`feed`](Self::feed), make progress while a majority is healthy:
