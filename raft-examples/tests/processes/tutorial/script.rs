@@ -41,8 +41,10 @@ impl Script {
     fn add_command(&mut self, line: &str) {
         self.text += &match line.split_once(PRINTS) {
             Some((command, output)) => format!("prints {} {}\n", quoted(output), quoted(command.trim_end())),
-            // On a busy machine, a change of the leader can fail these commands. Only `init` must not be repeated.
-            None if line.starts_with("ctl ") && !line.starts_with("ctl init") => format!("succeeds {line}\n"),
+            // `init` must not be repeated, and it waits only two seconds for the other nodes.
+            None if line.starts_with("ctl init") => format!("succeeds knows_both_other_nodes\n{line}\n"),
+            // On a busy machine, a change of the leader can fail these commands.
+            None if line.starts_with("ctl ") => format!("succeeds {line}\n"),
             None => format!("{line}\n"),
         };
     }
