@@ -42,6 +42,10 @@ succeeds() {
   done
 }
 
+knows_both_other_nodes() {
+  [[ $(ctl --json status) == *'"joining":[{'*'"node_id":2},{'*'"node_id":3}]'* ]]
+}
+
 # Takes the output that a page states, and the command.
 prints() { succeeds prints_now "$@"; }
 
