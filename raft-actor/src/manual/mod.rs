@@ -2,9 +2,9 @@
 //
 // Only rustdoc reads the pages, so they cost a build nothing. It reads them through the symbolic link `raft-actor/docs`,
 // which `cargo package` follows, and which a checkout on Windows may lack. The code blocks are no doctests here: the
-// `lib.rs` of a package that has their dependencies includes each page for that.
+// `lib.rs` of a package that has their dependencies includes each page for that. The tutorial has a test of its own.
 
-//! The guide, the pages for operators, and the reference.
+//! The tutorial, the guides, the pages for operators, and the reference.
 //!
 #![cfg_attr(all(doc, unix, not(doctest)), doc = include_str!("../../docs/README.md"))]
 #![cfg_attr(doc, doc = concat!("\n<script data-page='README.md'>", include_str!("links.js"), "</script>"))]
@@ -19,15 +19,27 @@ macro_rules! page {
     };
 }
 
-/// How to write an application.
+/// Builds one program, an auction house. If you are new, read these pages in order:
 ///
-/// If you are new, read these pages in order: [a counter](guide::start), [a replicated actor](guide::actors),
-/// [a service](guide::services), [a cluster](guide::cluster), and [entities](guide::entities).
+/// 1. [Your first actor](tutorial::first_actor)
+/// 2. [In your application](tutorial::application)
+/// 3. [Timers, jobs and feeds](tutorial::timers)
+/// 4. [A second actor](tutorial::second_actor)
+/// 5. [Three nodes](tutorial::three_nodes)
+/// 6. [Shipping a release](tutorial::release)
+pub mod tutorial {
+    page!(application, "tutorial/APPLICATION.md");
+    page!(first_actor, "tutorial/FIRST_ACTOR.md");
+    page!(release, "tutorial/RELEASE.md");
+    page!(second_actor, "tutorial/SECOND_ACTOR.md");
+    page!(three_nodes, "tutorial/THREE_NODES.md");
+    page!(timers, "tutorial/TIMERS.md");
+}
+
+/// One page for each topic of an application. [WHICH_API](guide::which_api) gives an overview.
 pub mod guide {
     page!(actors, "guide/ACTORS.md");
-    page!(calls, "guide/CALLS.md");
     page!(clients, "guide/CLIENTS.md");
-    page!(cluster, "guide/CLUSTER.md");
     page!(compatibility, "guide/COMPATIBILITY.md");
     page!(databases, "guide/DATABASES.md");
     page!(embedding, "guide/EMBEDDING.md");
@@ -38,17 +50,20 @@ pub mod guide {
     page!(services, "guide/SERVICES.md");
     page!(several_actors, "guide/SEVERAL_ACTORS.md");
     page!(simulation, "guide/SIMULATION.md");
-    page!(start, "guide/START.md");
     page!(state_machines, "guide/STATE_MACHINES.md");
+    page!(which_api, "guide/WHICH_API.md");
 
-    // The released name of a page that was merged into another.
+    // The released names of pages that were merged into others.
     #[doc(hidden)]
-    pub use self::compatibility as changing_actors;
+    pub use self::{compatibility as changing_actors, which_api as calls};
+    #[doc(hidden)]
+    pub use super::tutorial::{first_actor as start, three_nodes as cluster};
 }
 
-/// How to operate a cluster. Begin with [OPERATING](operate::operating).
+/// How to operate a cluster. Begin with the [checklist](operate::checklist), or with [INCIDENTS](operate::incidents) if something is wrong.
 pub mod operate {
     page!(backups, "operate/BACKUPS.md");
+    page!(checklist, "operate/CHECKLIST.md");
     page!(deploying, "operate/DEPLOYING.md");
     page!(failover, "operate/FAILOVER.md");
     page!(incidents, "operate/INCIDENTS.md");
@@ -68,7 +83,7 @@ pub mod operate {
 
 page!(deploy, "deploy/README.md");
 
-/// Settings, errors, routes, metrics and limits.
+/// Settings, routes, metrics and limits.
 pub mod reference {
     page!(comparison, "reference/COMPARISON.md");
     page!(events, "reference/EVENTS.md");
@@ -97,7 +112,7 @@ pub mod reference {
     };
 }
 
-/// How the library works, and how it is tested. Begin with [ARCHITECTURE](internals::architecture).
+/// For contributors: how the library works, and how it is tested. Begin with [ARCHITECTURE](internals::architecture).
 pub mod internals {
     page!(architecture, "internals/ARCHITECTURE.md");
     page!(benchmarks, "internals/BENCHMARKS.md");
