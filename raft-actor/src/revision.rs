@@ -3,9 +3,25 @@
 //! Members with different versions of this library must compute the same state. So a change in how the library applies the log
 //! gets a number, its *revision*. The leader announces a revision in the log once all members understand it, and each member keeps
 //! the earlier rules until it applies that entry. [`ApplyContext::revision`] returns the revision of an entry.
-//! A new group begins with the newest revision that its founders share. An existing one rises only as far as it needs.
 //!
-//! Each constant is the first revision with a rule. Revision 0 has the rules of version 0.1.1.
+//! | the group | its revision |
+//! |---|---|
+//! | is new, also on a host that has older groups | the newest that all its founders understand. A member that is added later must understand it, too |
+//! | exists already, or was restored from a backup | rises only as far as the features in use need, so that a rollback stays possible |
+//! | is a shard | that of its cluster of entities, which counts as new even if you restore a backup into it |
+//!
+//! If a founder is slow, commands begin without it, and the leader raises the revision when that founder answers. If the leader changes
+//! before then, the group counts as an existing one. Some groups begin with revision 5 without waiting for a silent founder: entities, SQLite,
+//! and any group that is supervised, sets the lifetime of idempotency keys, or has an outbox or a feed.
+//!
+//! At the switch, each member logs a line such as `all members understand revision 4 of the library's rules`. A build that does not know the
+//! revision stops applying the log at that entry, and refuses the group's snapshots.
+//!
+//! When a group with commands first reaches revision 2 or later, each member replaces its log by a snapshot, so that no later build replays
+//! the older entries. The members skip that snapshot if the group rises only to get a history (a timeline id).
+//!
+//! Each constant is the first revision with a rule. Revision 0 has the rules of version 0.1.1, in which the list `timers` in the source code
+//! decides which timers fire, and their order among equal deadlines.
 //!
 //! ```
 //! use raft_actor::{ApplyContext, revision};
@@ -22,10 +38,11 @@
 pub const TIMERS_AND_OUTBOXES: u32 = 1;
 
 /// Since 0.1.3. Nothing depends on the bytes that a build encodes: not the limit of a feed, the eviction of a session, or a queue of
-/// entities.
+/// entities. Entities need this revision, and so do a feed of structs and sessions with more than 32 MiB of responses.
 pub const STABLE_SIZES: u32 = 2;
 
 /// Since 0.1.3. A database gets [preambles](crate::state_machine::Preamble), and SQLite takes the date and random numbers from them.
+/// SQLite also takes its first schema and its migrations from the log.
 pub const PREAMBLES: u32 = 3;
 
 /// Since 0.1.3. Entities take idempotency keys.
@@ -52,12 +69,14 @@ pub const REPAIRS: u32 = 5;
 pub const SUPERVISION: u32 = 5;
 
 /// Since 0.1.4. A group has a [`HistoryId`](crate::collections::HistoryId), and all jobs have origins and times.
+/// So the ids of new jobs differ from those of other clusters.
 pub const HISTORIES: u32 = 5;
 
 /// Since 0.1.4. An operator can pause jobs, and a renewed claim is no failed attempt.
 pub const JOB_CONTROL: u32 = 5;
 
-/// Since 0.1.4. The log says how long an idempotency key lives, and quotes around a key do not count.
+/// Since 0.1.4. The log says how long an idempotency key lives, and quotes around a key do not count. Entities also take
+/// `--key-memory-mib` from this revision on.
 pub const KEY_SETTINGS: u32 = 5;
 
 /// Since 0.1.4. A call can be limited to an entity that exists, and a shard knows of the scans of its mirrors.
