@@ -25,6 +25,10 @@ pub use raft_kv as kv;
 pub struct Readme;
 
 #[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct ExamplesReadmeDoctests;
+
+#[cfg(doctest)]
 #[doc = include_str!("../../docs/guide/CLIENTS.md")]
 struct ClientsGuideDoctests;
 
