@@ -13,7 +13,6 @@ use actix_web::{HttpResponse, HttpServer, get};
 use actix_ws::{AggregatedMessage, AggregatedMessageStream, CloseCode, CloseReason, Session, WebSocket};
 use clap::Parser;
 use futures_util::TryStreamExt;
-use raft_actor::client::FeedBatch;
 use raft_actor::prelude::*;
 use raft_actor_server::{BoxError, NodeOptions, Server};
 use serde::{Deserialize, Serialize};
@@ -86,7 +85,7 @@ impl Connection {
                 },
                 batch = batches.try_next() => {
                     let batch = batch?.ok_or("the feed has ended")?;
-                    self.send_batch(batch).await?;
+                    self.send_lines(batch.events, batch.position).await?;
                 }
             }
         }
@@ -101,10 +100,9 @@ impl Connection {
     }
 
     /// Sends new lines to the client, with the position from which it can resume.
-    async fn send_batch(&mut self, batch: FeedBatch<(String, Line)>) -> Result<(), BoxError> {
-        let events = batch.events.into_iter().map(|said| said.event);
-        let lines: Vec<Line> = events.map(|(_room, line)| line).collect();
-        let message = json!({ "position": batch.position, "lines": lines });
+    async fn send_lines(&mut self, events: Vec<FeedEvent<(String, Line)>>, position: LogIndex) -> Result<(), BoxError> {
+        let lines: Vec<Line> = events.into_iter().map(|said| said.event).map(|(_room, line)| line).collect();
+        let message = json!({ "position": position, "lines": lines });
         self.session.text(message.to_string()).await?;
         Ok(())
     }
