@@ -12,7 +12,7 @@ use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::routing::get;
 use axum::{Json, Router};
-use raft_actor::{ReadError, WriteError};
+use raft_actor::prelude::*;
 use raft_actor_server::{RunningNode, Server};
 use raft_actor_sqlite::{Rows, SqlError, Sqlite, Statement};
 use serde::{Deserialize, Serialize};
