@@ -25,7 +25,7 @@ pub use raft_kv as kv;
 pub struct Readme;
 
 #[cfg(doctest)]
-#[doc = include_str!("../README.md")]
+#[doc = include_str!("../../raft-examples/README.md")]
 struct ExamplesReadmeDoctests;
 
 #[cfg(doctest)]
