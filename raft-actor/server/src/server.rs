@@ -330,7 +330,10 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     }
 
     /// Lets the executables with this [name](HostBuilder::release_name) count as one build if they are for different architectures. Use
-    /// the id of the commit.
+    /// the id of the commit, as in `.release_name(env!("GIT_COMMIT"))`, with a variable that your build sets.
+    ///
+    /// Two executables for one architecture are always two builds. If you forget to change the name in a release, only one architecture
+    /// takes charge, and the nodes of the others stay standbys.
     pub fn release_name(self, name: &str) -> Self {
         let name = name.to_owned();
         self.host(move |host, _| host.release_name(&name))
