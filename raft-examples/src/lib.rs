@@ -25,8 +25,8 @@ pub use raft_kv as kv;
 pub struct Readme;
 
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/guide/START.md")]
-struct StartGuideDoctests;
+#[doc = include_str!("../../raft-examples/README.md")]
+struct ExamplesReadmeDoctests;
 
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/guide/CLIENTS.md")]

@@ -35,6 +35,19 @@ impl HostBuilder {
     /// moves to it as a snapshot. Add this call in a release that changes no rule.
     ///
     /// It is only for [a host with one group](Self::start) whose state is in memory. Any other host refuses to start.
+    ///
+    /// # Special cases
+    /// A *standby* is a node whose executable is not the build in charge.
+    ///
+    /// - The leader answers the local reads, waiting reads and feeds of a standby, so these need a leader. Waiting reads and feeds
+    ///   at a standby poll the leader, every 50 ms or less often.
+    /// - If a query that a standby has passed on panics, the caller gets a timeout, and not `QueryPanicked`.
+    /// - The workers of a standby claim no job, and only the leader fires timers. So a corrected handler first runs after the
+    ///   switch.
+    /// - If a command or a query has a field that the build in charge does not know, the call is refused, unless the value is
+    ///   empty, zero or `false`.
+    /// - A standby loads a snapshot as a trial. That trial [can miss a lost field](crate::Snapshot#how-a-lost-field-is-detected),
+    ///   for example with a handwritten `load`.
     pub fn one_build_at_a_time(mut self) -> Self {
         self.member.builds.is_asked_for = true;
         self.strict()
@@ -67,14 +80,16 @@ impl HostBuilder {
         self
     }
 
-    /// Lets this node only give its state to the next build. It takes no commands and fires no timers, and stops applying before an
-    /// entry at which its last run has failed. That is the way out of a build in charge that aborts or hangs.
+    /// Lets this node only give its state to the next build. It takes no commands and fires no timers, and stops applying before
+    /// an entry at which its last run has failed. That is the way out of a build in charge that aborts or hangs. You have to
+    /// leave out your own routes and tasks.
     pub fn only_hand_over(mut self) -> Self {
         self.member.builds.only_hands_over = true;
         self.pause_jobs()
     }
 
-    /// Sets how long a shutdown may take to store the state for the next build, while one build is in charge. Default: 9 s.
+    /// Sets how long a shutdown may take to store the state for the next build, while one build is in charge. Default: 9 s. In a
+    /// service, use `--stop-timeout`.
     pub fn stop_timeout(mut self, timeout: Duration) -> Self {
         self.member.builds.stop_timeout = Some(timeout);
         self

@@ -25,9 +25,31 @@ pub(super) enum LogLocation {
 /// Builds a host. [`start`](HostBuilder::start) starts it with one group, [`start_host`](HostBuilder::start_host) with
 /// none.
 ///
+/// You must give it four things: the node's id ([`node`](Self::node)), the network ([`transport`](Self::transport)), the other nodes
+/// ([`peers`](Self::peers) or [`join`](Self::join)), and the storage ([`data_dir`](Self::data_dir), [`in_memory`](Self::in_memory) or
+/// [`log_storage`](Self::log_storage)). In a service, `Server` sets these four, and `Server::host` changes the others. If two settings
+/// contradict each other, the host refuses to start and names them.
+///
 /// Options of groups, from [`settings`](HostBuilder::settings) to [`session_lifetime`](HostBuilder::session_lifetime),
 /// apply to the group of `start`. For the groups of `start_host` they are defaults; see
 /// [`GroupOptions`](super::GroupOptions).
+///
+/// # What your program adds
+/// This is the low-level API, and the front page of the crate `raft-transport` starts a cluster of three machines with it. Without the
+/// crate `raft-actor-server`, your own code bootstraps the cluster, protects the ports, and adds these parts:
+///
+/// | for | do this |
+/// |---|---|
+/// | TLS between the nodes | Turn on the feature `tls` of `raft-transport`, and use `Tcp::bind(..)?.tls(Tls::from_files(ca, certificate, key)?)` |
+/// | settings from a file | Deserialize `Settings`, `QueueLimits`, `TcpOptions` and `ClientOptions` with serde |
+/// | a log | Call `tracing_subscriber::fmt::init()`. Otherwise the library prints nothing, not even why a node has stopped, unless tracing's feature `log` passes its lines to a logger of yours |
+/// | `raftctl` and the operator's routes | Turn on the feature `actix-web`, and add `.app_data(raft.clone()).configure(admin_routes::<S>)`. **These routes check no token**, so keep them private. You can also [add the status page](crate::manual::internals::lab) |
+/// | metrics and status in another framework | Serve `Metrics::of(&raft.admin()).to_string()` and `raft.admin().status_report()` |
+/// | a shutdown | Wait for a signal or for `raft.stopped()`. Call `raft.shutdown()`, and only then stop your HTTP server |
+/// | many connections | Raise the limit of open files, because the log needs file descriptors too |
+///
+/// The node runs on threads of its own, so writes and reads work in any async runtime. `RemoteClient` and `deliver_to` need tokio. A
+/// worker that is an actix actor needs an actix `System`, as under `#[actix::main]`.
 #[must_use]
 pub struct HostBuilder {
     pub(super) node: Option<NodeId>,
@@ -116,7 +138,8 @@ impl HostBuilder {
         self
     }
 
-    /// Sets the name of the cluster, `raft` by default. Hosts of clusters with other names are refused.
+    /// Sets the name of the cluster, with 1 to 255 bytes. Default: `raft`. Always set it, because the name keeps the hosts of
+    /// other clusters out.
     pub fn cluster(mut self, name: impl Into<String>) -> Self {
         self.cluster = name.into();
         self
@@ -135,16 +158,19 @@ impl HostBuilder {
         self
     }
 
-    /// Keeps the log in a storage of your own. The identity of this host is then kept in memory, so it does not survive
-    /// a restart.
+    /// Keeps the log in a storage of your own. Test that storage with [`contract::check`](crate::log_storage::contract::check).
+    ///
+    /// In production, use [`data_dir`](Self::data_dir), because only it saves the id by which the other members recognize a
+    /// node's disk. With a storage of your own, they take each restart for a lost disk, and you must remove the node and add it
+    /// again.
     pub fn log_storage(mut self, storage: impl LogStorage) -> Self {
         self.log = Some(LogLocation::Custom(Box::new(storage)));
         self
     }
 
-    /// Sets the size of the files of a log in a [directory](HostBuilder::data_dir), in bytes. Default: 64 MiB. Values
-    /// outside of 16 KiB ..= 1 GiB are changed to the nearest limit. The disk always holds at least two of these files
-    /// at full size.
+    /// Sets the size of the files of a log in a [directory](HostBuilder::data_dir), in bytes. Default: 64 MiB. Values outside of
+    /// 16 KiB ..= 1 GiB are changed to the nearest limit. The disk always holds at least two of these files at full size. So
+    /// lower it on small disks.
     pub fn log_segment_bytes(mut self, bytes: u64) -> Self {
         self.log_segment_bytes = bytes;
         self
@@ -159,7 +185,7 @@ impl HostBuilder {
         self
     }
 
-    /// Sets how this host reaches the others.
+    /// Sets how this host reaches the others. For a network of your own, implement [`Transport`].
     pub fn transport(mut self, transport: impl Transport) -> Self {
         self.transport = Some(Box::new(transport));
         self

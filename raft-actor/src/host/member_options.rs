@@ -327,9 +327,10 @@ macro_rules! member_option_setters {
             self
         }
 
-        /// Takes a snapshot whenever this many entries were applied since the last one, and then compacts the log before
-        /// it. With 0, the default unless the program is [strict](Self::strict), their number does not matter.
-        /// Takes precedence over the [`settings`](Self::settings).
+        /// Takes a snapshot whenever this many entries were applied since the last one, and then compacts the log before it. With
+        /// 0, the default unless the program is [strict](Self::strict), their number does not matter. Takes precedence over the
+        /// [`settings`](Self::settings). If both this and `snapshot_every_bytes` are 0, the log grows until the disk is short of
+        /// space.
         pub fn snapshot_every(mut self, entries: u64) -> Self {
             self.member.snapshot_entries = Some(entries);
             self
@@ -378,7 +379,8 @@ macro_rules! member_option_setters {
 
         /// Makes the program *strict*: a member whose state is proven wrong serves nothing, and not only reports it. So `apply` must
         /// be deterministic in everything that serde saves. A state machine with its own [digest](crate::StateMachine::digest) is strict
-        /// anyway. See [STATE_MACHINES](crate::manual::guide::state_machines#what-the-library-catches).
+        /// anyway, and so is a `#[replicated]` one. See
+        /// [STATE_MACHINES](crate::manual::guide::state_machines#what-the-library-catches).
         ///
         /// Unless you say when to take snapshots, the member also takes them as a `Server` does. Loading one resets the fields that
         /// serde skips.
@@ -423,9 +425,10 @@ macro_rules! member_option_setters {
             self
         }
 
-        /// Takes a digest after each command, so that a [state check](crate::handle::StateCheck::first_difference) can name the first command
-        /// that members apply differently. That is slow, so the member spends at most this time on it between two checks. It is meant
-        /// for development and tests, and its messages contain the command.
+        /// Takes a digest after each command, so that a [state check](crate::handle::StateCheck::first_difference) can name the
+        /// first command that members apply differently. That is slow, so the member spends at most this time on it between two
+        /// checks. It is meant for development and tests, and its messages contain the command. The command `dev` of a service
+        /// sets 100 ms.
         pub fn compare_each_command(mut self, time_max: std::time::Duration) -> Self {
             self.member.command_comparison_time = Some(time_max);
             self
@@ -442,19 +445,19 @@ macro_rules! member_option_setters {
             self
         }
 
-        /// Keeps this many entries in the log that a snapshot already covers, so that followers that lag a little do
-        /// not need the snapshot. Takes precedence over the [`settings`](Self::settings).
+        /// Keeps this many entries in the log that a snapshot already covers, so that followers that lag a little do not need the
+        /// snapshot. Takes precedence over the [`settings`](Self::settings). Default: 1000.
         pub fn log_tail(mut self, entries: u64) -> Self {
             self.member.log_tail_entries = Some(entries);
             self
         }
 
-        /// Sets after how long without activity a group becomes quiescent. Its leader then sends no heartbeats, as long
-        /// as the hosts of its members tell each other that they are alive. Zero: never. Set the same time on all
-        /// members.
+        /// Sets after how long without activity a group becomes quiescent. All members must also be up to date. Its leader
+        /// then sends a heartbeat only every 30 seconds, as long as the hosts of its members tell each other that they are
+        /// alive. Zero: never. Set the same time on all members.
         ///
         /// Default: two minimum election timeouts for each of several groups on a host. A host's only group is never
-        /// quiescent by default.
+        /// quiescent by default, because the pulses between the hosts cost as much as the heartbeats of one group.
         pub fn quiesce_after(mut self, time: std::time::Duration) -> Self {
             self.member.quiesce_after = Some(time);
             self
@@ -474,7 +477,7 @@ macro_rules! member_option_setters {
         /// `drift_percent_max` is the maximum error of any host's clock over a minimum election timeout, in percent of
         /// that timeout. If a clock deviates more, a read may return old data. The maximum is
         /// [`LEASE_DRIFT_PERCENT_MAX`](crate::LEASE_DRIFT_PERCENT_MAX). Use 10, because chrony changes the speed of
-        /// clocks by up to 8.3 % by default; [READS](crate::manual::guide::reads) says when less is
+        /// clocks by up to 8.3 % by default; [`read_lease`](crate::RaftHandle::read_lease) says when less is
         /// safe. No value covers clocks that stop while a machine is suspended.
         pub fn lease_reads(mut self, drift_percent_max: impl Into<Option<u8>>) -> Self {
             self.member.lease_drift_percent_max = Some(drift_percent_max.into());
@@ -485,7 +488,8 @@ macro_rules! member_option_setters {
         /// durable yet. The state machine and peers that lag a little get these entries without reading the log.
         /// A member drops an entry earlier if it has applied it, and need not send it to any peer.
         ///
-        /// Default: 16 MiB for a host's only group, 1 MiB for each of several groups.
+        /// Default: 16 MiB for a host's only group, 1 MiB for each of several groups. Raise it if followers often lag and the
+        /// disk is busy reading.
         pub fn log_cache_bytes(mut self, bytes: u64) -> Self {
             self.member.log_cache_bytes = Some(bytes);
             self
@@ -539,8 +543,9 @@ macro_rules! member_option_setters {
         /// Sets how long a [`Session`](crate::Session) is remembered after its last command. Default: an hour. Maximum:
         /// 49 days.
         ///
-        /// This is log time: it passes while the group has a leader, as measured by that leader's clock. The leader's
-        /// value applies to all members. A new session lives longer if its client relies on that.
+        /// This is log time: it passes while the group has a leader, as measured by that leader's clock. The leader's value
+        /// applies to all members. A new session lives longer if its client relies on that. Keep the lifetime longer than clients
+        /// wait before they retry a command.
         pub fn session_lifetime(mut self, lifetime: std::time::Duration) -> Self {
             self.member.session_lifetime = Some(lifetime);
             self
@@ -561,9 +566,9 @@ macro_rules! member_option_setters {
             self
         }
 
-        /// Sets how long a shutdown waits for the attempts of this node's [workers](crate::RaftClient::deliver_to). The leadership moves
-        /// first. Attempts that take longer are cancelled, and other workers get their jobs at once. The calls that wait at
-        /// [`addr`](crate::RaftHandle::addr) get the same time. Default: 5 s.
+        /// Sets how long a shutdown waits for the attempts of this node's [workers](crate::RaftClient::deliver_to). The
+        /// leadership moves first. Attempts that take longer are cancelled, and other workers get their jobs at once. The calls
+        /// that wait at [`addr`](crate::RaftHandle::addr) get the same time. Default: 5 s. In a service, use `--stop-timeout`.
         pub fn stop_grace(mut self, grace: std::time::Duration) -> Self {
             self.member.stop_grace = Some(grace);
             self

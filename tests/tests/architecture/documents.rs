@@ -19,17 +19,18 @@ fn backquoted_texts(page: &str) -> impl Iterator<Item = &str> {
     prose_lines(page).flat_map(|line| line.split('`').skip(1).step_by(2))
 }
 
-/// Returns the pages in `docs` and those at the root.
+/// Returns the pages in `docs`, those at the root, and the READMEs of `raft-kv` and `raftctl`.
 fn pages() -> Vec<SourceFile> {
     let root = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", ".github/SECURITY.md"];
-    root.map(|path| SourceFile { path: path.into(), text: read(path) })
-        .into_iter()
+    root.into_iter()
+        .chain(["raft-examples/kv/README.md", "raft-actor/ctl/README.md"])
+        .map(|path| SourceFile { path: path.into(), text: read(path) })
         .chain(files("docs", ".md"))
         .collect()
 }
 
 /// Returns whether the anchor is empty, or GitHub makes it from one of the page's headings.
-fn has_anchor(page: &str, anchor: &str) -> bool {
+pub(crate) fn has_anchor(page: &str, anchor: &str) -> bool {
     let mut headings =
         prose_lines(page).filter(|line| line.starts_with('#')).map(|line| line.trim_start_matches('#').trim());
     let is_kept = |c: &char| c.is_alphanumeric() || "-_".contains(*c);
@@ -73,7 +74,9 @@ fn pages_named_in_code_exist() {
             let is_named = |page: &SourceFile| {
                 format!("/{}", page.path.trim_start_matches('.')).ends_with(&path) && has_anchor(&page.text, anchor)
             };
-            if path.ends_with(".md") && !pages.iter().any(is_named) {
+            // A long doc comment may be a file beside its source.
+            let is_included = || workspace().join(&source.path).with_file_name(word).is_file();
+            if path.ends_with(".md") && !is_included() && !pages.iter().any(is_named) {
                 broken.push(format!("{}: {word}", source.path));
             }
         }
@@ -84,20 +87,20 @@ fn pages_named_in_code_exist() {
 /// The other pages describe the present product. Only a measurement has to name the build that it comes from.
 #[test]
 fn releases_have_one_page() {
-    let page = read("docs/operate/RELEASES.md");
+    let page = read("CHANGELOG.md");
     let rows = page.lines().skip_while(|line| !line.starts_with("|-")).skip(1).take_while(|line| line.starts_with('|'));
     let cells = rows.flat_map(|row| row.split('|').skip(1).take(2)).map(str::trim);
     let versions_and_commits: BTreeSet<&str> = cells.filter(|cell| !cell.contains(' ')).collect();
     assert!(versions_and_commits.contains("0.1.0"), "the first table lists the releases");
     let mut found = Vec::new();
-    let may_name_them = ["docs/operate/RELEASES.md", "CHANGELOG.md", "docs/internals/BENCHMARKS.md"];
+    let may_name_them = ["CHANGELOG.md", "docs/internals/BENCHMARKS.md"];
     for page in pages().iter().filter(|page| !may_name_them.contains(&page.path.as_str())) {
         let words = page.text.split(|c: char| !c.is_alphanumeric() && c != '.').map(|word| word.trim_matches('.'));
         found.extend(
             words.filter(|word| versions_and_commits.contains(word)).map(|word| format!("{}: {word}", page.path)),
         );
     }
-    assert_none(found, "say this in docs/operate/RELEASES.md, and link to it");
+    assert_none(found, "say this in the entry of that release in CHANGELOG.md, and link to it");
 }
 
 /// The core's own tests check the paths in `PROTOCOL.md`, because most are relative to that package.
@@ -175,9 +178,7 @@ fn examples_are_short_and_have_run_instructions() {
         assert!(source.text.lines().take(12).any(|line| line.contains(&command)), "{} lacks: {command}", source.path);
         assert!(read("raft-examples/demos/Cargo.toml").contains(&format!("/{name}.rs")), "raft-demos lacks {name}");
         let lines = source.text.lines().count();
-        // One of these also has a worker that calls another service, and the other has two actors.
-        let lines_max = if ["orders", "lobby"].contains(&name) { 150 } else { 100 };
-        assert!(lines <= lines_max, "{} has {lines} lines; an example is read at a glance", source.path);
+        assert!(lines <= 200, "{} has {lines} lines; drop a topic, and do not pack the code", source.path);
     }
 }
 

@@ -25,6 +25,8 @@ pub struct Delivery<M> {
     pub message: M,
     /// Tells this message from those with its id in other clusters, and in lost histories. It is below 2^53, and stays through restores. It
     /// is 0 for a message from before the [revision with histories](crate::revision::HISTORIES).
+    ///
+    /// A pending message also keeps its id and its origin through upgrades and recoveries.
     #[serde(default, skip_serializing_if = "is_default")]
     pub origin: u64,
     /// Names the delay before the next attempt: `Err(delivery.retry.after(delay))`.
@@ -117,6 +119,10 @@ impl RetryTime {
     ///
     /// The pause begins when this attempt ends. It covers all shards of this host, and all workers with clones of the same
     /// [`DeliveryOptions`](crate::client::DeliveryOptions). Attempts that have their claims go on, and so do the workers of other hosts.
+    ///
+    /// The pause is not replicated: each host pauses only after the provider has refused one of its own attempts, and a restart
+    /// ends the pause. Bound the provider's value, for example with `seconds.clamp(1, 3600)`. Otherwise 0 repeats the call at once,
+    /// and a Unix time pauses the worker for a year.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -224,6 +230,9 @@ impl<M> OutboxStep<M> {
     ///
     /// The result is the message with the number of its attempts, or `None` if the outbox has no such message. While the
     /// group still follows the rules of version 0.1.1, the message is removed too, but the result is always `None`.
+    ///
+    /// `raftctl jobs drop` sends this command, and takes an id such as `mail-17` or a [named key](Delivery::named_key). That tool
+    /// does not reach an outbox within an entity, so drop such a message in code.
     pub fn drop_message(id: u64) -> Self {
         Self::new(Some(FinishedAttempt { id, attempt: NO_ATTEMPT, retry_ms: None }), None)
     }
