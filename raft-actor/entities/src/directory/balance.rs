@@ -91,8 +91,9 @@ impl Planner<'_> {
         for (shard, placement) in self.shards.iter().enumerate() {
             led.entry(placement.leader).or_default().push(shard);
         }
-        while let Some(chain) = led.keys().find_map(|host| self.chain_of_hand_overs(*host, &led, chosen)) {
+        while let Some(chain) = self.next_hand_overs(&led, chosen) {
             for (shard, to) in chain {
+                self.shards[shard].is_leader_pinned = false;
                 let from = std::mem::replace(&mut self.shards[shard].leader, to);
                 led.entry(from).or_default().retain(|other| *other != shard);
                 led.entry(to).or_default().push(shard);
@@ -100,12 +101,28 @@ impl Planner<'_> {
         }
     }
 
+    /// Returns hand-overs that make the hosts more even. They undo an operator's earlier choice only if no other shard can help, and
+    /// never the choice of a host with a lower priority.
+    fn next_hand_overs(
+        &self,
+        led: &BTreeMap<NodeId, Vec<usize>>,
+        chosen: Option<usize>,
+    ) -> Option<Vec<(usize, NodeId)>> {
+        let search = |may_move: &dyn Fn(usize) -> bool| {
+            let may_move = |shard| Some(shard) != chosen && may_move(shard);
+            led.keys().find_map(|host| self.chain_of_hand_overs(*host, led, &may_move))
+        };
+        let is_unpinned = |shard: usize| !self.shards[shard].is_leader_pinned;
+        let has_preferred_leader = |shard| self.preferred_leaders(shard).any(|host| host == self.shards[shard].leader);
+        search(&is_unpinned).or_else(|| search(&|shard| is_unpinned(shard) || has_preferred_leader(shard)))
+    }
+
     /// Searches for the fewest hand-overs after which `start` leads one shard less, and a host that leads at least two less has one more.
     fn chain_of_hand_overs(
         &self,
         start: NodeId,
         led: &BTreeMap<NodeId, Vec<usize>>,
-        chosen: Option<usize>,
+        may_move: &dyn Fn(usize) -> bool,
     ) -> Option<Vec<(usize, NodeId)>> {
         let is_goal = |host: &NodeId| led.get(host).map_or(0, Vec::len) + 2 <= led[&start].len();
         self.directory.hosts.keys().find(|host| is_goal(host))?;
@@ -115,8 +132,7 @@ impl Planner<'_> {
             if is_goal(&host) {
                 return Some(chain);
             }
-            let may_move = |shard: &&usize| Some(**shard) != chosen && !self.shards[**shard].is_leader_pinned;
-            for &shard in led.get(&host).into_iter().flatten().filter(may_move) {
+            for &shard in led.get(&host).into_iter().flatten().filter(|shard| may_move(**shard)) {
                 let others = self.preferred_leaders(shard).filter(|other| seen.insert(*other));
                 open.extend(others.map(|other| (other, [&chain[..], &[(shard, other)]].concat())));
             }

@@ -47,7 +47,7 @@ impl Wish {
 }
 
 /// Returns the plan that meets a wish, and makes up for it with other shards. The cluster is then as balanced as before, so the planner
-/// has no reason to undo it, and the directory need only remember a leader with a lower priority.
+/// has no reason to undo it. The directory remembers a chosen leader, so that a later wish is made up for with other shards.
 /// Returns `None` if no other shard can make up for it.
 pub(crate) fn plan_wish(
     directory: &Directory,
@@ -63,9 +63,8 @@ pub(crate) fn plan_wish(
             planner.set_target(shard, others.chain([to]).collect());
         }
         Wish::Leader(host) => {
-            let is_preferred = planner.preferred_leaders(shard).any(|preferred| preferred == host);
             planner.shards[shard].leader = host;
-            planner.shards[shard].is_leader_pinned = !is_preferred;
+            planner.shards[shard].is_leader_pinned = true;
         }
     }
     planner.balance_shards();

@@ -75,7 +75,7 @@ pub(crate) struct Placement {
     pub(crate) lost: Hosts,
     /// The member that should lead.
     pub(crate) leader: NodeId,
-    /// Whether an operator has chosen that member although another one has a higher priority.
+    /// Whether an operator has chosen that member.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_leader_pinned: bool,
 }

@@ -381,7 +381,7 @@ fn operators_wish_lasts_or_is_refused() {
 }
 
 #[test]
-fn host_with_a_lower_priority_leads_only_what_an_operator_gives_it() {
+fn low_priority_host_leads_only_on_request() {
     use foresight::{Wish, plan_wish};
     let mut cluster = Cluster::of(16, &[None; 3]);
     let led = |cluster: &Cluster| cluster.count(|placement, host| placement.leader == host);
@@ -397,4 +397,20 @@ fn host_with_a_lower_priority_leads_only_what_an_operator_gives_it() {
         cluster.settle();
         assert_eq!((cluster.directory.shards[0].leader, led(&cluster)[2]), (host.into(), led_by_third));
     }
+}
+
+#[test]
+fn later_transfer_keeps_the_earlier_ones() {
+    use foresight::{Wish, plan_wish};
+    let mut cluster = Cluster::of(16, &[None; 3]);
+    cluster.settle();
+    let chosen: Vec<usize> = (0..16).filter(|shard| cluster.directory.shards[*shard].leader != 1.into()).take(5).collect();
+    for shard in &chosen {
+        let wish = (*shard, Wish::Leader(1.into()));
+        let plan = plan_wish(&cluster.directory, &cluster.members, &cluster.options, &cluster.room, wish).unwrap();
+        cluster.apply(DirectoryCommand::Plan(plan));
+        cluster.settle();
+    }
+    assert!(chosen.iter().all(|shard| cluster.directory.shards[*shard].leader == 1.into()));
+    assert!(cluster.count(|placement, host| placement.leader == host).iter().all(|led| (5..=6).contains(led)));
 }
