@@ -26,6 +26,11 @@ pub(crate) fn block_on(program: LocalBoxFuture<'_, ExitCode>) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
+    let program = async {
+        // The program's tasks, and the routes on its own port, run on this thread.
+        raft_actor::extension::gather_requests();
+        program.await
+    };
     let code = actix_rt::System::with_tokio_rt(|| runtime.clone()).block_on(program);
     if let Some(runtime) = Arc::into_inner(runtime) {
         runtime.shutdown_timeout(BLOCKING_TASKS_WAIT);
