@@ -69,7 +69,7 @@ fn busy_host_writes_few_notes_and_its_next_start_notes_each_later_entry() {
 fn only_a_handler_that_has_not_returned_is_named_and_only_once() {
     let dir = tempfile::tempdir().expect("a directory");
     let path = dir.path().join(APPLY_NOTE_FILE);
-    let mut notes = HandlerNotes { file: RealDisk.create(&path).expect("a file"), budget: None, count: 0 };
+    let mut notes = HandlerNotes { file: RealDisk.create(&path).expect("a file").into(), budget: None, count: 0 };
     let file = RealDisk.open(&path).expect("a file");
     ["a long name", "a timer"].into_iter().for_each(|name| notes.begin(name));
     let mut stored = [0; 13];
