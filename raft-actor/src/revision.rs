@@ -18,7 +18,7 @@
 //! revision stops applying the log at that entry, and refuses the group's snapshots.
 //!
 //! When a group with commands first reaches revision 2 or later, each member replaces its log by a snapshot, so that no later build replays
-//! the older entries. The members skip that snapshot if the group rises only to get a history (a timeline id).
+//! the older entries. The members skip that snapshot if the new revision only gives the group a history (a timeline id).
 //!
 //! Each constant is the first revision with a rule. Revision 0 has the rules of version 0.1.1, in which the list `timers` in the source code
 //! decides which timers fire, and their order among equal deadlines.

@@ -1,7 +1,7 @@
 //! The table of idempotency keys, for a group and for a shard of entities.
 //!
 //! **No key is forgotten early.** Under pressure, the table erases large commands and responses, the oldest first. Members may differ in
-//! those, because a known key applies nothing either way. Only when the rest fills the table does the leader refuse new keys.
+//! those, because a known key applies nothing either way. If the table is still full, the leader refuses new keys.
 //!
 //! An allocation and a place in two trees would cost more than a small key itself. So keys are packed into pages, by ranges of their hashes.
 
