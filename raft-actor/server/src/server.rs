@@ -363,6 +363,16 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     /// | the nodes have different states after the edit | It gives all of them the state of the node that has kept the most results. The others write their states into backup files |
     /// | a field was renamed or moved, and the log cannot rebuild its values | It names the field, and serves nothing. [Keep the field's stored name](raft_actor::manual::guide::compatibility), or run `dev` once with the `--accept-replay` value that it prints, which **deletes that field's values** and keeps the rest |
     /// | the new build cannot load the data | It says why, and leaves the files. Undo the edit, or run `dev --fresh`, which **deletes the data** |
+    ///
+    /// # The output of the command `log`
+    /// - A command is shown as it is stored, with the fields that this build would skip, and also if this build cannot decode it.
+    /// - The library's own entries, such as configurations, are left out.
+    /// - A command of a shard holds a batch of calls, messages or timers. Each is shown as `{"type":"account","key":"ada","command":..}`.
+    /// - Binary data is shown as `{"$utf8":"text"}` or `{"$hex":"00ff"}`. The API docs of `raft_actor::remote::to_json` list the other
+    ///   values that JSON lacks.
+    ///
+    /// Notes go to standard error, for example that a snapshot has replaced earlier entries. The exit code is 2 for a wrong directory or
+    /// group, and 1 if entries had to be skipped.
     pub fn main(self) -> ExitCode {
         commands::block_on(Box::pin(self.run()))
     }

@@ -176,6 +176,16 @@ impl<S: StateMachine> RaftHandle<S> {
     /// Lease reads can delay an election. A restarted member does not know when it last heard from a leader, so it waits one
     /// minimum election timeout before it votes.
     ///
+    /// To switch lease reads on or off in a running cluster, request a membership change with the same members:
+    ///
+    /// ```
+    /// use raft_actor::{DesiredMembership, LeaseReadSettings, LeaseReadsChange};
+    ///
+    /// let lease_reads = LeaseReadSettings { election_timeout_ms_min: 1000, drift_percent_max: 10 };
+    /// let same_members = DesiredMembership::of_voters([1, 2, 3]).lease_reads(LeaseReadsChange::On(lease_reads));
+    /// // Pass it to `raft.change_membership`. `LeaseReadsChange::Off` switches lease reads off.
+    /// ```
+    ///
     /// # Errors
     /// See [`ReadError`].
     ///

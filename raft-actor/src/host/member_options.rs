@@ -440,6 +440,10 @@ macro_rules! member_option_setters {
         /// By default they compare a second after a write, or every five minutes without a data directory. An idle group that has
         /// agreed is not checked again. A large state is checked less often, so that its digests take about a hundredth of one
         /// processor at most.
+        ///
+        /// If digests keep taking more than 2 ms, the delay after a write is 500 times as long as a digest takes. The delay stops
+        /// growing at five minutes, but is never shorter than 100 times the duration of a digest. A host begins at most five such
+        /// checks a second, and only one at a time among its groups with more than 1 MiB.
         pub fn check_state_every(mut self, interval: std::time::Duration) -> Self {
             self.member.check_state_every = Some(interval);
             self
