@@ -404,7 +404,8 @@ fn later_transfer_keeps_the_earlier_ones() {
     use foresight::{Wish, plan_wish};
     let mut cluster = Cluster::of(16, &[None; 3]);
     cluster.settle();
-    let chosen: Vec<usize> = (0..16).filter(|shard| cluster.directory.shards[*shard].leader != 1.into()).take(5).collect();
+    let chosen: Vec<usize> =
+        (0..16).filter(|shard| cluster.directory.shards[*shard].leader != 1.into()).take(5).collect();
     for shard in &chosen {
         let wish = (*shard, Wish::Leader(1.into()));
         let plan = plan_wish(&cluster.directory, &cluster.members, &cluster.options, &cluster.room, wish).unwrap();
