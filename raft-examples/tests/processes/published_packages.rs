@@ -40,7 +40,8 @@ fn pack_and_unpack_libraries(workspace: &Path, place: &Path) -> String {
     let mut patches = "[patch.crates-io]\n".to_owned();
     for name in PACKAGES {
         let packed = place.join(format!("packed/package/{name}-{version}.crate"));
-        run_checked(Command::new("tar").arg("-xzf").arg(packed).arg("-C").arg(place));
+        // The files of a package have a fixed date. Without `-m`, Cargo would keep the libraries of an earlier run.
+        run_checked(Command::new("tar").arg("-xmzf").arg(packed).arg("-C").arg(place));
         patches.push_str(&format!("{name} = {{ path = \"{name}-{version}\" }}\n"));
     }
     patches
