@@ -18,8 +18,15 @@ fn start() -> ProcessCluster {
 pub(crate) fn start_embedded(example: &str) -> ProcessCluster {
     let mut cluster = ProcessCluster::new(Program::server(example_path(example)), kv::ELECTION_TIMEOUT_MS);
     let all = [0, 1, 2].map(|at| cluster.ports.raft(at)).join(",");
-    for at in 0..3 {
+    for _ in 0..3 {
         cluster.add(&format!("--join {all} --stop-timeout 1h")).args.remove(0);
+    }
+    start_and_init(cluster)
+}
+
+/// Starts three embedded nodes that wait to join, and founds their cluster. The routes for operators are below `/admin`.
+pub(crate) fn start_and_init(mut cluster: ProcessCluster) -> ProcessCluster {
+    for at in 0..3 {
         cluster.clients[at] = Client::new(&format!("http://{}/admin", cluster.ports.http(at)));
     }
     let mut cluster = cluster.started();

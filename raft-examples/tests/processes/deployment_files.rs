@@ -111,14 +111,8 @@ fn embedded_pods_are_probed_upgraded_backed_up_and_restored() {
     for at in 0..3 {
         let command = pod_command(manifest, &cluster, at);
         cluster.add_command("-c").args.push(command);
-        cluster.clients[at] = Client::new(&format!("http://{}/admin", cluster.ports.http(at)));
     }
-    let mut cluster = cluster.started();
-    cluster.expect("the nodes have met", |cluster| {
-        (cluster.clients[0].status().ok()?["joining"].as_array()?.len() == 2).then_some(())
-    });
-    let init = raftctl::run(&["--node", cluster.clients[0].base(), "init"]);
-    assert!(init.status.success(), "{init:?}");
+    let mut cluster = crate::chat::start_and_init(cluster);
     (0..3).for_each(|at| await_probes(manifest, &cluster.ports.client(at)));
     let table = cluster.ports.client(0).served("POST", "/tables", "ada", &[("Idempotency-Key", "first")]).json();
     let table = format!("/tables/{}", table.as_str().expect("an id"));
