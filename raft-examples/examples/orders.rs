@@ -150,6 +150,11 @@ struct Options {
 }
 
 fn main() -> ExitCode {
+    // For HTTPS, ureq gets the algorithms that the nodes use. With its default features, it would bring its own.
+    #[allow(deprecated, reason = "only for its lack of post-quantum algorithms")]
+    let algorithms = raft_transport::tls::rustls::crypto::ring::default_provider();
+    algorithms.install_default().expect("no other algorithms are installed");
+
     Server::entities_with_options::<Shop, Options>("orders", |_| EntityOptions::new(16))
         .routes(routes)
         .multi_threaded_http()

@@ -61,9 +61,7 @@ impl Credentials {
     /// Adds the certificates to the settings of a client.
     pub(super) fn configure_tls(&self, config: ConfigBuilder<AgentScope>) -> ConfigBuilder<AgentScope> {
         #[cfg(feature = "tls")]
-        if let Some(tls) = &self.tls {
-            return config.tls_config(tls.clone());
-        }
+        let config = config.tls_config(self.tls.clone().unwrap_or_else(|| tls_builder().build()));
         config
     }
 
@@ -82,17 +80,28 @@ impl Credentials {
     }
 }
 
+/// Returns TLS settings with the algorithms that the nodes use. They trust the public CAs.
+#[cfg(feature = "tls")]
+fn tls_builder() -> ureq::tls::TlsConfigBuilder {
+    #[allow(
+        deprecated,
+        reason = "only for its lack of post-quantum algorithms; the alternative takes minutes to build"
+    )]
+    let algorithms = raft_transport::tls::rustls::crypto::ring::default_provider();
+    ureq::tls::TlsConfig::builder().unversioned_rustls_crypto_provider(algorithms.into())
+}
+
 #[cfg(feature = "tls")]
 fn tls_config(ca: Option<&Path>, cert_and_key: [Option<&Path>; 2]) -> Result<ureq::tls::TlsConfig, Failure> {
     use raft_transport::tls::PemFile;
-    use ureq::tls::{Certificate, ClientCert, PrivateKey, RootCerts, TlsConfig};
+    use ureq::tls::{Certificate, ClientCert, PrivateKey, RootCerts};
 
     let read = |path| PemFile::read(path).map_err(Failure::TlsFile);
     let certificates = |file: &PemFile| {
         let found = file.certificates().map_err(Failure::TlsFile)?;
         Ok::<Vec<_>, Failure>(found.iter().map(|found| Certificate::from_der(found).to_owned()).collect())
     };
-    let mut config = TlsConfig::builder();
+    let mut config = tls_builder();
     if let Some(ca) = ca {
         config = config.root_certs(RootCerts::new_with_certs(&certificates(&read(ca)?)?));
     }

@@ -10,7 +10,6 @@ use actix_web::{HttpRequest, HttpServer, web};
 use clap::Parser;
 use raft_actor_server::{NodeOptions, Server};
 use raft_test_clusters::{Process, Program, service_args};
-use ureq::tls::{Certificate, RootCerts, TlsConfig};
 
 use super::services::{Sum, add, send};
 use super::{Site, TLS};
@@ -207,8 +206,7 @@ fn middleware_of_the_app_adds_headers_to_a_preflight() {
 fn links_have_the_scheme_of_the_port() {
     let site = Site::with_certificates();
     let _service = site.node(Program::test(TEST), &format!("{TLS} --https")).serving();
-    let ca = Certificate::from_pem(site.succeed("cat certs/ca.pem").as_bytes()).expect("a certificate");
-    let tls = TlsConfig::builder().root_certs(RootCerts::new_with_certs(&[ca])).build();
+    let tls = site.client_tls();
     let agent = ureq::Agent::config_builder().tls_config(tls).proxy(None).build().new_agent();
     let url = format!("https://{}/link", site.cluster.ports.http(0));
     assert_eq!(agent.get(&url).call().expect("an answer").body_mut().read_to_string().expect("text"), url);

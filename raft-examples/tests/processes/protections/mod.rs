@@ -16,6 +16,8 @@ use std::process::{Command, Stdio};
 
 use raft_test_clusters::{Client, Process, ProcessCluster, Program, spawn};
 
+use ureq::tls::{Certificate, RootCerts, TlsConfig};
+
 use crate::kv;
 
 /// A node that is a cluster by itself. Commands run in its directory.
@@ -33,6 +35,15 @@ impl Site {
         let site = Self::new();
         site.succeed("$CTL cert ca && $CTL cert node 1,2 --cluster test && $CTL cert client ada --cluster test");
         site
+    }
+
+    /// Returns the TLS settings of an HTTP client that trusts the CA of this site.
+    fn client_tls(&self) -> TlsConfig {
+        let ca = Certificate::from_pem(self.succeed("cat certs/ca.pem").as_bytes()).expect("a certificate");
+        #[allow(deprecated, reason = "only for its lack of post-quantum algorithms")]
+        let algorithms = raft_transport::tls::rustls::crypto::ring::default_provider();
+        let trusting = TlsConfig::builder().root_certs(RootCerts::new_with_certs(&[ca]));
+        trusting.unversioned_rustls_crypto_provider(algorithms.into()).build()
     }
 
     /// Returns a process for the node, with more options.

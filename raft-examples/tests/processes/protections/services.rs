@@ -10,7 +10,6 @@ use raft_actor::prelude::*;
 use raft_actor_server::{Role, RunningNode, Server};
 use raft_test_clusters::{Client, DEADLINE, PendingResponse, Process, Program, eventually, service_args};
 use serde::{Deserialize, Serialize};
-use ureq::tls::{Certificate, RootCerts, TlsConfig};
 
 use super::{Site, TLS};
 use crate::examples::example_path;
@@ -186,8 +185,7 @@ fn https_and_roles_cover_both_ports() {
     let site = Site::with_certificates();
     site.succeed("$CTL token administer ada --tokens tokens > ada");
     let _service = start(&site, "protected", &format!("{TLS} --https --tokens tokens"));
-    let ca = Certificate::from_pem(site.succeed("cat certs/ca.pem").as_bytes()).expect("a certificate");
-    let tls = TlsConfig::builder().root_certs(RootCerts::new_with_certs(&[ca])).build();
+    let tls = site.client_tls();
     let agent =
         ureq::Agent::config_builder().tls_config(tls).http_status_as_error(false).proxy(None).build().new_agent();
     let ada = format!("Bearer {}", site.succeed("cat ada").trim());
