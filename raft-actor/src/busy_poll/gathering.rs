@@ -1,15 +1,24 @@
 //! Lets a thread that serves many clients wake the node once for all requests that have arrived together.
+//!
+//! A task may block its thread after it has made a request, and the request has to be sent all the same. So a second thread, the
+//! *watchdog*, wakes the nodes that the gathering thread has not woken within a few milliseconds.
 
 use std::cell::RefCell;
 use std::future::poll_fn;
 use std::marker::PhantomData;
 use std::rc::Rc;
+use std::sync::mpsc::{self, SyncSender};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Poll, Waker};
+use std::time::Duration;
 
 use tokio::runtime;
 
 use super::current_runtime;
+use crate::tasks::spawn_detached;
+
+/// How long the watchdog leaves a request to the gathering thread. Under load, it wakes once in this time, however many requests come.
+const GATHERING_TIME_MAX: Duration = Duration::from_millis(5);
 
 /// The task that wakes the nodes for one thread.
 struct Gatherer {
@@ -17,6 +26,8 @@ struct Gatherer {
     /// The task gets no turns while another runtime runs on its thread.
     runtime: Option<runtime::Id>,
     nodes: Arc<GatheredNodes>,
+    /// Makes the watchdog wake the nodes. The watchdog ends when this is dropped.
+    watchdog: SyncSender<()>,
 }
 
 #[derive(Default)]
@@ -79,6 +90,8 @@ pub(crate) fn wake_after_other_tasks(node: Waker) {
     let is_gathered = with_gatherer(|gatherer| {
         gatherer.nodes.0.lock().unwrap_or_else(PoisonError::into_inner).push(node.clone());
         gatherer.task.wake_by_ref();
+        // If the channel is full, a round of the watchdog is still to begin, and will find this node.
+        _ = gatherer.watchdog.try_send(());
     });
     if is_gathered.is_none() {
         node.wake();
@@ -86,7 +99,8 @@ pub(crate) fn wake_after_other_tasks(node: Waker) {
 }
 
 /// Makes the requests of this thread's tasks wake their node only after the other ready tasks have run. So the requests that have
-/// arrived together share a sync and a message to each follower. The thread never waits for further requests.
+/// arrived together share a sync and a message to each follower. The thread never waits for further requests. If a task blocks the
+/// thread, a further thread wakes the node after at most 10 ms.
 ///
 /// Call this within a tokio `LocalSet` that is the thread's only one, and runs until the thread ends. Further calls do nothing. If
 /// another executor or thread polls the future of a request, the node is woken at once.
@@ -113,12 +127,28 @@ impl Drop for GatheringGuard {
 
 async fn run(guard: GatheringGuard) {
     let task = poll_fn(|cx| Poll::Ready(cx.waker().clone())).await;
-    GATHERING.set(Gathering::On(Gatherer { task, runtime: current_runtime(), nodes: Arc::clone(&guard.nodes) }));
+    let nodes = Arc::clone(&guard.nodes);
+    match start_watchdog(Arc::clone(&nodes)) {
+        Ok(watchdog) => GATHERING.set(Gathering::On(Gatherer { task, runtime: current_runtime(), nodes, watchdog })),
+        Err(error) => tracing::warn!(%error, "each request wakes its node at once, because no thread could be started"),
+    }
     poll_fn(|_| {
         guard.nodes.wake();
         Poll::<()>::Pending
     })
     .await;
+}
+
+fn start_watchdog(nodes: Arc<GatheredNodes>) -> std::io::Result<SyncSender<()>> {
+    let (watchdog, rounds) = mpsc::sync_channel(1);
+    let watch = move || {
+        for () in rounds {
+            std::thread::sleep(GATHERING_TIME_MAX);
+            nodes.wake();
+        }
+    };
+    spawn_detached("raft-gathering", Box::new(watch))?;
+    Ok(watchdog)
 }
 
 #[cfg(test)]
@@ -136,6 +166,11 @@ mod tests {
     async fn node_wakes_after_the_ready_tasks() {
         gather_requests();
         let_other_tasks_run().await;
+        GATHERING.with_borrow_mut(|gathering| {
+            let Gathering::On(gatherer) = gathering else { panic!("the thread gathers") };
+            // End the watchdog, which would wake the node if this thread were slow.
+            gatherer.watchdog = mpsc::sync_channel(1).0;
+        });
         let node = Arc::<CountingWaker>::default();
         let request = |node: Arc<CountingWaker>| {
             actix_rt::spawn(poll_fn(move |cx| {
@@ -162,5 +197,17 @@ mod tests {
             std::thread::spawn(move || runtime().block_on(write)).join().expect("it ends")
         });
         assert_eq!(blocked.await.expect("it ends").expect("it is applied"), 5);
+    }
+
+    #[actix_rt::test]
+    async fn node_wakes_while_a_task_blocks_the_thread() {
+        gather_requests();
+        let_other_tasks_run().await;
+        let node = Arc::<CountingWaker>::default();
+        for requests in 1..=3 {
+            assert!(gathering_thread().is_some());
+            wake_after_other_tasks(Waker::from(Arc::clone(&node)));
+            raft_test_support::wait::eventually("the node wakes", || (node.count() == requests).then_some(()));
+        }
     }
 }
