@@ -361,6 +361,20 @@ fn options_of_a_rollout_are_read_unless_the_program_has_their_names() {
 }
 
 #[test]
+fn aliases_of_the_program_keep_their_names() {
+    #[derive(clap::Args)]
+    struct Own {
+        #[arg(long, alias = "fresh", visible_alias = "hand-over")]
+        reload: bool,
+        #[arg(short, alias = "key-ttl")]
+        x: Option<String>,
+    }
+    let open = |_: &crate::NodeSetup<Own>| Ok(raft_actor::test_counter::Counter::default());
+    let more = more_options(crate::Server::with_options("shop", open), "--hand-over --key-ttl never");
+    assert!(!more.builds.only_hands_over);
+}
+
+#[test]
 fn jobs_leave_half_of_a_stop_to_the_snapshot_of_one_build() {
     let grace = |server, args| more_options(server, args).stop_grace.as_secs();
     assert_eq!([grace(plain_server(), ""), grace(plain_server(), "--stop-timeout 60s")], [5, 56]);

@@ -133,10 +133,15 @@ pub(crate) fn parse_idle_timeout(text: &str) -> Result<std::time::Duration, Stri
     crate::input::parse_time_within(text, "1s", "1d")
 }
 
-/// Returns the names of the application's own options. A later release may add an option with such a name, which that program
+/// Returns the names of the application's own options, with their aliases. A later release may add an option with such a name, which that program
 /// then lacks.
 pub(crate) fn own_names(add_own: fn(clap::Command) -> clap::Command) -> Vec<String> {
-    add_own(clap::Command::default()).get_arguments().filter_map(Arg::get_long).map(str::to_owned).collect()
+    let mut names = Vec::new();
+    for option in add_own(clap::Command::default()).get_arguments() {
+        names.extend(option.get_long().map(str::to_owned));
+        names.extend(option.get_all_aliases().into_iter().flatten().map(str::to_owned));
+    }
+    names
 }
 
 /// Returns the parser of a program. `adapt` changes the common options, and `add_own` adds the application's.
