@@ -339,13 +339,10 @@ struct TransportState {
 impl TransportState {
     /// Returns how long the other end of an outgoing connection may give no sign of life.
     fn dead_after(&self, lane: handshake::ConnectionKind) -> Duration {
-        let stall_timeout = self.options.stall_timeout;
         match &self.monitor {
             // No election waits for a snapshot, and its receiver stops reading while its disk is busy.
-            Some(monitor) if lane != handshake::ConnectionKind::Bulk => {
-                monitor.dead_after().max(socket::DEAD_AFTER_MIN).min(stall_timeout)
-            }
-            Some(_) | None => stall_timeout,
+            Some(monitor) if lane != handshake::ConnectionKind::Bulk => self.options.dead_after(monitor.dead_after()),
+            Some(_) | None => self.options.stall_timeout,
         }
     }
 

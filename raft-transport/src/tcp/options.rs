@@ -59,7 +59,8 @@ pub struct TcpOptions {
     /// How long a connection may make no progress, although there is data to send, before it is closed. Then the other
     /// end is stuck, or the network loses all packets. Default: 10 s.
     ///
-    /// A connection to a peer whose machine gives no sign of life is replaced earlier: after three election timeouts, but at least 4 s.
+    /// With the default, a connection to a peer whose machine gives no sign of life is replaced earlier: after three election
+    /// timeouts, but at least 4 s. Any other value holds as it is.
     #[serde(with = "humantime_serde")]
     pub stall_timeout: Duration,
 }
@@ -86,6 +87,17 @@ impl Default for TcpOptions {
     }
 }
 
+impl TcpOptions {
+    /// Returns how long a peer may give no sign of life, if its host would wait for `wanted`. A chosen `stall_timeout` prevails.
+    pub(super) fn dead_after(&self, wanted: Duration) -> Duration {
+        if self.stall_timeout == Self::default().stall_timeout {
+            wanted.max(super::socket::DEAD_AFTER_MIN).min(self.stall_timeout)
+        } else {
+            self.stall_timeout
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use raft_actor::{QueueLimits, Settings};
@@ -107,5 +119,16 @@ mod tests {
         assert_eq!(read::<Settings>("heartbeat_ms", 9)?, Settings { heartbeat_ms: 9, ..Settings::default() });
         assert!(read::<Settings>("heartbeat", 9).is_err(), "a mistyped name is not ignored");
         Ok(())
+    }
+
+    #[test]
+    fn election_timeout_shortens_only_the_default_stall_timeout() {
+        let seconds = Duration::from_secs;
+        let default = TcpOptions::default();
+        assert_eq!([1, 6, 60].map(|wanted| default.dead_after(seconds(wanted))), [4, 6, 10].map(seconds));
+        for chosen in [2, 8, 60] {
+            let options = TcpOptions { stall_timeout: seconds(chosen), ..TcpOptions::default() };
+            assert_eq!(options.dead_after(seconds(6)), seconds(chosen));
+        }
     }
 }

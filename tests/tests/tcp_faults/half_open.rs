@@ -74,12 +74,10 @@ async fn new_connection_replaces_half_open_one() {
     cluster.heal_and_check().await;
 }
 
-/// The stall timeout is longer than this test may take. So only the election timeout can end the dead connections.
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn connections_that_a_firewall_has_forgotten_are_replaced() {
-    let options = raft_transport::TcpOptions { stall_timeout: std::time::Duration::from_secs(3_600), ..options() };
-    let (cluster, reign) = Cluster::start(crate::cluster::FAST_ELECTIONS, options).await;
+    let (cluster, reign) = Cluster::start(crate::cluster::FAST_ELECTIONS, options()).await;
     cluster.commit_lines(reign.leader, 1, 100).await;
     let before = cluster.nodes[reign.leader].count(TcpCounterKind::Disconnected);
     cluster.mesh.links().for_each(|(_, _, link)| link.forget());
