@@ -2,6 +2,9 @@
 //!
 //! A survey sees the encoded values twice: as they were stored, and as this build saves them again. It sums up the values of each name
 //! of a field. That needs neither the types nor the format of the snapshot, so it also works for the entities of a shard.
+//!
+//! **A name that this build itself writes at the same place is not lost.** Such a field has `skip_deserializing`, so every load resets it,
+//! also that of the build which has stored it. A moved or renamed field leaves its place, so this rule hides neither.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,6 +18,10 @@ use super::{NOT_PLAIN, READABLE};
 const FIELDS_MAX: u64 = 256;
 /// Maximum number of names. The keys of small maps look like names, so a state may have many. Further ones do not count.
 const NAMES_MAX: usize = 1 << 18;
+/// Maximum number of places. A name at a further place counts as if this build did not write it there.
+const PLACES_MAX: usize = 1 << 20;
+/// Maximum number of elements of a list that may be a tuple.
+const TUPLE_ELEMENTS_MAX: u64 = 16;
 
 const FALSE: u8 = 0xc2;
 const FLOAT_32: u8 = 0xca;
@@ -34,6 +41,8 @@ pub(crate) struct Dropped {
 pub(crate) struct Survey {
     /// By the hash of the name and of its depth.
     names: BTreeMap<u64, Name>,
+    /// The places of the stored fields, by the hash of the path that leads to them.
+    places: BTreeMap<u64, Place>,
     /// For the hash of each name, whether serde has buffered it. It then skips an unknown field out of the decoder's sight.
     buffered: BTreeMap<u64, bool>,
     is_saved_again: bool,
@@ -47,6 +56,14 @@ struct Name {
     within: Option<u64>,
     stored: Tally,
     saved_again: Tally,
+    /// Whether the stored state has this name at a place at which this build does not write it.
+    has_left_a_place: bool,
+}
+
+struct Place {
+    /// The key of the field's name.
+    name: u64,
+    is_saved_again: bool,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -61,12 +78,23 @@ struct Unfinished {
     /// The number of elements, keys and values that are still to come.
     left: u64,
     may_be_struct: bool,
+    may_be_tuple: bool,
+    /// The hash of the names and of the positions in tuples that lead to this value.
+    path: u64,
     /// The name above this value, and that of its next field.
     within: Option<u64>,
     next: Option<u64>,
     hash: u64,
     /// Whether it is an [unused](super::unused) actor, which counts as blank.
     is_unused: bool,
+}
+
+impl Unfinished {
+    /// Returns the hash of the path to the next item.
+    fn path_of_next(&self) -> u64 {
+        let step = if self.may_be_tuple { self.left } else { self.next.unwrap_or(0) };
+        xxh3_64_with_seed(&step.to_le_bytes(), self.path)
+    }
 }
 
 impl Survey {
@@ -82,14 +110,23 @@ impl Survey {
         let mut unfinished = Vec::<Unfinished>::new();
         while let (is_unused, Some((first, count, content))) = (super::unused::is_marked(rest), split_value(&mut rest))
         {
-            let (left, may_be_struct) = match ValueHeader::of(first).content {
-                ContentKind::Bytes => (0, false),
-                ContentKind::Elements => (count, false),
-                ContentKind::Entries => (2 * count, count <= FIELDS_MAX),
+            let kind = ValueHeader::of(first).content;
+            let left = match kind {
+                ContentKind::Bytes => 0,
+                ContentKind::Elements => count,
+                ContentKind::Entries => 2 * count,
             };
             if left > 0 {
-                let within = unfinished.last().and_then(|outer| outer.next.or(outer.within));
-                unfinished.push(Unfinished { left, may_be_struct, within, next: None, hash: left, is_unused });
+                unfinished.push(Unfinished {
+                    left,
+                    may_be_struct: kind == ContentKind::Entries && count <= FIELDS_MAX,
+                    may_be_tuple: kind == ContentKind::Elements && count <= TUPLE_ELEMENTS_MAX,
+                    path: unfinished.last().map_or(0, Unfinished::path_of_next),
+                    within: unfinished.last().and_then(|outer| outer.next.or(outer.within)),
+                    next: None,
+                    hash: left,
+                    is_unused,
+                });
                 continue;
             }
             let mut text = is_text(first).then_some(content);
@@ -112,10 +149,26 @@ impl Survey {
         outer.hash = outer.hash.wrapping_add(hash);
         if is_name {
             outer.next = text.and_then(|text| self.add_name(text, depth, outer.within));
-        } else if let Some(name) = outer.next.take().and_then(|key| self.names.get_mut(&key)) {
-            let tally = if self.is_saved_again { &mut name.saved_again } else { &mut name.stored };
-            tally.count += 1;
-            tally.values = tally.values.wrapping_add(hash);
+        } else if let Some(key) = outer.next {
+            self.add_field(key, outer.path_of_next(), hash);
+            outer.next = None;
+        }
+    }
+
+    /// Adds the value of a field, whose name has this key.
+    fn add_field(&mut self, key: u64, path: u64, hash: u64) {
+        let Some(name) = self.names.get_mut(&key) else { return };
+        let tally = if self.is_saved_again { &mut name.saved_again } else { &mut name.stored };
+        tally.count += 1;
+        tally.values = tally.values.wrapping_add(hash);
+        if let Some(place) = self.places.get_mut(&path) {
+            place.is_saved_again |= self.is_saved_again;
+        } else if !self.is_saved_again {
+            if self.places.len() < PLACES_MAX {
+                self.places.insert(path, Place { name: key, is_saved_again: false });
+            } else {
+                name.has_left_a_place = true;
+            }
         }
     }
 
@@ -130,7 +183,8 @@ impl Survey {
         }
         self.buffered.entry(xxh3_64(text)).or_default();
         let text = String::from_utf8_lossy(text).into_owned();
-        self.names.insert(key, Name { text, within, stored: Tally::default(), saved_again: Tally::default() });
+        let blank = Tally::default();
+        self.names.insert(key, Name { text, within, stored: blank, saved_again: blank, has_left_a_place: false });
         Some(key)
     }
 
@@ -146,7 +200,10 @@ impl Survey {
     }
 
     /// `skipped`: the names that the decoder has seen this build skip.
-    pub(crate) fn finish(self, skipped: &BTreeSet<String>) -> Dropped {
+    pub(crate) fn finish(mut self, skipped: &BTreeSet<String>) -> Dropped {
+        for place in self.places.values().filter(|place| !place.is_saved_again) {
+            self.names.entry(place.name).and_modify(|name| name.has_left_a_place = true);
+        }
         let grown = self.names.values().filter(|name| name.saved_again.count > name.stored.count);
         let gained = BTreeSet::from_iter(grown.map(|name| name.saved_again.values.wrapping_sub(name.stored.values)));
         let mut dropped = Dropped { fields: skipped.clone(), lacks_fields: false };
@@ -158,7 +215,7 @@ impl Survey {
             let lost = name.stored.values.wrapping_sub(name.saved_again.values);
             let has_lost_values = name.stored.values != 0 && lost != 0 && !gained.contains(&lost);
             let is_blank_and_gone = name.stored.values == 0 && name.saved_again.count == 0;
-            let is_lost = has_lost_values || (is_blank_and_gone && has_new_values);
+            let is_lost = name.has_left_a_place && (has_lost_values || (is_blank_and_gone && has_new_values));
             if is_lost && (skipped.contains(&name.text) || self.is_skipped_in_buffer(name)) {
                 dropped.fields.insert(name.text.clone());
                 // The field has moved to another struct at the same depth.

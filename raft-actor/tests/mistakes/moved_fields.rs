@@ -345,3 +345,51 @@ async fn moved_field_with_a_value_of_the_constructor_halts_without_a_snapshot() 
     let earlier = data.builder().strict().start(with_chips).await.expect("starts");
     assert_eq!(sums(&earlier).await[0].0, 1_100);
 }
+
+/// Has two fields that a load resets, and a digest without them.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Counting {
+    chips: u64,
+    #[serde(skip_deserializing)]
+    payments_since_start: u64,
+    #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
+    last_since_start: Option<u64>,
+}
+
+impl raft_actor::StateMachine for Counting {
+    type Command = u64;
+    type Response = u64;
+    type Query = ();
+    type Answer = (u64, bool);
+
+    fn apply(&mut self, _: &mut raft_actor::ApplyContext<'_>, cents: u64) -> u64 {
+        self.chips += cents;
+        self.payments_since_start += 1;
+        self.last_since_start = Some(cents);
+        self.chips
+    }
+
+    fn query(&self, (): ()) -> (u64, bool) {
+        (self.chips, true)
+    }
+
+    fn digest(&self) -> Option<raft_actor::state_machine::Digest> {
+        Some(raft_actor::state_machine::Digest::of(self.chips))
+    }
+
+    fn checks_snapshots() -> bool {
+        false
+    }
+}
+
+#[actix_rt::test]
+async fn write_only_fields_halt_no_member() {
+    let data = Data::new();
+    for starts in 0..3 {
+        let cluster = data.builder().strict().start(Counting::default).await.expect("starts");
+        assert_eq!(Vec::from_iter(sums(&cluster).await.into_iter().map(|(shown, _)| shown)), [1_000 * starts; 3]);
+        pay_ten(&cluster).await;
+        take_snapshots(&cluster).await;
+        cluster.shutdown().await;
+    }
+}

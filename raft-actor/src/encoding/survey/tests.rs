@@ -113,3 +113,29 @@ fn zero_is_dropped_if_the_new_field_has_another_value() {
     assert_eq!(survey::<Renamed<Stock>>(Old { chips: 0 }), lost("chips"));
     assert_eq!(survey::<Renamed<Old<u8>>>(Old { chips: 0 }), (vec![], true));
 }
+
+#[derive(Default, Serialize, Deserialize)]
+struct WriteOnly {
+    #[serde(skip_deserializing)]
+    chips: u8,
+}
+
+#[test]
+fn field_that_the_build_writes_at_the_same_place_is_not_dropped() {
+    let stored = || WriteOnly { chips: 100 };
+    assert_eq!(survey::<WriteOnly>(stored()), (vec![], false));
+    for count in [2, 200, 20_000] {
+        let by_name = BTreeMap::from_iter((0..count).map(|number| (format!("player {number}"), stored())));
+        assert_eq!(survey::<BTreeMap<String, WriteOnly>>(by_name), (vec![], false));
+        assert_eq!(survey::<Vec<WriteOnly>>(Vec::from_iter((0..count).map(|_| stored()))), (vec![], false));
+    }
+    let with_new_field = survey::<Pair<WriteOnly, Renamed<u8>>>(Pair { one: stored(), other: Nothing {} });
+    assert_eq!(with_new_field, (vec![], true));
+}
+
+#[test]
+fn write_only_field_hides_no_loss_of_its_name_at_another_place() {
+    let stored = Pair { one: WriteOnly { chips: 7 }, other: Old { chips: 100 } };
+    assert_eq!(survey::<Pair<WriteOnly, Renamed<u8>>>(stored), lost("chips"));
+    assert_eq!(survey::<(Nothing, Old<u8>)>((Old { chips: 100 }, Nothing {})), lost("chips"));
+}
