@@ -100,5 +100,8 @@ pub const ONE_BUILD: u32 = 6;
 /// Since 0.1.5. The log and the snapshots can hold [the date and a seed](crate::date_and_random) for handlers.
 pub const DATE_AND_RANDOM: u32 = 6;
 
+/// Since 0.1.6. In a SQLite function, a type that asks for a list or a map gets a text that is no such JSON, as before revision 6.
+pub const TEXT_COLUMNS: u32 = 7;
+
 /// The newest revision that this version of the library understands. It rises with later versions.
-pub const NEWEST: u32 = 6;
+pub const NEWEST: u32 = 7;

@@ -48,7 +48,7 @@ impl Sqlite {
         });
         start.set_note_beside_older_builds(self.encode_note(true));
         if !self.own.engine.functions.is_empty() {
-            start.need_revision(revision::FAILED_FUNCTIONS);
+            start.need_revision(revision::TEXT_COLUMNS);
         }
     }
 

@@ -26,7 +26,6 @@ use crate::old_rules::{self, RuleSet};
 use crate::preambles::{check_keys, create, millis, unix_ms};
 use crate::purge::PurgeState;
 use crate::readers::Readers;
-use crate::rows::JsonTexts;
 use crate::rules::Transaction;
 use crate::settings::{Note, Settings, applied_migrations};
 use crate::space::Space;
@@ -279,7 +278,7 @@ impl Sqlite {
         let has_failed_functions = old_rules::has_failed_functions(ctx.revision());
         self.writer.functions.undoes_panics = self.is_supervised && has_failed_functions;
         self.writer.functions.refuses_misfits = self.may_differ_from_other_builds() && ctx.nesting.may_await_snapshot();
-        self.writer.functions.json = if has_failed_functions { JsonTexts::Parsed } else { JsonTexts::Kept };
+        self.writer.functions.json = old_rules::json_texts(ctx.revision());
         let rules = RuleSet::of(ctx.revision());
         let of_tests = Settings::default();
         let settings = self.settings.as_ref().unwrap_or(&of_tests);

@@ -7,6 +7,7 @@ use rusqlite::{Connection, OpenFlags, Result};
 
 use crate::connection::{GuardedConnection, open_plain};
 use crate::guard::Mode;
+use crate::rows::JsonTexts;
 
 /// Returns whether commands can call Rust functions, and the [other rules](revision::SQL_FUNCTIONS) hold that version 0.1.3 lacks.
 pub(crate) fn has_functions(revision: u32) -> bool {
@@ -16,6 +17,17 @@ pub(crate) fn has_functions(revision: u32) -> bool {
 /// Returns whether a function's panic can be a refusal, and the [other rules](revision::FAILED_FUNCTIONS) hold that version 0.1.4 lacks.
 pub(crate) fn has_failed_functions(revision: u32) -> bool {
     revision >= revision::FAILED_FUNCTIONS
+}
+
+/// Returns how the function of a command parses texts.
+pub(crate) fn json_texts(revision: u32) -> JsonTexts {
+    if revision >= revision::TEXT_COLUMNS {
+        JsonTexts::Parsed
+    } else if has_failed_functions(revision) {
+        JsonTexts::Required
+    } else {
+        JsonTexts::Kept
+    }
 }
 
 /// The rules of the connection that writes.

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use rusqlite::ffi;
 use serde::de::value::{BorrowedBytesDeserializer, Error, MapDeserializer, SeqDeserializer};
-use serde::de::{self, DeserializeSeed, Deserializer, Error as _, IntoDeserializer, Visitor};
+use serde::de::{self, DeserializeSeed, Deserializer, Error as _, IgnoredAny, IntoDeserializer, Visitor};
 use serde::{Deserialize, Serialize, forward_to_deserialize_any};
 
 use crate::{SqlError, Value};
@@ -31,8 +31,11 @@ pub struct Rows {
 /// What [`Rows::parse`] does with a text where it needs a list, a map, a struct or a variant with content.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum JsonTexts {
+    /// It is parsed if it is such JSON. Otherwise the type gets the text, because some types take both, such as dates.
     #[default]
     Parsed,
+    /// It has to be such JSON, as in version 0.1.5. A command's function keeps that rule in revision 6.
+    Required,
     /// It stays a text, as in version 0.1.4. A command's function keeps that rule before revision 6.
     Kept,
 }
@@ -56,7 +59,8 @@ impl Rows {
     ///
     /// `NULL` needs an `Option`. An integer can become a `bool`, a text the variant of an enum, and a blob a `Vec<u8>`. A text of JSON,
     /// as [`Value::of`] writes it, can become a list, a map or a struct. If it is the only column, put its type into a tuple: `(Vec<String>,)`.
-    /// In the function of a command, that needs [revision 6](raft_actor::revision::FAILED_FUNCTIONS).
+    /// In the function of a command, that needs [revision 6](raft_actor::revision::FAILED_FUNCTIONS). A type that also takes a text,
+    /// such as `time::Date`, gets any other text. In revision 6, the function of a command refuses that text.
     ///
     /// # Errors
     /// If a row does not fit. The error names the row and the column, and has the code `SQLITE_MISMATCH` (20).
@@ -73,8 +77,19 @@ impl Rows {
     }
 
     fn parse_row<'a, T: Deserialize<'a>>(&'a self, number: usize) -> Result<T, SqlError> {
-        let columns = Columns { left: self.columns.iter().zip(&self.rows[number]), next: None, json: self.json };
-        T::deserialize(columns).map_err(|error| self.mismatch(number, &error))
+        let parse =
+            |json| T::deserialize(Columns { left: self.columns.iter().zip(&self.rows[number]), next: None, json });
+        let error = match parse(self.json) {
+            Ok(row) => return Ok(row),
+            Err(error) => error,
+        };
+        // A type may ask for a list, but take only a text, which it parses itself even if that is JSON.
+        if self.json == JsonTexts::Parsed
+            && let Ok(row) = parse(JsonTexts::Kept)
+        {
+            return Ok(row);
+        }
+        Err(self.mismatch(number, &error))
     }
 
     fn mismatch(&self, number: usize, error: &dyn Display) -> SqlError {
@@ -188,10 +203,29 @@ impl<'a> Deserializer<'a> for Columns<'a> {
 struct Cell<'a>(&'a Value, JsonTexts);
 
 impl<'a> Cell<'a> {
-    /// Returns the text, if this is one that may be read as JSON.
-    fn json(&self) -> Option<&'a str> {
+    /// Returns the text, if it has to be read as a JSON list or object. `bracket` is the first character of the wanted kind.
+    fn json(&self, bracket: char) -> Option<&'a str> {
         let Value::Text(text) = self.0 else { return None };
-        (self.1 == JsonTexts::Parsed).then_some(text)
+        let is_json = match self.1 {
+            JsonTexts::Parsed => {
+                text.trim_start().starts_with(bracket) && serde_json::from_str::<IgnoredAny>(text).is_ok()
+            }
+            JsonTexts::Required => true,
+            JsonTexts::Kept => false,
+        };
+        is_json.then_some(text)
+    }
+
+    /// Gives the value as it is to a type that has asked for a list or a map.
+    fn visit_without_json<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
+        if self.1 == JsonTexts::Parsed && matches!(self.0, Value::Text(_)) {
+            let explain = |error| {
+                Error::custom(format!("the text is not the expected JSON, and does not fit as a text: {error}"))
+            };
+            self.deserialize_any(visitor).map_err(explain)
+        } else {
+            self.deserialize_any(visitor)
+        }
     }
 }
 
@@ -253,15 +287,15 @@ impl<'a> Deserializer<'a> for Cell<'a> {
     }
 
     fn deserialize_seq<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
-        if let Some(text) = self.json() {
+        if let Some(text) = self.json('[') {
             return read_json(text, |json| json.deserialize_seq(visitor));
         }
-        let Value::Blob { blob } = self.0 else { return self.deserialize_any(visitor) };
+        let Value::Blob { blob } = self.0 else { return self.visit_without_json(visitor) };
         SeqDeserializer::new(blob.iter().copied()).deserialize_any(visitor)
     }
 
     fn deserialize_map<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
-        let Some(text) = self.json() else { return self.deserialize_any(visitor) };
+        let Some(text) = self.json('{') else { return self.visit_without_json(visitor) };
         read_json(text, |json| json.deserialize_map(visitor))
     }
 
@@ -271,7 +305,7 @@ impl<'a> Deserializer<'a> for Cell<'a> {
 
     fn deserialize_tuple_struct<V: Visitor<'a>>(self, _: &str, _: usize, visitor: V) -> Result<V::Value, Error> {
         match self.1 {
-            JsonTexts::Parsed => self.deserialize_seq(visitor),
+            JsonTexts::Parsed | JsonTexts::Required => self.deserialize_seq(visitor),
             JsonTexts::Kept => self.deserialize_any(visitor),
         }
     }
@@ -292,7 +326,7 @@ impl<'a> Deserializer<'a> for Cell<'a> {
     ) -> Result<V::Value, Error> {
         let Value::Text(text) = self.0 else { return self.deserialize_any(visitor) };
         let has_content = text.starts_with('{') && !variants.contains(&text.as_str());
-        if has_content && self.1 == JsonTexts::Parsed {
+        if has_content && self.json('{').is_some() {
             return read_json(text, |json| json.deserialize_enum(name, variants, visitor));
         }
         visitor.visit_enum(text.as_str().into_deserializer())

@@ -17,6 +17,7 @@ use raft_test_support::wait::wait_until;
 
 use crate::cluster::{Alone, Cluster, assert_refused, command, count_to};
 use crate::released::copy_directory;
+use crate::rows::Day;
 
 const SCHEMA: &str =
     "CREATE TABLE visits (mail); CREATE TABLE customers (mail UNIQUE); CREATE TABLE lines (item, count)";
@@ -116,11 +117,11 @@ async fn upgraded_node(adjust: fn(HostBuilder) -> HostBuilder) -> Cluster {
 async fn existing_group_rises_unless_it_is_held_and_survives_a_panic_only_if_supervised() {
     let cluster = upgraded_node(HostBuilder::supervised).await;
     assert!(matches!(cluster.any().call(REGISTER.with(7)).await, Err(WriteError::Panicked { .. })));
-    assert_eq!(cluster.any().status().revision, revision::FAILED_FUNCTIONS);
+    assert_eq!(cluster.any().status().revision, revision::TEXT_COLUMNS);
     cluster.hosts.shut_down().await;
 
     let held: fn(HostBuilder) -> HostBuilder = |host| host.supervised().commands_version_max(0);
-    for (adjust, expected) in [(held, revision::SQL_FUNCTIONS), (|host| host, revision::FAILED_FUNCTIONS)] {
+    for (adjust, expected) in [(held, revision::SQL_FUNCTIONS), (|host| host, revision::TEXT_COLUMNS)] {
         let cluster = upgraded_node(adjust).await;
         assert_eq!(cluster.any().status().revision, expected);
         cluster.any().write(vec![REGISTER.with(7).into()]).await.expect_err("the node stops");
@@ -160,12 +161,33 @@ fn function_of_a_command_parses_json_only_from_revision_6_on() {
         Ok(are_parsed.into_iter().filter(|is_parsed| *is_parsed).count())
     });
     let count = |rows: &Rows| <Sqlite as HandlesQuery<FunctionCall<usize, SqlError>>>::unwrap_answer(Ok(rows.clone()));
-    for (revision, expected) in [(revision::SQL_FUNCTIONS, 0), (revision::FAILED_FUNCTIONS, 4)] {
+    for (revision, expected) in
+        [(revision::SQL_FUNCTIONS, 0), (revision::FAILED_FUNCTIONS, 4), (revision::TEXT_COLUMNS, 4)]
+    {
         let mut alone = Alone::new(revision, |directory: &Path| Ok(shop(directory)?.with_function(COUNT)));
         let results = alone.apply(vec![COUNT.with(()).into(), Statement::new("SELECT '[1]'")]).expect("valid");
         assert_eq!(count(&results[0]), Some(Ok(expected)));
         assert_eq!(results[1].parse(), Ok(vec![(vec![1_u8],)]), "a client parses it");
         assert_eq!(count(&alone.db.query(COUNT.with(()).into()).expect("valid")), Some(Ok(4)), "so does a query");
+    }
+}
+
+#[test]
+fn function_of_a_command_refuses_a_date_only_in_revision_6() {
+    const DUE: Function<(), String> =
+        Function::new("due", |db, ()| match db.run(Statement::new("SELECT '2027-02-01' due"))?.parse::<(Day,)>() {
+            Ok(mut rows) => Ok(rows.remove(0).0.0),
+            Err(error) => Ok(error.message),
+        });
+    let refusal = "row 1: column due: the text is not the expected JSON: invalid type: integer `2027`, expected a day at line 1 column 4";
+    let day = "2027-02-01";
+    for (revision, expected) in
+        [(revision::SQL_FUNCTIONS, day), (revision::FAILED_FUNCTIONS, refusal), (revision::TEXT_COLUMNS, day)]
+    {
+        let mut alone = Alone::new(revision, |directory: &Path| Ok(shop(directory)?.with_function(DUE)));
+        let rows = alone.apply(vec![DUE.with(()).into()]).expect("valid").remove(0);
+        let due = <Sqlite as HandlesQuery<FunctionCall<String, SqlError>>>::unwrap_answer(Ok(rows));
+        assert_eq!(due, Some(Ok(expected.to_owned())));
     }
 }
 

@@ -122,3 +122,45 @@ fn parameters_have_names_or_positions() {
         Some(Statement::new(":a").bind_named("a", 1))
     );
 }
+
+/// Asks for a tuple, but takes only a text. `time::Date` does so with some of its features.
+#[derive(Debug, PartialEq)]
+pub(crate) struct Day(pub(crate) String);
+
+impl<'de> Deserialize<'de> for Day {
+    fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        struct Text;
+        impl serde::de::Visitor<'_> for Text {
+            type Value = Day;
+
+            fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                f.write_str("a day")
+            }
+
+            fn visit_str<E>(self, text: &str) -> Result<Day, E> {
+                Ok(Day(text.to_owned()))
+            }
+        }
+        from.deserialize_tuple(2, Text)
+    }
+}
+
+#[test]
+fn type_that_asks_for_a_tuple_gets_a_text() {
+    for day in ["2027-02-01", "2027", "[1,5)", "{}", ""] {
+        let rows = select(&format!("SELECT '{day}', '[1]'"));
+        assert_eq!(rows.parse(), Ok(vec![(Day(day.to_owned()), vec![1_u8])]));
+    }
+    assert_eq!(select("SELECT '[1, 5]'").parse(), Ok(vec![(Day("[1, 5]".to_owned()),)]));
+}
+
+#[test]
+fn text_with_a_brace_is_a_variant_unless_it_is_json() {
+    #[derive(Debug, PartialEq, Deserialize)]
+    enum Tag {
+        Known,
+        #[serde(other)]
+        Other,
+    }
+    assert_eq!(select("VALUES ('{a'), ('Known')").parse(), Ok(vec![Tag::Other, Tag::Known]));
+}
