@@ -1,12 +1,13 @@
 //! Builds what `HttpRequest::app_config` returns. `url_for` takes its scheme from there.
 //!
-//! This is the only place that uses a hidden item of actix. The public constructor, `AppConfig::default`, has placeholders for all three
-//! values. Otherwise only a running `HttpServer` builds an `AppConfig` with an address, and that would accept the port's connections.
+//! This is the only place that uses a hidden item of actix. Only recent versions of actix-web have `AppConfig::new`, and programs may
+//! be locked to an earlier one. There, `AppConfig::default` has placeholders for all three values.
 
 use std::net::SocketAddr;
 
 use actix_web::dev::AppConfig;
 
+#[allow(deprecated, reason = "earlier versions of actix-web lack the successor")]
 pub(super) fn of_port(is_secure: bool, address: SocketAddr) -> AppConfig {
     AppConfig::__priv_test_new(is_secure, address.to_string(), address)
 }
