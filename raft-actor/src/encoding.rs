@@ -12,7 +12,6 @@
 
 use std::cell::Cell;
 use std::io::Write;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use bytes::Bytes;
 use rmp_serde::{decode, encode};
@@ -53,6 +52,8 @@ pub(crate) use state_hash::{NESTED, hash_command, hash_in_order, hash_state, has
 pub(crate) use stream::{check, read_state, write_state};
 use tokens::{Dialect, Tokens};
 use writer::{EncodingForm, LossyConstructs, Writable, write, write_stream};
+
+use crate::contained_panics::contain_panic;
 
 /// Maximum capacity of the scratch buffer that a thread keeps.
 const SCRATCH_BYTES_MAX: usize = 64 * 1024;
@@ -171,7 +172,7 @@ pub(crate) fn encode_answer(answer: &mut dyn Encodable) -> Result<Bytes, encode:
 /// Like [`encode_answer`], but a panic in the user's `Serialize` is an error too.
 pub(crate) fn encode_for_caller(answer: &mut dyn Encodable) -> Result<Bytes, encode::Error> {
     let panicked = |_| Err(encode::Error::Syntax("its Serialize has panicked".to_owned()));
-    catch_unwind(AssertUnwindSafe(|| encode_answer(answer))).unwrap_or_else(panicked)
+    contain_panic(|| encode_answer(answer)).unwrap_or_else(panicked)
 }
 
 /// Like [`encode_answer`], but only lends the bytes to `look`.
@@ -421,7 +422,7 @@ pub(crate) fn decode<T: DeserializeOwned + Send>(bytes: &[u8]) -> Result<T, deco
 /// Like [`decode`], but a panic in the user's `Deserialize` is an error too.
 pub(crate) fn decode_for_caller<T: DeserializeOwned + Send>(answer: &[u8]) -> Result<T, decode::Error> {
     let panicked = |_| Err(decode::Error::Syntax("its Deserialize has panicked".to_owned()));
-    catch_unwind(|| decode(answer)).unwrap_or_else(panicked)
+    contain_panic(|| decode(answer)).unwrap_or_else(panicked)
 }
 
 /// Returns whether the stack of any thread is known to be large enough for decoding these bytes.

@@ -28,6 +28,7 @@ use serde::de::DeserializeOwned;
 pub use crate::busy_poll::gathering::gather_requests;
 pub use crate::callers::ErrorCode;
 pub use crate::client::delivery::{DeliveryHost, HostedJob, Workers};
+pub use crate::contained_panics::{contain_panic, contain_panic_in_future, is_panic_for_hook};
 use crate::encoding;
 use crate::host::HostBuilder;
 pub use crate::remedy::Remedy;

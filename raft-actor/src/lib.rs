@@ -172,6 +172,7 @@ mod callers;
 pub mod client;
 pub mod clock;
 pub mod collections;
+mod contained_panics;
 pub mod date_and_random;
 mod encoding;
 pub mod envelope;

@@ -340,7 +340,8 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     }
 
     /// Also [passes](HostBuilder::pass_panics_to_hook) the first panic of a supervised handler at each place to the panic hook that the
-    /// program has installed before [`main`](Self::main). That hook gets all other panics anyway.
+    /// program has installed before [`main`](Self::main). It then also gets the other panics that a node survives, such as those of
+    /// queries and workers. A route's panic reaches it anyway.
     pub fn pass_panics_to_hook(self) -> Self {
         self.host(|host, _| host.pass_panics_to_hook())
     }

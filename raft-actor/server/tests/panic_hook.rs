@@ -9,18 +9,39 @@ use raft_test_clusters::{ProcessCluster, Program, eventually};
 
 #[replicated]
 #[derive(Default)]
-struct Till(u64);
+struct Till {
+    receipts: Outbox<u64>,
+}
 
 #[handlers]
 impl Till {
     fn pay(&mut self) {
         panic!("a fault of the handler");
     }
+
+    fn print(&mut self, ctx: &mut ApplyContext<'_>) {
+        self.receipts.push(1, ctx).expect("the outbox has room");
+    }
+
+    fn sum(&self) -> u64 {
+        panic!("a fault of the query");
+    }
 }
 
 async fn pay(raft: RaftHandle<Till>) -> actix_web::Result<&'static str> {
     raft.pay().await?;
     Ok("paid")
+}
+
+async fn sum(raft: RaftHandle<Till>) -> actix_web::Result<String> {
+    raft.print().await?;
+    Ok(raft.sum().await?.to_string())
+}
+
+async fn send_receipt(delivery: Delivery<u64>) -> Result<(), Retry> {
+    assert!(delivery.attempt > 1, "a fault of the worker");
+    eprintln!("the receipt is sent");
+    Ok(())
 }
 
 async fn fail() -> &'static str {
@@ -33,17 +54,22 @@ fn run_service(hook: &str) {
         std::panic::set_hook(Box::new(|panic| eprintln!("own hook: {}", panic.payload_as_str().unwrap_or_default())));
     }
     let server = Server::new("till", |_| Ok(Till::default()))
-        .routes(|app| app.route("/pay", web::post().to(pay)).route("/fail", web::post().to(fail)));
+        .routes(|app| {
+            app.route("/pay", web::post().to(pay))
+                .route("/sum", web::post().to(sum))
+                .route("/fail", web::post().to(fail))
+        })
+        .task(|node| node.raft().deliver_to(DeliveryOptions::default(), send_receipt));
     let server = if hook == "all" { server.pass_panics_to_hook() } else { server };
     server.main();
 }
 
 #[test]
-fn node_passes_the_panic_of_a_handler_to_the_hook_only_on_request() {
+fn node_passes_the_panics_that_it_survives_to_the_hook_only_on_request() {
     if let Ok(hook) = std::env::var("OWN_HOOK") {
         return run_service(&hook);
     }
-    for (hook, of_handler, of_route) in [("none", 0, 0), ("others", 0, 1), ("all", 1, 1)] {
+    for (hook, of_survived, of_route) in [("none", 0, 0), ("others", 0, 1), ("all", 1, 1)] {
         let mut cluster = ProcessCluster::new(Program::plain(std::env::current_exe().expect("this program")), 0);
         let http = cluster.ports.http(0);
         let raft = cluster.ports.raft(0);
@@ -61,9 +87,13 @@ fn node_passes_the_panic_of_a_handler_to_the_hook_only_on_request() {
             assert_eq!(cluster.clients[0].served("POST", "/pay", "", &[]).status, 500);
         }
         assert_eq!(cluster.clients[0].served("POST", "/fail", "", &[]).text, "failed");
-        expect("has this backtrace", 1);
+        assert_eq!(cluster.clients[0].served("POST", "/sum", "", &[]).status, 500);
+        expect("the receipt is sent", 1);
+        expect("\"a fault of the handler\", has this backtrace", 1);
         expect("own hook: a fault of the route", of_route);
-        expect("own hook: a fault of the handler", of_handler);
+        for part in ["handler", "query", "worker"] {
+            expect(&format!("own hook: a fault of the {part}"), of_survived);
+        }
         // The default hook does not repeat the message.
         expect("a fault of the route", 1 + of_route);
     }

@@ -57,8 +57,9 @@
 //!
 //! The node logs a backtrace of the first panic at each place, unless `RUST_BACKTRACE` is `0`. Without a subscriber of `tracing`,
 //! the backtrace goes to standard error. For that, the node installs a panic hook for the whole process. A hook that you have
-//! installed before the start gets all other panics, such as those of routes. It gets no panic of a handler, because it might end
-//! the process, unless you call [`pass_panics_to_hook`](crate::HostBuilder::pass_panics_to_hook).
+//! installed before the start gets no panic of a handler, because it might end the process, unless you call
+//! [`pass_panics_to_hook`](crate::HostBuilder::pass_panics_to_hook). Behind `Server::main`, the same holds for each other panic that
+//! the library catches and answers, such as that of a query or a worker. The hook gets all remaining panics, such as those of routes.
 //!
 //! | case | what happens |
 //! |---|---|

@@ -5,10 +5,11 @@
 
 use std::any::type_name;
 use std::collections::BTreeSet;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use serde::de::value::{BorrowedStrDeserializer, Error};
 use serde::de::{self, DeserializeSeed, Visitor};
+
+use crate::contained_panics::contain_panic;
 
 /// Maximum number of parts that one run makes up, which ends a recursive type.
 const BLANKS_MAX: u32 = 256;
@@ -20,7 +21,7 @@ pub(super) fn find_type(is_wanted: fn(&str) -> bool, run: fn(&mut Search)) -> Op
     while let Some(path) = paths.pop() {
         let mut search = Search { path, ..Search::default() };
         // The user's code may panic at the error.
-        let _ = catch_unwind(AssertUnwindSafe(|| run(&mut search)));
+        let _ = contain_panic(|| run(&mut search));
         if let Some(found) = search.met.into_iter().find(|name| is_wanted(name)) {
             return Some(found);
         }

@@ -13,7 +13,6 @@
 use std::collections::VecDeque;
 use std::future::pending;
 use std::marker::PhantomData;
-use std::panic::AssertUnwindSafe;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -28,6 +27,7 @@ use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
 use super::RaftClient;
 use crate::clock::millis;
 use crate::collections::{AskOutbox, Delivery, FinishedAttempt, OutboxStatus, OutboxStep, Retry};
+use crate::contained_panics::contain_panic_in_future;
 use crate::messages::{HandlesCommand, HandlesQuery};
 use crate::state_machine::panic_message;
 
@@ -364,7 +364,7 @@ impl Deliverer {
         let Delivery { id, attempt, origin, .. } = running.delivery;
         let answer = tokio::select! {
             biased;
-            answer = AssertUnwindSafe(&mut running.answer).catch_unwind() => match answer {
+            answer = contain_panic_in_future(&mut running.answer) => match answer {
                 Ok(answer) => answer.ok().map(|answer| answer.unwrap_or_else(|| {
                     tracing::error!(id = %running.name, attempt, "the worker has panicked or stopped; this attempt has failed");
                     Err(Retry)

@@ -1,7 +1,6 @@
 //! The node as an actor, for applications that consist of actors.
 
 use std::any::type_name;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{self, Poll};
@@ -19,6 +18,7 @@ use crate::callers::DEFAULT_TIMEOUT;
 use crate::callers::RequestKind;
 use crate::callers::slots::{CallerFuture, WakeUp};
 use crate::client::FinishCalls;
+use crate::contained_panics::contain_panic;
 use crate::messages::{HandlesCommand, HandlesQuery};
 use crate::state_machine::StateMachine;
 use crate::state_machine::views::Consistency;
@@ -124,7 +124,7 @@ impl<S: HandlesCommand<M>, M: Message> Handler<Call<M>> for Gateway<S> {
     type Result = ResponseFuture<Result<M::Result, WriteError>>;
 
     fn handle(&mut self, Call(message): Call<M>, ctx: &mut Self::Context) -> Self::Result {
-        let command = catch_unwind(AssertUnwindSafe(|| S::wrap_command(message))).ok();
+        let command = contain_panic(|| S::wrap_command(message)).ok();
         let calls = self.calls();
         let (reply, outcome) = oneshot::channel();
         calls.push(type_name::<M>(), command, reply);
@@ -275,7 +275,7 @@ pub struct QueuedWrite<S: StateMachine> {
 impl<S: StateMachine> QueuedWrite<S> {
     fn write_without_caller(self) {
         let Self { queue, timeout, command, failed } = self;
-        let write = catch_unwind(AssertUnwindSafe(|| queue.write(command, timeout))).unwrap_or_else(|_| {
+        let write = contain_panic(|| queue.write(command, timeout)).unwrap_or_else(|_| {
             CallerFuture::ready(Err(WriteError::BadRequest { reason: Some("it panicked".into()) }))
         });
         actix_rt::spawn(async move {
@@ -315,7 +315,7 @@ impl<S: StateMachine> MessageResponse<Gateway<S>, Write<S>> for QueuedWrite<S> {
         // The user's code encodes the command. If it panics, the gateway must keep running for all other senders. Only
         // this sender is affected: its reply channel is closed.
         let push = || self.queue.push_write(self.command, self.timeout, WakeUp::Sender(reply));
-        match catch_unwind(AssertUnwindSafe(push)) {
+        match contain_panic(push) {
             Ok(Ok(_)) => {}
             Ok(Err(refused)) => refuse(refused.waiter, refused.error),
             Err(_) => tracing::error!("a command panicked while it was encoded"),

@@ -243,10 +243,11 @@ impl HostActor {
             guard.on_switch();
         }
         drop(own_version_hold);
-        if config.is_supervised
-            && machine.undoes_panics
-            && revision_max.max(status.revision) < machine.initial.needs.revision()
-        {
+        if config.passes_panics_to_hook {
+            crate::contained_panics::pass_all_to_hook();
+        }
+        let needed_for_panics = machine.initial.needs.revision().min(crate::revision::FAILED_FUNCTIONS);
+        if config.is_supervised && machine.undoes_panics && revision_max.max(status.revision) < needed_for_panics {
             tracing::warn!(node = %resources.node, %group, remedy = crate::remedy::Remedy::LiftVersionLimit.logged(),
                 "this node limits the version of commands, so its group cannot rise to revision 6, and one panic in a function stops \
                  all members. Lift the limit when you no longer need a rollback");

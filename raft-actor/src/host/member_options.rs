@@ -99,7 +99,7 @@ pub(super) struct MemberConfig {
     pub(super) builds: super::build_options::BuildOptions,
     pub(super) is_strict: bool,
     pub(super) is_supervised: bool,
-    passes_panics_to_hook: bool,
+    pub(super) passes_panics_to_hook: bool,
     pub(super) accepts_replay_of: Option<Arc<str>>,
     pub(super) accepts_any_replay: bool,
     pub(super) failing_handlers: Option<Arc<str>>,
@@ -399,7 +399,8 @@ macro_rules! member_option_setters {
         }
 
         /// Passes the first panic of a [supervised](Self::supervised) handler at each place to the program's panic hook, for example to
-        /// report it to an error tracker. By default, only the log gets such panics.
+        /// report it to an error tracker. By default, only the log gets such panics. Behind the `Server` of `raft-actor-server`, the
+        /// hook then also gets the other panics that a node survives, such as those of queries and workers.
         ///
         /// Install the hook before the node starts. Calls wait while it runs. **A hook that exits ends the leader**, and then each next
         /// leader at which the call is retried.

@@ -101,7 +101,7 @@ fn framework_does_not_depend_on_its_transports() {
 }
 
 /// The modules of the framework, from the bottom to the top.
-const MODULE_ORDER: &str = "revision remedy manual group tasks registry executable latency metrics clock busy_poll encoding member_recipient events builds envelope observer \
+const MODULE_ORDER: &str = "revision remedy contained_panics manual group tasks registry executable latency metrics clock busy_poll encoding member_recipient events builds envelope observer \
     transport log_storage machine_errors history callers state_machine date_and_random messages collections attributes client recovery backup \
     handle nested replication node host remote extension local_cluster test_counter web prelude";
 
@@ -129,9 +129,10 @@ fn modules_use_only_lower_modules() {
 }
 
 /// The files that may have thread-local state: a buffer and a stack that are empty between uses, whether the thread
-/// polls for work or gathers requests, the key of the entity that is answering, and the span of the command that is being applied. The simulated
+/// polls for work, gathers requests or contains panics, the key of the entity that is answering, and the span of the command that is being applied. The simulated
 /// program with mistakes also reaches its observer in this way, and SQLite's progress handler its connection.
-const THREAD_LOCAL_FILES: [&str; 12] = [
+const THREAD_LOCAL_FILES: [&str; 13] = [
+    "raft-actor/src/contained_panics.rs",
     "raft-actor/sqlite/src/large_values.rs",
     "tests/src/raft_sim/releases/checks.rs",
     "tests/src/raft_sim/mistakes/observer.rs",

@@ -3,7 +3,6 @@
 use std::error::Error;
 use std::fmt;
 use std::marker::PhantomData;
-use std::panic::AssertUnwindSafe;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -15,6 +14,7 @@ use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt, TryFutureExt, TryStreamExt};
 use raft_actor::client::{FeedBatch, FollowError};
 use raft_actor::collections::HistoryId;
+use raft_actor::extension::contain_panic_in_future;
 use raft_actor::messages::HandlesQuery;
 use raft_actor::{LogIndex, RaftClient};
 use serde::Serialize;
@@ -115,7 +115,7 @@ pub(crate) fn run_at_leaders(reader: ShardReader, new_task: Arc<NewTask>) -> Pen
                 let task = new_task(&router, shard);
                 let runs = async {
                     loop {
-                        let ended = AssertUnwindSafe(async { task().await }).catch_unwind().await;
+                        let ended = contain_panic_in_future(async { task().await }).await;
                         if let Err(error) = ended.unwrap_or_else(|_| Err("it has panicked".into())) {
                             failures += 1;
                             router.failed_tasks.fetch_add(1, Ordering::Relaxed);

@@ -1,6 +1,7 @@
 //! Encodes requests, and decodes their answers.
 
 use bytes::Bytes;
+use raft_actor::extension::contain_panic;
 use raft_actor::remote;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -24,7 +25,7 @@ pub(crate) fn decode<V: DeserializeOwned + Send>(answer: &[u8]) -> Result<V, Ent
 
 /// Decodes the results of calls. Other calls share the task or the entry, so a panic in the user's `Deserialize` is only an error.
 pub(crate) fn decode_results<V: DeserializeOwned + Send>(encoded: &[u8]) -> Option<V> {
-    std::panic::catch_unwind(|| remote::decode_answer(encoded).ok()).ok()?
+    contain_panic(|| remote::decode_answer(encoded).ok()).ok()?
 }
 
 pub(crate) fn check_size(bytes: usize) -> Result<(), EntityError> {

@@ -1,9 +1,9 @@
 //! Answers the queries of callers, couriers and operators.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use raft_actor::extension::contain_panic;
 use raft_actor::{LogIndex, QueryContext};
 
 use super::any_table::{Place, answer, place_of, table_number};
@@ -183,7 +183,7 @@ impl ShardCore {
                 }
                 Scanned::State => table.share(position).encode(Key::default()).map_err(|_| Refusal::QueryFailed),
             };
-            let answer = catch_unwind(AssertUnwindSafe(ask)).unwrap_or(Err(Refusal::QueryFailed)).inspect_err(|refusal| {
+            let answer = contain_panic(ask).unwrap_or(Err(Refusal::QueryFailed)).inspect_err(|refusal| {
                 tracing::error!(entity_type = name, key = ?format!("{key:.200}"), ?refusal, "an entity cannot answer the query of a scan");
             })?;
             bytes += key.len() + answer.len();
@@ -217,8 +217,8 @@ impl ShardCore {
             (_, Some(found)) => table.get(found).answer(query, ctx),
             (_, None) => table.new_entity().answer(query, ctx),
         };
-        let answer = catch_unwind(AssertUnwindSafe(|| ANSWERING.sync_scope(key.into(), || ask(&ctx))))
-            .unwrap_or(Err(Refusal::QueryFailed))?;
+        let answer =
+            contain_panic(|| ANSWERING.sync_scope(key.into(), || ask(&ctx))).unwrap_or(Err(Refusal::QueryFailed))?;
         let timeline = self.restored_timeline();
         Ok(match life {
             Some((life, _)) => ShardAnswer::Feed(answer, timeline, life),

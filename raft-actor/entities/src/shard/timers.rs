@@ -4,11 +4,11 @@
 //! The entities that are due share an entry, and one that has further timers then goes to the end of the line. A timer that has met a
 //! full queue waits in the lane of that queue, and costs nothing until there is room.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor::QueryContext;
+use raft_actor::extension::contain_panic;
 
 use super::any_table::{AnyEntity, Place, place_of, table_number};
 use super::member::ShardCore;
@@ -34,7 +34,7 @@ impl ShardCore {
     /// Asks an entity about its alarm. A panic cannot have changed the entity, and counts as no alarm.
     fn ask<R>(&self, place: Place, question: impl FnOnce(&dyn AnyEntity) -> Option<R>) -> Option<R> {
         let table = &self.state.contents.tables[place.table];
-        catch_unwind(AssertUnwindSafe(|| question(table.get(place.position)))).unwrap_or_else(|_| {
+        contain_panic(|| question(table.get(place.position))).unwrap_or_else(|_| {
             tracing::error!(entity_type = table.name(), "an entity panicked in alarm; no alarm is set");
             None
         })

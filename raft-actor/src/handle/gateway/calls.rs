@@ -1,7 +1,6 @@
 //! Connects the [order of calls](CallOrder) to the client queue and to the senders.
 
 use std::collections::VecDeque;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -14,6 +13,7 @@ use crate::callers::permits::{AdmissionControl, Permit, RequestCountAndBytes};
 use crate::callers::slots::CallerFuture;
 use crate::callers::{Failure, WriteError};
 use crate::client::engine::{CallAttempt, CallOrder, CallStep};
+use crate::contained_panics::contain_panic;
 use crate::encoding::{encoded_size, write_to_exact_buffer};
 use crate::handle::queue::RequestQueue;
 use crate::revision;
@@ -80,7 +80,7 @@ impl<S: StateMachine> Calls<S> {
     /// Adds a call, or refuses it. `command` is `None` if making it has panicked.
     pub(super) fn push(&mut self, message: &'static str, command: Option<S::Command>, reply: Reply<S::Response>) {
         // The user's code encodes the command. If it panics, the gateway must keep running for all other senders.
-        let encoded = command.and_then(|command| catch_unwind(AssertUnwindSafe(|| self.encode(command))).ok());
+        let encoded = command.and_then(|command| contain_panic(|| self.encode(command)).ok());
         match encoded.unwrap_or_else(|| Err(Failure::NotEncodable { reason: "it panicked".into() })) {
             Ok((encoded, _capacity)) => {
                 self.order.push(encoded, self.queue.now());
@@ -159,7 +159,7 @@ impl<S: StateMachine> Calls<S> {
 
 /// The user's code encodes the response, and must not stop the gateway.
 fn size_of_response(response: &impl serde::Serialize) -> u64 {
-    catch_unwind(AssertUnwindSafe(|| encoded_size(response))).unwrap_or(0)
+    contain_panic(|| encoded_size(response)).unwrap_or(0)
 }
 
 /// The host's thread may end before the gateway has seen the last outcomes.

@@ -8,13 +8,13 @@
 
 use std::any::type_name;
 use std::io;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use serde::Serialize;
 
 use super::digest::Digest;
 use super::needs::Needs;
 use super::snapshot::Snapshot;
+use crate::contained_panics::contain_panic;
 use crate::encoding::walk::{Visitor, walk};
 use crate::encoding::{Encodable, StateHash, is_encoded_size_at_most, write_state};
 
@@ -43,7 +43,7 @@ impl InitialState {
 
     /// Looks at a state machine that has applied nothing. A panic in the user's code counts as a state without collections.
     pub(crate) fn of<S: Snapshot>(machine: &S) -> Self {
-        catch_unwind(AssertUnwindSafe(|| machine.describe_initial_state())).unwrap_or_default()
+        contain_panic(|| machine.describe_initial_state()).unwrap_or_default()
     }
 
     pub(crate) fn describe<T: Encodable + Serialize + Clone + 'static>(state: &T) -> Self {

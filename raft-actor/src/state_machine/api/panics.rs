@@ -2,7 +2,8 @@
 
 use std::any::Any;
 use std::io;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use crate::contained_panics::contain_panic;
 
 /// Returns the message of a panic.
 pub(crate) fn panic_message(panic: &(dyn Any + Send)) -> &str {
@@ -11,5 +12,5 @@ pub(crate) fn panic_message(panic: &(dyn Any + Send)) -> &str {
 }
 
 pub(crate) fn catch_panic<T>(work: impl FnOnce() -> T) -> io::Result<T> {
-    catch_unwind(AssertUnwindSafe(work)).map_err(|panic| io::Error::other(panic_message(&*panic).to_owned()))
+    contain_panic(work).map_err(|panic| io::Error::other(panic_message(&*panic).to_owned()))
 }

@@ -17,13 +17,13 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{self, Read, Write};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use litemap::LiteMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::contained_panics::contain_panic;
 use crate::encoding::walk::{Place, Visitor, walk};
 use crate::encoding::{decode_record, encode_to_bytes};
 
@@ -55,7 +55,7 @@ impl ProbeDecoder {
     /// Returns serde's error if the build does not know the variant.
     fn unknown(&self, probe: &[u8]) -> Option<String> {
         // Nearly every probe fails in some way, because the rest of its command is missing.
-        catch_unwind(AssertUnwindSafe(|| self.0(probe))).ok()?.filter(|error| is_unknown_variant(error))
+        contain_panic(|| self.0(probe)).ok()?.filter(|error| is_unknown_variant(error))
     }
 }
 

@@ -1,11 +1,11 @@
 //! Asks the state machine for its [alarm](StateMachine::alarm). The node decides when to write the command.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use bytes::Bytes;
 
 use crate::clock::deadline_millis;
+use crate::contained_panics::contain_panic;
 use crate::encoding::{encode_request, write_to_exact_buffer};
 use crate::state_machine::api::machine::StateMachine;
 use crate::state_machine::api::panics::panic_message;
@@ -58,7 +58,7 @@ pub(crate) fn due_alarm<S: StateMachine>(machine: &S, ctx: &QueryContext, time: 
 
 /// The user's code borrows the state immutably here, so a panic in it cannot have changed the state.
 fn catch_alarm_panic<T>(ask: impl FnOnce() -> Option<T>) -> Option<T> {
-    catch_unwind(AssertUnwindSafe(ask)).unwrap_or_else(|panic| {
+    contain_panic(ask).unwrap_or_else(|panic| {
         tracing::error!(message = panic_message(&*panic), "the state machine panicked in alarm; no alarm is set");
         None
     })

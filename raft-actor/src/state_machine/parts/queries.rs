@@ -1,11 +1,10 @@
 //! Calls the user's code for queries, whose panics must not stop the group.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
-
 use bytes::Bytes;
 
 use crate::callers::Failure;
 use crate::callers::observation::{ObservedAnswer, fingerprint};
+use crate::contained_panics::contain_panic;
 use crate::encoding::{decode, with_encoded_answer};
 use crate::history::IndexGaps;
 use crate::state_machine::api::machine::StateMachine;
@@ -36,7 +35,7 @@ pub(crate) fn topic_of<S: StateMachine>(machine: &S, query: &[u8]) -> Option<u64
 /// Calls the user's code for a query. If it panics, only this query fails.
 pub(crate) fn run_query<A>(query: impl FnOnce() -> A) -> Result<A, Failure> {
     // `query` borrows the state immutably, so a panic in it cannot have changed the state.
-    catch_unwind(AssertUnwindSafe(query)).map_err(|panic| {
+    contain_panic(query).map_err(|panic| {
         tracing::error!(message = panic_message(&*panic), "the state machine panicked on a query");
         Failure::QueryPanicked
     })

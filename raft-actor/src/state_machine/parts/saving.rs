@@ -2,7 +2,6 @@
 
 use std::any::Any;
 use std::io;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 
 use raft_actor_core::SnapshotMeta;
@@ -11,6 +10,7 @@ use super::background::run_at_low_priority;
 use super::guard::skipped_fields::while_loading;
 use super::sessions::Sessions;
 use crate::clock::{Clock, SimulatedWork};
+use crate::contained_panics::contain_panic;
 use crate::encoding::skipped::Unread;
 use crate::state_machine::api::machine::StateMachine;
 use crate::state_machine::api::panics::panic_message;
@@ -42,7 +42,7 @@ pub(crate) fn save_in_background(save: SaveJob) -> SnapshotFuture {
 /// Calls the user's `freeze`, which returns a read-only copy of the state. Turns a panic in it into an error.
 pub(crate) fn freeze<S: Snapshot>(machine: &S) -> Result<S::Frozen, SnapshotError> {
     // `freeze` borrows the state machine immutably, so a panic in it cannot have changed the state.
-    catch_unwind(AssertUnwindSafe(|| machine.freeze())).map_err(|panic| panicked("freeze", &*panic))
+    contain_panic(|| machine.freeze()).map_err(|panic| panicked("freeze", &*panic))
 }
 
 /// Writes a frozen state and reads it back, because the log will be compacted through it. Turns a panic in the user's code
@@ -53,14 +53,14 @@ pub(crate) fn save<S: StateMachine>(
     sessions: &Sessions,
     frozen: S::Frozen,
 ) -> Result<SnapshotMeta, SnapshotError> {
-    let written = AssertUnwindSafe(|| {
+    let written = || {
         let fill = |out: &mut dyn io::Write| {
             sessions.save(out)?;
             S::save(frozen, out)
         };
         snapshots.write_checked(&meta, sessions.snapshot_format(), fill, check::<S>)
-    });
-    catch_unwind(written).unwrap_or_else(|panic| Err(panicked("save", &*panic)))?;
+    };
+    contain_panic(written).unwrap_or_else(|panic| Err(panicked("save", &*panic)))?;
     Ok(meta)
 }
 
@@ -70,8 +70,8 @@ pub(crate) fn check<S: StateMachine>(saved: &mut dyn io::Read) -> Result<(), Sna
         return Ok(());
     }
     let action = "read back";
-    let checked = AssertUnwindSafe(|| Sessions::load(saved).and_then(|_| S::check_saved(saved)));
-    match catch_unwind(checked) {
+    let checked = || Sessions::load(saved).and_then(|_| S::check_saved(saved));
+    match contain_panic(checked) {
         Ok(checked) => checked.map_err(|source| SnapshotError::Machine { action, source }),
         Err(panic) => Err(panicked(action, &*panic)),
     }
@@ -114,7 +114,7 @@ pub(crate) fn load_foreign<S: StateMachine>(
 ) -> Result<Unread, String> {
     sessions.versions().check(machine.version())?;
     sessions.variants.remove_unknown(&ProbeDecoder::of((const { S::HOOKS.command_decoder })(machine)));
-    match catch_unwind(AssertUnwindSafe(|| load_or_take(machine, body, preloaded))) {
+    match contain_panic(|| load_or_take(machine, body, preloaded)) {
         Ok(loaded) => loaded.map_err(|error| error.to_string()),
         Err(panic) => Err(format!("it panicked: {}", panic_message(&*panic))),
     }
@@ -136,13 +136,13 @@ pub(crate) fn load_past<S: StateMachine>(
     let version = sessions.variants.latest_version().max(sessions.version());
     let unknown = sessions.variants.remove_unknown(&ProbeDecoder::of((const { S::HOOKS.command_decoder })(machine)));
     let unknown = unknown.or(undecodable.map(|error| UnknownCommand { error, version }));
-    let loaded = catch_unwind(AssertUnwindSafe(|| match unknown.filter(|unknown| unknown.version >= known) {
+    let loaded = contain_panic(|| match unknown.filter(|unknown| unknown.version >= known) {
         None => load_or_take(machine, body, preloaded),
         // A state machine on disk shows a loaded state only after its commit, which cannot be taken back.
         Some(unknown) if unknown.version > known || machine.on_disk().is_some() => Err(unknown.refusal()),
         Some(unknown) if machine.durable_through().is_some() => Err(unknown.refusal()),
         Some(unknown) => load_without_loss(machine, body)?.then(Unread::default).ok_or_else(|| unknown.refusal()),
-    }));
+    });
     match loaded {
         Ok(loaded) => loaded.map(|unread| (sessions, unread)).map_err(unusable),
         Err(panic) => Err(panicked("load", &*panic)),

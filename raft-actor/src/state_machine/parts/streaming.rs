@@ -1,13 +1,14 @@
 //! Streams a frozen state as the file of a snapshot, for a backup. No disk is involved, and the log stays as it is.
 
 use std::io::{self, Write};
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::panic::resume_unwind;
 use std::thread::{Builder, scope};
 
 use raft_actor_core::{GroupId, SnapshotMeta};
 
 use super::background::start_in_background;
 use super::saving::panicked;
+use crate::contained_panics::contain_panic;
 use crate::state_machine::formats::snapshots::{PipeReader, SnapshotError, SnapshotStore, pipe, write_snapshot};
 
 /// A snapshot that is being written to a pipe.
@@ -32,7 +33,7 @@ pub(crate) fn write_to_memory(
 ) -> Result<Vec<u8>, SnapshotError> {
     let mut state = Vec::new();
     let mut file = Vec::new();
-    catch_unwind(AssertUnwindSafe(|| write(&mut state)))
+    contain_panic(|| write(&mut state))
         .map_err(|panic| panicked("save", &*panic))?
         .and_then(|()| write_snapshot(&mut file, header, &mut |out| out.write_all(&state)))
         .map_err(|source| SnapshotError::Machine { action: "save", source })?;
@@ -55,7 +56,7 @@ pub(crate) fn stream(
             (write, None) => write(out),
         };
         let header = (store.group(), &meta, format);
-        let written = catch_unwind(AssertUnwindSafe(|| write_snapshot(&mut writer, header, &mut fill)));
+        let written = contain_panic(|| write_snapshot(&mut writer, header, &mut fill));
         let written = written.unwrap_or_else(|panic| Err(io::Error::other(panicked("save", &*panic))));
         if let Err(error) = &written {
             tracing::warn!(%error, "a backup was not written to its end");

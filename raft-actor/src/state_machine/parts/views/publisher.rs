@@ -1,6 +1,5 @@
 //! How the state machine's actor publishes views for callers on other threads.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use raft_actor_core::prefetch;
@@ -9,6 +8,7 @@ use tokio::sync::watch;
 use super::{PublishedView, Views};
 use crate::callers::AnswerSink;
 use crate::callers::slots::PagesWithReturnedQueries;
+use crate::contained_panics::contain_panic;
 use crate::state_machine::api::machine::StateMachine;
 use crate::state_machine::api::panics::panic_message;
 use crate::state_machine::api::query_context::QueryContext;
@@ -69,7 +69,7 @@ impl<S: StateMachine> ViewPublisher<S> {
             return self.withdraw();
         }
         // `view` borrows the state machine immutably, so a panic in it cannot have changed the state.
-        let view = catch_unwind(AssertUnwindSafe(|| machine.view())).unwrap_or_else(|panic| {
+        let view = contain_panic(|| machine.view()).unwrap_or_else(|panic| {
             let message = panic_message(&*panic);
             tracing::error!(message, "the state machine panicked in view; without one, its actor answers all reads");
             None
