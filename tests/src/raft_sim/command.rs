@@ -55,7 +55,8 @@ pub fn main_with<S: Machine>(options: &Options, out: &mut dyn Write) -> io::Resu
         }
         totals.add(attempt);
         bar.set_message(format!("{} failed", totals.failures.len()));
-        written.is_ok() && (totals.failures.len() as u64) < options.failures_max
+        let has_time = options.seconds_max.is_none_or(|max| since.real_time().as_secs() < max);
+        written.is_ok() && has_time && !has_enough_failures(options, &totals)
     });
     bar.finish_and_clear();
     written?;
@@ -70,9 +71,13 @@ pub fn main_with<S: Machine>(options: &Options, out: &mut dyn Write) -> io::Resu
         writeln!(out, "{}", totals.to_json(&effort))?;
     } else {
         totals.show(&effort, out)?;
-        print_summary(&totals, seeds.end - seeds.start, out)?;
+        print_summary(options, &totals, out)?;
     }
     Ok(if totals.failures.is_empty() && totals.undecided == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+fn has_enough_failures(options: &Options, totals: &RunStatistics) -> bool {
+    totals.failures.len() as u64 >= options.failures_max
 }
 
 /// Returns a progress bar, which is visible only if standard error is a terminal.
@@ -87,7 +92,13 @@ fn progress_style(template: &str) -> ProgressStyle {
 
 /// Prints the result of a single run as soon as it is known.
 fn print_run(options: &Options, attempt: &RunResult, out: &mut dyn Write) -> io::Result<()> {
-    let Some(failed) = &attempt.failed else { return Ok(()) };
+    let Some(failed) = &attempt.failed else {
+        if attempt.judged.undecided() > 0 && !options.json {
+            writeln!(out, "seed {} has a history that could not be decided", attempt.run.seed)?;
+            show_how_to_replay(&attempt.run, out)?;
+        }
+        return Ok(());
+    };
     if options.json {
         return writeln!(out, "{}", json!({ "violation": failure_to_json(&attempt.run, failed) }));
     }
@@ -146,13 +157,15 @@ fn print_shrunk_run<S: Machine>(
     show_how_to_replay(run, out)
 }
 
-fn print_summary(totals: &RunStatistics, wanted: u64, out: &mut dyn Write) -> io::Result<()> {
+fn print_summary(options: &Options, totals: &RunStatistics, out: &mut dyn Write) -> io::Result<()> {
     let missing: Vec<&str> = totals.faults.iter().filter(|(_, count)| **count == 0).map(|(kind, _)| *kind).collect();
     if !missing.is_empty() {
         writeln!(out, "never happened, so nothing is known of it: {}", missing.join(", "))?;
     }
+    let wanted = options.range().end - options.range().start;
     if totals.seeds < wanted {
-        writeln!(out, "{} seeds were not run any more (--failures-max)", wanted - totals.seeds)?;
+        let limit = if has_enough_failures(options, totals) { "--failures-max" } else { "--seconds-max" };
+        writeln!(out, "{} seeds were not run any more ({limit})", wanted - totals.seeds)?;
     }
     if totals.undecided > 0 {
         let advice = "fewer requests on a key make it easier: fewer --clients, fewer --virtual-seconds";

@@ -112,6 +112,9 @@ pub struct Options {
     /// Starts no further runs after this many failures
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..))]
     pub failures_max: u64,
+    /// Starts no further runs after this much real time
+    #[arg(long, value_name = "SECONDS", conflicts_with = "seed", value_parser = clap::value_parser!(u64).range(1..))]
+    pub seconds_max: Option<u64>,
     /// Prints one JSON object per line: one for each failure, then a summary of all runs
     #[arg(long)]
     pub json: bool,

@@ -25,6 +25,10 @@ impl Stopwatch {
         Self { begun: Instant::now(), cpu: cpu_time() }
     }
 
+    pub(super) fn real_time(&self) -> Duration {
+        self.begun.elapsed()
+    }
+
     pub(super) fn elapsed(&self, jobs: usize) -> RunTime {
         let cpu = self.cpu.zip(cpu_time()).map(|(before, after)| after.saturating_sub(before));
         RunTime { took: self.begun.elapsed(), cpu, jobs }

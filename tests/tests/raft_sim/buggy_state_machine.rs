@@ -30,10 +30,11 @@ impl StateMachine for ForgetfulMachine {
     }
 }
 
-const SEEDS: [&str; 8] = ["--seeds", "1..21", "--virtual-seconds", "8", "--faults", "crash,net", "--groups", "1"];
+pub(crate) const SEEDS: [&str; 8] =
+    ["--seeds", "1..21", "--virtual-seconds", "8", "--faults", "crash,net", "--groups", "1"];
 
 /// Returns the output of the program, and whether all checks passed.
-fn run_raft_sim(arguments: &[&str]) -> (String, bool) {
+pub(crate) fn run_raft_sim(arguments: &[&str]) -> (String, bool) {
     let arguments = ["raft-sim"].iter().chain(arguments);
     let options = <Options as clap::Parser>::try_parse_from(arguments).unwrap_or_else(|error| panic!("{error}"));
     let mut out = Vec::new();

@@ -43,6 +43,23 @@ fn seed_range_ends_with_summary() {
 }
 
 #[test]
+fn time_limit_ends_a_range_of_seeds() {
+    let output = raft_sim(&[
+        "--seeds",
+        "0..1000000000",
+        "--disks",
+        "--virtual-seconds",
+        "0",
+        "--jobs",
+        "1",
+        "--seconds-max",
+        "1",
+    ]);
+    assert_eq!(output.status.code(), Some(0), "{output:?}");
+    assert!(lines(&output).iter().any(|line| line.ends_with("not run any more (--seconds-max)")), "{output:?}");
+}
+
+#[test]
 fn runs_do_not_depend_on_parallelism() {
     let range = format!("1..{}", 1 + scaled(8).max(2));
     let seeds = [SMALL.as_slice(), &["--seeds", &range, "--virtual-seconds", "3", "--json", "--jobs"]].concat();

@@ -8,4 +8,5 @@ mod operator_seeds;
 mod passing_seeds;
 mod release_seeds;
 mod scripts;
+mod soak;
 mod verify;
