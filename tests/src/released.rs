@@ -2,9 +2,9 @@
 //!
 //! `raft-released` writes them to `tests/released/BUILD/` with the build that it belongs to. For each [`Scenario`], it
 //! writes the packed disks of the hosts, and a JSON file with their content and the answers to clients. It also writes
-//! one frame for each kind of [`messages`], and the [`greeting`] of a host with labels. The test `released` opens
-//! copies of all of them with the current build. After a change of a format, add another directory that is written with
-//! the new build. Existing directories never change, so older ones lack the later scenarios.
+//! one frame for each kind of [`messages`], the frames of a [`Rollout`], and the [`greeting`] of a host with labels.
+//! The test `released` opens copies of all of them with the current build. After a change of a format, add another
+//! directory that is written with the new build. Existing directories never change, so older ones lack the later scenarios.
 //!
 //! | scenario | hosts | special features |
 //! |---|---|---|
@@ -20,6 +20,7 @@
 //! | `fatal_entry` | 1 and 2 | apply records; node 1 has stopped at an entry, and has the evidence of node 2 |
 //! | `guard` | 1 | first states, the snapshot of a repair, a failed command, state records and the states of a stop |
 //! | `entry_kinds` | 1 | the entries of revision 5, and the snapshot that their replay has to give; the process was killed |
+//! | `nested_actors` | four disks of 1 | a nested actor with its jobs, dates, and one build at a time: in the log, in a snapshot, and after a stop |
 //! | `sqlite` | a process of `sqlite_service` | a database, a snapshot and a backup; the process was killed; see [`NotesService`] |
 //! | `actor_log`, `actor_snapshot`, `actor_restored` | 1 | a replicated actor with timers, an outbox and a feed; see [`ActorScenario`] |
 //! | `kv` | a process of `raft-kv` | times to live and a history, in a snapshot and the log after it; see [`KvView`] |
@@ -45,6 +46,9 @@ mod join_handshake;
 mod keys_fixture;
 mod kv_fixture;
 mod multi_group_fixture;
+mod nested_actors_fixture;
+mod raffle;
+mod rollout;
 mod sample_messages;
 mod shared_groups_fixture;
 mod shop;
@@ -67,6 +71,8 @@ pub use join_handshake::{LABELS, greeted_host, greeting};
 pub use keys_fixture::continue_keys;
 pub use kv_fixture::KvView;
 pub use multi_group_fixture::RunningGroups;
+pub use nested_actors_fixture::continue_nested_actors;
+pub use rollout::{Rollout, carried};
 pub use sample_messages::{frame_bytes, frame_digits, messages};
 pub use shared_groups_fixture::continue_shared_groups;
 pub use single_group_fixture::RunningHosts;
@@ -102,11 +108,13 @@ pub enum Scenario {
     Guard,
     /// One host with ordered calls, keys with lifetimes, failed handlers, a state check, a purge and a repair in its logs.
     EntryKinds,
+    /// Four disks of one host with a nested actor, dates, and one build at a time.
+    NestedActors,
 }
 
 impl Scenario {
     /// All scenarios for which data directories are written.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::Members,
         Self::Groups,
         Self::Grown,
@@ -119,6 +127,7 @@ impl Scenario {
         Self::FatalEntry,
         Self::Guard,
         Self::EntryKinds,
+        Self::NestedActors,
     ];
 
     /// Returns the name of the scenario's files, without `.pack` and `.json`.
@@ -136,6 +145,7 @@ impl Scenario {
             Self::FatalEntry => "fatal_entry",
             Self::Guard => "guard",
             Self::EntryKinds => "entry_kinds",
+            Self::NestedActors => "nested_actors",
         }
     }
 
@@ -154,6 +164,7 @@ impl Scenario {
             Self::FatalEntry => (fatal_entry_fixture::write().await, BTreeMap::new()),
             Self::Guard => (guard_fixture::write().await, BTreeMap::new()),
             Self::EntryKinds => (entry_kinds_fixture::write().await, BTreeMap::new()),
+            Self::NestedActors => (nested_actors_fixture::write().await, BTreeMap::new()),
         };
         let contents = disks.iter().map(|(node, disk)| (*node, contents(disk))).collect();
         (disks, Expected { contents, told })

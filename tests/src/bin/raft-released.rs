@@ -1,18 +1,20 @@
 //! Writes data directories with this build, for the tests of later builds; see `raft-released --help`.
 #![forbid(unsafe_code)]
 
+use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::{fs, io};
 
 use clap::Parser;
+use raft_actor::envelope::Envelope;
 use raft_tests::released::{
-    ActorScenario, KvView, NotesService, Scenario, frame_digits, greeting, messages, pack, write_examples,
+    ActorScenario, KvView, NotesService, Rollout, Scenario, frame_digits, greeting, messages, pack, write_examples,
 };
 use serde::Serialize;
 
 /// Writes data directories with this build (logs, snapshots, sessions, a state machine on disk, a backup, timers, an
-/// outbox, a feed, idempotency keys, apply records, entities and SQLite), and the bytes of its messages.
+/// outbox, a feed, idempotency keys, apply records, nested actors, entities and SQLite), and the bytes of its messages.
 ///
 /// The tests of every later build read them. So write them with the build that is released, and commit them.
 #[derive(Debug, Parser)]
@@ -62,9 +64,15 @@ fn write_fixtures(Options { directory, raft_kv }: &Options) -> io::Result<()> {
         save(&directory.join(scenario.name()), &pack(&disks), &view)?;
     }
     fs::write(directory.join("greeting.bin"), system.block_on(greeting()))?;
-    let frames =
-        messages().iter().map(|(name, message)| format!("{name} {}\n", frame_digits(message))).collect::<String>();
-    fs::write(directory.join("frames.txt"), frames)
+    let rollout = system.block_on(Rollout::start_held());
+    save_frames(&directory.join("rollout_frames.txt"), system.block_on(rollout.messages()))?;
+    system.block_on(rollout.stop());
+    save_frames(&directory.join("frames.txt"), messages())
+}
+
+fn save_frames(path: &Path, messages: impl IntoIterator<Item = (impl Display, Envelope)>) -> io::Result<()> {
+    let lines = messages.into_iter().map(|(name, message)| format!("{name} {}\n", frame_digits(&message)));
+    fs::write(path, lines.collect::<String>())
 }
 
 fn save(path: &Path, packed: &[u8], expected: &impl Serialize) -> io::Result<()> {

@@ -96,9 +96,9 @@ impl StateMachine for Badge {
 
 /// A sum. Its snapshots can be made to fail, because a purge and a repair otherwise remove their own entries from the log.
 #[derive(Clone)]
-struct Tally {
-    sum: u64,
-    can_save: bool,
+pub(super) struct Tally {
+    pub(super) sum: u64,
+    pub(super) can_save: bool,
 }
 
 impl StateMachine for Tally {

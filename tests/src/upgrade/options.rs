@@ -32,7 +32,7 @@ pub struct Options {
     #[arg(long)]
     pub replace_disks: bool,
     /// The old build: a commit, or a program that is built already
-    #[arg(long, value_name = "COMMIT|FILE", default_value = "0a4a1d99")]
+    #[arg(long, value_name = "COMMIT|FILE", default_value = "d442502c")]
     pub from: String,
     /// The new build, likewise [default: the files of the workspace as they are]
     #[arg(long, value_name = "COMMIT|FILE")]

@@ -8,8 +8,8 @@ use raft_actor::OnDisk;
 use raft_tests::register::DiskRegister;
 use raft_tests::released::{
     ClientView, Disks, Expected, IN_BACKUP, RunningGroups, RunningHosts, Scenario, contents, continue_entities,
-    continue_entry_kinds, continue_guarded, continue_jobs, continue_keys, continue_past_fatal_entry,
-    continue_shared_groups, is_within, pack, restore_backup, unpack,
+    continue_entry_kinds, continue_guarded, continue_jobs, continue_keys, continue_nested_actors,
+    continue_past_fatal_entry, continue_shared_groups, is_within, pack, restore_backup, unpack,
 };
 
 /// Returns the directories of all builds whose data is kept.
@@ -56,6 +56,7 @@ async fn continue_cluster(scenario: Scenario, mut disks: Disks, mut expected: Ex
         Scenario::FatalEntry => return continue_past_fatal_entry(&disks).await,
         Scenario::Guard => return continue_guarded(&disks).await,
         Scenario::EntryKinds => return continue_entry_kinds(&disks).await,
+        Scenario::NestedActors => return continue_nested_actors(&disks).await,
         Scenario::Members | Scenario::Grown | Scenario::Restored | Scenario::Recovered => {}
     }
     let told = expected.told.get_mut(&1).expect("the only group");
@@ -161,6 +162,11 @@ async fn released_entries_replay_to_the_same_state_sessions_and_keys() {
 }
 
 #[actix_rt::test]
+async fn released_nested_actors_replay_to_the_same_state_and_job_keys() {
+    assert_fixture_resumes(Scenario::NestedActors).await;
+}
+
+#[actix_rt::test]
 async fn released_grown_cluster_survives_replaced_disk() {
     assert_fixture_resumes(Scenario::Grown).await;
 }
@@ -205,7 +211,7 @@ fn fixtures_cover_every_snapshot_and_record_version() {
 /// These formats are written only under a condition, so a scenario could lose them without failing.
 #[test]
 fn fixtures_cover_the_later_formats_of_shards_and_sqlite_and_the_apply_record() {
-    let formats: [(&str, &[u8]); 14] = [
+    let formats: [(&str, &[u8]); 19] = [
         ("entities.pack", b"\xa4Live\xa5depot"),
         ("jobs.pack", b"\xa7outside"),
         ("sqlite.pack", b"raft_sqlite_settings"),
@@ -219,6 +225,11 @@ fn fixtures_cover_the_later_formats_of_shards_and_sqlite_and_the_apply_record() 
         ("entry_kinds.pack", b"\0key"),
         ("entry_kinds.pack", b"\0own"),
         ("entry_kinds.pack", b"\x1a\0>"),
+        ("nested_actors.pack", b"\xa6charge"),
+        ("nested_actors.pack", b"\xa9in_charge"),
+        ("nested_actors.pack", b"\xa8calendar"),
+        ("nested_actors.pack", b"\xa5@till"),
+        ("nested_actors.pack", b"\xa5spare\xdf"),
         ("kv.pack", b"raft-an\n"),
     ];
     for (name, mark) in formats {

@@ -7,6 +7,7 @@ use std::fs;
 use std::ops::Range;
 
 use raft_tests::released::{Disks, Scenario, commands, unpack};
+use serde_json::Value as Json;
 
 use crate::data_compatibility::files;
 
@@ -18,16 +19,21 @@ const STAMPED: u8 = 1;
 const VERSION: u8 = 2;
 const PURGE: u8 = 5;
 const FAILED: u8 = 7;
+const SWITCH: u8 = 8;
+const DATE: u8 = 9;
 
 /// The parts of a stamped entry.
 const TIME: Range<usize> = 1..9;
 const FLAGS_AT: usize = 13;
+const SEQUENCE_NUMBERS: Range<usize> = 14..30;
 const NAME_LENGTH_AT: usize = 30;
 const NAME_AT: usize = 31;
 /// The bits of the flags that do not say how far the leader had committed.
 const FLAG_BITS: u8 = 0b11;
 /// The revision and the history id in an entry with a version.
 const REVISION_AND_HISTORY: Range<usize> = 5..17;
+/// The flag in a date.
+const MAY_GO_BACK_AT: usize = 17;
 
 /// Overwrites all that depends on the clock, on chance, on the compiler or on the newest revision.
 fn blank_variable_parts(entry: &mut [u8]) {
@@ -36,12 +42,19 @@ fn blank_variable_parts(entry: &mut [u8]) {
         VERSION => entry[REVISION_AND_HISTORY].fill(0),
         // Its index depends on the number of timestamps before it.
         PURGE => entry[1..].fill(0),
+        DATE => blank_date(entry),
         FAILED => {
             let handlers = usize::from(u16::from_le_bytes([entry[1], entry[2]]));
             blank_variable_parts(&mut entry[3 + 2 * handlers..]);
         }
         _ => {}
     }
+}
+
+/// Only the flag between the times and the seed stays.
+fn blank_date(entry: &mut [u8]) {
+    entry[1..MAY_GO_BACK_AT].fill(0);
+    entry[MAY_GO_BACK_AT + 1..].fill(0);
 }
 
 fn blank_stamped(entry: &mut [u8]) {
@@ -108,7 +121,45 @@ async fn released_entries_keep_their_bytes() {
     }
 }
 
+/// Returns the switch, the date and the nested calls on the two disks of [`Scenario::NestedActors`] that have no snapshot. They are text,
+/// without their variable parts. The steps of the outboxes are left out, because they have the ids of jobs.
+fn entries_of_revision_6(disks: &Disks) -> BTreeSet<String> {
+    let mut entries = BTreeSet::new();
+    for command in [1, 4].into_iter().flat_map(|disk| commands(&disks[&disk], 1)) {
+        let mut entry = command.to_vec();
+        blank_variable_parts(&mut entry);
+        // The workers use the same session, and the speed of a run decides how many calls they make.
+        if entry[0] == STAMPED {
+            entry[SEQUENCE_NUMBERS].fill(0);
+        }
+        let text = entry.escape_ascii().to_string();
+        if entry[0] == SWITCH {
+            let mut switch: Json = rmp_serde::from_slice(&entry[1..]).expect("it is a map");
+            *switch.pointer_mut("/to/0/architecture").expect("it has this field") = Json::Null;
+            entries.insert(switch.to_string());
+        } else if entry[0] == DATE || (text.contains("@till") && !text.contains("receipts")) {
+            entries.insert(text);
+        }
+    }
+    entries
+}
+
+#[actix_rt::test]
+async fn released_switches_dates_and_nested_calls_keep_their_bytes() {
+    let (disks, _) = Scenario::NestedActors.write().await;
+    let written = entries_of_revision_6(&disks);
+    for file in files("nested_actors.pack") {
+        let disks = unpack(&fs::read(&file).expect("it is there"));
+        let kinds = BTreeSet::from_iter(disks.values().flat_map(|disk| commands(disk, 1)).map(|entry| entry[0]));
+        assert!(kinds.contains(&SWITCH) && kinds.contains(&DATE), "{} has the kinds {kinds:?}", file.display());
+        let released = entries_of_revision_6(&disks);
+        let missing = Vec::from_iter(released.difference(&written));
+        assert!(missing.is_empty(), "{} has {missing:#?}\nthis build writes {written:#?}", file.display());
+    }
+}
+
 /// A snapshot can replace entries, so the scenario could lose them without failing. Only SQLite's data has the kind 3, a preamble.
+/// The test above has the kinds of revision 6.
 #[test]
 fn released_logs_have_each_kind_of_entry() {
     for file in files("entry_kinds.pack") {

@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::time::Duration;
 
+use raft_actor::envelope::Envelope;
 use raft_actor::envelope::codec::decode;
 use raft_actor::{Membership, NodeId};
-use raft_tests::released::{LABELS, frame_bytes, frame_digits, greeted_host, messages};
+use raft_tests::released::{LABELS, Rollout, carried, frame_bytes, frame_digits, greeted_host, is_within, messages};
+use serde_json::Value as Json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -40,6 +42,37 @@ fn released_messages_keep_their_bytes() {
     for (name, digits) in recorded_frames() {
         let (_, message) = messages.iter().find(|(known, _)| *known == name).expect("names never change");
         assert_eq!(frame_digits(message), digits, "{name}");
+    }
+}
+
+/// Returns the names, the variants and the types in a message, without the values that differ from run to run.
+fn shape(value: &Json) -> Json {
+    match value {
+        Json::Null => Json::Null,
+        Json::Bool(_) => "a flag".into(),
+        Json::Number(_) => "a number".into(),
+        Json::String(variant) if variant.chars().all(char::is_alphabetic) => value.clone(),
+        Json::String(_) => "a text".into(),
+        Json::Array(items) => items.iter().map(shape).collect(),
+        Json::Object(fields) => fields.iter().map(|(name, field)| (name.clone(), shape(field))).collect(),
+    }
+}
+
+#[actix_rt::test]
+async fn released_reports_of_builds_and_precedences_pass_in_both_directions() {
+    let shape_of = |message: &Envelope| shape(&carried(message).expect("it is a carrier"));
+    for file in files("rollout_frames.txt") {
+        let rollout = Rollout::start_other().await;
+        let sent = rollout.messages().await;
+        for line in fs::read_to_string(file).expect("it is there").lines() {
+            let (name, digits) = line.split_once(' ').expect("a name and a frame");
+            let released = decode(&frame_bytes(digits)).expect(name);
+            let expected = shape_of(&released);
+            let found = shape_of(&sent[name]);
+            assert!(is_within(&expected, &found), "{name}\nexpected {expected}\nfound {found}");
+            rollout.replay(name, &released).await;
+        }
+        rollout.stop().await;
     }
 }
 
