@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use crate::raftctl::{command, run_expecting_success};
 
-const RECORDINGS: [&str; 11] = [
+const RECORDINGS: [&str; 14] = [
     "440ca29-raft-kv",
     "f00ddb2-raft-kv",
     "a7a3dc3d-raft-kv",
@@ -26,6 +26,9 @@ const RECORDINGS: [&str; 11] = [
     "0a4a1d99-raft-kv",
     "0a4a1d99-bank",
     "0a4a1d99-orders",
+    "d442502c-raft-kv",
+    "d442502c-bank",
+    "d442502c-orders",
 ];
 const FOREIGN: [&str; 3] = [r#"{"status":"ok"}"#, "{}", "[]"];
 
@@ -154,7 +157,7 @@ fn make_newer(value: &mut Value) {
 #[test]
 fn fields_and_codes_of_a_newer_node_are_passed_on() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    for step in RECORDINGS.into_iter().filter(|name| name.starts_with("0a4a1d99")).flat_map(steps) {
+    for step in RECORDINGS.into_iter().filter(|name| name.starts_with("d442502c")).flat_map(steps) {
         let run_newer = |words: &str| {
             let mut playback = step.playback();
             run(dir.path(), words, |request| {
@@ -184,7 +187,7 @@ fn fields_and_codes_of_a_newer_node_are_passed_on() {
 #[test]
 fn no_command_takes_foreign_json_for_success() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let bank = steps("0a4a1d99-bank");
+    let bank = steps("d442502c-bank");
     let backup = bank.iter().find(|step| step.command.starts_with("backup")).expect("a backup");
     assert_eq!(run(dir.path(), &backup.command, backup.playback()).0, 0, "restore needs the file");
     let more = ["watch", "record events", "backup -", "jobs drop 1-1", "jobs pause a", "jobs resume a"];
@@ -209,7 +212,7 @@ fn no_command_takes_foreign_json_for_success() {
 fn foreign_json_fails_after_a_real_status_too() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let is_first_question = |request: &str| request.starts_with("GET /raft/status") || request.ends_with("=stale");
-    for step in steps("0a4a1d99-bank").iter().filter(|step| step.code == 0) {
+    for step in steps("d442502c-bank").iter().filter(|step| step.code == 0) {
         let is_affected = step.exchanges.iter().any(|exchange| !is_first_question(&exchange.request));
         for foreign in FOREIGN {
             let mut playback = step.playback();
