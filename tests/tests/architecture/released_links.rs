@@ -5,17 +5,25 @@ use crate::documents::has_anchor;
 use crate::source::{read, workspace};
 
 /// The links in messages, below `docs`.
-const LINKS: [&str; 22] = [
+const LINKS: [&str; 30] = [
+    "guide/COMPATIBILITY.md",
+    "guide/DATABASES.md#adding-or-changing-a-function",
     "guide/DATABASES.md#import-and-export",
+    "guide/SEVERAL_ACTORS.md",
     "guide/STATE_MACHINES.md#finding-members-that-diverge",
+    "guide/STATE_MACHINES.md#large-states",
     "guide/STATE_MACHINES.md#snapshots",
     "guide/STATE_MACHINES.md#supervision",
     "guide/STATE_MACHINES.md#what-the-library-catches",
+    "operate/DEPLOYING.md",
     "operate/OPERATING.md#a-full-disk",
     "operate/RECOVERY.md#a-diverged-member",
     "operate/RECOVERY.md#a-handler-that-aborts-or-hangs-in-a-supervised-program",
+    "operate/RECOVERY.md#a-lost-field",
     "operate/RECOVERY.md#a-replay-that-differs",
+    "operate/RECOVERY.md#a-wrong-date",
     "operate/RECOVERY.md#an-entry-that-aborts-or-hangs",
+    "operate/RECOVERY.md#which-state-is-right",
     "operate/SECURITY.md#replacing-certificates",
     "operate/SHARDS.md#a-handler-that-panics",
     "operate/SHARDS.md#a-lost-majority",
@@ -37,7 +45,7 @@ const ALERTS: &str = "no-leader node-down member-missing wrong-cluster state-div
     slow-state-machine disks-full disk-full disk-filling-up log-damaged cannot-apply handler-panics \
     no-snapshots certificate-expires frequent-elections log-lines-lost shards-unavailable \
     host-missing old-message restore-unfinished shards-under-replicated too-few-zones old-move \
-    link-cut";
+    link-cut date-ahead rollout-unfinished slow-snapshot standby-leads";
 
 /// The pages that early releases name directly in `docs`.
 const MOVED: [&str; 5] = [

@@ -21,6 +21,7 @@ mod added_in_5cf14c36;
 mod b9f0d041;
 mod bench;
 mod ctl;
+mod d442502c;
 mod kv;
 mod others;
 mod tls;

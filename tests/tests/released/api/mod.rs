@@ -36,6 +36,7 @@ mod b9f0d041;
 mod consensus_1;
 mod consensus_2;
 mod consensus_3;
+mod d442502c;
 mod envelope;
 mod f00ddb2;
 mod handle;
