@@ -13,16 +13,17 @@ use crate::mistakes::Log;
 
 #[test]
 fn dev_serves_through_every_node_and_keeps_its_data() {
-    let mut dev = kv::start_dev(3);
+    let mut dev = kv::cluster().with_dev(3).started();
     let process = &mut dev.nodes[0];
     let nodes = &dev.clients;
-    let put = eventually("a write is accepted", || nodes[0].put("x", "3", 5000).ok().filter(|put| put.status == 200));
+    // The user sends this command once, as soon as the program has printed it.
+    let first_try = format!("curl -X PUT {}/kv/x -d 3", dev.ports.http(0));
+    eventually("it prints a command to try", || process.printed().contains(&first_try).then_some(()));
+    let put = nodes[0].put("x", "3", 5000).expect("an answer");
     assert!(put.json()["index"].is_u64() && put.json()["previous"].is_null(), "{put:?}");
     assert_eq!(nodes[2].get("x", 5000).expect("an answer").text, "3");
     let printed = process.printed();
     assert!(printed.contains("starting raft-kv with 3 nodes") && printed.contains("leads"), "{printed}");
-    let first_try = format!("curl -X PUT {}/kv/x -d 3", dev.ports.http(0));
-    assert!(printed.contains(&first_try), "{printed}");
 
     assert!(process.terminate().success(), "{}", process.printed());
     process.restart();

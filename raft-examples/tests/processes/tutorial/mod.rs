@@ -64,7 +64,8 @@ fn logs(directory: &Path) -> String {
     text
 }
 
-fn follow_pages(program: &str, pages: &[&str]) {
+/// Runs the commands of the pages. Returns the logs if one of them fails.
+fn follow_pages(program: &str, pages: &[&str]) -> Result<(), String> {
     let mut script = Script::default();
     pages.iter().for_each(|page| script.add_page(page));
     // The cluster gets no nodes. It only reserves the ports and a directory.
@@ -85,17 +86,31 @@ fn follow_pages(program: &str, pages: &[&str]) {
     let mut shell = Shell(spawn(bash.current_dir(site.path("")).process_group(0)));
 
     let status = WHOLE_SCRIPT.poll(|| shell.0.try_wait().expect("a child of ours"));
-    assert!(status.is_some_and(|status| status.success()), "{status:?}\n{}", logs(&site.path("")));
+    if status.is_some_and(|status| status.success()) {
+        Ok(())
+    } else {
+        Err(format!("{status:?}\n{}", logs(&site.path(""))))
+    }
 }
 
 #[test]
 fn readme_leads_to_three_nodes_that_survive_a_crash() {
     // The commands above the program are for this repository.
     let program = README.find("```rust").expect("the README has a program");
-    follow_pages("seats", &[&README[program..]]);
+    follow_pages("seats", &[&README[program..]]).unwrap_or_else(|logs| panic!("{logs}"));
 }
 
 #[test]
 fn tutorial_and_checklist_lead_to_a_release_with_tls_tokens_and_backups() {
-    follow_pages("auction", &TUTORIAL_AND_CHECKLIST);
+    follow_pages("auction", &TUTORIAL_AND_CHECKLIST).unwrap_or_else(|logs| panic!("{logs}"));
+}
+
+#[test]
+fn command_that_fails_only_at_first_fails_its_page() {
+    let manifest = "```toml\n# Cargo.toml\n[dependencies]\n```";
+    let fails_once = "```sh\nctl() { if [ -e tried ]; then echo ready; else touch tried; return $1; fi; }\n```";
+    let follow = |commands: &str| follow_pages("none", &[manifest, fails_once, &format!("```sh\n{commands}\n```")]);
+    assert!(follow("ctl 1").is_err(), "an error");
+    assert!(follow("ctl 0    # prints ready").is_err(), "a wrong output");
+    assert_eq!(follow("until ctl 1; do :; done    # prints ready"), Ok(()), "the page tells the reader to wait");
 }

@@ -1,5 +1,6 @@
 # Precedes the commands of the pages. The arguments are the call of the compiler, and PROGRAM is the name of the package.
-set -eu
+set -eEu
+trap 'echo "failed in line $LINENO: $BASH_COMMAND" >&2' ERR
 rustc=("$@")
 running=
 
@@ -20,9 +21,9 @@ cargo() {
       ;;
     run)
       compile "target/debug/$PROGRAM"
+      : > run.log
       "target/debug/$PROGRAM" "${@:3}" >> run.log 2>&1 &
       running=$!
-      succeeds curl -sf -o /dev/null 127.0.0.1:8101/admin/health/ready
       ;;
     *) return 1 ;;
   esac
@@ -33,25 +34,18 @@ compile() {
   "${rustc[@]}" src/main.rs --crate-name "$PROGRAM" -Cstrip=symbols "-Cincremental=$1.cache" -o "$@"
 }
 
-# Repeats a command until it succeeds, because a busy machine may delay a timer or an election.
-succeeds() {
-  local give_up=$((SECONDS + 120))
-  until "$@"; do
-    [ $SECONDS -lt $give_up ] || return 1
-    sleep 0.2
+# Waits until the program of `cargo run` has printed a line with this text. Fails if the program ends before.
+await_line() {
+  until grep -qF "$1" run.log; do
+    kill -0 "$running"
+    sleep 0.05
   done
 }
 
-knows_both_other_nodes() {
-  [[ $(ctl --json status) == *'"joining":[{'*'"node_id":2},{'*'"node_id":3}]'* ]]
-}
-
-# Takes the output that a page states, and the command.
-prints() { succeeds prints_now "$@"; }
-
-prints_now() {
+# Takes the output that a page states, and the command. The command runs once.
+prints() {
   local output
-  output=$(eval "$2" 2> /dev/null)
+  output=$(eval "$2")
   echo "$2: $output"
   [ "$output" = "$1" ]
 }

@@ -1,9 +1,13 @@
 //! Turns the code blocks of pages into one shell script, which does what their reader does.
+//!
+//! Each command runs once, and the script waits only where the page says so. A retry would hide a command that fails for the reader.
 
 use std::collections::BTreeMap;
 
 /// Follows a command on a page, and is followed by the command's output.
 const PRINTS: &str = "# prints ";
+/// Follows `cargo run` on a page, and is followed by a text in quotes.
+const WAIT_FOR_LINE: &str = "# wait for the line with ";
 
 #[derive(Default)]
 pub(super) struct Script {
@@ -39,13 +43,12 @@ impl Script {
     }
 
     fn add_command(&mut self, line: &str) {
-        self.text += &match line.split_once(PRINTS) {
-            Some((command, output)) => format!("prints {} {}\n", quoted(output), quoted(command.trim_end())),
-            // `init` must not be repeated, and it waits only two seconds for the other nodes.
-            None if line.starts_with("ctl init") => format!("succeeds knows_both_other_nodes\n{line}\n"),
-            // On a busy machine, a change of the leader can fail these commands.
-            None if line.starts_with("ctl ") => format!("succeeds {line}\n"),
-            None => format!("{line}\n"),
+        self.text += &if let Some((command, output)) = line.split_once(PRINTS) {
+            format!("prints {} {}\n", quoted(output), quoted(command.trim_end()))
+        } else if let Some((command, text)) = line.split_once(WAIT_FOR_LINE) {
+            format!("{command}\nawait_line {text}\n")
+        } else {
+            format!("{line}\n")
         };
     }
 }
