@@ -81,6 +81,18 @@ impl Hosts {
         host.shutdown().await;
         *host = host_on_this_thread(&self.network, id, 3).join().start_host().await.expect("starts");
     }
+
+    /// Hosts 1 and 2 begin group 7 without its third founder, and write 5. Host 4 then takes the place of host 1, which stops.
+    /// Returns the members of hosts 2 and 4.
+    async fn move_group_before_third_founder(&self) -> [Member; 2] {
+        let first = self.create(1, 7, members(1..=3)).await;
+        let second = self.create(2, 7, members(1..=3)).await;
+        let added = self.create(4, 7, GroupOptions::default().join()).await;
+        first.write(5).await.expect("two run");
+        second.change_membership(voters(&[2, 3, 4])).await.expect("two of the new voters run");
+        self.all[0].shutdown().await;
+        [second, added]
+    }
 }
 
 fn founders(ids: impl IntoIterator<Item = u64>) -> GroupOptions {
@@ -214,6 +226,41 @@ fn replaced_disk_and_late_member_do_not_found_a_group_again() {
         assert!(again[0].read(()).await.is_err());
         hosts.network.rejoin(2);
         assert_eq!(again[0].read(()).await.expect("hosts 1 and 2 are a majority"), 5);
+    });
+}
+
+#[test]
+fn founder_with_a_new_disk_does_not_wait_for_a_removed_founder() {
+    in_virtual_time(async {
+        let mut hosts = Hosts::start(4).await;
+        hosts.replace_disk(3).await;
+        let _group = hosts.move_group_before_third_founder().await;
+        let late = hosts.create(3, 7, members(1..=3)).await;
+        sleep(Duration::from_secs(5)).await;
+        assert_eq!(late.admin().waiting_for(), []);
+        hosts.network.isolate(4);
+        assert_eq!(late.read(()).await.expect("hosts 2 and 3 are a majority"), 5);
+    });
+}
+
+/// Only the added voter knows the first disk of node 3, and only that voter has the last write.
+#[test]
+fn new_disk_that_founds_again_waits_for_an_added_voter() {
+    in_virtual_time(async {
+        let mut hosts = Hosts::start(4).await;
+        let [second, added] = hosts.move_group_before_third_founder().await;
+        hosts.network.isolate(2);
+        let first_disk = hosts.create(3, 7, members(1..=3)).await;
+        first_disk.read(()).await.expect("hosts 3 and 4 are a majority");
+        assert_eq!(added.write(2).await.expect("both run"), 7);
+        hosts.network.rejoin(2);
+        hosts.network.isolate(4);
+        hosts.replace_disk(3).await;
+        let again = hosts.create(3, 7, members(1..=3)).await;
+        assert!(second.read(()).await.is_err());
+        assert_eq!(again.admin().waiting_for(), [1, 4].map(NodeId::new));
+        hosts.network.rejoin(4);
+        assert_eq!(second.read(()).await.expect("hosts 2 and 4 are a majority"), 7);
     });
 }
 

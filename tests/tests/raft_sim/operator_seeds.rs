@@ -65,6 +65,12 @@ fn only_founder_on_a_new_disk_follows_the_group_that_it_has_founded_before() {
     }
 }
 
+/// The answer of one founder goes to the old process of another. The group then removes the first of the two, and loses a disk.
+#[test]
+fn founder_with_a_new_disk_votes_after_the_group_has_removed_a_founder() {
+    assert_seeds_pass(88_000_600..88_000_601, &["--disks"]);
+}
+
 #[test]
 fn same_seed_repeats_the_changes_of_disks() {
     let run = || raft_simulator::disk_changes::run(0, std::time::Duration::from_secs(8), false);

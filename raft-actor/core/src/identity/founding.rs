@@ -31,13 +31,20 @@
 //! No node may do this again on a new disk. For the group that is founded with its cluster, the host ensures that. For others,
 //! nothing can: with a member that has missed the first election, the new disk is a majority like any other. So a disk that is
 //! known to replace another at least waits for the answers of all voters.
+//!
+//! A first voter that the group has removed may never answer. So the voters of a later configuration may answer instead, again
+//! all of them. A configuration lacks a former voter only after a joint one was committed. That entry records each founder that
+//! its leader knew, so the member that names the later voters has these records. Any leader after the change is one of these voters.
+//!
+//! The wait is no proof, because a leader counts a founder before it has recorded it. If that leader restarts or leaves in between,
+//! and the founder has reached no other voter, no answer names the founder's disk.
 
 use std::collections::BTreeSet;
 
 use rand::Rng;
 
 use super::introduction::has_only_first_entry;
-use super::{Identities, KnownPeer, LogOrigin};
+use super::{FoundingMatch, Identities, KnownPeer, LogOrigin};
 use crate::configuration::FoundingNotes;
 use crate::{Configuration, DirectoryId, Log, NodeId, SeededRng, Term};
 
@@ -158,7 +165,7 @@ impl Identities {
                 })
             })
         } else if !self.has_joined && self.may_found_again(latest) {
-            self.voters_without(&latest.voters, |peer| self.knows_no_other_founder(peer))
+            self.voters_to_ask_for_other_founder(latest)
         } else {
             Vec::new()
         }
@@ -171,7 +178,34 @@ impl Identities {
         self.replaces_disk
             && self.origin == LogOrigin::Initial
             && !self.peers.iter().any(counts_this_disk)
-            && !self.voters_without(&first.voters, |peer| self.knows_no_other_founder(peer)).is_empty()
+            && !self.voters_to_ask_for_other_founder(first).is_empty()
+    }
+
+    /// Returns the voters that have yet to say that they know no other founder of this node. Returns none once all voters of `first`
+    /// have said so, or all voters of one later configuration.
+    fn voters_to_ask_for_other_founder(&self, first: &Configuration) -> Vec<NodeId> {
+        let later = self.peers.iter().filter_map(|peer| self.voters_after_removal(peer, first));
+        let mut awaited = BTreeSet::new();
+        for voters in std::iter::once(first.voters.clone()).chain(later) {
+            let missing = self.voters_without(&voters, |peer| self.knows_no_other_founder(peer));
+            if missing.is_empty() {
+                return Vec::new();
+            }
+            awaited.extend(missing);
+        }
+        Vec::from_iter(awaited)
+    }
+
+    /// Returns the voters that `peer` names, if its group has removed a voter of `first`, and still leaves this node's vote to a founder.
+    fn voters_after_removal(&self, peer: &KnownPeer, first: &Configuration) -> Option<BTreeSet<NodeId>> {
+        let theirs = peer.introduction.as_ref()?;
+        let has_this_group = theirs.origin.has_founding() && peer.founding == FoundingMatch::Same;
+        let has_removed_voter = first.voters.iter().any(|id| !theirs.voters.contains_key(id));
+        if has_this_group && has_removed_voter && self.knows_no_other_founder(peer) {
+            Some(theirs.voters.keys().copied().collect())
+        } else {
+            None
+        }
     }
 
     fn knows_no_other_founder(&self, peer: &KnownPeer) -> bool {
