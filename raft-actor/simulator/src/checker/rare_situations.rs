@@ -152,6 +152,10 @@ situations! {
     founder_left_out,
     /// A group could never begin, so the operator has founded it with another id.
     founded_with_other_id,
+    /// A group had no leader, so the operator has started a member on a node that the group was about to remove.
+    leaving_member_started,
+    /// A group was left without a majority, and one of its founders had rejoined before its disk was recorded.
+    standstill_with_rejoined_founder,
     /// The server that had begun a cluster alone was started with an empty disk and its founding options.
     first_node_founded_again,
     /// Such a server stopped after a member had reached it.

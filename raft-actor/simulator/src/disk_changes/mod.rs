@@ -117,7 +117,7 @@ impl World {
         for blocked in Vec::from_iter(waiting.extract_if(.., is_beyond_help)) {
             match self.found_with_other_id(blocked) {
                 Some(new) => waiting.push(new),
-                None => self.tally.standstills += 1,
+                None => self.count_standstill(blocked),
             }
         }
         let deadline_us = self.time.now() + HEALING_US_MAX;
@@ -131,6 +131,13 @@ impl World {
             }
         }
         Ok(())
+    }
+
+    fn count_standstill(&mut self, tenant: TenantId) {
+        let checks = self.checks.lock();
+        let has_rejoined = (0..self.servers.len()).any(|server| self.has_rejoined_unrecorded(&checks, tenant, server));
+        self.situations.standstill_with_rejoined_founder += u64::from(has_rejoined);
+        self.tally.standstills += 1;
     }
 
     fn tick(&mut self) -> Result<(), Violation> {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use raft_actor::consensus::Configuration;
 use raft_actor::{DesiredMembership, GroupError, GroupId, GroupOptions, NodeId, RaftHandle, RaftHost};
 
-use super::checks::Member;
+use super::checks::{Checks, Member};
 use super::clients::Journal;
 use super::{ServerId, TenantId, World};
 
@@ -119,7 +119,8 @@ impl World {
         let history = &checks.histories[id];
         let was_destroyed = self.tenants[latest].destroyed_on.contains(&server);
         let is_removed = history.configuration.as_ref().is_some_and(|last| !last.is_member(node));
-        let is_needed = !tenant.is_deleted && (tenant.wanted.contains(&node) || (runs.is_some() && !is_removed));
+        let is_still_needed = !is_removed && (runs.is_some() || self.needs_all_members(&checks, id));
+        let is_needed = !tenant.is_deleted && (tenant.wanted.contains(&node) || is_still_needed);
         // The operator no longer reaches a server that it has replaced.
         let is_reached = !self.is_replaced(server) && (self.is_calm || !tenant.overlooked.contains(&server));
         // The warning of such a member tells the operator to destroy it, and to rejoin.
@@ -137,6 +138,19 @@ impl World {
             None => Action::Join,
         };
         Some((action, id))
+    }
+
+    /// Returns whether a group has begun, but has no leader after the faults. The operator then also starts the members that it
+    /// wants to remove.
+    ///
+    /// Only a leader can remove them, and its election may need them. [`has_majority`](Self::has_majority) counts a founder that has
+    /// yet to create its member, and a new disk that has used `members` waits for the answers of all voters. The operator starts no
+    /// member on a removed node, so a group that waits for such a node still fails `groups_heal`.
+    fn needs_all_members(&self, checks: &Checks, id: TenantId) -> bool {
+        let leads = |((server, _), member): (&(ServerId, GroupId), &Member)| {
+            member.tenant == Some(id) && member.leads.is_some() && self.running(*server).is_some()
+        };
+        self.is_calm && checks.histories[id].configuration.is_some() && !checks.members.iter().any(leads)
     }
 
     pub(super) fn act(&mut self, server: ServerId, id: TenantId, action: Action) {
@@ -176,6 +190,8 @@ impl World {
             }
             program.busy.borrow_mut().remove(&group);
         });
+        let is_leaving = !self.tenants[id].wanted.contains(&self.servers[server].node);
+        self.situations.leaving_member_started += u64::from(is_new && is_leaving);
         self.tenants[id].to_restart.remove(&server);
         let is_founder = self.checks.lock().histories[id].founders.values().any(|founder| *founder == server);
         self.situations.groups_created_again += u64::from(action == Action::OpenOrCreate && is_new && !is_founder);
@@ -272,6 +288,7 @@ impl World {
         let is_intact = |server: ServerId, configuration: &Configuration| {
             let has_lost_nothing = match checks.members.get(&(server, tenant.group)) {
                 Some(member) if member.is_of_other_attempt(configuration) => false,
+                Some(_) if self.has_rejoined_unrecorded(&checks, id, server) => false,
                 // The others have begun without this founder, because an old process has answered for its node. It has no log yet.
                 Some(member)
                     if member.tenant.is_none()
@@ -294,6 +311,19 @@ impl World {
         let mut all =
             later.map(|member| &member.configuration).chain([history.configuration.as_ref().unwrap_or(&first)]);
         all.all(|configuration| checks.is_majority(id, configuration, |server| is_intact(server, configuration)))
+    }
+
+    /// Returns whether a founder has destroyed its member, and the log of its new member does not record its disk.
+    ///
+    /// Only `members` leaves a founder without a record. After a rejoin, that disk may be in another founding than the one that it has
+    /// begun, so it must not claim a founder's vote (`identity.rs` in the core). It has no vote until its log records its disk,
+    /// even if that log is repaired. A founder that has a record, or that has kept its member, still has to vote.
+    pub(super) fn has_rejoined_unrecorded(&self, checks: &Checks, id: TenantId, server: ServerId) -> bool {
+        let node = self.servers[server].node;
+        let is_founder = checks.histories[id].founders.get(&node) == Some(&server);
+        let Some(member) = checks.members.get(&(server, self.tenants[id].group)) else { return false };
+        let lacks_record = member.tenant == Some(id) && !member.configuration.directories.contains_key(&node);
+        is_founder && self.tenants[id].destroyed_on.contains(&server) && lacks_record
     }
 
     /// Returns whether the founders have to take their group for an existing one, because an old member has reached one first,
