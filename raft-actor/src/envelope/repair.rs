@@ -56,6 +56,7 @@ pub(crate) enum StepOutcome {
 pub(crate) struct MemberForRepair {
     /// Whether the operator keeps the log readable for older builds.
     pub(crate) is_held_back: bool,
+    /// Whether the member leads, or has a leader that is alive.
     pub(crate) has_leader: bool,
     /// Whether the member waits for an earlier repair.
     pub(crate) awaits_repair: bool,

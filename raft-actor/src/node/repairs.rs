@@ -152,7 +152,8 @@ impl Repairs {
         match step {
             RepairStep::Describe => StepOutcome::Described(MemberForRepair {
                 is_held_back: self.is_held_back,
-                has_leader: cx.raft.leader().is_some(),
+                // A member that cannot apply the log does not campaign, so it still names a leader that was lost long ago.
+                has_leader: cx.has_contact_with_leader(),
                 awaits_repair: cause == Some(CannotApplyCause::AwaitsRepair),
                 is_outvoted: cause == Some(CannotApplyCause::Diverged),
                 halt: halt

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
-use raft_actor::handle::{CannotApplyCause, RepairOptions};
+use raft_actor::handle::{CannotApplyCause, RepairError, RepairOptions};
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{
     ApplyContext, DesiredMembership, HostBuilder, NodeId, RaftAdmin, RaftClient, RaftHandle, RaftHost, Role,
@@ -293,6 +294,27 @@ async fn followers_that_were_upgraded_first_do_not_outvote_the_last_leader() {
         site.await_refusal(id, CannotApplyCause::Diverged, "raftctl repair --from 1;").await;
     }
     assert_eq!(site.pay(2, 1).await, 1_195);
+}
+
+#[actix_rt::test]
+async fn refuted_followers_are_repaired_after_their_leader_is_lost() {
+    let mut site = Site::half_upgraded().await;
+    site.run(1, Build::New).await;
+    assert_eq!(site.sum(1).await, 1_100);
+    site.admin(1).check_state().await.expect("served");
+    for id in [2, 3] {
+        site.await_refusal(id, CannotApplyCause::Diverged, "If that node is lost, choose another one").await;
+    }
+    site.let_lead(1).await;
+    site.stop(1).await;
+    // This attempt waits for node 1 for longer than an election timeout.
+    let unforced = site.admin(2).with_timeout(Duration::from_secs(3)).repair(2, RepairOptions::default()).await;
+    assert!(unforced.is_err(), "a refuted source needs force");
+
+    let forced = site.admin(2).repair(2, RepairOptions::default().force(true)).await;
+    let Err(RepairError::Incomplete { reason, .. }) = forced else { panic!("{forced:?}") };
+    assert_eq!(reason, "node 1 does not answer");
+    assert_eq!(site.sums([2, 3]).await, [1_050; 2]);
 }
 
 #[actix_rt::test]
