@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use litemap::LiteMap;
-use raft_actor_core::{DirectoryId, Input, LogIndex, NodeId, SendEntriesOrder, Time};
+use raft_actor_core::{Configuration, DirectoryId, Input, LogIndex, NodeId, SendEntriesOrder, Time};
 
 use crate::executable::PeerExecutables;
 use crate::node::context::{Order, PartContext};
@@ -47,18 +47,38 @@ pub(in crate::node) fn may_have_commands(cx: &PartContext<'_>, log_time: &LogTim
     log_time.has_commands() || (has_unapplied_noop && cx.raft.log().last().index.get() > 2)
 }
 
+/// How far a new leader has come with its no-op.
+#[derive(Clone, Copy)]
+struct NoopWait {
+    is_committed: bool,
+    /// Whether the leader was elected at least half an election timeout ago.
+    is_long: bool,
+}
+
+impl NoopWait {
+    /// Returns whether the no-op may need the acknowledgement of `peer`, which has no commands.
+    ///
+    /// Only a voter can help. A peer that is no learner need not be one: a new leader also sends to removed members, and such an id may
+    /// have a new disk by now.
+    fn needs(self, peer: NodeId, has_own_build: bool, configuration: &Configuration) -> bool {
+        configuration.is_voter(peer) && !self.is_committed && (self.is_long || has_own_build)
+    }
+}
+
 impl NewMembers {
     /// A replay through this entry would give another state than this member has.
     pub(in crate::node) fn on_replay_ended(&mut self, through: LogIndex) {
         self.unreplayable_through = self.unreplayable_through.max(through);
     }
 
-    /// Returns whether `peer` is a voter, and the other voters have not committed the no-op in half an election timeout.
+    /// Returns whether this leader, which has not applied its no-op, has to send its log to `peer` nevertheless.
     fn needs_late_founder(&self, cx: &PartContext<'_>, peer: NodeId) -> bool {
-        let is_committed = cx.raft.log().term_at(cx.raft.commit()) == Some(cx.raft.term());
-        let has_waited = cx.now.since(self.elected_at) >= cx.raft.settings().election_timeout_min() / 2;
+        let wait = NoopWait {
+            is_committed: cx.raft.log().term_at(cx.raft.commit()) == Some(cx.raft.term()),
+            is_long: cx.now.since(self.elected_at) >= cx.raft.settings().election_timeout_min() / 2,
+        };
         let has_own_build = self.executables.other_than_own(peer).is_none();
-        !cx.raft.log().configuration().learners.contains(&peer) && !is_committed && (has_waited || has_own_build)
+        wait.needs(peer, has_own_build, cx.raft.log().configuration())
     }
 
     pub(in crate::node) fn on_empty_log(&mut self, cx: &PartContext<'_>, peer: NodeId) {
@@ -157,5 +177,19 @@ impl Part for NewMembers {
         self.joined_at.retain(|peer, _| !change.left.contains(peer));
         self.empty.retain(|peer| !change.left.contains(peer));
         self.waiting_since.retain(|peer, _| !change.left.contains(peer));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_voter_gets_the_log_before_the_leader_has_applied_it() {
+        let [voter, learner, removed] = [2, 3, 4].map(NodeId::new);
+        let mut configuration = Configuration::of_voters([(NodeId::new(1), ""), (voter, "")]);
+        configuration.learners.insert(learner);
+        let wait = NoopWait { is_committed: false, is_long: true };
+        assert_eq!([voter, learner, removed].map(|peer| wait.needs(peer, true, &configuration)), [true, false, false]);
     }
 }
