@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use raft_actor::backup::BackupStream;
-use raft_actor::consensus::{Configuration, GroupId, NodeId, Term};
+use raft_actor::consensus::{Configuration, GroupId, LogIndex, NodeId, Term};
 use raft_actor::log_storage::sim_disk::SimDisk;
 use raft_actor::{ApplyContext, HostBuilder, RaftHost, StartError, StateMachine, StopReason};
 use serde::{Deserialize, Serialize};
@@ -54,6 +54,8 @@ pub struct ObservedGroup {
     pub configurations: Vec<Configuration>,
     /// The members that run.
     pub running: Vec<ObservedState>,
+    /// The last committed entry, as far as any server has known.
+    pub committed: LogIndex,
     /// The latest term that has had a leader, however briefly.
     pub led_through: Term,
     /// The servers whose disks hold a member.

@@ -65,6 +65,12 @@ struct Plan {
 }
 
 impl Plan {
+    /// Returns whether the two builds give different results for one log. The log has the first state of a group, but not that of an
+    /// entity. So an entity's `Default` is a rule of the command that creates the entity.
+    fn changes_a_rule(self) -> bool {
+        self.mistake == Mistake::Rule || (self.mistake == Mistake::Default && self.has_entities)
+    }
+
     /// Lets one seed in eight rename a field instead. This has its own random numbers, so that it changes no other run.
     fn or_moved_field(self, seed: u64) -> Self {
         let mut chance = SimRng::new(seed ^ u64::from_be_bytes(*b"the key "));

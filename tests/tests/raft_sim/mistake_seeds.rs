@@ -136,6 +136,36 @@ fn refuted_member_of_a_majority_may_stay_out() {
     report(9_790_562, false);
 }
 
+/// In this run, an old message gives an upgraded member a commit index after its last payment, but before its recorded state.
+#[test]
+fn replay_that_waits_for_its_recorded_state_shows_nothing() {
+    report(82_101_245, false);
+}
+
+/// In this run, the leader loses its disk while both followers are refuted, so that no member campaigns.
+#[test]
+fn advice_leads_out_after_the_only_serving_leader_is_lost() {
+    assert!(report(82_000_563, false).situations.mistake_operator_looked > 0);
+}
+
+/// In this run, an advice names a member that has gone wrong since. That member crashes, and has the right state when the repair begins.
+#[test]
+fn source_that_has_corrected_itself_overwrites_no_keeper() {
+    assert_eq!(report(82_102_007, false).situations.repair_source_corrected_itself, 1);
+}
+
+/// In this run, builds with different first states of an entity both answer writes.
+#[test]
+fn changed_default_of_an_entity_leaves_the_choice_to_the_operator() {
+    assert!(report(86_000_097, true).situations.mixed_builds_left_the_choice > 0);
+}
+
+/// In this run, an upgraded leader that still replays its log meets an empty disk under the id of a removed member.
+#[test]
+fn removed_member_with_a_new_disk_waits_for_the_replay_of_the_leader() {
+    report(92_001_291, false);
+}
+
 /// In these runs, the new build renames a field. The operator of the last one accepts the loss.
 #[test]
 fn renamed_field_loses_no_values_in_silence() {

@@ -314,6 +314,10 @@ situations! {
     replay_of_same_build_accepted,
     /// A snapshot ended the replay of a changed build, and the server then started with another build.
     build_changed_back_after_snapshot,
+    /// Builds with different rules had applied the same writes, and a check said that it could not confirm the majority's state.
+    mixed_builds_left_the_choice,
+    /// The source of an advised repair was wrong, but had replayed its log to the right state before the repair took it.
+    repair_source_corrected_itself,
 }
 
 /// The counts of rare situations, and the state that the checker needs to detect them.

@@ -86,6 +86,7 @@ impl ClusterChecks {
         ObservedGroup {
             configurations: checker.configurations().cloned().collect(),
             running: seen.values().copied().collect(),
+            committed: checker.committed().index,
             led_through: checker.led_through(),
             stored: checker.stored_members(),
             complete: servers.iter().copied().filter(|node| checker.has_lost_nothing(*node)).collect(),

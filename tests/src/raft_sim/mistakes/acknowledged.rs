@@ -39,9 +39,14 @@ impl Observer {
 
     /// Returns whether a server has another result than a client was told. One that only lags has none.
     pub(super) fn contradicts(&self, node: NodeId, till: u64) -> bool {
+        !self.contradicted_by(node, till).is_empty()
+    }
+
+    /// Returns the acknowledged bookings for which a server has other results.
+    pub(super) fn contradicted_by(&self, node: NodeId, till: u64) -> BTreeSet<Booking> {
         let state = self.state_of(node, till);
         let last = state.last().map_or(0, |booking| booking.index);
-        self.told_of(till).any(|told| told.index <= last && state.binary_search(told).is_err())
+        self.told_of(till).filter(|told| told.index <= last && state.binary_search(told).is_err()).copied().collect()
     }
 }
 

@@ -182,6 +182,7 @@ impl Operator<'_> {
     /// After a changed rule, the majority may have applied writes with another build than the one that has answered them. Its members then
     /// report the same standings, whether or not the minority is a keeper. A keeper must not be outvoted, so this check cannot demand that
     /// the minority stops. Nor need a member return that a keeper has refuted, only because its snapshot has reached the others before that.
+    /// LIMITS lists this gap, also for the `Default` of an entity, and `mixed_builds_left_the_choice` counts it.
     ///
     /// With one build, the same holds only if the majority needs members that may have copied their state. A copy of a flawed state and its source
     /// are two of three, and report the same standings as a copy of the right state and its source. So neither pair may stop the third.
@@ -197,8 +198,8 @@ impl Operator<'_> {
     ) -> Result<bool, Violation> {
         let has_computed = |node: &&NodeId| !observe(|seen| seen.may_have_copied(**node, &states[*node]));
         let needs_copies = 2 * majority.iter().filter(has_computed).count() <= states.len();
-        let may_be_in_doubt =
-            self.plan.mistake == Mistake::Rule || (self.plan.mistake == Mistake::Flaw && needs_copies);
+        let has_mixed_rules = self.plan.changes_a_rule();
+        let may_be_in_doubt = has_mixed_rules || (self.plan.mistake == Mistake::Flaw && needs_copies);
         if !may_be_in_doubt {
             return Ok(false);
         }
@@ -213,7 +214,9 @@ impl Operator<'_> {
         let serving = majority.iter().find(|node| !self.is_out(**node, till));
         let Some(&serving) = serving.filter(|_| !is_decided(self)) else { return Ok(false) };
         let check = self.spawn(serving, async move |shop| shop.member(till)?.check_state().await.ok()?.advice);
-        Ok(self.complete(check)?.is_some_and(|advice| advice.contains("no check has confirmed")))
+        let admits_doubt = self.complete(check)?.is_some_and(|advice| advice.contains("no check has confirmed"));
+        observe(|seen| seen.counts.mixed_builds_left_the_choice += u64::from(admits_doubt && has_mixed_rules));
+        Ok(admits_doubt)
     }
 
     /// Asks an outvoted member to serve, to give a backup, and to lead. The observer sees if it serves.

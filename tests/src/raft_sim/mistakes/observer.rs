@@ -7,7 +7,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::{Rc, Weak};
 
-use raft_actor::consensus::NodeId;
+use raft_actor::consensus::{LogIndex, NodeId};
 use raft_simulator::{RareSituationCounts, Violation};
 
 use super::tills::{Booking, Shop, has_receipt};
@@ -90,6 +90,8 @@ pub(super) struct Process {
     applied: BTreeSet<u64>,
     /// The tills that have applied a payment for the first time, so that their replay is over.
     pub(super) past_replay: BTreeSet<u64>,
+    /// For each till, the last entry that was committed when the operator first saw this process. No earlier process has applied more.
+    pub(super) replay_ends: BTreeMap<u64, LogIndex>,
     /// Whether a later state has arrived during the replay of what another build has applied.
     has_left_replay: bool,
     /// The present state of each till, also in a replay.

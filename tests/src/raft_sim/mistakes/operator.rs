@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use raft_actor::consensus::NodeId;
+use raft_actor::consensus::{GroupId, LogIndex, NodeId};
 use raft_actor::handle::{CannotApplyCause, RepairError, RepairOptions};
 use raft_actor::log_storage::sim_disk::SimDisk;
 use raft_actor::{HostBuilder, Status, StopReason};
@@ -160,7 +160,7 @@ impl<'a> Operator<'a> {
                     .find(|till| shop.member(*till).is_some_and(|its| its.group() == admin.group()));
                 self.check_alarms(node, till, &admin.status())?;
                 if let Some(till) = till.filter(|_| self.plan.follows_advice) {
-                    self.watch_member(node, till, &admin.status())?;
+                    self.watch_member(node, till, admin.group(), &admin.status())?;
                 }
             }
         }
@@ -169,20 +169,29 @@ impl<'a> Operator<'a> {
 
     /// Notes the state of a member that would answer with it. A read would not do, because only the leader of a shard answers those.
     ///
-    /// A new leader's commit index may lie before entries that this member has applied in its last run, until the leader commits an entry
-    /// of its own term (§8). The member is then still in its replay, and answers nothing. If it did, `on_served` would see that.
-    fn watch_member(&self, node: NodeId, till: u64, status: &Status) -> Result<(), Violation> {
+    /// The commit index that a member knows may lie before entries that it has applied in its last run: a new leader has yet to commit an
+    /// entry of its own term (§8), or the leader's message is old. The member is then still in its replay, even if it has applied all
+    /// payments, because the state that it has recorded may be that of a later entry. It answers nothing until it has compared that state.
+    /// If it did, `on_served` would see that.
+    fn watch_member(&self, node: NodeId, till: u64, group: GroupId, status: &Status) -> Result<(), Violation> {
+        let has_replayed = status.last_applied >= self.end_of_replay(node, till, group);
         let term_began = status.log_terms.last().filter(|first| first.term == status.term);
         let knows_commit = term_began.map_or(status.last_log_index, |first| first.index) <= status.commit_index;
         let is_up_to_date = status.leader_id.is_some() && knows_commit && status.last_applied >= status.commit_index;
         match status.cannot_apply.as_ref().map(|entry| entry.cause) {
-            None if is_up_to_date => observe(|seen| seen.on_ready(node, till)),
+            None if is_up_to_date && has_replayed => observe(|seen| seen.on_ready(node, till)),
             Some(CannotApplyCause::Diverged) if observe(|seen| seen.server(node).process.serving.remove(&till)) => {
                 self.check_outvoted(node, till)?;
             }
             None | Some(_) => {}
         }
         Ok(())
+    }
+
+    /// Returns an entry beyond which no earlier process of this server has applied the log.
+    fn end_of_replay(&self, node: NodeId, till: u64, group: GroupId) -> LogIndex {
+        let committed = || self.world.observe_group(group).committed;
+        observe(|seen| *seen.server(node).process.replay_ends.entry(till).or_insert_with(committed))
     }
 
     fn check_alarms(&self, node: NodeId, till: Option<u64>, status: &Status) -> Result<(), Violation> {
