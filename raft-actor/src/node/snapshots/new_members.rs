@@ -58,10 +58,10 @@ struct NoopWait {
 impl NoopWait {
     /// Returns whether the no-op may need the acknowledgement of `peer`, which has no commands.
     ///
-    /// Only a voter can help. A peer that is no learner need not be one: a new leader also sends to removed members, and such an id may
-    /// have a new disk by now.
+    /// Not every peer is a member: a new leader also sends to removed members, and such an id may have a new disk by now.
     fn needs(self, peer: NodeId, has_own_build: bool, configuration: &Configuration) -> bool {
-        configuration.is_voter(peer) && !self.is_committed && (self.is_long || has_own_build)
+        let may_be_founder = configuration.is_member(peer) && !configuration.learners.contains(&peer);
+        may_be_founder && !self.is_committed && (self.is_long || has_own_build)
     }
 }
 
