@@ -473,6 +473,12 @@ impl AdmissionGate {
         self.state().waits_for(group)
     }
 
+    /// Returns whether this host waits to be added to any of its groups.
+    pub(crate) fn waits_for_any_group(&self) -> bool {
+        let state = self.state();
+        state.groups.keys().any(|group| state.waits_for(*group))
+    }
+
     /// Forgets a group that was destroyed on this host, and the disks of the nodes that were members of no other.
     /// Returns the hosts that must introduce themselves again.
     pub(crate) fn forget_group(&self, group: GroupId) -> BTreeSet<NodeId> {

@@ -13,6 +13,7 @@ use super::actor::{HostActor, LogAccess, SharedHostResources};
 use super::admission::AdmissionGate;
 use super::builder::HostBuilder;
 use super::connect::UnstartedTransport;
+use super::forgotten_peers::ForgottenPeers;
 use super::group_table::{GroupState, GroupTable};
 use super::group_threads::GroupThreads;
 use super::inbound::HostInbound;
@@ -63,7 +64,10 @@ pub(super) fn assemble(
     let labels = KnownLabels::new(std::mem::take(&mut builder.labels), Some(builder.program.clone()));
     let groups = Arc::new(GroupTable::new(states));
     let executable = builder.executable.or_else(executable_hash);
-    let inbound = Arc::new(HostInbound::new(gate, clock.clone(), labels, executable, Arc::clone(&groups)));
+    // A host with a single group forgets only the peers that have left this group, so its member needs none of them.
+    let searched = if gate.has_many_groups { builder.peers.keys().copied().collect() } else { BTreeSet::new() };
+    let forgotten = ForgottenPeers::new(searched);
+    let inbound = Arc::new(HostInbound::new(gate, clock.clone(), labels, executable, Arc::clone(&groups), forgotten));
     let mut threads = OwnedThreads::default();
     let group_threads = GroupThreads::start(&placement, node, &mut threads)?;
     threads.others.extend(own_thread);

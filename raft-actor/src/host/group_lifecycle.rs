@@ -441,6 +441,10 @@ impl HostActor {
                 .iter()
                 .filter(|(peer, _)| is_unreached(**peer))
                 .for_each(|(peer, address)| outbound.set_address(*peer, address));
+            if lifetime == GroupLifetime::OfItsOwn {
+                let founders = first.addresses.iter().map(|(peer, address)| (*peer, address.clone())).collect();
+                self.inbound.forgotten_peers.record_founders(group, founders);
+            }
         }
         if is_blank && !recovered.is_damaged() && rules.founds.is_none() {
             self.inbound.gate.record_group_join(group);
@@ -469,6 +473,7 @@ impl HostActor {
         let forget = move |host: &mut Self| {
             host.reconnect(host.inbound.gate.forget_group(group), &BTreeMap::new());
             host.inbound.joining_hosts.forget_group(group);
+            host.inbound.update_forgotten_peers(group, false);
             drop(cleanup);
             // Sending fails only if the caller no longer waits, so ignore the error.
             let _ = done.send(());

@@ -12,6 +12,7 @@ use super::actor::{Disconnect, HostActor, Shutdown};
 use super::admission::{AdmissionGate, GateActions, SenderRole};
 use super::cluster_conflicts::ClusterConflicts;
 use super::extension::HostExtension;
+use super::forgotten_peers::ForgottenPeers;
 use super::group_table::GroupTable;
 use super::joining_hosts::{ForgetJoiner, JoiningHosts, SendToHost};
 use super::keep_alive::{PulseReceived, ReportLossAt};
@@ -90,6 +91,7 @@ pub(crate) struct HostInbound {
     pub(super) gate: AdmissionGate,
     pub(super) groups: Registry<GroupId, MemberAddress>,
     pub(super) joining_hosts: JoiningHosts,
+    pub(super) forgotten_peers: ForgottenPeers,
     pub(super) conflicts: Arc<ClusterConflicts>,
     labels: KnownLabels,
     pub(super) carrier_readers: Arc<CarrierReaders>,
@@ -164,6 +166,7 @@ impl HostInbound {
         labels: KnownLabels,
         executable: Option<u64>,
         group_table: Arc<GroupTable>,
+        forgotten_peers: ForgottenPeers,
     ) -> Self {
         let refusing = RefusalLogThrottles::new();
         let refused = RefusalLogThrottles::new();
@@ -175,6 +178,7 @@ impl HostInbound {
             gate,
             groups,
             joining_hosts,
+            forgotten_peers,
             conflicts,
             labels,
             carrier_readers: Arc::default(),
@@ -274,7 +278,7 @@ impl HostInbound {
     }
 
     /// Sends a message to the host's actor, if that has started.
-    fn send_to_host<M>(&self, message: M)
+    pub(super) fn send_to_host<M>(&self, message: M)
     where
         M: actix::Message<Result = ()> + Send + 'static,
         HostActor: Handler<M>,
@@ -350,7 +354,9 @@ impl HostInbound {
 
 impl JoiningHost for HostInbound {
     fn hosts_to_ask(&self, group: GroupId) -> Option<Vec<NodeId>> {
-        self.gate.waits_for(group).then(|| self.known_hosts())
+        let is_waiting = self.gate.waits_for(group);
+        self.update_forgotten_peers(group, is_waiting);
+        is_waiting.then(|| self.known_hosts())
     }
 
     fn hosts_to_search(&self) -> Option<Vec<NodeId>> {

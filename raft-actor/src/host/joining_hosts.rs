@@ -314,8 +314,7 @@ impl Handler<ForgetJoiner> for HostActor {
     fn handle(&mut self, ForgetJoiner(peer): ForgetJoiner, _: &mut Context<Self>) {
         // Keep the connection if the waiting host has become a member meanwhile.
         if let Some(outbound) = self.outbound.as_ref().filter(|_| !self.inbound.gate.others().contains(&peer)) {
-            outbound.forget(peer);
-            self.inbound.joining_hosts.record_disconnected(peer);
+            self.inbound.forget_peer(peer, &**outbound);
         }
     }
 }

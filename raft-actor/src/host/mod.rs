@@ -33,6 +33,7 @@ mod cluster_conflicts;
 mod connect;
 mod date_options;
 mod extension;
+mod forgotten_peers;
 mod group_error;
 mod group_lifecycle;
 mod group_options;

@@ -56,8 +56,7 @@ impl Outbound for GroupOutbound {
     /// Forgets a host, unless it is a member of another group.
     fn forget(&self, peer: NodeId) {
         if !self.inbound.gate.is_member_of_other_group(self.group, peer) {
-            self.outbound.forget(peer);
-            self.inbound.joining_hosts.record_disconnected(peer);
+            self.inbound.forget_peer(peer, &*self.outbound);
         }
     }
 }

@@ -8,6 +8,7 @@ mod deposed_leader;
 mod events;
 mod feed_positions;
 mod follower_reads;
+mod forgotten_peers;
 mod full_disk;
 mod group_threads;
 mod groups;
