@@ -1,4 +1,5 @@
 //! The runs of `--mistakes --releases`: a program with one build at a time, whose builds differ in a rule, a response and fields.
+//! The seed chooses the [features] that the program and the faults have.
 //!
 //! First an operator deploys carelessly amid faults, and then follows the advice until one build serves. Then the faults end, and the
 //! operator ships further releases by the manual, which have to need no advice.
@@ -6,8 +7,13 @@
 mod amid_faults;
 mod by_the_manual;
 mod checks;
+mod features;
+mod handler_runs;
+mod ledger;
 mod operator;
 mod shops;
+mod situations;
+mod watchers;
 
 use raft_actor::consensus::Settings;
 use raft_simulator::programs::NoMachine;
@@ -15,6 +21,7 @@ use raft_simulator::{Failure, FaultKind, Report, SimCluster, SimRng};
 
 use super::RunConfig;
 use super::mistakes::machines::{Machines, SPARES};
+use features::Features;
 use operator::Operator;
 
 /// The number of entries after which a member takes a snapshot, unless the run has none.
@@ -26,6 +33,7 @@ const SNAPSHOT_ENTRIES: u64 = 30;
 /// If a check fails.
 pub fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
     let mut chance = SimRng::new(run.seed ^ u64::from_be_bytes(*b"releases"));
+    let features = Features::draw(&mut chance);
     let has_snapshots = chance.happens(600_000);
     let settings = Settings {
         election_timeout_ms_min: 300,
@@ -41,18 +49,19 @@ pub fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
         .snapshot_message_bytes_max(*chance.pick(&[2_000, 8_000]));
     // Only the operator changes the members or replaces a disk here.
     let mut faults = run.planned();
-    faults
-        .retain(|fault| !matches!(fault.kind, FaultKind::BitFlip | FaultKind::WipedDisk | FaultKind::MembershipChange));
+    faults.retain(|fault| !matches!(fault.kind, FaultKind::WipedDisk | FaultKind::MembershipChange));
+    faults.retain(|fault| features.flips_bits || fault.kind != FaultKind::BitFlip);
     if traced { cluster.traced() } else { cluster }.run_program(run.seed, |world| {
         let machines = Machines::new(world, run.nodes);
-        let mut operator = Operator::install(world, machines, chance);
+        let mut operator = Operator::install(world, machines, features, chance);
         operator.world.expect_standbys();
         operator.adopt()?;
         operator.world.add_faults(&faults, operator.world.now());
         operator.deploy_amid_faults(run.lasting)?;
         operator.settle()?;
         operator.ship_by_the_manual(has_snapshots)?;
-        operator.check_waiting_work()?;
+        let ledger = operator.check_waiting_work()?;
+        operator.count_features(&ledger);
         operator.end_with_restore_or_mixed_builds()
     })
 }

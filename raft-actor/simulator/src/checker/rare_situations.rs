@@ -308,6 +308,24 @@ situations! {
     release_needed_old_build,
     /// The operator let the new build run those commands instead.
     release_replay_accepted,
+    /// The first sale after a switch was rehearsed by the new build.
+    release_with_supervision,
+    /// A call has failed with a panic, in a run with a switch.
+    release_with_panic_in_call,
+    /// A timer has panicked, and has fired after a switch.
+    release_with_panic_in_timer,
+    /// A nested actor was told of sales before and after a switch.
+    release_with_nested_actor,
+    /// One stream of a feed has delivered events from before and after a switch.
+    release_with_feed,
+    /// A waiting read has begun before a switch, and was woken after it.
+    release_with_waiting_read,
+    /// Handlers have got the date and random numbers before and after a switch.
+    release_with_dates,
+    /// A bit has flipped on a disk, in a run with a switch.
+    release_with_flipped_bit,
+    /// The operator has replaced a disk or a machine, in a run with a switch.
+    release_with_replaced_disk,
     /// A member waited for the source of a repair, which was outvoted, and did not know that the repair was committed.
     repair_source_was_outvoted_and_behind,
     /// A strict member refused a replay of its own executable, and the operator accepted the new results.

@@ -30,7 +30,7 @@ impl Operator<'_> {
                 if build != Build::Mixed || self.may_lack_the_line(node) {
                     self.restart(node, Launch::of(build), signal);
                 }
-            } else if self.chance.happens(10_000) && self.world.can_spare(node) {
+            } else if self.features.replaces_disks && self.chance.happens(15_000) && self.world.can_spare(node) {
                 self.replace_machine(node);
             } else if self.chance.happens(300_000) {
                 self.accept_loss_of_coupons(node);
@@ -59,12 +59,14 @@ impl Operator<'_> {
         let spare = if self.chance.happens(500_000) { self.machines.take_spare_for(old) } else { None };
         let new = spare.unwrap_or(old);
         self.set_launch(new, Launch::of(self.target));
+        self.replaced_disks += 1;
         self.machines.join(self.world, new);
     }
 
     /// Ends the faults, and gives all nodes the target.
     pub(super) fn settle(&mut self) -> Result<(), Violation> {
         self.world.heal_all();
+        self.world.restart_damaged_servers();
         self.wait_for("cluster_heals", |operator| {
             operator.world.is_calm() && operator.machines.ids().into_iter().all(|node| operator.world.is_up(node))
         })?;
@@ -87,8 +89,10 @@ impl Operator<'_> {
                 ticks = if operator.missed_build().is_some() { ticks + 1 } else { 0 };
                 ticks >= TICKS_BEFORE_ACTING || (operator.has_reached_target() && operator.machines.are_settled())
             })?;
+            // No leader has rehearsed the last commands with the target.
+            let may_replay = !self.features.panics(self.target);
             match self.missed_build() {
-                Some(build) if self.chance.happens(300_000) => self.accept_replay_of(build)?,
+                Some(build) if may_replay && self.chance.happens(300_000) => self.accept_replay_of(build)?,
                 Some(build) => self.start_once_more(build)?,
                 None => return self.wait_for_sale("cluster_serves"),
             }

@@ -8,8 +8,9 @@ use raft_simulator::Violation;
 
 use super::SNAPSHOT_ENTRIES;
 use super::checks::observe;
+use super::ledger::{Ledger, has_receipt};
 use super::operator::{Launch, Operator, Signal};
-use super::shops::{Build, has_receipt};
+use super::shops::Build;
 
 impl Operator<'_> {
     /// Puts the first build in charge. A cluster that has begun without the line gets it by a rollout.
@@ -40,6 +41,12 @@ impl Operator<'_> {
                 5 if can_spare_one => self.hold_canary(old, has_snapshots)?,
                 _ => self.roll_out(Signal::Term)?,
             }
+            self.wait_for_watchers()?;
+        }
+        // A timer that panics waits for a corrected build.
+        if self.features.panics(self.target) {
+            self.target = self.other_build();
+            self.roll_out(Signal::Term)?;
         }
         Ok(())
     }
@@ -166,15 +173,19 @@ impl Operator<'_> {
         self.wait_for_target("rollout_ends")
     }
 
-    /// Ends the orders, and checks that each one has fired its timer and sent its receipt.
-    pub(super) fn check_waiting_work(&mut self) -> Result<(), Violation> {
+    /// Ends the orders, and checks that each one has fired its timer, sent its receipt and reached the watchers. Returns the last state.
+    pub(super) fn check_waiting_work(&mut self) -> Result<Ledger, Violation> {
         self.takes_orders = false;
         // Every call has ended by then.
         (0..55).try_for_each(|_| self.pause())?;
-        let ledger = self.wait_for_ledger("timers_fire_once", |ledger| ledger.fired.len() == ledger.sales.len())?;
+        let ledger = self.wait_for_ledger("timers_fire_once", Ledger::has_no_waiting_timer)?;
+        observe(|seen| seen.check_complete_ledger(&ledger));
+        self.pause()?;
+        self.wait_for_watchers()?;
         self.wait_for("receipts_are_delivered", |_| {
             observe(|seen| ledger.sales.iter().all(|sale| !has_receipt(sale.id) || seen.receipts.contains(&sale.id)))
-        })
+        })?;
+        Ok(ledger)
     }
 
     pub(super) fn end_with_restore_or_mixed_builds(&mut self) -> Result<(), Violation> {
@@ -187,7 +198,15 @@ impl Operator<'_> {
         self.wait_for("operator_can_allow_mixed_builds", |operator| {
             operator.machines.ids().into_iter().all(|node| operator.is_ready(node) && operator.builds(node).is_none())
         })?;
-        self.wait_for_sale("cluster_serves")
+        self.wait_for_sale("cluster_serves")?;
+        self.check_last_state()
+    }
+
+    fn check_last_state(&mut self) -> Result<(), Violation> {
+        let ledger = self.wait_for_ledger("cluster_serves", |_| true)?;
+        observe(|seen| seen.check_ledger_in_full(&ledger));
+        self.wait_for_watchers()?;
+        self.pause()
     }
 
     fn restore_with_later_build(&mut self) -> Result<(), Violation> {
@@ -198,11 +217,11 @@ impl Operator<'_> {
         self.wait_for("backup_is_taken", |_| taken.borrow().is_some())?;
         self.target = if self.target == Build::Third { Build::Second } else { Build::Third };
         self.set_launch(node, Launch::of(self.target));
-        observe(|seen| seen.on_restore());
+        observe(|seen| seen.runs.on_restore());
         self.machines.keep_only(node);
         self.world.restore_onto(node, taken.take().expect("the backup was taken"))?;
         self.takes_orders = true;
         self.wait_for_target("later_build_restores_a_backup")?;
-        self.wait_for_ledger("cluster_serves", |_| true).map(drop)
+        self.check_last_state()
     }
 }

@@ -1,13 +1,17 @@
-//! Checks what callers are told, and which build runs each command.
+//! Checks what callers are told.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use raft_actor::WriteError;
-use raft_actor::consensus::{LogIndex, NodeId};
+use raft_actor::consensus::NodeId;
 use raft_simulator::Violation;
 
-use super::shops::{FIRST_FEE, Ledger, Order, Sale};
+use super::features::Features;
+use super::handler_runs::{HandlerRuns, Run, Work};
+use super::ledger::{Ledger, Order, Sale, Ticket};
+use super::shops::Build;
+use super::watchers::Watchers;
 
 thread_local! {
     /// A handler has no argument that could lead to the checks. Each run has a thread of its own.
@@ -20,14 +24,21 @@ pub(super) fn observe<R>(look: impl FnOnce(&mut Seen) -> R) -> R {
 
 #[derive(Default)]
 pub(super) struct Seen {
-    /// The fee of the build that has run the command at each index.
-    fees: BTreeMap<LogIndex, u64>,
+    pub(super) features: Features,
+    pub(super) runs: HandlerRuns,
+    pub(super) watchers: Watchers,
     /// The first answer to each order.
     pub(super) sold: BTreeMap<u64, Sale>,
+    /// The sales that a client has got in any way, and that no read has shown yet.
+    unconfirmed: Vec<Sale>,
     /// The orders whose only call has failed, with an error that says that nothing was applied.
     refused: BTreeSet<u64>,
-    /// The longest list of sales that a read has returned.
-    pub(super) sales: Vec<Sale>,
+    /// Whether each tip was applied, if its caller knows that.
+    tips: BTreeMap<u64, bool>,
+    /// The number of calls that have failed with `Panicked`.
+    pub(super) panicked_calls: u64,
+    /// The latest state that a read has returned.
+    pub(super) ledger: Ledger,
     /// The number of sales that a read has to return if it begins now.
     pub(super) known_sales: usize,
     pub(super) receipts: BTreeSet<u64>,
@@ -39,6 +50,10 @@ pub(super) struct Seen {
 }
 
 impl Seen {
+    pub(super) fn reset(&mut self, features: Features) {
+        *self = Self { features, ..Self::default() };
+    }
+
     pub(super) fn require(&mut self, holds: bool, invariant: &'static str, what: impl FnOnce() -> String) {
         if !holds && self.violation.is_none() {
             self.violation = Some(Violation { invariant, node: None, what: what() });
@@ -46,24 +61,17 @@ impl Seen {
     }
 
     fn is_same(&self, one: &Sale, other: &Sale) -> bool {
-        one == other || (self.accepts_replay && (one.id, one.position) == (other.id, other.position))
+        one == other || (self.accepts_replay && Sale { fee: other.fee, ..*one } == *other)
     }
 
-    pub(super) fn on_command(&mut self, index: LogIndex, fee: u64) {
-        let earlier = self.fees.insert(index, fee).unwrap_or(fee);
-        self.require(earlier == fee || self.accepts_replay, "command_has_one_build", || {
-            format!("entry {index} has run with the fees {earlier} and {fee}")
-        });
-    }
-
-    /// A restored cluster uses the indexes again.
-    pub(super) fn on_restore(&mut self) {
-        self.fees.clear();
+    /// Returns whether a request that began before this order has to succeed, unless its own node stops.
+    pub(super) fn must_succeed(&self, order: u64) -> bool {
+        self.must_succeed_from.is_some_and(|first| order >= first)
     }
 
     /// Takes the results of an accepted replay as the right ones.
     pub(super) fn on_replay_ended(&mut self, ledger: &Ledger) {
-        self.sales.clone_from(&ledger.sales);
+        self.ledger.clone_from(ledger);
         // A stored response keeps the earlier fee if the member that has replayed had it in its snapshot, so neither is demanded.
         self.sold.retain(|_, sale| ledger.sales.get(sale.position) == Some(sale));
         self.accepts_replay = false;
@@ -75,54 +83,137 @@ impl Seen {
             format!("n{node} answers {sale:?} after {first:?}")
         });
         self.require(
-            !order.has_coupon || sale.fee != FIRST_FEE || self.accepts_replay,
+            !order.has_coupon || sale.fee != Build::First.fee() || self.accepts_replay,
             "coupon_is_not_ignored",
             || format!("n{node} answers {sale:?}"),
         );
-        self.known_sales = self.known_sales.max(sale.position + 1);
-        self.check_sale(sale);
+        self.on_told(sale);
     }
 
-    pub(super) fn on_failed_order(&mut self, node: NodeId, order: Order, error: &WriteError) {
+    /// A client has learnt of this sale from a response, a feed or a waiting read.
+    pub(super) fn on_told(&mut self, sale: Sale) {
+        self.known_sales = self.known_sales.max(sale.position + 1);
+        let Some(shown) = self.ledger.sales.get(sale.position).copied() else { return self.unconfirmed.push(sale) };
+        self.require(self.is_same(&shown, &sale), "results_never_change", || {
+            format!("a client has got {sale:?}, and a read shows {shown:?}")
+        });
+    }
+
+    /// `was_sold`: whether an earlier call of this order had succeeded when this one began.
+    pub(super) fn on_failed_order(&mut self, node: NodeId, order: Order, was_sold: bool, error: &WriteError) {
         let id = order.id;
         if !order.has_key && !error.maybe_applied() {
             self.refused.insert(id);
         }
-        self.require(!matches!(error, WriteError::KeyReused { .. }), "retry_gets_first_answer", || {
-            format!("n{node} refuses order {id}: {error}")
-        });
-        let is_excused = order.has_coupon
-            || matches!(error, WriteError::ShuttingDown { .. } | WriteError::NodeStopped { .. })
-            || self.must_succeed_from.is_none_or(|first| id < first);
+        let has_panicked = matches!(error, WriteError::Panicked { .. });
+        self.panicked_calls += u64::from(has_panicked);
+        let has_forgotten_key = matches!(error, WriteError::KeyReused { .. }) || (has_panicked && was_sold);
+        self.require(!has_forgotten_key, "retry_gets_first_answer", || format!("n{node} refuses order {id}: {error}"));
+        let has_met_bug = self.runs.panicked.iter().any(|run| run.work == Work::Call && run.id == id);
+        self.require(has_met_bug || !has_panicked, "other_calls_go_on", || format!("order {id} on n{node}: {error}"));
+        // A call with a key that has panicked and was sent twice gets `Unknown`, because the other copy could still succeed.
+        let fails_for_bug =
+            has_panicked || (has_met_bug && order.has_key && matches!(error, WriteError::Unknown { .. }));
+        let is_excused = order.has_coupon || fails_for_bug || has_node_stopped(error) || !self.must_succeed(id);
         self.require(is_excused, "switch_is_no_error", || format!("order {id} fails on n{node}: {error}"));
+    }
+
+    /// `next_order`: the number of orders when the call began.
+    pub(super) fn on_tip(&mut self, node: NodeId, id: u64, next_order: u64, outcome: Result<(), WriteError>) {
+        let Err(error) = outcome else {
+            self.tips.insert(id, true);
+            return;
+        };
+        if !error.maybe_applied() {
+            self.tips.insert(id, false);
+        }
+        let is_excused = has_node_stopped(&error) || !self.must_succeed(next_order);
+        self.require(is_excused, "switch_is_no_error", || format!("tip {id} fails on n{node}: {error}"));
     }
 
     /// `known_sales`: the value of that field when the read began.
     pub(super) fn on_ledger(&mut self, node: NodeId, ledger: &Ledger, known_sales: usize) {
-        let Ledger { sales, fired } = ledger;
+        let Ledger { sales, fired, tips, .. } = ledger;
         self.require(sales.len() >= known_sales, "reads_are_linearizable", || {
             format!("n{node} shows {} sales after {known_sales}", sales.len())
         });
-        let changed = sales.iter().zip(&self.sales).find(|(now, before)| !self.is_same(now, before));
-        let changed = changed.map(|(now, before)| (*now, *before));
+        let pairs = sales.iter().zip(&self.ledger.sales).chain(fired.iter().zip(&self.ledger.fired));
+        let changed = pairs.map(|(now, before)| (*now, *before)).find(|(now, before)| !self.is_same(now, before));
         self.require(changed.is_none(), "results_never_change", || format!("n{node} shows {changed:?}"));
-        let ids = Vec::from_iter(sales.iter().map(|sale| sale.id));
-        self.require(ids.starts_with(fired), "timers_fire_once", || format!("n{node} has fired {fired:?} of {ids:?}"));
-        if sales.len() <= self.sales.len() {
+        let is_in_order =
+            fired.len() <= sales.len() && fired.iter().zip(sales).all(|(timer, sale)| timer.id == sale.id);
+        self.require(is_in_order, "timers_fire_once", || format!("n{node} has fired {fired:?} of {sales:?}"));
+        self.check_nested_actor(node, ledger);
+        let known = &self.ledger;
+        if sales.len() + fired.len() + tips.len() <= known.sales.len() + known.fired.len() + known.tips.len() {
             return;
         }
-        self.require(BTreeSet::from_iter(&ids).len() == ids.len(), "applied_once", || format!("n{node} shows {ids:?}"));
-        let refused = ids.iter().find(|id| self.refused.contains(id));
-        self.require(refused.is_none(), "refused_call_has_no_effect", || format!("order {refused:?} was refused"));
-        self.sales.clone_from(sales);
+        self.ledger.clone_from(ledger);
         self.known_sales = self.known_sales.max(sales.len());
-        Vec::from_iter(self.sold.values().copied()).into_iter().for_each(|sale| self.check_sale(sale));
+        std::mem::take(&mut self.unconfirmed).into_iter().for_each(|sale| self.on_told(sale));
     }
 
-    fn check_sale(&mut self, sale: Sale) {
-        let shown = self.sales.get(sale.position).copied().unwrap_or(sale);
-        self.require(self.is_same(&shown, &sale), "results_never_change", || {
-            format!("a caller has got {sale:?}, and a read shows {shown:?}")
+    /// Each actor tells the other one of its calls, and no read may come between the two handlers.
+    fn check_nested_actor(&mut self, node: NodeId, ledger: &Ledger) {
+        let Ledger { sales, thanked, booked, tips, paid_out, .. } = ledger;
+        let are_together = thanked == tips && (booked == sales || !self.features.has_nested_actor);
+        self.require(are_together, "actors_change_together", || format!("n{node} shows {ledger:?}"));
+        let is_unchanged = tips.iter().zip(&self.ledger.tips).all(|(now, before)| now == before);
+        self.require(is_unchanged, "results_never_change", || format!("n{node} shows the tips {tips:?}"));
+        self.require(tips.starts_with(paid_out), "timers_fire_once", || {
+            format!("n{node} has paid out {paid_out:?} of {tips:?}")
         });
     }
+
+    /// Checks a state that was read after all calls had ended.
+    pub(super) fn check_complete_ledger(&mut self, ledger: &Ledger) {
+        let Ledger { sales, tips, .. } = ledger;
+        let unsold = self.receipts.iter().copied().find(|id| sales.iter().all(|sale| sale.id != *id));
+        self.require(unsold.is_none(), "refused_call_has_no_effect", || format!("order {unsold:?} has only a receipt"));
+        let wrong = self.tips.clone().into_iter().find(|(id, is_applied)| tips.contains(id) != *is_applied);
+        self.require(wrong.is_none(), "tip_has_its_outcome", || format!("a caller was told {wrong:?} of {tips:?}"));
+        self.check_ledger_in_full(ledger);
+    }
+
+    /// Makes the checks that are too slow for each read. They also cover all earlier states, because those are prefixes of this one.
+    pub(super) fn check_ledger_in_full(&mut self, ledger: &Ledger) {
+        let Ledger { sales, fired, tips, .. } = ledger;
+        let ids = BTreeSet::from_iter(sales.iter().map(|sale| sale.id));
+        let tip_ids = BTreeSet::from_iter(tips.iter().copied());
+        self.require(ids.len() == sales.len() && tip_ids.len() == tips.len(), "applied_once", || {
+            format!("the shop has {sales:?} and the tips {tips:?}")
+        });
+        let refused = self.refused.intersection(&ids).next().copied();
+        self.require(refused.is_none(), "refused_call_has_no_effect", || format!("order {refused:?} was refused"));
+        self.check_records(Work::Call, sales);
+        self.check_records(Work::Timer, fired);
+        if self.features.has_dates {
+            self.check_tickets(sales, fired);
+        }
+    }
+
+    /// A record without a real run would also mean that the checks have taken real runs for rehearsals.
+    fn check_records(&mut self, work: Work, records: &[Sale]) {
+        for record in records {
+            let run = Run { work, id: record.id, fee: record.fee };
+            self.require(!self.runs.panicked.contains(&run), "panic_has_no_effect", || format!("{run:?} has panicked"));
+            self.require(self.runs.real.contains(&run), "rehearsal_has_no_effect", || format!("{run:?} was not real"));
+        }
+    }
+
+    fn check_tickets(&mut self, sales: &[Sale], fired: &[Sale]) {
+        let mut numbers = BTreeSet::new();
+        for records in [sales, fired] {
+            let mut last_date = 0;
+            for Ticket(date, number) in records.iter().filter_map(|record| record.ticket) {
+                self.require(date >= last_date, "dates_never_go_back", || format!("{date} follows {last_date}"));
+                self.require(numbers.insert(number), "numbers_never_repeat", || format!("{number} was drawn twice"));
+                last_date = date;
+            }
+        }
+    }
+}
+
+fn has_node_stopped(error: &WriteError) -> bool {
+    matches!(error, WriteError::ShuttingDown { .. } | WriteError::NodeStopped { .. })
 }

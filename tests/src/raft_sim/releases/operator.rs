@@ -12,8 +12,10 @@ use raft_actor::handle::BuildStatus;
 use raft_simulator::programs::World;
 use raft_simulator::{SimRng, Violation};
 
-use super::checks::{Seen, observe};
-use super::shops::{self, Build, Ledger, Order, Process};
+use super::checks::observe;
+use super::features::Features;
+use super::ledger::{Ledger, Order};
+use super::shops::{self, Build, Process};
 use crate::raft_sim::mistakes::machines::Machines;
 
 pub(super) const TICK: Duration = Duration::from_millis(100);
@@ -75,12 +77,14 @@ pub(super) struct Operator<'a> {
     pub(super) takes_orders: bool,
     servers: Rc<RefCell<BTreeMap<NodeId, Server>>>,
     pub(super) orders: Vec<Order>,
-    has_coupons: bool,
+    tips: u64,
+    pub(super) features: Features,
+    pub(super) replaced_disks: u64,
 }
 
 impl<'a> Operator<'a> {
-    pub(super) fn install(world: &'a mut World, machines: Machines, mut chance: SimRng) -> Self {
-        observe(|seen| *seen = Seen::default());
+    pub(super) fn install(world: &'a mut World, machines: Machines, features: Features, mut chance: SimRng) -> Self {
+        observe(|seen| seen.reset(features));
         let target = *chance.pick(&[Build::Mixed, Build::First, Build::First]);
         let server = |node| (node, Server { next: Launch::of(target), process: None, is_ready: Rc::default() });
         let servers = Rc::new(RefCell::new(BTreeMap::from_iter(world.ids().into_iter().map(server))));
@@ -106,8 +110,18 @@ impl<'a> Operator<'a> {
         };
         world.keep_default_state_checks();
         world.install_program(Box::new(program), &[]);
-        let has_coupons = chance.happens(700_000);
-        Self { world, machines, chance, target, takes_orders: true, servers, orders: Vec::new(), has_coupons }
+        Self {
+            world,
+            machines,
+            chance,
+            target,
+            takes_orders: true,
+            servers,
+            orders: Vec::new(),
+            tips: 0,
+            features,
+            replaced_disks: 0,
+        }
     }
 
     pub(super) fn process(&self, node: NodeId) -> Option<Rc<Process>> {
@@ -182,7 +196,7 @@ impl<'a> Operator<'a> {
 
     /// Returns a build other than the target that can take charge.
     pub(super) fn other_build(&mut self) -> Build {
-        let others = [Build::First, Build::Second, Build::Third].into_iter().filter(|build| *build != self.target);
+        let others = Build::RELEASES.into_iter().filter(|build| *build != self.target);
         *self.chance.pick(&Vec::from_iter(others))
     }
 
@@ -248,13 +262,25 @@ impl<'a> Operator<'a> {
         let order = if !recent.is_empty() && self.chance.happens(300_000) {
             *self.chance.pick(&recent)
         } else {
-            let has_coupon = self.has_coupons && knows_coupons && self.chance.happens(50_000);
+            let has_coupon = self.features.has_coupons && knows_coupons && self.chance.happens(50_000);
             self.orders.push(Order { id, has_key: self.chance.happens(400_000), has_coupon });
             self.orders[id as usize]
         };
-        self.spawn(node, async move |process| match process.client.buy(order).await {
+        let was_sold = observe(|seen| seen.sold.contains_key(&order.id));
+        self.spawn(node, async move |process| match process.client.order(order).await {
             Ok(sale) => observe(|seen| seen.on_sale(node, order, sale)),
-            Err(error) => observe(|seen| seen.on_failed_order(node, order, &error)),
+            Err(error) => observe(|seen| seen.on_failed_order(node, order, was_sold, &error)),
+        });
+    }
+
+    fn send_tip(&mut self) {
+        let node = self.any_node();
+        let next_order = self.orders.len() as u64;
+        let id = self.tips;
+        self.tips += 1;
+        self.spawn(node, async move |process| {
+            let outcome = process.client.give_tip(id).await;
+            observe(|seen| seen.on_tip(node, id, next_order, outcome));
         });
     }
 
@@ -263,12 +289,17 @@ impl<'a> Operator<'a> {
         if self.takes_orders {
             (0..self.chance.between(0..=2)).for_each(|_| self.send_order());
         }
+        if self.takes_orders && self.features.has_nested_actor && self.chance.happens(150_000) {
+            self.send_tip();
+        }
+        self.keep_watching();
         if self.chance.happens(300_000) {
             let node = self.any_node();
             self.spawn(node, async move |process| drop(read_and_check(node, &process).await));
         }
         for node in self.machines.ids() {
             if self.world.is_lost(node) {
+                self.replaced_disks += 1;
                 self.machines.join(self.world, node);
             }
         }

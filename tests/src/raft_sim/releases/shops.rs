@@ -1,16 +1,27 @@
-//! The user's program in several builds: a shop that takes a fee for each order, sets a timer, and sends receipts. No build has a version.
+//! The user's program in several builds, of which none has a version. A shop takes a fee for each order, sets a timer, and sends receipts.
+//!
+//! The [features](super::features) of the run decide whether it also draws tickets, fills a feed, and uses its nested actor, the books.
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
-use actix::Message;
 use futures_util::FutureExt;
 use futures_util::future::{LocalBoxFuture, ready};
+use futures_util::stream::BoxStream;
+use raft_actor::client::FollowError;
+use raft_actor::collections::{FeedEvent, StateMap};
+use raft_actor::date_and_random::DateAndRandom;
+use raft_actor::nested::Tell;
 use raft_actor::prelude::*;
-use raft_actor::{HostBuilder, RaftAdmin, RaftHost, StartError, WriteError};
+use raft_actor::{HostBuilder, RaftAdmin, RaftHost, ReadError, StartError, WriteError};
 use serde::{Deserialize, Serialize};
 
 use super::checks::observe;
+use super::features::Features;
+use super::handler_runs::{CloneMark, Run, Work};
+use super::ledger::{Ledger, Order, Sale, Ticket, has_receipt};
 use crate::raft_sim::mistakes::workers;
+
+const TIMER_DELAY: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Build {
@@ -27,6 +38,8 @@ pub(super) enum Build {
 
 impl Build {
     pub(super) const ALL: [Self; 5] = [Self::Mixed, Self::First, Self::Second, Self::Third, Self::Moved];
+    /// The builds that can take charge.
+    pub(super) const RELEASES: [Self; 3] = [Self::First, Self::Second, Self::Third];
 
     /// Returns the name that a status gives it.
     pub(super) fn name(self) -> String {
@@ -36,49 +49,25 @@ impl Build {
     pub(super) fn knows_coupons(self) -> bool {
         !matches!(self, Self::Mixed | Self::First)
     }
+
+    pub(super) const fn fee(self) -> u64 {
+        match self {
+            Self::Mixed | Self::First => 10,
+            Self::Second => 20,
+            Self::Third => 30,
+            Self::Moved => 40,
+        }
+    }
 }
-
-/// What an order has cost. Each build has another fee.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Sale {
-    pub(super) id: u64,
-    pub(super) fee: u64,
-    /// The number of earlier sales.
-    pub(super) position: usize,
-}
-
-/// The fee of the builds that know no coupons.
-pub(super) const FIRST_FEE: u64 = 10;
-
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(super) struct Ledger {
-    pub(super) sales: Vec<Sale>,
-    /// The orders whose timers have fired.
-    pub(super) fired: Vec<u64>,
-}
-
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Order {
-    pub(super) id: u64,
-    pub(super) has_key: bool,
-    pub(super) has_coupon: bool,
-}
-
-pub(super) fn has_receipt(id: u64) -> bool {
-    id.is_multiple_of(5)
-}
-
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Message, Serialize, Deserialize)]
-#[rtype(result = "()")]
-struct Due(u64);
-
-#[derive(Message, Serialize, Deserialize)]
-#[rtype(result = "Ledger")]
-struct Show;
 
 pub(super) trait Client {
-    fn buy(&self, order: Order) -> LocalBoxFuture<'_, Result<Sale, WriteError>>;
+    fn order(&self, order: Order) -> LocalBoxFuture<'_, Result<Sale, WriteError>>;
+    /// Calls the nested actor.
+    fn give_tip(&self, id: u64) -> LocalBoxFuture<'_, Result<(), WriteError>>;
     fn ledger(&self) -> LocalBoxFuture<'_, Option<Ledger>>;
+    /// Waits for the sale at this position, in the nested actor if the run has one.
+    fn await_sale(&self, position: usize) -> LocalBoxFuture<'_, Result<Option<Sale>, ReadError>>;
+    fn follow_sales(&self, after: LogIndex) -> BoxStream<'static, Result<FeedEvent<Sale>, FollowError<ReadError>>>;
     /// Runs a worker, and says why it has ended before its host.
     fn deliver_receipts(&self) -> LocalBoxFuture<'static, Option<String>>;
 }
@@ -90,72 +79,163 @@ pub(super) struct Process {
     pub(super) client: Box<dyn Client>,
 }
 
+fn features() -> Features {
+    observe(|seen| seen.features)
+}
+
+/// Reports a run of a handler, and returns its record.
+fn record(run: Run, position: usize, mark: &CloneMark, ctx: &mut ApplyContext<'_>) -> Sale {
+    run.report(mark, ctx);
+    let ticket = features().has_dates.then(|| {
+        let date = ctx.now().duration_since(UNIX_EPOCH).expect("the simulated calendars begin later");
+        Ticket(date.as_micros() as u64, ctx.random().u64())
+    });
+    Sale { id: run.id, fee: run.fee, position, ticket }
+}
+
+/// Defines one build. Its builder turns supervision on, which is the same as the default of `#[replicated]`.
 macro_rules! build {
-    ($module:ident, fee: $fee:expr, sales: $sales:ident $(, $coupon:ident)?) => {
+    ($module:ident, $build:ident, options: [$($option:ident)?], sales: $sales:ident $(, $coupon:ident)?) => {
         mod $module {
-            use super::*;
+            use super::super::*;
 
-            #[derive(Message, Serialize, Deserialize)]
-            #[rtype(result = "Bought")]
-            pub(super) struct Buy {
-                id: u64,
-                $(#[serde(default)] $coupon: bool,)?
-            }
+            const FEE: u64 = Build::$build.fee();
 
-            #[derive(Serialize, Deserialize)]
-            pub(super) struct Bought {
+            #[derive(Clone, Serialize, Deserialize)]
+            struct Bought {
                 sale: Sale,
                 $(#[serde(default)] $coupon: bool,)?
             }
 
-            #[derive(Clone, Default, Serialize, Deserialize)]
-            pub(super) struct Shop {
+            #[replicated(supervised = false $(, $option)?)]
+            #[derive(Default)]
+            struct Shop {
                 #[serde(default)]
-                $sales: Vec<Sale>,
-                fired: Vec<u64>,
-                later: Timers<Due>,
+                $sales: StateMap<usize, Sale>,
+                fired: Vec<Sale>,
+                thanked: Vec<u64>,
+                later: Timers<shop::Expire>,
                 receipts: Outbox<u64>,
+                news: Feed<Sale>,
                 $(#[serde(default)] $coupon: Vec<u64>,)?
+                #[actor]
+                books: Books,
+                #[serde(skip)]
+                mark: CloneMark,
             }
 
-            impl Update<Buy> for Shop {
-                fn update(&mut self, Buy { id $(, $coupon)? }: Buy, ctx: &mut ApplyContext<'_>) -> Bought {
-                    observe(|seen| seen.on_command(ctx.index(), $fee));
-                    let sale = Sale { id, fee: $fee, position: self.$sales.len() };
-                    self.$sales.push(sale);
+            #[handlers]
+            impl Shop {
+                fn buy(&mut self, id: u64, $(#[serde(default, rename = "coupon")] $coupon: bool,)? ctx: &mut ApplyContext<'_>) -> Bought {
+                    let run = Run { work: Work::Call, id, fee: FEE };
+                    let sale = record(run, self.$sales.len(), &self.mark, ctx);
+                    self.$sales.insert(sale.position, sale);
                     $(self.$coupon.extend($coupon.then_some(id));)?
-                    self.later.set(Due(id), Duration::from_millis(200), ctx);
+                    self.later.set(shop::Expire { id }, TIMER_DELAY, ctx);
                     if has_receipt(id) {
                         self.receipts.push(id, ctx).expect("a run has few orders");
                     }
+                    if features().has_feed {
+                        self.news.push(sale, ctx);
+                    }
+                    if features().has_nested_actor {
+                        ctx.tell::<Books>(books::Enter { sale });
+                    } else {
+                        run.panic_at_bug(&self.mark);
+                    }
                     Bought { sale $(, $coupon)? }
                 }
-            }
 
-            impl Update<Due> for Shop {
-                fn update(&mut self, Due(id): Due, ctx: &mut ApplyContext<'_>) {
-                    observe(|seen| seen.on_command(ctx.index(), $fee));
-                    self.fired.push(id);
+                fn expire(&mut self, id: u64, ctx: &mut ApplyContext<'_>) {
+                    let run = Run { work: Work::Timer, id, fee: FEE };
+                    self.fired.push(record(run, self.fired.len(), &self.mark, ctx));
+                    run.panic_at_bug(&self.mark);
+                }
+
+                fn thank(&mut self, id: u64) {
+                    self.thanked.push(id);
+                }
+
+                fn show(&self) -> Ledger {
+                    Ledger {
+                        sales: self.$sales.values().copied().collect(),
+                        fired: self.fired.clone(),
+                        thanked: self.thanked.clone(),
+                        booked: self.books.booked.clone(),
+                        tips: self.books.tips.clone(),
+                        paid_out: self.books.paid_out.clone(),
+                    }
+                }
+
+                fn sale_at(&self, position: usize) -> Option<Sale> {
+                    self.$sales.get(&position).copied()
+                }
+
+                fn news(&self, after: LogIndex) -> FeedPage<Sale> {
+                    self.news.after(after, |_| true)
                 }
             }
 
-            impl Answer<Show> for Shop {
-                fn answer(&self, _: Show, _: &QueryContext) -> Ledger {
-                    Ledger { sales: self.$sales.clone(), fired: self.fired.clone() }
-                }
+            #[replicated]
+            #[derive(Default)]
+            struct Books {
+                booked: Vec<Sale>,
+                tips: Vec<u64>,
+                paid_out: Vec<u64>,
+                payouts: Timers<books::PayOut>,
+                #[serde(skip)]
+                mark: CloneMark,
             }
 
-            replicated_actor!(Shop { commands { buy: Buy } queries { show: Show } timers { later } outboxes { receipts: u64 } });
+            #[handlers]
+            impl Books {
+                /// A panic here has to undo the changes of both actors.
+                fn enter(&mut self, sale: Sale) {
+                    self.booked.push(sale);
+                    Run { work: Work::Call, id: sale.id, fee: FEE }.panic_at_bug(&self.mark);
+                }
+
+                fn tip(&mut self, id: u64, ctx: &mut ApplyContext<'_>) {
+                    Run { work: Work::Tip, id, fee: FEE }.report(&self.mark, ctx);
+                    self.tips.push(id);
+                    self.payouts.set(books::PayOut { id }, TIMER_DELAY, ctx);
+                    ctx.tell::<Shop>(shop::Thank { id });
+                }
+
+                fn pay_out(&mut self, id: u64) {
+                    self.paid_out.push(id);
+                }
+
+                fn entry(&self, position: usize) -> Option<Sale> {
+                    self.booked.get(position).copied()
+                }
+            }
 
             impl Client for RaftHandle<Shop> {
-                fn buy(&self, order: Order) -> LocalBoxFuture<'_, Result<Sale, WriteError>> {
-                    let buy = Buy { id: order.id $(, $coupon: order.has_coupon)? };
+                fn order(&self, order: Order) -> LocalBoxFuture<'_, Result<Sale, WriteError>> {
+                    let buy = shop::Buy { id: order.id $(, $coupon: order.has_coupon)? };
                     let key = order.has_key.then(|| order.id.to_string());
                     Box::pin(async move { Ok(self.once(key).call(buy).await?.sale) })
                 }
 
+                fn give_tip(&self, id: u64) -> LocalBoxFuture<'_, Result<(), WriteError>> {
+                    self.books().tip(id)
+                }
+
                 fn ledger(&self) -> LocalBoxFuture<'_, Option<Ledger>> {
-                    Box::pin(self.ask(Show).map(Result::ok))
+                    Box::pin(self.show().map(Result::ok))
+                }
+
+                fn await_sale(&self, position: usize) -> LocalBoxFuture<'_, Result<Option<Sale>, ReadError>> {
+                    if features().has_nested_actor {
+                        self.books().ask_until(books::Entry { position }, Option::is_some)
+                    } else {
+                        Box::pin(self.ask_until(shop::SaleAt { position }, Option::is_some))
+                    }
+                }
+
+                fn follow_sales(&self, after: LogIndex) -> BoxStream<'static, Result<FeedEvent<Sale>, FollowError<ReadError>>> {
+                    self.follow(after, |after| shop::News { after })
                 }
 
                 fn deliver_receipts(&self) -> LocalBoxFuture<'static, Option<String>> {
@@ -175,18 +255,39 @@ macro_rules! build {
     };
 }
 
-build!(first, fee: FIRST_FEE, sales: sales);
-build!(second, fee: 20, sales: sales, coupon);
-build!(third, fee: 30, sales: sales, coupon);
-build!(moved, fee: 40, sales: orders, coupon);
+/// Defines all builds with these options of `#[replicated]`.
+macro_rules! builds {
+    ($module:ident, options: $options:tt) => {
+        mod $module {
+            use super::{Build, HostBuilder, Process, StartError};
 
-pub(super) async fn start(builder: HostBuilder, build: Build) -> Result<Process, StartError> {
-    let builder = builder.executable(build as u64);
-    match build {
-        Build::Mixed => first::start(builder, build).await,
-        Build::First => first::start(builder.one_build_at_a_time(), build).await,
-        Build::Second => second::start(builder.one_build_at_a_time(), build).await,
-        Build::Third => third::start(builder.one_build_at_a_time(), build).await,
-        Build::Moved => moved::start(builder.one_build_at_a_time(), build).await,
+            build!(first, First, options: $options, sales: sales);
+            build!(second, Second, options: $options, sales: sales, coupon);
+            build!(third, Third, options: $options, sales: sales, coupon);
+            build!(moved, Moved, options: $options, sales: orders, coupon);
+
+            pub(super) async fn start(builder: HostBuilder, build: Build) -> Result<Process, StartError> {
+                match build {
+                    Build::Mixed | Build::First => first::start(builder, build).await,
+                    Build::Second => second::start(builder, build).await,
+                    Build::Third => third::start(builder, build).await,
+                    Build::Moved => moved::start(builder, build).await,
+                }
+            }
+        }
+    };
+}
+
+builds!(undated, options: []);
+builds!(dated, options: [date_and_random]);
+
+pub(super) async fn start(mut builder: HostBuilder, build: Build) -> Result<Process, StartError> {
+    builder = builder.executable(build as u64);
+    if build != Build::Mixed {
+        builder = builder.one_build_at_a_time();
     }
+    if features().is_supervised {
+        builder = builder.supervised();
+    }
+    if features().has_dates { dated::start(builder, build).await } else { undated::start(builder, build).await }
 }

@@ -1,0 +1,54 @@
+//! The features that a seed turns on and off.
+
+use raft_simulator::SimRng;
+
+use super::shops::Build;
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Features {
+    pub(super) is_supervised: bool,
+    /// The fee of the build that panics in some calls and timers. Only a supervised program has one, because a panic would halt all
+    /// members of any other.
+    pub(super) panicking_fee: Option<u64>,
+    pub(super) has_nested_actor: bool,
+    pub(super) has_feed: bool,
+    pub(super) has_waiting_reads: bool,
+    pub(super) has_dates: bool,
+    pub(super) has_coupons: bool,
+    /// Whether the planned faults of that kind occur.
+    pub(super) flips_bits: bool,
+    pub(super) replaces_disks: bool,
+}
+
+impl Features {
+    pub(super) fn draw(chance: &mut SimRng) -> Self {
+        let is_supervised = chance.happens(750_000);
+        let panics = is_supervised && chance.happens(600_000);
+        let panicking = *chance.pick(&Build::RELEASES);
+        Self {
+            is_supervised,
+            panicking_fee: panics.then_some(panicking.fee()),
+            has_nested_actor: chance.happens(500_000),
+            has_feed: chance.happens(500_000),
+            has_waiting_reads: chance.happens(500_000),
+            has_dates: chance.happens(500_000),
+            has_coupons: chance.happens(700_000),
+            flips_bits: chance.happens(700_000),
+            replaces_disks: chance.happens(700_000),
+        }
+    }
+
+    pub(super) fn panics(self, build: Build) -> bool {
+        self.panicking_fee == Some(build.fee())
+    }
+
+    /// Returns whether this order panics in the build with the bugs.
+    pub(super) fn has_fatal_call(self, id: u64) -> bool {
+        self.panicking_fee.is_some() && id % 11 == 3
+    }
+
+    /// Returns whether the timer of this order panics in the build with the bugs.
+    pub(super) fn has_fatal_timer(self, id: u64) -> bool {
+        self.panicking_fee.is_some() && id % 37 == 20
+    }
+}
