@@ -70,7 +70,8 @@ pub struct Options {
     /// With --mistakes: run a supervised program instead, whose old build panics, while an operator upgrades and rolls back
     #[arg(long, requires = "mistakes")]
     pub panics: bool,
-    /// With --mistakes: run a program with one build at a time instead, on 1 to 5 voters, whose releases have no version
+    /// With --mistakes: run a program with one build at a time instead, on 1 to 5 voters, whose releases have no version. The seed
+    /// turns on supervision, panics, a nested actor, a feed, waiting reads, dates and random numbers, flipped bits and replaced disks
     #[arg(long, requires = "mistakes", conflicts_with_all = ["panics", "entities"])]
     pub releases: bool,
     /// Run only the main cluster. Otherwise, some seeds also run scripts with replaced members, returning hosts, slow parts or

@@ -17,7 +17,7 @@ mod watchers;
 
 use raft_actor::consensus::Settings;
 use raft_simulator::programs::NoMachine;
-use raft_simulator::{Failure, FaultKind, Report, SimCluster, SimRng};
+use raft_simulator::{Failure, Fault, FaultKind, Report, SimCluster, SimRng};
 
 use super::RunConfig;
 use super::mistakes::machines::{Machines, SPARES};
@@ -47,10 +47,7 @@ pub fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
         .settings(settings)
         .work_takes_no_time(run.no_time)
         .snapshot_message_bytes_max(*chance.pick(&[2_000, 8_000]));
-    // Only the operator changes the members or replaces a disk here.
-    let mut faults = run.planned();
-    faults.retain(|fault| !matches!(fault.kind, FaultKind::WipedDisk | FaultKind::MembershipChange));
-    faults.retain(|fault| features.flips_bits || fault.kind != FaultKind::BitFlip);
+    let faults = plan_faults(run, features);
     if traced { cluster.traced() } else { cluster }.run_program(run.seed, |world| {
         let machines = Machines::new(world, run.nodes);
         let mut operator = Operator::install(world, machines, features, chance);
@@ -64,4 +61,23 @@ pub fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
         operator.count_features(&ledger);
         operator.end_with_restore_or_mixed_builds()
     })
+}
+
+fn plan_faults(run: &RunConfig, features: Features) -> Vec<Fault> {
+    let mut faults = run.planned();
+    // Only the operator changes the members or replaces a disk here.
+    faults
+        .retain(|fault| !matches!(fault.kind, FaultKind::BitFlip | FaultKind::WipedDisk | FaultKind::MembershipChange));
+    if !features.flips_bits || !run.faults.contains(FaultKind::BitFlip) {
+        return faults;
+    }
+    // The plan has too few flipped bits for such a short run, so one follows every third fault.
+    let mut flips = Vec::from_iter(faults.iter().filter(|fault| fault.number.is_multiple_of(3)).cloned());
+    for flip in &mut flips {
+        flip.kind = FaultKind::BitFlip;
+        flip.at_us += flip.duration_us;
+    }
+    flips.retain(|flip| u128::from(flip.at_us) < run.lasting.as_micros());
+    faults.extend(flips);
+    faults
 }

@@ -9,6 +9,8 @@ fn report(seed: u64) -> Report {
     run_releases(&config, false).unwrap_or_else(|failure| panic!("{config}: {failure}"))
 }
 
+/// Further seeds run until each situation of a release has occurred. Those named `release_with_` are the features of the shop and the
+/// faults of disks, each together with a switch.
 #[test]
 fn no_release_changes_a_result() {
     let mut seen = RareSituationCounts::default();

@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::rc::Rc;
+use std::time::Duration;
 
 use raft_actor::consensus::NodeId;
 use raft_simulator::Violation;
@@ -25,6 +26,9 @@ impl Operator<'_> {
     }
 
     pub(super) fn ship_by_the_manual(&mut self, has_snapshots: bool) -> Result<(), Violation> {
+        for node in self.machines.ids() {
+            self.world.slow_machine(node, self.features.handler_time);
+        }
         for _ in 0..2 {
             let old = self.target;
             self.target = self.other_build();
@@ -86,6 +90,11 @@ impl Operator<'_> {
     }
 
     fn stop_all_under_load(&mut self) -> Result<(), Violation> {
+        // Some of these orders are in the log at the stop, and others wait for their rehearsal.
+        for _ in 0..3 {
+            (0..3).for_each(|_| self.send_order());
+            self.world.run_for(Duration::from_micros(self.chance.between(0..=3_000)))?;
+        }
         self.restart_all(Signal::Term);
         self.world.situations_mut().release_stopped_all += 1;
         self.wait_for_target("full_stop_needs_no_operator")

@@ -1,5 +1,7 @@
 //! The features that a seed turns on and off.
 
+use std::time::Duration;
+
 use raft_simulator::SimRng;
 
 use super::shops::Build;
@@ -15,9 +17,11 @@ pub(super) struct Features {
     pub(super) has_waiting_reads: bool,
     pub(super) has_dates: bool,
     pub(super) has_coupons: bool,
-    /// Whether the planned faults of that kind occur.
+    /// Whether bits flip on the disks, if the run has that kind of fault.
     pub(super) flips_bits: bool,
     pub(super) replaces_disks: bool,
+    /// How long each handler takes after the faults. If it takes no time, no rehearsal is under way when a leader begins to hold commands.
+    pub(super) handler_time: Duration,
 }
 
 impl Features {
@@ -33,8 +37,9 @@ impl Features {
             has_waiting_reads: chance.happens(500_000),
             has_dates: chance.happens(500_000),
             has_coupons: chance.happens(700_000),
-            flips_bits: chance.happens(700_000),
+            flips_bits: chance.happens(600_000),
             replaces_disks: chance.happens(700_000),
+            handler_time: Duration::from_micros(*chance.pick(&[0, 500, 2_000])),
         }
     }
 

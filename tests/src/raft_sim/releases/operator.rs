@@ -253,7 +253,7 @@ impl<'a> Operator<'a> {
         Ok(read.take().unwrap_or_default())
     }
 
-    fn send_order(&mut self) {
+    pub(super) fn send_order(&mut self) {
         let node = self.any_node();
         let knows_coupons = self.process(node).is_some_and(|process| process.build.knows_coupons());
         let id = self.orders.len() as u64;
