@@ -308,6 +308,8 @@ situations! {
     release_needed_old_build,
     /// The operator let the new build run those commands instead.
     release_replay_accepted,
+    /// That build has panicked in one of them, and the operator let a corrected build run them.
+    release_replay_panicked,
     /// The first sale after a switch was rehearsed by the new build.
     release_with_supervision,
     /// A call has failed with a panic, in a run with a switch.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use raft_actor::consensus::NodeId;
+use raft_actor::handle::CannotApplyCause;
 use raft_simulator::Violation;
 
 use super::checks::observe;
@@ -89,10 +90,8 @@ impl Operator<'_> {
                 ticks = if operator.missed_build().is_some() { ticks + 1 } else { 0 };
                 ticks >= TICKS_BEFORE_ACTING || (operator.has_reached_target() && operator.machines.are_settled())
             })?;
-            // No leader has rehearsed the last commands with the target.
-            let may_replay = !self.features.panics(self.target);
             match self.missed_build() {
-                Some(build) if may_replay && self.chance.happens(300_000) => self.accept_replay_of(build)?,
+                Some(build) if self.chance.happens(300_000) => self.accept_replay_of(build)?,
                 Some(build) => self.start_once_more(build)?,
                 None => return self.wait_for_sale("cluster_serves"),
             }
@@ -114,17 +113,47 @@ impl Operator<'_> {
     fn accept_replay_of(&mut self, build: Build) -> Result<(), Violation> {
         self.world.situations_mut().release_replay_accepted += 1;
         observe(|seen| seen.accepts_replay = true);
+        self.restart_to_replay(build);
+        self.wait_for("accepted_replay_leads_out", |operator| {
+            operator.machines.ids().into_iter().for_each(|node| operator.accept_loss_of_coupons(node));
+            operator.has_reached_target() || operator.has_halted_at_panic()
+        })?;
+        if self.has_halted_at_panic() {
+            self.replay_with_corrected_build()?;
+        }
+        let ledger = self.wait_for_ledger("cluster_serves", |_| true)?;
+        observe(|seen| seen.on_replay_ended(&ledger));
+        Ok(())
+    }
+
+    /// Starts all nodes with the option that accepts a replay of this build's commands.
+    fn restart_to_replay(&mut self, build: Build) {
         for node in self.machines.ids() {
             let mut launch = self.launch(node);
             launch.accepts.insert(build.name());
             self.restart(node, launch, Signal::Term);
         }
-        self.wait_for("accepted_replay_leads_out", |operator| {
+    }
+
+    fn has_halted_at_panic(&self) -> bool {
+        let mut processes = self.machines.ids().into_iter().filter_map(|node| self.process(node));
+        processes.any(|process| {
+            process.admin.status().cannot_apply.as_ref().is_some_and(|halt| halt.cause == CannotApplyCause::Panicked)
+        })
+    }
+
+    /// The target is in charge, but has panicked in a command that only its predecessor had rehearsed.
+    fn replay_with_corrected_build(&mut self) -> Result<(), Violation> {
+        self.world.situations_mut().release_replay_panicked += 1;
+        let in_charge = self.target;
+        self.target = self.other_build();
+        for node in self.machines.ids() {
+            self.set_launch(node, Launch::of(self.target));
+        }
+        self.restart_to_replay(in_charge);
+        self.wait_for("corrected_build_ends_the_replay", |operator| {
             operator.machines.ids().into_iter().for_each(|node| operator.accept_loss_of_coupons(node));
             operator.has_reached_target()
-        })?;
-        let ledger = self.wait_for_ledger("cluster_serves", |_| true)?;
-        observe(|seen| seen.on_replay_ended(&ledger));
-        Ok(())
+        })
     }
 }

@@ -26,8 +26,9 @@ impl Operator<'_> {
     }
 
     pub(super) fn ship_by_the_manual(&mut self, has_snapshots: bool) -> Result<(), Violation> {
-        for node in self.machines.ids() {
-            self.world.slow_machine(node, self.features.handler_time);
+        let handler_time = self.features.handler_time;
+        if !handler_time.is_zero() {
+            self.machines.ids().into_iter().for_each(|node| self.world.slow_machine(node, handler_time));
         }
         for _ in 0..2 {
             let old = self.target;

@@ -73,7 +73,9 @@ impl Run {
         if is_fatal && features.panicking_fee == Some(self.fee) {
             observe(|seen| {
                 seen.runs.panicked.insert(self);
-                seen.require(mark.is_clone, "only_rehearsals_panic", || format!("{self:?} panics in a real state"));
+                // Another build has rehearsed the commands of an accepted replay.
+                let may_panic = mark.is_clone || seen.accepts_replay;
+                seen.require(may_panic, "only_rehearsals_panic", || format!("{self:?} panics in a real state"));
             });
             std::panic::resume_unwind(Box::new("a planted panic"));
         }
