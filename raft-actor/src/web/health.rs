@@ -93,14 +93,17 @@ async fn group_ready(node: &RaftAdmin, timeout: Duration) -> actix_web::Result<H
     if let Some(detail) = wrong_cluster(node) {
         return Ok(unhealthy_response(ErrorCode::WrongCluster, &detail));
     }
-    if let Some(builds) = &node.status().builds
-        && let Some(detail) = &builds.not_ready
-    {
-        return Ok(unhealthy_response(ErrorCode::Standby, detail));
+    if let Some(response) = standby_fault(node) {
+        return Ok(response);
     }
     let disk = tokio::time::timeout(timeout, node.check_disk());
     let (read, disk) = join(node.with_timeout(timeout).read_barrier(), disk).await;
     read.map_err(explained(node))?;
+    // A node that has just started may learn only during the read that it is a standby, and the leader then answers the read. If that
+    // counted as ready, a rollout could go on to the last voter with the state.
+    if let Some(response) = standby_fault(node) {
+        return Ok(response);
+    }
     Ok(match disk {
         Ok(Ok(())) => HttpResponse::Ok().json(json!({ "leader_id": node.status().leader_id })),
         Ok(Err(error)) => unhealthy_response(ErrorCode::Disk, &error.to_string()),
@@ -109,6 +112,13 @@ async fn group_ready(node: &RaftAdmin, timeout: Duration) -> actix_web::Result<H
             &format!("the disk of the data directory has not confirmed a write within {timeout:?}"),
         ),
     })
+}
+
+/// Returns the answer for a standby after which a rollout must not go on.
+fn standby_fault(node: &RaftAdmin) -> Option<HttpResponse> {
+    let status = node.status();
+    let detail = status.builds.as_ref()?.not_ready.as_ref()?;
+    Some(unhealthy_response(ErrorCode::Standby, detail))
 }
 
 /// Returns why a node is not a full member of its cluster at the moment, although it may answer reads.

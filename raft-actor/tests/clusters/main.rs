@@ -37,6 +37,7 @@ mod shutdown;
 mod slow_log_reads;
 mod snapshot_turns;
 mod snapshots;
+mod standby_readiness;
 mod state_checks;
 mod streamed_backups;
 mod support;

@@ -147,8 +147,8 @@ impl<'a> Operator<'a> {
         let is_ready = Rc::clone(&self.servers.borrow()[&node].is_ready);
         let was_ready = is_ready.get();
         self.spawn(node, async move |process| {
-            let is_unready = process.admin.status().builds.as_ref().is_some_and(|builds| builds.not_ready.is_some());
-            is_ready.set(!is_unready && process.admin.read_barrier().await.is_ok());
+            let is_unready = || process.admin.status().builds.as_ref().is_some_and(|builds| builds.not_ready.is_some());
+            is_ready.set(!is_unready() && process.admin.read_barrier().await.is_ok() && !is_unready());
         });
         was_ready && self.is_current(node)
     }

@@ -410,6 +410,15 @@ impl StateGuard {
         self.setup.build.is_some_and(|build| self.record.in_charge == Some(build.executable()))
     }
 
+    /// This build is in charge in the snapshot with which the member starts. If the record names another build, that one may have taken
+    /// charge after the snapshot. This start is then a rollback, and must not count as a member that a switch has left behind, because
+    /// such a member is ready at once.
+    pub(crate) fn on_start_in_charge(&mut self) {
+        if self.record.in_charge.is_none() {
+            self.on_switch();
+        }
+    }
+
     /// This build is in charge after a switch. The record has to say so, because that tells an earlier build from a new one after a restart.
     pub(crate) fn on_switch(&mut self) {
         if !self.has_been_in_charge() {
