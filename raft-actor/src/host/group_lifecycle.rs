@@ -240,7 +240,7 @@ impl HostActor {
         };
         let mut guard = StateGuard::new(guard, raft.applied());
         if is_in_charge {
-            guard.on_start_in_charge();
+            guard.on_switch(loaded.sessions.charge.since);
         }
         drop(own_version_hold);
         if config.passes_panics_to_hook {

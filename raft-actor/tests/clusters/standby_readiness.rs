@@ -81,11 +81,13 @@ async fn node_that_becomes_a_standby_during_the_probe_is_not_ready() {
     let own_data = data.path().join("3");
     let before_switch = data.path().join("before-switch");
     copy_directory(&own_data, &before_switch);
+    let second = start(&network, data.path(), 2, NEW).await;
     let third = start(&network, data.path(), 3, NEW).await;
     wait_until_in_charge(&first).await;
     wait_until_in_charge(&third).await;
     assert_eq!(first.add().await.expect("the new build serves"), 1);
     assert_eq!(third.add().await.expect("the new build serves"), 2);
+    second.shutdown().await;
     third.shutdown().await;
     first.shutdown().await;
     // As after such a kill, only the state record knows of the switch.

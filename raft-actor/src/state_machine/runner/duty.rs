@@ -39,11 +39,15 @@ impl<S: StateMachine> MachineRunner<S> {
     fn enter_switch(&mut self, switch: &Switch, index: LogIndex) {
         let charge = switch.charge_at(index);
         self.state.sessions.shared().lock().charge = charge.clone();
-        self.duty.has_been_in_charge = true;
         // Only a snapshot tells the next build that it must not replay the log.
         self.news.ends_replay = true;
-        self.guard.with(|guard| guard.on_switch());
+        self.record_own_charge(index);
         self.tell_node(DutyNotice::Charge(charge));
+    }
+
+    fn record_own_charge(&mut self, since: LogIndex) {
+        self.duty.has_been_in_charge = !self.guard.get().knows_later_switch(since);
+        self.guard.with(|guard| guard.on_switch(since));
     }
 
     /// Stops serving, because the next of these entries is a switch that puts another build in charge.
@@ -65,12 +69,12 @@ impl<S: StateMachine> MachineRunner<S> {
         if charge.is_unset() {
             return;
         }
+        let since = charge.since;
         self.tell_node(DutyNotice::Charge(charge));
         match foreign {
             Some(load) => self.stand_by(StandbyProgress::new(load, self.applied(), self.duty.has_been_in_charge)),
             None => {
-                self.duty.has_been_in_charge = true;
-                self.guard.with(|guard| guard.on_switch());
+                self.record_own_charge(since);
                 self.tell_node(DutyNotice::Standby(None));
             }
         }

@@ -410,19 +410,19 @@ impl StateGuard {
         self.setup.build.is_some_and(|build| self.record.in_charge == Some(build.executable()))
     }
 
-    /// This build is in charge in the snapshot with which the member starts. If the record names another build, that one may have taken
-    /// charge after the snapshot. This start is then a rollback, and must not count as a member that a switch has left behind, because
-    /// such a member is ready at once.
-    pub(crate) fn on_start_in_charge(&mut self) {
-        if self.record.in_charge.is_none() {
-            self.on_switch();
-        }
+    /// Returns whether the member has been in charge after a later switch than the one at this index. It then only replays its past,
+    /// as in a rollback from a snapshot that precedes that switch. So it must not count as left behind, which would make it ready at once.
+    pub(crate) fn knows_later_switch(&self, index: LogIndex) -> bool {
+        self.record.in_charge_since > Some(index)
     }
 
-    /// This build is in charge after a switch. The record has to say so, because that tells an earlier build from a new one after a restart.
-    pub(crate) fn on_switch(&mut self) {
-        if !self.has_been_in_charge() {
+    /// This build is in charge after the switch at this index. The record has to say so, because that tells an earlier build from a new
+    /// one after a restart.
+    pub(crate) fn on_switch(&mut self, index: LogIndex) {
+        let is_recorded = self.has_been_in_charge() && self.record.in_charge_since == Some(index);
+        if !is_recorded && !self.knows_later_switch(index) {
             self.record.in_charge = self.setup.build.map(|build| build.executable());
+            self.record.in_charge_since = Some(index);
             self.store_record_soon();
         }
     }

@@ -54,6 +54,9 @@ pub(super) struct StateRecord {
     /// The executable with which this member was last [in charge](crate::builds).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) in_charge: Option<Executable>,
+    /// The index of the switch to that executable.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) in_charge_since: Option<LogIndex>,
 }
 
 /// The hash of a state on which a majority of the voters has agreed, or with which this member has stopped.
