@@ -77,7 +77,10 @@ impl Release {
 
     /// Returns the name of its first executable.
     pub(crate) fn name(&self) -> String {
-        self.0.first().map(|build| name_of(build.executable)).unwrap_or_default()
+        match self.0.first() {
+            Some(build) => name_of(build.executable),
+            None => String::new(),
+        }
     }
 }
 
@@ -107,7 +110,8 @@ impl Switch {
 
     /// Returns the charge after this switch, if it has this index.
     pub(crate) fn charge_at(&self, index: LogIndex) -> Charge {
-        Charge { release: (!self.ends).then(|| self.to.clone()), since: index }
+        let release = if self.ends { None } else { Some(self.to.clone()) };
+        Charge { release, since: index }
     }
 }
 
@@ -128,12 +132,16 @@ impl Charge {
 
     /// Returns the name of the build in charge, or `none`.
     pub(crate) fn name(&self) -> String {
-        self.release.as_ref().map_or_else(|| "none".to_owned(), Release::name)
+        match &self.release {
+            Some(release) => release.name(),
+            None => "none".to_owned(),
+        }
     }
 
     /// Returns whether another build is in charge.
     pub(crate) fn excludes(&self, executable: u64) -> bool {
-        self.release.as_ref().is_some_and(|release| !release.contains(executable))
+        let Some(release) = &self.release else { return false };
+        !release.contains(executable)
     }
 
     /// Returns whether a member with this executable may apply the next entry.

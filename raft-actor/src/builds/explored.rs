@@ -114,7 +114,10 @@ impl ExploredReport {
     }
 
     fn real(self, charge: &Charge) -> Report {
-        let took = self.standby.filter(|standby| standby.is_timed).map(|_| Duration::ZERO);
+        let took = match self.standby {
+            Some(standby) if standby.is_timed => Some(Duration::ZERO),
+            Some(_) | None => None,
+        };
         let standby = self.progress().map(|progress| StandbyReport {
             reached: progress.reached,
             wants: LogIndex::ZERO,
@@ -128,7 +131,10 @@ impl ExploredReport {
             is_stopping: self.is_stopping,
             charge: charge.clone(),
             snapshot: index(self.snapshot),
-            duty: standby.map_or(Duty::Serves, Duty::Standby),
+            duty: match standby {
+                Some(standby) => Duty::Standby(standby),
+                None => Duty::Serves,
+            },
             ..Report::default()
         }
     }
@@ -174,13 +180,14 @@ impl ExploredGroup {
         let leading = LeaderReport { paused_at: paused_at.map(index), ..LeaderReport::default() };
         let leader = Report { leader: Some(leading), ..leader.real(&self.charge) };
         let needed = standby::needed_snapshot(&self.real(), own.build.into(), &own.progress()?, Some(&leader));
-        (needed != LogIndex::ZERO).then(|| needed.get() as u8)
+        if needed == LogIndex::ZERO { None } else { Some(needed.get() as u8) }
     }
 
     /// Returns whether the rules let a rollout go on after a member that has not been ready before.
     pub fn is_ready(&self, own: ExploredReport) -> bool {
-        let why_not = |report| standby::why_not_ready(&self.real(), own.build.into(), report, false);
-        own.real(&self.charge).standby().and_then(why_not).is_none()
+        let report = own.real(&self.charge);
+        let Some(standby) = report.standby() else { return true };
+        standby::why_not_ready(&self.real(), own.build.into(), standby, false).is_none()
     }
 }
 

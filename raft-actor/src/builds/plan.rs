@@ -27,12 +27,10 @@ pub(crate) struct Member<'a> {
 impl<'a> Member<'a> {
     /// `latest`: its last report, and whether that still counts.
     pub(crate) fn of(configuration: &Configuration, id: NodeId, latest: Option<(&'a Report, bool)>) -> Self {
-        Self {
-            id,
-            is_voter: configuration.is_voter(id),
-            report: latest.filter(|(_, is_fresh)| *is_fresh).map(|(report, _)| report),
-            holds_switch: latest.is_some_and(|(report, _)| report.holds_switch),
-        }
+        let is_voter = configuration.is_voter(id);
+        let Some((report, is_fresh)) = latest else { return Self { id, is_voter, report: None, holds_switch: false } };
+        let holds_switch = report.holds_switch;
+        Self { id, is_voter, report: if is_fresh { Some(report) } else { None }, holds_switch }
     }
 }
 
@@ -77,6 +75,19 @@ impl<'a> Group<'a> {
             .map(|(member, _)| member.id)
     }
 
+    pub(crate) fn is_served(&self) -> bool {
+        self.serving_voters().next().is_some()
+    }
+
+    /// Returns the members that have lately reported as standbys.
+    pub(crate) fn standbys(&self) -> impl Iterator<Item = (NodeId, &'a StandbyReport)> {
+        self.reports().filter_map(|(member, report)| Some((member.id, report.standby()?)))
+    }
+
+    pub(crate) fn report_of(&self, id: NodeId) -> Option<&'a Report> {
+        self.members.iter().find(|member| member.id == id)?.report
+    }
+
     /// Returns the member with the newest snapshot, and the end of that.
     pub(crate) fn newest_snapshot(&self) -> Option<(NodeId, LogIndex)> {
         self.reports().map(|(member, report)| (member.id, report.snapshot)).max_by_key(|(_, end)| *end)
@@ -91,7 +102,7 @@ impl<'a> Group<'a> {
         {
             return Plan::Append(switch);
         }
-        let is_served = self.serving_voters().next().is_some();
+        let is_served = self.is_served();
         let Some(target) = self.target(current, is_served) else { return Plan::Nothing };
         if let Some(holder) = self.members.iter().find(|member| member.holds_switch) {
             return Plan::Wait(format!("node {} holds the switch to build {}", holder.id, target.name()));
@@ -144,9 +155,11 @@ impl<'a> Group<'a> {
         if extended != *current {
             return Some(Switch::to(extended));
         }
-        let gives_up = |report: &Report| !report.is_wanted && current.contains(report.build.executable);
-        let do_all_give_up = self.members.iter().all(|member| member.report.is_some_and(gives_up));
-        do_all_give_up.then(|| Switch { ends: true, ..Switch::to(extended) })
+        let gives_up = |member: &Member<'_>| {
+            let Some(report) = member.report else { return false };
+            !report.is_wanted && current.contains(report.build.executable)
+        };
+        if self.members.iter().all(gives_up) { Some(Switch { ends: true, ..Switch::to(extended) }) } else { None }
     }
 
     /// Returns the build that most standbys among the voters run. While a voter serves, no switch is needed for a standby that stops,
@@ -198,7 +211,10 @@ impl<'a> Group<'a> {
 
     /// No stored state has all commands. Only the operator can let another build run them.
     fn plan_replay(&self, current: &Release, target: Release, fit: &[StandbyVoter<'_>]) -> Plan {
-        let newest = self.newest_snapshot().map(|(_, end)| end).unwrap_or_default();
+        let newest = match self.newest_snapshot() {
+            Some((_, end)) => end,
+            None => LogIndex::ZERO,
+        };
         let name = current.name();
         let may_store_more = |report: &Report| {
             let is_empty = report.needs_leader && report.snapshot == LogIndex::ZERO;
@@ -215,11 +231,12 @@ impl<'a> Group<'a> {
         if fit.iter().any(|(_, report, _)| report.snapshot < newest) {
             return Plan::Wait(format!("the members fetch the last state of build {name}"));
         }
-        let silent = self.members.iter().find(|member| member.report.is_none()).map(|member| member.id);
-        let first_step = silent.map(|id| {
-            format!("node {id} does not answer, and may have a later state, so start it first. If it is lost: ")
-        });
-        let first_step = first_step.unwrap_or_default();
+        let first_step = match self.members.iter().find(|member| member.report.is_none()) {
+            Some(Member { id, .. }) => {
+                format!("node {id} does not answer, and may have a later state, so start it first. If it is lost: ")
+            }
+            None => String::new(),
+        };
         // The operator has accepted the replay of one build, and not that of the build which an earlier replay has put in charge.
         match fit.iter().find(|(_, report, standby)| standby.accepts_replay && report.charge == *self.charge) {
             Some((id, ..)) => Plan::Append(Switch { replayed_by: Some(*id), ..Switch::to(target) }),

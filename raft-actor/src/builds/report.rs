@@ -87,6 +87,11 @@ impl Report {
         }
     }
 
+    /// Returns the end of its sender's log, if the sender leads and holds the commands for a switch.
+    pub(crate) fn paused_at(&self) -> Option<LogIndex> {
+        self.leader.as_ref()?.paused_at
+    }
+
     /// Returns whether its sender can lead under this charge. The sender itself may not have learnt of the last switch yet.
     pub(crate) fn serves(&self, charge: &Charge) -> bool {
         self.duty == Duty::Serves && !self.is_stopping && !self.needs_leader && !charge.excludes(self.build.executable)

@@ -11,6 +11,9 @@ use super::report::{Report, StandbyReport, Trial};
 /// Maximum number of fields that a message names.
 const NAMED_MAX: usize = 5;
 
+const MIXED_STATE_IS_MISSING: &str = "the previous build has allowed mixed builds, but no member that answers has stored \
+    its state since. Start that build once more on one node, and replace it after it has taken a snapshot";
+
 /// What a standby's build has made of its newest snapshot.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum LoadOutcome {
@@ -66,7 +69,9 @@ impl TrialRules {
                 ));
             }
         };
-        if let Some(name) = self.name_to_accept_loss.as_ref().filter(|_| !dropped.is_empty()) {
+        if !dropped.is_empty()
+            && let Some(name) = &self.name_to_accept_loss
+        {
             let fields = Vec::from_iter(dropped.iter().take(NAMED_MAX).map(|field| format!("`{field}`"))).join(", ");
             return Trial::Failed(format!(
                 "it would drop the stored values of {fields}. If a field was moved or renamed, keep its stored name with \
@@ -99,11 +104,14 @@ pub(crate) fn needed_snapshot(
     leader: Option<&Report>,
 ) -> LogIndex {
     let next = progress.reached.next();
-    let Some(leader) = leader.filter(|_| progress.is_blocked) else { return LogIndex::ZERO };
+    let Some(leader) = leader else { return LogIndex::ZERO };
+    if !progress.is_blocked {
+        return LogIndex::ZERO;
+    }
     if !group.charge.excludes(executable) {
         return next.max(group.charge.since);
     }
-    match (&progress.load, leader.leader.as_ref().and_then(|its| its.paused_at)) {
+    match (&progress.load, leader.paused_at()) {
         // Another snapshot would fail too, and the leader would write one after the other.
         (LoadOutcome::Failed(_), _) => LogIndex::ZERO,
         (_, Some(last)) => next.max(last),
@@ -123,13 +131,9 @@ pub(crate) fn why_not_ready(
     own: &StandbyReport,
     was_ready: bool,
 ) -> Option<String> {
-    let is_last_state_stored = group.newest_snapshot().is_some_and(|(_, end)| end >= group.charge.since);
-    if group.charge.release.is_none() && !is_last_state_stored && group.serving_voters().next().is_none() {
-        return Some(
-            "the previous build has allowed mixed builds, but no member that answers has stored its state since. Start that build once \
-             more on one node, and replace it after it has taken a snapshot"
-                .to_owned(),
-        );
+    let is_last_state_stored = matches!(group.newest_snapshot(), Some((_, end)) if end >= group.charge.since);
+    if group.charge.release.is_none() && !is_last_state_stored && !group.is_served() {
+        return Some(MIXED_STATE_IS_MISSING.to_owned());
     }
     if !group.charge.excludes(executable) {
         return Some("this node fetches the state of its build".to_owned());

@@ -41,13 +41,6 @@ pub enum CannotApplyCause {
     AwaitsSnapshot,
 }
 
-impl CannotApplyCause {
-    /// Returns whether the member's state is right, although it ends before the entry. Another member may then take that state.
-    pub(crate) fn leaves_sound_state(self) -> bool {
-        matches!(self, Self::AwaitsRepair | Self::AwaitsSnapshot)
-    }
-}
-
 impl UndecodableEntry {
     /// Returns what the text advises, if a program may have an option for that.
     pub fn remedy(&self) -> Option<Remedy> {

@@ -329,7 +329,12 @@ impl HostActor {
                 halts_at_panic,
                 failing_handlers: config.failing_handlers.clone(),
                 panic_output: config.panic_output(),
-                feedback: MachineReportRecipients { applied, stopped, snapshots: node.recipient() },
+                feedback: MachineReportRecipients {
+                    applied,
+                    stopped,
+                    snapshots: node.recipient(),
+                    duty: node.recipient(),
+                },
                 snapshots,
                 saves_here: resources.is_on_one_thread,
                 guard,

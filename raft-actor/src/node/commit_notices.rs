@@ -109,7 +109,9 @@ impl NoticeRequests {
         let needs_more =
             arrived > self.asked.1 && commit.get().saturating_sub(self.asked.0.get()) >= URGENT_COMMITS / 2;
         if (cx.now >= self.ask_at || needs_more)
-            && let Some(leader) = cx.raft.leader().filter(|_| !cx.is_leader() && !cx.raft.is_quiescent())
+            && !cx.is_leader()
+            && !cx.raft.is_quiescent()
+            && let Some(leader) = cx.raft.leader()
         {
             self.ask_at = cx.now.after(ASK_INTERVAL);
             self.asked = (commit, arrived);

@@ -14,14 +14,17 @@ use raft_actor_core::{
     ProposalId, Raft, Role, Term, Time, WriteSeq,
 };
 
+use super::condition::{BuildCondition, Condition, Service};
 use super::membership::changes::Change;
 use super::requests::RequestIds;
 use super::requests::leader_request::LeaderRequest;
 use super::requests::proposals::OwnEntry;
+use super::snapshot_fetch::Offer;
 use super::{MemberAddress, MemberLinks};
 use crate::callers::WaitingCallers;
-use crate::envelope::{Body, CompactMessage, Envelope, PeerMessage};
-use crate::handle::{CannotApplyCause, StopReason, UndecodableEntry, WriteBatch};
+use crate::envelope::repair::RepairMessage;
+use crate::envelope::{Body, Carried, CompactMessage, Envelope, PeerMessage};
+use crate::handle::{StopReason, UndecodableEntry, WriteBatch};
 use crate::state_machine::Applied;
 
 /// The view that a part has of its member. It can read the core, queue work, and send messages.
@@ -33,33 +36,6 @@ pub(super) struct PartContext<'a> {
     links: &'a MemberLinks,
     ids: &'a mut RequestIds,
     queue: &'a mut WorkQueue,
-}
-
-/// What keeps a member from working as usual. Parts can only read it, and all of them run when it changes.
-#[derive(Default)]
-pub(super) struct Condition {
-    /// Why the member serves nothing.
-    pub(super) cannot_apply: Option<UndecodableEntry>,
-    /// Whether a committed configuration has removed this member, in this run.
-    pub(super) has_left: bool,
-    /// Whether the member shuts down as soon as its host's workers have finished. It serves until then.
-    pub(super) is_stopping: bool,
-    pub(super) is_shutting_down: bool,
-    /// Whether another build is in charge.
-    pub(super) is_standby: bool,
-    pub(super) builds: super::builds::BuildCondition,
-}
-
-impl Condition {
-    /// Returns whether the state machine has stopped applying.
-    pub(super) fn is_halted(&self) -> bool {
-        self.is_standby || (self.cannot_apply.is_some() && !self.has_diverged())
-    }
-
-    /// Returns whether the state machine applies the log, but has another state than the majority.
-    pub(super) fn has_diverged(&self) -> bool {
-        self.cannot_apply.as_ref().is_some_and(|entry| entry.cause == CannotApplyCause::Diverged)
-    }
 }
 
 /// The work that a member's loop has yet to do. It takes the stop first, then the inputs, and then the orders. So all
@@ -131,9 +107,13 @@ pub(super) enum Order {
     /// Give the operator this text in place of the earlier one for the refused replay.
     Advise(Box<UndecodableEntry>),
     /// Let the other parts see this.
-    SetBuildCondition(Box<super::builds::BuildCondition>),
-    /// Fetch a snapshot that covers this entry from this member. `None` ends an earlier order.
-    Fetch(Option<(NodeId, LogIndex)>),
+    SetBuildCondition(Box<BuildCondition>),
+    /// Fetch this snapshot. `None` ends the wait for an earlier offer.
+    FetchOffered(Option<Offer>),
+    /// Fetch a snapshot that covers this entry from any member.
+    FetchFromAny(LogIndex),
+    /// Wait for no snapshot any more.
+    EndFetch,
     /// Take a snapshot at once, and answer with its end.
     TakeSnapshot(tokio::sync::oneshot::Sender<Result<LogIndex, crate::handle::TakeSnapshotError>>),
 }
@@ -172,9 +152,13 @@ impl<'a> PartContext<'a> {
         self.raft.role() == Role::Leader
     }
 
+    pub(super) fn service(&self) -> &'a Service {
+        &self.condition.service
+    }
+
     /// Returns whether this member could take commands as a leader. A standby may lead, but takes none.
     pub(super) fn can_serve(&self) -> bool {
-        self.raft.can_apply() && !self.condition.is_standby
+        self.raft.can_apply() && self.service().may_act_as_leader()
     }
 
     /// Returns whether this member leads, or has a leader that is alive. A leader that is cut off steps down by itself.
@@ -229,6 +213,15 @@ impl<'a> PartContext<'a> {
     pub(super) fn send(&self, to: NodeId, message: impl Into<PeerMessage>) -> bool {
         let message = message.into();
         self.send_body(to, message.is_urgent(), message.encode(|| self.links.carrier_readers.contains(to)))
+    }
+
+    /// Sends a step of a repair or a request for a snapshot. Its receiver may be this member itself.
+    pub(super) fn send_to_any_member(&self, to: NodeId, message: RepairMessage) {
+        if to == self.node() {
+            self.address().do_send(message);
+        } else {
+            self.send(to, Carried::Repair(Box::new(message)));
+        }
     }
 
     /// Like [`send`](Self::send), for a message that needs no encoding. An urgent one passes the data that waits for the link.

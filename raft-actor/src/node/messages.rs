@@ -9,7 +9,8 @@ use raft_actor_core::{GroupId, Log, LogIndex, MovedServer, NodeId, WriteSeq};
 
 use super::MemberSetup;
 use super::apply::EntriesRead;
-use super::repairs::RepairNotice;
+use super::repairs::OldStateKept;
+use super::snapshot_fetch::SnapshotFetched;
 use super::snapshots::{SnapshotCopied, SnapshotDamaged};
 use super::time::alarm::AlarmAnswered;
 use crate::envelope::repair::RepairMessage;
@@ -19,7 +20,7 @@ use crate::log_storage::{DiskSpaceNotice, StorageFailed};
 use crate::replication::{DataForPeerUnreadable, PeerUnreachable, SnapshotReceived};
 use crate::state_machine::guard::GuardNotice;
 use crate::state_machine::supervision::Rehearsed;
-use crate::state_machine::{Applied, SnapshotDone, StateMachineStopped};
+use crate::state_machine::{Applied, DutyNotice, SnapshotDone, StateMachineStopped};
 use crate::transport::{ClientRequest, DirectoryId, FlowControlCredit, Outbound};
 
 /// Defines `MemberMessage` with a variant for each type. The rare large ones are boxed, to keep the inbox small.
@@ -56,7 +57,7 @@ member_messages! {
         DirectRequest,
         // From work that the member has started on other threads.
         SendReply, EntriesRead, AlarmAnswered, SnapshotCopied, SnapshotDamaged;
-    boxed: SnapshotReceived, RepairMessage, RepairNotice, Rehearsed;
+    boxed: SnapshotReceived, SnapshotFetched, DutyNotice, RepairMessage, OldStateKept, Rehearsed;
 }
 
 /// Another member of the group has sent a message.

@@ -11,6 +11,7 @@
 //! | `inbox`, `messages` | how messages reach a member, and which ones there are |
 //! | `member` | the loop that steps a member's core, and passes messages, effects and orders to its parts |
 //! | `context`, `parts` | what every part may use, when a part runs, and what else it gets then |
+//! | `condition` | whether a member serves, stops or has left, and the questions that its parts ask about that |
 //! | `requests` | writes and reads: served here, or forwarded to the leader |
 //! | `apply`, `versions` | feed the state machine, and agree on the version of its commands |
 //! | `membership` | changes of the members and of the leader, and the addresses of peers |
@@ -19,6 +20,8 @@
 //! | `speed` | finds what is slow, and keeps the leadership away from it |
 //! | `replay_advice` | what a member that has refused its replay tells the operator |
 //! | `state_checks` | compare the states of the members |
+//! | `repairs`, `builds` | give all members one state, and let one build at a time run the commands |
+//! | `snapshot_fetch` | gets the snapshot of another member, for a repair or a switch |
 //! | `commit_notices` | tell followers of a commit before the next heartbeat |
 //! | `status`, `shutdown` | what a member reports, and how it stops in order |
 //! | `setup` | what a member shares with its host and its handles |
@@ -45,6 +48,7 @@ use crate::transport::Outbound;
 mod apply;
 mod builds;
 mod commit_notices;
+mod condition;
 mod context;
 mod inbox;
 mod member;
@@ -56,6 +60,7 @@ mod replay_advice;
 mod requests;
 mod setup;
 mod shutdown;
+mod snapshot_fetch;
 mod snapshots;
 mod speed;
 mod state_checks;

@@ -12,8 +12,8 @@ use raft_actor_core::{LogIndex, NodeId, Role, Term, Time};
 use super::context::PartContext;
 use super::status::StatusPublisher;
 use super::{
-    MemberSetup, MembersChanged, builds, membership, repairs, replay_advice, requests, shutdown, snapshots, speed,
-    state_checks, time,
+    MemberSetup, MembersChanged, builds, membership, repairs, replay_advice, requests, shutdown, snapshot_fetch,
+    snapshots, speed, state_checks, time,
 };
 use crate::handle::{ClientQueue, StopReason};
 use crate::transport::Outbound;
@@ -89,6 +89,18 @@ impl Parts {
     /// Lets all parts run, after a rare event that may concern any of them.
     pub(super) fn mark_all(&mut self) {
         self.due = ALL;
+    }
+
+    /// Lets the part `builds` run, after an event that concerns only a standby.
+    pub(super) fn mark_builds(&mut self) {
+        self.due |= 1 << Number::builds as usize;
+    }
+
+    /// Lets the part `repairs` run whenever the fetching does. A step that waits for a snapshot then notices its timeout sooner.
+    pub(super) fn mark_repairs_while_fetching(&mut self) {
+        if self.is_due(Number::snapshot_fetch as usize) {
+            self.due |= 1 << Number::repairs as usize;
+        }
     }
 
     /// Adds the parts that watch the core, and those whose deadline has passed. Returns whether any part has to run.
@@ -208,7 +220,8 @@ parts! {
     precedences: membership::precedences::ShownPrecedences => run(status),
     leader_spread: membership::leader_spread::LeaderSpread => run(),
     state_checks: state_checks::StateChecks => run(queue, status),
-    repairs: repairs::Repairs => run(apply),
+    repairs: repairs::Repairs => run(),
+    snapshot_fetch: snapshot_fetch::SnapshotFetch => run(apply),
     replay_advice: replay_advice::ReplayAdvice => run(),
     builds: builds::Builds => run(apply, status),
     new_members: snapshots::new_members::NewMembers,

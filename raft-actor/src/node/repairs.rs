@@ -1,49 +1,34 @@
-//! A member's side of a repair (`state_machine/parts/guard/repair.rs`): it passes on the operator's steps, carries them out, and
-//! fetches or sends the state.
+//! A member's side of a repair (`state_machine/parts/guard/repair.rs`): it passes on the operator's steps, and carries them out.
 //!
-//! The state travels as a snapshot, but not through the core, whose log lacks nothing. A member that waits asks the others in turn. It
-//! takes only a snapshot whose entries it has committed and stored, so the core sees it as one that the member has taken itself.
+//! The state of the source travels as a [fetched snapshot](super::snapshot_fetch).
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Addr;
-use litemap::LiteMap;
-use raft_actor_core::{LogIndex, LogPosition, NodeId, Round, SendSnapshotOrder, SnapshotMeta, Time};
+use raft_actor_core::{LogIndex, LogPosition, NodeId, Time};
 
 use super::MemberSetup;
 use super::apply::ApplyProgress;
+use super::condition::WayPastRepair;
 use super::context::{Order, PartContext};
 use super::parts::Part;
 use super::requests::proposals::{self, OwnEntry};
+use super::snapshot_fetch::FetchProgress;
 use crate::envelope::repair::{MemberForRepair, RepairMessage, RepairStep, StepOutcome};
-use crate::envelope::{Carried, SnapshotChunk, SnapshotReply};
 use crate::handle::{CannotApplyCause, RepairCall, StopReason};
-use crate::member_recipient::{Deliver, MemberRecipient};
-use crate::replication::{OutgoingTransfer, SnapshotReceived, SnapshotReceiverHandle, StreamContext};
 use crate::revision;
+use crate::state_machine::StateMachineActor;
 use crate::state_machine::guard::GuardOrder;
-use crate::state_machine::snapshots::ReceivedSnapshot;
-use crate::state_machine::{RestoreSnapshot, StateMachineActor};
-use crate::transport::FlowControlCredit;
 
-mod common_halt;
 mod old_state;
 
 use old_state::OldState;
+pub(super) use old_state::OldStateKept;
 
-/// Time between two requests for a step, or for the state.
+/// Time between two requests for a step.
 const ASK_EVERY: Duration = Duration::from_millis(100);
-/// After this many requests for the state, a member asks a tenth as often.
-const QUICK_ATTEMPTS: usize = 600;
 /// Maximum number of steps that this member waits for.
 const CALLS_MAX: usize = 256;
-
-/// The result of work that a repair has started.
-pub(crate) enum RepairNotice {
-    Kept(u64, StepOutcome),
-    Received(Box<ReceivedSnapshot>),
-}
 
 pub(crate) struct Repairs {
     calls: Vec<Call>,
@@ -51,13 +36,6 @@ pub(crate) struct Repairs {
     proposal: Option<Proposal>,
     /// The last entry that this member has proposed.
     last_entry: LogPosition,
-    awaited: Option<AwaitedState>,
-    /// The source of the entry at which the state machine has stopped.
-    source: Option<NodeId>,
-    /// The snapshot that the state machine loads.
-    loading: Option<SnapshotMeta>,
-    sendings: LiteMap<NodeId, OutgoingTransfer>,
-    streams: StreamContext,
     is_held_back: bool,
     machine: Addr<StateMachineActor>,
 }
@@ -71,6 +49,12 @@ struct Call {
     outcome: Option<StepOutcome>,
 }
 
+impl Call {
+    fn is_open(&self) -> bool {
+        matches!(self.outcome, None | Some(StepOutcome::Pending))
+    }
+}
+
 /// The entry that this member has been asked for as the leader.
 struct Proposal {
     request: (NodeId, u64),
@@ -78,27 +62,6 @@ struct Proposal {
     outcome: StepOutcome,
 }
 
-struct AwaitedState {
-    /// The entry of the repair.
-    index: LogIndex,
-    ask_at: Time,
-    attempts: usize,
-    reception: Option<SnapshotReceiverHandle>,
-    /// The members that have asked for the state after the same entry.
-    also_waiting: Vec<NodeId>,
-    /// The member that has offered a standby its snapshot. A repair asks all members in turn.
-    giver: Option<NodeId>,
-}
-
-fn send(cx: &PartContext<'_>, to: NodeId, message: RepairMessage) {
-    if to == cx.node() {
-        cx.address().do_send(message);
-    } else {
-        cx.send(to, Carried::Repair(Box::new(message)));
-    }
-}
-
-/// The operator's steps.
 impl Repairs {
     pub(super) fn add_call(&mut self, cx: &mut PartContext<'_>, request: RepairCall) {
         if self.calls.len() >= CALLS_MAX {
@@ -109,93 +72,79 @@ impl Repairs {
         self.calls.push(Call { id: cx.next_id(), request, began: cx.now, ask_at: cx.now, outcome: None });
     }
 
-    pub(super) fn receive(
-        &mut self,
-        cx: &mut PartContext<'_>,
-        apply: &mut ApplyProgress,
-        from: NodeId,
-        message: RepairMessage,
-    ) {
-        if !cx.raft.log().configuration().is_member(from) {
-            return;
-        }
-        match message {
-            RepairMessage::Request { id, step } => {
-                let outcome = self.carry_out(cx, apply, (from, id), step);
-                send(cx, from, RepairMessage::Reply { id, outcome });
-            }
-            RepairMessage::Reply { id, outcome } => {
-                let is_open =
-                    |call: &&mut Call| call.id == id && matches!(call.outcome, None | Some(StepOutcome::Pending));
-                self.calls.iter_mut().find(is_open).into_iter().for_each(|call| call.outcome = Some(outcome.clone()));
-            }
-            RepairMessage::WantsState { from: first, through, source } => {
-                if source == Some(cx.node()) && cx.raft.applied() < first {
-                    self.resume_as_source(cx);
-                }
-                self.offer_state(cx, from, first, through);
-                self.resume_if_all_wait(cx, apply, from, first);
-            }
+    pub(super) fn on_reply(&mut self, id: u64, outcome: StepOutcome) {
+        if let Some(call) = self.calls.iter_mut().find(|call| call.id == id && call.is_open()) {
+            call.outcome = Some(outcome);
         }
     }
 
-    fn carry_out(
+    /// Carries out a step, and replies. `request`: the member that has asked, and the id of its call.
+    pub(super) fn on_request(
         &mut self,
         cx: &mut PartContext<'_>,
         apply: &mut ApplyProgress,
+        fetch: FetchProgress,
         request: (NodeId, u64),
         step: RepairStep,
-    ) -> StepOutcome {
-        let problem = cx.condition.cannot_apply.as_ref();
-        let cause = problem.map(|entry| entry.cause);
-        let halt = problem.filter(|_| cx.condition.is_halted());
-        match step {
-            RepairStep::Describe => StepOutcome::Described(MemberForRepair {
-                is_held_back: self.is_held_back,
-                // A member that cannot apply the log does not campaign, so it still names a leader that was lost long ago.
-                has_leader: cx.has_contact_with_leader(),
-                awaits_repair: cause == Some(CannotApplyCause::AwaitsRepair),
-                is_outvoted: cause == Some(CannotApplyCause::Diverged),
-                halt: halt
-                    .map(|entry| entry.explanation().to_string())
-                    .or(cx.condition.is_standby.then(|| "it is a standby".to_owned())),
-            }),
-            RepairStep::KeepState => self.old_state.keep(cx, request.1),
-            RepairStep::Resume if self.loading.is_some() || cx.raft.installing().is_some() => StepOutcome::Pending,
-            RepairStep::Resume => {
-                let is_waiting = cause == Some(CannotApplyCause::AwaitsRepair) && self.awaited.take().is_some();
-                if is_waiting {
-                    apply.pause_for_snapshot();
-                }
-                if let Some(entry) = problem.filter(|entry| is_waiting || entry.cause == CannotApplyCause::Diverged) {
-                    self.machine.do_send(GuardOrder::Resume(entry.index));
-                }
-                StepOutcome::Done
-            }
+    ) {
+        let (asker, id) = request;
+        let outcome = match step {
+            RepairStep::Describe => StepOutcome::Described(self.describe(cx)),
+            RepairStep::KeepState => self.old_state.keep(cx, id),
+            RepairStep::Resume => self.resume(cx, apply, fetch),
             RepairStep::Propose { source } => self.propose(cx, request, source),
-            RepairStep::Await { index } if cx.raft.snapshot().is_some_and(|its| its.position.index >= index) => {
-                StepOutcome::Done
-            }
-            RepairStep::Await { index } => match halt {
-                Some(entry) if entry.cause == CannotApplyCause::Undecodable => {
-                    StepOutcome::Failed(entry.explanation().to_string())
-                }
-                // This member will never reach the entry by itself.
-                Some(entry)
-                    if matches!(entry.cause, CannotApplyCause::ReplayDiffers | CannotApplyCause::Panicked)
-                        && self.awaited.is_none() =>
-                {
-                    self.await_state(cx, index);
-                    StepOutcome::Pending
-                }
-                Some(_) | None => StepOutcome::Pending,
-            },
+            RepairStep::Await { index } => await_state(cx, fetch, index),
+        };
+        cx.send_to_any_member(asker, RepairMessage::Reply { id, outcome });
+    }
+
+    fn describe(&self, cx: &PartContext<'_>) -> MemberForRepair {
+        let service = cx.service();
+        MemberForRepair {
+            is_held_back: self.is_held_back,
+            // A member that cannot apply the log does not campaign, so it still names a leader that was lost long ago.
+            has_leader: cx.has_contact_with_leader(),
+            awaits_repair: service.fault_of(CannotApplyCause::AwaitsRepair).is_some(),
+            is_outvoted: service.has_diverged(),
+            halt: service.describe_halt(),
+        }
+    }
+
+    /// Lets the state machine serve again with its own state, because the operator has chosen that one.
+    fn resume(&self, cx: &mut PartContext<'_>, apply: &mut ApplyProgress, fetch: FetchProgress) -> StepOutcome {
+        if fetch.is_loading || cx.raft.installing().is_some() {
+            return StepOutcome::Pending;
+        }
+        if fetch.awaits_snapshot
+            && let Some(entry) = cx.service().fault_of(CannotApplyCause::AwaitsRepair)
+        {
+            cx.order(Order::EndFetch);
+            apply.pause_for_snapshot();
+            self.machine.do_send(GuardOrder::Resume(entry.index));
+        }
+        self.resume_if_diverged(cx);
+        StepOutcome::Done
+    }
+
+    /// Another member waits at the entry `index` of a repair from `source`. A source that was outvoted may not know that this entry is
+    /// committed. All other members wait there, so it has to lead.
+    pub(super) fn resume_if_source(&self, cx: &PartContext<'_>, source: Option<NodeId>, index: LogIndex) {
+        if source == Some(cx.node()) && cx.raft.applied() < index {
+            self.resume_if_diverged(cx);
+        }
+    }
+
+    fn resume_if_diverged(&self, cx: &PartContext<'_>) {
+        if let Some(entry) = cx.service().fault_of(CannotApplyCause::Diverged) {
+            self.machine.do_send(GuardOrder::Resume(entry.index));
         }
     }
 
     /// A request that reaches two leaders writes two entries, which does no harm.
     fn propose(&mut self, cx: &mut PartContext<'_>, request: (NodeId, u64), source: NodeId) -> StepOutcome {
-        if let Some(proposal) = self.proposal.as_ref().filter(|proposal| proposal.request == request) {
+        if let Some(proposal) = &self.proposal
+            && proposal.request == request
+        {
             return proposal.outcome.clone();
         }
         // A leader that has applied an entry of its own term knows the log time and all earlier entries.
@@ -214,185 +163,70 @@ impl Repairs {
         StepOutcome::Pending
     }
 
+    /// The core has appended the entry at this position, or has refused it.
     pub(super) fn on_proposed(&mut self, position: Option<LogPosition>) {
-        self.last_entry = position.unwrap_or(self.last_entry);
-        self.proposal =
-            self.proposal.take().zip(position).map(|(proposal, at)| Proposal { position: Some(at), ..proposal });
+        let Some(position) = position else {
+            self.proposal = None;
+            return;
+        };
+        self.last_entry = position;
+        if let Some(proposal) = &mut self.proposal {
+            proposal.position = Some(position);
+        }
     }
 
     /// Replies as soon as the entry is committed, because this member then stops leading unless it is the source.
     fn follow_proposal(&mut self, cx: &PartContext<'_>) {
         let Some(proposal) = &mut self.proposal else { return };
-        let Some(position) = proposal.position.take_if(|position| position.index <= cx.raft.commit()) else { return };
-        if cx.raft.term() != position.term && !cx.raft.log().contains(position) {
+        let Some(position) = proposal.position else { return };
+        if cx.raft.commit() < position.index {
+            return;
+        }
+        let was_overwritten = cx.raft.term() != position.term && !cx.raft.log().contains(position);
+        if was_overwritten {
             self.proposal = None;
             return;
         }
+        proposal.position = None;
         proposal.outcome = StepOutcome::Committed(position.index);
-        send(
-            cx,
-            proposal.request.0,
-            RepairMessage::Reply { id: proposal.request.1, outcome: proposal.outcome.clone() },
-        );
+        let (asker, id) = proposal.request;
+        cx.send_to_any_member(asker, RepairMessage::Reply { id, outcome: proposal.outcome.clone() });
     }
 
-    pub(super) fn on_notice(&mut self, cx: &PartContext<'_>, apply: &mut ApplyProgress, notice: RepairNotice) {
-        match notice {
-            RepairNotice::Kept(id, outcome) => self.old_state.on_kept(id, outcome),
-            RepairNotice::Received(snapshot) => self.load(cx, apply, *snapshot),
-        }
+    pub(super) fn on_old_state_kept(&mut self, kept: OldStateKept) {
+        self.old_state.on_kept(kept);
     }
 
-    pub(in crate::node) fn run(&mut self, cx: &PartContext<'_>, apply: &ApplyProgress) {
+    pub(super) fn run(&mut self, cx: &PartContext<'_>) {
         self.follow_proposal(cx);
-        let has_ended = |call: &mut Call| {
-            !matches!(call.outcome, None | Some(StepOutcome::Pending))
-                || cx.now.since(call.began) >= call.request.timeout
-        };
+        let has_ended = |call: &mut Call| !call.is_open() || cx.now.since(call.began) >= call.request.timeout;
         for Call { request, began, outcome, .. } in self.calls.extract_if(.., has_ended) {
             drop(request.answer.send((outcome, cx.now.since(began))));
         }
         for call in self.calls.iter_mut().filter(|call| call.ask_at <= cx.now) {
             call.ask_at = cx.now.after(ASK_EVERY);
-            if let Some(to) = call.request.to.or(cx.raft.leader()) {
-                send(cx, to, RepairMessage::Request { id: call.id, step: call.request.step });
+            // A step that names no member is for the leader.
+            let receiver = if call.request.to.is_some() { call.request.to } else { cx.raft.leader() };
+            if let Some(to) = receiver {
+                cx.send_to_any_member(to, RepairMessage::Request { id: call.id, step: call.request.step });
             }
         }
-        self.ask_for_state(cx, apply);
     }
 }
 
-/// The transfer of the state.
-impl Repairs {
-    /// The state machine goes on only with a snapshot that covers this entry.
-    pub(super) fn await_state(&mut self, cx: &PartContext<'_>, index: LogIndex) {
-        self.awaited = Some(AwaitedState {
-            index,
-            ask_at: cx.now,
-            attempts: 0,
-            reception: None,
-            also_waiting: Vec::new(),
-            giver: None,
-        });
+/// Returns whether this member has the state of the repair at `index`, and begins to fetch that if it would not get it otherwise.
+fn await_state(cx: &mut PartContext<'_>, fetch: FetchProgress, index: LogIndex) -> StepOutcome {
+    if let Some(snapshot) = cx.raft.snapshot()
+        && snapshot.position.index >= index
+    {
+        return StepOutcome::Done;
     }
-
-    /// Fetches the snapshot that a member has offered, and that ends at this entry. `None` ends an earlier order.
-    pub(super) fn fetch(&mut self, cx: &PartContext<'_>, offer: Option<(NodeId, LogIndex)>) {
-        self.awaited.take_if(|awaited| awaited.giver.is_some());
-        if let Some((giver, index)) = offer {
-            self.await_state(cx, index);
-            self.awaited.iter_mut().for_each(|awaited| awaited.giver = Some(giver));
-        }
+    match cx.service().way_past_repair() {
+        WayPastRepair::None(entry) => return StepOutcome::Failed(entry.explanation().to_string()),
+        WayPastRepair::ByFetching if !fetch.awaits_snapshot => cx.order(Order::FetchFromAny(index)),
+        WayPastRepair::ByFetching | WayPastRepair::ByItself => {}
     }
-
-    pub(super) fn is_loading(&self) -> bool {
-        self.loading.is_some()
-    }
-
-    pub(super) fn set_source(&mut self, source: NodeId) {
-        self.source = Some(source);
-    }
-
-    /// A source that was outvoted may not know that its entry is committed. All other members wait at that entry, so it has to lead.
-    fn resume_as_source(&self, cx: &PartContext<'_>) {
-        if let Some(entry) = cx.condition.cannot_apply.as_ref().filter(|_| cx.condition.has_diverged()) {
-            self.machine.do_send(GuardOrder::Resume(entry.index));
-        }
-    }
-
-    fn ask_for_state(&mut self, cx: &PartContext<'_>, apply: &ApplyProgress) {
-        let Some(awaited) = self.awaited.as_mut().filter(|awaited| awaited.ask_at <= cx.now) else { return };
-        let pause = if awaited.attempts < QUICK_ATTEMPTS { ASK_EVERY } else { 10 * ASK_EVERY };
-        awaited.ask_at = cx.now.after(pause);
-        awaited.attempts += 1;
-        awaited.reception = None;
-        let others = Vec::from_iter(cx.raft.log().configuration().members().into_iter().filter(|id| *id != cx.node()));
-        // An only member asks itself, and so learns that all members wait.
-        let member = awaited.giver.or(others.get(awaited.attempts % others.len().max(1)).copied()).unwrap_or(cx.node());
-        if self.loading.is_none() {
-            send(
-                cx,
-                member,
-                RepairMessage::WantsState { from: awaited.index, through: apply.allowed(), source: self.source },
-            );
-        }
-    }
-
-    fn offer_state(&mut self, cx: &mut PartContext<'_>, peer: NodeId, from: LogIndex, through: LogIndex) {
-        // If a member that waits for a later repair gave nothing, the sources of two repairs would wait for each other.
-        let is_unfit = cx.condition.cannot_apply.as_ref().is_some_and(|its| !its.cause.leaves_sound_state());
-        if is_unfit || cx.raft.applied() < from {
-            return;
-        }
-        // The peer may have to learn of later entries first.
-        cx.wake_group();
-        match self.streams.snapshots.newest().filter(|file| file.id().position.index >= from) {
-            Some(file) if file.id().position.index <= through => {
-                let order = SendSnapshotOrder {
-                    peer,
-                    term: cx.raft.term(),
-                    round: Round::default(),
-                    position: file.id().position,
-                };
-                self.sendings.insert(peer, OutgoingTransfer::start(self.streams.clone(), order, file));
-            }
-            Some(_) => {}
-            None => cx.order(Order::CompactThrough(from)),
-        }
-    }
-
-    pub(super) fn accept_reply(&self, from: NodeId, reply: SnapshotReply) {
-        self.sendings.get(&from).into_iter().for_each(|sending| sending.accept_reply(reply));
-    }
-
-    /// Returns whether a snapshot that ends with this entry ends the wait.
-    pub(super) fn wants(&self, apply: &ApplyProgress, end: LogPosition) -> bool {
-        self.awaited.as_ref().is_some_and(|awaited| (awaited.index..=apply.allowed()).contains(&end.index))
-    }
-
-    pub(super) fn receive_chunk(
-        &mut self,
-        cx: &PartContext<'_>,
-        from: NodeId,
-        chunk: SnapshotChunk,
-        credit: FlowControlCredit,
-    ) {
-        let Some(awaited) = &mut self.awaited else { return };
-        awaited.ask_at = cx.now.after(self.streams.snapshot_limits.give_up_after);
-        let notices = || MemberRecipient::new(Arc::new(ReceivedForRepair(cx.address().recipient())));
-        let start = || SnapshotReceiverHandle::start(self.streams.clone(), notices());
-        awaited.reception.get_or_insert_with(start).accept_chunk(from, chunk, credit);
-    }
-
-    /// A snapshot that comes at a bad moment is dropped, and its sender sends it again.
-    fn load(&mut self, cx: &PartContext<'_>, apply: &mut ApplyProgress, snapshot: ReceivedSnapshot) {
-        let is_busy = self.loading.is_some() || cx.raft.is_taking_snapshot() || cx.raft.installing().is_some();
-        if !is_busy && self.wants(apply, snapshot.meta().position) && cx.raft.log().contains(snapshot.meta().position) {
-            self.loading = Some(snapshot.meta().clone());
-            apply.pause_for_snapshot();
-            self.machine.do_send(RestoreSnapshot { snapshot });
-        }
-    }
-
-    /// The state machine has loaded a snapshot. Returns what it covers, if it is that of a repair.
-    pub(super) fn on_restored(&mut self) -> Option<SnapshotMeta> {
-        self.awaited = None;
-        self.source = None;
-        self.loading.take()
-    }
-}
-
-/// Keeps the snapshots of a repair apart from those for the core, which would take their sender for a leader.
-struct ReceivedForRepair(MemberRecipient<RepairNotice>);
-
-impl Deliver<SnapshotReceived> for ReceivedForRepair {
-    fn deliver(&self, received: SnapshotReceived) {
-        self.0.do_send(RepairNotice::Received(Box::new(received.snapshot)));
-    }
-
-    fn is_running(&self) -> bool {
-        self.0.is_running()
-    }
+    StepOutcome::Pending
 }
 
 impl Part for Repairs {
@@ -402,35 +236,20 @@ impl Part for Repairs {
             old_state: OldState::new(setup),
             proposal: None,
             last_entry: LogPosition::default(),
-            awaited: None,
-            source: None,
-            loading: None,
-            sendings: LiteMap::new(),
-            streams: setup.links.streams.clone(),
             is_held_back: setup.revision_max < revision::REPAIRS,
             machine: setup.machine.actor.clone(),
         }
     }
 
     fn next_deadline(&self, _: &PartContext<'_>) -> Time {
-        let calls = self.calls.iter().map(|call| call.ask_at);
-        calls.chain(self.awaited.as_ref().map(|awaited| awaited.ask_at)).fold(Time::NEVER, Time::min)
+        self.calls.iter().map(|call| call.ask_at).fold(Time::NEVER, Time::min)
     }
 
     fn watches(&self, _: &PartContext<'_>) -> bool {
-        self.proposal.as_ref().is_some_and(|proposal| proposal.position.is_some())
-    }
-
-    fn on_peer_lost(&mut self, _: NodeId) {
-        // The peer may return with another build, and give its state to those that have waited.
-        self.awaited.iter_mut().for_each(|awaited| awaited.also_waiting.clear());
-    }
-
-    fn on_members_change(&mut self, change: &super::MembersChanged) {
-        self.sendings.retain(|peer, _| !change.is_gone(*peer));
+        matches!(self.proposal, Some(Proposal { position: Some(_), .. }))
     }
 
     fn on_stop(&mut self, _: &StopReason) {
-        (self.calls, self.awaited, self.sendings) = Default::default();
+        self.calls.clear();
     }
 }

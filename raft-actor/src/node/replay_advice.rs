@@ -53,9 +53,12 @@ impl ReplayAdvice {
 
     /// Tells a member that has refused its replay whether this one serves. `is_replaying`: whether that is still open.
     pub(super) fn answer(&self, cx: &PartContext<'_>, asker: NodeId, is_replaying: bool) {
-        if let Some(own) = self.own.as_ref().filter(|_| !is_replaying) {
-            let serves = cx.condition.cannot_apply.is_none();
-            let needs = self.refused.as_ref().filter(|_| self.is_needed(cx)).map(|refused| refused.earlier);
+        if !is_replaying && let Some(own) = &self.own {
+            let serves = !cx.service().has_fault();
+            let needs = match &self.refused {
+                Some(refused) if self.is_needed(cx) => Some(refused.earlier),
+                Some(_) | None => None,
+            };
             cx.send(asker, Carried::Standing { serves, standing: own.standing(), needs });
         }
     }
@@ -68,7 +71,10 @@ impl ReplayAdvice {
         standing: Standing,
         needs: Option<Executable>,
     ) {
-        let Some(refused) = self.refused.as_ref().filter(|_| self.is_needed(cx)) else { return };
+        if !self.is_needed(cx) {
+            return;
+        }
+        let Some(refused) = &self.refused else { return };
         if cx.raft.leader() == Some(from) {
             self.quick_questions_left = 0;
         }
@@ -79,14 +85,14 @@ impl ReplayAdvice {
         let executable = self.executables.other_than_own(from);
         let is_earlier_build = [executable, needs].contains(&Some(refused.earlier));
         let way_on = choose(from, is_earlier_build, serves, standing);
-        if std::mem::replace(&mut self.way_on, way_on) != way_on {
+        if way_on != self.way_on {
             cx.order(Order::Advise(Box::new(refused.with_advice(way_on))));
+            self.way_on = way_on;
         }
     }
 
     fn is_needed(&self, cx: &PartContext<'_>) -> bool {
-        let cause = cx.condition.cannot_apply.as_ref().map(|entry| entry.cause);
-        self.refused.is_some() && cause == Some(CannotApplyCause::ReplayDiffers)
+        self.refused.is_some() && cx.service().fault_of(CannotApplyCause::ReplayDiffers).is_some()
     }
 
     pub(super) fn run(&mut self, cx: &PartContext<'_>) {

@@ -99,7 +99,7 @@ impl Shutdown {
         let heartbeat = cx.raft.settings().heartbeat();
         let last = cx.raft.log().last().index;
         let apply_until = shutdown.apply_until;
-        let will_apply = cx.raft.applied() < last && now < apply_until && !cx.condition.is_halted();
+        let will_apply = cx.raft.applied() < last && now < apply_until && cx.service().applies_entries();
         if is_answered && !will_apply && shutdown.transfer.is_none() && !log_time.awaits_record(cx) {
             shutdown.done_at.get_or_insert(if shutdown.has_led { now.after(heartbeat) } else { now });
         } else {

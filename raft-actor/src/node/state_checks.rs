@@ -170,12 +170,14 @@ impl StateChecks {
     /// Returns this member's answer to the question with this id. The digests of single commands go ahead of it.
     pub(in crate::node) fn answer(&self, cx: &PartContext<'_>, asker: NodeId, id: u64) -> MemberDigest {
         let digest = self.own_digest(cx, id);
-        let traced = self.own.as_ref().filter(|_| digest.ready().is_some()).map(|own| own.traced_before(index_in(id)));
-        if let Some(traced) = traced.filter(|traced| !traced.is_empty()) {
-            cx.send(
-                asker,
-                Carried::CommandDigests(index_in(id), traced.iter().map(|command| command.digest).collect()),
-            );
+        if digest.ready().is_some()
+            && let Some(own) = &self.own
+        {
+            let traced = own.traced_before(index_in(id));
+            if !traced.is_empty() {
+                let digests = traced.iter().map(|command| command.digest).collect();
+                cx.send(asker, Carried::CommandDigests(index_in(id), digests));
+            }
         }
         digest
     }
@@ -188,7 +190,7 @@ impl StateChecks {
     fn own_digest(&self, cx: &PartContext<'_>, id: u64) -> MemberDigest {
         let Some(own) = &self.own else { return MemberDigest::Missing };
         let index = index_in(id);
-        let may_come = !cx.condition.is_halted() && cx.raft.applied() < index;
+        let may_come = cx.service().applies_entries() && cx.raft.applied() < index;
         own.at(index).unwrap_or(if may_come { MemberDigest::Pending } else { MemberDigest::Missing })
     }
 
@@ -229,9 +231,12 @@ impl StateChecks {
         let digests = list_order::to_compare(&check.digests);
         let result = StateCheck::of(check.index, &digests, cx.raft.log().configuration());
         // The digests of single commands depend on the order.
-        let own = self.own.as_ref().filter(|_| !result.diverged.is_empty() && check.order() == Order::Counts);
-        let first = own
-            .and_then(|own| first_difference::find(cx.node(), check, &own.traced_before(check.index), &self.equal_at));
+        let may_find_first = !result.diverged.is_empty() && check.order() == Order::Counts;
+        let first = if may_find_first && let Some(own) = &self.own {
+            first_difference::find(cx.node(), check, &own.traced_before(check.index), &self.equal_at)
+        } else {
+            None
+        };
         result.explained(first, &digests)
     }
 
@@ -278,16 +283,21 @@ impl StateChecks {
         if check.index > self.last_index {
             self.prompt
                 .on_check_ended(check.is_judged, check.digests.values().any(|digest| *digest == MemberDigest::Missing));
-            if let Some(advice) = result.advice.as_ref().filter(|_| !result.diverged.is_subset(&self.diverged)) {
+            let is_new_difference = !result.diverged.is_subset(&self.diverged);
+            if is_new_difference && let Some(advice) = &result.advice {
                 tracing::error!(node = %cx.node(), group = %cx.group(), index = %check.index, "{advice}");
             }
             let own = result.digests.get(&cx.node());
             let equal = result.digests.iter().filter(|(_, digest)| Some(*digest) == own);
             self.equal_at.extend(equal.map(|(member, _)| (*member, check.index)));
-            self.own.iter().filter(|_| result.diverged.is_empty()).for_each(|own| own.note_agreement(check.index));
+            if result.diverged.is_empty()
+                && let Some(own) = &self.own
+            {
+                own.note_agreement(check.index);
+            }
             self.diverged.retain(|id| result.not_compared.contains_key(id));
             self.diverged.extend(result.diverged.iter().filter(|id| cx.raft.log().configuration().is_member(**id)));
-            self.agreed_at_commits = check.commits.filter(|_| result.agree);
+            self.agreed_at_commits = if result.agree { check.commits } else { None };
             self.last_index = check.index;
             self.watch_builds(cx, check, &result);
             status.set_diverged(&self.diverged);
@@ -307,7 +317,9 @@ impl StateChecks {
             let has_ended = self.collect(cx, &mut check);
             self.judge(cx, &mut check, has_ended);
             let differs_in_order = list_order::differs_in_order(&check.digests);
-            if let Some(own) = self.own.as_ref().filter(|_| differs_in_order || has_ended) {
+            if (differs_in_order || has_ended)
+                && let Some(own) = &self.own
+            {
                 own.want_order_test(differs_in_order);
             }
             // A member skips a digest while it computes earlier ones. Their checks can give the callers a better answer.

@@ -197,7 +197,7 @@ impl StatusPublisher {
         } else if cx.raft.has_just_given_way() {
             "its entries reach too few voters, although its heartbeats arrive. Check whether the network drops this node's large packets, \
              for example because of a wrong MTU. This node now lets the others lead for a while"
-        } else if cx.condition.is_shutting_down {
+        } else if cx.condition.stop.is_shutting_down() {
             // This is no fault if the whole cluster stops.
             return tracing::info!(%node, %group, "this leader steps down, because it shuts down and too few voters answer");
         } else {
@@ -252,7 +252,7 @@ impl StatusPublisher {
         status.revision = self.revision;
         status.refused_migration = self.refused_migration.as_deref().map(String::from);
         status.set_log_terms(cx.raft.log());
-        status.cannot_apply = cx.condition.cannot_apply.clone();
+        status.cannot_apply = cx.service().cannot_apply().cloned();
         status.was_removed = self.was_removed;
         status.builds.clone_from(&self.builds);
         status.has_unchecked_replay = self.has_unchecked_replay;

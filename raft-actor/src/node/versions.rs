@@ -167,7 +167,10 @@ impl CommandVersions {
 
     /// A new group must not lose the order of its calls only because a founder is late.
     fn founds_with_ordered_calls(&self) -> bool {
-        let is_old = |peer: &PeerVersion| matches!(peer, PeerVersion::Understands(its) if its.revision < revision::ORDERED_CALLS);
+        let is_old = |peer: &PeerVersion| {
+            let PeerVersion::Understands(its) = peer else { return false };
+            its.revision < revision::ORDERED_CALLS
+        };
         self.needs.contains(Needs::ORDERED_CALLS)
             && self.founding == Founding::Begun
             && !self.others.values().any(is_old)
@@ -206,9 +209,11 @@ impl CommandVersions {
     /// members except this one.
     fn next(&self, others: impl IntoIterator<Item = NodeId>) -> Option<Versions> {
         let mut lowest = self.wanted();
-        for member in others.into_iter().filter(|_| self.followed.is_none()) {
-            let Some(PeerVersion::Understands(version)) = self.others.get(&member) else { return None };
-            lowest = lowest.lowest(*version);
+        if self.followed.is_none() {
+            for member in others {
+                let Some(PeerVersion::Understands(version)) = self.others.get(&member) else { return None };
+                lowest = lowest.lowest(*version);
+            }
         }
         let present = self.in_use.highest(self.appended);
         let lowest = self.hold_version_for_dates(lowest, present);
@@ -304,6 +309,8 @@ impl CommandVersions {
         // The host may have written the first entry. A restored or recovered log continues far above it.
         let has_history = setup.raft.log().last().index > LogIndex::new(1);
         let is_plain = !setup.follows_versions && setup.version_holders.is_none();
+        let is_upgrade = has_history && own.commands > in_use.commands;
+        let holders = setup.version_holders.clone().or(setup.own_version_holders.clone());
         Self {
             first_wait_max,
             has_preambles: setup.preamble_note.is_some(),
@@ -316,12 +323,7 @@ impl CommandVersions {
                     || setup.needs.contains(Needs::rules_of(revision::HISTORIES))),
             founding: if has_history { Founding::Over } else { Founding::Possible },
             followed: setup.follows_versions.then(Versions::default),
-            hold: setup
-                .version_holders
-                .clone()
-                .or(setup.own_version_holders.clone())
-                .filter(|_| has_history && own.commands > in_use.commands)
-                .map(VersionHold::new),
+            hold: if is_upgrade { holders.map(VersionHold::new) } else { None },
             ..Self::new((setup.links.streams.node, setup.links.streams.group), own, in_use)
         }
     }
@@ -456,7 +458,7 @@ impl CommandVersions {
     fn unblock_commands_if_due(&mut self, cx: &mut PartContext<'_>, log_time: &LogTime, has_unapplied_noop: bool) {
         let needs_history = self.needs_history_at_once && self.founding != Founding::Over;
         let insists = self.has_preambles || self.lacks_dates() || needs_history;
-        if insists && has_unapplied_noop && !cx.condition.is_halted() {
+        if insists && has_unapplied_noop && cx.service().applies_entries() {
             // Commands and reads wait for the no-op anyway, and the version cannot be raised before.
             self.first_waits_until = cx.now.after(self.first_wait_max);
             return;

@@ -40,6 +40,7 @@ pub use api::topics::ChangedTopics;
 pub use api::view::View;
 pub use formats::snapshots::{SnapshotError, SnapshotId};
 
+pub(crate) use actor::duty::ReplayOtherBuild;
 pub(crate) use actor::machine_actor::{
     EraseDeleted, GetDueAlarm, InlineMachine, Query, RecordApplyLimit, StateMachineActor,
 };
@@ -68,7 +69,9 @@ pub(crate) use parts::saving::{check_stored, freeze, load_foreign, load_past, lo
 pub(crate) use parts::sessions::{Sessions, SharedSessions};
 pub(crate) use parts::streaming::StreamedSnapshot;
 pub(crate) use parts::{disk_commits, guard, sessions, supervision, views, waiters};
-pub(crate) use runner::messages::{Applied, Apply, MachineReportRecipients, SnapshotDone, StateMachineStopped};
+pub(crate) use runner::messages::{
+    Applied, Apply, DutyNotice, MachineReportRecipients, SnapshotDone, StateMachineStopped,
+};
 pub(crate) use runner::replay::Replay;
 pub(crate) use runner::setup::OwnDuty;
 pub(crate) use runner::setup::{LoadedMachineProgress, MachineActorSetup};

@@ -215,6 +215,7 @@ fn parts(node: &Addr<FakeNode>, applied: LogIndex, snapshots: SnapshotStore) -> 
         applied: crate::tests::recipient_of(node),
         stopped: crate::tests::recipient_of(node),
         snapshots: crate::tests::recipient_of(node),
+        duty: crate::member_recipient::MemberRecipient::absent(),
     };
     let covered = SnapshotMeta {
         position: LogPosition::new(Term::new(3), applied),

@@ -1,19 +1,21 @@
-//! Gets a standby its snapshots, and lets a member with a state take them.
+//! Chooses the snapshots that a standby fetches, and lets a member with a state take them.
 //!
 //! A standby fetches each snapshot of its leader, so its log stays as short as the leader's. It asks for a fresh one for its trial, for
-//! a switch, and for a backup. The [repair](crate::node::repairs) does the transfer.
+//! a switch, and for a backup. The part [`snapshot_fetch`](crate::node::snapshot_fetch) does the transfer.
 
 use std::time::Duration;
 
-use raft_actor_core::{LogIndex, NodeId, Time};
+use raft_actor_core::{LogIndex, Time};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
+use super::reports::LeaderNews;
 use super::{BuildSetup, Builds};
-use crate::builds::{Duty, Group, Report, Trial, needed_snapshot};
+use crate::builds::{Duty, Group, Report, StandbyProgress, Trial, needed_snapshot};
 use crate::handle::{StopReason, TakeSnapshotError};
 use crate::node::apply::ApplyProgress;
 use crate::node::context::{Order, PartContext};
 use crate::node::requests::proposals::{self, OwnEntry};
+use crate::node::snapshot_fetch::Offer;
 
 /// A trial that was too slow is repeated, because a busy moment may have caused that. The first rest is as long as the trial. Each
 /// further one is twice as long, up to this many times the trial's duration.
@@ -33,8 +35,8 @@ pub(super) struct Fetching {
     rests: u32,
     /// The callers that wait for a snapshot, with the entry that it has to cover and their deadlines.
     callers: Vec<(LogIndex, Time, oneshot::Sender<SnapshotOutcome>)>,
-    /// The member that was asked, and the entry that its snapshot has to cover.
-    ordered: Option<(NodeId, LogIndex)>,
+    /// The snapshot that is being fetched.
+    ordered: Option<Offer>,
     /// The end of this member's snapshot at that order. The arrival of any other one ends the order.
     ordered_after: LogIndex,
     /// Whether a snapshot is on offer, but this member does not know yet that its entries are committed.
@@ -42,7 +44,20 @@ pub(super) struct Fetching {
 }
 
 pub(super) fn snapshot_end(cx: &PartContext<'_>) -> LogIndex {
-    cx.raft.snapshot().map_or(LogIndex::ZERO, |snapshot| snapshot.position.index)
+    match cx.raft.snapshot() {
+        Some(snapshot) => snapshot.position.index,
+        None => LogIndex::ZERO,
+    }
+}
+
+/// Returns the snapshot of the leader that serves, once that covers the entry `wants`. Without such a leader, returns the newest one.
+fn best_offer(group: &Group<'_>, serving: Option<LeaderNews<'_>>, wants: LogIndex) -> Option<Offer> {
+    let Some(leader) = serving else {
+        let (giver, end) = group.newest_snapshot()?;
+        return Some(Offer { giver, end });
+    };
+    let end = leader.report.snapshot;
+    if end >= wants { Some(Offer { giver: leader.id, end }) } else { None }
 }
 
 impl Builds {
@@ -64,7 +79,10 @@ impl Fetching {
 
     /// Ends the trial if its snapshot is loaded.
     pub(super) fn measure_trial(&mut self, cx: &PartContext<'_>) {
-        if let Some((_, began)) = self.trial.take_if(|(through, _)| *through <= snapshot_end(cx)) {
+        if let Some((through, began)) = self.trial
+            && through <= snapshot_end(cx)
+        {
+            self.trial = None;
             self.measured = Some((cx.now.since(began), cx.now));
             self.rests = (2 * self.rests).clamp(1, RESTS_PER_TRIAL_MAX);
         }
@@ -91,36 +109,35 @@ impl Fetching {
         cx: &mut PartContext<'_>,
         setup: &BuildSetup,
         group: &Group<'_>,
-        leader: Option<(&Report, LogIndex)>,
+        leader: Option<LeaderNews<'_>>,
         apply: &ApplyProgress,
     ) -> LogIndex {
         let own = snapshot_end(cx);
         self.answer_callers(cx, own);
-        let serving = leader.filter(|(report, _)| report.serves(group.charge));
-        let executable = setup.own.executable;
-        let (wants, at_least) = match setup.standby.as_ref().filter(|_| cx.condition.is_standby) {
-            Some(progress) => {
-                let own_report = group.members.iter().find(|member| member.id == cx.node()).and_then(|own| own.report);
-                let leader = if cx.is_leader() { own_report } else { leader.map(|(report, _)| report) };
-                let trial = setup.trial.judge(progress, self.trial_time());
-                let for_trial = self.run_trial(cx, &trial, serving.map(|(_, commit)| commit));
-                let for_callers = self.callers.iter().map(|(through, ..)| *through).max().unwrap_or_default();
-                (needed_snapshot(group, executable, progress, leader).max(for_trial).max(for_callers), own.next())
-            }
-            // This member has halted before it has reached the switch to another build.
-            None if cx.condition.is_halted() && group.charge.excludes(executable) => {
-                (LogIndex::ZERO, group.charge.since.max(cx.raft.applied().next()))
-            }
-            None => {
-                self.trial = None;
-                (LogIndex::ZERO, LogIndex::new(u64::MAX))
-            }
+        let serving = match leader {
+            Some(leader) if leader.report.serves(group.charge) => Some(leader),
+            Some(_) | None => None,
         };
-        let offer = match serving.zip(cx.raft.leader()) {
-            Some(((report, _), id)) => Some((id, report.snapshot)).filter(|(_, end)| *end >= wants),
-            None => group.newest_snapshot(),
+        let mut wants = LogIndex::ZERO;
+        let has_halted_before_switch = !cx.service().applies_entries() && group.charge.excludes(setup.own.executable);
+        // A snapshot that ends before this entry is of no use.
+        let useful_from = if let Some(progress) = cx.service().standby_progress() {
+            let for_switch = needed_for_switch(cx, setup, group, progress, leader);
+            let for_trial = self.run_trial(cx, &setup.trial.judge(progress, self.trial_time()), serving);
+            let for_callers = self.callers.iter().map(|(through, ..)| *through).max().unwrap_or_default();
+            wants = for_switch.max(for_trial).max(for_callers);
+            own.next()
+        } else if has_halted_before_switch {
+            group.charge.since.max(cx.raft.applied().next())
+        } else {
+            self.trial = None;
+            LogIndex::new(u64::MAX)
         };
-        self.fetch(cx, offer.filter(|(_, end)| *end >= at_least && !cx.condition.is_shutting_down), apply);
+        let offer = match best_offer(group, serving, wants) {
+            Some(offer) if offer.end >= useful_from && !cx.condition.stop.is_shutting_down() => Some(offer),
+            Some(_) | None => None,
+        };
+        self.fetch(cx, offer, apply);
         wants
     }
 
@@ -131,9 +148,9 @@ impl Fetching {
         }
     }
 
-    /// Measures what a switch takes: the leader writes a snapshot, and this member fetches and loads it. `commit`: that of a leader that
+    /// Measures what a switch takes: the leader writes a snapshot, and this member fetches and loads it. `serving`: the leader, if it
     /// serves. Returns the entry that the snapshot has to cover.
-    fn run_trial(&mut self, cx: &PartContext<'_>, verdict: &Trial, commit: Option<LogIndex>) -> LogIndex {
+    fn run_trial(&mut self, cx: &PartContext<'_>, verdict: &Trial, serving: Option<LeaderNews<'_>>) -> LogIndex {
         let own = snapshot_end(cx);
         let is_due = match (verdict, self.measured) {
             (Trial::Passed, _) => false,
@@ -142,22 +159,45 @@ impl Fetching {
             (Trial::NotBegun | Trial::Untimed | Trial::Failed(_), Some(_)) => false,
         };
         // The time in which a member catches up with the log is no part of a switch.
-        let may_run = |commit: &LogIndex| is_due && (self.trial.is_some() || cx.raft.commit() >= *commit);
-        self.trial = commit.filter(may_run).map(|commit| self.trial.unwrap_or((commit.max(own.next()), cx.now)));
-        self.trial.map_or(LogIndex::ZERO, |(through, _)| through)
+        if is_due
+            && let Some(leader) = serving
+            && (self.trial.is_some() || cx.raft.commit() >= leader.commit)
+        {
+            let (through, _) = *self.trial.get_or_insert((leader.commit.max(own.next()), cx.now));
+            return through;
+        }
+        self.trial = None;
+        LogIndex::ZERO
     }
 
-    fn fetch(&mut self, cx: &mut PartContext<'_>, offer: Option<(NodeId, LogIndex)>, apply: &ApplyProgress) {
-        self.awaits_commit = offer.is_some_and(|(_, end)| end > apply.allowed());
+    fn fetch(&mut self, cx: &mut PartContext<'_>, offer: Option<Offer>, apply: &ApplyProgress) {
+        self.awaits_commit = matches!(offer, Some(offer) if offer.end > apply.allowed());
         let own = snapshot_end(cx);
-        // A transfer that has begun goes on, or a busy leader could offer one snapshot after the other, and none would arrive.
-        let goes_on = |(source, end): &(NodeId, LogIndex)| *end > own && offer.is_some_and(|(id, _)| id == *source);
-        let order = self.ordered.filter(goes_on).or(offer.filter(|_| !self.awaits_commit));
-        let has_ended = std::mem::replace(&mut self.ordered_after, own) != own && order.is_some();
-        if std::mem::replace(&mut self.ordered, order) != order || has_ended {
-            cx.order(Order::Fetch(order));
+        let order = match (self.ordered, offer) {
+            // A transfer that has begun goes on, or a busy leader could offer one snapshot after the other, and none would arrive.
+            (Some(ordered), Some(offer)) if ordered.end > own && ordered.giver == offer.giver => Some(ordered),
+            _ if self.awaits_commit => None,
+            _ => offer,
+        };
+        let must_repeat = order.is_some() && own != self.ordered_after;
+        if order != self.ordered || must_repeat {
+            cx.order(Order::FetchOffered(order));
         }
+        self.ordered = order;
+        self.ordered_after = own;
     }
+}
+
+/// Returns the entry that a standby's next snapshot has to cover for the sake of a switch. The standby may be the leader itself.
+fn needed_for_switch(
+    cx: &PartContext<'_>,
+    setup: &BuildSetup,
+    group: &Group<'_>,
+    progress: &StandbyProgress,
+    leader: Option<LeaderNews<'_>>,
+) -> LogIndex {
+    let report = if cx.is_leader() { group.report_of(cx.node()) } else { leader.map(|leader| leader.report) };
+    needed_snapshot(group, setup.own.executable, progress, report)
 }
 
 /// A snapshot that this member takes at once, for a standby or for its own stop.
@@ -199,18 +239,17 @@ impl OwnSnapshot {
         own: &Report,
         apply: &ApplyProgress,
     ) {
-        let standbys = group.members.iter().filter_map(|member| member.report?.standby());
-        let wanted = standbys.map(|standby| standby.wants).max().unwrap_or_default();
+        let wanted = group.standbys().map(|(_, standby)| standby.wants).max().unwrap_or_default();
         let applied = cx.raft.applied();
         let is_serving_leader = cx.is_leader() && own.duty == Duty::Serves;
         let has_newer_state = matches!(own.duty, Duty::Serves | Duty::HandsOver { .. }) && applied > own.snapshot;
-        let is_giver =
-            !own.is_stopping && (is_serving_leader || (has_newer_state && group.serving_voters().next().is_none()));
+        let is_giver = !own.is_stopping && (is_serving_leader || (has_newer_state && !group.is_served()));
         self.is_wanted = is_giver && wanted > own.snapshot;
         if !self.has_ended(cx.now) || !self.is_wanted || cx.now < self.not_before {
             return;
         }
-        if applied >= if is_serving_leader { wanted } else { apply.allowed() } {
+        let must_cover = if is_serving_leader { wanted } else { apply.allowed() };
+        if applied >= must_cover {
             self.begin(cx);
         } else if is_serving_leader && applied == cx.raft.log().last().index && proposals::may_propose_own(cx) {
             // The trial of a standby that has the present state needs a later one.

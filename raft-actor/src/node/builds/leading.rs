@@ -59,7 +59,10 @@ impl Leading {
     }
 
     pub(super) fn on_proposed(&mut self, index: Option<LogIndex>) {
-        self.phase = index.map_or(Phase::Serving, Phase::Appended);
+        self.phase = match index {
+            Some(index) => Phase::Appended(index),
+            None => Phase::Serving,
+        };
     }
 
     /// Adds the leader's part to its `own` report. Returns whether it has to hold the commands.
@@ -73,7 +76,10 @@ impl Leading {
         own: &mut Report,
     ) -> bool {
         // A standby knows of a switch when it has seen it, and any other member when it has applied it.
-        let known = setup.standby.as_ref().map_or(cx.raft.applied(), |standby| standby.scanned);
+        let known = match cx.service().standby_progress() {
+            Some(progress) => progress.scanned,
+            None => cx.raft.applied(),
+        };
         if matches!(self.phase, Phase::Appended(index) if index <= known) {
             self.phase = Phase::Serving;
             self.takeover_until = cx.now.after(TAKEOVER_TIME);
@@ -88,15 +94,24 @@ impl Leading {
             waits_for = self.follow(cx, plan, revision);
         }
         self.log(cx, waits_for.as_ref(), own);
-        let stopping = Vec::from_iter(reports.stopping().chain(own.is_stopping.then(|| cx.node())));
-        let rule = (!stopping.is_empty() && setup.charge.release.is_some()).then(|| rule_for(cx, own, &stopping));
-        own.leader = Some(LeaderReport {
-            term: cx.raft.term(),
-            paused_at: matches!(self.phase, Phase::Paused { .. }).then(|| cx.raft.log().last().index),
-            may_stop: if rule.is_some_and(|rule| rule.lets_members_stop) { stopping } else { Vec::new() },
-            waits_for,
-        });
-        self.is_busy() || rule.is_some_and(|rule| rule.holds_commands)
+        let mut report = LeaderReport { term: cx.raft.term(), paused_at: None, may_stop: Vec::new(), waits_for };
+        if let Phase::Paused { .. } = self.phase {
+            report.paused_at = Some(cx.raft.log().last().index);
+        }
+        let mut holds_commands = self.is_busy();
+        let mut stopping = Vec::from_iter(reports.stopping());
+        if own.is_stopping {
+            stopping.push(cx.node());
+        }
+        if !stopping.is_empty() && setup.charge.release.is_some() {
+            let rule = rule_for(cx, own, &stopping);
+            holds_commands |= rule.holds_commands;
+            if rule.lets_members_stop {
+                report.may_stop = stopping;
+            }
+        }
+        own.leader = Some(report);
+        holds_commands
     }
 
     /// Returns what the switch waits for.
@@ -150,7 +165,10 @@ impl Leading {
     }
 
     fn log(&mut self, cx: &PartContext<'_>, waits_for: Option<&String>, own: &Report) {
-        let Some(reason) = waits_for.filter(|reason| self.waits_for.as_ref() != Some(reason)) else { return };
+        let Some(reason) = waits_for else { return };
+        if self.waits_for.as_ref() == Some(reason) {
+            return;
+        }
         if own.duty == Duty::Serves {
             tracing::info!(node = %cx.node(), group = %cx.group(), "{reason}");
         } else {
@@ -163,8 +181,11 @@ impl Leading {
 fn rule_for(cx: &PartContext<'_>, own: &Report, stopping: &[NodeId]) -> StopRule {
     let voters = &cx.raft.log().configuration().voters;
     let patience = cx.raft.settings().election_timeout_min();
-    let is_present = |at: Time| cx.raft.is_quiescent() || cx.now.since(at) < patience;
-    let answering = cx.raft.peers().filter(|(_, peer)| peer.last_contact.is_some_and(is_present)).map(|(id, _)| id);
+    let is_present = |last_contact: Option<Time>| {
+        let Some(at) = last_contact else { return false };
+        cx.raft.is_quiescent() || cx.now.since(at) < patience
+    };
+    let answering = cx.raft.peers().filter(|(_, peer)| is_present(peer.last_contact)).map(|(id, _)| id);
     let staying = answering.chain([cx.node()]).filter(|id| voters.contains(id) && !stopping.contains(id));
     let goes_on = own.duty == Duty::Serves && !own.is_stopping;
     stop_rule(goes_on, staying.count(), voters.len(), cx.raft.commit() == cx.raft.log().last().index)

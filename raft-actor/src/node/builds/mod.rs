@@ -9,7 +9,6 @@
 //!
 //! The part sends nothing unless its program asks for one build at a time, a build is in charge, or another member asks.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,6 +16,7 @@ use raft_actor_core::{Input, LocalChange, LogIndex, NodeId, Role, Time};
 
 use super::MemberSetup;
 use super::apply::ApplyProgress;
+use super::condition::BuildCondition;
 use super::context::{Order, PartContext};
 use super::parts::{Part, RoleChange};
 use super::status::StatusPublisher;
@@ -36,7 +36,7 @@ mod stopping;
 
 use fetching::{Fetching, OwnSnapshot};
 use leading::Leading;
-use reports::Reports;
+use reports::{LeaderNews, Reports};
 use stopping::Stopping;
 
 /// How often the status learns of slow changes, such as the time that a snapshot takes.
@@ -59,36 +59,47 @@ pub(crate) struct BuildSetup {
     pub(crate) accepts_any_replay: bool,
     pub(crate) stop_timeout: Duration,
     pub(crate) charge: Charge,
+    /// `None` unless the member starts as a standby. Only its [`Service`](super::condition::Service) has the later progress.
     pub(crate) standby: Option<StandbyProgress>,
 }
 
 impl BuildSetup {
     /// Returns the status before the member has heard of any other one.
     pub(crate) fn first_status(&self) -> Option<BuildStatus> {
-        (self.is_wanted || self.charge.release.is_some()).then(|| BuildStatus {
+        if !self.is_active() {
+            return None;
+        }
+        let mut status = self.plain_status();
+        if self.standby.is_some() {
+            status.is_standby = true;
+            status.not_ready = Some("this node has just started as a standby".to_owned());
+        }
+        Some(status)
+    }
+
+    fn plain_status(&self) -> BuildStatus {
+        BuildStatus {
             own: name_of(self.own.executable),
             in_charge: self.charge.release.as_ref().map(|release| release.name()),
-            is_standby: self.standby.is_some(),
-            not_ready: self.standby.as_ref().map(|_| "this node has just started as a standby".to_owned()),
             stop_timeout: self.stop_timeout,
             ..BuildStatus::default()
-        })
+        }
+    }
+
+    fn is_active(&self) -> bool {
+        self.is_wanted || self.charge.release.is_some()
+    }
+
+    /// Returns whether the operator lets this member run the commands of the build in charge.
+    fn accepts_replay(&self) -> bool {
+        let Some(release) = &self.charge.release else { return false };
+        let is_other_build = !release.contains(self.own.executable);
+        (self.accepts_any_replay && is_other_build) || is_accepted(self.accepts_replay_of.as_deref(), &release.name())
     }
 }
 
-/// What the other parts have to know.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(in crate::node) struct BuildCondition {
-    /// Whether the member proposes no commands if it leads.
-    pub(in crate::node) holds_commands: bool,
-    /// Whether a build is in charge.
-    pub(in crate::node) is_on: bool,
-    /// The members that are known to be standbys.
-    pub(in crate::node) standbys: BTreeSet<NodeId>,
-}
-
 pub(crate) struct Builds {
-    /// Its `charge` and `standby` follow the log and the state machine.
+    /// Its `charge` follows the log.
     setup: BuildSetup,
     reports: Reports,
     leading: Leading,
@@ -107,18 +118,6 @@ pub(crate) struct Builds {
 }
 
 impl Builds {
-    fn is_active(&self) -> bool {
-        self.setup.is_wanted || self.setup.charge.release.is_some()
-    }
-
-    pub(super) fn standby(&self) -> Option<&StandbyProgress> {
-        self.setup.standby.as_ref()
-    }
-
-    pub(super) fn set_standby(&mut self, standby: Option<StandbyProgress>) {
-        self.setup.standby = standby;
-    }
-
     /// Notes a committed switch, unless a later one is known.
     pub(super) fn on_charge(&mut self, cx: &PartContext<'_>, charge: &Charge) {
         if charge.since <= self.setup.charge.since {
@@ -147,7 +146,8 @@ impl Builds {
         if !cx.raft.log().configuration().is_member(from) && cx.raft.leader() != Some(from) {
             return;
         }
-        if let Some(leader) = report.leader.as_ref().filter(|its| cx.raft.objection_to_leader(from, its.term).is_none())
+        if let Some(leader) = &report.leader
+            && cx.raft.objection_to_leader(from, leader.term).is_none()
         {
             cx.input(Input::Committed { term: leader.term, through: commit });
             if leader.may_stop.contains(&cx.node()) {
@@ -165,7 +165,7 @@ impl Builds {
 
     /// The report and the status have to show the new snapshot.
     pub(super) fn on_snapshot_ended(&mut self) {
-        if self.is_active() {
+        if self.setup.is_active() {
             self.run_at = Time::ZERO;
         }
     }
@@ -182,45 +182,42 @@ impl Builds {
     /// Returns this member's report, without what it decides in this turn.
     fn plain_report(&self, cx: &PartContext<'_>) -> Report {
         let setup = &self.setup;
-        let has_sound_snapshot = cx.condition.cannot_apply.is_none() && !self.has_diverged_snapshot();
-        let duty = match self.standby().filter(|_| cx.condition.is_standby) {
-            Some(progress) => Duty::Standby(StandbyReport {
-                reached: progress.reached,
-                wants: LogIndex::ZERO,
-                trial: setup.trial.judge(progress, self.fetching.trial_time()),
-                is_left_behind: progress.is_left_behind,
-                accepts_replay: setup.charge.release.as_ref().is_some_and(|release| {
-                    (setup.accepts_any_replay && !release.contains(setup.own.executable))
-                        || is_accepted(setup.accepts_replay_of.as_deref(), &release.name())
-                }),
-            }),
-            None if cx.condition.cannot_apply.is_some() || cx.condition.is_standby => Duty::Unable,
-            None if setup.only_hands_over => {
-                let applied = cx.raft.applied();
-                let has_applied_all =
-                    setup.fatal_entry == Some(applied.next()) || cx.raft.log().term_at(applied) == Some(cx.raft.term());
-                Duty::HandsOver { has_stored_all: has_applied_all && fetching::snapshot_end(cx) >= applied }
-            }
-            None => Duty::Serves,
-        };
         Report {
             build: setup.own.clone(),
             is_wanted: setup.is_wanted,
             holds_switch: setup.holds_switch || (setup.limits_version && setup.charge.release.is_none()),
             pause_ms_max: u32::try_from(setup.trial.pause_max.as_millis()).unwrap_or(u32::MAX),
-            is_stopping: cx.condition.is_shutting_down,
+            is_stopping: cx.condition.stop.is_shutting_down(),
             needs_leader: !cx.is_leader()
                 && (cx.raft.is_damaged() || !cx.raft.has_suffrage() || cx.raft.role() == Role::Learner),
             charge: setup.charge.clone(),
-            snapshot: if has_sound_snapshot { fetching::snapshot_end(cx) } else { LogIndex::ZERO },
-            duty,
+            snapshot: if cx.service().may_offer_snapshot() { fetching::snapshot_end(cx) } else { LogIndex::ZERO },
+            duty: self.duty(cx),
             leader: None,
         }
     }
 
-    /// Returns whether this standby's snapshot is one of a state that had diverged.
-    pub(super) fn has_diverged_snapshot(&self) -> bool {
-        self.standby().is_some_and(|progress| progress.load == crate::builds::LoadOutcome::Diverged)
+    fn duty(&self, cx: &PartContext<'_>) -> Duty {
+        let setup = &self.setup;
+        if let Some(progress) = cx.service().standby_progress() {
+            return Duty::Standby(StandbyReport {
+                reached: progress.reached,
+                wants: LogIndex::ZERO,
+                trial: setup.trial.judge(progress, self.fetching.trial_time()),
+                is_left_behind: progress.is_left_behind,
+                accepts_replay: setup.accepts_replay(),
+            });
+        }
+        if !cx.service().serves() {
+            return Duty::Unable;
+        }
+        if !setup.only_hands_over {
+            return Duty::Serves;
+        }
+        let applied = cx.raft.applied();
+        let has_applied_all =
+            setup.fatal_entry == Some(applied.next()) || cx.raft.log().term_at(applied) == Some(cx.raft.term());
+        Duty::HandsOver { has_stored_all: has_applied_all && fetching::snapshot_end(cx) >= applied }
     }
 
     pub(in crate::node) fn run(
@@ -230,7 +227,7 @@ impl Builds {
         status: &mut StatusPublisher,
     ) {
         let has_settled = self.shown.is_none() && !cx.condition.builds.holds_commands;
-        if !self.is_active() && has_settled && !self.reports.owes_answer() {
+        if !self.setup.is_active() && has_settled && !self.reports.owes_answer() {
             return;
         }
         self.fetching.measure_trial(cx);
@@ -250,42 +247,34 @@ impl Builds {
             standby.wants = wants;
         }
         own_snapshot.take_for_standbys(cx, &group, &own, apply);
-        if cx.condition.is_shutting_down && setup.charge.release.is_some() {
+        if cx.condition.stop.is_shutting_down() && setup.charge.release.is_some() {
             stopping.run(cx, setup, &own, own_snapshot, apply);
         }
-        if cx.condition.is_standby || (setup.only_hands_over && cx.condition.cannot_apply.is_none()) {
+        if cx.service().leads_as_last_resort(setup.only_hands_over) {
             lead_only_if_no_voter_serves(cx, &group);
         }
-        let standbys = group.members.iter().filter(|member| member.report.is_some_and(|its| its.standby().is_some()));
         let condition = BuildCondition {
-            holds_commands: holds_commands || cx.condition.is_standby || setup.only_hands_over,
+            holds_commands: holds_commands || cx.service().is_standby() || setup.only_hands_over,
             is_on: setup.charge.release.is_some(),
-            standbys: standbys.map(|member| member.id).collect(),
+            standbys: group.standbys().map(|(id, _)| id).collect(),
         };
-        let waits_for = own.leader.as_ref().or(leader.and_then(|(report, _)| report.leader.as_ref()));
-        let waits_for = waits_for.and_then(|leader| leader.waits_for.clone());
-        let not_ready = own
-            .standby()
-            .and_then(|standby| crate::builds::why_not_ready(&group, own.build.executable, standby, self.was_ready));
-        // If no voter serves, the leader knows what is missing.
-        let is_down = group.serving_voters().next().is_none();
-        let not_ready = waits_for.clone().filter(|_| is_down && own.standby().is_some()).or(not_ready);
+        let waits_for = what_switch_waits_for(&own, leader);
+        let not_ready = why_not_ready(&group, &own, waits_for.as_deref(), self.was_ready);
         let is_held = group.members.iter().any(|member| member.holds_switch);
         self.was_ready |= own.standby().is_some() && not_ready.is_none();
 
-        let is_unsettled = self.is_active()
+        let is_unsettled = self.setup.is_active()
             && (own.duty != Duty::Serves || own.is_stopping || waits_for.is_some() || condition.holds_commands);
-        let is_asking = is_unsettled || (own.leader.is_some() && self.is_active() && self.needs_reports());
-        self.is_watching = cx.condition.is_shutting_down
+        let is_asking = is_unsettled || (own.leader.is_some() && self.setup.is_active() && self.needs_reports());
+        self.is_watching = cx.condition.stop.is_shutting_down()
             || self.leading.is_busy()
             || self.fetching.is_busy()
             || self.own_snapshot.is_needed();
         if condition != cx.condition.builds {
             cx.order(Order::SetBuildCondition(Box::new(condition)));
         }
-        let has_failed = own.standby().is_some_and(|its| matches!(its.trial, Trial::Failed(_) | Trial::TooSlow(_)));
-        self.show(cx, status, waits_for, not_ready, is_held, has_failed.then_some(Remedy::SteerRollout));
-        let is_active = self.is_active();
+        self.show(cx, status, waits_for, not_ready, is_held, remedy_for_trial(&own));
+        let is_active = self.setup.is_active();
         let ask_at = self.reports.send(cx, own, is_active, is_asking);
         self.run_at = if is_active { ask_at.min(cx.now.after(REFRESH_EVERY)) } else { Time::NEVER };
     }
@@ -304,33 +293,72 @@ impl Builds {
         is_held: bool,
         remedy: Option<Remedy>,
     ) {
-        let own = name_of(self.setup.own.executable);
-        let members = cx.raft.log().configuration().members().into_iter().filter_map(|id| {
-            let name = if id == cx.node() { own.clone() } else { name_of(self.executables.of(id)?) };
-            Some((id, name))
-        });
-        // A digest reads the whole state too, and is taken far more often.
-        let digest_time = self.digests.as_ref().and_then(|digests| digests.steady_cost()).unwrap_or_default();
-        let snapshot_time = self.store.last_save_time().max(digest_time);
-        let shown = self.setup.first_status().map(|first| BuildStatus {
-            is_standby: cx.condition.is_standby,
-            members: members.collect(),
-            waits_for,
-            not_ready,
-            is_held,
-            snapshot_time: Duration::from_millis(crate::clock::millis(snapshot_time)),
-            ..first
-        });
-        if shown != self.shown {
-            let reason = shown.as_ref().and_then(|shown| shown.not_ready.as_ref());
-            if let Some(reason) =
-                reason.filter(|_| reason != self.shown.as_ref().and_then(|its| its.not_ready.as_ref()))
-            {
-                tracing::info!(node = %cx.node(), group = %cx.group(), remedy = remedy.map(Remedy::logged), "{reason}");
-            }
-            status.set_builds(shown.clone());
-            self.shown = shown;
+        let shown = if self.setup.is_active() {
+            Some(BuildStatus { waits_for, not_ready, is_held, ..self.own_status(cx) })
+        } else {
+            None
+        };
+        if shown == self.shown {
+            return;
         }
+        if let Some(reason) = reason_in(&shown)
+            && reason_in(&self.shown) != Some(reason)
+        {
+            tracing::info!(node = %cx.node(), group = %cx.group(), remedy = remedy.map(Remedy::logged), "{reason}");
+        }
+        status.set_builds(shown.clone());
+        self.shown = shown;
+    }
+
+    /// Returns the status without what depends on the reports of other members.
+    fn own_status(&self, cx: &PartContext<'_>) -> BuildStatus {
+        let members = cx.raft.log().configuration().members().into_iter().filter_map(|id| {
+            let executable = if id == cx.node() { self.setup.own.executable } else { self.executables.of(id)? };
+            Some((id, name_of(executable)))
+        });
+        let mut snapshot_time = self.store.last_save_time();
+        // A digest reads the whole state too, and is taken far more often.
+        if let Some(digests) = &self.digests
+            && let Some(digest_time) = digests.steady_cost()
+        {
+            snapshot_time = snapshot_time.max(digest_time);
+        }
+        BuildStatus {
+            is_standby: cx.service().is_standby(),
+            members: members.collect(),
+            snapshot_time: Duration::from_millis(crate::clock::millis(snapshot_time)),
+            ..self.setup.plain_status()
+        }
+    }
+}
+
+/// Returns why a status says that its member is not ready.
+fn reason_in(status: &Option<BuildStatus>) -> Option<&str> {
+    status.as_ref()?.not_ready.as_deref()
+}
+
+/// Returns what the leader says that the next switch waits for. The leader may be this member.
+fn what_switch_waits_for(own: &Report, leader: Option<LeaderNews<'_>>) -> Option<String> {
+    let report = if own.leader.is_some() { own } else { leader?.report };
+    report.leader.as_ref()?.waits_for.clone()
+}
+
+/// Returns why a rollout must not go on after this member.
+fn why_not_ready(group: &Group<'_>, own: &Report, waits_for: Option<&str>, was_ready: bool) -> Option<String> {
+    let standby = own.standby()?;
+    // If no voter serves, the leader knows what is missing.
+    if !group.is_served()
+        && let Some(reason) = waits_for
+    {
+        return Some(reason.to_owned());
+    }
+    crate::builds::why_not_ready(group, own.build.executable, standby, was_ready)
+}
+
+fn remedy_for_trial(own: &Report) -> Option<Remedy> {
+    match own.standby()?.trial {
+        Trial::Failed(_) | Trial::TooSlow(_) => Some(Remedy::SteerRollout),
+        Trial::NotBegun | Trial::Untimed | Trial::Passed => None,
     }
 }
 
@@ -353,7 +381,7 @@ fn lead_only_if_no_voter_serves(cx: &mut PartContext<'_>, group: &Group<'_>) {
 impl Part for Builds {
     fn from_setup(setup: &MemberSetup) -> Self {
         Self {
-            setup: setup.builds.clone(),
+            setup: BuildSetup { standby: None, ..setup.builds.clone() },
             reports: Reports::new(setup.raft.settings()),
             leading: Leading::default(),
             fetching: Fetching::default(),

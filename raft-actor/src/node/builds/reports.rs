@@ -27,6 +27,20 @@ struct Received {
     counts_until: Time,
 }
 
+/// The latest report of another member that leads.
+#[derive(Clone, Copy)]
+pub(super) struct LeaderNews<'a> {
+    pub(super) id: NodeId,
+    pub(super) report: &'a Report,
+    pub(super) commit: LogIndex,
+}
+
+impl Received {
+    fn counts_at(&self, now: Time) -> bool {
+        now < self.counts_until
+    }
+}
+
 impl Reports {
     pub(super) fn new(settings: &Settings) -> Self {
         let lifetime = settings.election_timeout_min();
@@ -35,7 +49,9 @@ impl Reports {
 
     pub(super) fn add(&mut self, now: Time, from: NodeId, report: Report, commit: LogIndex, wants_answer: bool) {
         self.received.insert(from, Received { report, commit, counts_until: now.after(self.lifetime) });
-        self.askers.extend(wants_answer.then_some(from));
+        if wants_answer {
+            self.askers.insert(from);
+        }
     }
 
     pub(super) fn forget(&mut self, peer: NodeId) {
@@ -58,21 +74,21 @@ impl Reports {
         self.received.iter().filter(|(_, received)| received.report.is_stopping).map(|(id, _)| *id)
     }
 
-    fn fresh(&self, cx: &PartContext<'_>, peer: NodeId) -> Option<&Received> {
-        self.received.get(&peer).filter(|received| cx.now < received.counts_until)
-    }
-
-    /// Returns the report of another member that leads, and its commit index.
-    pub(super) fn of_leader(&self, cx: &PartContext<'_>) -> Option<(&Report, LogIndex)> {
-        let received = self.fresh(cx, cx.raft.leader()?)?;
+    /// Returns `None` unless another member has lately reported as the leader of this term.
+    pub(super) fn of_leader(&self, cx: &PartContext<'_>) -> Option<LeaderNews<'_>> {
+        let id = cx.raft.leader()?;
+        let received = self.received.get(&id)?;
         let is_of_term = received.report.leader.as_ref()?.term == cx.raft.term();
-        is_of_term.then_some((&received.report, received.commit))
+        if !is_of_term || !received.counts_at(cx.now) {
+            return None;
+        }
+        Some(LeaderNews { id, report: &received.report, commit: received.commit })
     }
 
     pub(super) fn group<'a>(&'a self, cx: &PartContext<'_>, own: &'a Report, charge: &'a Charge) -> Group<'a> {
         let configuration = cx.raft.log().configuration();
         let member = |id| {
-            let received = self.received.get(&id).map(|received| (&received.report, cx.now < received.counts_until));
+            let received = self.received.get(&id).map(|received| (&received.report, received.counts_at(cx.now)));
             Member::of(configuration, id, if id == cx.node() { Some((own, true)) } else { received })
         };
         Group { members: configuration.members().into_iter().map(member).collect(), charge }

@@ -46,7 +46,9 @@ impl Stopping {
         apply: &ApplyProgress,
     ) {
         let waited = cx.now.since(*self.began.get_or_insert(cx.now));
-        if own.leader.as_ref().is_some_and(|leader| leader.may_stop.contains(&cx.node())) {
+        if let Some(leader) = &own.leader
+            && leader.may_stop.contains(&cx.node())
+        {
             self.on_permission(cx.raft.commit());
         }
         if self.phase != Phase::Done && waited >= setup.stop_timeout {
@@ -56,8 +58,8 @@ impl Stopping {
             self.phase = Phase::Done;
         }
         match self.phase {
-            Phase::Applying if self.has_applied_all(cx, setup, waited, apply) && snapshot.has_ended(cx.now) => {
-                let has_new_state = !cx.condition.is_halted() && cx.raft.applied() > snapshot_end(cx);
+            Phase::Applying if self.has_applied_all(cx, waited, apply) && snapshot.has_ended(cx.now) => {
+                let has_new_state = cx.service().applies_entries() && cx.raft.applied() > snapshot_end(cx);
                 if has_new_state {
                     snapshot.begin(cx);
                 }
@@ -69,13 +71,7 @@ impl Stopping {
     }
 
     /// The member waits for its leader for an election timeout at most, but applies all that it knows to be committed.
-    fn has_applied_all(
-        &self,
-        cx: &PartContext<'_>,
-        setup: &BuildSetup,
-        waited: Duration,
-        apply: &ApplyProgress,
-    ) -> bool {
+    fn has_applied_all(&self, cx: &PartContext<'_>, waited: Duration, apply: &ApplyProgress) -> bool {
         let is_late = waited >= cx.raft.settings().election_timeout_min();
         let is_alone = cx.raft.leader().is_none() && cx.raft.commit() >= cx.raft.log().last().index;
         let through = match self.permitted_at {
@@ -84,11 +80,6 @@ impl Stopping {
             None if is_late || is_alone => apply.allowed(),
             None => return false,
         };
-        match &setup.standby {
-            // One of these entries may put it in charge, and only its snapshot would tell the next build of that.
-            Some(standby) => standby.is_blocked || standby.scanned >= through,
-            None if cx.condition.is_standby => false,
-            None => cx.condition.is_halted() || cx.raft.applied() >= through,
-        }
+        cx.service().has_finished(through, cx.raft.applied())
     }
 }

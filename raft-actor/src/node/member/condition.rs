@@ -19,11 +19,11 @@ impl Member {
                 self.parts.state_checks().begin(cx, index);
             }
             GuardNotice::Diverged(entry) => self.stop_serving(entry, turn),
-            GuardNotice::Agrees if self.condition.has_diverged() => {
+            GuardNotice::Agrees if self.condition.service.has_diverged() => {
                 let cx = context!(self, turn);
                 tracing::info!(node = %cx.node(), group = %cx.group(), "this node has the right state, and serves again");
                 cx.change(LocalChange::CanApply);
-                self.change_condition().cannot_apply = None;
+                self.change_condition().service.end_divergence();
                 self.status.mark_urgent();
             }
             GuardNotice::Agrees => {}
@@ -39,22 +39,21 @@ impl Member {
             GuardNotice::RefusedReplay(refused) => self.parts.replay_advice().begin(refused),
             GuardNotice::NeedsSnapshot(index) => {
                 let cx = context!(self, turn);
-                self.parts.repairs().await_state(cx, index);
+                self.parts.snapshot_fetch().fetch_from_any(cx, index);
             }
-            GuardNotice::AwaitsStateOf(source) => self.parts.repairs().set_source(source),
+            GuardNotice::AwaitsStateOf(source) => self.parts.snapshot_fetch().set_source(source),
             GuardNotice::RefusedMigration(reason) => self.status.set_refused_migration(reason),
             GuardNotice::UndonePanic => {
                 let cx = context!(self, turn);
                 self.parts.rehearsals().failing.count_undone_panic(cx);
             }
-            GuardNotice::Duty(notice) => self.on_duty_notice(*notice, turn),
-            GuardNotice::Resumed(position) => self.continue_after_repair(position, turn),
+            GuardNotice::Resumed(position) => self.resume_unless_installing(position, turn),
         }
     }
 
     /// The member continues as a follower, because its log and its vote are still useful.
     pub(super) fn stop_serving(&mut self, entry: UndecodableEntry, turn: &mut Turn) {
-        self.change_condition().cannot_apply = Some(entry.clone());
+        self.change_condition().service.stop_at(entry.clone());
         let cx = context!(self, turn);
         let node = cx.node();
         let group = cx.group();
@@ -68,12 +67,12 @@ impl Member {
             }
             CannotApplyCause::AwaitsRepair | CannotApplyCause::AwaitsSnapshot => {
                 tracing::warn!(%node, %group, %index, "{explanation}");
-                self.parts.repairs().await_state(cx, index);
+                self.parts.snapshot_fetch().fetch_from_any(cx, index);
             }
         }
         let kind = EventKind::CannotApply { index, reason: entry.reason.to_string() };
         self.links.handles.events.publish(cx.raft.term(), cx.now, vec![kind]);
-        if cx.condition.is_halted() {
+        if !cx.service().applies_entries() {
             self.machine.halt(cx, &mut self.log_time, &mut self.pending);
         }
         cx.change(LocalChange::CannotApply);
@@ -87,47 +86,45 @@ impl Member {
         let node = self.links.streams.node;
         let group = self.links.streams.group;
         tracing::error!(%node, %group, index = %entry.index, remedy = entry.remedy().map(Remedy::logged), "{}", entry.reason);
-        self.change_condition().cannot_apply = Some(entry);
+        self.change_condition().service.stop_at(entry);
         self.status.mark_urgent();
     }
 
-    /// The state machine has loaded a snapshot, from the leader or for a repair.
+    /// The state machine has loaded a snapshot that the member has fetched, or that the core has got from the leader.
     pub(super) fn on_restored(&mut self, position: LogPosition, turn: &mut Turn) {
         let cx = context!(self, turn);
         self.parts.state_checks().on_state_replaced(position.index);
-        match self.parts.repairs().on_restored() {
-            Some(repaired) => {
-                if !cx.condition.is_standby {
-                    tracing::info!(node = %cx.node(), group = %cx.group(), "this node has taken the state of the repair");
-                }
-                cx.input(Input::SnapshotTaken(repaired));
-                self.continue_after_repair(position, turn);
+        if let Some(fetched) = self.parts.snapshot_fetch().finish() {
+            if !cx.service().is_standby() {
+                tracing::info!(node = %cx.node(), group = %cx.group(), "this node has taken the state of the repair");
             }
-            None => {
-                cx.input(Input::SnapshotInstalled(position));
-                self.continue_after(position, turn);
-            }
+            cx.input(Input::SnapshotTaken(fetched));
+            self.resume_unless_installing(position, turn);
+        } else {
+            cx.input(Input::SnapshotInstalled(position));
+            self.resume(position, turn);
         }
     }
 
-    pub(super) fn continue_after_repair(&mut self, position: LogPosition, turn: &mut Turn) {
+    /// Resumes with a state that has not come through the core, and lets the core campaign again.
+    pub(super) fn resume_unless_installing(&mut self, position: LogPosition, turn: &mut Turn) {
         // A snapshot of the leader that is being installed replaces this state, and the log after it.
         if self.raft.installing().is_none() {
             context!(self, turn).change(LocalChange::CanApply);
-            self.continue_after(position, turn);
+            self.resume(position, turn);
         }
     }
 
-    fn continue_after(&mut self, position: LogPosition, turn: &mut Turn) {
+    /// Gives the state machine the entries after its state, which ends at `position`.
+    fn resume(&mut self, position: LogPosition, turn: &mut Turn) {
         let applied = self.parts.snapshots().report_of_installed(position);
         self.machine.progress.record_snapshot_installed(position.index);
         self.log_time.on_snapshot_loaded(position.index, applied.time_ms, turn.now);
         self.status.mark_urgent();
         self.pending.on_snapshot_installed(position.index);
-        self.change_condition().cannot_apply = None;
-        self.condition.is_standby = false;
-        if self.parts.builds().standby().is_some() {
-            self.stand_by(turn);
+        self.change_condition().service.resume();
+        if self.condition.service.is_standby() {
+            self.begin_standing_by(turn);
         }
         self.resume_after_apply(&applied, turn);
     }

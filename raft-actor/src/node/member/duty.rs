@@ -3,27 +3,29 @@
 use super::Member;
 use crate::builds::StandbyProgress;
 use crate::node::Turn;
-use crate::node::builds::BuildCondition;
+use crate::node::condition::BuildCondition;
 use crate::node::context::Order;
 use crate::node::requests::leader_request::LeaderRequest;
-use crate::state_machine::guard::{DutyNotice, GuardOrder};
+use crate::state_machine::{DutyNotice, ReplayOtherBuild};
 
 impl Member {
     pub(super) fn on_duty_notice(&mut self, notice: DutyNotice, turn: &mut Turn) {
         let cx = context!(self, turn);
         match notice {
             DutyNotice::Charge(charge) => self.parts.builds().on_charge(cx, &charge),
-            DutyNotice::Standby(progress) => self.on_standby_progress(progress, turn),
+            DutyNotice::StandsBy(progress) => self.on_standby_progress(progress, turn),
+            DutyNotice::IsInCharge => {
+                self.condition.service.take_charge();
+                self.parts.mark_builds();
+            }
             // A snapshot that is being loaded replaces this state, or is refused.
-            DutyNotice::Resumed(_) if self.parts.repairs().is_loading() => {}
-            DutyNotice::Resumed(position) => self.continue_after_repair(position, turn),
+            DutyNotice::Resumed(_) if self.parts.snapshot_fetch().progress().is_loading => {}
+            DutyNotice::Resumed(position) => self.resume_unless_installing(position, turn),
             DutyNotice::RefusedSnapshot(position) => {
-                self.parts.repairs().on_restored();
-                self.continue_after_repair(position, turn);
+                self.parts.snapshot_fetch().finish();
+                self.resume_unless_installing(position, turn);
             }
-            DutyNotice::MustReplay(index) => {
-                self.machine.actor.do_send(GuardOrder::ReplayThrough(index));
-            }
+            DutyNotice::MustReplay(through) => self.machine.actor.do_send(ReplayOtherBuild { through }),
             DutyNotice::ReturnedReads => {
                 for waiting in self.pending.take_returned_reads() {
                     cx.order(Order::Dispatch(LeaderRequest::Read { waiting, by_lease: false }));
@@ -32,21 +34,19 @@ impl Member {
         }
     }
 
-    /// A member stays a standby until it gets the entries after its new state again, which `continue_after` sees to.
-    fn on_standby_progress(&mut self, progress: Option<StandbyProgress>, turn: &mut Turn) {
-        let begins = progress.is_some() && !self.condition.is_standby;
-        self.parts.builds().set_standby(progress);
-        if begins {
-            self.stand_by(turn);
+    /// A standby reports its progress after each batch, and only its reports to the other members depend on that.
+    fn on_standby_progress(&mut self, progress: StandbyProgress, turn: &mut Turn) {
+        let was_standby = self.condition.service.is_standby();
+        self.condition.service.stand_by(progress);
+        self.parts.mark_builds();
+        if !was_standby {
+            self.begin_standing_by(turn);
         }
     }
 
     /// The member keeps its vote and its log, and passes all requests on to its leader.
-    pub(super) fn stand_by(&mut self, turn: &mut Turn) {
-        let condition = self.change_condition();
-        condition.is_standby = true;
-        condition.builds.holds_commands = true;
-        condition.cannot_apply = None;
+    pub(super) fn begin_standing_by(&mut self, turn: &mut Turn) {
+        self.change_condition().builds.holds_commands = true;
         self.machine.halt(context!(self, turn), &mut self.log_time, &mut self.pending);
         self.status.mark_urgent();
     }

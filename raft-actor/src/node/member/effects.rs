@@ -1,18 +1,18 @@
 //! Passes each effect of the core to the actor or the part that it is meant for.
 
-use raft_actor_core::{Effect, Input, LocalChange, LogIndex, NodeId, ProposalOutcome};
+use raft_actor_core::{Effect, Input, LocalChange, LogIndex, NodeId, ProposalOutcome, SendSnapshotOrder};
 
 use super::Member;
 use crate::envelope::Body;
 use crate::handle::StopReason;
 use crate::log_storage::{GroupWrite, Persist};
 use crate::node::Turn;
+use crate::node::condition::Belonging;
 use crate::node::context::Order;
 use crate::node::parts::RoleChange;
 use crate::node::requests::proposals::{OwnEntry, Proposer};
 use crate::node::requests::reads;
 use crate::node::snapshots::new_members;
-use crate::replication::PeerStream;
 
 impl Member {
     #[inline(always)]
@@ -39,7 +39,9 @@ impl Member {
                 // A question about entries must not overtake them, or they would be read and sent again. The core repeats
                 // it, like any message that is lost.
                 let is_urgent = cx.raft.is_urgent(to, &message);
-                if is_urgent || !self.streams.get(&to).is_some_and(PeerStream::waits_for_disk) {
+                let would_overtake =
+                    !is_urgent && matches!(self.streams.get(&to), Some(stream) if stream.waits_for_disk());
+                if !would_overtake {
                     cx.send_body(to, is_urgent, Body::Raft(message));
                 } else {
                     cx.change(LocalChange::EntriesProgress { peer: to, at: cx.now });
@@ -55,23 +57,9 @@ impl Member {
                 // The state machine gets the entries in the second half of the turn.
                 self.machine.progress.allow_through(through);
             }
-            // A standby only fetches snapshots.
-            Effect::TakeSnapshot if cx.condition.is_standby => cx.input(Input::SnapshotFailed),
+            Effect::TakeSnapshot if cx.service().only_fetches_snapshots() => cx.input(Input::SnapshotFailed),
             Effect::TakeSnapshot => self.parts.snapshots().take(cx, &self.machine.progress),
-            // A member that has diverged leads only to pass on its log, and must not pass on its state.
-            Effect::SendSnapshot(order)
-                if cx.condition.has_diverged()
-                    || (cx.condition.is_standby && self.parts.builds().has_diverged_snapshot()) =>
-            {
-                self.links.streams.cannot_send_to(order.peer)
-            }
-            Effect::SendSnapshot(order) => {
-                if !self.parts.new_members().is_empty(order.peer) || self.may_catch_up(order.peer, turn) {
-                    self.parts.snapshot_transfers().send(&self.links.streams, order)
-                } else {
-                    self.links.streams.cannot_send_to(order.peer)
-                }
-            }
+            Effect::SendSnapshot(order) => self.send_snapshot(order, turn),
             Effect::InstallSnapshot(meta) => {
                 self.parts.snapshots().install(cx, &mut self.machine.progress, meta.position)
             }
@@ -93,6 +81,22 @@ impl Member {
                 self.on_role_change(&RoleChange { role, term, leader, noop, now: turn.now }, turn);
             }
             Effect::Halt { violation } => cx.stop(StopReason::Broken { violation: violation.into() }),
+        }
+    }
+
+    #[cold]
+    fn send_snapshot(&mut self, order: SendSnapshotOrder, turn: &mut Turn) {
+        if self.condition.service.is_standby() {
+            // A standby leads only until a voter serves, so it looks for one whenever it does a leader's work.
+            self.parts.mark_builds();
+        }
+        let peer = order.peer;
+        let may_send = self.condition.service.may_send_snapshot_as_leader()
+            && (!self.parts.new_members().is_empty(peer) || self.may_catch_up(peer, turn));
+        if may_send {
+            self.parts.snapshot_transfers().send(&self.links.streams, order);
+        } else {
+            self.links.streams.cannot_send_to(peer);
         }
     }
 
@@ -163,7 +167,10 @@ impl Member {
     pub(super) fn on_configuration_change(&mut self, turn: &mut Turn) {
         let streams = &self.links.streams;
         let change = self.parts.peer_addresses().follow(streams.group, &self.raft, turn.now, &*streams.outbound);
-        self.change_condition().has_left |= change.left.contains(&self.raft.id());
+        if change.left.contains(&self.raft.id()) {
+            self.condition.belonging = Belonging::HasLeft;
+        }
+        self.parts.mark_all();
         let cx = context!(self, turn);
         self.streams.retain(|peer, _| !change.is_gone(*peer));
         self.status.mark_urgent();

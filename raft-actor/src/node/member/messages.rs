@@ -65,11 +65,17 @@ impl Member {
             MemberMessage::StartMember(_) => {}
             MemberMessage::StopMember(StopMember { reason }) => {
                 self.parts.shutdown().on_stop_request(cx, &self.links.handles.queue, &mut self.log_time, reason);
-                self.change_condition().is_shutting_down = self.parts.shutdown().has_begun();
+                if self.parts.shutdown().has_begun() {
+                    self.condition.stop.begin_shutdown();
+                }
+                self.parts.mark_all();
             }
             MemberMessage::Persisted(seq) => cx.input(Input::Persisted(seq)),
             MemberMessage::StorageFailed(failed) => {
-                cx.stop(failed.error.map_or(StopReason::Lost { part: "LogStorage" }, StopReason::Log));
+                cx.stop(match failed.error {
+                    Some(error) => StopReason::Log(error),
+                    None => StopReason::Lost { part: "LogStorage" },
+                });
             }
             MemberMessage::DiskSpaceNotice(notice) => self.on_disk_space_notice(notice, turn),
             MemberMessage::Applied(applied) => self.on_applied(&applied, turn),
@@ -77,11 +83,11 @@ impl Member {
             MemberMessage::StateMachineStopped(StateMachineStopped::Halted(entry)) => self.stop_serving(entry, turn),
             MemberMessage::GuardNotice(notice) => self.on_guard_notice(notice, turn),
             MemberMessage::Rehearsed(rehearsed) => self.on_rehearsed(*rehearsed, turn),
-            MemberMessage::RepairMessage(own) => {
-                self.parts.repairs().receive(cx, &mut self.machine.progress, cx.node(), *own)
-            }
-            MemberMessage::RepairNotice(notice) => {
-                self.parts.repairs().on_notice(cx, &mut self.machine.progress, *notice)
+            MemberMessage::DutyNotice(notice) => self.on_duty_notice(*notice, turn),
+            MemberMessage::RepairMessage(own) => self.on_repair_message(self.raft.id(), *own, turn),
+            MemberMessage::OldStateKept(kept) => self.parts.repairs().on_old_state_kept(*kept),
+            MemberMessage::SnapshotFetched(fetched) => {
+                self.parts.snapshot_fetch().load(cx, &mut self.machine.progress, *fetched)
             }
             MemberMessage::SnapshotDone(done) => self.on_snapshot_done(done, turn),
             MemberMessage::SnapshotReceived(received) => self.on_snapshot_received(*received, turn),
@@ -108,19 +114,26 @@ impl Member {
 
     fn receive_from_peer(&mut self, received: PeerMessageReceived, turn: &mut Turn) {
         let PeerMessageReceived { from, message, credit } = received;
-        if let Some(disk) = credit.sender_disk.filter(|disk| self.raft.disk_of(from) != Some(*disk)) {
+        if let Some(disk) = credit.sender_disk
+            && self.raft.disk_of(from) != Some(disk)
+        {
             self.on_other_disk(from, disk, turn);
             if self.stopped.is_some() {
                 return;
             }
         }
         let cx = context!(self, turn);
-        let is_for_repair = matches!(&message, PeerMessage::SnapshotChunk(chunk)
-            if cx.condition.is_halted() && self.parts.repairs().wants(&self.machine.progress, chunk.id.position));
+        let is_fetched = if let PeerMessage::SnapshotChunk(chunk) = &message
+            && !cx.service().applies_entries()
+        {
+            self.parts.snapshot_fetch().wants(&self.machine.progress, chunk.id.position)
+        } else {
+            false
+        };
         let objection = match message {
             PeerMessage::Raft(_) => None,
-            // Any member may give the state of a repair, also one that has never campaigned.
-            _ if is_for_repair => cx.raft.objection_to_forwarder(from),
+            // Any member may give a snapshot that this one fetches, also one that has never campaigned.
+            _ if is_fetched => cx.raft.objection_to_forwarder(from),
             _ => introductions::objection_to(cx.raft, from, &message),
         };
         if let Some(objection) = objection {
@@ -133,8 +146,8 @@ impl Member {
             PeerMessage::Raft(message) => self.receive_raft_message(from, message.into(), turn),
             PeerMessage::Forward(forward) => self.serve_forward(from, forward, turn),
             PeerMessage::ForwardReply(reply) => self.parts.forwarding().on_reply(cx, from, reply),
-            PeerMessage::SnapshotChunk(chunk) if is_for_repair => {
-                self.parts.repairs().receive_chunk(cx, from, chunk, credit)
+            PeerMessage::SnapshotChunk(chunk) if is_fetched => {
+                self.parts.snapshot_fetch().receive_chunk(cx, from, chunk, credit)
             }
             PeerMessage::SnapshotChunk(chunk) => {
                 if cx.raft.log().last().index.get() <= 1 {
@@ -147,7 +160,7 @@ impl Member {
             }
             PeerMessage::SnapshotReply(reply) => {
                 let received = reply.received;
-                self.parts.repairs().accept_reply(from, reply);
+                self.parts.snapshot_fetch().accept_reply(from, reply);
                 if self.parts.snapshot_transfers().accept_reply(from, reply) {
                     self.parts.autopilot().record_snapshot_progress(from, received);
                 }
@@ -168,7 +181,7 @@ impl Member {
                         let may_write = self.parts.snapshots().turns.may_write(cx, from, question);
                         PeerAnswer::SnapshotTurn { may_write: Some(may_write) }
                     }
-                    PeerQuestion::CanApply if cx.condition.is_stopping => {
+                    PeerQuestion::CanApply if cx.condition.stop.is_announced() => {
                         cx.send(from, Carried::Stopping);
                         return;
                     }
@@ -215,12 +228,12 @@ impl Member {
             Carried::CommandDigests(check, digests) => {
                 self.parts.state_checks().on_command_digests(from, check, digests)
             }
-            Carried::Repair(message) => self.parts.repairs().receive(cx, &mut self.machine.progress, from, *message),
+            Carried::Repair(message) => self.on_repair_message(from, *message, turn),
             Carried::Stopping => self.parts.changes().successors.on_stopping(cx, from),
             Carried::AsksStanding => {
                 let is_unproven = cx.raft.applied() < self.machine.progress.unproven_before();
                 let is_replaying = is_unproven || self.proposals.has_unapplied_noop();
-                self.parts.replay_advice().answer(cx, from, is_replaying && !cx.condition.is_halted());
+                self.parts.replay_advice().answer(cx, from, is_replaying && cx.service().applies_entries());
             }
             Carried::Standing { serves, standing, needs } => {
                 self.parts.replay_advice().on_answer(cx, from, serves, standing, needs)
@@ -323,8 +336,7 @@ impl Member {
                     self.accept_transfer(request, turn);
                 }
             }
-            // A standby that is ready, or gives a backup, relies on a leader that serves.
-            ForwardKind::ReadIndex | ForwardKind::LeaseReadIndex if cx.condition.is_standby => {
+            ForwardKind::ReadIndex | ForwardKind::LeaseReadIndex if !cx.service().may_act_as_leader() => {
                 incoming::refuse(cx, origin, &forward, crate::envelope::ForwardError::NotLeader { leader: None })
             }
             ForwardKind::ReadIndex | ForwardKind::LeaseReadIndex => {
@@ -361,7 +373,7 @@ impl Member {
             DirectRequest::Read(waiting) => cx.order(read(waiting)),
             DirectRequest::ChangeMembership(request) => self.accept_change(*request, turn),
             DirectRequest::TransferLeadership(request) => self.accept_transfer(request, turn),
-            DirectRequest::Snapshot(timeout, answer) if cx.condition.is_standby => {
+            DirectRequest::Snapshot(timeout, answer) if cx.service().only_fetches_snapshots() => {
                 self.parts.builds().add_snapshot_caller(cx, timeout, answer)
             }
             DirectRequest::Snapshot(timeout, answer) => {
@@ -379,7 +391,9 @@ impl Member {
                 self.parts.rehearsals().failing.drop_timer(cx, timeout, answer);
                 self.parts.machine_alarm().retry_at_once();
             }
-            DirectRequest::Wait(waiter) if cx.condition.is_standby => self.parts.waiting_reads().poll_later(cx, waiter),
+            DirectRequest::Wait(waiter) if cx.service().passes_queries_on() => {
+                self.parts.waiting_reads().poll_later(cx, waiter)
+            }
             DirectRequest::Wait(waiter) => self.parts.waiting_reads().add(vec![waiter]),
             DirectRequest::WriteAsLeader(term, batch) => self.parts.leader_only().push(term, batch),
             DirectRequest::CheckState { timeout, answer } => {
@@ -388,12 +402,15 @@ impl Member {
             DirectRequest::FollowVersions(versions) => self.versions.follow(versions),
             DirectRequest::SettleRevision(answer) => drop(answer.send(self.versions.raise_revision_without_silent(cx))),
             DirectRequest::StoredBytes(answer) => {
-                let snapshot = self.links.streams.snapshots.newest().map_or(0, |newest| newest.id().size_bytes);
+                let snapshot = match self.links.streams.snapshots.newest() {
+                    Some(newest) => newest.id().size_bytes,
+                    None => 0,
+                };
                 let _ = answer.send(snapshot + cx.raft.applied_log_bytes());
             }
             DirectRequest::AnnounceStop => {
                 successors::announce_stop(cx);
-                self.change_condition().is_stopping = true;
+                self.change_condition().stop.announce();
             }
             DirectRequest::LogTime(answer) => drop(answer.send(self.log_time.present_time(cx.raft, cx.now))),
         }

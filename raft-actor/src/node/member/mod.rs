@@ -6,8 +6,9 @@
 //!                                     orders
 //! ```
 //!
-//! Only the files of this module have the whole member. They decide nothing, and only pass things on: `messages` what
-//! arrives, `effects` what the core orders, and `orders` what one part asks of another. The loop is in `work`.
+//! Only the files of this module have the whole member. They pass things on: `messages` what arrives, `effects` what the core
+//! orders, and `orders` what one part asks of another. Where the way depends on whether the member serves, they ask its
+//! [`Service`]. Only `condition` and `duty` change that, when the state machine reports a change. The loop is in `work`.
 
 use std::sync::Arc;
 use std::task::Waker;
@@ -17,7 +18,7 @@ use raft_actor_core::{Input, LocalChange, LogIndex, NodeId, Raft, Role, Time};
 
 use super::apply::MachineFeed;
 use super::commit_notices::CommitNoticeSchedule;
-use super::context::Condition;
+use super::condition::{Condition, Service};
 use super::membership::peer_addresses::ConfigurationMark;
 use super::membership::precedences::PrecedenceReporter;
 use super::parts::{self, Lent, Parts};
@@ -60,6 +61,7 @@ mod orders;
 mod prefetch;
 mod purge;
 mod rehearsals;
+mod repairs;
 mod senders;
 mod work;
 
@@ -103,7 +105,7 @@ impl Member {
         let (_, in_use) = setup.sessions.time_and_version();
         Self {
             key: setup.links.address.key(),
-            condition: Condition { cannot_apply: setup.divergence.clone(), ..Condition::default() },
+            condition: Condition::new(Service::at_start(setup.builds.standby.clone(), setup.divergence.clone())),
             ids: RequestIds::new(setup.run),
             speed: OwnSpeed::new(&setup.raft, Arc::clone(&setup.log_counters)),
             precedence: PrecedenceReporter::default(),
@@ -144,11 +146,11 @@ impl Member {
         self.parts.snapshots().report_size(cx, &self.space_usage);
         self.parts.snapshots().drop_inherited_tail(cx);
         self.requests_waker.wake_by_ref();
-        if let Some(entry) = self.condition.cannot_apply.clone() {
-            self.stop_serving(entry, turn);
+        if let Some(entry) = self.condition.service.cannot_apply() {
+            self.stop_serving(entry.clone(), turn);
         }
-        if self.parts.builds().standby().is_some() {
-            self.stand_by(turn);
+        if self.condition.service.is_standby() {
+            self.begin_standing_by(turn);
         }
     }
 
@@ -172,7 +174,7 @@ impl Member {
         self.accept_batch(batch, turn);
         if has_more {
             self.requests_waker.wake_by_ref();
-        } else if is_queue_closed && !self.condition.is_shutting_down {
+        } else if is_queue_closed && !self.condition.stop.is_shutting_down() {
             // This member has not closed the queue itself, so the last handle was dropped.
             context!(self, turn).stop(StopReason::Dropped);
         }
@@ -256,6 +258,7 @@ impl Member {
     }
 
     fn run_parts(&mut self, turn: &mut Turn) {
+        self.parts.mark_repairs_while_fetching();
         for number in 0..parts::COUNT {
             if self.stopped.is_none() && self.parts.is_due(number) {
                 let lent = Lent {
@@ -271,7 +274,7 @@ impl Member {
                 self.work(turn);
             }
         }
-        if self.condition.is_shutting_down {
+        if self.condition.stop.is_shutting_down() {
             let is_answered =
                 self.parts.forwarding().is_empty() && self.parts.rehearsals().is_empty() && self.pending.is_empty();
             let has_stored_state = self.parts.builds().may_stop();

@@ -69,7 +69,9 @@ impl Member {
             Order::CompactThrough(index) => self.parts.snapshots().purge_with_tail(cx, index),
             Order::Advise(entry) => self.change_advice(*entry),
             Order::SetBuildCondition(builds) => self.set_build_condition(*builds),
-            Order::Fetch(order) => self.parts.repairs().fetch(cx, order),
+            Order::FetchOffered(offer) => self.parts.snapshot_fetch().fetch_offered(cx, offer),
+            Order::FetchFromAny(index) => self.parts.snapshot_fetch().fetch_from_any(cx, index),
+            Order::EndFetch => self.parts.snapshot_fetch().end_wait(),
             Order::TakeSnapshot(answer) => {
                 self.parts.snapshots().add_caller(cx, &self.machine.progress, Duration::MAX, answer)
             }
@@ -83,7 +85,7 @@ impl Member {
         if let Some(waiting) = local_reads {
             match self.machine.progress.awaited_proof() {
                 Some(index) => self.pending.wait_for_index(index, waiting),
-                None if cx.condition.is_standby => {
+                None if cx.service().passes_queries_on() => {
                     cx.order(Order::Dispatch(LeaderRequest::Read { waiting, by_lease: true }))
                 }
                 None => self.machine.query(&mut self.pending, vec![waiting]),
@@ -105,7 +107,10 @@ impl Member {
     fn dispatch(&mut self, request: LeaderRequest, turn: &mut Turn) {
         let cx = context!(self, turn);
         cx.wake_group();
-        if let Some(entry) = cx.condition.cannot_apply.as_ref().filter(|_| request.is_read() && !request.is_remote()) {
+        if request.is_read()
+            && !request.is_remote()
+            && let Some(entry) = cx.service().cannot_apply()
+        {
             // No leader can help, because this member would have to answer the read.
             return request.fail(entry.failure(false));
         } else if cx.raft.role() == Role::Leader {
@@ -128,14 +133,14 @@ impl Member {
         let cx = context!(self, turn);
         match request {
             LeaderRequest::Write(batch)
-                if cx.condition.builds.holds_commands
-                    && cx.condition.is_shutting_down
-                    && cx.raft.transfer_target().is_none() =>
+                if cx.condition.holds_commands_until_its_end() && cx.raft.transfer_target().is_none() =>
             {
                 batch.waiting.fail(Failure::ShuttingDown)
             }
             // A standby leads only until a member with a state does.
-            LeaderRequest::Read { .. } if cx.condition.is_standby => self.parts.forwarding().keep_parked(request),
+            LeaderRequest::Read { .. } if !cx.service().may_act_as_leader() => {
+                self.parts.forwarding().keep_parked(request)
+            }
             LeaderRequest::Write(batch) => {
                 if let Some(batch) = self.propose(batch, None, turn) {
                     self.parts.forwarding().keep_parked(LeaderRequest::Write(batch));
@@ -198,7 +203,7 @@ impl Member {
         if std::mem::replace(&mut self.machine.is_unchecked, applied.is_unchecked) != applied.is_unchecked {
             self.parts.state_checks().set_unchecked(applied.is_unchecked, cx.now);
         }
-        if !cx.condition.is_standby
+        if cx.service().may_act_as_leader()
             && self.proposals.announce_leadership(&self.links.handles.subscriptions, applied.through)
         {
             self.proposals.set_date_back_if_ordered(cx);

@@ -129,7 +129,9 @@ impl Member {
     /// member after its turn.
     #[cold]
     fn stop(&mut self, turn: &mut Turn) {
-        if let Some(reason) = turn.queue.stop.take().filter(|_| self.stopped.is_none()) {
+        if let Some(reason) = turn.queue.stop.take()
+            && self.stopped.is_none()
+        {
             let node = self.links.streams.node;
             let group = self.links.streams.group;
             if matches!(reason, StopReason::ShutDown | StopReason::Dropped) {
@@ -171,7 +173,9 @@ impl Member {
                 | Order::CompactThrough(_)
                 | Order::Advise(_)
                 | Order::SetBuildCondition(_)
-                | Order::Fetch(_)
+                | Order::FetchOffered(_)
+                | Order::FetchFromAny(_)
+                | Order::EndFetch
                 | Order::TakeSnapshot(_)
                 | Order::SnapshotRequested => {}
             }

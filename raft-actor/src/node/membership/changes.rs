@@ -178,7 +178,7 @@ impl Changes {
         let latest = cx.raft.log().configuration();
         let asks_to_stop = matches!(purpose, ChangePurpose::AskToStop(id) if latest.is_member(id));
         // A halted member does not campaign, so it still names a leader that has long stepped down.
-        if asks_to_stop && cx.condition.cannot_apply.is_some() && !cx.is_leader() {
+        if asks_to_stop && cx.service().has_fault() && !cx.is_leader() {
             let until = cx.now.after(timeout.min(cx.raft.settings().election_timeout_min()));
             self.successors.ask_voters(cx);
             self.checking_halts.push((until, change));

@@ -175,7 +175,10 @@ impl Introductions {
     }
 
     fn search_group(&mut self, cx: &mut PartContext<'_>) {
-        let Some(mut search) = self.search.take().filter(|_| cx.raft.term().get() <= 1) else { return };
+        let Some(mut search) = self.search.take() else { return };
+        if cx.raft.term().get() > 1 {
+            return;
+        }
         let Some(hosts) = search.run(cx, &*self.host) else {
             // The other founders wait for the news, which the core has after this run.
             return self.asked.iter_mut().for_each(|(_, again_at)| *again_at = cx.now.after(Duration::from_millis(1)));
@@ -198,7 +201,11 @@ impl Introductions {
     fn announce_if_waiting(&mut self, cx: &PartContext<'_>) {
         let hosts = self.host.hosts_to_ask(cx.group());
         // Only the leader can tell a member without entries that another disk has its vote.
-        if let Some(leader) = cx.raft.leader().filter(|_| hosts.is_some() && cx.raft.log().last().index.get() <= 1) {
+        let has_no_entries = cx.raft.log().last().index.get() <= 1;
+        if hosts.is_some()
+            && has_no_entries
+            && let Some(leader) = cx.raft.leader()
+        {
             self.ask(cx, leader);
         }
         self.announce_at = if hosts.is_some() { cx.now.after(ANNOUNCE_EVERY) } else { Time::NEVER };
@@ -276,8 +283,9 @@ pub(in crate::node) fn objection_to(raft: &Raft, from: NodeId, message: &PeerMes
         }
         PeerMessage::ForwardReply(_) | PeerMessage::SnapshotReply(_) | PeerMessage::Carried(_) => {
             // This member's configuration may be too old to record its leader's disk.
-            let leads = || raft.leader() == Some(from) && raft.objection_to_leader(from, raft.term()).is_none();
-            raft.objection_to(from).filter(|_| !leads())
+            let objection = raft.objection_to(from)?;
+            let leads = raft.leader() == Some(from) && raft.objection_to_leader(from, raft.term()).is_none();
+            if leads { None } else { Some(objection) }
         }
     }
 }

@@ -67,7 +67,8 @@ impl Part for LeaderSpread {
     fn on_role_change(&mut self, change: &RoleChange) {
         self.must_plan = self.is_wanted;
         // An attempt has failed unless the selected voter has led for a while, even if it has ended this member's term.
-        let since = change.leader.filter(|_| change.leader == self.selected).map(|_| change.now);
+        let selected_leads = change.leader.is_some() && change.leader == self.selected;
+        let since = if selected_leads { Some(change.now) } else { None };
         let before = std::mem::replace(&mut self.selected_leads_since, since);
         if before.is_some_and(|before| change.now.since(before) >= self.election_timeout * CHECK_AFTER) {
             self.retry_after = CHECK_AFTER;
@@ -114,10 +115,10 @@ impl LeaderSpread {
         self.check_at = Time::NEVER;
         self.selected = selected_voter(cx.group(), cx.raft, &self.executables);
         let test_entry = self.test_entry.take();
-        let Some(to) = self.selected.filter(|to| cx.is_leader() && *to != cx.node() && !cx.condition.is_shutting_down)
-        else {
+        let Some(to) = self.selected else { return };
+        if !cx.is_leader() || to == cx.node() || cx.condition.stop.is_shutting_down() {
             return;
-        };
+        }
         // Each group waits a little longer, so that not all of them hold their elections at once.
         let delay = self.election_timeout * select(cx.group(), 1000) / 1000;
         self.check_at = now.after(self.election_timeout * CHECK_AFTER + delay).max(self.retry_at);

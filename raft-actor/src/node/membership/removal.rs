@@ -36,10 +36,10 @@ pub(crate) struct OwnRemovalState {
 impl OwnRemovalState {
     /// Finds out whether a change of the members has removed this node, or added it again. Returns whether it is removed.
     pub(in crate::node) fn update_from_members(&mut self, cx: &PartContext<'_>, status: &mut StatusPublisher) -> bool {
-        let is_removed = cx.condition.has_left && is_removed(cx);
+        let is_removed = cx.condition.belonging.has_left() && is_removed(cx);
         let was_removed = is_removed || self.has_started_removed(cx);
         self.set_removed(status, was_removed);
-        let is_undecided = cx.condition.has_left && !is_removed && !is_member_in_log(cx);
+        let is_undecided = cx.condition.belonging.has_left() && !is_removed && !is_member_in_log(cx);
         self.look_again_at = is_undecided.then(|| cx.now.after(cx.raft.settings().election_timeout_min()));
         is_removed
     }
@@ -48,11 +48,10 @@ impl OwnRemovalState {
     /// A node that restarts while it is being added has such a log, too, but its leader soon sends more.
     fn has_started_removed(&self, cx: &PartContext<'_>) -> bool {
         let latest = cx.raft.log().configuration();
-        self.started_with == cx.raft.log().last().index
-            && !latest.voters.is_empty()
-            && !latest.is_member(cx.node())
-            // A damaged log may have lost the entry that added this node.
-            && !cx.raft.is_damaged()
+        let has_received_nothing = self.started_with == cx.raft.log().last().index;
+        let is_left_out = !latest.voters.is_empty() && !latest.is_member(cx.node());
+        // A damaged log may have lost the entry that added this node.
+        has_received_nothing && is_left_out && !cx.raft.is_damaged()
     }
 
     /// Handles another member's answer to whether this node was removed.
@@ -98,7 +97,7 @@ impl OwnRemovalState {
         }
         let own = cx.node();
         let latest = cx.raft.log().configuration();
-        if !cx.condition.has_left && !latest.is_member(own) && !self.has_started_removed(cx) {
+        if !cx.condition.belonging.has_left() && !latest.is_member(own) && !self.has_started_removed(cx) {
             self.set_removed(status, false);
         }
         let is_exempt = cx.has_contact_with_leader() || !latest.is_member(own) || self.was_removed;
@@ -141,7 +140,7 @@ pub(in crate::node) fn is_removed(cx: &PartContext<'_>) -> bool {
     }
     // The leader sends a removed member no further entries once the configuration without it is committed.
     let log = cx.raft.log();
-    let ends_with_removal = cx.condition.has_left && log.last().index == log.configured_at().index;
+    let ends_with_removal = cx.condition.belonging.has_left() && log.last().index == log.configured_at().index;
     ends_with_removal || !cx.raft.hears_leader(cx.now)
 }
 

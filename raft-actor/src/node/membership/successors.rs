@@ -72,7 +72,7 @@ impl Successors {
 
     /// Returns the members whose stops have begun, which may include this one.
     pub(super) fn stopping(&self, cx: &PartContext<'_>) -> impl Iterator<Item = NodeId> {
-        self.stopping.iter().copied().chain(cx.condition.is_stopping.then(|| cx.node()))
+        self.stopping.iter().copied().chain(cx.condition.stop.is_announced().then(|| cx.node()))
     }
 }
 

@@ -8,7 +8,6 @@ use actix::Recipient;
 use raft_actor_core::LogIndex;
 use tokio::sync::oneshot;
 
-use super::RepairNotice;
 use crate::backup::BackupStream;
 use crate::envelope::repair::StepOutcome;
 use crate::log_storage::directory::BEFORE_REPAIR;
@@ -20,6 +19,12 @@ use crate::state_machine::{StreamedSnapshot, TakeSnapshot};
 
 /// Space that the file leaves on the disk, so that the log can go on.
 const FREE_BYTES_MIN: u64 = 16 << 20;
+
+/// The file for the request with this id is written, or has failed.
+pub(crate) struct OldStateKept {
+    id: u64,
+    outcome: StepOutcome,
+}
 
 pub(super) struct OldState {
     /// The id of the last request, and how far it is.
@@ -47,8 +52,11 @@ impl OldState {
             Some((known, outcome)) if *known == id || *outcome == StepOutcome::Pending => return outcome.clone(),
             Some(_) | None => {}
         }
-        let has_state = !cx.condition.is_halted() && cx.raft.applied() > LogIndex::ZERO;
-        let Some((disk, directory)) = self.data_dir.clone().filter(|_| has_state) else { return StepOutcome::Done };
+        let has_state = cx.service().applies_entries() && cx.raft.applied() > LogIndex::ZERO;
+        if !has_state {
+            return StepOutcome::Done;
+        }
+        let Some((disk, directory)) = self.data_dir.clone() else { return StepOutcome::Done };
         let (frozen, is_frozen) = oneshot::channel();
         self.machine.do_send(TakeSnapshot::Stream(Box::new(()), frozen));
         let cluster = Arc::clone(&self.cluster);
@@ -60,14 +68,17 @@ impl OldState {
             written.unwrap_or_else(|| Err(io::Error::other("the host stops")))
         };
         actix_rt::spawn(async move {
-            let outcome = written.await.map_or_else(|error| StepOutcome::Failed(error.to_string()), StepOutcome::Kept);
-            member.do_send(RepairNotice::Kept(id, outcome));
+            let outcome = match written.await {
+                Ok(path) => StepOutcome::Kept(path),
+                Err(error) => StepOutcome::Failed(error.to_string()),
+            };
+            member.do_send(OldStateKept { id, outcome });
         });
         self.request = Some((id, StepOutcome::Pending));
         StepOutcome::Pending
     }
 
-    pub(super) fn on_kept(&mut self, id: u64, outcome: StepOutcome) {
+    pub(super) fn on_kept(&mut self, OldStateKept { id, outcome }: OldStateKept) {
         self.request = Some((id, outcome));
     }
 }
@@ -83,7 +94,9 @@ fn write(disk: &dyn Disk, directory: &Path, cluster: &str, snapshot: StreamedSna
         let mut buffer = vec![0; 64 << 10];
         let mut offset = 0;
         while let count @ 1.. = backup.read(&mut buffer)? {
-            if disk.free_bytes(directory)?.is_some_and(|free| free < FREE_BYTES_MIN) {
+            if let Some(free) = disk.free_bytes(directory)?
+                && free < FREE_BYTES_MIN
+            {
                 return Err(io::ErrorKind::StorageFull.into());
             }
             file.write_at(&buffer[..count], offset)?;
@@ -94,8 +107,9 @@ fn write(disk: &dyn Disk, directory: &Path, cluster: &str, snapshot: StreamedSna
         disk.rename(&unfinished, &path)?;
         disk.sync_directory(directory)
     };
-    fill().map(|()| path.display().to_string()).map_err(|error| {
+    if let Err(error) = fill() {
         drop(disk.remove(&unfinished));
-        io::Error::new(error.kind(), format!("cannot write {}: {error}", path.display()))
-    })
+        return Err(io::Error::new(error.kind(), format!("cannot write {}: {error}", path.display())));
+    }
+    Ok(path.display().to_string())
 }

@@ -94,7 +94,10 @@ impl Dates {
 
     /// Returns `None` if this leader applies nothing, and so knows no log time.
     fn write(&self, cx: &PartContext<'_>, log_time: &LogTime) -> Option<DateEntry> {
-        let time_ms = millis(log_time.leader_time(cx.now).filter(|_| !cx.condition.is_halted())?);
+        if !cx.service().applies_entries() {
+            return None;
+        }
+        let time_ms = millis(log_time.leader_time(cx.now)?);
         let unix_ms = self.clock.unix_ms();
         let ahead_ms = self.sessions.lock().date_ahead_ms(unix_ms);
         let sets_back = ahead_ms > AHEAD_MS_MAX && self.may_set_back(unix_ms);

@@ -237,17 +237,18 @@ impl Part for Forwarding {
 impl Forwarding {
     /// Returns the leader, unless it is known to have restarted.
     pub(in crate::node) fn known_leader(&self, cx: &PartContext<'_>) -> Option<NodeId> {
-        cx.raft.leader().filter(|_| self.abandoned_term != Some(cx.raft.term()))
+        let has_restarted = self.abandoned_term == Some(cx.raft.term());
+        if has_restarted { None } else { cx.raft.leader() }
     }
 
     /// Keeps a request until this node leads or hears of a leader. Refuses it if neither can happen.
     pub(in crate::node) fn park(&mut self, cx: &PartContext<'_>, request: LeaderRequest) {
-        if let Some(entry) = &cx.condition.cannot_apply
+        if let Some(entry) = cx.service().cannot_apply()
             && cx.raft.log().members_from(cx.raft.commit()).iter().eq([&cx.node()])
         {
             // This node is the only member, and it cannot lead until it runs a build that applies the log.
             request.fail(entry.failure(false));
-        } else if cx.condition.cannot_apply.is_some() && request.is_remote() && !cx.is_leader() {
+        } else if cx.service().has_fault() && request.is_remote() && !cx.is_leader() {
             // There may be no next leader, and the sender would not learn that its request has had no effect.
             request.fail(Failure::NoLeader { leader: None });
         } else if cx.is_leader() || self.will_learn_of_leader(cx) {
@@ -292,7 +293,7 @@ impl Forwarding {
 
     /// Sends a request to the leader, in messages that a transport accepts.
     pub(in crate::node) fn forward(&mut self, cx: &mut PartContext<'_>, leader: NodeId, mut request: LeaderRequest) {
-        if cx.condition.is_standby
+        if cx.service().passes_queries_on()
             && let Some(queries) = request.encode_queries()
             && let LeaderRequest::Read { waiting, by_lease } = request
         {
@@ -499,7 +500,7 @@ impl Forwarding {
     /// Fails the callers whose deadlines have passed, and handles the requests whose answers are overdue.
     fn expire_requests(&mut self, cx: &mut PartContext<'_>) {
         let now = cx.now;
-        let cannot_apply = cx.condition.cannot_apply.as_ref().map(|entry| entry.failure(false));
+        let cannot_apply = cx.service().cannot_apply().map(|entry| entry.failure(false));
         let no_leader = cannot_apply.unwrap_or(Failure::NoLeader { leader: cx.raft.leader() });
         let overdue = self.fail_expired(now, &no_leader, cx.raft.log().configuration());
         let mut has_reads = false;

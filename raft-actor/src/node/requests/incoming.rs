@@ -101,14 +101,14 @@ pub(in crate::node) fn accept_or_refuse(
     let error = match ClientNeed::of(&request.forward) {
         // A node that was removed or is cut off learns of no new members, so an idle client has to move on.
         ClientNeed::Ping if !cx.has_contact_with_leader() => ForwardError::NotLeader { leader: None },
-        ClientNeed::Wait | ClientNeed::LocalState if cx.condition.is_standby && !cx.is_leader() => {
+        ClientNeed::Wait | ClientNeed::LocalState if cx.service().passes_queries_on() && !cx.is_leader() => {
             ForwardError::NotLeader { leader: cx.raft.leader() }
         }
         ClientNeed::Ping | ClientNeed::Wait => return Some(AcceptedClientRequest::Waiters(request)),
         ClientNeed::Leader if !cx.is_leader() => {
             // The leader that this node knows may have failed. A quiescent group would not notice that.
             cx.wake_group();
-            if cx.condition.cannot_apply.is_some() && cx.raft.leader().is_none() {
+            if cx.service().has_fault() && cx.raft.leader().is_none() {
                 request.notify(ClientNotice::CannotApply);
             }
             ForwardError::NotLeader { leader: cx.raft.leader() }

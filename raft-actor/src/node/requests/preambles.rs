@@ -88,7 +88,7 @@ impl Preambles {
     /// Returns the preamble that must precede the next commands, if they need one.
     pub(super) fn before_commands(&mut self, cx: &PartContext<'_>, log_time: &mut LogTime) -> Option<Vec<u8>> {
         // A leader that applies nothing knows no log time, and must not impose its note on the members that do.
-        if !(self.revision >= revision::PREAMBLES || self.has_appended) || cx.condition.is_halted() {
+        if !(self.revision >= revision::PREAMBLES || self.has_appended) || !cx.service().applies_entries() {
             return None;
         }
         let present = DateReading::new(self.clock.unix_ms(), log_time.time_ms(cx.now), cx.now);
@@ -118,7 +118,10 @@ impl Preambles {
         let clock = &self.clock;
         let time_ms = log_time.stamp_own_entry(cx.now);
         let unix_ms = clock.unix_ms();
-        let note = self.note_beside_older_builds.as_ref().filter(|_| self.has_older_build).unwrap_or(&self.note);
+        let note = match &self.note_beside_older_builds {
+            Some(note) if self.has_older_build => note,
+            Some(_) | None => &self.note,
+        };
         let note = if has_note { &note[..] } else { &[] };
         self.last = Some(DateReading::new(unix_ms, time_ms, cx.now));
         PreambleEntry { versions, time_ms, unix_ms, scarcity: self.scarcity, seed: clock.seed(), note }.encode()
@@ -126,7 +129,9 @@ impl Preambles {
 
     /// The core has appended or refused the entries that were just proposed.
     pub(super) fn on_proposed(&mut self, is_appended: bool) {
-        self.last = self.last.filter(|_| is_appended);
+        if !is_appended {
+            self.last = None;
+        }
         self.has_appended |= self.last.is_some();
     }
 

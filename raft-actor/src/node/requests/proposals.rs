@@ -17,7 +17,7 @@ use super::early_keys::EarlyKeys;
 use super::new_sessions::UnappliedSessionStarts;
 use super::preambles::Preambles;
 use crate::callers::{Failure, WaitingCallers};
-use crate::handle::{BecameLeader, CannotApplyCause, ClientQueue, StopReason, Subscriptions, WriteBatch};
+use crate::handle::{BecameLeader, ClientQueue, StopReason, Subscriptions, WriteBatch};
 use crate::history::HistoryId;
 use crate::log_storage::LogCounters;
 use crate::node::MemberSetup;
@@ -109,10 +109,8 @@ impl Proposals {
         // While leadership is transferred, commands wait until the next leader is known (dissertation 3.10). That takes
         // a minimum election timeout at most.
         cx.raft.transfer_target().is_some()
-            || cx.condition.builds.holds_commands
+            || !cx.condition.may_propose(self.is_supervised)
             || self.must_wait_for_noop(cx, queue, batch)
-            // A member whose state may be wrong leads only to pass on its log.
-            || cx.condition.cannot_apply.as_ref().is_some_and(|entry| entry.cause != CannotApplyCause::Undecodable || self.is_supervised || cx.condition.builds.is_on)
     }
 
     /// Returns whether commands have to wait until this leader has applied the entries of its predecessors. Before
@@ -120,7 +118,7 @@ impl Proposals {
     fn must_wait_for_noop(&self, cx: &PartContext<'_>, queue: &ClientQueue, batch: &WriteBatch) -> bool {
         let frees_space = |command: &[u8]| disk_space::is_accepted_when_full(cx, queue, command);
         self.has_unapplied_noop()
-            && !cx.condition.is_halted()
+            && cx.service().applies_entries()
             && (!disk_space::is_full(cx) || batch.commands.iter().any(frees_space))
     }
 
@@ -183,7 +181,7 @@ impl Proposals {
         commands: &mut Commands,
     ) -> u8 {
         let own_entry = self.entry_before_commands(cx, queue, log_time);
-        let is_applying = !cx.condition.is_halted();
+        let is_applying = cx.service().applies_entries();
         // A tick may precede the commands, unless the first one has a stamp itself.
         let may_tick = commands.iter().next().is_some_and(|first| !entry::needs_time_stamp(first));
         // The lag must not be too small, so it also counts a date that may precede both.

@@ -40,8 +40,10 @@ impl ReadIndexRequests {
         if let Some(held) = &mut self.held {
             return held.push((id, by_lease));
         }
-        let lease = cx.raft.log().configuration().lease_reads.filter(|_| by_lease).map(|reads| reads.lease());
-        let may_use_lease = lease.is_some_and(|lease| self.lease.is_allowed(cx.now, lease));
+        let may_use_lease = match cx.raft.log().configuration().lease_reads {
+            Some(reads) if by_lease => self.lease.is_allowed(cx.now, reads.lease()),
+            Some(_) | None => false,
+        };
         cx.input(if may_use_lease { Input::ReadByLease { id } } else { Input::Read { id } });
     }
 

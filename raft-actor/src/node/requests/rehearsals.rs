@@ -64,8 +64,9 @@ pub(in crate::node) struct Leader<'a> {
 }
 
 fn may_propose(cx: &PartContext<'_>) -> bool {
-    let serves = cx.condition.cannot_apply.is_none() && !cx.condition.builds.holds_commands;
-    cx.is_leader() && cx.raft.transfer_target().is_none() && serves
+    // Only a supervised leader rehearses.
+    let is_supervised = true;
+    cx.is_leader() && cx.raft.transfer_target().is_none() && cx.condition.may_propose(is_supervised)
 }
 
 impl Rehearsals {

@@ -152,7 +152,7 @@ impl WaitingReads {
         if self.has_waiters() {
             self.notice_requests.ask_if_due(cx, self.arrived);
         }
-        let will_learn_of_commits = cx.has_contact_with_leader() && !cx.condition.is_shutting_down;
+        let will_learn_of_commits = cx.has_contact_with_leader() && !cx.condition.stop.is_shutting_down();
         if self.has_passed_any && (!will_learn_of_commits || self.is_stuck(cx, leader_has)) {
             self.has_passed_any = false;
             self.progress.1 = Time::NEVER;

@@ -35,7 +35,7 @@ impl SpaceRecovery {
 
     pub(super) fn next_deadline(&self, cx: &PartContext<'_>) -> Time {
         let is_full_leader = cx.raft.disk_space() != DiskSpace::Enough && cx.is_leader();
-        if is_full_leader && !cx.condition.is_shutting_down { self.transfer_at } else { Time::NEVER }
+        if is_full_leader && !cx.condition.stop.is_shutting_down() { self.transfer_at } else { Time::NEVER }
     }
 
     /// Transfers the leadership if this node leads and its disk is nearly full. Commands wait meanwhile, for an election
@@ -115,5 +115,6 @@ pub(in crate::node) fn overload_as_disk_full<T>(
     outcomes: &[Result<T, ForwardError>],
 ) -> Option<Failure> {
     let is_overloaded = |outcome: &Result<T, ForwardError>| matches!(outcome, Err(ForwardError::Overloaded));
-    disk_full_failure(cx, counters).filter(|_| outcomes.iter().all(is_overloaded))
+    let failure = disk_full_failure(cx, counters)?;
+    if outcomes.iter().all(is_overloaded) { Some(failure) } else { None }
 }

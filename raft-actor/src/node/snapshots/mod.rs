@@ -134,7 +134,7 @@ impl Part for Snapshots {
     }
 
     fn next_deadline(&self, cx: &PartContext<'_>) -> Time {
-        let purge_at = self.purge.filter(|_| !cx.raft.is_taking_snapshot()).map(|(_, at)| at);
+        let purge_at = if cx.raft.is_taking_snapshot() { None } else { self.purge.map(|(_, at)| at) };
         let callers = self.callers.iter().map(|caller| caller.deadline).chain(purge_at);
         callers.fold(self.turns.next_deadline().min(self.space.next_deadline(cx)), Time::min)
     }
@@ -207,7 +207,7 @@ impl Snapshots {
         // The state machine may have applied entries and answered their callers before the core learns of it. The
         // snapshot must contain what these callers know. So it has to cover all entries that the state machine has been
         // given.
-        let through = if cx.condition.is_halted() { cx.raft.applied() } else { apply.sent() };
+        let through = if cx.service().applies_entries() { apply.sent() } else { cx.raft.applied() };
         self.callers.push(SnapshotCaller { through, deadline: cx.now.after(timeout), answer });
     }
 
@@ -441,7 +441,7 @@ impl Snapshots {
 
 /// Deletes a received snapshot, on another thread because deleting a large file takes long.
 fn discard(reader_is_fast: bool, unwanted: Option<ReceivedSnapshot>) {
-    if let Some(unwanted) = unwanted.filter(|_| !reader_is_fast) {
+    if !reader_is_fast && let Some(unwanted) = unwanted {
         drop(start_blocking(move || drop(unwanted)));
     }
 }

@@ -94,7 +94,7 @@ impl OwnSpeed {
         let waited = backlog(cx, apply).map(|_| self.machine.age(cx.now));
         let is_far_behind = waited.is_some_and(|waited| waited >= cx.raft.settings().election_timeout_min() / 2);
         // The same rules suit a member that stops: it refuses transfers, and leads only if no other member can.
-        let is_far_behind = is_far_behind || cx.condition.is_stopping;
+        let is_far_behind = is_far_behind || cx.condition.stop.is_announced();
         if std::mem::replace(&mut self.is_far_behind, is_far_behind) != is_far_behind {
             cx.change(LocalChange::FarBehind(is_far_behind));
         }

@@ -29,8 +29,11 @@ pub(super) fn find(
 /// The states were equal after the entry `after`, and differ at `check`.
 fn between(mut after: LogIndex, check: LogIndex, own: &[TracedCommand], other: &[CommandDigest]) -> FirstDifference {
     for TracedCommand { digest, bytes, show } in own {
-        let found = other.binary_search_by_key(&digest.index, |its| its.index).ok().filter(|_| digest.index > after);
-        let Some(its) = found.map(|at| other[at]) else { continue };
+        if digest.index <= after {
+            continue;
+        }
+        let Ok(at) = other.binary_search_by_key(&digest.index, |its| its.index) else { continue };
+        let its = other[at];
         if its.hash != digest.hash {
             let text = || bytes.as_deref().map_or("(too large to show)".to_owned(), show);
             return FirstDifference { after, index: digest.index, command: (digest.previous <= after).then(text) };

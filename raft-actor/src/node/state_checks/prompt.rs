@@ -41,7 +41,8 @@ pub(super) struct PromptChecks {
 
 impl PromptChecks {
     pub(super) fn new(setup: &MemberSetup) -> Self {
-        let digests = setup.digests.clone().filter(|_| setup.check_state_every.is_none() && setup.data_dir.is_some());
+        let checks_promptly = setup.check_state_every.is_none() && setup.data_dir.is_some();
+        let digests = if checks_promptly { setup.digests.clone() } else { None };
         Self { digests, is_unchecked: setup.is_unchecked, since: setup.links.streams.clock.now(), ..Self::default() }
     }
 
@@ -64,9 +65,11 @@ impl PromptChecks {
 
     pub(super) fn next_deadline(&self, cx: &PartContext<'_>) -> Time {
         let is_wanted =
-            (self.is_unchecked || self.must_repeat || cx.condition.has_diverged()) && cx.raft.leader().is_some();
-        let is_able = !cx.condition.is_halted() && !cx.condition.is_shutting_down && !cx.condition.has_left;
-        let Some(digests) = self.digests.as_ref().filter(|_| is_wanted && is_able) else { return Time::NEVER };
+            (self.is_unchecked || self.must_repeat || cx.service().has_diverged()) && cx.raft.leader().is_some();
+        if !is_wanted || !cx.condition.may_ask_for_check() {
+            return Time::NEVER;
+        }
+        let Some(digests) = &self.digests else { return Time::NEVER };
         let delay = digests.steady_cost().map_or(DEFAULT_INTERVAL, |cost| {
             (cost * DELAY_FACTOR)
                 .max(DELAY_MIN * (1 << self.idle_checks))

@@ -226,8 +226,11 @@ impl MachineAlarm {
         if matches!(self.phase, Phase::Appended(last) if last <= cx.raft.applied()) {
             self.phase = Phase::Waiting;
         }
-        let Some(deadline) = self.deadline.filter(|_| self.phase == Phase::Waiting) else { return };
-        let Some(time) = log_time.leader_time(cx.now).filter(|_| !cx.condition.is_shutting_down) else { return };
+        if self.phase != Phase::Waiting || cx.condition.stop.is_shutting_down() {
+            return;
+        }
+        let Some(deadline) = self.deadline else { return };
+        let Some(time) = log_time.leader_time(cx.now) else { return };
         let rings_at = cx.now.after(deadline.saturating_sub(time)).max(self.not_before);
         if cx.now < rings_at {
             self.rings_at = rings_at;

@@ -40,9 +40,9 @@ impl LeasePublisher {
     /// Publishes the lease after a step of the core. Must be called before the effects of the step are carried out: a
     /// message may start an election, or tell a follower about a commit that no reader here may miss from then on.
     pub(in crate::node) fn publish(&mut self, cx: &PartContext<'_>, queue: &ClientQueue) {
-        let configured_at = Some(cx.raft.log().configured_at());
+        let configured_at = cx.raft.log().configured_at();
         let lease = cx.raft.log().configuration().lease_reads.map(|reads| reads.lease());
-        self.without_leases = configured_at.filter(|_| lease.is_none());
+        self.without_leases = if lease.is_none() { Some(configured_at) } else { None };
         let shared = queue.lease();
         if !shared.is_wanted() {
             return;

@@ -46,7 +46,9 @@ impl CommandVersions {
 
     pub(in crate::node) fn end_hold_if_free(&mut self, cx: &PartContext<'_>) {
         // The other members also let go when the host stops.
-        if let Some(hold) = self.hold.take_if(|hold| hold.holders.strong_count() == 0 && !cx.condition.is_shutting_down)
+        let is_free = |hold: &mut Box<VersionHold>| hold.holders.strong_count() == 0;
+        if !cx.condition.stop.is_shutting_down()
+            && let Some(hold) = self.hold.take_if(is_free)
         {
             hold.question.into_iter().for_each(|(leader, id)| self.on_question(cx, leader, id));
         } else if let Some(hold) = self.hold.as_mut().filter(|hold| hold.check_at <= cx.now) {

@@ -25,10 +25,8 @@ impl Handler<GuardOrder> for StateMachineActor {
                 drop(slot);
                 self.save_at_stop(ctx);
             }
-            GuardOrder::Judged(..) | GuardOrder::Resume(_) | GuardOrder::ReplayThrough(_)
-                if !self.is_node_running() => {}
+            GuardOrder::Judged(..) | GuardOrder::Resume(_) if !self.is_node_running() => {}
             GuardOrder::Judged(index, verdict) => machine.on_verdict(index, verdict),
-            GuardOrder::ReplayThrough(index) => machine.replay_other_build(index),
             GuardOrder::MetLeader => machine.store_leaders(),
             GuardOrder::Resume(index) => machine.resume(index),
         }

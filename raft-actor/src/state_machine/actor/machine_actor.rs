@@ -226,11 +226,9 @@ impl Handler<EraseDeleted> for StateMachineActor {
 
     fn handle(&mut self, EraseDeleted(answer): EraseDeleted, _: &mut Context<Self>) {
         let is_wanted = self.is_node_running() && !answer.is_closed();
-        if let Some(machine) = self
-            .owned
-            .borrow_mut()
-            .as_mut()
-            .filter(|its| is_wanted && (its.service_state().applies_entries() || its.service_state().is_standby()))
+        if is_wanted
+            && let Some(machine) = self.owned.borrow_mut().as_mut()
+            && machine.service_state().may_erase_deleted()
         {
             drop(answer.send(machine.erase_deleted()));
         }

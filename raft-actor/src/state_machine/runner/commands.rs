@@ -82,7 +82,7 @@ impl<S: StateMachine> MachineRunner<S> {
                     return Ok(self.fail_undone_command());
                 }
                 let answer = encode_response::<S>(&mut response);
-                let for_caller = answer.as_ref().ok().filter(|_| is_awaited).cloned();
+                let for_caller = if is_awaited { answer.as_ref().ok().cloned() } else { None };
                 // An answer that cannot be encoded cannot be repeated. A client that retries is told that the outcome
                 // is unknown.
                 let answer = bytes_to_remember(&mut response, answer);

@@ -5,12 +5,12 @@ use raft_actor_core::{Entries, LogIndex, LogPosition, Payload};
 
 use super::entry_error::EntryError;
 use super::machine_runner::MachineRunner;
+use super::messages::DutyNotice;
 use super::service_state::ServiceState;
 use crate::builds::{Charge, EntryKind, LoadOutcome, StandbyProgress, Switch};
 use crate::callers::CannotApplyCause;
 use crate::state_machine::api::machine::StateMachine;
 use crate::state_machine::formats::entry::DecodedEntry;
-use crate::state_machine::parts::guard::{DutyNotice, GuardNotice};
 
 impl<S: StateMachine> MachineRunner<S> {
     fn charge(&self) -> Charge {
@@ -18,12 +18,13 @@ impl<S: StateMachine> MachineRunner<S> {
     }
 
     pub(super) fn tell_node(&self, notice: DutyNotice) {
-        self.guard.get().notify(GuardNotice::Duty(Box::new(notice)));
+        self.feedback.duty.do_send(notice);
     }
 
     fn may_pass(&self, index: LogIndex, entry: EntryKind<'_>) -> bool {
         let is_accepted = index <= self.duty.replays_through;
-        is_accepted || self.duty.executable.is_none_or(|own| self.charge().may_pass(own, entry))
+        let Some(own) = self.duty.executable else { return true };
+        is_accepted || self.charge().may_pass(own, entry)
     }
 
     /// Passes a switch that keeps this build in charge, or fails.
@@ -75,14 +76,14 @@ impl<S: StateMachine> MachineRunner<S> {
             Some(load) => self.stand_by(StandbyProgress::new(load, self.applied(), self.duty.has_been_in_charge)),
             None => {
                 self.record_own_charge(since);
-                self.tell_node(DutyNotice::Standby(None));
+                self.tell_node(DutyNotice::IsInCharge);
             }
         }
     }
 
     fn stand_by(&mut self, progress: StandbyProgress) {
         self.stop_serving(ServiceState::Standby(Box::new(progress.clone())));
-        self.tell_node(DutyNotice::Standby(Some(progress)));
+        self.tell_node(DutyNotice::StandsBy(progress));
     }
 
     /// Applies the neutral entries that directly follow a standby's state, and searches all others for switches. If the member takes
@@ -98,7 +99,10 @@ impl<S: StateMachine> MachineRunner<S> {
                 Payload::Command(framed) => Some(DecodedEntry::decode(framed)),
                 Payload::Noop | Payload::Configuration(_) => None,
             };
-            let kind = decoded.as_ref().map_or(EntryKind::Neutral, DecodedEntry::kind_for_builds);
+            let kind = match &decoded {
+                Some(decoded) => decoded.kind_for_builds(),
+                None => EntryKind::Neutral,
+            };
             progress.is_blocked = progress.is_blocked || !self.may_pass(position.index, kind);
             match kind {
                 EntryKind::Switch(switch) if progress.is_blocked => self.note_switch(switch, position.index, &progress),
@@ -112,7 +116,7 @@ impl<S: StateMachine> MachineRunner<S> {
             }
         }
         self.service = ServiceState::Standby(Box::new(progress.clone()));
-        self.tell_node(DutyNotice::Standby(Some(progress)));
+        self.tell_node(DutyNotice::StandsBy(progress));
     }
 
     fn apply_neutral(&mut self, position: LogPosition, payload: &Payload, decoded: Option<&DecodedEntry<'_>>) {
@@ -120,7 +124,9 @@ impl<S: StateMachine> MachineRunner<S> {
         if let Payload::Configuration(configuration) = payload {
             self.state.covered.configuration.clone_from(configuration);
             self.state.covered.configured_at = position;
-        } else if let Some(session) = decoded.and_then(DecodedEntry::stored_session) {
+        } else if let Some(decoded) = decoded
+            && let Some(session) = decoded.stored_session()
+        {
             self.state.sessions.keep_alive(&session);
         }
     }
@@ -129,7 +135,7 @@ impl<S: StateMachine> MachineRunner<S> {
     fn note_switch(&mut self, switch: &Switch, index: LogIndex, progress: &StandbyProgress) {
         self.tell_node(DutyNotice::Charge(switch.charge_at(index)));
         let is_chosen = switch.replayed_by.is_some() && switch.replayed_by == self.duty.node;
-        let has_build = self.duty.executable.is_some_and(|own| switch.to.contains(own));
+        let has_build = matches!(self.duty.executable, Some(own) if switch.to.contains(own));
         if is_chosen && has_build && matches!(progress.load, LoadOutcome::Loaded { .. }) {
             self.tell_node(DutyNotice::MustReplay(index));
         }
@@ -146,7 +152,7 @@ impl<S: StateMachine> MachineRunner<S> {
         self.service = ServiceState::Serving;
         self.guard.on_charge_taken(self.state.applied());
         self.waiters.state_replaced();
-        self.tell_node(DutyNotice::Standby(None));
+        self.tell_node(DutyNotice::IsInCharge);
     }
 
     /// Runs all commands through the switch at this index, which has named this member.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use raft_actor_core::{LogIndex, Time, prefetch};
 
 use super::machine_runner::MachineRunner;
-use super::messages::{Applied, Apply};
+use super::messages::{Applied, Apply, DutyNotice};
 use super::service_state::ServiceState;
 use super::snapshots::Restored;
 use crate::callers::{AnswerSink, StopReason};
@@ -14,7 +14,7 @@ use crate::state_machine::formats::snapshots::{ReceivedSnapshot, SnapshotError, 
 use crate::state_machine::parts::alarm;
 use crate::state_machine::parts::alarm::DueAlarm;
 use crate::state_machine::parts::apply_limit::ApplyLimit;
-use crate::state_machine::parts::guard::{DutyNotice, SaveAtStop, StateGuard, Verdict};
+use crate::state_machine::parts::guard::{SaveAtStop, StateGuard, Verdict};
 use crate::state_machine::parts::saving::SnapshotFuture;
 use crate::state_machine::parts::streaming::StreamedSnapshot;
 use crate::state_machine::parts::supervision::Original;
@@ -72,12 +72,14 @@ pub(crate) trait TypeErasedMachine: Original + Send {
 
     fn service_state(&self) -> &ServiceState;
 
-    /// See [`GuardOrder`](crate::state_machine::guard::GuardOrder) for these five.
+    /// See [`GuardOrder`](crate::state_machine::guard::GuardOrder) for these four.
     fn on_verdict(&mut self, index: LogIndex, verdict: Verdict);
     fn store_leaders(&mut self);
     fn resume(&mut self, index: LogIndex);
-    fn replay_other_build(&mut self, through: LogIndex);
     fn freeze_at_stop(&mut self) -> Option<SaveAtStop>;
+
+    /// Runs the commands of another build, through the switch at this index.
+    fn replay_other_build(&mut self, through: LogIndex);
 
     /// Returns whether the snapshot with this end is not needed any more, and tells the node if so.
     fn refuses_snapshot(&self, end: LogIndex) -> bool;

@@ -77,7 +77,10 @@ impl<S: StateMachine> MachineRunner<S> {
         if let Some(disk) = machine.on_disk() {
             disk.report_damage_to(damage_reporter(&feedback));
         }
-        let read_threads = machine.reader().filter(|_| !saves_here).map(|reader| Box::new(ReadThreads::new(reader)));
+        let read_threads = match machine.reader() {
+            Some(reader) if !saves_here => Some(Box::new(ReadThreads::new(reader))),
+            Some(_) | None => None,
+        };
         let sessions = CachedSessions::new(setup.sessions);
         let decoder = ProbeDecoder::of((const { S::HOOKS.command_decoder })(&machine));
         let variants = VariantRecorder::new(sessions.shared().variants(), machine.version(), decoder);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use actix::prelude::Message;
 use raft_actor_core::{Entries, LogIndex, LogPosition, SnapshotMeta};
 
+use crate::builds::{Charge, StandbyProgress};
 use crate::callers::{StopReason, UndecodableEntry};
 use crate::member_recipient::MemberRecipient;
 use crate::state_machine::api::needs::Needs;
@@ -69,12 +70,31 @@ pub(crate) enum SnapshotDone {
     Restored(LogPosition),
 }
 
+/// Tells the node how the state machine stands to [the build in charge](crate::builds).
+pub(crate) enum DutyNotice {
+    /// It has met a switch, in the log or in a snapshot.
+    Charge(Charge),
+    /// It is a standby, and has come this far.
+    StandsBy(StandbyProgress),
+    /// No other build is in charge of its state. `Resumed` follows, or the news that it has loaded a snapshot.
+    IsInCharge,
+    /// It has taken charge, and needs the entries after this one.
+    Resumed(LogPosition),
+    /// The same, in reply to a snapshot that it no longer needs.
+    RefusedSnapshot(LogPosition),
+    /// The switch at this index tells it to replay the commands of another build.
+    MustReplay(LogIndex),
+    /// It has given reads back, because it is a standby.
+    ReturnedReads,
+}
+
 /// Where the actor sends its reports. After the actor has ended, at most one last `StateMachineStopped` is sent.
 #[derive(Clone)]
 pub(crate) struct MachineReportRecipients {
     pub(crate) applied: MemberRecipient<Applied>,
     pub(crate) stopped: MemberRecipient<StateMachineStopped>,
     pub(crate) snapshots: MemberRecipient<SnapshotDone>,
+    pub(crate) duty: MemberRecipient<DutyNotice>,
 }
 
 impl MachineReportRecipients {

@@ -1,4 +1,4 @@
-//! Whether a member's state machine serves, and why not.
+//! Whether a member's state machine serves, and why not. The node has a later view of this, which `node/condition/service.rs` explains.
 
 use crate::builds::StandbyProgress;
 use crate::callers::{CannotApplyCause, Failure, StopReason, UndecodableEntry};
@@ -31,7 +31,10 @@ pub(crate) enum ServiceState {
 impl ServiceState {
     /// Returns the state of a machine that applies entries. `divergence`: why the guard does not let it serve.
     pub(super) fn running(divergence: Option<UndecodableEntry>) -> Self {
-        divergence.map_or(Self::Serving, |entry| Self::Diverged(Box::new(entry)))
+        match divergence {
+            Some(entry) => Self::Diverged(Box::new(entry)),
+            None => Self::Serving,
+        }
     }
 
     /// Returns the state of a machine that cannot go past this entry.
@@ -47,7 +50,10 @@ impl ServiceState {
 
     #[inline]
     pub(crate) fn serves(&self) -> bool {
-        matches!(self, Self::Serving)
+        match self {
+            Self::Serving => true,
+            Self::Diverged(_) | Self::AwaitsRepair(_) | Self::Halted(_) | Self::Standby(_) | Self::Failed(_) => false,
+        }
     }
 
     #[inline]
@@ -59,7 +65,21 @@ impl ServiceState {
     }
 
     pub(crate) fn is_standby(&self) -> bool {
-        matches!(self, Self::Standby(_))
+        match self {
+            Self::Standby(_) => true,
+            Self::Serving | Self::Diverged(_) | Self::AwaitsRepair(_) | Self::Halted(_) | Self::Failed(_) => false,
+        }
+    }
+
+    /// Returns whether the state machine takes part in a purge.
+    pub(crate) fn may_erase_deleted(&self) -> bool {
+        match self {
+            Self::Serving | Self::Diverged(_) => true,
+            // It follows the log by snapshots.
+            Self::Standby(_) => true,
+            // It may not have applied the deletions.
+            Self::AwaitsRepair(_) | Self::Halted(_) | Self::Failed(_) => false,
+        }
     }
 
     /// If the state machine has halted at an entry, loading a snapshot shows whether it may continue. If it has failed, its group is
@@ -91,6 +111,6 @@ impl ServiceState {
     /// Returns the error of the decoder, if the state machine has halted at a command that it cannot decode.
     pub(super) fn decoder_error(&self) -> Option<String> {
         let Self::Halted(entry) = self else { return None };
-        (entry.cause == CannotApplyCause::Undecodable).then(|| entry.reason.to_string())
+        if entry.cause == CannotApplyCause::Undecodable { Some(entry.reason.to_string()) } else { None }
     }
 }

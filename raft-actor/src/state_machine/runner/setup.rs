@@ -94,6 +94,7 @@ impl LoadedMachineProgress {
             applied: MemberRecipient::absent(),
             stopped: MemberRecipient::absent(),
             snapshots: MemberRecipient::absent(),
+            duty: MemberRecipient::absent(),
         };
         let guard = StateGuard::new(GuardSetup::without_member(clock.clone()), covered.position.index);
         MachineActorSetup {

@@ -73,7 +73,10 @@ impl<S: StateMachine> MachineRunner<S> {
 impl<S: StateMachine> Original for MachineRunner<S> {
     fn fork(&self) -> Option<Box<dyn Fork>> {
         let state = &self.state;
-        let machine = state.machine.fork().filter(|_| self.service.applies_entries())?;
+        let machine = state.machine.fork()?;
+        if !self.service.applies_entries() {
+            return None;
+        }
         let sessions = state.sessions.shared().lock().clone();
         let loaded = LoadedMachineProgress { covered: state.covered.clone(), sessions, stored: None };
         let setup =

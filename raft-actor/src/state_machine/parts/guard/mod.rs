@@ -29,7 +29,6 @@ use actix::prelude::Message;
 use raft_actor_core::{LogIndex, LogPosition, NodeId, SnapshotMeta, Term};
 
 use super::sessions::Sessions;
-use crate::builds::{Charge, StandbyProgress};
 use crate::callers::UndecodableEntry;
 use crate::clock::Clock;
 use crate::executable::Build;
@@ -202,23 +201,6 @@ pub(crate) enum GuardNotice {
     RefusedMigration(Option<Box<str>>),
     /// It has rolled back a command whose handler has panicked.
     UndonePanic,
-    Duty(Box<DutyNotice>),
-}
-
-/// What a state machine tells the node about [the build in charge](crate::builds).
-pub(crate) enum DutyNotice {
-    /// It has met a switch, in the log or in a snapshot.
-    Charge(Charge),
-    /// It is a standby and has come this far, or is none any more.
-    Standby(Option<StandbyProgress>),
-    /// It has taken charge, and needs the entries after this one.
-    Resumed(LogPosition),
-    /// The same, in reply to a snapshot that it no longer needs.
-    RefusedSnapshot(LogPosition),
-    /// The switch at this index tells it to replay the commands of another build.
-    MustReplay(LogIndex),
-    /// It has given reads back, because it is a standby.
-    ReturnedReads,
 }
 
 /// What the node tells the guard.
@@ -231,8 +213,6 @@ pub(crate) enum GuardOrder {
     MetLeader,
     /// Serve again with the present state, because the operator has chosen it. Has the index at which the member has stopped serving.
     Resume(LogIndex),
-    /// Run the commands of another build, through the switch at this index.
-    ReplayThrough(LogIndex),
     /// The member has stopped cleanly.
     SaveAtStop,
 }

@@ -9,25 +9,25 @@
 
 use raft_actor_core::{LogIndex, NodeId};
 
-use super::Repairs;
+use super::SnapshotFetch;
 use crate::handle::CannotApplyCause;
 use crate::node::apply::ApplyProgress;
 use crate::node::context::PartContext;
 use crate::state_machine::guard::GuardOrder;
 
-impl Repairs {
+impl SnapshotFetch {
     /// Notes that `member` waits at the entry `index`. Lets the state machine decide that entry if all members wait there.
-    pub(super) fn resume_if_all_wait(
+    pub(in crate::node) fn resume_if_all_wait(
         &mut self,
         cx: &PartContext<'_>,
         apply: &mut ApplyProgress,
         member: NodeId,
         index: LogIndex,
     ) {
-        let cause = cx.condition.cannot_apply.as_ref().map(|entry| entry.cause);
-        let Some(awaited) = self.awaited.as_mut().filter(|_| cause == Some(CannotApplyCause::AwaitsSnapshot)) else {
+        if cx.service().fault_of(CannotApplyCause::AwaitsSnapshot).is_none() {
             return;
-        };
+        }
+        let Some(awaited) = &mut self.awaited else { return };
         awaited.also_waiting.retain(|known| *known != member);
         if index != awaited.index {
             return;
