@@ -4,7 +4,8 @@
 //! of a field. That needs neither the types nor the format of the snapshot, so it also works for the entities of a shard.
 //!
 //! **A name that this build itself writes at the same place is not lost.** Such a field has `skip_deserializing`, so every load resets it,
-//! also that of the build which has stored it. A moved or renamed field leaves its place, so this rule hides neither.
+//! also that of the build which has stored it. A moved or renamed field leaves its place, so this rule hides neither. Several
+//! types can share a place, as the entities of a shard do, so the name has to be there as often as before.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,8 +19,8 @@ use super::{NOT_PLAIN, READABLE};
 const FIELDS_MAX: u64 = 256;
 /// Maximum number of names. The keys of small maps look like names, so a state may have many. Further ones do not count.
 const NAMES_MAX: usize = 1 << 18;
-/// Maximum number of places. A name at a further place counts as if this build did not write it there.
-const PLACES_MAX: usize = 1 << 20;
+/// Maximum number of places. Further ones count as one place for each name.
+const PLACES_MAX: usize = 1 << 16;
 /// Maximum number of elements of a list that may be a tuple.
 const TUPLE_ELEMENTS_MAX: u64 = 16;
 
@@ -56,14 +57,15 @@ struct Name {
     within: Option<u64>,
     stored: Tally,
     saved_again: Tally,
-    /// Whether the stored state has this name at a place at which this build does not write it.
+    /// Whether the stored state has this name at some place more often than this build writes it there.
     has_left_a_place: bool,
 }
 
 struct Place {
     /// The key of the field's name.
     name: u64,
-    is_saved_again: bool,
+    /// How often the name was stored here, less how often it was saved again.
+    missing: u64,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -161,14 +163,12 @@ impl Survey {
         let tally = if self.is_saved_again { &mut name.saved_again } else { &mut name.stored };
         tally.count += 1;
         tally.values = tally.values.wrapping_add(hash);
-        if let Some(place) = self.places.get_mut(&path) {
-            place.is_saved_again |= self.is_saved_again;
-        } else if !self.is_saved_again {
-            if self.places.len() < PLACES_MAX {
-                self.places.insert(path, Place { name: key, is_saved_again: false });
-            } else {
-                name.has_left_a_place = true;
-            }
+        let has_own_place = self.places.len() < PLACES_MAX || self.places.contains_key(&path);
+        let path = if has_own_place { path } else { key };
+        if !self.is_saved_again {
+            self.places.entry(path).or_insert(Place { name: key, missing: 0 }).missing += 1;
+        } else if let Some(place) = self.places.get_mut(&path) {
+            place.missing = place.missing.saturating_sub(1);
         }
     }
 
@@ -201,7 +201,7 @@ impl Survey {
 
     /// `skipped`: the names that the decoder has seen this build skip.
     pub(crate) fn finish(mut self, skipped: &BTreeSet<String>) -> Dropped {
-        for place in self.places.values().filter(|place| !place.is_saved_again) {
+        for place in self.places.values().filter(|place| place.missing > 0) {
             self.names.entry(place.name).and_modify(|name| name.has_left_a_place = true);
         }
         let grown = self.names.values().filter(|name| name.saved_again.count > name.stored.count);

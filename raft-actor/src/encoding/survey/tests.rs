@@ -139,3 +139,22 @@ fn write_only_field_hides_no_loss_of_its_name_at_another_place() {
     assert_eq!(survey::<Pair<WriteOnly, Renamed<u8>>>(stored), lost("chips"));
     assert_eq!(survey::<(Nothing, Old<u8>)>((Old { chips: 100 }, Nothing {})), lost("chips"));
 }
+
+#[test]
+fn write_only_field_is_not_dropped_in_a_state_with_more_places_than_are_counted() {
+    let row = |row| BTreeMap::from_iter((0..250).map(|seat| (format!("{row}.{seat}"), WriteOnly { chips: 100 })));
+    let stored = Vec::from_iter((0..PLACES_MAX / 250).map(row));
+    assert_eq!(survey::<Vec<BTreeMap<String, WriteOnly>>>(stored), (vec![], false));
+}
+
+#[test]
+fn renamed_field_is_dropped_although_another_type_at_its_place_keeps_the_name() {
+    #[derive(Serialize, Deserialize)]
+    #[serde(tag = "kind", content = "value")]
+    enum Entity<P> {
+        Player(P),
+        Table(Old<u8>),
+    }
+    let stored = BTreeMap::from([(1, Entity::Player(Old { chips: 100 })), (2, Entity::Table(Old { chips: 7 }))]);
+    assert_eq!(survey::<BTreeMap<u8, Entity<Renamed<u8>>>>(stored), lost("chips"));
+}
