@@ -7,7 +7,7 @@
 //! that is not supervised stops instead, and has committed nothing of the call.
 
 use std::collections::BTreeMap;
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
@@ -147,8 +147,8 @@ impl Functions {
             has_misfit,
             json: self.json,
         };
-        // The framework logs the panics of a supervised program.
-        let returned = catch_unwind(AssertUnwindSafe(|| function.call(&mut transaction, arguments)));
+        // The framework logs the panics of a supervised program. Any program survives a panic after its transaction has ended.
+        let returned = raft_actor::extension::contain_panic(|| function.call(&mut transaction, arguments));
         let misses_schema = transaction.has_misfit.load(Relaxed);
         if misses_schema {
             connection.hooks.lock().details.cause = Some(Cause::FunctionMissesSchema);
