@@ -34,7 +34,8 @@
 //!
 //! A first voter that the group has removed may never answer. So the voters of a later configuration may answer instead, again
 //! all of them. A configuration lacks a former voter only after a joint one was committed. That entry records each founder that
-//! its leader knew, so the member that names the later voters has these records. Any leader after the change is one of these voters.
+//! its leader knew, so the member that names the later voters has these records. Any leader that is elected after the change is
+//! one of these voters.
 //!
 //! The wait is no proof, because a leader counts a founder before it has recorded it. If that leader restarts or leaves in between,
 //! and the founder has reached no other voter, no answer names the founder's disk.

@@ -11,12 +11,13 @@ use super::violation::{Verdict, ensure};
 
 impl ClusterRecords {
     /// Checks that a log is marked as damaged only after its disk was damaged, and only while its server does not run, or
-    /// before a new disk has any entry. The entries that remain are then checked as if they were newly written.
+    /// before the disk that replaces it has any entry. The entries that remain are then checked as if they were newly written.
     pub(super) fn check_damage_id(&mut self, id: NodeId, member: &mut MemberRecord, disk: &dyn DurableData) -> Verdict {
         // A leader that is still repairing a disk sends its repair target to the empty disk that replaces it. That disk has really lost
         // these entries, so it is right to take the mark. It has no entry yet, so the mark cannot hide a loss of one.
         let is_empty_replacement = self.wiped.contains_key(&id) && member.durable.log.last().index == LogIndex::ZERO;
-        let is_expected = is_empty_replacement || (member.may_have_lost && member.run.is_none());
+        let inherits_repair = is_empty_replacement && member.was_ever_damaged;
+        let is_expected = inherits_repair || (member.may_have_lost && member.run.is_none());
         let damage = disk.hard_state().damage;
         ensure!(
             "what_is_durable_stays",

@@ -25,6 +25,8 @@ pub(super) struct MemberRecord {
     pub(super) runs: u64,
     /// Whether the server's disk was damaged since the last start.
     pub(super) may_have_lost: bool,
+    /// Whether this server's disk, or an earlier one, was ever damaged.
+    pub(super) was_ever_damaged: bool,
     /// Whether this server was ever allowed to vote, with this disk or an earlier one.
     pub(super) had_suffrage: bool,
     /// The index of the last command in the state that the state machine loaded before the server's current core was

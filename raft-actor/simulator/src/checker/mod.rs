@@ -212,6 +212,7 @@ impl Checker {
     pub fn damaged(&mut self, node: NodeId) {
         let member = self.members.entry(node).or_default();
         member.may_have_lost = true;
+        member.was_ever_damaged = true;
         if member.tombstone.is_destroyed() {
             return;
         }

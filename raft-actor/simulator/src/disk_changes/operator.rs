@@ -323,7 +323,8 @@ impl World {
         let is_founder = checks.histories[id].founders.get(&node) == Some(&server);
         let Some(member) = checks.members.get(&(server, self.tenants[id].group)) else { return false };
         let lacks_record = member.tenant == Some(id) && !member.configuration.directories.contains_key(&node);
-        is_founder && self.tenants[id].destroyed_on.contains(&server) && lacks_record
+        let has_used_members = !self.tenants[id].is_created_at_each_start;
+        is_founder && has_used_members && self.tenants[id].destroyed_on.contains(&server) && lacks_record
     }
 
     /// Returns whether the founders have to take their group for an existing one, because an old member has reached one first,

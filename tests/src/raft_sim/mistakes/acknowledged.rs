@@ -37,6 +37,12 @@ impl Observer {
         self.told_of(till).filter(|told| state.binary_search(told).is_err()).count()
     }
 
+    /// Returns whether a server has these bookings, with the same results.
+    pub(super) fn has_all(&self, node: NodeId, till: u64, bookings: &BTreeSet<Booking>) -> bool {
+        let state = self.state_of(node, till);
+        bookings.iter().all(|booking| state.binary_search(booking).is_ok())
+    }
+
     /// Returns whether a server has another result than a client was told. One that only lags has none.
     pub(super) fn contradicts(&self, node: NodeId, till: u64) -> bool {
         !self.contradicted_by(node, till).is_empty()

@@ -109,18 +109,17 @@ impl Operator<'_> {
     ///
     /// The members take the state that the source has at the entry of the repair, and not the one that it had when the operator began. A
     /// source that crashes in between may replay its log without the flaw. A successful repair has stored the state in the source's
-    /// snapshot, so a wrong result that the source has passed on is still in its state afterwards.
+    /// snapshot, so the source has passed the right results on if it has them afterwards.
     fn repair_as_advised(&mut self, till: u64, source: NodeId, is_forced: bool) -> Result<(), Violation> {
         let keepers = self.keepers(till);
-        let wrong_results = || observe(|seen| seen.contradicted_by(source, till));
-        let wrong_before = wrong_results();
+        let wrong_before = observe(|seen| seen.contradicted_by(source, till));
         let repair = self.repair(till, source, is_forced, TIMEOUT);
         let has_begun = matches!(self.work_until_answered(repair)?.flatten(), Some(Ok(())));
         observe(|seen| seen.counts.mistake_repaired_as_advised += u64::from(has_begun));
         if !has_begun || keepers.is_empty() || wrong_before.is_empty() {
             return Ok(());
         }
-        let has_corrected_itself = wrong_before.is_disjoint(&wrong_results());
+        let has_corrected_itself = observe(|seen| seen.has_all(source, till, &wrong_before));
         observe(|seen| seen.counts.repair_source_corrected_itself += u64::from(has_corrected_itself));
         require(has_corrected_itself, "advice_overwrites_no_keeper", || {
             format!("{keepers:?} had what clients were told, and {}", self.last_advice)

@@ -58,6 +58,22 @@ fn false_damage_id_is_caught() {
 }
 
 #[test]
+fn empty_disk_may_take_a_mark_only_from_a_damaged_predecessor() {
+    let mark_new_disk = |was_damaged| {
+        let mut world = ModelCluster::with_committed_commands(&["a", "b"]);
+        if was_damaged {
+            world.restart_with_damage(3, 1).expect("it reports the loss");
+        }
+        world.crash(3, usize::MAX, 0).expect("a sound end");
+        world.wipe(3);
+        world.disk(3).hard_state.damage = Some(DamageId(2));
+        world.check_disk(3)
+    };
+    mark_new_disk(true).expect("the leader still repairs this node");
+    assert_violation(mark_new_disk(false), "what_is_durable_stays");
+}
+
+#[test]
 fn unreported_loss_on_damaged_disk_is_caught() {
     let mut world = ModelCluster::with_committed_commands(&["a", "b"]);
     world.checker.damaged(node(3));
