@@ -23,6 +23,8 @@ mod stop;
 #[cfg(test)]
 mod tests;
 
+#[cfg(test)]
+pub(crate) use charge::Release;
 pub(crate) use charge::{BuildId, Charge, EntryKind, Switch, name_of};
 pub(crate) use plan::{Group, Member, Plan};
 pub(crate) use report::{Duty, LeaderReport, Report, StandbyReport, Trial};

@@ -256,7 +256,9 @@ impl AdmissionGate {
     ) -> Result<(), Refusal> {
         let directory = admitted.history.directory;
         let expected = self.conflicting_disk(state, node, admitted.disk(), answers);
-        if let Some(known) = expected.filter(|_| !self.takes_uncounted_disk(state, node, admitted.disk(), answers)) {
+        if let Some(known) = expected
+            && !self.takes_uncounted_disk(state, node, admitted.disk(), answers)
+        {
             state.refused.insert(node, directory);
             return Err(Refusal::Wiped { node, known });
         }

@@ -95,9 +95,12 @@ impl MachineTraits {
         is_strict: bool,
         accepts_replay_of: Option<Arc<str>>,
     ) -> LossRules {
-        let build =
-            executable.map(|executable| Build::new(executable, self.type_name, self.version)).unwrap_or_default();
-        LossRules { is_binding: (is_strict || self.is_strict) && self.is_in_memory, build, accepts_replay_of }
+        let build = match executable {
+            Some(executable) => Build::new(executable, self.type_name, self.version),
+            None => Build::default(),
+        };
+        let is_binding = (is_strict || self.is_strict) && self.is_in_memory;
+        LossRules { is_binding, build, accepts_replay_of, is_for_development: false }
     }
 }
 
@@ -166,7 +169,7 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
             type_name: std::any::type_name::<S>(),
             version: self.0.version(),
             has_digest: own.is_some() || (is_in_memory && S::loader_of_new_state().is_some()),
-            is_strict: own.is_some_and(|digest| digest.makes_strict()),
+            is_strict: matches!(own, Some(digest) if digest.makes_strict()),
             is_in_memory,
             declaration: (const { S::HOOKS.declaration })(),
             needs_dates: S::needs_date_and_random(),
@@ -186,7 +189,9 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
     fn load(&mut self, body: &mut dyn io::Read) -> Result<Sessions, SnapshotError> {
         let known = self.0.version();
         let mut sessions = load_sessions(body)?;
-        if self.1.executable.is_some_and(|own| sessions.charge.excludes(own)) {
+        if let Some(own) = self.1.executable
+            && sessions.charge.excludes(own)
+        {
             self.1.foreign = Some(load_foreign(&mut self.0, (&mut sessions, body), None));
             return Ok(sessions);
         }
@@ -265,8 +270,11 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
         if machine.on_disk().is_some() || machine.durable_through().is_some() {
             initial.plain = None;
         }
-        let initial_digest = initial.plain.as_ref().and_then(|_| machine.digest());
-        let preamble_note = machine.on_disk().and_then(|disk| disk.preamble_note()).map(Bytes::from);
+        let initial_digest = if initial.plain.is_some() { machine.digest() } else { None };
+        let preamble_note = match machine.on_disk() {
+            Some(disk) => disk.preamble_note().map(Bytes::from),
+            None => None,
+        };
         if preamble_note.is_some() {
             initial = InitialState { needs: Needs::rules_of(revision::PREAMBLES), ..InitialState::default() };
         }

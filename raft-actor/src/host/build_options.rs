@@ -7,7 +7,7 @@ use raft_actor_core::LogIndex;
 
 use super::member_options::MemberConfig;
 use super::{HostBuilder, StartError};
-use crate::builds::{BuildId, Charge, LoadOutcome, StandbyProgress, TrialRules};
+use crate::builds::{BuildId, Charge, StandbyProgress, TrialRules};
 use crate::node::BuildSetup;
 use crate::state_machine::guard::LossRules;
 
@@ -22,7 +22,7 @@ pub(crate) struct BuildOptions {
     allows_mixed_builds: bool,
     release_name: Option<Arc<str>>,
     holds_switch: bool,
-    only_hands_over: bool,
+    pub(super) only_hands_over: bool,
     switch_pause_max: Option<Duration>,
     stop_timeout: Option<Duration>,
 }
@@ -117,9 +117,8 @@ impl BuildOptions {
 /// What the start of a member has found on its disk.
 pub(super) struct FoundBuild {
     pub(super) charge: Charge,
-    /// What this build has made of the snapshot that ends at this entry, if another one is in charge there.
-    pub(super) foreign: Option<(LoadOutcome, LogIndex)>,
-    pub(super) has_been_in_charge: bool,
+    /// `None` unless another build is in charge of the loaded state.
+    pub(super) standby: Option<StandbyProgress>,
     /// The entry at which the last run has failed.
     pub(super) failed_at: Option<LogIndex>,
 }
@@ -127,21 +126,22 @@ pub(super) struct FoundBuild {
 pub(super) fn build_setup(config: &MemberConfig, executable: u64, losses: &LossRules, found: FoundBuild) -> BuildSetup {
     let options = &config.builds;
     let architecture = format!("{}-{}", std::env::consts::ARCH, std::env::consts::OS);
+    let stops_before_failure = options.only_hands_over && found.standby.is_none();
     BuildSetup {
         own: BuildId { executable, architecture, release: options.release_name.as_deref().map(str::to_owned) },
         is_wanted: options.is_wanted(),
         holds_switch: options.holds_switch,
         limits_version: config.commands_version_max != u32::MAX,
         only_hands_over: options.only_hands_over,
-        fatal_entry: found.failed_at.filter(|_| options.only_hands_over && found.foreign.is_none()),
+        fatal_entry: if stops_before_failure { found.failed_at } else { None },
         trial: TrialRules {
             pause_max: options.switch_pause_max.unwrap_or(SWITCH_PAUSE_MAX),
-            name_to_accept_loss: (!losses.accepts_loss()).then(|| losses.own_name()),
+            name_to_accept_loss: if losses.accepts_loss() { None } else { Some(losses.own_name()) },
         },
         accepts_replay_of: config.accepts_replay_of.clone(),
         accepts_any_replay: config.accepts_any_replay,
         stop_timeout: options.stop_timeout.unwrap_or(STOP_TIMEOUT),
         charge: found.charge,
-        standby: found.foreign.map(|(load, end)| StandbyProgress::new(load, end, found.has_been_in_charge)),
+        standby: found.standby,
     }
 }

@@ -344,7 +344,8 @@ impl HostInbound {
             }
         }
         if let Err(refusal) = &verdict {
-            log_limited!(warn, self, self.refusing.of(refusal), node = %self.gate.hello().node, from = %hello.node, remedy = refusal.remedy().map(Remedy::logged),
+            log_limited!(warn, self, self.refusing.of(refusal),
+                node = %self.gate.hello().node, from = %hello.node, remedy = refusal.remedy().map(Remedy::logged),
                 "this node refuses another one: {refusal}");
         }
         self.execute_gate_actions(orders);
@@ -399,7 +400,8 @@ impl Inbound for HostInbound {
             self.execute_gate_actions(self.gate.on_refused_as_wiped(by));
         }
         self.conflicts.record_refused_by(by, &refusal);
-        log_limited!(error, self, self.refused.of(&refusal), node = %self.gate.hello().node, %by, remedy = refusal.remedy().map(Remedy::logged),
+        log_limited!(error, self, self.refused.of(&refusal),
+            node = %self.gate.hello().node, %by, remedy = refusal.remedy().map(Remedy::logged),
             "another node refuses this one: {refusal}");
     }
 
@@ -430,7 +432,8 @@ impl Inbound for HostInbound {
         {
             return self.receive_at_host(from, group, message, &credit);
         }
-        if matches!(&message, PeerMessage::Carried(Carried::Introduction { introduction, .. }) if introduction.searches_group())
+        if let PeerMessage::Carried(Carried::Introduction { introduction, .. }) = &message
+            && introduction.searches_group()
             && self.group_table.lacks(group)
         {
             return self.send_to_host(SendToHost { to: from, group: Some(group), message: Carried::NoSuchGroup });

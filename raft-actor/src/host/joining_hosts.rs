@@ -302,7 +302,9 @@ impl Handler<ConnectToJoiner> for HostActor {
     type Result = ();
 
     fn handle(&mut self, ConnectToJoiner { peer, address }: ConnectToJoiner, _: &mut Context<Self>) {
-        if let Some(outbound) = self.outbound.as_ref().filter(|_| !address.is_empty()) {
+        if !address.is_empty()
+            && let Some(outbound) = &self.outbound
+        {
             outbound.set_address(peer, &address);
         }
     }
@@ -313,7 +315,9 @@ impl Handler<ForgetJoiner> for HostActor {
 
     fn handle(&mut self, ForgetJoiner(peer): ForgetJoiner, _: &mut Context<Self>) {
         // Keep the connection if the waiting host has become a member meanwhile.
-        if let Some(outbound) = self.outbound.as_ref().filter(|_| !self.inbound.gate.others().contains(&peer)) {
+        if let Some(outbound) = &self.outbound
+            && !self.inbound.gate.others().contains(&peer)
+        {
             self.inbound.forget_peer(peer, &**outbound);
         }
     }

@@ -115,7 +115,10 @@ impl Liveness {
     /// If a sign of life is due, returns it, the hosts that it goes to, and the hosts that have been silent for too
     /// long.
     pub(super) fn pulse_if_due(&mut self, now: Time) -> Option<(Pulse, Vec<NodeId>, Vec<NodeId>)> {
-        let PulseTiming { interval, silence } = self.pace.filter(|_| now >= self.at)?;
+        let PulseTiming { interval, silence } = self.pace?;
+        if now < self.at {
+            return None;
+        }
         if now.since(self.at) >= silence {
             // This host was paused. The others may have sent pulses meanwhile that are still waiting to be processed,
             // so do not report any host as silent now.

@@ -150,7 +150,7 @@ impl MemberOptions {
             command_comparison_time: self.command_comparison_time.or(host.command_comparison_time),
             snapshot_entries: self.snapshot_entries.or(host.snapshot_entries),
             commands_version_max: self.commands_version_max.or(host.commands_version_max),
-            version_holders: host.version_holders.clone().filter(|_| self.follows_versions),
+            version_holders: if self.follows_versions { host.version_holders.clone() } else { None },
             waiters_max: self.waiters_max.or(host.waiters_max),
             key_lifetime: self.key_lifetime.or(host.key_lifetime),
             key_bytes_max: self.key_bytes_max.or(host.key_bytes_max),
@@ -230,11 +230,14 @@ impl MemberConfig {
     pub(super) fn adapt_to(&mut self, declared: &crate::state_machine::Declaration) -> Result<(), StartError> {
         self.is_supervised |= declared.is_supervised;
         self.is_strict |= declared.is_supervised;
-        if let Some(expansion) = self.expansion_if_strict.filter(|_| self.is_strict) {
+        if self.is_strict
+            && let Some(expansion) = self.expansion_if_strict
+        {
             (self.settings.snapshot_entries, _, self.settings.snapshot_bytes) = STRICT_SNAPSHOTS;
             self.snapshot_expansion = expansion;
         }
-        declared.mistake.clone().map_or(Ok(()), |what| Err(StartError::Settings { what }))
+        let Some(what) = declared.mistake.clone() else { return Ok(()) };
+        Err(StartError::Settings { what })
     }
 
     /// Returns whether this is an extension's own group, whose versions the others follow.

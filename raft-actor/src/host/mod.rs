@@ -8,7 +8,9 @@
 //! | `builder`, `member_options`, `group_options`, `thread_placement` | the options of a host and its groups |
 //! | `start`, `open_storage`, `assemble`, `connect` | starts a host: its disk, then its parts, then the transport |
 //! | `raft_host`, `group_table` | [`RaftHost`], and which groups a host has |
-//! | `start_group`, `reconcile_group`, `group_lifecycle` | starts a group: restores its state, runs its node |
+//! | `start_group`, `reconcile_group` | starts a group: restores its state from the disk |
+//! | `start_decision` | judges the start of a member, in one pure function |
+//! | `group_lifecycle`, `member_wiring` | runs and stops the actors of a member |
 //! | `discarded_entries` | starts a group whose damaged log was given up |
 //! | `rejoin` | lets a destroyed group return |
 //! | `salvage` | rebuilds a state from what a member has stored, without a leader |
@@ -44,6 +46,7 @@ mod joining_hosts;
 mod keep_alive;
 mod liveness;
 mod member_options;
+mod member_wiring;
 mod new_history;
 mod open_storage;
 mod operator_labels;
@@ -55,6 +58,7 @@ mod reconcile_group;
 mod rejoin;
 mod salvage;
 mod start;
+mod start_decision;
 mod start_error;
 mod start_group;
 mod thread_placement;

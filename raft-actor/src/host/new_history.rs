@@ -16,7 +16,7 @@ use raft_actor_core::{DamageId, GroupId, HardState, LogIndex, LogPosition, Paylo
 
 use super::StartError;
 use super::open_storage::StorageLocation;
-use super::reconcile_group::{OpenedGroup, stored_state};
+use super::reconcile_group::{OpenedGroup, newest_snapshot_end, stored_state};
 use crate::builds::{LoadOutcome, StandbyProgress};
 use crate::clock::Clock;
 use crate::history::{TERMS_APART, index_above};
@@ -74,7 +74,9 @@ impl OpenedGroup {
         let mut sessions = loaded.sessions.frozen();
         sessions.gaps.add(committed, above);
         sessions.history = sessions.history.in_term(configured_at.term);
-        machine.on_disk().map_or(Ok(()), disk_commits::sync)?;
+        if let Some(disk) = machine.on_disk() {
+            disk_commits::sync(disk)?;
+        }
         match machine.save(snapshots, covered.clone(), &sessions) {
             Ok(_) => {}
             // Another attempt would fail too, and the data would be out of reach.
@@ -105,12 +107,15 @@ impl OpenedGroup {
             Some(held) => held.covered.position.index,
             None => machine.durable_through().unwrap_or(LogIndex::ZERO),
         };
-        let newest = snapshots.newest().map_or(LogIndex::ZERO, |file| file.meta().position.index);
+        let newest = newest_snapshot_end(snapshots);
         let log = &recovered.log;
         let configured_at = recovered.log.configured_at();
         // The recovery has appended the latest configuration. Entries that were applied at its index or later are not
         // in the log. Nor is an entry whose place holds one of another term: the log was kept from before a truncation.
-        let is_in_log = held.as_ref().map_or(applied < configured_at.index, |held| log.contains(held.covered.position));
+        let is_in_log = match &held {
+            Some(held) => log.contains(held.covered.position),
+            None => applied < configured_at.index,
+        };
         if applied <= newest || is_in_log {
             return Ok(None);
         }
@@ -137,23 +142,23 @@ impl OpenedGroup {
         (executable, accepts_replay_of): (u64, Option<&str>),
     ) -> Result<(Self, LoadedMachineProgress, LogIndex), StartError> {
         let loaded = self.load()?;
-        let foreign = self.machine.take_foreign_load().zip(self.snapshots.newest());
-        // The state is saved again, so it must be whole.
-        let standby = foreign.map(|(outcome, snapshot)| {
+        let mut standby = None;
+        if let Some(outcome) = self.machine.take_foreign_load()
+            && let Some(snapshot) = self.snapshots.newest()
+        {
             let load = judge_foreign_load(self.machine.state(), &snapshot, outcome);
+            // The state is saved again, so it must be whole.
             let is_whole = matches!(&load, LoadOutcome::Loaded { dropped } if dropped.is_empty());
-            StandbyProgress {
-                is_blocked: !is_whole,
-                ..StandbyProgress::new(load, loaded.covered.position.index, false)
-            }
-        });
+            let progress = StandbyProgress::new(load, loaded.covered.position.index, false);
+            standby = Some(StandbyProgress { is_blocked: !is_whole, ..progress });
+        }
         let has_state = !matches!(&standby, Some(StandbyProgress { load: LoadOutcome::Failed(_), .. }));
         let replays_all = has_state && is_accepted(accepts_replay_of, &loaded.sessions.charge.name());
         let Self { machine, owner, recovered, snapshots, .. } = self;
         let group = owner.group;
         let last = recovered.log.last().index;
         // A state machine on disk may have applied uncommitted entries in an earlier attempt, so it proves nothing.
-        let mut committed = snapshots.newest().map_or(LogIndex::ZERO, |file| file.meta().position.index);
+        let mut committed = newest_snapshot_end(&snapshots);
         let mut next = committed.next();
         let mut setup = loaded.into_replay_setup(owner.clone(), snapshots.clone(), clock);
         setup.duty.executable = Some(executable);

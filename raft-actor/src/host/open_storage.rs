@@ -84,7 +84,7 @@ pub(super) fn open(builder: &mut HostBuilder, only_group: Option<GroupId>) -> Re
     if origin.founding == Founding::Unrecorded && may_wait && has_only_initial_configurations(storage.as_mut())? {
         origin.founding = Founding::Pending;
     }
-    let founded = only_group.filter(|_| !founders.is_empty());
+    let founded = if founders.is_empty() { None } else { only_group };
     let has_waited = builder.founds_alone && identity.confirmed && origin.founding == Founding::Pending;
     if has_waited {
         // Keep the id of the directory, because other hosts that wait may have recorded it.
@@ -92,15 +92,18 @@ pub(super) fn open(builder: &mut HostBuilder, only_group: Option<GroupId>) -> Re
         identity = Identity { incarnation, peers: BTreeMap::new(), ..identity };
         origin = sole_founder_origin(identity.directory);
     }
-    if let Some(group) = founded.filter(|_| has_waited || !identity.has_log) {
+    let lacks_first_entry = has_waited || !identity.has_log;
+    if lacks_first_entry && let Some(group) = founded {
         found_group(storage.as_mut(), group, &founders, builder.founding_lease_settings())?;
     }
     identity.has_log = true;
-    if let Some(directory) = directory.as_mut().filter(|_| (&identity, &origin) != (&stored.0, &stored.1)) {
+    let has_changed = identity != stored.0 || origin != stored.1;
+    if has_changed && let Some(directory) = &mut directory {
         directory.store_with_origin(&identity, &origin)?;
     }
     // A directory that waits to be added has never had a log, so it has lost none.
-    if let Some(group) = founded.filter(|group| !origin.waiting.contains(group))
+    if let Some(group) = founded
+        && !origin.waiting.contains(&group)
         && is_lost(&storage.recover(group)?)
     {
         return Err(StartError::LogMissing { path: home.path.unwrap_or_default(), node });

@@ -338,7 +338,9 @@ impl RaftHost {
         let defaults = &self.shared.defaults;
         let mut config = options.member.for_one_of_many(&defaults.member);
         let founders = options.founders.as_ref().unwrap_or(&defaults.founders);
-        config.founders.extend(founders.keys().filter(|_| options.is_unanimous));
+        if options.is_unanimous {
+            config.founders.extend(founders.keys());
+        }
         if options.is_unanimous && !options.join && founders.contains_key(&self.shared.home.node) {
             config.founds = Some(Configuration::of_voters(founders.clone()).with_lease_reads(config.lease_reads));
         }

@@ -16,7 +16,7 @@ use super::open_storage::StorageLocation;
 use crate::log_storage::{GroupWrite, LogStorage, RecoveredGroup, is_configured_in_snapshot};
 use crate::state_machine::disk_commits::{self, StoredRecordTracker, StoredState};
 use crate::state_machine::snapshots::{SnapshotFile, SnapshotStore};
-use crate::state_machine::{LastCommit, LoadedMachineProgress, MachineError, StateOwner};
+use crate::state_machine::{LastCommit, LoadedMachineProgress, MachineError, Sessions, StateOwner};
 
 /// Reads a group's log. If a crash prevented the log from being reset to the newest snapshot, resets it first.
 pub(super) fn recover(
@@ -36,9 +36,15 @@ pub(super) fn recover(
             path: home.path.clone().unwrap_or_default(),
             node: home.node,
             log_base: recovered.log.base().index,
-            snapshot: covered.map_or(LogIndex::ZERO, |covered| covered.position.index),
+            snapshot: newest_snapshot_end(snapshots),
         }),
     }
+}
+
+/// Returns the last entry that the newest snapshot covers. Zero if there is none.
+pub(super) fn newest_snapshot_end(snapshots: &SnapshotStore) -> LogIndex {
+    let Some(newest) = snapshots.newest() else { return LogIndex::ZERO };
+    newest.meta().position.index
 }
 
 /// Refuses a damaged log if this host is known to be the only voter, because no other member could restore the lost
@@ -48,17 +54,23 @@ fn check_repairable(
     snapshot: Option<&SnapshotMeta>,
     home: &StorageLocation,
 ) -> Result<(), StartError> {
-    let Some(damage) = recovered.hard_state.damage.filter(|damage| *damage != DamageId::GIVEN_UP && damage.is_fault())
-    else {
-        return Ok(());
-    };
-    let in_log = Some(recovered.log.configuration()).filter(|in_log| !in_log.voters.is_empty());
-    let is_only_voter = |set: &BTreeSet<NodeId>| set.len() == 1 && set.contains(&home.node);
-    let last = in_log.or(snapshot.map(|snapshot| &snapshot.configuration));
-    if !last.is_some_and(|last| last.voter_sets().any(is_only_voter)) {
+    let Some(damage) = recovered.hard_state.damage else { return Ok(()) };
+    if damage == DamageId::GIVEN_UP || !damage.is_fault() {
         return Ok(());
     }
-    if in_log.is_none() && is_configured_in_snapshot(damage) {
+    let is_configured_in_log = !recovered.log.configuration().voters.is_empty();
+    let last = if is_configured_in_log {
+        recovered.log.configuration()
+    } else if let Some(snapshot) = snapshot {
+        &snapshot.configuration
+    } else {
+        return Ok(());
+    };
+    let is_only_voter = |set: &BTreeSet<NodeId>| set.len() == 1 && set.contains(&home.node);
+    if !last.voter_sets().any(is_only_voter) {
+        return Ok(());
+    }
+    if !is_configured_in_log && is_configured_in_snapshot(damage) {
         return Err(StartError::NobodyToRepair { path: home.path.clone().unwrap_or_default(), node: home.node });
     }
     tracing::warn!(
@@ -101,14 +113,16 @@ impl OpenedGroup {
             return Ok(false);
         }
         let Some(StoredState { covered, sessions }) = stored_state(machine, owner)? else { return Ok(false) };
-        let newest = snapshots.newest().map_or(LogIndex::ZERO, |file| file.meta().position.index);
+        let newest = newest_snapshot_end(snapshots);
         // The state machine has applied only committed entries. If the log holds an entry of another term at this
         // index, that entry is outdated, and the committed one that replaced it is among the lost entries.
         if covered.position.index <= newest || recovered.log.contains(covered.position) {
             return Ok(false);
         }
         tracing::info!(position = %covered.position, "the state machine holds what the damaged log has lost");
-        machine.on_disk().map_or(Ok(()), disk_commits::sync)?;
+        if let Some(disk) = machine.on_disk() {
+            disk_commits::sync(disk)?;
+        }
         machine.save(snapshots, covered, &sessions)?;
         Ok(true)
     }
@@ -120,7 +134,7 @@ impl OpenedGroup {
         let Self { machine, owner, recovered, snapshots, is_emptied } = self;
         let newest = snapshots.newest();
         let snapshot = newest.as_ref().map(SnapshotFile::meta);
-        let snapshot_index = snapshot.map_or(LogIndex::ZERO, |snapshot| snapshot.position.index);
+        let snapshot_index = newest_snapshot_end(snapshots);
         let held = stored_state(machine, owner)?;
         let stored = held.as_ref().map(|held| StoredRecordTracker::of(&held.covered));
         let applied = match &held {
@@ -128,12 +142,16 @@ impl OpenedGroup {
             None => machine.durable_through().unwrap_or(LogIndex::ZERO),
         };
         *is_emptied = applied < snapshot_index || applied == LogIndex::ZERO;
-        let (held, sessions) = held.map(|StoredState { covered, sessions }| (covered, sessions)).unzip();
-        let mut sessions = sessions.unwrap_or_default();
+        let (held, mut sessions) = match held {
+            Some(StoredState { covered, sessions }) => (Some(covered), sessions),
+            None => (None, Sessions::default()),
+        };
         if machine.on_disk().is_some() {
             sessions.start_tracking_changes();
         }
-        if let Some(file) = newest.as_ref().filter(|_| applied < snapshot_index) {
+        if applied < snapshot_index
+            && let Some(file) = &newest
+        {
             if !has_given_up {
                 check_not_from_before_restore(file.meta(), &recovered.log, held.as_ref(), applied)?;
             }
@@ -143,19 +161,20 @@ impl OpenedGroup {
             loaded.persist_loaded_snapshot(machine, owner)?;
             return Ok(loaded);
         }
-        if let Some(file) = newest.as_ref().filter(|_| has_given_up && applied == snapshot_index) {
+        if has_given_up
+            && applied == snapshot_index
+            && let Some(file) = &newest
+        {
             let mut loaded = LoadedMachineProgress { covered: file.meta().clone(), sessions, stored };
             loaded.persist_loaded_snapshot(machine, owner)?;
             return Ok(loaded);
         }
+        let has_found_damage = matches!(recovered.hard_state.damage, Some(damage) if damage.is_found_by_storage());
         let covered = match held {
             Some(held) => check_log_holds_applied(held, recovered)?,
             // This state machine has only stored the index of its last entry, not the term. So nothing shows whether
             // the damaged log holds the same entry at that index, or an outdated one whose replacement is lost.
-            None if recovered.hard_state.damage.is_some_and(DamageId::is_found_by_storage)
-                && !has_given_up
-                && snapshot_index < applied =>
-            {
+            None if has_found_damage && !has_given_up && snapshot_index < applied => {
                 return Err(machine_mismatch_error(&recovered.log, applied));
             }
             None => applied_meta(&recovered.log, snapshot, applied)?,
@@ -235,7 +254,9 @@ fn machine_mismatch_error(log: &Log, applied: LogIndex) -> StartError {
 /// them in the log and the newest snapshot. Fails if that index is after the end of the log, or before its beginning,
 /// because the state machine would miss entries.
 fn applied_meta(log: &Log, snapshot: Option<&SnapshotMeta>, applied: LogIndex) -> Result<SnapshotMeta, StartError> {
-    if let Some(snapshot) = snapshot.filter(|snapshot| snapshot.position.index == applied) {
+    if let Some(snapshot) = snapshot
+        && snapshot.position.index == applied
+    {
         return Ok(snapshot.clone());
     }
     let log_base = log.base().index;

@@ -9,7 +9,7 @@ use raft_actor_core::GroupId;
 use super::actor::HostActor;
 use super::any_machine::{AnyMachine, StartedGroup};
 use super::date_options::check_dates;
-use super::group_lifecycle::GroupToStart;
+use super::group_lifecycle::{EarlierRuns, GroupToStart};
 use super::group_table::GroupClaim;
 use super::member_options::MemberConfig;
 use super::new_history::clear_discarded_note;
@@ -21,8 +21,7 @@ use super::{GroupError, StartError};
 use crate::log_storage::RecoveredGroup;
 use crate::state_machine::MachineError;
 use crate::state_machine::entry::PREAMBLE_HEAD_BYTES;
-use crate::state_machine::guard::judge_foreign_load;
-use crate::state_machine::guard::{LossWatch, RecordFile};
+use crate::state_machine::guard::{LossWatch, RecordFile, judge_foreign_load};
 use crate::state_machine::snapshots::SnapshotStore;
 
 /// Whether a group stops together with its host, or on its own.
@@ -61,7 +60,9 @@ impl RaftHost {
         };
         let recovered = self.recover(group, &snapshots).await?;
         let mut opened = OpenedGroup { machine, owner: home.owner(group), recovered, snapshots, is_emptied: false };
-        let loss_rules = traits.loss_rules(self.shared.executable, config.is_strict, config.accepts_replay_of.clone());
+        let mut loss_rules =
+            traits.loss_rules(self.shared.executable, config.is_strict, config.accepts_replay_of.clone());
+        loss_rules.is_for_development = config.accepts_any_replay;
         let (mut opened, mut claim, loaded) = if opened.is_just_recovered(home) {
             if config.is_supervised {
                 opened.machine.supervise_replay();
@@ -122,18 +123,21 @@ impl RaftHost {
         } else {
             (opened, claim, None)
         };
-        let (opened, claim, record, notes, losses) = if home.is_memory() {
-            let losses = LossWatch::at_start(loss_rules, opened.machine.state(), None, None);
-            (opened, claim, None, None, losses)
+        let mut past =
+            EarlierRuns { apply_limit, notes: None, record: None, losses: LossWatch::new(loss_rules), foreign };
+        let (opened, claim, past) = if home.is_memory() {
+            (opened, claim, past)
         } else {
             let home = home.clone();
             let open = move || {
-                let notes = home.apply_notes(group, opened.recovered.log.last());
-                let mut record = RecordFile::open(&opened.snapshots, home.directory);
-                let snapshot = opened.snapshots.newest();
-                let loaded = snapshot.as_ref().zip(opened.machine.unread());
-                let losses = LossWatch::at_start(loss_rules, opened.machine.state(), loaded, Some(&mut record));
-                (opened, claim, Some(record), notes, losses)
+                past.notes = home.apply_notes(group, opened.recovered.log.last());
+                let record = past.record.insert(RecordFile::open(&opened.snapshots, home.directory));
+                if let Some(snapshot) = opened.snapshots.newest()
+                    && let Some(unread) = opened.machine.unread()
+                {
+                    past.losses.examine_newest(opened.machine.state(), &snapshot, unread, record);
+                }
+                (opened, claim, past)
             };
             self.run_blocking(true, open).await?
         };
@@ -141,21 +145,7 @@ impl RaftHost {
         let starts = self.shared.starts.fetch_add(1, Ordering::Relaxed);
         let seed = self.shared.defaults.seed.wrapping_add(starts.wrapping_mul(0x9e37_79b9_7f4a_7c15));
         let hold = Arc::clone(&self.shared.hold);
-        let new = GroupToStart {
-            group,
-            opened,
-            loaded,
-            apply_limit,
-            notes,
-            config,
-            traits,
-            record,
-            losses,
-            foreign,
-            seed,
-            lifetime,
-            hold,
-        };
+        let new = GroupToStart { group, opened, loaded, past, config, traits, seed, lifetime, hold };
         let run = move |host: &mut HostActor, ctx: &mut Context<HostActor>| {
             // A host with only one group connects to others here, when that group is ready to run.
             host.connect()?;
@@ -199,8 +189,9 @@ impl RaftHost {
 
 /// Refuses a state machine whose preamble is larger than a command may be, because the transport might drop it.
 fn check_preamble_fits(machine: &mut AnyMachine, bytes_max: u64) -> Result<(), StartError> {
-    let bytes =
-        machine.on_disk().and_then(|disk| disk.preamble_note()).map_or(0, |note| PREAMBLE_HEAD_BYTES + note.len());
+    let Some(disk) = machine.on_disk() else { return Ok(()) };
+    let Some(note) = disk.preamble_note() else { return Ok(()) };
+    let bytes = PREAMBLE_HEAD_BYTES + note.len();
     if bytes as u64 <= bytes_max {
         return Ok(());
     }

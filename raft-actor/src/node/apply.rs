@@ -189,11 +189,11 @@ impl MachineFeed {
         let machine = &setup.machine;
         Self {
             progress: ApplyProgress {
-                unproven: (setup.unproven_after, setup.unproven_before),
-                fatal_entry: setup.builds.fatal_entry,
+                unproven: (setup.start.state.unproven_after, setup.start.state.unproven_before),
+                fatal_entry: setup.start.builds.fatal_entry,
                 ..ApplyProgress::new(setup.raft.applied())
             },
-            is_unchecked: setup.is_unchecked,
+            is_unchecked: setup.start.state.is_unchecked(),
             measures_log_at: LogIndex::ZERO,
             cache: Rc::clone(&streams.cache),
             reader: Arc::clone(&streams.reader),

@@ -80,7 +80,7 @@ pub(crate) use messages::{
     ForwardNotSent, GroupStopped, HostSilent, MembersChanged, PeerExited, PeerIntroduced, PeerMessageReceived,
     PeerMoved, RemoteClientRequest, StartMember, StopMember, VotingPermission,
 };
-pub(crate) use setup::{DateSetup, HandleChannels, MachineAddresses, MemberLinks, MemberSetup};
+pub(crate) use setup::{DateSetup, HandleChannels, MachineAddresses, MemberLinks, MemberSetup, MemberStart};
 pub(crate) use time::timer::Timer;
 
 /// The node counts as behind if a turn has more members than this, and as many have callers that wait. It then saves

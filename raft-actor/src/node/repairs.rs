@@ -236,7 +236,7 @@ impl Part for Repairs {
             old_state: OldState::new(setup),
             proposal: None,
             last_entry: LogPosition::default(),
-            is_held_back: setup.revision_max < revision::REPAIRS,
+            is_held_back: setup.start.revision_max < revision::REPAIRS,
             machine: setup.machine.actor.clone(),
         }
     }

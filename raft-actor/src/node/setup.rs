@@ -17,7 +17,7 @@ use crate::latency::Histogram;
 use crate::log_storage::LogCounters;
 use crate::observer::Observer;
 use crate::replication::StreamContext;
-use crate::state_machine::guard::RecentDigests;
+use crate::state_machine::guard::{RecentDigests, StateAtStart};
 use crate::state_machine::waiters::WaiterLimit;
 use crate::state_machine::{InlineMachine, SharedSessions, StateMachineActor};
 
@@ -74,8 +74,29 @@ pub(crate) struct DateSetup {
     pub(crate) set_back_at: Option<std::time::SystemTime>,
 }
 
+/// What the host has decided for a member at its start (`host/start_decision.rs`).
+pub(crate) struct MemberStart {
+    /// Whether the member starts with a blank log, to found its group if all founders agree.
+    pub(crate) may_found: bool,
+    /// Why the member must not serve from its start.
+    pub(crate) cannot_apply: Option<crate::handle::UndecodableEntry>,
+    pub(crate) state: StateAtStart,
+    pub(crate) builds: super::BuildSetup,
+    /// The newest version of commands that this member agrees to.
+    pub(crate) commands_version_max: u32,
+    /// The newest revision of the library's rules that this member agrees to.
+    pub(crate) revision_max: u32,
+    /// What the state machine and the options need.
+    pub(crate) needs: crate::state_machine::Needs,
+    /// Whether the member rehearses commands while it leads.
+    pub(crate) is_supervised: bool,
+    /// Whether the member may take a snapshot that the program has not asked for.
+    pub(crate) may_take_snapshots: bool,
+}
+
 /// Everything that the host passes to a new member. Each part takes from it what it needs.
 pub(crate) struct MemberSetup {
+    pub(crate) start: MemberStart,
     pub(crate) raft: Raft,
     pub(crate) links: MemberLinks,
     pub(crate) machine: MachineAddresses,
@@ -84,8 +105,6 @@ pub(crate) struct MemberSetup {
     pub(crate) cluster: Arc<str>,
     pub(crate) host: Arc<dyn super::JoiningHost>,
     pub(crate) permission: super::VotingPermission,
-    /// Whether the member starts with a blank log, to found its group if all founders agree.
-    pub(crate) may_found: bool,
     /// The addresses of other nodes that were given at the start.
     pub(crate) addresses: BTreeMap<NodeId, String>,
     /// The index of the last committed configuration that the host has handled in an earlier run.
@@ -96,12 +115,6 @@ pub(crate) struct MemberSetup {
     pub(crate) upkeep: AutopilotRules,
     /// Returns the nodes that wait to be added to the group.
     pub(crate) joining: Rc<dyn Fn() -> Vec<JoiningNode>>,
-    /// The version of commands that the state machine understands.
-    pub(crate) commands_version_max: u32,
-    /// The newest revision of the library's rules that this member agrees to.
-    pub(crate) revision_max: u32,
-    /// What the state machine and the options need.
-    pub(crate) needs: crate::state_machine::Needs,
     /// Whether another group decides the version and the revision.
     pub(crate) follows_versions: bool,
     /// The member offers no new version while this has an owner.
@@ -136,25 +149,7 @@ pub(crate) struct MemberSetup {
     pub(crate) digests: Option<Arc<RecentDigests>>,
     /// See [`HostBuilder::check_state_every`](crate::HostBuilder::check_state_every).
     pub(crate) check_state_every: Option<Duration>,
-    /// Why the member must not serve from its start.
-    pub(crate) divergence: Option<crate::handle::UndecodableEntry>,
-    /// The entries after and before which the replayed state must be neither shown nor saved.
-    pub(crate) unproven_after: LogIndex,
-    pub(crate) unproven_before: LogIndex,
-    /// Whether the state needs a check even before a command changes it.
-    pub(crate) is_unchecked: bool,
-    /// See [`Status::has_unchecked_replay`](crate::handle::Status::has_unchecked_replay).
-    pub(crate) has_unchecked_replay: bool,
-    /// The last entry that has to leave the log, because an earlier build has applied it and this one has not checked it.
-    pub(crate) inherited_through: LogIndex,
-    /// Whether the member may take a snapshot that the program has not asked for.
-    pub(crate) may_take_snapshots: bool,
     pub(crate) executables: Arc<crate::executable::PeerExecutables>,
-    /// See [`Status::results_kept_through`](crate::handle::Status::results_kept_through).
-    pub(crate) results_kept_through: Option<LogIndex>,
-    /// Whether the member rehearses commands while it leads.
-    pub(crate) is_supervised: bool,
-    pub(crate) builds: super::BuildSetup,
     pub(crate) data_dir: Option<(Arc<dyn crate::log_storage::disk::Disk>, std::path::PathBuf)>,
     /// A number that differs each time the node starts.
     pub(crate) run: u64,

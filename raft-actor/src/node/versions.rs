@@ -304,7 +304,7 @@ impl CommandVersions {
 
     pub(super) fn from_setup(setup: &MemberSetup) -> Self {
         let (time_ms, in_use) = setup.sessions.time_and_version();
-        let own = Versions { commands: setup.commands_version_max, revision: setup.revision_max };
+        let own = Versions { commands: setup.start.commands_version_max, revision: setup.start.revision_max };
         let first_wait_max = setup.raft.settings().election_timeout_min() / 2;
         // The host may have written the first entry. A restored or recovered log continues far above it.
         let has_history = setup.raft.log().last().index > LogIndex::new(1);
@@ -317,10 +317,10 @@ impl CommandVersions {
             needs_dates: setup.dates.are_needed,
             migrations: if setup.preamble_note.is_some() { setup.machine_version } else { 0 },
             is_unused: time_ms == 0,
-            needs: setup.needs,
+            needs: setup.start.needs,
             needs_history_at_once: is_plain
-                && (setup.needs.contains(Needs::FIRST_HISTORY)
-                    || setup.needs.contains(Needs::rules_of(revision::HISTORIES))),
+                && (setup.start.needs.contains(Needs::FIRST_HISTORY)
+                    || setup.start.needs.contains(Needs::rules_of(revision::HISTORIES))),
             founding: if has_history { Founding::Over } else { Founding::Possible },
             followed: setup.follows_versions.then(Versions::default),
             hold: if is_upgrade { holders.map(VersionHold::new) } else { None },

@@ -226,7 +226,7 @@ fn parts(node: &Addr<FakeNode>, applied: LogIndex, snapshots: SnapshotStore) -> 
         duty: Default::default(),
         standby: None,
         backlog: None,
-        guard: guard::StateGuard::new(guard::GuardSetup::without_member(Clock::start()), applied),
+        guard: guard::StateGuard::without_member(Clock::start(), applied),
         budget: Arc::default(),
         apply_times: Arc::default(),
         owner: StateOwner { cluster: "tests".into(), group: GroupId::new(1) },

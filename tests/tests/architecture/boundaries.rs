@@ -25,7 +25,7 @@ const ENTITIES: &str = "raft-actor/entities/src";
 const SERVER: &str = "raft-actor/server/src";
 
 /// Returns the product code of each file.
-fn code_in(folder: &str) -> BTreeMap<String, String> {
+pub(crate) fn code_in(folder: &str) -> BTreeMap<String, String> {
     let code = |file: &SourceFile| file.product_code().flat_map(|(_, line)| [line, "\n"]).collect();
     sources(folder).iter().filter(|file| !file.is_test()).map(|file| (file.path.clone(), code(file))).collect()
 }
@@ -34,7 +34,7 @@ fn is_of_name(letter: char) -> bool {
     letter.is_alphanumeric() || letter == '_'
 }
 
-fn names(code: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn names(code: &str) -> impl Iterator<Item = &str> {
     code.split(|letter| !is_of_name(letter)).filter(|name| !name.is_empty())
 }
 
@@ -130,7 +130,7 @@ fn modules_of_raftctl_form_no_cycle() {
 }
 
 /// Returns the modules of a package, each with the other modules that it uses.
-fn uses_of_modules(folder: &str) -> BTreeMap<String, BTreeSet<String>> {
+pub(crate) fn uses_of_modules(folder: &str) -> BTreeMap<String, BTreeSet<String>> {
     let module_of = |file: &str| {
         let path = file[folder.len()..].trim_end_matches(".rs").trim_end_matches("/mod").trim_end_matches("/lib");
         format!("crate{}", path.replace('/', "::"))
@@ -160,7 +160,7 @@ fn assert_no_cycle(folder: &str) {
     assert_no_cycle_in(uses_of_modules(folder));
 }
 
-fn assert_no_cycle_in(mut uses: BTreeMap<String, BTreeSet<String>>) {
+pub(crate) fn assert_no_cycle_in(mut uses: BTreeMap<String, BTreeSet<String>>) {
     // Take away modules that use none of the remaining ones. Only cycles and their users stay.
     while let Some(lowest) =
         uses.keys().find(|module| uses[*module].iter().all(|used| !uses.contains_key(used))).cloned()
@@ -174,7 +174,7 @@ fn assert_no_cycle_in(mut uses: BTreeMap<String, BTreeSet<String>>) {
 }
 
 /// Each format and each part counts as one module, and so does the trait with the types in its signatures. No layer uses the re-exports
-/// of `state_machine` itself, because they would hide what it depends on.
+/// of `state_machine` itself, because they would hide what it depends on. `guard.rs` has the layers inside the guard.
 #[test]
 fn state_machine_uses_only_lower_layers() {
     let layers = ["api", "formats", "parts", "runner", "actor"];

@@ -8,6 +8,7 @@ mod boundaries;
 mod dependencies;
 mod documents;
 mod features;
+mod guard;
 mod licences;
 mod old_rules;
 mod released_links;

@@ -129,9 +129,10 @@ impl AdmissionState {
         let may_be_member = self.groups.is_empty() || self.is_member(by);
         let is_founder = self.origin.founded_alone || (self.is_first_directory() && !may_be_member);
         let may_stop = is_founder && self.origin.stopped_by.is_none() && !self.closed;
-        let Some(members) = claim.filter(|_| may_stop && self.entry.claims.len() < PEERS_MAX) else {
+        let Some(members) = claim else { return GateActions::default() };
+        if !may_stop || self.entry.claims.len() >= PEERS_MAX {
             return GateActions::default();
-        };
+        }
         self.entry.claims.insert(by, members);
         let to_outnumber = if self.origin.founded_alone { 0 } else { self.others().len() + 1 };
         if !founding::is_second_founding(self.is_alone(), to_outnumber, &self.entry.claims) {

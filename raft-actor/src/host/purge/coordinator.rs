@@ -23,7 +23,8 @@ use crate::handle::{PurgeError, Purged};
 const GRACE: Duration = Duration::from_secs(2);
 /// How long a host may be silent before the purge fails.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
-const SILENT: &str = "it does not answer, or its build is too old to purge; start it or upgrade it. If it runs, ask another node, because this one may be cut off or removed";
+const SILENT: &str = "it does not answer, or its build is too old to purge; start it or upgrade it. \
+    If it runs, ask another node, because this one may be cut off or removed";
 
 pub(super) async fn run(host: &PurgingHost, timeout: Duration) -> Result<Purged, PurgeError> {
     let node = host.resources.node;

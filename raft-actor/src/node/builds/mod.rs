@@ -381,7 +381,7 @@ fn lead_only_if_no_voter_serves(cx: &mut PartContext<'_>, group: &Group<'_>) {
 impl Part for Builds {
     fn from_setup(setup: &MemberSetup) -> Self {
         Self {
-            setup: BuildSetup { standby: None, ..setup.builds.clone() },
+            setup: BuildSetup { standby: None, ..setup.start.builds.clone() },
             reports: Reports::new(setup.raft.settings()),
             leading: Leading::default(),
             fetching: Fetching::default(),

@@ -105,7 +105,10 @@ impl Member {
         let (_, in_use) = setup.sessions.time_and_version();
         Self {
             key: setup.links.address.key(),
-            condition: Condition::new(Service::at_start(setup.builds.standby.clone(), setup.divergence.clone())),
+            condition: Condition::new(Service::at_start(
+                setup.start.builds.standby.clone(),
+                setup.start.cannot_apply.clone(),
+            )),
             ids: RequestIds::new(setup.run),
             speed: OwnSpeed::new(&setup.raft, Arc::clone(&setup.log_counters)),
             precedence: PrecedenceReporter::default(),
@@ -129,9 +132,9 @@ impl Member {
                 setup.status,
                 setup.cluster,
                 in_use,
-                setup.commands_version_max,
-                setup.has_unchecked_replay,
-                setup.results_kept_through,
+                setup.start.commands_version_max,
+                setup.start.state.has_unchecked_replay,
+                setup.start.state.results_kept_through,
             ),
             raft: setup.raft,
             links: setup.links,

@@ -250,9 +250,9 @@ impl Part for Introductions {
         Self {
             host: Arc::clone(&setup.host),
             permission: setup.permission,
-            may_found: setup.may_found,
-            search: setup.may_found.then(Box::default),
-            needs_record: setup.may_found,
+            may_found: setup.start.may_found,
+            search: setup.start.may_found.then(Box::default),
+            needs_record: setup.start.may_found,
             sent: LiteMap::new(),
             asked: LiteMap::new(),
             held: VecDeque::new(),

@@ -89,7 +89,7 @@ impl Proposals {
             new_sessions: UnappliedSessionStarts::new(setup.sessions.clone(), setup.key_limits),
             commit_times: CommitLatencyTracker::new(Arc::clone(&setup.commit_times)),
             log_counters: Arc::clone(&setup.log_counters),
-            is_supervised: setup.is_supervised,
+            is_supervised: setup.start.is_supervised,
             history: HistoryId::draw(&setup.links.streams.clock.seed(), setup.run),
         }
     }

@@ -72,7 +72,7 @@ pub(crate) struct Snapshots {
     space: SpaceRecovery,
     /// The entry through which the log has to be compacted, and when to try that next.
     purge: Option<(LogIndex, Time)>,
-    /// See [`MemberSetup::inherited_through`].
+    /// See [`StateAtStart::inherited_through`](crate::state_machine::guard::StateAtStart::inherited_through).
     inherited_through: LogIndex,
     store: SnapshotStore,
     /// Whether the log and the snapshots are read without accessing a disk.
@@ -126,7 +126,7 @@ impl Part for Snapshots {
             turns: SnapshotTurns::new(setup.machine.actor.clone().recipient(), setup.staggers_snapshots_from_bytes),
             space: SpaceRecovery::default(),
             purge: None,
-            inherited_through: setup.inherited_through,
+            inherited_through: setup.start.state.inherited_through,
             store: setup.links.streams.snapshots.clone(),
             reader_is_fast: setup.links.streams.reader_is_fast,
             restore: setup.machine.actor.clone().recipient(),

@@ -157,8 +157,8 @@ impl Part for NewMembers {
     fn from_setup(setup: &MemberSetup) -> Self {
         Self {
             executables: Arc::clone(&setup.executables),
-            may_take_snapshots: setup.may_take_snapshots,
-            unreplayable_through: setup.inherited_through,
+            may_take_snapshots: setup.start.may_take_snapshots,
+            unreplayable_through: setup.start.state.inherited_through,
             joined_at: LiteMap::new(),
             empty: BTreeSet::new(),
             elected_at: Time::ZERO,

@@ -43,7 +43,12 @@ impl PromptChecks {
     pub(super) fn new(setup: &MemberSetup) -> Self {
         let checks_promptly = setup.check_state_every.is_none() && setup.data_dir.is_some();
         let digests = if checks_promptly { setup.digests.clone() } else { None };
-        Self { digests, is_unchecked: setup.is_unchecked, since: setup.links.streams.clock.now(), ..Self::default() }
+        Self {
+            digests,
+            is_unchecked: setup.start.state.is_unchecked(),
+            since: setup.links.streams.clock.now(),
+            ..Self::default()
+        }
     }
 
     pub(super) fn set_unchecked(&mut self, is_unchecked: bool, now: Time) {

@@ -17,7 +17,7 @@ use crate::state_machine::parts::apply_note::NoteWriter;
 use crate::state_machine::parts::background::HostBudget;
 use crate::state_machine::parts::backlog::SharedBacklog;
 use crate::state_machine::parts::disk_commits::StoredRecordTracker;
-use crate::state_machine::parts::guard::{GuardSetup, StateGuard};
+use crate::state_machine::parts::guard::StateGuard;
 use crate::state_machine::parts::sessions::{Sessions, SharedSessions};
 use crate::state_machine::parts::supervision::PanicOutput;
 
@@ -96,7 +96,7 @@ impl LoadedMachineProgress {
             snapshots: MemberRecipient::absent(),
             duty: MemberRecipient::absent(),
         };
-        let guard = StateGuard::new(GuardSetup::without_member(clock.clone()), covered.position.index);
+        let guard = StateGuard::without_member(clock.clone(), covered.position.index);
         MachineActorSetup {
             owner,
             covered,

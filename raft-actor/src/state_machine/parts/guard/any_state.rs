@@ -20,7 +20,8 @@ pub(crate) trait AnyState: Send {
 
 impl<S: StateMachine> AnyState for S {
     fn copy(&self) -> Option<Box<dyn AnyState>> {
-        Some(Box::new(catch_panic(|| self.fork()).ok()??))
+        let Ok(Some(copy)) = catch_panic(|| self.fork()) else { return None };
+        Some(Box::new(copy))
     }
 
     fn write_state(&self, out: &mut dyn Write) -> io::Result<()> {
@@ -36,6 +37,9 @@ impl<S: StateMachine> AnyState for S {
     }
 
     fn digest_of_all(&self) -> Digest {
-        catch_panic(|| self.digest_by_serde()).ok().flatten().unwrap_or_else(|| self.compared_digest())
+        match catch_panic(|| self.digest_by_serde()) {
+            Ok(Some(digest)) => digest,
+            Ok(None) | Err(_) => self.compared_digest(),
+        }
     }
 }

@@ -7,14 +7,19 @@
 
 use std::error::Error;
 use std::fmt::Display;
-use std::sync::Arc;
 use std::time::Duration;
 
-use super::lost_fields::{LossWatch, survey_snapshot};
-use super::record::RecordedState;
-use super::replay::ReplayProgress;
-use super::{GuardNotice, Guarded, StateGuard};
-use crate::encoding::skipped::{Unread, take_skipped};
+use raft_actor_core::SnapshotMeta;
+
+use super::comparison::Reference;
+use super::lost_fields::LossWatch;
+use super::machine::{Guarded, newest_snapshot_end};
+use super::record::Record;
+use super::recorded::RecordedState;
+use super::replay_decision::WrongEntries;
+use super::setup::GuardSetup;
+use super::survey::survey_snapshot;
+use crate::encoding::skipped::Unread;
 use crate::encoding::{Comparison, StateHash};
 use crate::state_machine::api::panics::catch_panic;
 use crate::state_machine::formats::snapshots::{SnapshotFile, SnapshotId};
@@ -28,8 +33,10 @@ pub(crate) type SaveAtStop = Box<dyn FnOnce() + Send>;
 
 /// What has come of the attempt to return to the state of the stop.
 pub(super) enum StopStateOutcome {
-    /// The member's state is right now.
-    Right,
+    /// This build reads it as the replayed state, for example because it converts a field. So the member's state is right.
+    SameAsReplay,
+    /// The member continues from it.
+    Adopted(AdoptedState),
     /// There is no such state, or it cannot be used.
     Useless {
         /// Whether it shows that the replay differs, which the hashes may have left open.
@@ -39,75 +46,83 @@ pub(super) enum StopStateOutcome {
     },
 }
 
-impl StateGuard {
-    /// Freezes the state, and returns the work that stores it. Returns `None` if the next start has no use for it.
-    pub(crate) fn freeze_at_stop(&mut self, machine: &dyn Guarded) -> Option<SaveAtStop> {
-        if self.current_record().origin.standing() != self.record.origin.standing() {
-            self.store_record();
-        }
-        let meta = machine.covered().clone();
-        let cost = self.setup.digests.as_ref()?.cost()?;
-        let covered = machine.snapshots().newest().map(|newest| newest.id().position.index).unwrap_or_default();
-        // A state that has diverged is not what happened, and a replay may well give the right one.
-        if !self.setup.is_in_memory || self.has_diverged || self.replay.is_running() || meta.position.index <= covered {
-            return None;
-        }
-        let writer = Arc::clone(&self.setup.file.as_ref()?.writer);
-        if cost > STOP_WAIT_MAX {
-            warn_of_large_state();
-            return None;
-        }
-        let mut record = self.current_record();
-        let (digest, _) = machine.digest();
-        let frozen = machine.freeze();
-        let check = machine.check_of_saved();
-        Some(Box::new(move || {
-            let Ok(hash) = digest.compute(&|| !writer.files.is_closed()) else { return };
-            // The hash comes first, because it still guards the replay if the state takes too long.
-            record.add(RecordedState { position: meta.position, hash });
-            writer.store(&record);
-            let write = |(format, write)| {
-                catch_panic(|| {
-                    let id = writer.files.write_stop_state(&meta, format, write)?;
-                    check(&mut writer.files.body(&writer.files.open_stop_state(id)?)).map(|()| id)
-                })
-            };
-            match frozen.map(write) {
-                Ok(Ok(Ok(id))) => {
-                    record.at_stop = Some(id);
-                    writer.store(&record);
-                }
-                _ if writer.files.is_closed() => {}
-                Err(error) | Ok(Ok(Err(error))) => warn_of_unsaved_state(&error),
-                Ok(Err(panic)) => warn_of_unsaved_state(&panic),
-            }
-        }))
-    }
+/// The state of the stop, which has become the member's state and its newest snapshot.
+pub(super) struct AdoptedState {
+    pub(super) id: SnapshotId,
+    pub(super) meta: SnapshotMeta,
+}
 
+/// Freezes the state, and returns the work that stores it. Returns `None` if the next start has no use for it.
+pub(super) fn freeze_state(setup: &GuardSetup, record: &Record, machine: &dyn Guarded) -> Option<SaveAtStop> {
+    let meta = machine.covered().clone();
+    let cost = setup.digests.as_ref()?.cost()?;
+    let is_in_snapshot = meta.position.index <= newest_snapshot_end(machine);
+    if !setup.rules.is_in_memory || is_in_snapshot {
+        return None;
+    }
+    let mut record = record.for_stop()?;
+    if cost > STOP_WAIT_MAX {
+        warn_of_large_state();
+        return None;
+    }
+    let (digest, _) = machine.digest();
+    let frozen = machine.freeze();
+    let check = machine.check_of_saved();
+    Some(Box::new(move || {
+        let files = record.files();
+        let Ok(hash) = digest.compute(&|| !files.is_closed()) else { return };
+        // The hash comes first, because it still guards the replay if the state takes too long.
+        record.store_hash(RecordedState { position: meta.position, hash });
+        let write = |(format, write)| {
+            catch_panic(|| {
+                let id = files.write_stop_state(&meta, format, write)?;
+                check(&mut files.body(&files.open_stop_state(id)?)).map(|()| id)
+            })
+        };
+        match frozen.map(write) {
+            Ok(Ok(Ok(id))) => record.store_stop_state(id),
+            _ if files.is_closed() => {}
+            Err(error) | Ok(Ok(Err(error))) => warn_of_unsaved_state(&error),
+            Ok(Err(panic)) => warn_of_unsaved_state(&panic),
+        }
+    }))
+}
+
+/// The way back to the state of the stop, after a replay that has not confirmed its last recorded state. It changes only the machine.
+pub(super) struct ReturnToStop<'a> {
+    pub(super) setup: &'a GuardSetup,
+    pub(super) record: &'a Record,
+    pub(super) losses: &'a LossWatch,
+    /// The last recorded state.
+    pub(super) recorded: &'a RecordedState,
+    pub(super) wrong: WrongEntries,
+}
+
+impl ReturnToStop<'_> {
     /// Goes back to the state of the stop, if there is one, because `replayed` does not confirm the last recorded state.
-    pub(super) fn return_to_stop_state(
-        &mut self,
+    pub(super) fn after_difference(
+        &self,
         machine: &mut dyn Guarded,
-        replay: &mut ReplayProgress,
         replayed: &StateHash,
         comparison: Comparison,
     ) -> StopStateOutcome {
         let unproven = |problem| StopStateOutcome::Useless { proves_difference: false, problem };
-        let Some(id) = self.stop_state_at(&replay.last) else { return unproven(None) };
+        let Some(id) = self.record.stop_state_at(self.recorded.position) else { return unproven(None) };
         let file = match machine.snapshots().open_stop_state(id) {
             Ok(file) => file,
             Err(error) => return unproven(Some(error.to_string())),
         };
-        let saved = match self.hash_of_stop_state(machine, &replay.last) {
-            // This build reads the stored state as the replayed one, for example because it converts a field.
-            Ok(Some(saved)) if saved.compare(replayed, true) == Comparison::Same => return StopStateOutcome::Right,
+        let saved = match self.reference().hash_of_stop_state(machine) {
+            Ok(Some(saved)) if saved.compare(replayed, true) == Comparison::Same => {
+                return StopStateOutcome::SameAsReplay;
+            }
             // Nothing proves a difference, and `save` may be a stub.
             Ok(None) if comparison == Comparison::Unknown => return unproven(None),
             Ok(saved) => saved,
             Err(error) => return unproven(Some(error.to_string())),
         };
-        match self.replace_wrong_replay(machine, replay, file, replayed, saved.as_ref()) {
-            Ok(()) => StopStateOutcome::Right,
+        match self.replace_wrong_replay(machine, file, replayed, saved.as_ref()) {
+            Ok(adopted) => StopStateOutcome::Adopted(adopted),
             Err(error) => {
                 StopStateOutcome::Useless { proves_difference: saved.is_some(), problem: Some(error.to_string()) }
             }
@@ -116,61 +131,58 @@ impl StateGuard {
 
     /// Loads the state of the stop in place of the replayed one. `saved`: the hash of what this build reads from `file`.
     fn replace_wrong_replay(
-        &mut self,
+        &self,
         machine: &mut dyn Guarded,
-        replay: &mut ReplayProgress,
         file: SnapshotFile,
         replayed: &StateHash,
         saved: Option<&StateHash>,
-    ) -> Result<(), Box<dyn Error>> {
-        let recorded = &replay.last;
-        refuse_renamed_field(machine, &file, saved, recorded, &self.setup.losses)?;
+    ) -> Result<AdoptedState, Box<dyn Error>> {
+        let recorded = self.recorded;
+        refuse_renamed_field(machine, &file, saved, recorded, self.losses)?;
         let snapshots = machine.snapshots().clone();
         let sessions = machine.load(&mut snapshots.body(&file))?;
-        let loaded = self.hash_of_loaded(machine, recorded)?;
-        let may_convert = saved.is_some() && self.follows_other_build;
-        let differs = loaded.compare(&recorded.hash, !self.follows_other_build) == Comparison::Differs;
+        let loaded = self.reference().hash_of_loaded(machine)?;
+        let follows_other_build = self.record.follows_other_build();
+        let may_convert = saved.is_some() && follows_other_build;
+        let differs = loaded.compare(&recorded.hash, !follows_other_build) == Comparison::Differs;
         if (differs && !may_convert) || loaded.departs_from_both(&recorded.hash, replayed) {
             return Err(LOSSY.into());
         }
-        self.continue_from_stop_state(machine, replay, file, sessions)
+        self.continue_from(machine, file, sessions)
     }
 
     /// Loads the state of the stop in place of one that `apply` may have left half changed. No replay can vouch for it, so it has to
     /// match its recorded hash.
-    pub(super) fn replace_failed_replay(
-        &mut self,
-        machine: &mut dyn Guarded,
-        replay: &mut ReplayProgress,
-    ) -> Result<(), Box<dyn Error>> {
-        let recorded = &replay.last;
-        let id = self.record.at_stop.filter(|id| id.position == machine.covered().position);
+    pub(super) fn after_failure(&self, machine: &mut dyn Guarded) -> Result<AdoptedState, Box<dyn Error>> {
+        let recorded = self.recorded;
+        let Some(id) = self.record.stop_state_at(machine.covered().position) else {
+            return Err("it belongs to another log".into());
+        };
         let snapshots = machine.snapshots().clone();
-        let file = snapshots.open_stop_state(id.ok_or("it belongs to another log")?)?;
-        let saved = self.hash_of_stop_state(machine, recorded)?;
-        refuse_renamed_field(machine, &file, saved.as_ref(), recorded, &self.setup.losses)?;
+        let file = snapshots.open_stop_state(id)?;
+        let saved = self.reference().hash_of_stop_state(machine)?;
+        refuse_renamed_field(machine, &file, saved.as_ref(), recorded, self.losses)?;
         let sessions = machine.load(&mut snapshots.body(&file))?;
-        let loaded = self.hash_of_loaded(machine, recorded)?;
+        let loaded = self.reference().hash_of_loaded(machine)?;
         if loaded.compare(&recorded.hash, false) == Comparison::Differs || !loaded.shares_fields_with(&recorded.hash) {
             return Err(LOSSY.into());
         }
-        self.continue_from_stop_state(machine, replay, file, sessions)
+        self.continue_from(machine, file, sessions)
     }
 
-    fn continue_from_stop_state(
-        &mut self,
+    fn continue_from(
+        &self,
         machine: &mut dyn Guarded,
-        replay: &mut ReplayProgress,
         file: SnapshotFile,
         sessions: Sessions,
-    ) -> Result<(), Box<dyn Error>> {
+    ) -> Result<AdoptedState, Box<dyn Error>> {
         let meta = file.meta().clone();
         let id = file.id();
         machine.snapshots().adopt_stop_state(file)?;
         machine.continue_from(meta.clone(), sessions);
-        let entries = replay.wrong_entries();
+        let entries = self.wrong;
         let index = machine.covered().position.index;
-        if self.follows_other_build {
+        if self.record.follows_other_build() {
             tracing::warn!(
                 "this build applies {entries} differently than they were applied before. The node continues from the state with which it \
                  stopped at entry {index}, so the change acts on later commands only. Loading that state has reset any field that serde skips"
@@ -182,37 +194,11 @@ impl StateGuard {
                  with which it stopped at entry {index}. Loading that state has reset any field that serde skips"
             );
         }
-        replay.confirmed.clear();
-        self.forget_traced(machine.covered().position.index);
-        self.record.inherited.end_at(index);
-        self.on_stop_state_adopted(machine, id);
-        self.notify(GuardNotice::AdoptedStopState(Box::new(meta)));
-        Ok(())
+        Ok(AdoptedState { id, meta })
     }
 
-    /// Returns the hash of what this build reads from the state of the stop, if that is the `recorded` one and serde saves it.
-    pub(super) fn hash_of_stop_state(
-        &self,
-        machine: &dyn Guarded,
-        recorded: &RecordedState,
-    ) -> Result<Option<StateHash>, Box<dyn Error>> {
-        let Some(id) = self.stop_state_at(recorded) else { return Ok(None) };
-        let file = machine.snapshots().open_stop_state(id)?;
-        take_skipped();
-        let saved = machine.digest_of_saved(&mut machine.snapshots().body(&file));
-        Ok(saved.map(|digest| digest?.compute(&|| true)).transpose()?)
-    }
-
-    /// Returns the file of the last stop, if it holds this recorded state.
-    pub(super) fn stop_state_at(&self, recorded: &RecordedState) -> Option<SnapshotId> {
-        self.record.at_stop.filter(|id| id.position == recorded.position)
-    }
-
-    /// Removes the state of the last stop. The caller stores the record.
-    pub(super) fn forget_stop_state(&mut self) {
-        if self.record.at_stop.take().is_some() {
-            self.setup.file.iter().for_each(|file| file.writer.files.remove_stop_state());
-        }
+    fn reference(&self) -> Reference<'_> {
+        Reference::new(self.setup, self.record, self.recorded)
     }
 }
 
@@ -227,17 +213,22 @@ fn refuse_renamed_field(
 ) -> Result<(), String> {
     let unread = Unread::take();
     // Without serde's loader, as in a shard, only the survey reads the state.
-    if saved.is_some_and(|saved| !recorded.suggests_rename_in(saved)) {
+    if let Some(saved) = saved
+        && !recorded.suggests_rename_in(saved)
+    {
         return Ok(());
     }
     let mut dropped = survey_snapshot(machine.state(), file, &unread);
     dropped.fields.retain(|name| !losses.is_given_up(name));
-    dropped.fields.pop_first().filter(|_| saved.is_some() || dropped.lacks_fields).map_or(Ok(()), |name| {
-        Err(format!(
-            "this build would lose the values of its field `{name}`. If that was renamed, give it #[serde(rename = \"{name}\")]. \
-             Otherwise remove it in a later upgrade"
-        ))
-    })
+    let Some(name) = dropped.fields.pop_first() else { return Ok(()) };
+    let has_gained_field = saved.is_some() || dropped.lacks_fields;
+    if !has_gained_field {
+        return Ok(());
+    }
+    Err(format!(
+        "this build would lose the values of its field `{name}`. If that was renamed, give it #[serde(rename = \"{name}\")]. \
+         Otherwise remove it in a later upgrade"
+    ))
 }
 
 pub(crate) fn warn_of_large_state() {

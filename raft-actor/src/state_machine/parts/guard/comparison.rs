@@ -1,69 +1,82 @@
 //! Compares the present state with a recorded one, and rules out the harmless reasons for another hash.
 
+use std::error::Error;
+
 use super::any_state::AnyState;
-use super::record::RecordedState;
+use super::machine::Guarded;
+use super::record::Record;
+use super::recorded::RecordedState;
+use super::setup::GuardSetup;
 use super::unstable_digest::{StabilityTest, warn_of_unstable_digest};
-use super::{Guarded, StateGuard};
 use crate::encoding::skipped::{Unread, take_skipped};
 use crate::encoding::{Comparison, StateHash};
 use crate::state_machine::parts::sessions::Sessions;
 
-impl StateGuard {
-    /// Compares the hash of the replayed state with a recorded state, and notes in it whether the digest is unstable.
-    pub(super) fn compare_hashes(
-        &self,
-        machine: &dyn Guarded,
-        replayed: &mut StateHash,
-        recorded: &RecordedState,
-    ) -> Comparison {
-        let comparison = self.compare_as_known(machine, replayed, recorded);
+/// A recorded state, with all that is needed to compare another state with it.
+pub(super) struct Reference<'a> {
+    setup: &'a GuardSetup,
+    record: &'a Record,
+    recorded: &'a RecordedState,
+}
+
+impl<'a> Reference<'a> {
+    pub(super) fn new(setup: &'a GuardSetup, record: &'a Record, recorded: &'a RecordedState) -> Self {
+        Self { setup, record, recorded }
+    }
+
+    /// Compares the hash of the replayed state with the recorded state, and notes in it whether the digest is unstable.
+    pub(super) fn compare_hashes(&self, machine: &dyn Guarded, replayed: &mut StateHash) -> Comparison {
+        let comparison = self.compare_as_known(machine, replayed);
         if comparison == Comparison::Same {
             return comparison;
         }
-        self.test_stability(machine, replayed, recorded);
+        self.test_stability(machine, replayed);
         if !replayed.varies() {
             return comparison;
         }
-        if self.record.states.last() == Some(recorded) {
+        if self.record.states().last() == Some(self.recorded) {
             warn_of_unstable_digest();
         }
-        self.compare_as_known(machine, replayed, recorded)
+        self.compare_as_known(machine, replayed)
     }
 
     /// Returns the hash of a state that was just loaded, and notes in it whether the digest is unstable.
-    pub(super) fn hash_of_loaded(&self, machine: &dyn Guarded, recorded: &RecordedState) -> std::io::Result<StateHash> {
+    pub(super) fn hash_of_loaded(&self, machine: &dyn Guarded) -> std::io::Result<StateHash> {
         let mut loaded = machine.digest().0.compute(&|| true)?;
-        if loaded.compare(&recorded.hash, !self.follows_other_build) == Comparison::Differs {
-            self.test_stability(machine, &mut loaded, recorded);
+        let is_same_build = !self.record.follows_other_build();
+        if loaded.compare(&self.recorded.hash, is_same_build) == Comparison::Differs {
+            self.test_stability(machine, &mut loaded);
         }
         Ok(loaded)
     }
 
-    fn test_stability(&self, machine: &dyn Guarded, hash: &mut StateHash, recorded: &RecordedState) {
+    fn test_stability(&self, machine: &dyn Guarded, hash: &mut StateHash) {
+        let is_same_build = !self.record.follows_other_build();
         let notices = &self.setup.notices;
         let test = StabilityTest {
             digest: |state: &dyn AnyState| state.compared_digest(),
-            is_explained: &|hash| hash.compare(&recorded.hash, !self.follows_other_build) != Comparison::Differs,
+            is_explained: &|hash| hash.compare(&self.recorded.hash, is_same_build) != Comparison::Differs,
             is_needed: &|| notices.is_running(),
         };
         test.run(machine.state().copy(), hash);
     }
 
     /// The hashes of fields overlook some differences, such as that between `None` and `Some(0)`. The state of a stop shows those too.
-    fn compare_as_known(&self, machine: &dyn Guarded, replayed: &StateHash, recorded: &RecordedState) -> Comparison {
-        let comparison = replayed.compare(&recorded.hash, !self.follows_other_build);
-        if comparison != Comparison::Same || replayed.whole == recorded.hash.whole {
+    fn compare_as_known(&self, machine: &dyn Guarded, replayed: &StateHash) -> Comparison {
+        let is_same_build = !self.record.follows_other_build();
+        let comparison = replayed.compare(&self.recorded.hash, is_same_build);
+        if comparison != Comparison::Same || replayed.whole == self.recorded.hash.whole {
             return comparison;
         }
-        let shares_fields = replayed.shares_fields_with(&recorded.hash);
-        if shares_fields && replayed.has_fields_beyond(&recorded.hash) {
-            return self.compare_nones(machine, replayed, recorded);
+        let shares_fields = replayed.shares_fields_with(&self.recorded.hash);
+        if shares_fields && replayed.has_fields_beyond(&self.recorded.hash) {
+            return self.compare_nones(machine, replayed);
         }
-        match self.hash_of_stop_state(machine, recorded) {
+        match self.hash_of_stop_state(machine) {
             // If this build skips a stored field, that field may have been renamed. The stored state then lacks values that the
             // replay has rebuilt, so a difference proves nothing.
             Ok(Some(saved)) if take_skipped().is_empty() => saved.compare(replayed, true),
-            Ok(None) if shares_fields => self.compare_nones(machine, replayed, recorded),
+            Ok(None) if shares_fields => self.compare_nones(machine, replayed),
             _ if shares_fields => Comparison::Same,
             _ => Comparison::Unknown,
         }
@@ -71,20 +84,32 @@ impl StateGuard {
 
     /// Compares only the options that the recorded state has too with the state of the stop. That is for a build with a new field, which
     /// only the replay fills, and for a state with a handwritten `load`.
-    fn compare_nones(&self, machine: &dyn Guarded, replayed: &StateHash, recorded: &RecordedState) -> Comparison {
-        if !replayed.has_none_in_fields_of(&recorded.hash) {
+    fn compare_nones(&self, machine: &dyn Guarded, replayed: &StateHash) -> Comparison {
+        if !replayed.has_none_in_fields_of(&self.recorded.hash) {
             return Comparison::Same;
         }
-        let (saved, unread) = Unread::during(|| self.hash_of_stop_state_in_copy(machine, recorded));
-        let differs = saved.is_some_and(|saved| !saved.has_same_nones(replayed, &recorded.hash));
+        let (saved, unread) = Unread::during(|| self.hash_of_stop_state_in_copy(machine));
+        let Some(saved) = saved else { return Comparison::Same };
+        let differs = !saved.has_same_nones(replayed, &self.recorded.hash);
         if differs && unread.skipped.is_empty() { Comparison::Differs } else { Comparison::Same }
     }
 
-    fn hash_of_stop_state_in_copy(&self, machine: &dyn Guarded, recorded: &RecordedState) -> Option<StateHash> {
-        let file = machine.snapshots().open_stop_state(self.stop_state_at(recorded)?).ok()?;
+    /// Returns the hash of what this build reads from the state of the stop, if that is the recorded one and serde saves it.
+    pub(super) fn hash_of_stop_state(&self, machine: &dyn Guarded) -> Result<Option<StateHash>, Box<dyn Error>> {
+        let Some(id) = self.record.stop_state_at(self.recorded.position) else { return Ok(None) };
+        let file = machine.snapshots().open_stop_state(id)?;
+        take_skipped();
+        let Some(digest) = machine.digest_of_saved(&mut machine.snapshots().body(&file)) else { return Ok(None) };
+        Ok(Some(digest?.compute(&|| true)?))
+    }
+
+    fn hash_of_stop_state_in_copy(&self, machine: &dyn Guarded) -> Option<StateHash> {
+        let id = self.record.stop_state_at(self.recorded.position)?;
+        let file = machine.snapshots().open_stop_state(id).ok()?;
         let mut body = machine.snapshots().body(&file);
         let mut copy = machine.state().copy()?;
-        Sessions::load(&mut body).and_then(|_| copy.read_state(&mut body)).ok()?;
+        Sessions::load(&mut body).ok()?;
+        copy.read_state(&mut body).ok()?;
         copy.compared_digest().compute(&|| true).ok()
     }
 }

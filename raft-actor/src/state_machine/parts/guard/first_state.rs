@@ -1,75 +1,90 @@
 //! Continues from the first state that the group's first leader has written into the log.
 
 use super::any_state::AnyState;
+use super::lost_fields::LossWatch;
+use super::machine::Guarded;
+use super::messages::GuardNotice;
+use super::record::Record;
+use super::setup::GuardSetup;
 use super::unstable_digest::StabilityTest;
-use super::{GuardNotice, Guarded, StateGuard};
 use crate::encoding::skipped::Unread;
 use crate::encoding::{Comparison, StateHash};
 use crate::state_machine::formats::entry::FirstState;
 
-impl StateGuard {
+/// What the entry of the first state needs of the guard.
+pub(super) struct FirstStateStep<'a> {
+    pub(super) setup: &'a GuardSetup,
+    pub(super) record: &'a mut Record,
+    /// `None` unless the member compares its replay with the states of another build. Only then can it have lost values.
+    pub(super) losses: Option<&'a mut LossWatch>,
+}
+
+impl FirstStateStep<'_> {
     /// Loads the first state of the log, unless this member's constructor has given the same one.
-    pub(crate) fn adopt_first_state(&mut self, machine: &mut dyn Guarded, entry: &[u8]) -> Result<(), String> {
+    pub(super) fn adopt(&mut self, machine: &mut dyn Guarded, entry: &[u8]) -> Result<(), String> {
         let (first, saved) = FirstState::decode(entry).ok_or("the group's first state has a form of a newer build")?;
         let Some(own) = machine.describe_initial_state().hash else { return Ok(()) };
-        let is_same_build = self.setup.build == Some(first.build);
+        let is_same_build = self.setup.rules.build == Some(first.build);
         let may_lose_values = own.has_lost_values_of(&first.hash) == Some(true);
-        if self.record.keeps_first_state || is_first_state(machine.state(), own, &first.hash, is_same_build, saved) {
+        if self.record.keeps_first_state() || is_first_state(machine.state(), own, &first.hash, is_same_build, saved) {
             if may_lose_values {
-                self.examine_unloaded_first_state(machine, saved);
+                self.examine_unloaded(machine, saved);
             }
             return Ok(());
         }
         // A program may give each member its own values, such as its name. A strict one shows that by leaving them out of its digest.
-        let digest = || machine.digest().0.compute(&|| true).ok().map(|hash| hash.whole);
-        let has_same_digest = first.digest.is_some() && digest() == first.digest;
-        if has_same_digest || (is_same_build && !self.setup.is_strict) {
+        let has_same_digest = has_digest(machine, first.digest);
+        if has_same_digest || (is_same_build && !self.setup.rules.is_strict) {
             if !has_same_digest {
                 tracing::warn!(
                     "this node's first state differs from the one in the log, although the executable is the same. This program is not \
                     strict, so the node keeps its own"
                 );
-                self.notify(GuardNotice::KeepsFirstState);
+                self.setup.notify(GuardNotice::KeepsFirstState);
             }
-            self.keep_first_state();
+            self.record.keep_first_state();
             return Ok(());
         }
         tracing::warn!(
             "this build has another first state than the one with which the group began. The node continues from \
             the one in the log; to change the state, write a command"
         );
-        self.load_first_state(machine, saved).map_err(|error| {
+        self.load(machine, saved).map_err(|error| {
             format!("the group's first state cannot be loaded ({error}); new fields need #[serde(default)]")
         })
     }
 
     /// Lets the machine continue from this first state, and notes the values that it drops.
-    pub(crate) fn load_first_state(&mut self, machine: &mut dyn Guarded, saved: &[u8]) -> std::io::Result<()> {
+    pub(super) fn load(&mut self, machine: &mut dyn Guarded, saved: &[u8]) -> std::io::Result<()> {
         let (adopted, unread) = Unread::during(|| machine.adopt_initial_state(saved));
-        adopted.map(|()| self.examine_first_state(machine, saved, unread))
+        adopted?;
+        self.examine(machine, saved, unread);
+        Ok(())
     }
 
     /// Notes the values of the first state that this build would drop. Only a copy loads it, so the fields that serde skips stay.
-    fn examine_unloaded_first_state(&mut self, machine: &dyn Guarded, saved: &[u8]) {
+    fn examine_unloaded(&mut self, machine: &dyn Guarded, saved: &[u8]) {
         let Some(mut copy) = machine.state().copy() else { return };
         let mut rest = saved;
         let (loaded, unread) = Unread::during(|| copy.read_state(&mut rest));
         if loaded.is_ok() {
-            self.examine_first_state(machine, saved, unread);
+            self.examine(machine, saved, unread);
         }
     }
 
-    /// Each run of the constructor may give another state.
-    fn keep_first_state(&mut self) {
-        if !std::mem::replace(&mut self.record.keeps_first_state, true) {
-            self.store_record();
+    /// The machine may have loaded the first state, which is `saved`, and has left this of it unread.
+    fn examine(&mut self, machine: &dyn Guarded, saved: &[u8], unread: Unread) {
+        // The warning of skipped fields follows the batch.
+        unread.note();
+        if let Some(losses) = &mut self.losses {
+            losses.examine_first_state(machine.state(), saved, unread);
         }
     }
 
     /// Another member has kept its own first state. Only so does the member that has written the first state learn of the difference.
-    pub(crate) fn on_own_first_state(&mut self) {
-        if !self.setup.is_strict {
-            self.keep_first_state();
+    pub(super) fn on_kept_by_other(&mut self) {
+        if !self.setup.rules.is_strict {
+            self.record.keep_first_state();
         }
     }
 }
@@ -94,10 +109,22 @@ fn is_first_state(
         Comparison::Differs => false,
         Comparison::Same if own.whole == first.whole || !own.has_none_in_fields_of(first) => true,
         // If a number has become an option, a member with a snapshot reads `Some(0)` where the constructor has `None`.
-        Comparison::Same => hash_of_saved(state, saved).is_none_or(|read| read.has_same_nones(&own, first)),
-        Comparison::Unknown => hash_of_saved(state, saved)
-            .is_some_and(|read| read.compare(&own, true) == Comparison::Same || read.has_same_fields(&own, first)),
+        Comparison::Same => {
+            let Some(read) = hash_of_saved(state, saved) else { return true };
+            read.has_same_nones(&own, first)
+        }
+        Comparison::Unknown => {
+            let Some(read) = hash_of_saved(state, saved) else { return false };
+            read.compare(&own, true) == Comparison::Same || read.has_same_fields(&own, first)
+        }
     }
+}
+
+/// Returns whether the present state has this digest.
+fn has_digest(machine: &dyn Guarded, digest: Option<u64>) -> bool {
+    let Some(digest) = digest else { return false };
+    let Ok(hash) = machine.digest().0.compute(&|| true) else { return false };
+    hash.whole == digest
 }
 
 fn hash_of_saved(state: &dyn AnyState, mut saved: &[u8]) -> Option<StateHash> {

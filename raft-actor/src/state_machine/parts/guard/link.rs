@@ -3,7 +3,9 @@
 use raft_actor_core::{GroupId, LogIndex, LogPosition, NodeId, Term};
 use tracing::span::EnteredSpan;
 
-use super::{Guarded, StateGuard};
+use super::checks::trace_time_max;
+use super::machine::Guarded;
+use super::state_guard::StateGuard;
 use crate::callers::UndecodableEntry;
 use crate::encoding::skipped::take_skipped;
 use crate::state_machine::api::on_disk::MachineError;
@@ -32,17 +34,16 @@ pub(crate) struct GuardLink {
 
 impl GuardLink {
     pub(crate) fn new(mut guard: Box<StateGuard>, group: GroupId) -> Self {
-        let replays_through = guard.setup.replays_through.index;
         Self {
             group,
-            node: guard.setup.node,
-            replays_through,
-            inherited_through: if guard.follows_other_build { replays_through } else { LogIndex::ZERO },
-            traces_commands: guard.traces_commands(),
+            node: guard.setup().node,
+            replays_through: guard.setup().rules.replays_through.index,
+            inherited_through: guard.inherited_log_end(),
+            traces_commands: !trace_time_max(guard.setup()).is_zero(),
             admitted_term: None,
             next_comparison: guard.next_comparison(),
-            is_unchecked: guard.starts_unchecked(),
-            awaits_first_check: guard.starts_unconfirmed(),
+            is_unchecked: guard.at_start().is_from_database,
+            awaits_first_check: guard.at_start().is_unconfirmed,
             ends_replay: guard.take_wish_for_snapshot(),
             guard,
         }
@@ -58,7 +59,6 @@ impl GuardLink {
         let result = work(&mut self.guard);
         self.admitted_term = None;
         self.next_comparison = self.guard.next_comparison();
-        self.ends_replay |= std::mem::take(&mut self.guard.ends_replay);
         self.ends_replay |= self.guard.take_wish_for_snapshot();
         result
     }

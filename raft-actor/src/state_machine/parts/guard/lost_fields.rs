@@ -10,43 +10,32 @@
 //!
 //! The operator accepts a loss under a name of its own, which accepts no changed replay. So the remaining fields are compared as usual.
 
-use std::collections::BTreeSet;
-use std::io::{self, Read};
-use std::sync::{Arc, Weak};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::Arc;
 
 use raft_actor_core::LogIndex;
-use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::any_state::AnyState;
 use super::development::advise_on_loss_after_edit;
 use super::loss_decision::{is_loss, misleads_new_members};
-use super::record::{RecordFile, RecordedState, StateRecord};
-use super::replay::ReplayPhase;
-use super::replay_refusal::is_accepted;
-use super::{GuardSetup, Guarded, StateGuard};
-use crate::builds::LoadOutcome;
+use super::machine::Guarded;
+use super::record::{Record, RecordFile};
+use super::recorded::{LoadedSnapshot, RecordedState};
+use super::rules::is_accepted;
+use super::start_decision::{FirstPhase, SnapshotLoss};
+use super::survey::{survey, survey_snapshot};
 use crate::callers::{CannotApplyCause, UndecodableEntry};
-use crate::encoding::skipped::{Unread, while_surveying};
-use crate::encoding::survey::{Dropped, Survey};
+use crate::encoding::skipped::Unread;
+use crate::encoding::survey::Dropped;
 use crate::encoding::{Comparison, StateHash};
 use crate::executable::Build;
 use crate::remedy::Remedy;
 use crate::state_machine::formats::snapshots::{SnapshotFile, SnapshotId};
-use crate::state_machine::parts::sessions::Sessions;
 
 /// Maximum number of fields that a message names.
 const NAMED_MAX: usize = 5;
-
-/// What a build that has served has made of a snapshot that another build may have written. It is a part of the record.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct LoadedSnapshot {
-    id: SnapshotId,
-    build: Build,
-    hash: Option<StateHash>,
-    /// Whether the member has to replace it, because a new member would refuse it.
-    is_outdated: bool,
-}
 
 /// What the host says about losses.
 #[derive(Clone, Default)]
@@ -55,6 +44,8 @@ pub(crate) struct LossRules {
     pub(crate) is_binding: bool,
     pub(crate) build: Build,
     pub(crate) accepts_replay_of: Option<Arc<str>>,
+    /// Whether the member runs for development, which changes only the advice.
+    pub(crate) is_for_development: bool,
 }
 
 /// What a member knows about the stored values that its build has dropped.
@@ -102,48 +93,65 @@ impl LossRules {
         }
         Err(io::Error::other(format!("{}. {}", describe_loss(&dropped.fields), advise(&self.own_name()))))
     }
+
+    /// Tells the operator why the member halts at this entry, where it has lost the values of these fields.
+    fn refusal(&self, index: LogIndex, fields: &BTreeSet<String>) -> UndecodableEntry {
+        let name = self.own_name();
+        let advice = if self.is_for_development { advise_on_loss_after_edit(&name) } else { advise(&name) };
+        let reason = format!(
+            "{}, so this node serves nothing, and takes no snapshot. {advice}; see docs/operate/RECOVERY.md#a-lost-field",
+            describe_loss(fields)
+        );
+        let entry = UndecodableEntry::new(CannotApplyCause::ReplayDiffers, index, reason);
+        UndecodableEntry { remedy: Some(Remedy::AcceptLoss), ..entry }
+    }
 }
 
 impl LossWatch {
-    /// Examines the `state` of a member that is about to start. `loaded`: the snapshot that it comes from. This may take long.
-    pub(crate) fn at_start(
-        rules: LossRules,
-        state: &dyn AnyState,
-        loaded: Option<(&SnapshotFile, &Unread)>,
-        file: Option<&mut RecordFile>,
-    ) -> Self {
-        let mut watch = Self { rules, ..Self::default() };
-        if let Some(((snapshot, unread), file)) = loaded.zip(file).filter(|_| watch.rules.is_binding) {
-            watch.examine_newest(state, snapshot, unread, file);
-        }
-        watch
+    /// Returns the watch of a member that has no snapshot on disk.
+    pub(crate) fn new(rules: LossRules) -> Self {
+        Self { rules, ..Self::default() }
     }
 
-    fn examine_newest(
+    /// Examines the `state` of a member that is about to start, which it has loaded from `snapshot`. This may take long.
+    pub(crate) fn examine_newest(
         &mut self,
         state: &dyn AnyState,
         snapshot: &SnapshotFile,
         unread: &Unread,
         file: &mut RecordFile,
     ) {
+        if !self.rules.is_binding {
+            return;
+        }
         let id = snapshot.id();
-        let record = &file.found;
-        if let Some(known) = record.loaded.as_ref().filter(|known| known.id == id && known.build == self.rules.build) {
+        if let Some(known) = file.loaded(id)
+            && known.build == self.rules.build
+        {
             self.wants_snapshot = known.is_outdated;
             return;
         }
-        if record.build == self.rules.build && unread.skipped.is_empty() {
+        if file.build() == self.rules.build && unread.skipped.is_empty() {
             return;
         }
         let hash = state.digest_of_all().compute(&|| true).ok();
-        let last = record.states.last().filter(|last| last.position.index >= id.position.index);
-        let has_state_ahead = last.is_some_and(|last| last.position.index > id.position.index);
+        let mut has_state_ahead = false;
+        let mut may_be_renamed = true;
+        if let Some(last) = file.states().last()
+            && last.position.index >= id.position.index
+        {
+            has_state_ahead = last.position.index > id.position.index;
+            if let Some(hash) = &hash {
+                may_be_renamed = hash.has_lost_values_of(&last.hash) != Some(false);
+            }
+        }
         // Most states have a tagged enum, so a survey of each would slow down most upgrades.
-        let may_be_renamed = hash.as_ref().zip(last).and_then(|(hash, last)| hash.has_lost_values_of(&last.hash));
-        let needs_survey = !unread.skipped.is_empty() || (unread.has_buffered && may_be_renamed != Some(false));
+        let needs_survey = !unread.skipped.is_empty() || (unread.has_buffered && may_be_renamed);
         let dropped = if needs_survey { survey_snapshot(state, snapshot, unread) } else { Dropped::default() };
-        let is_lost_since = hash.as_ref().filter(|_| !dropped.fields.is_empty());
-        let is_lost_since = is_lost_since.and_then(|hash| compare_at_snapshot(record, id, state, hash));
+        let is_lost_since = match &hash {
+            Some(hash) if !dropped.fields.is_empty() => compare_at_snapshot(file, id, state, hash),
+            Some(_) | None => None,
+        };
         let is_loss = is_loss(&dropped, is_lost_since);
         let snapshot =
             LoadedSnapshot { id, build: self.rules.build, hash, is_outdated: misleads_new_members(&dropped) };
@@ -156,10 +164,27 @@ impl LossWatch {
             self.give_up(dropped.fields);
         }
         self.wants_snapshot = snapshot.is_outdated;
-        file.found.loaded = Some(snapshot);
-        // Until a replay is checked, the record stays as it is.
-        if !has_state_ahead {
-            file.writer.store(&file.found);
+        file.on_snapshot_loaded(snapshot, has_state_ahead);
+    }
+
+    /// Returns what [`examine_newest`](Self::examine_newest) has found. `applied`: the last entry of the loaded state.
+    pub(crate) fn in_snapshot(&self, applied: LogIndex) -> SnapshotLoss {
+        match &self.suspicion {
+            None => SnapshotLoss::Nothing,
+            Some(Suspicion { is_loss: false, .. }) => SnapshotLoss::Possible,
+            Some(Suspicion { dropped, .. }) => SnapshotLoss::Likely(self.rules.refusal(applied, &dropped.fields)),
+        }
+    }
+
+    /// The member starts in this phase. Only a comparison of its replay could still confirm or clear a suspicion.
+    pub(super) fn on_start(&mut self, phase: &FirstPhase) {
+        match phase {
+            FirstPhase::Compare(_) => {}
+            FirstPhase::Unrecorded | FirstPhase::Over => self.suspicion = None,
+            FirstPhase::RefuseLoss(refusal) => {
+                self.suspicion = None;
+                self.refusal = Some(refusal.clone());
+            }
         }
     }
 
@@ -172,9 +197,10 @@ impl LossWatch {
         self.given_up.contains(field)
     }
 
-    /// Returns the name under which the operator has accepted a loss, if that has happened.
-    pub(super) fn accepted_name(&self) -> Option<String> {
-        self.rules.accepts_loss().then(|| self.rules.own_name())
+    /// Returns the value of `accept_replay` that accepts the `replay` of this name, and still accepts a loss that the present value
+    /// accepts.
+    pub(super) fn names_to_accept(&self, replay: String) -> String {
+        if self.rules.accepts_loss() { format!("{replay},{}", self.rules.own_name()) } else { replay }
     }
 
     /// The machine has reached a check, so a snapshot would now be newer than the state of the stop.
@@ -186,197 +212,134 @@ impl LossWatch {
     pub(super) fn is_suspicious(&self) -> bool {
         self.suspicion.is_some()
     }
-}
 
-impl GuardSetup {
-    fn refuse_loss(&mut self, index: LogIndex, fields: &BTreeSet<String>) -> UndecodableEntry {
-        let name = self.losses.rules.own_name();
-        let advice = if self.accepts_any_replay { advise_on_loss_after_edit(&name) } else { advise(&name) };
-        let reason = format!(
-            "{}, so this node serves nothing, and takes no snapshot. {advice}; see docs/operate/RECOVERY.md#a-lost-field",
-            describe_loss(fields)
-        );
-        let entry = UndecodableEntry::new(CannotApplyCause::ReplayDiffers, index, reason);
-        self.losses.refusal.insert(UndecodableEntry { remedy: Some(Remedy::AcceptLoss), ..entry }).clone()
-    }
-}
-
-impl StateGuard {
     /// Returns why this member must not serve, if it has lost stored values.
-    pub(crate) fn loss(&self) -> Option<UndecodableEntry> {
-        self.setup.losses.refusal.clone()
+    pub(super) fn refusal(&self) -> Option<UndecodableEntry> {
+        self.refusal.clone()
     }
 
-    /// Returns the entry after which the state must not be shown until the replay is checked. `applied`: the last entry of the loaded state.
-    pub(crate) fn unproven_after(&self, applied: LogIndex) -> LogIndex {
-        if self.setup.losses.is_suspicious() { applied.prev() } else { applied }
+    fn refuse(&mut self, index: LogIndex, fields: &BTreeSet<String>) -> UndecodableEntry {
+        self.refusal.insert(self.rules.refusal(index, fields)).clone()
     }
 
-    /// Halts the member from its start if the loaded snapshot has lost values, and no replay can show otherwise. The record then stays
-    /// that of the `earlier` build.
-    pub(super) fn refuse_loss_at_start(&mut self, earlier: Build, applied: LogIndex) {
-        let is_replaying = self.replay.is_running();
-        let suspicion = self.setup.losses.suspicion.take_if(|_| !is_replaying);
-        if let Some(Suspicion { dropped, .. }) = suspicion.filter(|suspicion| suspicion.is_loss) {
-            self.setup.refuse_loss(applied, &dropped.fields);
-            self.record.build = earlier;
-            self.has_new_build = false;
-            self.hold_version();
-        }
-    }
-
-    fn hold_version(&mut self) {
-        let _version_hold = self.setup.version_holders.as_ref().and_then(Weak::upgrade);
-        self.replay = ReplayPhase::Refused { _version_hold };
-    }
-
-    /// Returns whether to replace the newest snapshot now. That has to wait until the replay has turned out right.
+    /// Returns whether to replace the newest snapshot.
     pub(super) fn take_wish_for_snapshot(&mut self) -> bool {
-        match self.replay {
-            ReplayPhase::Unrecorded { .. } | ReplayPhase::Over => std::mem::take(&mut self.setup.losses.wants_snapshot),
-            ReplayPhase::Comparing(_) | ReplayPhase::Skipping { .. } | ReplayPhase::Refused { .. } => false,
-        }
+        std::mem::take(&mut self.wants_snapshot)
     }
 
-    /// The machine may have loaded the first state, which is `saved`, and has left this of it unread.
-    pub(crate) fn examine_first_state(&mut self, machine: &dyn Guarded, saved: &[u8], unread: Unread) {
-        // The warning of skipped fields follows the batch.
-        unread.note();
-        let losses = &mut self.setup.losses;
-        if losses.rules.is_binding && self.follows_other_build && self.replay.is_running() && !unread.is_empty() {
-            losses.dropped_of_first_state = survey(machine.state(), &mut { saved }, &unread).fields;
-            losses.skipped_in_first_state = unread.skipped;
+    /// The replay of another build's log may have loaded the first state, which is `saved`, and has left this of it unread.
+    pub(super) fn examine_first_state(&mut self, state: &dyn AnyState, mut saved: &[u8], unread: Unread) {
+        if self.rules.is_binding && !unread.is_empty() {
+            self.dropped_of_first_state = survey(state, &mut saved, &unread).fields;
+            self.skipped_in_first_state = unread.skipped;
         }
     }
 
     /// Fails if the replay has reached its last `recorded` state without values that it had then. `replayed`: the present hash.
-    pub(super) fn refuse_loss_in_replay(
+    /// `skipped`: the fields that the replay has skipped in commands.
+    pub(super) fn examine_replay(
         &mut self,
+        record: &mut Record,
         machine: &dyn Guarded,
         recorded: &RecordedState,
         replayed: Option<&StateHash>,
+        skipped: &BTreeMap<String, LogIndex>,
     ) -> Result<(), UndecodableEntry> {
-        let losses = &mut self.setup.losses;
-        if !losses.rules.is_binding {
+        if !self.rules.is_binding {
             return Ok(());
         }
-        let suspicion = losses.suspicion.take();
-        let mut dropped = suspicion.as_ref().map(|suspicion| suspicion.dropped.clone()).unwrap_or_default();
-        dropped.fields.append(&mut losses.dropped_of_first_state);
+        let suspicion = self.suspicion.take();
+        let mut dropped = Dropped::default();
+        let mut is_lost_since = None;
+        if let Some(suspicion) = &suspicion {
+            dropped = suspicion.dropped.clone();
+            is_lost_since = Some(suspicion.is_loss);
+        }
+        dropped.fields.append(&mut self.dropped_of_first_state);
         let is_new =
-            |name: &&String| !self.record.skipped.contains_key(*name) && !losses.skipped_in_first_state.contains(*name);
-        dropped.fields.extend(self.skipped_fields.keys().filter(is_new).cloned());
-        let replayed = replayed.filter(|hash| !dropped.fields.is_empty() && covers_all(machine.state(), hash));
-        let is_lost_since = replayed.and_then(|replayed| replayed.has_lost_values_of(&recorded.hash));
-        let at_snapshot = suspicion.as_ref().map(|suspicion| suspicion.is_loss);
-        if is_loss(&dropped, is_lost_since.or(at_snapshot)) {
-            if !losses.rules.accepts_loss() {
-                return Err(self.setup.refuse_loss(machine.covered().position.index, &dropped.fields));
+            |name: &&String| !record.skipped().contains_key(*name) && !self.skipped_in_first_state.contains(*name);
+        dropped.fields.extend(skipped.keys().filter(is_new).cloned());
+        // The hash of the replay has the last word, if it can tell.
+        if let Some(replayed) = replayed
+            && !dropped.fields.is_empty()
+            && covers_all(machine.state(), replayed)
+            && let Some(is_lost) = replayed.has_lost_values_of(&recorded.hash)
+        {
+            is_lost_since = Some(is_lost);
+        }
+        if is_loss(&dropped, is_lost_since) {
+            if !self.rules.accepts_loss() {
+                return Err(self.refuse(machine.covered().position.index, &dropped.fields));
             }
-            losses.give_up(dropped.fields);
+            self.give_up(dropped.fields);
         }
         if let Some(Suspicion { snapshot, .. }) = suspicion {
-            losses.wants_snapshot = snapshot.is_outdated;
-            self.record.loaded = Some(snapshot);
+            self.wants_snapshot = snapshot.is_outdated;
+            record.note_loaded(snapshot);
         }
         Ok(())
     }
 
-    /// The machine has loaded the snapshot of another member, and has left this of it unread. [`loss`](Self::loss) has the result.
-    pub(crate) fn examine_received(&mut self, machine: &dyn Guarded, snapshot: &SnapshotFile, unread: &Unread) {
-        let losses = &mut self.setup.losses;
-        losses.suspicion = None;
-        losses.refusal = None;
-        if !losses.rules.is_binding || unread.skipped.is_empty() {
-            return;
+    /// The machine has loaded the snapshot of another member, and has left this of it unread. Fails if that has lost values.
+    pub(super) fn examine_received(
+        &mut self,
+        record: &mut Record,
+        machine: &dyn Guarded,
+        snapshot: &SnapshotFile,
+        unread: &Unread,
+    ) -> Result<(), UndecodableEntry> {
+        self.suspicion = None;
+        self.refusal = None;
+        if !self.rules.is_binding || unread.skipped.is_empty() {
+            return Ok(());
         }
         let id = snapshot.id();
         let dropped = survey_snapshot(machine.state(), snapshot, unread);
         let is_loss = is_loss(&dropped, None);
         if is_loss {
-            if !losses.rules.accepts_loss() {
-                self.setup.refuse_loss(id.position.index, &dropped.fields);
-                return self.hold_version();
+            if !self.rules.accepts_loss() {
+                return Err(self.refuse(id.position.index, &dropped.fields));
             }
-            losses.give_up(dropped.fields);
+            self.give_up(dropped.fields);
         }
-        losses.wants_snapshot = is_loss;
-        self.record_loaded(machine, id, is_loss);
-        self.store_record();
+        self.wants_snapshot = is_loss;
+        record.on_snapshot_received(self.describe_loaded(machine, id, is_loss));
+        Ok(())
     }
 
-    /// The machine has loaded the state of the stop, which is now the newest snapshot. The caller stores the record.
-    pub(super) fn on_stop_state_adopted(&mut self, machine: &dyn Guarded, id: SnapshotId) {
-        if !self.setup.losses.given_up.is_empty() {
-            self.setup.losses.has_outdated_stop_state = true;
-            self.record_loaded(machine, id, true);
+    /// The machine has loaded the state of the stop, which is now the newest snapshot.
+    pub(super) fn on_stop_state_adopted(&mut self, record: &mut Record, machine: &dyn Guarded, id: SnapshotId) {
+        if !self.given_up.is_empty() {
+            self.has_outdated_stop_state = true;
+            record.note_loaded(self.describe_loaded(machine, id, true));
         }
     }
 
-    fn record_loaded(&mut self, machine: &dyn Guarded, id: SnapshotId, is_outdated: bool) {
+    fn describe_loaded(&self, machine: &dyn Guarded, id: SnapshotId, is_outdated: bool) -> LoadedSnapshot {
         let hash = machine.state().digest_of_all().compute(&|| true).ok();
-        self.record.loaded = Some(LoadedSnapshot { id, build: self.setup.losses.rules.build, hash, is_outdated });
+        LoadedSnapshot { id, build: self.rules.build, hash, is_outdated }
     }
 }
 
 /// Returns whether `state`, with this `hash`, has lost values that the previous build has read from the same snapshot, if that is known.
-fn compare_at_snapshot(record: &StateRecord, id: SnapshotId, state: &dyn AnyState, hash: &StateHash) -> Option<bool> {
-    if let Some(known) = record.loaded.as_ref().filter(|known| known.id == id) {
+fn compare_at_snapshot(file: &RecordFile, id: SnapshotId, state: &dyn AnyState, hash: &StateHash) -> Option<bool> {
+    if let Some(known) = file.loaded(id) {
         let earlier = known.hash.as_ref()?;
         // The previous build may have read a stored name through an `alias`. Both builds then have the same fields.
         let has_other_values = hash.compare(earlier, false) == Comparison::Differs;
-        return hash.has_lost_values_of(earlier).map(|is_lost| is_lost || has_other_values);
+        let is_lost = hash.has_lost_values_of(earlier)?;
+        return Some(is_lost || has_other_values);
     }
-    let recorded = record.states.iter().find(|recorded| recorded.position == id.position)?;
-    let compared = state.compared_digest().compute(&|| true).ok().filter(|compared| compared.whole == hash.whole)?;
-    compared.has_lost_values_of(&recorded.hash)
+    let recorded = file.states().iter().find(|recorded| recorded.position == id.position)?;
+    let compared = state.compared_digest().compute(&|| true).ok()?;
+    let covers_all = compared.whole == hash.whole;
+    if covers_all { compared.has_lost_values_of(&recorded.hash) } else { None }
 }
 
 /// Returns whether the `compared` hash of a state covers all its fields. Otherwise it cannot show that none is lost.
 fn covers_all(state: &dyn AnyState, compared: &StateHash) -> bool {
-    state.digest_of_all().compute(&|| true).is_ok_and(|all| all.whole == compared.whole)
-}
-
-/// Returns what a standby has made of the snapshot of another build. `loaded`: what the `state` has left unread, or why it cannot be loaded.
-pub(crate) fn judge_foreign_load(
-    state: &dyn AnyState,
-    snapshot: &SnapshotFile,
-    loaded: Result<Unread, String>,
-) -> LoadOutcome {
-    match loaded {
-        Ok(unread) if unread.is_empty() => LoadOutcome::Loaded { dropped: BTreeSet::new() },
-        Ok(unread) => LoadOutcome::Loaded { dropped: survey_snapshot(state, snapshot, &unread).fields },
-        Err(error) => LoadOutcome::Failed(error),
-    }
-}
-
-/// Like [`survey`], for a file in the format of a snapshot.
-pub(super) fn survey_snapshot(state: &dyn AnyState, snapshot: &SnapshotFile, unread: &Unread) -> Dropped {
-    let mut body = snapshot.body();
-    match Sessions::load(&mut body) {
-        Ok(_) => survey(state, &mut body, unread),
-        Err(_) => Dropped { fields: unread.skipped.clone(), lacks_fields: false },
-    }
-}
-
-/// Returns what a state of this type drops of a saved one. If no copy can load that, only what an earlier load has left `unread` is known.
-fn survey(state: &dyn AnyState, saved: &mut dyn Read, unread: &Unread) -> Dropped {
-    let surveyed = state.copy().and_then(|mut copy| survey_copy(&mut *copy, saved).ok());
-    surveyed.unwrap_or_else(|| Dropped { fields: unread.skipped.clone(), lacks_fields: false })
-}
-
-fn survey_copy(copy: &mut dyn AnyState, saved: &mut dyn Read) -> io::Result<Dropped> {
-    let mut survey = Survey::default();
-    let (loaded, unread) = Unread::during(|| while_surveying(&mut survey, || copy.read_state(saved)));
-    loaded?;
-    if unread.is_empty() {
-        return Ok(Dropped::default());
-    }
-    let mut again = Vec::new();
-    copy.write_state(&mut again)?;
-    survey.begin_saved_again();
-    Unread::during(|| while_surveying(&mut survey, || copy.read_state(&mut again.as_slice()))).0?;
-    Ok(survey.finish(&unread.skipped))
+    let Ok(all) = state.digest_of_all().compute(&|| true) else { return false };
+    all.whole == compared.whole
 }
 
 fn name_fields(fields: &BTreeSet<String>) -> String {

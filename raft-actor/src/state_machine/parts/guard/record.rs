@@ -1,19 +1,26 @@
-//! The file in which a member remembers its earlier states.
+//! The file in which a member remembers its earlier states, and its only owner.
+//!
+//! No other file can change the record or write it. Each operation of [`Record`] says what has happened, and decides whether the
+//! change has to be durable. An operation whose name begins with `note` changes only the memory, and a later one stores that too.
 //!
 //! Builds that do not know the file would not keep it true. So it has a name that they all take for an unfinished snapshot, which
 //! they remove when they start. A damaged file counts as none, because a replay that is not checked is better than a false alarm.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
-use raft_actor_core::{DirectoryId, GroupId, LogIndex, LogPosition};
+use raft_actor_core::{DirectoryId, GroupId, LogIndex, LogPosition, Term};
 use serde::{Deserialize, Serialize};
 
-use super::inherited_log::InheritedLog;
-use super::lost_fields::LoadedSnapshot;
 use super::origin::Origin;
+use super::recent_digests::RecentDigests;
+use super::record_writer::{RecordWriter, WriterOwner};
+use super::recorded::{LoadedSnapshot, RecordedState, add_state};
+use super::rules::name_of_replay;
+use super::setup::GuardSetup;
+use super::start_decision::{DatabaseStart, FoundRecord, GuardStart};
 use crate::encoding::StateHash;
 use crate::executable::{Build, Executable};
 use crate::log_storage::SealedFile;
@@ -21,55 +28,53 @@ use crate::log_storage::disk::Disk;
 use crate::state_machine::formats::snapshots::{
     STATE_RECORD_FILE, STOP_STATE_FILE, SnapshotFile, SnapshotId, SnapshotStore,
 };
-use crate::tasks::start_blocking;
-
-/// Maximum number of recorded states. The last one decides, and the others say where a difference arose.
-const STATES_MAX: usize = 8;
 
 /// What a member knows about its states in earlier runs.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct StateRecord {
+struct StateRecord {
     /// The data directory that the record belongs to. A recovery gives the directory another id.
-    pub(super) directory: Option<DirectoryId>,
+    directory: Option<DirectoryId>,
     /// The build that has computed the hashes of the states.
-    pub(super) build: Build,
+    build: Build,
     /// In the order of the log. The file keeps the released name of this field.
     #[serde(rename = "marks")]
-    pub(super) states: Vec<RecordedState>,
+    states: Vec<RecordedState>,
     /// The file with the whole of the last recorded state, if the member has stopped cleanly there.
-    pub(super) at_stop: Option<SnapshotId>,
+    at_stop: Option<SnapshotId>,
     /// The check that has found this member apart from a majority, and the message for the operator.
-    pub(super) diverged: Option<(LogIndex, String)>,
+    diverged: Option<(LogIndex, String)>,
     /// Whether the program gives each member a first state of its own, which the one in the log must not replace.
-    pub(super) keeps_first_state: bool,
+    keeps_first_state: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) loaded: Option<LoadedSnapshot>,
+    loaded: Option<LoadedSnapshot>,
     /// The fields of replayed commands that the build has not read, each with the first entry that may have it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(super) skipped: BTreeMap<String, LogIndex>,
+    skipped: BTreeMap<String, LogIndex>,
     #[serde(default, skip_serializing_if = "Origin::is_default")]
-    pub(super) origin: Origin,
+    origin: Origin,
     #[serde(default, skip_serializing_if = "InheritedLog::is_default")]
-    pub(super) inherited: InheritedLog,
+    inherited: InheritedLog,
     /// The executable with which this member was last [in charge](crate::builds).
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) in_charge: Option<Executable>,
+    in_charge: Option<Executable>,
     /// The index of the switch to that executable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) in_charge_since: Option<LogIndex>,
+    in_charge_since: Option<LogIndex>,
 }
 
-/// The hash of a state on which a majority of the voters has agreed, or with which this member has stopped.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct RecordedState {
-    pub(super) position: LogPosition,
-    pub(super) hash: StateHash,
+/// What a record says of the entries whose results come from earlier builds.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+struct InheritedLog {
+    /// The last entry that they have applied.
+    through: LogIndex,
+    /// Whether the database was emptied, and the recorded build has not filled it again. The next start would not see that.
+    is_rebuilding: bool,
 }
 
-impl RecordedState {
-    /// Returns whether `later` has a new field, and lacks one in which this state had values.
-    pub(super) fn suggests_rename_in(&self, later: &StateHash) -> bool {
-        later.has_fields_beyond(&self.hash) && self.hash.has_values_beyond(later)
+impl InheritedLog {
+    fn is_default(&self) -> bool {
+        *self == Self::default()
     }
 }
 
@@ -77,16 +82,445 @@ impl SealedFile for StateRecord {
     const MAGIC: &[u8; 8] = b"raft-st\n";
 }
 
-impl StateRecord {
-    /// Adds the newest state. The states that stay are the denser the newer they are.
-    pub(super) fn add(&mut self, state: RecordedState) {
-        let newest = state.position.index;
-        self.states.retain(|earlier| earlier.position.index < newest);
-        self.states.push(state);
-        if self.states.len() > STATES_MAX {
-            let index = |at: usize| self.states[at].position.index;
-            let gap_per_age = |at: &usize| index(at + 1).since(index(at - 1)) * 64 / newest.since(index(*at));
-            self.states.remove((1..STATES_MAX).min_by_key(gap_per_age).unwrap_or_default());
+/// How far an emptied database has been filled again, without applying a command of an earlier build.
+#[derive(Clone, Copy)]
+pub(super) enum Refill {
+    NotNeeded,
+    /// Until it is filled, the record stays that of the earlier build.
+    Pending,
+    Completed,
+}
+
+/// The record of a running member.
+pub(super) struct Record {
+    content: StateRecord,
+    /// `None` if the member has no data directory.
+    file: Option<WriterOwner<StateRecord>>,
+    own: Option<Build>,
+    /// Has the present origin of the state, which the node changes too.
+    digests: Option<Arc<RecentDigests>>,
+    may_start_threads: bool,
+    /// Whether another build than this one may have applied the log before.
+    follows_other_build: bool,
+    /// Whether the member has started without a record, and has applied no command since.
+    lacks_record: bool,
+}
+
+impl Record {
+    /// Makes the changes that the start of a member has decided on.
+    pub(super) fn begin(file: Option<RecordFile>, setup: &GuardSetup, start: &GuardStart) -> Self {
+        let (content, file) = match file {
+            Some(RecordFile { found, file }) => (found, Some(file)),
+            None => (StateRecord::default(), None),
+        };
+        let plan = start.record;
+        let mut record = Self {
+            content,
+            file,
+            own: setup.rules.build,
+            digests: setup.digests.clone(),
+            may_start_threads: setup.may_start_threads,
+            follows_other_build: plan.follows_other_build,
+            lacks_record: plan.stores_at_first_command,
+        };
+        record.share_origin(setup.rules.replays_through.term);
+        record.content.states.retain(|state| state.position.index > start.applied);
+        let found = record.content.clone();
+        if plan.forgets_states {
+            record.content.states.clear();
+        }
+        if plan.forgets_skipped {
+            record.content.skipped.clear();
+        }
+        if plan.takes_over {
+            record.take_over();
+        }
+        if plan.forgets_stop_state {
+            record.forget_stop_state();
+        }
+        match start.database {
+            DatabaseStart::Unguarded => {}
+            DatabaseStart::TakeOver | DatabaseStart::TakeOverAfterEdit => record.take_over_database(start.applied),
+            DatabaseStart::AwaitSnapshot { .. } => record.content.inherited.is_rebuilding = true,
+        }
+        if start.database != DatabaseStart::Unguarded && record.content != found {
+            record.store();
+        }
+        if let Some(index) = plan.takes_charge_at {
+            record.on_switch(index);
+        }
+        record
+    }
+
+    /// Gives the node the origin of the recorded state, as this build sees it. `term`: that of the last entry in the log.
+    fn share_origin(&self, term: Term) {
+        let Some(digests) = &self.digests else { return };
+        let Some(own) = self.own else { return };
+        let StateRecord { build, origin, .. } = self.content;
+        let origin = if build == own {
+            origin
+        } else if build == Build::default() {
+            Origin::unrecorded()
+        } else {
+            origin.for_another_build(build.executable(), own.executable())
+        };
+        digests.change_origin(|shared| *shared = origin.starting_in(term));
+    }
+
+    /// Returns whether another build than this one may have applied the log before this run.
+    pub(super) fn follows_other_build(&self) -> bool {
+        self.follows_other_build
+    }
+
+    /// Returns the build that has computed the hashes of the recorded states.
+    pub(super) fn build(&self) -> Build {
+        self.content.build
+    }
+
+    /// Returns what the operator gives `accept_replay` to give up the results of that build.
+    pub(super) fn name_to_accept(&self) -> String {
+        name_of_replay(self.content.build, self.follows_other_build)
+    }
+
+    pub(super) fn states(&self) -> &[RecordedState] {
+        &self.content.states
+    }
+
+    pub(super) fn skipped(&self) -> &BTreeMap<String, LogIndex> {
+        &self.content.skipped
+    }
+
+    pub(super) fn diverged(&self) -> Option<&(LogIndex, String)> {
+        self.content.diverged.as_ref()
+    }
+
+    pub(super) fn keeps_first_state(&self) -> bool {
+        self.content.keeps_first_state
+    }
+
+    /// Returns the file of the last stop, if it holds the state at this position.
+    pub(super) fn stop_state_at(&self, position: LogPosition) -> Option<SnapshotId> {
+        let id = self.content.at_stop?;
+        if id.position == position { Some(id) } else { None }
+    }
+
+    /// The member applies a command that no recorded state covers.
+    pub(super) fn on_command(&mut self, position: LogPosition) {
+        self.change_origin(|origin| origin.on_command(position));
+        // After a crash before the first check, the next build could not know that another one has answered the commands.
+        if std::mem::take(&mut self.lacks_record) {
+            self.store_soon();
+        }
+    }
+
+    /// Changes the origin of the state, and stores it if a crash must not undo the change.
+    pub(super) fn change_origin(&mut self, change: impl FnOnce(&mut Origin)) {
+        let Some(digests) = &self.digests else { return };
+        let origin = digests.change_origin(change);
+        if origin.has_outdated(&self.content.origin) && self.is_own() {
+            self.content.origin = origin.for_record();
+            self.store_soon();
+        }
+    }
+
+    /// Stores the builds of the leaders that this member has met. After a rollback, the earlier build needs them in its own record.
+    pub(super) fn store_leaders(&mut self) {
+        if self.is_own() {
+            return self.change_origin(|_| {});
+        }
+        let (Some(digests), Some(own), Some(file)) = (&self.digests, self.own, &self.file) else { return };
+        let recorded = self.content.build;
+        if recorded == Build::default() {
+            return;
+        }
+        let origin = self.content.origin.with_leaders_of(recorded.executable(), digests.origin(), own.executable());
+        // The record in memory may have changes that must wait for a checked replay. So change only the origin in the file.
+        let directory = self.content.directory;
+        let with_origin = |stored| StateRecord { directory, origin, ..stored };
+        if origin != self.content.origin && file.writer().amend(with_origin) {
+            self.content.origin = origin;
+        }
+    }
+
+    /// The members have agreed at a check. `agreed`: the state to record. `covered`: the end of the newest snapshot.
+    pub(super) fn on_agreement(&mut self, agreed: Option<RecordedState>, covered: LogIndex) {
+        let has_new_state = agreed.is_some();
+        self.content.states.retain(|state| state.position.index > covered);
+        if let Some(agreed) = agreed {
+            add_state(&mut self.content.states, agreed);
+        }
+        if self.content.diverged.take().is_some() {
+            self.store();
+        } else if has_new_state {
+            self.store_soon();
+        }
+    }
+
+    /// The check at this index has found the member apart from a majority. The first such check stays in the record.
+    pub(super) fn on_divergence(&mut self, index: LogIndex, reason: String) {
+        if self.content.diverged.is_none() {
+            self.content.diverged = Some((index, reason));
+            self.store();
+        }
+    }
+
+    /// The recorded states prove nothing, so no replay may be compared with them.
+    pub(super) fn forget_states(&mut self) {
+        if !std::mem::take(&mut self.content.states).is_empty() {
+            self.store();
+        }
+    }
+
+    pub(super) fn repeat_failed_store(&mut self) {
+        if let Some(file) = &self.file
+            && file.writer().has_failed()
+        {
+            self.store();
+        }
+    }
+
+    /// The others take this member's state. Its recorded states stay, because they guard the replay until it has a snapshot.
+    pub(super) fn on_state_chosen(&mut self) {
+        self.change_origin(Origin::on_state_chosen);
+        if self.content.diverged.take().is_some() {
+            self.store();
+        }
+    }
+
+    /// The state is that of another member from this entry on. So the recorded states no longer count.
+    pub(super) fn on_state_replaced(&mut self, index: LogIndex, refill: Refill) {
+        let had_record = !self.content.states.is_empty() || self.content.diverged.is_some();
+        self.content.states = Vec::new();
+        self.content.diverged = None;
+        match refill {
+            // The replay may not have ended, and the next recorded states are those of this build.
+            Refill::NotNeeded => self.take_over(),
+            Refill::Pending => {}
+            Refill::Completed => self.on_database_refilled(index),
+        }
+        self.change_origin(|origin| origin.on_state_replaced(index));
+        self.forget_stop_state();
+        if had_record {
+            self.store();
+        }
+    }
+
+    /// The emptied database has reached this entry, and with it all commands of the earlier build.
+    pub(super) fn on_database_refilled(&mut self, index: LogIndex) {
+        self.take_over_database(index);
+        self.store();
+    }
+
+    /// The replay has passed its last recorded state, so this build takes the record over. `skipped`: the fields that it has not read.
+    pub(super) fn on_replay_passed(&mut self, confirmed: Vec<RecordedState>, skipped: &BTreeMap<String, LogIndex>) {
+        if self.follows_other_build {
+            self.content.skipped.clone_from(skipped);
+        }
+        let has_changed =
+            confirmed != self.content.states || self.content.at_stop.is_some() || self.follows_other_build;
+        self.content.states = confirmed;
+        self.take_over();
+        self.forget_stop_state();
+        if has_changed {
+            self.store();
+        }
+    }
+
+    /// This build has replayed commands for which no state is recorded. The record has to name it, so that the next start does not warn.
+    pub(super) fn on_unrecorded_replayed(&mut self) {
+        self.store();
+    }
+
+    /// Returns whether the member has been in charge after a later switch than the one at this index. It then only replays its past,
+    /// as in a rollback from a snapshot that precedes that switch. So it must not count as left behind, which would make it ready at once.
+    pub(super) fn knows_later_switch(&self, index: LogIndex) -> bool {
+        self.content.in_charge_since > Some(index)
+    }
+
+    /// This build is in charge after the switch at this index. The record has to say so, because that tells an earlier build from a new
+    /// one after a restart.
+    pub(super) fn on_switch(&mut self, index: LogIndex) {
+        let own = self.own.map(Build::executable);
+        let has_been_in_charge = own.is_some() && self.content.in_charge == own;
+        let is_recorded = has_been_in_charge && self.content.in_charge_since == Some(index);
+        if !is_recorded && !self.knows_later_switch(index) {
+            self.content.in_charge = own;
+            self.content.in_charge_since = Some(index);
+            self.store_soon();
+        }
+    }
+
+    /// Each run of the constructor may give another state, so the first state in the log must not replace it.
+    pub(super) fn keep_first_state(&mut self) {
+        if !std::mem::replace(&mut self.content.keeps_first_state, true) {
+            self.store();
+        }
+    }
+
+    /// The member serves from the snapshot of another member, although it has not read all of it.
+    pub(super) fn on_snapshot_received(&mut self, snapshot: LoadedSnapshot) {
+        self.note_loaded(snapshot);
+        self.store();
+    }
+
+    pub(super) fn note_loaded(&mut self, snapshot: LoadedSnapshot) {
+        self.content.loaded = Some(snapshot);
+    }
+
+    /// This build does not read a field that replayed commands have, from this entry on.
+    pub(super) fn note_skipped(&mut self, field: String, from: LogIndex) {
+        self.content.skipped.insert(field, from);
+    }
+
+    /// The results through this entry come from earlier builds.
+    pub(super) fn note_inherited_results(&mut self, through: LogIndex) {
+        self.content.inherited.through = through;
+    }
+
+    /// The member has stopped cleanly. The next run needs the present standing of the state.
+    pub(super) fn on_stop(&mut self) {
+        if self.present_origin().standing() != self.content.origin.standing() {
+            self.store();
+        }
+    }
+
+    /// Returns the record for the thread that writes the state of the stop. `None` if the member has no data directory.
+    pub(super) fn for_stop(&self) -> Option<StopRecord> {
+        let writer = Arc::clone(self.file.as_ref()?.writer());
+        Some(StopRecord { content: StateRecord { origin: self.present_origin(), ..self.content.clone() }, writer })
+    }
+
+    /// Returns whether this build has taken the record over. Until then, the record stays as the earlier build needs it.
+    fn is_own(&self) -> bool {
+        self.own == Some(self.content.build)
+    }
+
+    fn take_over(&mut self) {
+        self.content.build = self.own.unwrap_or_default();
+    }
+
+    fn take_over_database(&mut self, applied: LogIndex) {
+        self.take_over();
+        self.content.inherited.is_rebuilding = false;
+        if self.follows_other_build {
+            self.note_inherited_results(applied);
+        }
+    }
+
+    /// Removes the state of the last stop. The caller stores the record.
+    fn forget_stop_state(&mut self) {
+        if self.content.at_stop.take().is_some()
+            && let Some(file) = &self.file
+        {
+            file.writer().files().remove_stop_state();
+        }
+    }
+
+    fn present_origin(&self) -> Origin {
+        match &self.digests {
+            Some(digests) if self.is_own() => digests.origin().for_record(),
+            Some(_) | None => self.content.origin,
+        }
+    }
+
+    /// Returns when the record is durable, or has failed to become so.
+    fn store(&mut self) {
+        self.content.origin = self.present_origin();
+        if let Some(file) = &self.file {
+            file.writer().store(&self.content);
+        }
+    }
+
+    /// Stores the record on another thread, if the member may start one.
+    fn store_soon(&mut self) {
+        if !self.may_start_threads {
+            return self.store();
+        }
+        self.content.origin = self.present_origin();
+        if let Some(file) = &self.file {
+            file.writer().store_soon(&self.content);
+        }
+    }
+}
+
+/// The record of a member that has stopped cleanly.
+pub(super) struct StopRecord {
+    content: StateRecord,
+    writer: Arc<RecordWriter<StateRecord>>,
+}
+
+impl StopRecord {
+    /// Returns the directory into which the state of the stop is written.
+    pub(super) fn files(&self) -> SnapshotStore {
+        self.writer.files().clone()
+    }
+
+    pub(super) fn store_hash(&mut self, state: RecordedState) {
+        add_state(&mut self.content.states, state);
+        self.writer.store(&self.content);
+    }
+
+    pub(super) fn store_stop_state(&mut self, id: SnapshotId) {
+        self.content.at_stop = Some(id);
+        self.writer.store(&self.content);
+    }
+}
+
+/// The record of a member that is about to start.
+pub(crate) struct RecordFile {
+    found: StateRecord,
+    file: WriterOwner<StateRecord>,
+}
+
+impl RecordFile {
+    /// Reads the record from the directory of a group's snapshots.
+    pub(crate) fn open(snapshots: &SnapshotStore, directory: DirectoryId) -> Self {
+        let files = snapshots.for_guard();
+        let found = match files.read_record::<StateRecord>() {
+            Some(record) if record.directory == Some(directory) => record,
+            Some(_) | None => StateRecord { directory: Some(directory), ..StateRecord::default() },
+        };
+        if found.at_stop.is_none() {
+            files.remove_stop_state();
+        }
+        Self { found, file: WriterOwner::new(files, warn_of_failed_store) }
+    }
+
+    /// Returns what the judgement of the start needs.
+    pub(crate) fn summary(&self) -> FoundRecord {
+        let found = &self.found;
+        FoundRecord {
+            build: found.build,
+            last_state: found.states.last().map(|state| state.position.index),
+            stop_state: found.at_stop.map(|id| id.position.index),
+            diverged: found.diverged.clone(),
+            origin: found.origin,
+            inherited_through: found.inherited.through,
+            is_rebuilding: found.inherited.is_rebuilding,
+            in_charge: found.in_charge,
+            in_charge_since: found.in_charge_since,
+        }
+    }
+
+    pub(super) fn build(&self) -> Build {
+        self.found.build
+    }
+
+    pub(super) fn states(&self) -> &[RecordedState] {
+        &self.found.states
+    }
+
+    /// Returns what an earlier run has made of this snapshot.
+    pub(super) fn loaded(&self, id: SnapshotId) -> Option<&LoadedSnapshot> {
+        let loaded = self.found.loaded.as_ref()?;
+        if loaded.id == id { Some(loaded) } else { None }
+    }
+
+    /// This build has loaded the newest snapshot, and may serve from it. Until a replay is checked, the file stays as it is.
+    pub(super) fn on_snapshot_loaded(&mut self, snapshot: LoadedSnapshot, has_state_ahead: bool) {
+        self.found.loaded = Some(snapshot);
+        if !has_state_ahead {
+            self.file.writer().store(&self.found);
         }
     }
 }
@@ -105,138 +539,21 @@ impl EarlierStates {
     /// `path`: the directory of the group's snapshots. This changes no file.
     pub(crate) fn read(disk: &dyn Disk, path: &Path, group: GroupId, directory: DirectoryId) -> Self {
         let record = StateRecord::read(disk, &path.join(STATE_RECORD_FILE)).unwrap_or_default();
-        let Some(mut record) = record.filter(|record| record.directory == Some(directory)) else {
-            return Self::default();
+        let mut record = match record {
+            Some(record) if record.directory == Some(directory) => record,
+            Some(_) | None => return Self::default(),
         };
-        let open = |id| SnapshotFile::open(disk, &path.join(STOP_STATE_FILE), group, id).ok();
-        Self {
-            build: record.build,
-            last: record.states.pop().map(|state| (state.position, state.hash)),
-            at_stop: record.at_stop.and_then(open),
-        }
+        let at_stop = match record.at_stop {
+            Some(id) => SnapshotFile::open(disk, &path.join(STOP_STATE_FILE), group, id).ok(),
+            None => None,
+        };
+        Self { build: record.build, last: record.states.pop().map(|state| (state.position, state.hash)), at_stop }
     }
 }
 
-/// Keeps the [`StateRecord`] of a running member. No file changes after it was dropped.
-pub(crate) struct RecordFile {
-    pub(super) found: StateRecord,
-    pub(super) writer: Arc<RecordWriter>,
-}
-
-pub(super) struct RecordWriter {
-    /// It is closed later than the group's own store, because the state of a stop is written after the member has stopped.
-    pub(super) files: SnapshotStore,
-    directory: DirectoryId,
-    /// The newest record, until a thread begins to write it.
-    waiting: Mutex<Option<StateRecord>>,
-    /// Held while a record is written, so that an older one cannot overtake a newer one.
-    writing: Mutex<()>,
-    has_failed: AtomicBool,
-}
-
-impl RecordFile {
-    /// Reads the record from the directory of a group's snapshots.
-    pub(crate) fn open(snapshots: &SnapshotStore, directory: DirectoryId) -> Self {
-        let files = snapshots.for_guard();
-        let found = files.read_record::<StateRecord>().filter(|record| record.directory == Some(directory));
-        let found = found.unwrap_or_default();
-        if found.at_stop.is_none() {
-            files.remove_stop_state();
-        }
-        let (waiting, writing, has_failed) = Default::default();
-        Self { found, writer: Arc::new(RecordWriter { files, directory, waiting, writing, has_failed }) }
-    }
-
-    pub(super) fn take_found(&mut self) -> StateRecord {
-        std::mem::take(&mut self.found)
-    }
-
-    /// Returns whether the last attempt to store the record has failed.
-    pub(super) fn has_failed(&self) -> bool {
-        self.writer.has_failed.load(Ordering::Relaxed)
-    }
-
-    /// Stores the record on another thread. Only the newest record waits for a slow disk.
-    pub(super) fn store_soon(&self, record: &StateRecord) {
-        if !self.writer.replace_waiting(record) {
-            let writer = Arc::clone(&self.writer);
-            drop(start_blocking(move || writer.write_waiting()));
-        }
-    }
-}
-
-impl Drop for RecordFile {
-    fn drop(&mut self) {
-        self.writer.files.close();
-    }
-}
-
-impl RecordWriter {
-    pub(super) fn store(&self, record: &StateRecord) {
-        self.replace_waiting(record);
-        self.write_waiting();
-    }
-
-    /// Changes only the origin in the file. The guard's copy of the record may have changes that must wait for a checked replay.
-    /// Returns whether the file has the origin now.
-    pub(super) fn store_only(&self, origin: Origin) -> bool {
-        self.write_waiting();
-        let Some(stored) = self.files.read_record::<StateRecord>() else { return false };
-        self.store(&StateRecord { origin, ..stored });
-        !self.has_failed.load(Ordering::Relaxed)
-    }
-
-    /// Returns whether an earlier record was waiting.
-    fn replace_waiting(&self, record: &StateRecord) -> bool {
-        let record = StateRecord { directory: Some(self.directory), ..record.clone() };
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner).replace(record).is_some()
-    }
-
-    fn write_waiting(&self) {
-        let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
-        let Some(record) = self.waiting.lock().unwrap_or_else(PoisonError::into_inner).take() else { return };
-        let stored = self.files.store_record(&record);
-        if !self.has_failed.swap(stored.is_err(), Ordering::Relaxed)
-            && let Err(error) = stored
-        {
-            tracing::warn!(%error, "this member cannot record its state, so its next replay is checked only up to an earlier entry");
-        }
-    }
+fn warn_of_failed_store(error: &dyn Display) {
+    tracing::warn!(%error, "this member cannot record its state, so its next replay is checked only up to an earlier entry");
 }
 
 #[cfg(test)]
-mod tests {
-    use raft_actor_core::Term;
-
-    use super::*;
-
-    #[test]
-    fn recorded_states_are_few_and_densest_at_the_end() {
-        let mut record = StateRecord::default();
-        for index in 1..=1_000 {
-            record.add(RecordedState {
-                position: LogPosition::new(Term::new(1), LogIndex::new(index)),
-                hash: StateHash::opaque(0),
-            });
-        }
-        let indexes = Vec::from_iter(record.states.iter().map(|state| state.position.index.get()));
-        assert_eq!((indexes.len(), indexes[0], indexes[STATES_MAX - 1]), (STATES_MAX, 1, 1_000));
-        assert!(indexes[STATES_MAX - 3] > 950, "{indexes:?}");
-    }
-
-    #[test]
-    fn record_has_its_documented_bytes() {
-        let bytes = b"\x86\xa9directory\x07\xa5build\x82\xaaexecutable\x00\xa7machine\x00\xa5marks\
-            \x91\x82\xa8position\x82\xa4term\x01\xa5index\x09\xa4hash\x82\xa5whole\x05\xa6fields\xc0\
-            \xa7at_stop\xc0\xa8diverged\x92\x09\xa2no\xb1keeps_first_state\xc2";
-        let position = LogPosition::new(Term::new(1), LogIndex::new(9));
-        let record = StateRecord {
-            directory: Some(DirectoryId(7)),
-            states: vec![RecordedState { position, hash: StateHash::opaque(5) }],
-            diverged: Some((position.index, "no".to_owned())),
-            ..StateRecord::default()
-        };
-        assert_eq!(crate::encoding::encode_to_vec(&record).unwrap(), bytes);
-        assert_eq!(crate::encoding::decode_record::<StateRecord>(bytes).unwrap(), record);
-    }
-}
+mod tests;

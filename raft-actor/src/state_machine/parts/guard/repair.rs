@@ -8,26 +8,41 @@
 
 use raft_actor_core::{LogIndex, NodeId};
 
-use super::{GuardNotice, StateGuard};
+use super::messages::GuardNotice;
+use super::setup::GuardSetup;
 use crate::callers::{CannotApplyCause, UndecodableEntry};
 
-impl StateGuard {
+/// Decides whether this member passes the entry of a repair.
+#[derive(Default)]
+pub(super) struct RepairGate {
+    /// The entry of a repair that does not stop this member.
+    passes_repair: LogIndex,
+    /// Whether the log up to the present state has to be replaced by a snapshot, because a replay would give another state.
+    wants_snapshot: bool,
+}
+
+impl RepairGate {
     /// Passes the entry of a repair, or returns why this member has to wait. A recovery has no other member, so it passes.
-    pub(crate) fn apply_repair(&mut self, index: LogIndex, source: NodeId) -> Result<(), UndecodableEntry> {
-        if self.setup.node.is_some_and(|own| own != source) && self.passes_repair != index {
+    pub(super) fn pass(&mut self, setup: &GuardSetup, index: LogIndex, source: NodeId) -> Result<(), UndecodableEntry> {
+        let is_source = setup.node.is_none() || setup.node == Some(source);
+        if !is_source && self.passes_repair != index {
             let reason = format!(
                 "this node waits for the state of node {source}, which a repair gives to all members at entry {index}. If that \
                  node is lost, choose another one with raftctl repair --from ID --force"
             );
-            self.notify(GuardNotice::AwaitsStateOf(source));
+            setup.notify(GuardNotice::AwaitsStateOf(source));
             return Err(UndecodableEntry::new(CannotApplyCause::AwaitsRepair, index, reason));
         }
-        self.on_state_chosen(index);
-        self.ends_replay = true;
+        self.wants_snapshot = true;
         Ok(())
     }
 
-    pub(crate) fn pass_repair(&mut self, index: LogIndex) {
+    /// The operator lets this member pass this entry, although it is not the source.
+    pub(super) fn allow(&mut self, index: LogIndex) {
         self.passes_repair = index;
+    }
+
+    pub(super) fn take_wish_for_snapshot(&mut self) -> bool {
+        std::mem::take(&mut self.wants_snapshot)
     }
 }

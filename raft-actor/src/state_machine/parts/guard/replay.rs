@@ -4,24 +4,38 @@
 //! reached that state, the record only learns of new leaders, and the node takes no snapshot. So the earlier build still finds its data.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use raft_actor_core::LogIndex;
 
-use super::at_stop::StopStateOutcome;
-use super::development::warn_of_edit;
-use super::record::{RecordedState, StateRecord};
-use super::replay_decision::{Decision, Findings, decide};
-use super::{GuardSetup, Guarded, StateGuard};
+use super::at_stop::{AdoptedState, ReturnToStop, StopStateOutcome};
+use super::checks::Checks;
+use super::comparison::Reference;
+use super::development::{accept_after_edit, warn_of_edit};
+use super::lost_fields::LossWatch;
+use super::machine::Guarded;
+use super::messages::GuardNotice;
+use super::record::Record;
+use super::recorded::RecordedState;
+use super::replay_decision::{Decision, Findings, WrongEntries, decide};
+use super::replay_refusal::{RefusedReplay, WayOn, WrongReplay};
+use super::setup::GuardSetup;
+use super::skipped_fields::SkippedFields;
+use super::start_decision::{ComparisonPlan, FirstPhase, unproven_after};
 use crate::callers::UndecodableEntry;
 use crate::encoding::{Comparison, StateHash};
 
 /// If a digest takes longer, only the last recorded state is compared.
 const DIGEST_TIME_MAX: Duration = Duration::from_millis(100);
 
+/// The check of the replay after a start.
+pub(super) struct ReplayCheck {
+    phase: ReplayPhase,
+}
+
 /// How far the check of the replay has come. It moves only downwards in this list.
-pub(super) enum ReplayPhase {
+enum ReplayPhase {
     /// Recorded states lie ahead, and the replay is compared with each.
     Comparing(ReplayProgress),
     /// This build has failed at an entry that the earlier one has applied. The entries up to the last recorded state are skipped, and
@@ -36,22 +50,16 @@ pub(super) enum ReplayPhase {
 }
 
 /// A replay that has not passed its last recorded state.
-pub(super) struct ReplayProgress {
+struct ReplayProgress {
+    plan: ComparisonPlan,
     /// The recorded states before the last one that the replay has yet to reach.
     earlier: VecDeque<RecordedState>,
-    pub(super) last: RecordedState,
+    last: RecordedState,
     /// The recorded states that the replay has confirmed, with the hashes of this build.
-    pub(super) confirmed: Vec<RecordedState>,
-    /// Whether a difference stops the member.
-    is_binding: bool,
+    confirmed: Vec<RecordedState>,
     /// The entry after which the replay began.
-    pub(super) began_after: LogIndex,
-    /// The last entry at which the replay was right.
-    pub(super) right_at: LogIndex,
-    /// The first entry after that at which it was not.
-    pub(super) wrong_at: Option<LogIndex>,
-    /// Whether the phase [`Unrecorded`](ReplayPhase::Unrecorded) follows.
-    has_unrecorded_end: bool,
+    began_after: LogIndex,
+    wrong: WrongEntries,
     /// Keeps the version of the data directory from rising, so that the earlier build can return.
     version_hold: Option<Arc<()>>,
 }
@@ -59,45 +67,48 @@ pub(super) struct ReplayProgress {
 /// How the runner treats the entries before the next comparison.
 pub(crate) enum ReplayMode {
     Apply,
-    /// Another build has applied these entries, so a panic or a failure would prove a changed rule. [Report](StateGuard::on_replay_failure) it.
+    /// Another build has applied these entries, so a panic or a failure would prove a changed rule. Report it to the guard.
     CatchFailure,
     Skip,
 }
 
-impl ReplayPhase {
-    /// Returns the first phase of a run whose state machine has loaded the log through `applied`.
-    pub(super) fn begin(setup: &GuardSetup, record: &mut StateRecord, applied: LogIndex) -> Self {
-        if !setup.can_compare() {
-            record.states.clear();
-        }
-        let is_same_build = setup.build == Some(record.build);
-        let may_have_new_build = setup.may_have_new_build(record);
-        let has_unrecorded_end = may_have_new_build && record.at_stop.is_none();
-        let mut earlier = VecDeque::from(record.states.clone());
-        let Some(last) = earlier.pop_back() else {
-            if !is_same_build {
-                record.skipped.clear();
-                record.build = setup.build.unwrap_or_default();
+/// The other parts of the guard, as a step of the check needs them.
+pub(super) struct ReplayStep<'a> {
+    pub(super) setup: &'a GuardSetup,
+    pub(super) skipped: &'a SkippedFields,
+    pub(super) record: &'a mut Record,
+    pub(super) losses: &'a mut LossWatch,
+    pub(super) checks: &'a mut Checks,
+}
+
+impl ReplayCheck {
+    /// `applied`: the last entry of the state that the machine has loaded.
+    pub(super) fn new(first: &FirstPhase, setup: &GuardSetup, record: &Record, applied: LogIndex) -> Self {
+        let phase = match first {
+            FirstPhase::Compare(plan) => {
+                let mut earlier = VecDeque::from(record.states().to_vec());
+                let last = earlier.pop_back().expect("a comparison is planned only if a recorded state lies ahead");
+                ReplayPhase::Comparing(ReplayProgress {
+                    plan: *plan,
+                    earlier,
+                    last,
+                    confirmed: Vec::new(),
+                    began_after: applied,
+                    wrong: WrongEntries { right_at: applied, wrong_at: None },
+                    version_hold: if plan.holds_version { setup.hold_version() } else { None },
+                })
             }
-            return if has_unrecorded_end { Self::Unrecorded { after: applied } } else { Self::Over };
+            FirstPhase::RefuseLoss(_) => ReplayPhase::Refused { _version_hold: setup.hold_version() },
+            FirstPhase::Unrecorded => ReplayPhase::Unrecorded { after: applied },
+            FirstPhase::Over => ReplayPhase::Over,
         };
-        Self::Comparing(ReplayProgress {
-            earlier,
-            last,
-            confirmed: Vec::new(),
-            is_binding: setup.is_strict || !is_same_build,
-            began_after: applied,
-            right_at: applied,
-            wrong_at: None,
-            has_unrecorded_end,
-            version_hold: setup.version_holders.as_ref().filter(|_| may_have_new_build).and_then(Weak::upgrade),
-        })
+        Self { phase }
     }
 
     fn running(&self) -> Option<&ReplayProgress> {
-        match self {
-            Self::Comparing(replay) | Self::Skipping { replay, .. } => Some(replay),
-            Self::Refused { .. } | Self::Unrecorded { .. } | Self::Over => None,
+        match &self.phase {
+            ReplayPhase::Comparing(replay) | ReplayPhase::Skipping { replay, .. } => Some(replay),
+            ReplayPhase::Refused { .. } | ReplayPhase::Unrecorded { .. } | ReplayPhase::Over => None,
         }
     }
 
@@ -105,60 +116,36 @@ impl ReplayPhase {
     pub(super) fn is_running(&self) -> bool {
         self.running().is_some()
     }
-}
 
-impl ReplayProgress {
-    fn next_index(&self) -> LogIndex {
-        self.earlier.front().unwrap_or(&self.last).position.index
-    }
-
-    /// Returns the entry after which the phase [`Unrecorded`](ReplayPhase::Unrecorded) begins, if it follows.
-    fn unrecorded_after(&self) -> Option<LogIndex> {
-        self.has_unrecorded_end.then_some(self.last.position.index)
-    }
-
-    /// Names the entries among which the first difference lies.
-    pub(super) fn wrong_entries(&self) -> String {
-        format!("entries {} to {}", self.right_at.next(), self.wrong_at.unwrap_or_default())
-    }
-}
-
-impl StateGuard {
-    /// Returns the entry before which the state must be neither shown nor saved, because it may be wrong. Zero if there is none.
-    pub(crate) fn unproven_before(&self) -> LogIndex {
-        let binding = self.replay.running().filter(|replay| replay.is_binding);
-        binding.map_or(LogIndex::ZERO, |replay| replay.last.position.index)
+    /// Returns whether the newest snapshot may be replaced. That has to wait until the replay has turned out right.
+    pub(super) fn allows_snapshot(&self) -> bool {
+        match self.phase {
+            ReplayPhase::Unrecorded { .. } | ReplayPhase::Over => true,
+            ReplayPhase::Comparing(_) | ReplayPhase::Skipping { .. } | ReplayPhase::Refused { .. } => false,
+        }
     }
 
     /// Returns whether the state after this entry comes from a replay that may yet turn out wrong.
-    pub(super) fn is_unproven(&self, applied: LogIndex) -> bool {
-        let has_begun = self.replay.running().is_some_and(|replay| self.unproven_after(replay.began_after) < applied);
-        has_begun && applied < self.unproven_before()
+    pub(super) fn is_unproven(&self, losses: &LossWatch, applied: LogIndex) -> bool {
+        let Some(replay) = self.running() else { return false };
+        let has_begun = unproven_after(replay.began_after, losses.is_suspicious()) < applied;
+        has_begun && applied < replay.plan.unproven_before()
     }
 
-    /// Returns whether the replay has entries that another build may have applied, and for which no state is recorded.
-    pub(crate) fn has_unchecked_replay(&self) -> bool {
-        let after = match &self.replay {
-            ReplayPhase::Comparing(replay) | ReplayPhase::Skipping { replay, .. } => replay.unrecorded_after(),
-            ReplayPhase::Unrecorded { after } => Some(*after),
-            ReplayPhase::Refused { .. } | ReplayPhase::Over => None,
-        };
-        // A founder starts with the first entry, which is no command.
-        after.is_some_and(|after| after.max(LogIndex::new(1)) < self.setup.replays_through.index)
-    }
-
-    /// Returns the next entry after which [`compare_replay`](Self::compare_replay) has to be called.
-    pub(super) fn next_comparison(&self) -> Option<LogIndex> {
-        match &self.replay {
-            ReplayPhase::Comparing(replay) | ReplayPhase::Skipping { replay, .. } => Some(replay.next_index()),
-            ReplayPhase::Unrecorded { .. } => Some(self.setup.replays_through.index),
+    /// Returns the next entry after which [`compare`](Self::compare) has to be called.
+    pub(super) fn next_comparison(&self, setup: &GuardSetup) -> Option<LogIndex> {
+        match &self.phase {
+            ReplayPhase::Comparing(replay) | ReplayPhase::Skipping { replay, .. } => {
+                Some(replay.earlier.front().unwrap_or(&replay.last).position.index)
+            }
+            ReplayPhase::Unrecorded { .. } => Some(setup.rules.replays_through.index),
             ReplayPhase::Refused { .. } | ReplayPhase::Over => None,
         }
     }
 
-    pub(crate) fn replay_mode(&self) -> ReplayMode {
-        match self.replay {
-            ReplayPhase::Comparing(_) if self.follows_other_build && !self.is_replay_accepted() => {
+    pub(super) fn mode(&self, setup: &GuardSetup, record: &Record) -> ReplayMode {
+        match self.phase {
+            ReplayPhase::Comparing(_) if record.follows_other_build() && !is_replay_accepted(setup, record) => {
                 ReplayMode::CatchFailure
             }
             ReplayPhase::Skipping { .. } => ReplayMode::Skip,
@@ -169,63 +156,103 @@ impl StateGuard {
         }
     }
 
+    /// The state is that of another member, so nothing is left to check.
+    pub(super) fn on_state_replaced(&mut self) {
+        self.phase = ReplayPhase::Over;
+    }
+
+    /// The snapshot of another member has lost values, so this member halts.
+    pub(super) fn on_loss(&mut self, setup: &GuardSetup) {
+        self.phase = ReplayPhase::Refused { _version_hold: setup.hold_version() };
+    }
+
     /// This build has panicked or failed at an entry before the last recorded state. Only the state of the stop lets the member go on.
-    pub(crate) fn on_replay_failure(
+    pub(super) fn on_failure(
         &mut self,
+        step: &mut ReplayStep<'_>,
         machine: &dyn Guarded,
         index: LogIndex,
         what: &str,
     ) -> Result<(), UndecodableEntry> {
-        let ReplayPhase::Comparing(mut replay) = std::mem::replace(&mut self.replay, ReplayPhase::Over) else {
+        let ReplayPhase::Comparing(mut replay) = std::mem::replace(&mut self.phase, ReplayPhase::Over) else {
             unreachable!("the runner catches a failure only while the replay is compared")
         };
         replay.earlier.clear();
-        replay.wrong_at = Some(index);
+        replay.wrong.wrong_at = Some(index);
         let failure = format!("fails at entry {index} ({what})");
-        if self.stop_state_at(&replay.last).is_none() {
-            let refusal = self.refuse(machine, &replay, Some(&failure), None);
-            return self.end_replay(replay, Err(refusal));
+        if step.record.stop_state_at(replay.last.position).is_none() {
+            let refusal = step.refuse(machine, &replay, Some(&failure), None);
+            return self.end(step, replay, Err(refusal));
         }
-        self.replay = ReplayPhase::Skipping { replay, failure };
+        self.phase = ReplayPhase::Skipping { replay, failure };
         Ok(())
     }
 
     /// Takes the step that is due at [`next_comparison`](Self::next_comparison). `has_unchecked`: whether a command has followed the last
     /// state that is known to be right. Returns whether the present state is now known to be right. Fails if the member must halt.
-    pub(super) fn compare_replay(
+    pub(super) fn compare(
         &mut self,
+        step: &mut ReplayStep<'_>,
         machine: &mut dyn Guarded,
         has_unchecked: bool,
     ) -> Result<bool, UndecodableEntry> {
-        match std::mem::replace(&mut self.replay, ReplayPhase::Over) {
+        match std::mem::replace(&mut self.phase, ReplayPhase::Over) {
             ReplayPhase::Comparing(mut replay) => match replay.earlier.pop_front() {
                 Some(recorded) => {
-                    self.compare_with(machine, &mut replay, &recorded);
-                    self.replay = ReplayPhase::Comparing(replay);
+                    step.compare_with(machine, &mut replay, &recorded);
+                    self.phase = ReplayPhase::Comparing(replay);
                     Ok(false)
                 }
-                None => self.compare_with_last(machine, replay, has_unchecked),
+                None => {
+                    let outcome = step.compare_with_last(machine, &mut replay, has_unchecked);
+                    self.end(step, replay, outcome)
+                }
             },
             ReplayPhase::Skipping { mut replay, failure } => {
-                let outcome = self.replace_failed_replay(machine, &mut replay);
-                let outcome =
-                    outcome.map_err(|error| self.refuse(machine, &replay, Some(&failure), Some(error.to_string())));
-                self.end_replay(replay, outcome).map(|()| false)
+                let outcome = match step.return_to_stop(&replay).after_failure(machine) {
+                    Ok(adopted) => {
+                        step.on_stop_state_adopted(machine, &mut replay, adopted);
+                        Ok(false)
+                    }
+                    Err(error) => Err(step.refuse(machine, &replay, Some(&failure), Some(error.to_string()))),
+                };
+                self.end(step, replay, outcome)
             }
             ReplayPhase::Unrecorded { after } => {
                 if has_unchecked {
-                    warn_of_unrecorded(after.next(), self.setup.replays_through.index);
-                    self.store_record();
+                    warn_of_unrecorded(after.next(), step.setup.rules.replays_through.index);
+                    step.record.on_unrecorded_replayed();
                 }
                 Ok(false)
             }
             ended @ (ReplayPhase::Refused { .. } | ReplayPhase::Over) => {
-                self.replay = ended;
+                self.phase = ended;
                 Ok(false)
             }
         }
     }
 
+    /// Enters the phase after the last recorded state, and passes `outcome` on. Unless the replay is refused, this build becomes that of
+    /// the record.
+    fn end<T>(
+        &mut self,
+        step: &mut ReplayStep<'_>,
+        replay: ReplayProgress,
+        outcome: Result<T, UndecodableEntry>,
+    ) -> Result<T, UndecodableEntry> {
+        if outcome.is_err() {
+            self.phase = ReplayPhase::Refused { _version_hold: replay.version_hold };
+            return outcome;
+        }
+        let after = replay.last.position.index;
+        self.phase = if replay.plan.has_unrecorded_end { ReplayPhase::Unrecorded { after } } else { ReplayPhase::Over };
+        drop(replay.version_hold);
+        step.record.on_replay_passed(replay.confirmed, step.skipped.all());
+        outcome
+    }
+}
+
+impl ReplayStep<'_> {
     /// Compares the present state with a recorded one, and notes the result in `replay`. Also returns the hash of the present state.
     fn compare_with(
         &self,
@@ -234,55 +261,63 @@ impl StateGuard {
         recorded: &RecordedState,
     ) -> (Comparison, Option<StateHash>) {
         let began = self.setup.clock.now();
-        let hash = machine.digest().0.compute(&|| self.setup.notices.is_running()).ok();
+        let computed = machine.digest().0.compute(&|| self.setup.notices.is_running());
         if self.setup.clock.now().since(began) > DIGEST_TIME_MAX {
             replay.earlier.clear();
         }
         // An entry of another term shows that the operator has replaced this part of the log.
-        let mut hash = hash.filter(|_| machine.covered().position == recorded.position);
-        let comparison = hash.as_mut().map_or(Comparison::Unknown, |hash| self.compare_hashes(machine, hash, recorded));
-        if let Some(hash) = hash.clone().filter(|_| comparison == Comparison::Same) {
-            replay.right_at = recorded.position.index;
-            replay.wrong_at = None;
-            replay.confirmed.push(RecordedState { position: recorded.position, hash });
+        let is_same_entry = machine.covered().position == recorded.position;
+        let mut hash = match computed {
+            Ok(hash) if is_same_entry => hash,
+            Ok(_) | Err(_) => {
+                replay.wrong.wrong_at.get_or_insert(recorded.position.index);
+                return (Comparison::Unknown, None);
+            }
+        };
+        let comparison = Reference::new(self.setup, self.record, recorded).compare_hashes(machine, &mut hash);
+        if comparison == Comparison::Same {
+            replay.wrong = WrongEntries { right_at: recorded.position.index, wrong_at: None };
+            replay.confirmed.push(RecordedState { position: recorded.position, hash: hash.clone() });
         } else {
-            replay.wrong_at.get_or_insert(recorded.position.index);
+            replay.wrong.wrong_at.get_or_insert(recorded.position.index);
         }
-        (comparison, hash)
+        (comparison, Some(hash))
     }
 
+    /// Returns whether the replay has confirmed the last recorded state. Fails if the member must halt.
     fn compare_with_last(
         &mut self,
         machine: &mut dyn Guarded,
-        mut replay: ReplayProgress,
+        replay: &mut ReplayProgress,
         has_unchecked: bool,
     ) -> Result<bool, UndecodableEntry> {
         let last = replay.last.clone();
-        let (comparison, replayed) = self.compare_with(machine, &mut replay, &last);
+        let (comparison, replayed) = self.compare_with(machine, replay, &last);
         if !self.setup.notices.is_running() {
             // The digest may have been given up. Leave the record to the next run.
-            let refusal = self.refusal(machine, &replay, None, None);
-            return self.end_replay(replay, Err(refusal)).map(|()| false);
+            return Err(self.describe_refusal(machine, replay, None, None).with_advice(WayOn::EarlierBuild));
         }
-        if let Err(refusal) = self.refuse_loss_in_replay(machine, &last, replayed.as_ref()) {
-            return self.end_replay(replay, Err(refusal)).map(|()| false);
-        }
+        self.losses.examine_replay(self.record, machine, &last, replayed.as_ref(), self.skipped.all())?;
         let mut findings = Findings {
             comparison,
             has_digest: replayed.is_some(),
-            has_applied_no_command: !has_unchecked && replay.right_at == LogIndex::ZERO,
-            is_strict: self.setup.is_strict,
-            is_binding: replay.is_binding,
-            is_accepted: self.is_replay_accepted(),
-            is_rolled_back: self.is_rolled_back,
-            regains_field: self.regained_field(&replay).is_some(),
+            has_applied_no_command: !has_unchecked && replay.wrong.right_at == LogIndex::ZERO,
+            is_strict: self.setup.rules.is_strict,
+            is_binding: replay.plan.is_binding,
+            is_accepted: is_replay_accepted(self.setup, self.record),
+            is_rolled_back: replay.plan.is_rolled_back,
+            regains_field: self.regained_field(replay).is_some(),
         };
         let mut problem = None;
         if let Some(replayed) = &replayed
             && findings.needs_stop_state()
         {
-            match self.return_to_stop_state(machine, &mut replay, replayed, comparison) {
-                StopStateOutcome::Right => return self.end_replay(replay, Ok(())).map(|()| false),
+            match self.return_to_stop(replay).after_difference(machine, replayed, comparison) {
+                StopStateOutcome::SameAsReplay => return Ok(false),
+                StopStateOutcome::Adopted(adopted) => {
+                    self.on_stop_state_adopted(machine, replay, adopted);
+                    return Ok(false);
+                }
                 StopStateOutcome::Useless { proves_difference, problem: why } => {
                     problem = why;
                     if proves_difference {
@@ -291,12 +326,12 @@ impl StateGuard {
                 }
             }
         }
-        let decision = self.accept_after_edit(decide(findings), machine, replayed.as_ref());
+        let decision = accept_after_edit(&self.setup.rules, decide(findings), machine, replayed.as_ref());
         if decision == Decision::ContinueAsAccepted {
-            self.change_origin(|origin| origin.on_results_changed(last.position.index));
+            self.record.change_origin(|origin| origin.on_results_changed(last.position.index));
         }
-        let outcome = self.carry_out(decision, machine, &replay, replayed.as_ref(), problem);
-        self.end_replay(replay, outcome).map(|()| comparison == Comparison::Same)
+        self.carry_out(decision, machine, replay, replayed.as_ref(), problem)?;
+        Ok(comparison == Comparison::Same)
     }
 
     /// `problem`: why the state of the stop is of no use, if it was tried.
@@ -309,10 +344,12 @@ impl StateGuard {
         problem: Option<String>,
     ) -> Result<(), UndecodableEntry> {
         let index = replay.last.position.index;
-        let entries = replay.wrong_entries();
+        let entries = replay.wrong;
         match decision {
             Decision::Continue => {
-                if replayed.is_some_and(|replayed| replay.last.suggests_rename_in(replayed)) {
+                if let Some(replayed) = replayed
+                    && replay.last.suggests_rename_in(replayed)
+                {
                     warn_of_rename(index);
                 }
             }
@@ -326,7 +363,7 @@ impl StateGuard {
                 "the build that this node has run last has applied {entries} differently. This build has answered these commands, so the \
                  node continues with its results"
             ),
-            Decision::ContinueAsAccepted if self.setup.accepts_any_replay => warn_of_edit(&entries, problem),
+            Decision::ContinueAsAccepted if self.setup.rules.accepts_any_replay => warn_of_edit(entries, problem),
             Decision::ContinueAsAccepted => tracing::warn!(
                 "the replay of {entries} gives another state than before, and this node continues with it, as it was told to"
             ),
@@ -338,32 +375,81 @@ impl StateGuard {
         Ok(())
     }
 
-    /// Enters the phase after the last recorded state, and passes `outcome` on. Unless the replay is refused, this build becomes that of
-    /// the record.
-    fn end_replay(
-        &mut self,
-        replay: ReplayProgress,
-        outcome: Result<(), UndecodableEntry>,
-    ) -> Result<(), UndecodableEntry> {
-        if outcome.is_err() {
-            self.replay = ReplayPhase::Refused { _version_hold: replay.version_hold };
-            return outcome;
+    fn return_to_stop<'a>(&'a self, replay: &'a ReplayProgress) -> ReturnToStop<'a> {
+        ReturnToStop {
+            setup: self.setup,
+            record: self.record,
+            losses: self.losses,
+            recorded: &replay.last,
+            wrong: replay.wrong,
         }
-        self.replay = replay.unrecorded_after().map_or(ReplayPhase::Over, |after| ReplayPhase::Unrecorded { after });
-        drop(replay.version_hold);
-        if self.follows_other_build {
-            self.record.skipped.clone_from(&self.skipped_fields);
-        }
-        let has_changed =
-            replay.confirmed != self.record.states || self.record.at_stop.is_some() || self.follows_other_build;
-        self.record.states = replay.confirmed;
-        self.record.build = self.setup.build.unwrap_or_default();
-        self.forget_stop_state();
-        if has_changed {
-            self.store_record();
-        }
-        Ok(())
     }
+
+    fn on_stop_state_adopted(&mut self, machine: &dyn Guarded, replay: &mut ReplayProgress, adopted: AdoptedState) {
+        let index = machine.covered().position.index;
+        replay.confirmed.clear();
+        self.checks.forget_traced(self.setup, index);
+        self.record.note_inherited_results(index);
+        self.losses.on_stop_state_adopted(self.record, machine, adopted.id);
+        self.setup.notify(GuardNotice::AdoptedStopState(Box::new(adopted.meta)));
+    }
+
+    /// Returns a field of the replayed commands that the earlier build has skipped, and this one reads.
+    fn regained_field(&self, replay: &ReplayProgress) -> Option<&String> {
+        if !self.record.follows_other_build() {
+            return None;
+        }
+        let wrong_at = replay.wrong.wrong_at?;
+        let may_be_cause = |from: LogIndex| replay.began_after < from && from <= wrong_at;
+        let causes = self.record.skipped().iter().filter(|(_, from)| may_be_cause(**from));
+        causes.map(|(name, _)| name).find(|name| !self.skipped.all().contains_key(*name))
+    }
+
+    /// Returns why the member halts, and shows the recorded states to the other members. One that was down applies the same entries for
+    /// the first time, so only these digests tell it that its build has changed their results.
+    fn refuse(
+        &self,
+        machine: &dyn Guarded,
+        replay: &ReplayProgress,
+        failure: Option<&str>,
+        problem: Option<String>,
+    ) -> UndecodableEntry {
+        if let Some(digests) = &self.setup.digests
+            && let Some(build) = self.setup.rules.build
+        {
+            let wrong = self.record.states().iter().filter(|state| state.position.index > replay.wrong.right_at);
+            wrong.for_each(|state| digests.recall(state, build.number()));
+        }
+        let refused = self.describe_refusal(machine, replay, failure, problem);
+        let entry = refused.with_advice(WayOn::EarlierBuild);
+        if refused.has_changed_rule() {
+            self.setup.notify(GuardNotice::RefusedReplay(Box::new(refused)));
+        }
+        entry
+    }
+
+    fn describe_refusal(
+        &self,
+        machine: &dyn Guarded,
+        replay: &ReplayProgress,
+        failure: Option<&str>,
+        problem: Option<String>,
+    ) -> RefusedReplay {
+        RefusedReplay::new(WrongReplay {
+            index: machine.covered().position.index,
+            entries: replay.wrong,
+            failure,
+            problem,
+            follows_other_build: self.record.follows_other_build(),
+            regained_field: self.regained_field(replay),
+            earlier: self.record.build().executable(),
+            names_to_accept: self.losses.names_to_accept(self.record.name_to_accept()),
+        })
+    }
+}
+
+fn is_replay_accepted(setup: &GuardSetup, record: &Record) -> bool {
+    setup.rules.accepts(&record.name_to_accept())
 }
 
 fn warn_of_unrecorded(from: LogIndex, through: LogIndex) {

@@ -1,6 +1,25 @@
 //! Decides what the comparison of a replay with its last recorded state means. These functions are pure.
 
+use std::fmt;
+
+use raft_actor_core::LogIndex;
+
 use crate::encoding::Comparison;
+
+/// The entries among which the first difference of a replay lies.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct WrongEntries {
+    /// The last entry at which the replay was right.
+    pub(super) right_at: LogIndex,
+    /// The first entry after that at which it was not.
+    pub(super) wrong_at: Option<LogIndex>,
+}
+
+impl fmt::Display for WrongEntries {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "entries {} to {}", self.right_at.next(), self.wrong_at.unwrap_or_default())
+    }
+}
 
 /// All that the decision depends on.
 #[derive(Debug, Clone, Copy)]

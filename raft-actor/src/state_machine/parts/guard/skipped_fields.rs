@@ -1,10 +1,11 @@
 //! Warns of stored values that this build does not read.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use raft_actor_core::LogIndex;
 
-use super::StateGuard;
+use super::record::Record;
 use crate::encoding::skipped::{NAMES_MAX, Unread};
 
 /// Runs `load`, which decodes a snapshot, and warns of the fields that it skips.
@@ -14,22 +15,33 @@ pub(crate) fn while_loading<T>(load: impl FnOnce() -> T) -> (T, Unread) {
     (loaded, unread)
 }
 
-impl StateGuard {
-    /// Warns once of each of these fields, which commands in this range of entries have.
-    pub(super) fn warn_of_skipped(
+/// The fields of commands that this run has skipped.
+#[derive(Default)]
+pub(super) struct SkippedFields {
+    /// The fields of which this member has warned, each with the first entry that may have it.
+    warned: BTreeMap<String, LogIndex>,
+}
+
+impl SkippedFields {
+    pub(super) fn all(&self) -> &BTreeMap<String, LogIndex> {
+        &self.warned
+    }
+
+    /// Warns once of each of these fields, which commands in this range of entries have. `record`: where to note them too.
+    pub(super) fn warn_once(
         &mut self,
         names: impl IntoIterator<Item = String>,
         from: LogIndex,
         through: LogIndex,
+        mut record: Option<&mut Record>,
     ) {
         for name in names {
-            if self.skipped_fields.len() < NAMES_MAX && !self.skipped_fields.contains_key(&name) {
+            if self.warned.len() < NAMES_MAX && !self.warned.contains_key(&name) {
                 warn(&format_args!("a command in entries {from} to {through}"), &name);
-                // In a rolling upgrade, an old build skips the new fields of new entries. That is no rename.
-                if !self.replay.is_running() && self.follows_other_build && from <= self.setup.replays_through.index {
-                    self.record.skipped.insert(name.clone(), from);
+                if let Some(record) = &mut record {
+                    record.note_skipped(name.clone(), from);
                 }
-                self.skipped_fields.insert(name, from);
+                self.warned.insert(name, from);
             }
         }
     }

@@ -1,0 +1,19 @@
+//! Tests the bytes of the record.
+
+use super::*;
+
+#[test]
+fn record_has_its_documented_bytes() {
+    let bytes = b"\x86\xa9directory\x07\xa5build\x82\xaaexecutable\x00\xa7machine\x00\xa5marks\
+        \x91\x82\xa8position\x82\xa4term\x01\xa5index\x09\xa4hash\x82\xa5whole\x05\xa6fields\xc0\
+        \xa7at_stop\xc0\xa8diverged\x92\x09\xa2no\xb1keeps_first_state\xc2";
+    let position = LogPosition::new(Term::new(1), LogIndex::new(9));
+    let record = StateRecord {
+        directory: Some(DirectoryId(7)),
+        states: vec![RecordedState { position, hash: StateHash::opaque(5) }],
+        diverged: Some((position.index, "no".to_owned())),
+        ..StateRecord::default()
+    };
+    assert_eq!(crate::encoding::encode_to_vec(&record).unwrap(), bytes);
+    assert_eq!(crate::encoding::decode_record::<StateRecord>(bytes).unwrap(), record);
+}

@@ -1,0 +1,62 @@
+//! What the program, the operator and the log demand of the guard in one run. This is pure code.
+
+use std::sync::Arc;
+
+use raft_actor_core::{LogIndex, LogPosition};
+
+use crate::callers::{CannotApplyCause, UndecodableEntry};
+use crate::executable::Build;
+
+/// The rules of one run. They do not change while the member runs.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct GuardRules {
+    /// `None` if the executable cannot be read.
+    pub(crate) build: Option<Build>,
+    pub(crate) is_strict: bool,
+    /// The names of what the operator accepts, with commas between them: a changed replay, a lost field, or both.
+    pub(crate) accepts_replay_of: Option<Arc<str>>,
+    /// See [`accept_any_replay`](crate::extension::accept_any_replay).
+    pub(crate) accepts_any_replay: bool,
+    /// The end of the log when the member started. It may have applied the entries up to there before.
+    pub(crate) replays_through: LogPosition,
+    /// Whether the state machine gives digests.
+    pub(crate) has_digest: bool,
+    /// Whether the state machine is rebuilt from the log at each start.
+    pub(crate) is_in_memory: bool,
+    /// Whether the guard may ask for a snapshot that the program has not asked for. A program that needs none may save nothing.
+    pub(crate) may_take_snapshots: bool,
+}
+
+impl GuardRules {
+    /// Returns whether a replay can be compared with recorded states at all.
+    pub(super) fn can_compare(&self) -> bool {
+        self.has_digest && self.build.is_some() && self.is_in_memory
+    }
+
+    /// Returns whether the option `accept_replay` has this name.
+    pub(super) fn accepts(&self, name: &str) -> bool {
+        is_accepted(self.accepts_replay_of.as_deref(), name)
+    }
+
+    /// Returns why the member must not serve, if a check has found it apart from a majority. `diverged`: that check, and its message.
+    pub(super) fn divergence(&self, diverged: Option<&(LogIndex, String)>) -> Option<UndecodableEntry> {
+        let (index, reason) = diverged?;
+        let stops_serving = self.is_strict && self.has_digest;
+        if !stops_serving {
+            return None;
+        }
+        Some(UndecodableEntry::new(CannotApplyCause::Diverged, *index, reason.as_str()))
+    }
+}
+
+/// Returns whether the value of the option `accept_replay` has this name. A changed replay and a lost field each have their own.
+pub(crate) fn is_accepted(option: Option<&str>, name: &str) -> bool {
+    let Some(names) = option else { return false };
+    names.split(',').any(|accepted| accepted == name)
+}
+
+/// Returns what the operator gives `accept_replay` to give up the results of the `recorded` build. An option that was left in place
+/// must not accept the next upgrade too.
+pub(super) fn name_of_replay(recorded: Build, follows_other_build: bool) -> String {
+    format!("{recorded}{}", if follows_other_build { "" } else { "-same" })
+}

@@ -1,0 +1,362 @@
+//! Judges the state with which a member starts, from its record and its build. These functions are pure.
+
+use raft_actor_core::LogIndex;
+
+use super::origin::Origin;
+use super::rules::{GuardRules, name_of_replay};
+use crate::callers::UndecodableEntry;
+use crate::executable::{Build, Executable};
+
+/// A founder starts with this entry, which is no command.
+const FIRST_ENTRY: LogIndex = LogIndex::new(1);
+
+/// What a member has found on its disk.
+#[derive(Default)]
+pub(crate) struct FoundState {
+    /// The last entry of the state that the machine has loaded.
+    pub(crate) applied: LogIndex,
+    /// `None` if the member has no data directory.
+    pub(crate) record: Option<FoundRecord>,
+    pub(crate) loss: SnapshotLoss,
+    /// Whether another build is in charge of the loaded state, so that this one replays nothing.
+    pub(crate) is_standby: bool,
+    /// Whether the loaded snapshot puts this build in charge, so that no other one has answered the commands after it.
+    pub(crate) is_in_charge: bool,
+    /// The index of the last switch in the loaded state.
+    pub(crate) switched_at: LogIndex,
+    /// Whether a state on disk was empty or older than the snapshot, so that the log has to fill it again.
+    pub(crate) is_emptied: bool,
+}
+
+/// What the record of a member says. A data directory without a record gives the default.
+#[derive(Clone, Default)]
+pub(crate) struct FoundRecord {
+    /// The build that has last applied commands here.
+    pub(crate) build: Build,
+    /// The entries of the last recorded state, and of the state of a clean stop.
+    pub(crate) last_state: Option<LogIndex>,
+    pub(crate) stop_state: Option<LogIndex>,
+    /// The check that has found this member apart from a majority, and the message for the operator.
+    pub(crate) diverged: Option<(LogIndex, String)>,
+    pub(super) origin: Origin,
+    /// The last entry whose result comes from an earlier build than the recorded one.
+    pub(crate) inherited_through: LogIndex,
+    /// Whether the database was emptied in an earlier run, and is not filled again.
+    pub(crate) is_rebuilding: bool,
+    /// The executable with which this member was last in charge, and the index of the switch to it.
+    pub(crate) in_charge: Option<Executable>,
+    pub(crate) in_charge_since: Option<LogIndex>,
+}
+
+/// Whether the loaded snapshot has lost stored values.
+#[derive(Default)]
+pub(crate) enum SnapshotLoss {
+    #[default]
+    Nothing,
+    /// It has dropped values, which count as lost only if the replay shows that.
+    Possible,
+    /// They count as lost unless the replay shows otherwise. The member then halts with this message.
+    Likely(UndecodableEntry),
+}
+
+/// How the guard begins a run.
+#[derive(Debug)]
+pub(crate) struct GuardStart {
+    pub(super) applied: LogIndex,
+    pub(super) phase: FirstPhase,
+    pub(super) database: DatabaseStart,
+    pub(super) record: RecordPlan,
+    /// Why the member must not serve: it has lost stored values, or a check has found it apart from a majority.
+    pub(crate) refusal: Option<UndecodableEntry>,
+    /// Whether this build is the last one that has been in charge on this disk.
+    pub(crate) has_been_in_charge: bool,
+    pub(crate) state: StateAtStart,
+}
+
+/// The first phase of the check of the replay.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum FirstPhase {
+    /// Recorded states lie ahead, and the replay is compared with each.
+    Compare(ComparisonPlan),
+    /// The snapshot has lost values, and no replay can show otherwise. The member halts, and the earlier build must be able to return.
+    RefuseLoss(UndecodableEntry),
+    /// Another build may have applied the rest of the log, but no state is recorded for it.
+    Unrecorded,
+    /// There is nothing to check.
+    Over,
+}
+
+/// What the comparison of a replay has to know of the start.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct ComparisonPlan {
+    /// The entry of the last recorded state.
+    pub(super) last: LogIndex,
+    /// Whether a difference stops the member.
+    pub(super) is_binding: bool,
+    /// Whether the member has returned to the build that has answered all commands meanwhile.
+    pub(super) is_rolled_back: bool,
+    /// Whether another build may have applied entries after the last recorded state.
+    pub(super) has_unrecorded_end: bool,
+    /// Whether the version of the data directory must not rise until then, so that the earlier build can return.
+    pub(super) holds_version: bool,
+}
+
+impl ComparisonPlan {
+    /// Returns the entry before which the state must be neither shown nor saved, because it may be wrong. Zero if there is none.
+    pub(super) fn unproven_before(self) -> LogIndex {
+        if self.is_binding { self.last } else { LogIndex::ZERO }
+    }
+}
+
+/// How a state on disk goes on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum DatabaseStart {
+    /// The state is in memory, or its record cannot tell builds apart.
+    Unguarded,
+    /// This build continues with the database.
+    TakeOver,
+    /// It fills an emptied database by its own rules and warns, because the member runs for development.
+    TakeOverAfterEdit,
+    /// The database was emptied, and an earlier build may have applied the commands through this entry. The member applies none of them.
+    AwaitSnapshot { through: LogIndex },
+}
+
+/// What the start changes in the record.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct RecordPlan {
+    /// Whether another build than this one may have applied the log before.
+    pub(super) follows_other_build: bool,
+    /// Whether the record names this build from now on. For a database, [`DatabaseStart`] decides that.
+    pub(super) takes_over: bool,
+    /// The switch that has put this build in charge, if the record has yet to name it.
+    pub(super) takes_charge_at: Option<LogIndex>,
+    pub(super) forgets_states: bool,
+    pub(super) forgets_skipped: bool,
+    pub(super) forgets_stop_state: bool,
+    /// Whether there is no record yet, and the first command has to create one.
+    pub(super) stores_at_first_command: bool,
+}
+
+/// How far a member may rely on the state that it starts with, and on its replay.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct StateAtStart {
+    /// The entries after and before which the replayed state must be neither shown nor saved.
+    pub(crate) unproven_after: LogIndex,
+    pub(crate) unproven_before: LogIndex,
+    /// Whether the state comes from a database, which another program may have changed since the last run.
+    pub(crate) is_from_database: bool,
+    /// Whether the last run has left a state that no check has confirmed. A rollback may have made such a check possible.
+    pub(crate) is_unconfirmed: bool,
+    /// Whether the replay has entries that another build may have applied, and for which no state is recorded.
+    pub(crate) has_unchecked_replay: bool,
+    /// The last entry that has to leave the log, so that no other member applies it by the rules of this build.
+    pub(crate) inherited_through: LogIndex,
+    /// See [`Status::results_kept_through`](crate::handle::Status::results_kept_through).
+    pub(crate) results_kept_through: Option<LogIndex>,
+}
+
+impl StateAtStart {
+    /// Returns whether the state needs a check even before a command changes it.
+    pub(crate) fn is_unchecked(self) -> bool {
+        self.is_from_database || self.is_unconfirmed
+    }
+}
+
+/// Returns the entry after which the state must not be shown until the replay is checked. `applied`: the last entry of the loaded state.
+/// `may_have_lost_values`: whether that state is in doubt too.
+pub(super) fn unproven_after(applied: LogIndex, may_have_lost_values: bool) -> LogIndex {
+    if may_have_lost_values { applied.prev() } else { applied }
+}
+
+impl GuardStart {
+    /// The guard's share in the judgement of a member's start.
+    pub(crate) fn judge(rules: &GuardRules, found: &FoundState) -> Self {
+        let no_record = FoundRecord::default();
+        let start = Start { rules, found, record: found.record.as_ref().unwrap_or(&no_record) };
+        let phase = start.first_phase();
+        let database = start.database();
+        let record = start.record_plan(&phase, database);
+        let refusal = match &phase {
+            FirstPhase::RefuseLoss(refusal) => Some(refusal.clone()),
+            FirstPhase::Compare(_) | FirstPhase::Unrecorded | FirstPhase::Over => {
+                rules.divergence(start.record.diverged.as_ref())
+            }
+        };
+        let has_been_in_charge = start.was_in_charge() || (record.takes_charge_at.is_some() && rules.build.is_some());
+        let state = start.state(&phase, database, record);
+        Self { applied: found.applied, phase, database, record, refusal, has_been_in_charge, state }
+    }
+
+    /// Returns whether the guard keeps the version of the data directory from rising, so that the earlier build can return.
+    pub(crate) fn holds_version(&self) -> bool {
+        match self.phase {
+            FirstPhase::Compare(plan) => plan.holds_version,
+            FirstPhase::RefuseLoss(_) => true,
+            FirstPhase::Unrecorded | FirstPhase::Over => false,
+        }
+    }
+}
+
+/// All that the judgement depends on.
+struct Start<'a> {
+    rules: &'a GuardRules,
+    found: &'a FoundState,
+    record: &'a FoundRecord,
+}
+
+impl Start<'_> {
+    fn has_record(&self) -> bool {
+        self.record.build != Build::default()
+    }
+
+    /// Without a record, any build may have applied the log.
+    fn follows_other_build(&self) -> bool {
+        self.rules.build != Some(self.record.build)
+    }
+
+    /// Returns whether another build may have answered the commands of a replay that could be compared.
+    fn may_have_new_build(&self) -> bool {
+        let has_data_directory = self.found.record.is_some();
+        self.rules.can_compare() && has_data_directory && self.follows_other_build() && !self.found.is_in_charge
+    }
+
+    fn was_in_charge(&self) -> bool {
+        let Some(build) = self.rules.build else { return false };
+        self.record.in_charge == Some(build.executable())
+    }
+
+    /// Returns the switch that has put this build in charge, unless the record names it or a later one.
+    fn unrecorded_switch(&self) -> Option<LogIndex> {
+        let switch = Some(self.found.switched_at);
+        let is_recorded = self.was_in_charge() && self.record.in_charge_since == switch;
+        let knows_later_switch = self.record.in_charge_since > switch;
+        if self.found.is_in_charge && !is_recorded && !knows_later_switch { switch } else { None }
+    }
+
+    fn is_rolled_back(&self) -> bool {
+        let Some(build) = self.rules.build else { return false };
+        self.record.origin.is_rollback_to(build.executable())
+    }
+
+    fn first_phase(&self) -> FirstPhase {
+        // A standby leaves the record to the build that has last applied commands here.
+        let replays = !self.found.is_standby;
+        let has_unrecorded_end = self.may_have_new_build() && self.record.stop_state.is_none();
+        if replays
+            && self.rules.can_compare()
+            && let Some(last) = self.record.last_state
+            && last > self.found.applied
+        {
+            return FirstPhase::Compare(ComparisonPlan {
+                last,
+                is_binding: self.rules.is_strict || self.follows_other_build(),
+                is_rolled_back: self.is_rolled_back(),
+                has_unrecorded_end,
+                holds_version: self.may_have_new_build(),
+            });
+        }
+        if let SnapshotLoss::Likely(refusal) = &self.found.loss {
+            return FirstPhase::RefuseLoss(refusal.clone());
+        }
+        if replays && has_unrecorded_end { FirstPhase::Unrecorded } else { FirstPhase::Over }
+    }
+
+    fn database(&self) -> DatabaseStart {
+        let Self { rules, found, record } = self;
+        let can_tell_builds_apart = rules.build.is_some() && found.record.is_some();
+        if rules.is_in_memory || !can_tell_builds_apart || !rules.may_take_snapshots {
+            return DatabaseStart::Unguarded;
+        }
+        let is_emptied = found.is_emptied || record.is_rebuilding;
+        // Without a record, the earlier build is unknown. A recovery also empties a database, and must not halt.
+        let has_other_build = self.follows_other_build() && self.has_record();
+        let through = if has_other_build { rules.replays_through.index } else { record.inherited_through };
+        let may_change_results = is_emptied && found.applied < through;
+        if !may_change_results || rules.accepts(&name_of_replay(record.build, self.follows_other_build())) {
+            DatabaseStart::TakeOver
+        } else if rules.accepts_any_replay {
+            DatabaseStart::TakeOverAfterEdit
+        } else {
+            DatabaseStart::AwaitSnapshot { through }
+        }
+    }
+
+    fn record_plan(&self, phase: &FirstPhase, database: DatabaseStart) -> RecordPlan {
+        let compares = matches!(phase, FirstPhase::Compare(_));
+        let has_lost_values = matches!(phase, FirstPhase::RefuseLoss(_));
+        let replaces_build_unchecked = self.follows_other_build() && !compares && !self.found.is_standby;
+        RecordPlan {
+            follows_other_build: self.follows_other_build(),
+            // After a loss, the earlier build has to find its own record.
+            takes_over: replaces_build_unchecked && !has_lost_values && database == DatabaseStart::Unguarded,
+            takes_charge_at: self.unrecorded_switch(),
+            forgets_states: !self.found.is_standby && !self.rules.can_compare(),
+            forgets_skipped: replaces_build_unchecked,
+            forgets_stop_state: !compares,
+            stores_at_first_command: self.rules.can_compare() && !self.has_record(),
+        }
+    }
+
+    fn state(&self, phase: &FirstPhase, database: DatabaseStart, plan: RecordPlan) -> StateAtStart {
+        let applied = self.found.applied;
+        let takes_database = matches!(database, DatabaseStart::TakeOver | DatabaseStart::TakeOverAfterEdit);
+        // A record that names no build is worth no more than none. So its origin is gone if this build stores its own at once.
+        let stores_own_record = takes_database || (plan.takes_over && plan.takes_charge_at.is_some());
+        let has_origin = self.rules.has_digest && self.rules.build.is_some();
+        let replaces_origin = has_origin && !self.has_record() && stores_own_record;
+        let mut state = StateAtStart {
+            unproven_after: applied,
+            unproven_before: LogIndex::ZERO,
+            is_from_database: !self.rules.is_in_memory && applied > LogIndex::ZERO,
+            is_unconfirmed: !replaces_origin && !self.record.origin.standing().is_confirmed(),
+            has_unchecked_replay: self.has_unchecked_replay(phase),
+            inherited_through: self.inherited_through(phase, takes_database),
+            results_kept_through: self.results_kept_through(phase),
+        };
+        if let FirstPhase::Compare(comparison) = phase {
+            state.unproven_after = unproven_after(applied, !matches!(self.found.loss, SnapshotLoss::Nothing));
+            state.unproven_before = comparison.unproven_before();
+        }
+        state
+    }
+
+    fn has_unchecked_replay(&self, phase: &FirstPhase) -> bool {
+        let unrecorded_after = match phase {
+            FirstPhase::Compare(plan) if plan.has_unrecorded_end => plan.last,
+            FirstPhase::Unrecorded => self.found.applied,
+            FirstPhase::Compare(_) | FirstPhase::RefuseLoss(_) | FirstPhase::Over => return false,
+        };
+        unrecorded_after.max(FIRST_ENTRY) < self.rules.replays_through.index
+    }
+
+    fn inherited_through(&self, phase: &FirstPhase, takes_database: bool) -> LogIndex {
+        let applies_entries = !self.found.is_standby && !matches!(phase, FirstPhase::RefuseLoss(_));
+        let inherits_snapshot = applies_entries && self.may_have_new_build() && self.has_record();
+        let inherits_database = takes_database && self.follows_other_build();
+        if inherits_snapshot || inherits_database {
+            self.found.applied
+        } else {
+            self.record.inherited_through.min(self.found.applied)
+        }
+    }
+
+    fn results_kept_through(&self, phase: &FirstPhase) -> Option<LogIndex> {
+        let compares = matches!(phase, FirstPhase::Compare(_));
+        let has_inherited_log = self.follows_other_build() && self.rules.replays_through.index > FIRST_ENTRY;
+        let members_must_agree = self.rules.is_strict || compares;
+        if !has_inherited_log || !members_must_agree {
+            return None;
+        }
+        if self.record.diverged.is_some() {
+            return Some(LogIndex::ZERO);
+        }
+        // Only a comparison can return to the state of the stop.
+        if compares && let Some(stop) = self.record.stop_state {
+            return Some(stop);
+        }
+        Some(self.found.applied)
+    }
+}
+
+#[cfg(test)]
+mod tests;
