@@ -342,7 +342,7 @@ macro_rules! replicated_actor {
                     let deadline = __support::earliest([
                         timers,
                         $(self.$outbox.next_deadline(),)*
-                        $(self.$feed.next_deadline().filter(|_| __support::has_begun(ctx.version(), &[$($feed_since)?])),)*
+                        $(if __support::has_begun(ctx.version(), &[$($feed_since)?]) { self.$feed.next_deadline() } else { None },)*
                     ]);
                     let alarm = deadline.map(|deadline| {
                         let has_timers = |field| __next_deadline(self, field).is_some();

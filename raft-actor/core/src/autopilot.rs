@@ -309,7 +309,10 @@ impl Autopilot {
         }
         let is_addition =
             wish.voters.is_superset(&configuration.voters) && self.former_voters.is_disjoint(&wish.voters);
-        let gone = self.voter_to_replace(configuration, waiting).filter(|_| is_automatic && is_addition)?;
+        if !is_automatic || !is_addition {
+            return None;
+        }
+        let gone = self.voter_to_replace(configuration, waiting)?;
         let voters = wish.voters.iter().copied().filter(|id| *id != gone);
         self.change_if_safe(configuration, DesiredMembership::of_voters(voters).learners(wish.learners.iter().copied()))
     }

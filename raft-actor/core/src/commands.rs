@@ -139,7 +139,10 @@ impl CommandRun {
     /// Writes `command` directly before this run and adds it, if the block has unused room of that size there.
     fn try_prepend(&mut self, command: &[u8]) -> bool {
         let has_room = self.start == 1 && self.offset(1) == command.len();
-        let Some(packed) = Arc::get_mut(&mut self.common).filter(|_| has_room) else { return false };
+        if !has_room {
+            return false;
+        }
+        let Some(packed) = Arc::get_mut(&mut self.common) else { return false };
         let mut bytes = BytesMut::from(std::mem::take(&mut packed.bytes));
         bytes[..command.len()].copy_from_slice(command);
         packed.bytes = bytes.freeze();

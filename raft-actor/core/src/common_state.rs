@@ -209,7 +209,7 @@ impl CommonState {
     /// Returns the position that a candidate's log must reach to get the vote of this damaged member. Returns `None` if
     /// the member is not damaged, or if no leader has named a repair target yet.
     pub(crate) fn acked_upper_bound(&self) -> Option<LogPosition> {
-        self.pledge.filter(|_| self.damage().is_some())
+        if self.damage().is_some() { self.pledge } else { None }
     }
 
     /// Returns the position that a candidate's log last had to reach to get this member's vote

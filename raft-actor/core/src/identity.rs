@@ -245,7 +245,7 @@ impl Identities {
     /// Notes that this member gives its vote of `term` to the present disk of `candidate`.
     pub(crate) fn note_vote(&mut self, term: Term, candidate: NodeId) {
         let is_checked = self.uses_introductions && term > FIRST_ELECTION && candidate != self.id;
-        self.vote = self.present_disk(candidate).filter(|_| is_checked).map(|disk| (term, disk));
+        self.vote = if is_checked { self.present_disk(candidate).map(|disk| (term, disk)) } else { None };
     }
 
     /// Returns whether leaders of several foundings may reach this member, and it has the entries of none.
@@ -320,7 +320,9 @@ impl Identities {
     pub(crate) fn bind(&mut self, id: NodeId, disk: DirectoryId) {
         let keeps_first = self.uses_introductions;
         let founder = &mut self.peer_mut(id).founder;
-        *founder = founder.filter(|_| keeps_first).or(Some(disk));
+        if !keeps_first || founder.is_none() {
+            *founder = Some(disk);
+        }
     }
 
     /// Notes whether the present disk of `id` runs a build with introductions.
@@ -348,8 +350,9 @@ impl Identities {
         for &voter in &configuration.voters {
             let is_promoted = configuration.is_joint() && !configuration.voters_outgoing.contains(&voter);
             let takes_present = is_promoted || voter == self.id || !self.uses_introductions;
-            let known = self.disk_of_voter(voter, configuration).filter(|_| !is_promoted);
-            let disk = known.or(self.present_disk(voter).filter(|_| takes_present));
+            let known = if is_promoted { None } else { self.disk_of_voter(voter, configuration) };
+            let present = if takes_present { self.present_disk(voter) } else { None };
+            let disk = known.or(present);
             is_complete &= disk.is_some() || !takes_present;
             configuration.directories.remove(&voter);
             configuration.directories.extend(disk.map(|disk| (voter, disk)));

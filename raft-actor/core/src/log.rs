@@ -171,9 +171,11 @@ impl Log {
     /// # Panics
     /// If the log ends before `through`.
     pub fn purge(&mut self, through: LogIndex) {
-        let Some(term) = self.term_at(through).filter(|_| through > self.base.index) else {
-            assert!(through <= self.base.index, "cannot purge through {through}: the log ends at {}", self.last());
+        if through <= self.base.index {
             return;
+        }
+        let Some(term) = self.term_at(through) else {
+            panic!("cannot purge through {through}: the log ends at {}", self.last());
         };
         let base = LogPosition::new(term, through);
         let configured_at = self.configurations.range(..=through).next_back().map(|(index, _)| *index);

@@ -562,8 +562,8 @@ impl Raft {
     /// Returns the voter to which this leader is handing over its leadership (dissertation 3.10). The leader appends
     /// nothing meanwhile.
     pub fn transfer_target(&self) -> Option<NodeId> {
-        let transfer = self.common.transfer.as_ref();
-        transfer.filter(|_| matches!(self.role, RoleState::Leader(_))).map(|transfer| transfer.target)
+        let RoleState::Leader(_) = self.role else { return None };
+        self.common.transfer.as_ref().map(|transfer| transfer.target)
     }
 
     /// Returns whether this member, a leader or a follower, is quiescent: the group is idle and sends no heartbeats.

@@ -180,9 +180,8 @@ impl PresenceFindings {
             ChangeOrigin::Forced => None,
             _ if current.is_voter(id) => self.absence(id),
             ChangeOrigin::Automatic if current.voters.len() > 1 => Some(AbsenceReason::New),
-            ChangeOrigin::Automatic | ChangeOrigin::Operator => {
-                self.absence(id).filter(|_| self.caught_up.contains(&id))
-            }
+            ChangeOrigin::Automatic | ChangeOrigin::Operator if self.caught_up.contains(&id) => self.absence(id),
+            ChangeOrigin::Automatic | ChangeOrigin::Operator => None,
         };
         let before = has_majority(&current.voters, absence);
         if before.is_err() && origin == ChangeOrigin::Operator && self.is_complete() {

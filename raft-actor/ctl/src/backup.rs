@@ -176,7 +176,9 @@ fn stream_to_stdout(node: &NodeClient, kind: BackupKind) -> Result<(), Failure> 
     if summary.is_none() && !end.is_complete() {
         return Err(Failure::BackupBroke { url: node.url().to_owned(), source: ErrorKind::UnexpectedEof.into() });
     }
-    if let Some(summary) = summary.filter(|_| kind == BackupKind::Salvaged) {
+    if kind == BackupKind::Salvaged
+        && let Some(summary) = summary
+    {
         let _ = writeln!(io::stderr(), "raftctl: {}", entity_backup::describe_salvage(&summary).trim_start());
     }
     if kind == BackupKind::PossiblyOld {

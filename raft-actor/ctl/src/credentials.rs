@@ -121,7 +121,7 @@ fn tls_config(ca: Option<&Path>, cert_and_key: [Option<&Path>; 2]) -> Result<ure
 fn authorization_header(place: &str, text: &str) -> Result<HeaderValue, Failure> {
     let token = text.trim();
     let is_token = !token.is_empty() && token.bytes().all(|byte| byte.is_ascii_graphic());
-    let header = HeaderValue::from_str(&format!("Bearer {token}")).ok().filter(|_| is_token);
+    let header = if is_token { HeaderValue::from_str(&format!("Bearer {token}")).ok() } else { None };
     let mut header = header.ok_or_else(|| Failure::BadToken {
         place: place.to_owned(),
         reason: "expected a token alone, as raftctl token prints it".into(),

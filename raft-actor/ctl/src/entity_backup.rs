@@ -61,7 +61,10 @@ impl EntityBackup {
         let mut beginning = [0; 8];
         let file =
             File::open(path).and_then(|mut file| file.read_exact(&mut beginning).and(file.rewind()).map(|()| file));
-        let Some(mut file) = file.ok().filter(|_| BackupCheck::recognizes(&beginning)) else { return Ok(None) };
+        let Ok(mut file) = file else { return Ok(None) };
+        if !BackupCheck::recognizes(&beginning) {
+            return Ok(None);
+        }
         let mut check = BackupCheck::default();
         for_each_piece(progress.reading(&file), path, |piece| check.push(piece).map_err(unusable))?;
         file.rewind().map_err(file_error("read", path))?;

@@ -22,8 +22,9 @@ pub(super) fn run_preserving_owner<T>(
     let owner = absolute.ancestors().find_map(|path| path.metadata().ok()).map(|found| (found.uid(), found.gid()));
     let is_data_dir = || ["identity", PENDING_RESTORE_FILE].iter().any(|name| data_dir.join(name).exists());
     let result = work();
-    let Some(owner) = owner.filter(|_| rustix::process::geteuid().is_root()) else {
-        return Ok((result?, String::new()));
+    let owner = match owner {
+        Some(owner) if rustix::process::geteuid().is_root() => owner,
+        _ => return Ok((result?, String::new())),
     };
     // Work that has failed may have left files, too. But the directory may also be a wrong one, which must stay as it is.
     let given = match owner {

@@ -128,7 +128,10 @@ pub(super) fn has_member(status: &Status, peer: &Peer, as_learner: bool) -> bool
 /// Returns whether the leader has heard from a member within this time. `None` if the status is not from the leader, or
 /// if the member is the leader.
 pub(super) fn is_in_contact(status: &Status, id: u64, within: Duration) -> Option<bool> {
-    let peer = status.peers.get(&id).filter(|_| !status.rests)?;
+    if status.rests {
+        return None;
+    }
+    let peer = status.peers.get(&id)?;
     Some(peer.last_contact_ms.is_some_and(|ms| u128::from(ms) <= within.as_millis()))
 }
 

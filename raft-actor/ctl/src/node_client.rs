@@ -85,7 +85,7 @@ impl NodeClient {
     }
 
     fn url_of(&self, path: &str) -> String {
-        let group = self.reach.group.filter(|_| !is_route_of_server(path));
+        let group = if is_route_of_server(path) { None } else { self.reach.group };
         let group = group.map(|group| format!("{}group={group}", if path.contains('?') { '&' } else { '?' }));
         format!("{}{path}{}", self.url, group.unwrap_or_default())
     }
@@ -161,8 +161,9 @@ impl NodeClient {
 
     fn call_api<T: DeserializeOwned>(&self, method: Method, path: &str, body: &str) -> Result<Received<T>, Failure> {
         let answer = self.parse_response(self.send(method, path, body, Some(self.time_left() + ANSWER_MARGIN))?);
-        answer.map_err(|failure| {
-            old_nodes::explain_missing_route(path, &failure).filter(|_| self.status().is_ok()).unwrap_or(failure)
+        answer.map_err(|failure| match old_nodes::explain_missing_route(path, &failure) {
+            Some(explained) if self.status().is_ok() => explained,
+            _ => failure,
         })
     }
 
@@ -339,7 +340,10 @@ fn base_url(text: &str) -> Option<(String, String)> {
     // People also copy the URL of the page, or of a route.
     let scope = scope.strip_suffix("/raft-page").unwrap_or(scope);
     let is_base = !scope.ends_with("/raft/status") && uri.query().is_none();
-    let authority = uri.authority().filter(|_| is_base)?;
+    if !is_base {
+        return None;
+    }
+    let authority = uri.authority()?;
     let host = authority.host().trim_matches(['[', ']']).to_lowercase();
     (!host.is_empty()).then(|| (format!("{scheme}://{authority}{scope}"), host))
 }

@@ -66,7 +66,10 @@ pub(crate) struct Methods {
 pub(crate) fn expand(options: TokenStream, tokens: TokenStream) -> syn::Result<TokenStream> {
     let misplaced = || syn::Error::new(Span::call_site(), "write `#[handlers]` on `impl YourState`, without a trait");
     let syn::Item::Impl(mut block) = syn::parse2(tokens.clone())? else { return Err(misplaced()) };
-    let state = head_of(&block.self_ty).filter(|_| block.trait_.is_none()).ok_or_else(misplaced)?.0.clone();
+    if block.trait_.is_some() {
+        return Err(misplaced());
+    }
+    let state = head_of(&block.self_ty).ok_or_else(misplaced)?.0.clone();
     let mut mistakes = Mistakes::default();
     if !options.is_empty() {
         mistakes.add(options, "write the options of an actor in `#[replicated(..)]`");

@@ -34,7 +34,7 @@ impl<'a> Message<'a> {
 
     /// Returns the parameter that is a message of the user.
     pub(crate) fn existing(&self) -> Option<&'a Parameter> {
-        self.handler.parameters.first().filter(|_| self.handler.shape == Shape::Message)
+        if self.handler.shape == Shape::Message { self.handler.parameters.first() } else { None }
     }
 
     pub(crate) fn path(&self) -> TokenStream {

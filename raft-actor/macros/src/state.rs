@@ -157,7 +157,9 @@ impl State {
         let is_conditional = has_option(&field.attrs, "cfg", "cfg");
         let found = head_of(&field.ty).and_then(|(kind, item)| Some((kind, item?)));
         let found = found.filter(|(kind, _)| !is_unmanaged && is_one_of(kind, COLLECTIONS));
-        if let Some(since) = since.as_ref().filter(|_| found.is_none_or(|(kind, _)| kind == "Outbox")) {
+        if let Some(since) = &since
+            && found.is_none_or(|(kind, _)| kind == "Outbox")
+        {
             mistakes.add(
                 since,
                 "only `Timers`, a `Feed` and an `#[actor]` act by themselves. Remove this, and test `ctx.version()` in the handlers",
@@ -169,7 +171,7 @@ impl State {
             }
             return;
         };
-        let Some(name) = field.ident.clone().filter(|_| matches!(self.item.data, Data::Struct(_))) else {
+        let (Some(name), Data::Struct(_)) = (field.ident.clone(), &self.item.data) else {
             return mistakes
                 .add(&field.ty, "the log stores the name of this field. Make the state a struct with named fields");
         };
@@ -196,7 +198,7 @@ impl State {
     }
 
     fn read_actor(&mut self, field: &mut Field, since: Option<syn::Attribute>, mistakes: &mut Mistakes) {
-        let Some(name) = field.ident.clone().filter(|_| matches!(self.item.data, Data::Struct(_))) else {
+        let (Some(name), Data::Struct(_)) = (field.ident.clone(), &self.item.data) else {
             return mistakes
                 .add(&field.ty, "the log stores the name of this field. Make the state a struct with named fields");
         };

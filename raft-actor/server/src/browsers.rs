@@ -93,7 +93,10 @@ fn reachable_url(announced: &str, raft_address: &str) -> Option<String> {
         return validate_url(&announced.replacen(host, raft_host, 1)).ok();
     }
     // A loopback address means the same to all only if the cluster is on one machine.
-    validate_url(announced).ok().filter(|_| !is_loopback(host) || is_loopback(raft_host))
+    if is_loopback(host) && !is_loopback(raft_host) {
+        return None;
+    }
+    validate_url(announced).ok()
 }
 
 #[doc(hidden)]

@@ -74,7 +74,7 @@ impl Certificates {
             tokio::spawn(own.clone().reload_periodically());
             return Some(own.server_config());
         }
-        self.of_node.as_ref().filter(|_| self.serves_https).map(Tls::server_config)
+        if self.serves_https { self.of_node.as_ref().map(Tls::server_config) } else { None }
     }
 
     /// Loads changed files at once, and logs the result.

@@ -72,7 +72,7 @@ pub(super) async fn start(
     let listener = listen(options.http, "--http")?;
     let Node { id, http, listen: raft, ref cluster, .. } = options;
     // No task would accept the connections of a node that only hands over.
-    let app = more.app.filter(|_| !application.only_hands_over);
+    let app = if application.only_hands_over { None } else { more.app };
     let port = app.map(|app| listen(app, "--app").map(ApplicationPort::new)).transpose()?;
     let app = app.map(|app| format!("; the application on {app}")).unwrap_or_default();
     let replace_after = options.joining.replace_after;

@@ -139,7 +139,7 @@ impl FromArgMatches for NodeOptions {
         for (name, option) in offered() {
             let id = prefixed(&name);
             if matches.value_source(&id).is_some_and(|source| source != ValueSource::DefaultValue) {
-                let values = matches.get_raw(&id).filter(|_| option.get_action().takes_values());
+                let values = if option.get_action().takes_values() { matches.get_raw(&id) } else { None };
                 self.typed.insert(name, values.into_iter().flatten().map(OsString::from).collect());
             }
         }

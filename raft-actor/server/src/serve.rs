@@ -145,7 +145,9 @@ impl Serving {
             let answers = AnswerBudget::default();
             let stalled = StalledReaders::default();
             let mut listeners = vec![(listener, None)];
-            if let Some(port) = slot.application_port().filter(|_| application.program.port == Some(PortServer::Node)) {
+            if let Some(port) = slot.application_port()
+                && application.program.port == Some(PortServer::Node)
+            {
                 listeners.push((port.listener.try_clone()?, Some(port)));
             }
             let slots = chaos::NodeSlots { own: slot, all: slots.clone() };

@@ -57,7 +57,10 @@ impl StatusPrinter {
     fn report_leader(&self, now: &Status) {
         let mut last = self.lock_last_leader();
         // Another node of this process may have reported the same leader meanwhile.
-        let Some((term, node)) = leader_of(now).filter(|_| leader_of(now) > *last) else { return };
+        let Some((term, node)) = leader_of(now) else { return };
+        if Some((term, node)) <= *last {
+            return;
+        }
         *last = Some((term, node));
         drop(last);
         let object = json!({ "event": "leader", "node_id": node, "term": term });

@@ -91,7 +91,10 @@ impl Engine {
         let mut records = self.checks.earlier_records(id);
         records.retain(|record| matches!(record.subject, RecordContent::Entry(_)));
         let latest = &records[records.len().saturating_sub(among)..];
-        let Some((path, record)) = choose_record(latest, which).filter(|_| self.is_up(id)) else { return false };
+        let Some((path, record)) = choose_record(latest, which) else { return false };
+        if !self.is_up(id) {
+            return false;
+        }
         self.checks.on_bit_rot(id);
         let is_flipped = self.flip_bit_in_record(id, &path, record.clone(), bit);
         if is_flipped {
@@ -133,7 +136,7 @@ impl Engine {
         let is_sound = self.checks.snapshot_is_sound(id);
         self.tally.snapshots_replaced += u64::from(is_sound);
         let rotten = &mut self.node_mut(id).rot.snapshot;
-        *rotten = rotten.take().filter(|_| !is_sound).map(|(path, _)| (path, version));
+        *rotten = if is_sound { None } else { rotten.take().map(|(path, _)| (path, version)) };
     }
 
     /// Checks that damaged disks hold up no other member: each gets the entries that it lacks from this leader or the

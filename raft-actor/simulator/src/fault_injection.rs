@@ -224,7 +224,10 @@ impl Engine {
                 // Cut the link to the target. If the target misses the order to campaign, the leader keeps the
                 // leadership.
                 let from = self.leader()?;
-                let to = to.filter(|_| more & 4 == 4)?;
+                if more & 4 != 4 {
+                    return None;
+                }
+                let to = to?;
                 self.network.cut((from, to));
                 Some(FaultUndo::Links(LinkCutFault { links: vec![(from, to)], kind: None }))
             }
@@ -483,7 +486,9 @@ impl Engine {
 
     /// Counts a slow disk or state machine as a fault only if it was used meanwhile.
     fn count_slowdown_if_used(&mut self, slow: &SlowServerFault, begun: u64) {
-        if let Some(kind) = slow.kind.filter(|_| begun > slow.begun) {
+        if let Some(kind) = slow.kind
+            && begun > slow.begun
+        {
             self.tally.count(kind);
         }
     }

@@ -14,9 +14,10 @@ const REFUSED_RETRY_US: u64 = 1_000_000;
 impl Engine {
     /// Begins to connect a node to a peer.
     pub(super) fn connect(&mut self, link: Link) {
-        let Some(station) = self.network.listening_host(link.0).filter(|_| !self.is_second_founder(link.0)) else {
+        let Some(station) = self.network.listening_host(link.0) else { return };
+        if self.is_second_founder(link.0) {
             return;
-        };
+        }
         if self.network.begin_connecting(link) {
             let (delay, _) = self.link_delay(link, false);
             self.schedule_in(delay, Event::Hello { link, run: station.run });
@@ -27,7 +28,11 @@ impl Engine {
     /// process once a new connection is refused. That takes three times its distance. Like the TCP transport, the peer reports the
     /// next two refusals too.
     pub(super) fn disconnect(&mut self, node: NodeId, is_told: bool) {
-        for peer in self.network.remove_node(node).into_iter().filter(|_| is_told) {
+        let peers = self.network.remove_node(node);
+        if !is_told {
+            return;
+        }
+        for peer in peers {
             let link = (peer.hello.node, node);
             match self.distances.get(&link) {
                 None | Some(0) => peer.inbound.hung_up(node),
@@ -51,9 +56,8 @@ impl Engine {
 
     pub(super) fn deliver_hello(&mut self, link: Link, run: u64) {
         let Some(sender) = self.network.listening_host(link.0).filter(|station| station.run == run) else { return };
-        let receiver = self.network.listening_host(link.1).filter(|_| self.node(link.1).pauses == 0);
-        let verdict = match receiver {
-            Some(receiver) if !self.network.is_cut(link) => {
+        let verdict = match self.network.listening_host(link.1) {
+            Some(receiver) if self.node(link.1).pauses == 0 && !self.network.is_cut(link) => {
                 self.on_hello_arrived(link);
                 let credentials = sender.inbound.credentials();
                 receiver.inbound.admit_with(&sender.hello, &credentials).map(|()| Box::new(receiver.hello))

@@ -39,9 +39,11 @@ impl Engine {
         }
         // The only voter of a group goes on leading without its links.
         let needs_others = self.groups.iter().all(|group| group.is_over || self.checks.voters_min(group.id) > 1);
-        match self.setup.session_silence_us.filter(|_| needs_others && chance.happens(OUTAGE_PARTS)) {
-            Some(lifetime_us) => self.inject_outage(Duration::from_micros(lifetime_us * 3 / 2)),
-            None => Ok(()),
+        match self.setup.session_silence_us {
+            Some(lifetime_us) if needs_others && chance.happens(OUTAGE_PARTS) => {
+                self.inject_outage(Duration::from_micros(lifetime_us * 3 / 2))
+            }
+            _ => Ok(()),
         }
     }
 

@@ -82,7 +82,10 @@ impl Engine {
         let others: Vec<NodeId> =
             self.intact_servers().into_iter().filter(|id| voters.contains(id) && *id != before.1).collect();
         // Without this follower, the others must still be a majority.
-        let Some(lonely) = others.first().copied().filter(|_| others.len() * 2 > voters.len()) else { return Ok(()) };
+        if others.len() * 2 <= voters.len() {
+            return Ok(());
+        }
+        let lonely = others[0];
         let links = self.ids().into_iter().filter(|id| *id != lonely).flat_map(|id| [(id, lonely), (lonely, id)]);
         let links: Vec<_> = links.collect();
         links.iter().for_each(|link| self.network.cut(*link));

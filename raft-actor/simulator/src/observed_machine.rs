@@ -284,7 +284,10 @@ impl<S: StateMachine> StateMachine for ObservedMachine<S> {
 
     fn view(&self) -> Option<View<Self>> {
         let index = self.applied;
-        let view = self.machine.view().filter(|_| self.has_views)?;
+        let view = self.machine.view()?;
+        if !self.has_views {
+            return None;
+        }
         Some(View::with_context(move |ctx, query| {
             IndexedValue::answer(index, ctx, query, |query| view.query_at(ctx, query))
         }))

@@ -149,7 +149,10 @@ impl<S: StateMachine> ReplayChecker<S> {
         (index, ctx): (LogIndex, QueryContext),
         answer: &S::Answer,
     ) -> Verdict {
-        let Some(asked) = self.asked.remove(&request).filter(|_| self.is_possible) else { return Ok(()) };
+        let Some(asked) = self.asked.remove(&request) else { return Ok(()) };
+        if !self.is_possible {
+            return Ok(());
+        }
         let answered =
             RecordedAnswer { request, query: request_bytes(&asked).to_vec(), ctx, answer: hash_of_answer(answer) };
         if index == self.applied {

@@ -51,9 +51,7 @@ impl RecentResponses {
         position: LogPosition,
         response: &impl Serialize,
     ) -> Violation {
-        let Some(node) = violation.node.filter(|_| violation.invariant == "same_response_everywhere") else {
-            return violation;
-        };
+        let ("same_response_everywhere", Some(node)) = (violation.invariant, violation.node) else { return violation };
         let first = self.describe_first_response(position.index);
         let second = format_value(response);
         let what =

@@ -96,7 +96,8 @@ impl Engine {
             let place =
                 MachinePlace { member: (GROUP, id), run, checks: checks.clone(), saves_alike: self.setup.saves_alike };
             self.setup.machine.open_observed(disk, node.build.machine.as_deref(), place, &mut |own| {
-                node.old_build = own.checked_sub(1).filter(|_| is_upgraded_later && node.version.is_none());
+                let runs_old_build = is_upgraded_later && node.version.is_none();
+                node.old_build = if runs_old_build { own.checked_sub(1) } else { None };
                 node.version.or(node.old_build)
             })
         };

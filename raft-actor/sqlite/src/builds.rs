@@ -54,7 +54,7 @@ impl Sqlite {
 
     pub(crate) fn encode_note(&self, has_older_build: bool) -> Vec<u8> {
         let is_provisional = self.settings.as_ref().is_some_and(|settings| settings.is_provisional);
-        let schema = self.own.schema.clone().filter(|_| is_provisional);
+        let schema = if is_provisional { self.own.schema.clone() } else { None };
         let note = Note { schema, has_older_build, ..self.own.clone() };
         rmp_serde::to_vec_named(&note).expect("a note has only texts and numbers")
     }
@@ -130,7 +130,10 @@ impl Sqlite {
         let may_miss_schema = matches!(cause, Some(Cause::FunctionMissesSchema | Cause::Panic));
         let may_need_migration = may_miss_schema && self.has_pending_migration();
         let may_differ = self.may_differ_from_other_builds();
-        let Some(settings) = self.settings.as_mut().filter(|_| may_need_migration) else { return refusal };
+        if !may_need_migration {
+            return refusal;
+        }
+        let Some(settings) = self.settings.as_mut() else { return refusal };
         if may_differ {
             let next = self.applied_migrations + 1;
             ctx.nesting.halt_until_snapshot(format!(

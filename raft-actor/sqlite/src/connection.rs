@@ -108,10 +108,10 @@ impl GuardedConnection {
                         .is_some_and(|max| RUNNING.with(|db| db.set_limit(Limit::SQLITE_LIMIT_LENGTH, max)).is_err())
             }),
         )?;
-        for (limit, value) in
-            RECURSION_LIMITS.into_iter().chain([(Limit::SQLITE_LIMIT_LENGTH, VALUE_BYTES_MAX)]).filter(|_| has_limits)
-        {
-            db.set_limit(limit, value)?;
+        if has_limits {
+            for (limit, value) in RECURSION_LIMITS.into_iter().chain([(Limit::SQLITE_LIMIT_LENGTH, VALUE_BYTES_MAX)]) {
+                db.set_limit(limit, value)?;
+            }
         }
         Ok(Self { db, hooks })
     }

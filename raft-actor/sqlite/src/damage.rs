@@ -60,7 +60,7 @@ impl DamageWatch {
     pub(crate) fn stop_if_damaged(&self, error: Error) -> io::Error {
         let is_damage = shows_damage(&error);
         let error = self.describe(error);
-        if let Some(reporter) = self.reporter().as_ref().filter(|_| is_damage) {
+        if is_damage && let Some(reporter) = self.reporter().as_ref() {
             reporter.report(io::Error::other(error.to_string()));
         }
         error

@@ -92,17 +92,16 @@ impl LargeValues {
         // SQLite may look once more on its way out, so the value can lie before the last look.
         let start = self.look.saturating_sub(1);
         let is_in_span = self.is_in_span();
-        match self.spans.as_mut().filter(|_| !is_in_span) {
-            None => self.size_class += 1,
-            Some(spans) => {
-                self.repeated_steps = self.repeated_steps.saturating_add(steps_taken);
-                let is_last = self.may_keep_parameter
-                    || spans.len() >= SPANS_MAX
-                    || self.repeated_steps / REPEATED_LIMITS_MAX > steps_max;
-                let near = spans.last().filter(|last| start.saturating_sub(last.end) < last.end - last.start);
-                let length = near.map_or(2, |last| (last.end - last.start).saturating_mul(2));
-                spans.push(start..if is_last { u64::MAX } else { start.saturating_add(length) });
-            }
+        if !is_in_span && let Some(spans) = &mut self.spans {
+            self.repeated_steps = self.repeated_steps.saturating_add(steps_taken);
+            let is_last = self.may_keep_parameter
+                || spans.len() >= SPANS_MAX
+                || self.repeated_steps / REPEATED_LIMITS_MAX > steps_max;
+            let near = spans.last().filter(|last| start.saturating_sub(last.end) < last.end - last.start);
+            let length = near.map_or(2, |last| (last.end - last.start).saturating_mul(2));
+            spans.push(start..if is_last { u64::MAX } else { start.saturating_add(length) });
+        } else {
+            self.size_class += 1;
         }
         Self { look: 0, statements: 0, is_too_small: false, ..self }
     }

@@ -293,7 +293,7 @@ impl Sqlite {
         }
         let is_old_database = !rules.has_settings() && settings.is_provisional;
         let is_deletion = || Self::frees_space(&statements) && (has_failed_functions || !has_call);
-        let scarce_bytes = settings.scarce_bytes.filter(|_| is_deletion());
+        let scarce_bytes = if settings.scarce_bytes.is_some() && is_deletion() { settings.scarce_bytes } else { None };
         let work = |transaction: &mut Transaction<'_>| {
             if let Some(free_bytes) = scarce_bytes {
                 return transaction.delete_within(free_bytes, &statements);
@@ -354,7 +354,9 @@ impl Sqlite {
     /// Writes the records of the deferred commands, and then these. Most commands replace the same ones, so only the last value is written.
     fn write_records(&self, records: Option<&Records>) -> Result<()> {
         let db = begin_unless_open(self.writer.db())?;
-        if let Some(settings) = self.settings.as_ref().filter(|_| self.has_unwritten_settings) {
+        if self.has_unwritten_settings
+            && let Some(settings) = &self.settings
+        {
             settings.write(db)?;
         }
         let mut latest = BTreeMap::new();
@@ -411,10 +413,10 @@ fn keep_temporary_files_in(directory: &Path) -> Result<()> {
         .into_iter()
         .flatten()
         .any(|path| Path::new(&path).is_dir());
-    directory
-        .to_str()
-        .filter(|_| !is_chosen)
-        .map_or(Ok(()), |directory| db.pragma_update(None, "temp_store_directory", directory))
+    match directory.to_str() {
+        Some(directory) if !is_chosen => db.pragma_update(None, "temp_store_directory", directory),
+        _ => Ok(()),
+    }
 }
 
 fn create_if_empty(file: &Path, schema: &str, damage: &DamageWatch) -> io::Result<()> {
@@ -520,10 +522,14 @@ impl OnDisk for Sqlite {
     }
 
     fn commit_or_defer(&mut self, records: &Records) -> io::Result<bool> {
-        let last = self.last_command.take().filter(|_| self.deferred.len() < DEFERRED_MAX && self.writer.can_extend());
-        let Some((plan, statements)) = last else { return self.commit(records).map(|()| false) };
-        self.deferred.push((plan, statements, records.clone()));
-        Ok(true)
+        if let Some((plan, statements)) = self.last_command.take()
+            && self.deferred.len() < DEFERRED_MAX
+            && self.writer.can_extend()
+        {
+            self.deferred.push((plan, statements, records.clone()));
+            return Ok(true);
+        }
+        self.commit(records).map(|()| false)
     }
 
     fn records(&self) -> io::Result<Vec<(Vec<u8>, Vec<u8>)>> {
@@ -566,7 +572,10 @@ impl OnDisk for Sqlite {
 
     /// A build that has withdrawn the migration reports nothing.
     fn refused_migration(&self) -> Option<&str> {
-        self.settings.as_ref()?.refusal.as_deref().filter(|_| self.applied_migrations < self.own.migrations.len())
+        if self.applied_migrations >= self.own.migrations.len() {
+            return None;
+        }
+        self.settings.as_ref()?.refusal.as_deref()
     }
 
     fn erase_derived(&mut self) -> io::Result<()> {

@@ -101,8 +101,8 @@ impl Sqlite {
         self.writer.revision = preamble.revision;
         if let Some(Note { engine, schema, flags, migrations, has_older_build }) = note {
             next.builds = Some(KnownBuilds { migrations: migrations.len(), has_older_build });
-            let schema =
-                schema.filter(|_| preamble.is_first && self.settings.as_ref().is_none_or(|own| own.is_provisional));
+            let takes_schema = preamble.is_first && self.settings.as_ref().is_none_or(|own| own.is_provisional);
+            let schema = if takes_schema { schema } else { None };
             let wanted = migrations.len().min(preamble.version as usize);
             if schema.is_some() || wanted > self.applied_migrations {
                 self.own.engine.check_fits(&engine).map_err(unsupported)?;

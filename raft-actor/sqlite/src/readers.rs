@@ -154,8 +154,10 @@ fn run_statement(connection: &GuardedConnection, statement: &Statement, checks_n
     }
     let rows = connection.run(Mode::Query, &mut prepared, &mut 0)?;
     let is_check = facts.checks_integrity && statement.sql.trim_start().starts_with(['P', 'p']);
-    match rows.rows.first().filter(|_| is_check).and_then(|row| row.first()) {
-        Some(Value::Text(report)) if report.starts_with(DAMAGED_PAGES) => Err(error(ffi::SQLITE_CORRUPT, report)),
+    match rows.rows.first().and_then(|row| row.first()) {
+        Some(Value::Text(report)) if is_check && report.starts_with(DAMAGED_PAGES) => {
+            Err(error(ffi::SQLITE_CORRUPT, report))
+        }
         _ => Ok(rows),
     }
 }

@@ -248,9 +248,10 @@ impl<'a> Transaction<'a> {
         let at_largest_rowid = hooks.lock().tables_at_largest_rowid.clone();
         at_largest_rowid.iter().try_for_each(|table| check_largest_rowid(db, table))?;
         hooks.lock().tables_at_largest_rowid.clear();
-        if let Some(table) = facts
-            .dropped_table
-            .filter(|_| may_lose_rows && mode != Mode::Schema && db.total_changes() - changes_before > rows.changed)
+        if let Some(table) = facts.dropped_table
+            && may_lose_rows
+            && mode != Mode::Schema
+            && db.total_changes() - changes_before > rows.changed
         {
             return Err(refusal(format!(
                 "dropping {table} would delete or change the rows that refer to it. To rebuild the table, use a migration, or begin the \
@@ -259,7 +260,9 @@ impl<'a> Transaction<'a> {
         }
         facts.created_table.iter().try_for_each(|table| check_column_names(db, table, &prepared))?;
         self.has_deferred_keys |= facts.defers_keys;
-        if let Some(is_on) = facts.wants_keys.filter(|_| self.may_switch_keys) {
+        if self.may_switch_keys
+            && let Some(is_on) = facts.wants_keys
+        {
             // Unlike the PRAGMA, this works within a transaction.
             db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY, is_on)?;
             self.has_switched_keys = true;
@@ -388,7 +391,7 @@ impl<'a> Transaction<'a> {
                 continue;
             }
             let listed = hooks.lock().rows_after_clock.remove(&name).unwrap_or(Some(Vec::new()));
-            let only = table.rowid.zip(listed).filter(|_| !self.has_changed_schema);
+            let only = if self.has_changed_schema { None } else { table.rowid.zip(listed) };
             let filter =
                 only.map(|(rowid, rows)| format!(" WHERE {rowid} IN (SELECT value FROM temp.json_each('{rows:?}'))"));
             db.execute_batch("SAVEPOINT raft_sqlite_clock")?;

@@ -212,7 +212,7 @@ impl Deliverer {
                 }
                 // A delivery that waits for the limit gets this place first.
                 drop(permit);
-                permit = limit.try_acquire().ok().filter(|_| has_claimed);
+                permit = if has_claimed { limit.try_acquire().ok() } else { None };
             }
         }
     }
@@ -277,7 +277,7 @@ impl Deliverer {
         // The end of a halt may need the restart for which this host stops.
         let delays_stop = failed.is_halt() && !self.host.workers().is_open();
         // Without the report, the message is delivered again. After a final error, the next wait tells why.
-        *finished = report.filter(|_| failed.is_temporary && !delays_stop);
+        *finished = if failed.is_temporary && !delays_stop { report } else { None };
         self.outbox.sleep(PAUSE_AFTER_ERROR).await;
         None
     }

@@ -210,14 +210,20 @@ impl<E: Clone + Serialize> Feed<E> {
 
     /// Returns the log time at which events become older, if there are any and they have a maximum age.
     pub fn next_deadline(&self) -> Option<Duration> {
-        let aging = self.aging.as_ref().filter(|_| !self.events.is_empty())?;
+        let aging = self.aging.as_ref()?;
+        if self.events.is_empty() {
+            return None;
+        }
         Some(Duration::from_millis(aging.young_since_ms.saturating_add(aging.age_max_ms.div_ceil(2))))
     }
 
     /// Forgets the events that are too old at the time of this command.
     pub fn forget_due(&mut self, ctx: &ApplyContext<'_>) {
         let is_due = self.next_deadline().is_some_and(|deadline| deadline <= ctx.time());
-        let Some(aging) = self.aging.as_mut().filter(|_| is_due) else { return };
+        if !is_due {
+            return;
+        }
+        let Some(aging) = self.aging.as_mut() else { return };
         let last = self.events.back().map_or(self.compacted, |(index, ..)| *index);
         let old_through = std::mem::replace(&mut aging.old_through, last);
         aging.young_since_ms = millis(ctx.time());
@@ -242,8 +248,10 @@ impl<E: Clone + Serialize> Feed<E> {
     /// [`push_sized`](Self::push_sized). Use that method also for a large map with `#[serde(flatten)]`, whose entries count like
     /// fields.
     pub fn push(&mut self, event: E, ctx: &ApplyContext<'_>) {
-        let of_struct = content_size(&event).filter(|_| old_rules::has_stable_sizes(ctx));
-        let bytes = of_struct.unwrap_or_else(|| encoded_size(&event));
+        let bytes = match content_size(&event) {
+            Some(of_struct) if old_rules::has_stable_sizes(ctx) => of_struct,
+            _ => encoded_size(&event),
+        };
         self.push_sized(event, bytes, ctx);
     }
 
@@ -252,7 +260,9 @@ impl<E: Clone + Serialize> Feed<E> {
         // Positions need a history, so the group should rise to that revision.
         ctx.meets(Needs::HISTORY);
         self.forget_due(ctx);
-        if let Some(aging) = self.aging.as_mut().filter(|_| self.events.is_empty()) {
+        if let Some(aging) = &mut self.aging
+            && self.events.is_empty()
+        {
             aging.young_since_ms = millis(ctx.time());
         }
         let bytes = bytes.min(u32::MAX.into());

@@ -252,7 +252,11 @@ impl<M: Clone> Outbox<M> {
 
     /// `has_retries`: whether the rules of revision 1 hold.
     fn step_by_rules(&mut self, step: OutboxStep<M>, has_retries: bool, ctx: &ApplyContext<'_>) -> Option<Delivery<M>> {
-        self.is_paused = step.pauses.filter(|_| old_rules::has_job_control(ctx)).unwrap_or(self.is_paused);
+        if let Some(pauses) = step.pauses
+            && old_rules::has_job_control(ctx)
+        {
+            self.is_paused = pauses;
+        }
         match step.finished {
             Some(FinishedAttempt { id, attempt, retry_ms: Some(claim_ms) })
                 if step.renews && old_rules::has_job_control(ctx) =>
@@ -274,7 +278,10 @@ impl<M: Clone> Outbox<M> {
             Some(finished) => self.finish_attempt(finished, has_retries, ctx),
             None => {}
         }
-        let claim = Duration::from_millis(step.claim_ms.filter(|_| !self.is_paused)?);
+        if self.is_paused {
+            return None;
+        }
+        let claim = Duration::from_millis(step.claim_ms?);
         let now_ms = millis(ctx.time());
         let id = self.retries.take_turn(self.ready.len() > 0, now_ms).or_else(|| self.ready.pop_first())?;
         let claimed = self.messages.get_mut(&id)?;

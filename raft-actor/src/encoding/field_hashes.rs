@@ -113,7 +113,8 @@ impl StateHash {
             return self.compare_paths(other);
         }
         let Some(variation) = self.variation.as_ref().or(other.variation.as_ref()) else { return Comparison::Differs };
-        match self.any_order.zip(other.any_order).filter(|_| !variation.has_other_values) {
+        let in_any_order = if variation.has_other_values { None } else { self.any_order.zip(other.any_order) };
+        match in_any_order {
             Some((own, its)) if own == its => Comparison::Same,
             Some(_) => Comparison::Differs,
             None if self.compare_paths(other) == Comparison::Differs => Comparison::Differs,

@@ -75,7 +75,7 @@ impl<'a> JsonWriter<'a> {
                 ContentKind::Bytes => {
                     let content = rest.split_off(..usize::try_from(count).ok()?)?;
                     self.write_scalar(Marker::from_u8(first), content, &|bytes| expand(name, bytes))?;
-                    if let Some(outer) = self.open.last_mut().filter(|_| is_key) {
+                    if is_key && let Some(outer) = self.open.last_mut() {
                         outer.name = str::from_utf8(content).unwrap_or_default();
                     }
                 }

@@ -368,7 +368,8 @@ impl<'a> Serializer for ValueHasher<'a> {
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<Hashes, Error> {
         // The name of a plain option says all about its content, whether or not there is one.
-        Self { types: self.types.filter(|_| !self.is_plain_option), ..self }.nested(value, Hashes::ZERO)
+        let types = if self.is_plain_option { None } else { self.types };
+        Self { types, ..self }.nested(value, Hashes::ZERO)
     }
 
     fn serialize_unit(self) -> Result<Hashes, Error> {

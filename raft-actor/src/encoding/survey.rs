@@ -191,7 +191,8 @@ impl Survey {
     /// Serde buffers the value at the start of `rest`. `from_name`: the input from the last name of a field on.
     pub(super) fn note_buffered(&mut self, from_name: &[u8], rest: &[u8]) {
         let mut after_name = from_name;
-        let own_name = split_value(&mut after_name).filter(|_| after_name.len() == rest.len());
+        let name = split_value(&mut after_name);
+        let own_name = if after_name.len() == rest.len() { name } else { None };
         // The value itself may be a name within a buffered struct.
         let value = split_value(&mut { rest });
         for (_, _, text) in own_name.into_iter().chain(value).filter(|(first, ..)| is_text(*first)) {

@@ -178,14 +178,17 @@ impl<'de> Tokens<'de> {
     /// Notes that the type skips the value of the last field.
     pub(super) fn note_skipped(&mut self) {
         let value = self.stream.as_ref().map_or(self.bytes, |stream| stream.buffer());
-        match (self.name.take().filter(|_| !super::unused::is_marked(value)), &self.stream) {
-            (Some(_), Some(stream)) => skipped::note(&self.buffer, stream.buffer().first().copied()),
-            (Some(from_name), None) => {
+        let Some(from_name) = self.name.take() else { return };
+        if super::unused::is_marked(value) {
+            return;
+        }
+        match &self.stream {
+            Some(stream) => skipped::note(&self.buffer, stream.buffer().first().copied()),
+            None => {
                 skipped::scalars(from_name)
                     .take(1)
                     .for_each(|(_, name)| skipped::note(name, self.bytes.first().copied()));
             }
-            (None, _) => {}
         }
     }
 

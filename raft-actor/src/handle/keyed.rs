@@ -85,7 +85,10 @@ impl<S: StateMachine> KeyedHandle<S> {
     /// # Panics
     /// The future needs a tokio runtime with timers, such as that of actix-web or axum.
     pub fn apply_once(self, command: S::Command) -> BoxFuture<'static, Result<S::Response, WriteError>> {
-        let Some(key) = self.key.filter(|_| !self.raft.needs_write_once) else { return self.raft.apply_once(command) };
+        let key = match self.key {
+            Some(key) if !self.raft.needs_write_once => key,
+            _ => return self.raft.apply_once(command),
+        };
         let timeout = self.raft.timeout().min(KEYED_TIMEOUT_MAX);
         let framed = match Self::encode(&self.raft, key, command, timeout) {
             Ok(framed) => framed,

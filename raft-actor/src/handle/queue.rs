@@ -385,8 +385,9 @@ impl<S: StateMachine> PendingNodeWakeup for MutexGuard<'_, QueueState<S>> {
         // If the node is faster than its callers, few of them wait for the node. Most wait for their own thread.
         let callers = self.admission.in_use().requests.max(thread.map_or(0, |thread| thread.answered_tasks));
         let gathers = if self.closed.is_some() { 0 } else { callers / GATHERED_SHARE };
-        let gathering_thread = gathering::gathering_thread().filter(|_| self.closed.is_none());
-        let here = gathering_thread.or(thread.filter(|_| gathers > 0).map(|thread| thread.id));
+        let gathering_thread = if self.closed.is_none() { gathering::gathering_thread() } else { None };
+        let polling_thread = if gathers > 0 { thread.map(|thread| thread.id) } else { None };
+        let here = gathering_thread.or(polling_thread);
         let (node, gathers) = match self.gatherer {
             // This thread is already going to wake the node, once its other tasks have sent their requests, too.
             Some(_) if self.gatherer == here => (None, 0),
@@ -394,7 +395,7 @@ impl<S: StateMachine> PendingNodeWakeup for MutexGuard<'_, QueueState<S>> {
             // If another thread was going to wake the node later, do not rely on that. Wake the node now.
             Some(_) | None => (self.node.take(), 0),
         };
-        self.gatherer = here.filter(|_| self.node.is_some());
+        self.gatherer = if self.node.is_some() { here } else { None };
         let is_gathered = self.gatherer.is_some() && gathering_thread.is_some();
         drop(self);
         busy_poll::note_activity();

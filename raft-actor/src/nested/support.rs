@@ -67,8 +67,9 @@ type Alarm<S> = Option<(Duration, Command<S>)>;
 
 /// Returns the alarm of the field's actor if it comes before `earliest`, and otherwise that one.
 pub fn earlier_alarm<F: ActorField>(earliest: Alarm<F::Root>, actor: &F::Actor, ctx: &QueryContext) -> Alarm<F::Root> {
-    match actor.alarm(ctx).filter(|_| ctx.version() >= F::SINCE) {
-        Some((deadline, command)) if earliest.as_ref().is_none_or(|(other, _)| deadline < *other) => {
+    let has_begun = ctx.version() >= F::SINCE;
+    match actor.alarm(ctx) {
+        Some((deadline, command)) if has_begun && earliest.as_ref().is_none_or(|(other, _)| deadline < *other) => {
             Some((deadline, F::wrap_command(command)))
         }
         Some(_) | None => earliest,
@@ -189,8 +190,8 @@ fn find_receiver<'a, C>(
 }
 
 fn begin_to_apply_told(ctx: &mut ApplyContext<'_>) -> bool {
-    let told = ctx.nesting.told.as_mut().filter(|_| ctx.nesting.actor_field.is_none());
-    told.is_some_and(|told| !std::mem::replace(&mut told.is_being_applied, true))
+    let Some(told) = &mut ctx.nesting.told else { return false };
+    ctx.nesting.actor_field.is_none() && !std::mem::replace(&mut told.is_being_applied, true)
 }
 
 fn refuse_unknown_actor(ToldMessage { actor_name, place, .. }: &ToldMessage, root: &str) -> ! {

@@ -186,7 +186,7 @@ impl DirectoryContents {
             group,
             is_destroyed: remains.is_destroyed(),
             term: remains.hard_state.term,
-            vote: remains.hard_state.vote.filter(|_| !remains.is_destroyed()),
+            vote: if remains.is_destroyed() { None } else { remains.hard_state.vote },
             voters: configuration.voters,
             voters_outgoing: configuration.voters_outgoing,
             learners: configuration.learners,

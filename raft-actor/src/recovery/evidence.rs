@@ -62,7 +62,7 @@ pub(super) struct Progress {
 impl Progress {
     pub(super) fn of(survey: &DirectoryContents, group: GroupId, log: &SalvagedGroup) -> Self {
         let note = survey.notes.get(&group).copied().unwrap_or_default();
-        let record = survey.apply_record.as_ref().filter(|_| group == GROUP);
+        let record = if group == GROUP { survey.apply_record.as_ref() } else { None };
         let snapshots = survey.snapshots.get(&group).into_iter().flatten().map(|snapshot| snapshot.id.position.index);
         let applied = snapshots.chain(record.map(|record| record.applied)).fold(note.applied, LogIndex::max);
         let stop = record.and_then(|record| log.position_at(record.stop.as_ref()?.index));
@@ -123,7 +123,10 @@ impl Evidence {
         let outcome = GroupRecoveryOutcome::of(survey, GROUP, log);
         let is_intact = survey.log.damage.is_empty() && !awaits_repair(log.hard_state) && !log.is_destroyed();
         let is_whole = is_intact && outcome.lost.is_none() && !outcome.may_have_lost_more;
-        let limit = outcome.choice.filter(|_| is_whole).ok_or(CutRefusal::Damaged { node })?.last();
+        if !is_whole {
+            return Err(CutRefusal::Damaged { node });
+        }
+        let limit = outcome.choice.ok_or(CutRefusal::Damaged { node })?.last();
         let unrecorded = ApplyRecord { directory, applied: LogIndex::ZERO, limit, stop: None };
         let mut record = survey.apply_record.clone().unwrap_or(unrecorded);
         let snapshots = survey.snapshots.get(&GROUP).into_iter().flatten();
@@ -193,7 +196,7 @@ pub(super) fn disks(
     identity: &Identity,
 ) -> BTreeSet<MemberDisk> {
     // A configuration may lack the directory of a founder, but the founders have recorded each other's.
-    let of_founder = |node| identity.peers.get(&node).filter(|_| configuration.is_voter(node));
+    let of_founder = |node| if configuration.is_voter(node) { identity.peers.get(&node) } else { None };
     members.into_iter().map(|node| (node, configuration.directories.get(&node).or(of_founder(node)).copied())).collect()
 }
 

@@ -94,7 +94,10 @@ impl<'a> GroupRecoveryOutcome<'a> {
             && !(latest.is_current(through) && latest.position_at(through) == choice.map(|choice| choice.last()));
         let in_log = latest.configuration(latest.last_index());
         let is_snapshot_later = in_log.voters.is_empty() || latest.last_index() < covered.index;
-        let configuration = snapshot.filter(|_| is_snapshot_later).map_or(in_log, |meta| &meta.configuration);
+        let configuration = match snapshot {
+            Some(meta) if is_snapshot_later => &meta.configuration,
+            _ => in_log,
+        };
         Self {
             choice,
             lost: (last_index > through).then_some((through.next(), last_index)),

@@ -242,7 +242,7 @@ impl<'a> RecoveryPlan<'a> {
         });
         let stop = self.survey.apply_record.as_ref().and_then(|record| record.stop.clone());
         // An interrupted recovery may have dropped the entry already.
-        let stop = stop.filter(|_| self.begun_with.is_none());
+        let stop = if self.begun_with.is_some() { None } else { stop };
         let named = self.dropped.map(|(index, _)| (index, "the operator has named the entry".to_owned()));
         let stop = stop.map(|stop| (stop.index, stop.reason)).or(named);
         RecoveryReport {

@@ -157,7 +157,10 @@ impl LogSource {
 
     /// Returns how far the member is known to have applied its log. A damaged identity only hides that.
     fn applied(&self) -> Option<LogIndex> {
-        let identity = read_identity(self.disk.as_ref(), &self.path).ok()?.filter(|_| self.group == evidence::GROUP)?;
+        let identity = read_identity(self.disk.as_ref(), &self.path).ok()??;
+        if self.group != evidence::GROUP {
+            return None;
+        }
         Some(evidence::read_record(self.disk.as_ref(), &self.path, &identity).ok()??.applied)
     }
 }

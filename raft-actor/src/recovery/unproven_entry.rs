@@ -83,8 +83,11 @@ impl<'a> Case<'a> {
             }
         }
         let members = Vec::from_iter(all().filter_map(|member| Some((member.node, progress_of(member)?))));
-        let recorded = all().filter(|_| group == GROUP).map(|member| (member.record.applied, member.node));
-        let applied = members.iter().map(|(node, its)| (its.applied, *node)).chain(recorded).max();
+        let mut applied = Vec::from_iter(members.iter().map(|(node, its)| (its.applied, *node)));
+        if group == GROUP {
+            applied.extend(all().map(|member| (member.record.applied, member.node)));
+        }
+        let applied = applied.into_iter().max();
         let (applied, furthest) = applied.unwrap_or((LogIndex::ZERO, node));
         if applied >= index {
             return Err(CutRefusal::Applied { node: furthest, index });
@@ -142,9 +145,9 @@ impl<'a> Case<'a> {
         let has_committed = own.applied.next() == index
             || self.unfinished().any(|entry| entry.index >= index && self.log.position_at(entry.index) == Some(entry));
         let ahead = self.members.iter().filter(|(_, its)| its.last > own.last).max_by_key(|(_, its)| its.last);
-        match ahead.filter(|_| !has_committed) {
-            Some((ahead, _)) => Err(CutRefusal::Behind { node, ahead: *ahead }),
-            None => Ok(self.last_lost()),
+        match ahead {
+            Some((ahead, _)) if !has_committed => Err(CutRefusal::Behind { node, ahead: *ahead }),
+            _ => Ok(self.last_lost()),
         }
     }
 
@@ -164,5 +167,8 @@ impl<'a> Case<'a> {
 fn group_that_has_begun<'a>(index: LogIndex, all: impl Iterator<Item = &'a Evidence>) -> Result<GroupId, CutRefusal> {
     let has_begun = |its: &&Progress| its.unfinished.is_some_and(|entry| entry.index == index);
     let groups = BTreeSet::from_iter(all.flat_map(|member| &member.groups).filter(has_begun).map(|its| its.group));
-    groups.first().copied().filter(|_| groups.len() == 1).ok_or(CutRefusal::GroupUnknown { index, groups })
+    match groups.first() {
+        Some(group) if groups.len() == 1 => Ok(*group),
+        _ => Err(CutRefusal::GroupUnknown { index, groups }),
+    }
 }

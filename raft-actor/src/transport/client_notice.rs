@@ -41,7 +41,10 @@ impl ClientNotice {
 
     /// Returns the notice in a reply, or `None` if the reply has none that this build knows.
     pub fn from_reply(reply: &ForwardReply) -> Option<Self> {
-        let encoded = reply.outcomes.first().filter(|_| reply.id == NOTICE_ID)?;
+        if reply.id != NOTICE_ID {
+            return None;
+        }
+        let encoded = reply.outcomes.first()?;
         decode(encoded.as_ref().ok()?).ok()
     }
 }

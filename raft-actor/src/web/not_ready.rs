@@ -101,7 +101,9 @@ pub(super) fn not_ready_reason(node: &RaftAdmin) -> Option<String> {
     {
         return Some(format!("no leader has answered, and the rollout waits: {reason}"));
     }
-    if let Some(reason) = wrong_cluster(node).filter(|_| status.leader_id.is_none()) {
+    if status.leader_id.is_none()
+        && let Some(reason) = wrong_cluster(node)
+    {
         return Some(format!("there is no leader, and {reason}"));
     }
     (status.voters.is_empty() && status.learners.is_empty()).then(|| {

@@ -20,7 +20,7 @@ pub fn is_foreign_page(request: &HttpRequest) -> bool {
     let header = |name| request.headers().get(name).map(|value| value.to_str().unwrap_or_default());
     let origin = header(ORIGIN);
     // The request for an image or a script has no origin.
-    let page = origin.or_else(|| header(REFERER).filter(|_| request.method().is_safe()));
+    let page = if origin.is_none() && request.method().is_safe() { header(REFERER) } else { origin };
     let is_own = match (header(FETCH_SITE), page) {
         // This also holds behind a proxy that changes `Host`. `none` means that the user has typed the address.
         (Some(site), _) => site == "same-origin" || site == "none",

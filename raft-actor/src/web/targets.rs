@@ -43,7 +43,8 @@ impl Target {
         unsupported.map_or(Ok(()), |header| Err(BadRequest::Precondition { header }))?;
         let mut values = request.query_string().split('&').filter_map(|pair| pair.strip_prefix("group="));
         let Some(value) = values.next() else { return Ok(self) };
-        let group = value.parse::<u64>().ok().filter(|_| values.next().is_none());
+        let is_repeated = values.next().is_some();
+        let group = if is_repeated { None } else { value.parse::<u64>().ok() };
         let group =
             group.ok_or_else(|| BadRequest::Parameter { detail: "group takes the number of one group".to_owned() })?;
         let found = self.groups().into_iter().find(|node| node.group().get() == group);

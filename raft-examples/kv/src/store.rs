@@ -356,9 +356,11 @@ impl HandlesQuery<Watch> for Store {
 
 impl Store {
     fn put(&mut self, key: Arc<str>, value: Arc<str>, ttl_ms: Option<u64>, ctx: &ApplyContext<'_>) -> Option<Arc<str>> {
-        match ttl_ms.filter(|_| ctx.version() >= VERSION) {
-            Some(ttl_ms) => self.ends.set(Arc::clone(&key), Duration::from_millis(ttl_ms) + LOG_TIME_LAG_MAX, ctx),
-            None => drop(self.ends.cancel(&key)),
+        match ttl_ms {
+            Some(ttl_ms) if ctx.version() >= VERSION => {
+                self.ends.set(Arc::clone(&key), Duration::from_millis(ttl_ms) + LOG_TIME_LAG_MAX, ctx)
+            }
+            _ => drop(self.ends.cancel(&key)),
         }
         self.record_change(Change { key: Arc::clone(&key), value: Some(Arc::clone(&value)), expired: false }, ctx);
         self.values.insert(key, value)

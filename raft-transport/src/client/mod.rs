@@ -395,7 +395,7 @@ impl<S: StateMachine> RemoteClient<S> {
         A: DeserializeOwned + Send,
     {
         let is_write = kind == ForwardKind::Write;
-        let session = self.session.as_ref().filter(|_| is_write);
+        let session = if is_write { self.session.as_ref() } else { None };
         let answers = self.core.submit(kind, encoded, session.map(|session| session.id), self.timeout);
         answers
             .into_iter()

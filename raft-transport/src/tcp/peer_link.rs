@@ -320,7 +320,7 @@ async fn serve_connection(
     tracing::info!(peer = %link.peer, address = %place, "connected");
     link.set_connected(true);
     shared.inbound.confirmed(&welcome.hello);
-    let urgent = link.urgent.as_deref().filter(|_| welcome.urgent_lane);
+    let urgent = if welcome.urgent_lane { link.urgent.as_deref() } else { None };
     let error = tokio::select! {
         biased;
         Err(error) = write_queue(link, shared, stream, welcome) => error,
@@ -342,7 +342,7 @@ pub(super) async fn write_queue(
     welcome: &Welcome,
 ) -> io::Result<()> {
     let (reader, mut writer) = tokio::io::split(stream);
-    let monitor = shared.monitor.as_ref().filter(|_| link.lane != ConnectionKind::Urgent);
+    let monitor = if link.lane == ConnectionKind::Urgent { None } else { shared.monitor.as_ref() };
     let receipts = Receipts::new(link.lane, welcome, monitor.map(|monitor| (monitor.clone(), link.peer)));
     let write = async {
         let mut buffer = Vec::new();

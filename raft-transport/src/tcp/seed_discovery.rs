@@ -60,7 +60,10 @@ pub(super) async fn find_members(shared: Rc<TransportState>, seeds: Vec<String>)
                  for other nodes"
             );
         }
-        if let Some(refusal) = failures.refusal().filter(|_| is_waiting && !has_found) {
+        if is_waiting
+            && !has_found
+            && let Some(refusal) = failures.refusal()
+        {
             shared.inbound.still_refused(CLIENT_NODE_ID, &refusal);
         }
         tokio::time::sleep(wait.next_delay(rand::random())).await;
@@ -74,7 +77,9 @@ pub(super) async fn find_members(shared: Rc<TransportState>, seeds: Vec<String>)
 /// Takes the addresses from a member's answer. `seed` is the member's address, if the operator has given it. With
 /// `takes_all`, this host also connects to members that it did not know.
 fn record_member_addresses(shared: &Rc<TransportState>, seed: Option<&str>, welcome: &ClientWelcome, takes_all: bool) {
-    if let Some(seed) = seed.filter(|_| !shared.outgoing.borrow().is_connected(welcome.hello.node)) {
+    if let Some(seed) = seed
+        && !shared.outgoing.borrow().is_connected(welcome.hello.node)
+    {
         shared.set_address(welcome.hello.node, seed);
     }
     for (node, address) in &welcome.members {

@@ -91,7 +91,8 @@ impl TlsFiles {
         let needed = match uses {
             // The holder is not known yet, so any of the old names may be its own.
             [] => {
-                before.names.first().filter(|_| !before.names.iter().any(|name| loaded.names.contains(name))).cloned()
+                let keeps_a_name = before.names.iter().any(|name| loaded.names.contains(name));
+                if keeps_a_name { None } else { before.names.first().cloned() }
             }
             uses => uses.iter().find_map(|used| loaded.missing_name(used, before)),
         };
@@ -182,7 +183,10 @@ impl LoadedTls {
             CertificateUse::Client { cluster } => name.is_client(cluster),
             CertificateUse::Server | CertificateUse::Host(_) => false,
         };
-        before.names.iter().find(fits).filter(|_| !self.names.iter().any(|name| fits(&name))).cloned()
+        if self.names.iter().any(|name| fits(&name)) {
+            return None;
+        }
+        before.names.iter().find(fits).cloned()
     }
 
     fn unusable(&self, reason: String) -> TlsError {

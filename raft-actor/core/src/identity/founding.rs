@@ -53,7 +53,8 @@ impl Identities {
     /// Returns the configuration with which this member is ready to found the group. A member with the term of an election has
     /// heard of an existing group. One with term 1 has only crashed while it stored a first entry, which it had not announced yet.
     pub(super) fn proposed_founding(&self, term: Term) -> Option<&Configuration> {
-        self.founds.as_deref().filter(|_| self.origin == LogOrigin::Blank && term < super::FIRST_ELECTION)
+        let may_found = self.origin == LogOrigin::Blank && term < super::FIRST_ELECTION;
+        if may_found { self.founds.as_deref() } else { None }
     }
 
     /// Returns whether this blank member may follow `leader`. One that knows the founders does not follow a leftover of an earlier
@@ -73,9 +74,10 @@ impl Identities {
 
     /// Returns whether `id` has campaigned in a group that this blank member does not enter.
     pub(crate) fn leads_unexpected_group(&self, id: NodeId) -> bool {
-        let theirs =
-            self.peer(id).and_then(|peer| peer.introduction.as_ref()).filter(|_| self.may_enter_any_founding());
-        theirs.is_some_and(|theirs| theirs.origin.has_founding() && theirs.campaigned_in.is_some())
+        let Some(theirs) = self.peer(id).and_then(|peer| peer.introduction.as_ref()) else { return false };
+        self.may_enter_any_founding()
+            && theirs.origin.has_founding()
+            && theirs.campaigned_in.is_some()
             && !self.may_join(id)
     }
 
@@ -267,6 +269,6 @@ fn is_hash_of_subset(hash: u64, nodes: &BTreeSet<NodeId>) -> bool {
 }
 
 fn is_ready_to_found(peer: &KnownPeer, first: &Configuration) -> bool {
-    let theirs = peer.introduction.as_ref().filter(|_| peer.disk.is_some());
-    theirs.is_some_and(|theirs| theirs.origin == LogOrigin::Blank && theirs.voters.keys().eq(&first.voters))
+    let Some(theirs) = &peer.introduction else { return false };
+    peer.disk.is_some() && theirs.origin == LogOrigin::Blank && theirs.voters.keys().eq(&first.voters)
 }

@@ -163,7 +163,7 @@ impl Identities {
             voters: recorded_voters(self.proposed_founding(term).unwrap_or(configuration)),
             // The other host may know an earlier disk of this node, and says so when it is met.
             is_founder: may_vote && !self.has_joined && self.present_disk(to).is_some(),
-            receiver_disk: self.disk_of_voter(to, configuration).filter(|_| configuration.is_voter(to)),
+            receiver_disk: if configuration.is_voter(to) { self.disk_of_voter(to, configuration) } else { None },
             campaigned_in: has_campaigned.then_some(term),
             vote: self.vote,
             searches_group: self.searches_group && self.proposed_founding(term).is_some(),
@@ -205,16 +205,14 @@ impl Identities {
         let voters = &recorded_voters(log.configuration());
         let ours = ComparedLog {
             node: self.id,
-            founder_disk: self.disk.filter(|_| !self.has_joined),
+            founder_disk: if self.has_joined { None } else { self.disk },
             origin: &self.origin,
             voters,
         };
         for peer in &mut self.peers {
             let Some(Introduction { origin, voters, is_founder, .. }) = peer.introduction.as_deref() else { continue };
-            peer.founding = compare(
-                &ours,
-                &ComparedLog { node: peer.id, founder_disk: peer.disk.filter(|_| *is_founder), origin, voters },
-            );
+            let founder_disk = if *is_founder { peer.disk } else { None };
+            peer.founding = compare(&ours, &ComparedLog { node: peer.id, founder_disk, origin, voters });
             // A log without a founding cannot tell whether the peer has founded this group or an earlier one.
             let may_be_foreign =
                 peer.founding == FoundingMatch::Other || (origin.has_founding() && !ours.origin.has_founding());
@@ -241,12 +239,10 @@ impl Identities {
 
     /// Returns whether this member has no log to say so, but its leader has given its node a vote that is not this disk's.
     pub(crate) fn lacks_vote_at(&self, leader: NodeId) -> bool {
-        let theirs =
-            self.peer(leader).and_then(|peer| peer.introduction.as_ref()).filter(|_| !self.origin.has_founding());
-        theirs.is_some_and(|theirs| {
-            theirs.voters.contains_key(&self.id)
-                && theirs.receiver_disk.map_or(self.has_joined, |disk| self.disk != Some(disk))
-        })
+        let Some(theirs) = self.peer(leader).and_then(|peer| peer.introduction.as_ref()) else { return false };
+        !self.origin.has_founding()
+            && theirs.voters.contains_key(&self.id)
+            && theirs.receiver_disk.map_or(self.has_joined, |disk| self.disk != Some(disk))
     }
 
     /// Returns whether the present disk of `id` has said that it is no founder.

@@ -126,7 +126,8 @@ impl Raft {
     /// or if the peer stores none because its disk is full.
     pub fn oldest_inflight(&self, peer: NodeId) -> Option<Time> {
         let RoleState::Leader(leader) = &self.role else { return None };
-        leader.progress(peer)?.oldest_inflight().filter(|_| !leader.is_full(&self.common, peer))
+        let oldest = leader.progress(peer)?.oldest_inflight()?;
+        if leader.is_full(&self.common, peer) { None } else { Some(oldest) }
     }
 
     /// Returns whether a message that this member has just ordered to be sent should pass the entries that wait for the link.

@@ -31,7 +31,9 @@ impl Raft {
                 common.has_suffrage(),
                 self.has_campaigned(),
             );
-            own.vote = own.vote.filter(|_| common.outbox.is_hard_state_durable());
+            if !common.outbox.is_hard_state_durable() {
+                own.vote = None;
+            }
             own
         })
     }
@@ -72,10 +74,8 @@ impl Raft {
         let common = &mut self.common;
         if let RoleState::Leader(leader) = &mut self.role {
             leader.check_records(common);
-        } else if let Some(first) = common
-            .identities
-            .first_entry(common.term())
-            .filter(|_| !common.damage().is_some_and(crate::DamageId::is_fault))
+        } else if let Some(first) = common.identities.first_entry(common.term())
+            && !common.damage().is_some_and(crate::DamageId::is_fault)
         {
             if common.term() == Term::ZERO {
                 common.enter_term(Term::new(1));

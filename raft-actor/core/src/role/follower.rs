@@ -58,7 +58,9 @@ impl Follower {
     /// votes are refused, as with heartbeats (dissertation 4.2.3). If the leader is gone, that costs only one election
     /// timeout.
     pub(crate) fn wake(&mut self, common: &mut CommonState) {
-        if let Some(leader) = self.leader.filter(|_| self.is_quiescent) {
+        if self.is_quiescent
+            && let Some(leader) = self.leader
+        {
             self.accept_leader(leader, common);
         }
     }

@@ -209,7 +209,10 @@ impl Leader {
             && common.transfer.is_none()
             && matches!(self.quiescence, Quiescence::Active { .. })
             && self.peers.iter().all(|peer| peer.progress.repair_target().is_none());
-        let heard_at = self.peers.iter().map(|peer| peer.progress.last_contact()).min().filter(|_| is_plain);
+        if !is_plain {
+            return common.now;
+        }
+        let heard_at = self.peers.iter().map(|peer| peer.progress.last_contact()).min();
         heard_at.map_or(common.now, |at| at.after(common.settings.heartbeat()))
     }
 

@@ -176,8 +176,10 @@ pub struct EntityRef<E: Entity> {
 }
 
 fn check_key(key: &[u8]) -> Result<Key, EntityError> {
-    let key = str::from_utf8(key).ok().filter(|_| KeyTable::unquote(key).is_some());
-    key.map(Key::from).ok_or(EntityError::BadKey {})
+    match str::from_utf8(key) {
+        Ok(text) if KeyTable::unquote(key).is_some() => Ok(Key::from(text)),
+        _ => Err(EntityError::BadKey {}),
+    }
 }
 
 impl<E: Entity> EntityRef<E> {

@@ -193,13 +193,19 @@ fn fill_page(
     size: u32,
 ) -> Pending<EncodedPage> {
     let is_wanted = move |cursor: &ScanCursor| only_shard.is_none_or(|shard| shard == cursor.shard());
-    let first = only_shard.filter(|_| cursor == ScanCursor::default()).map_or(cursor, ScanCursor::of_shard);
+    let first = match only_shard {
+        Some(shard) if cursor == ScanCursor::default() => ScanCursor::of_shard(shard),
+        _ => cursor,
+    };
     Box::pin(async move {
         let mut next = Some(Some(first).filter(is_wanted).ok_or(EntityError::BadCursor {})?);
         let mut all = Vec::new();
         let mut left = size.clamp(1, SCANNED_MAX);
         let mut bytes = 0;
-        while let Some(cursor) = next.filter(|_| left > 0 && bytes < SCANNED_BYTES_MAX) {
+        while let Some(cursor) = next
+            && left > 0
+            && bytes < SCANNED_BYTES_MAX
+        {
             let (page, after) = read_page(&reader, name, Scanned::Answer(Some(query.clone())), cursor, left).await?;
             bytes += page.iter().map(|(key, answer)| key.len() + answer.len()).sum::<usize>();
             left = left.saturating_sub(page.len() as u32);

@@ -90,7 +90,10 @@ impl Planner<'_> {
         let is_useful = |(seat, host): &(usize, NodeId)| *seat < VOTERS_MIN || self.health(*host) != Health::Dead;
         let mut voters: Hosts = ranked.iter().copied().enumerate().filter(is_useful).map(|(_, host)| host).collect();
         let absent = voters.iter().copied().find(|host| self.health(*host) != Health::Alive);
-        if let Some(absent) = absent.filter(|_| voters.len() == VOTERS_MIN + 1 && voters != *present) {
+        if let Some(absent) = absent
+            && voters.len() == VOTERS_MIN + 1
+            && voters != *present
+        {
             voters.remove(&absent);
         }
         voters

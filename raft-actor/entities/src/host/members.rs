@@ -218,7 +218,8 @@ impl LocalMembers {
     /// that has crashed while it stored that entry. It has opened as one that joins, and such a disk never gets a founder's vote.
     async fn is_lost(&self, shard: u32, placement: &Placement) -> bool {
         let is_founder_or_member = !placement.is_founded() || placement.members.contains(&self.router.node);
-        let status = self.running.get(&placement.group).filter(|_| is_founder_or_member).map(|(raft, _)| raft.status());
+        let status =
+            if is_founder_or_member { self.running.get(&placement.group).map(|(raft, _)| raft.status()) } else { None };
         if self.damaged.contains(&placement.group) {
             // Without a leader, the damaged files may be the last copy. An operator can still put good ones back.
             !placement.is_founded()
@@ -315,8 +316,8 @@ fn own_record(router: &Router, directory: &Directory) -> HostRecord {
     let labels = router.directory.raft.admin().labels().remove(&router.node);
     let disk = router.host.directory();
     let mut zone = labels.and_then(|mut labels| labels.remove("zone"));
-    if let Some(former) =
-        directory.hosts.get(&router.node).and_then(|record| record.zone.as_ref()).filter(|_| zone.is_none())
+    if zone.is_none()
+        && let Some(former) = directory.hosts.get(&router.node).and_then(|record| record.zone.as_ref())
     {
         tracing::warn!(node = %router.node, "this host has no label zone any more, so it keeps its zone {former:?}. Give it the label again");
         zone = Some(former.clone());

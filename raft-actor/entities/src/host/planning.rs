@@ -200,11 +200,10 @@ async fn hand_over(router: &Router, status: &Status, hosts: &BTreeMap<NodeId, Ho
 /// Lets a host that waits take the place of a dead learner. The directory replaces a dead voter itself, like any group.
 async fn replace_dead_learner(router: &Router, status: &Status, hosts: &BTreeMap<NodeId, HostStatus>) {
     let is_dead = |host: &&NodeId| hosts.get(host).is_some_and(|host| host.health == Health::Dead);
-    let Some(dead) =
-        status.learners.iter().find(is_dead).filter(|_| router.options.takes_spares && status.changing_to.is_none())
-    else {
+    if !router.options.takes_spares || status.changing_to.is_some() {
         return;
-    };
+    }
+    let Some(dead) = status.learners.iter().find(is_dead) else { return };
     let admin = router.directory.raft.admin().with_timeout(2 * router.election_timeout());
     let mut waiting = admin.joining().into_iter().filter(|host| host.is_reached && !host.address.is_empty());
     let Some(spare) = waiting.find(|host| !hosts.contains_key(&host.node_id)) else { return };

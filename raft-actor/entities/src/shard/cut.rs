@@ -91,7 +91,11 @@ impl ShardState {
 
     pub(super) fn keep_copy(&mut self, cut: u64, ctx: &ApplyContext<'_>) -> Result<(), Refusal> {
         self.make_cut(cut, ctx);
-        self.copy.as_mut().filter(|_| cut == self.cut).ok_or(Refusal::Superseded)?.expires = ctx.time() + COPY_LIFETIME;
+        if cut != self.cut {
+            return Err(Refusal::Superseded);
+        }
+        let copy = self.copy.as_mut().ok_or(Refusal::Superseded)?;
+        copy.expires = ctx.time() + COPY_LIFETIME;
         Ok(())
     }
 }
@@ -131,7 +135,10 @@ impl Exporter {
         start: PageStart,
         offset: usize,
     ) -> Result<ExportedPiece, Refusal> {
-        let copy = state.copy.as_ref().filter(|_| cut == state.cut).ok_or(Refusal::Superseded)?;
+        if cut != state.cut {
+            return Err(Refusal::Superseded);
+        }
+        let copy = state.copy.as_ref().ok_or(Refusal::Superseded)?;
         let mut last = self.last.borrow_mut();
         let wanted = (cut, start.clone());
         last.take_if(|(page, _)| *page != wanted);

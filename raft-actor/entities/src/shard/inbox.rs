@@ -155,10 +155,10 @@ impl ShardCore {
         let needs_shelf = inbox.needs_shelf == Some(self.state.contents.set_aside.bytes);
         InboxStatus {
             receipt: Receipt { received: inbox.received, cut: self.state.cut },
-            is_readable: inbox
-                .assembled
-                .filter(|_| !needs_shelf)
-                .map(|whole| (self.types.check_message)(&whole).is_ok()),
+            is_readable: match inbox.assembled {
+                Some(whole) if !needs_shelf => Some((self.types.check_message)(&whole).is_ok()),
+                _ => None,
+            },
             needs_shelf,
         }
     }

@@ -47,7 +47,9 @@ impl<V: Clone> Chunks<V> {
         if rest.is_empty() {
             *rest = self.full.pop().expect("the list has a value").to_vec();
         }
-        if let Some(moved) = rest.pop().filter(|_| position < last) {
+        if let Some(moved) = rest.pop()
+            && position < last
+        {
             *self.at_mut(position) = moved;
         }
     }

@@ -168,8 +168,13 @@ impl Lives {
         is_alive: Option<bool>,
     ) -> (Life, Option<&SharedEntity>) {
         let mut later = self.ended_after(id, position);
-        let ended =
-            if position > LogIndex::ZERO { later.next() } else { later.next_back().filter(|_| is_alive != Some(true)) };
+        let ended = if position > LogIndex::ZERO {
+            later.next()
+        } else if is_alive == Some(true) {
+            None
+        } else {
+            later.next_back()
+        };
         let bucket = self.buckets.get(&bucket_of(name, id)).copied().unwrap_or_default();
         let is_in_use = is_alive.is_some() || self.has_deleted(id);
         let forgotten = if is_in_use { self.forgotten.get(&id).copied().unwrap_or_default() } else { bucket.forgotten };

@@ -105,8 +105,11 @@ impl ShardCore {
     pub(super) fn report_backlog(&self, ctx: &QueryContext, backlog: &mut Backlog) {
         let Contents { outside, timeline, .. } = &self.state.contents;
         backlog.add_keys(&outside.keyed_calls.table, self.state.key_limits);
+        if self.state.stage.is_restoring() {
+            return;
+        }
         let oldest = [outside.jobs.oldest_due_at(), self.oldest_messages.all().next().map(Slot::deadline)];
-        for due_at in oldest.into_iter().flatten().filter(|_| !self.state.stage.is_restoring()) {
+        for due_at in oldest.into_iter().flatten() {
             backlog.add_job(timeline.time(ctx.time()).saturating_sub(due_at));
         }
     }

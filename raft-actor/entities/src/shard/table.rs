@@ -222,7 +222,7 @@ impl Turn<'_, '_> {
             response = command.take().map(|command| entity.downcast_mut::<E>().expect(SAME_TYPE).apply(ctx, command));
             ctx.nesting.refuse_told_messages();
             // The responses of an entry are encoded together, where a panic in one `Serialize` would fail all their calls.
-            if let Some(response) = response.as_ref().filter(|_| tries_response) {
+            if tries_response && let Some(response) = &response {
                 is_encoded_size_at_most(response, usize::MAX);
             }
         })?;

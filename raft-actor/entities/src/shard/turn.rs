@@ -142,7 +142,9 @@ impl<'a, 'b> Turn<'a, 'b> {
         {
             self.undo(place, before, outcome);
         } else {
-            if let Some(before) = before.filter(|_| needs_spare) {
+            if let Some(before) = before
+                && needs_spare
+            {
                 self.hold_spare(&entity, before);
             }
             self.finish(ctx, &entity);
@@ -231,7 +233,9 @@ impl<'a, 'b> Turn<'a, 'b> {
         let id = EntityId::of(name, key);
         self.shard.undo.record_panic(id, self.entry.time());
         let tables = &self.shard.state.contents.tables;
-        if let Some(place) = place_of(tables, name, key).filter(|_| !self.shard.undo.is_fork) {
+        if let Some(place) = place_of(tables, name, key)
+            && !self.shard.undo.is_fork
+        {
             self.shard.undo.offer(self.last_run(id), || tables[place.table].share(place.position));
         }
         Refusal::Panicked

@@ -61,7 +61,10 @@ impl Run<'_> {
             (0..doomed).filter_map(|_| survivors.take(&self.hosts.pick(survivors.clone())?)).collect();
         self.hosts.serving.replace(self.operator.lasting());
         self.pause(Duration::from_millis(self.hosts.between(300..=1_000)))?;
-        let behind = self.hosts.pick(survivors.clone()).filter(|_| self.hosts.between(0..=2) > 0);
+        let mut behind = self.hosts.pick(survivors.clone());
+        if behind.is_some() && self.hosts.between(0..=2) == 0 {
+            behind = None;
+        }
         if let Some(host) = behind {
             self.world.isolate(host);
             self.pause(Duration::from_millis(self.hosts.between(300..=1_200)))?;
@@ -114,11 +117,13 @@ impl Run<'_> {
         let waits = self.hosts.between(0..=2) == 0;
         let (blocked, view) = self.complete_on(&[asked].into(), "messages_are_listed", async move |host| {
             let mut blocked = Vec::new();
-            for shard in serving.into_iter().filter(|_| waits) {
-                let queued = host.admin.messages(shard).await?.groups;
-                blocked.extend(
-                    queued.iter().any(|group| group.to_shard.is_some_and(|to| down.contains(&to))).then_some(shard),
-                );
+            if waits {
+                for shard in serving {
+                    let queued = host.admin.messages(shard).await?.groups;
+                    blocked.extend(
+                        queued.iter().any(|group| group.to_shard.is_some_and(|to| down.contains(&to))).then_some(shard),
+                    );
+                }
             }
             if !blocked.is_empty() {
                 hosts.serving.take();

@@ -66,7 +66,10 @@ impl Run<'_> {
     /// Checks that a host reaches all shards although its link to another host is cut.
     pub(super) fn check_cut_link(&mut self) -> Result<(), Violation> {
         let hosts: BTreeSet<_> = self.operator.lasting();
-        let Some(one) = self.hosts.pick(hosts.clone()).filter(|_| hosts.len() >= 3) else { return Ok(()) };
+        let Some(one) = self.hosts.pick(hosts.clone()) else { return Ok(()) };
+        if hosts.len() < 3 {
+            return Ok(());
+        }
         let Some(other) = self.hosts.pick(&hosts - &[one].into()) else { return Ok(()) };
         // A shard on just these two hosts has no majority.
         if self.placement.voters.values().any(|voters| voters.iter().eq(&BTreeSet::from([one, other]))) {

@@ -137,7 +137,9 @@ impl ReloadableAccessList {
                 }
             },
         };
-        if let Some(warning) = warning.as_ref().filter(|_| warning != present.warning) {
+        if warning != present.warning
+            && let Some(warning) = &warning
+        {
             tracing::warn!("{warning}");
         }
         present.warning = warning;

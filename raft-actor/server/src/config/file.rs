@@ -54,7 +54,7 @@ pub(super) fn parse(
             );
             return Err(ConfigError::Value { origin: at(inner.span()), reason });
         }
-        let option = known.option(&name).filter(|_| name != option_catalog::CONFIG);
+        let option = if name == option_catalog::CONFIG { None } else { known.option(&name) };
         let given = option.ok_or_else(|| unknown_option_error(known, &name)).and_then(|option| {
             let value =
                 option_value_from_toml(value.into_inner()).ok_or_else(|| format!("{name} takes no such value"))?;

@@ -61,7 +61,9 @@ impl ProblemPrinter {
 
 /// Returns the problem of a member, with what has happened and how to keep the data.
 fn describe(status: &Status) -> Option<(Problem, String)> {
-    if let Some(entry) = status.cannot_apply.as_ref().filter(|_| is_halted(status)) {
+    if let Some(entry) = &status.cannot_apply
+        && is_halted(status)
+    {
         let what =
             format!("{}. The log's advice on raftctl and earlier builds is for production", describe_halt(entry));
         return Some((Problem::Halted, what));

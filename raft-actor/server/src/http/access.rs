@@ -165,7 +165,9 @@ pub(super) fn is_preflight(request: &ServiceRequest) -> bool {
 
 /// Answers the question of a browser whether a page of another node may send a token.
 fn cors_preflight_response(request: &ServiceRequest) -> Option<HttpResponse> {
-    let _ = allowed_origin(request).filter(|_| is_preflight(request))?;
+    if allowed_origin(request).is_none() || !is_preflight(request) {
+        return None;
+    }
     let mut answer = HttpResponse::NoContent();
     answer
         .insert_header((ACCESS_CONTROL_ALLOW_HEADERS, "authorization"))

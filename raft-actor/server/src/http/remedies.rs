@@ -21,9 +21,10 @@ pub(super) fn add_to(answer: ServiceResponse) -> ServiceResponse {
         let code = ErrorCode::from_name(body["error"].as_str()?);
         let is_leaderless = code == Some(ErrorCode::NoLeader);
         let detail = body["detail"].as_str()?;
-        let fresh_start = fresh_start.as_ref().filter(|_| is_caused_by_state(code, &node));
         body["detail"] = Value::from(match of_cause.or_else(|| remedy_for(code?, &node)) {
-            _ if fresh_start.is_some() => format!("{detail}. {}", fresh_start?),
+            _ if fresh_start.is_some() && is_caused_by_state(code, &node) => {
+                format!("{detail}. {}", fresh_start.as_ref()?)
+            }
             None if is_leaderless && waits_to_be_added(&node) => format!(
                 "this node belongs to no cluster yet. Add it through a member: raftctl --node URL add {}=HOST:PORT. Only if the \
                  cluster is new, found it: raftctl init",

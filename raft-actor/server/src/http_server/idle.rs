@@ -44,7 +44,9 @@ impl IdleConnections {
     }
 
     fn take_place(&self) -> Option<Place> {
-        Some(self.places.subscribe()).filter(|_| self.places.receiver_count() <= (self.places_max)())
+        let place = self.places.subscribe();
+        let has_room = self.places.receiver_count() <= (self.places_max)();
+        has_room.then_some(place)
     }
 }
 

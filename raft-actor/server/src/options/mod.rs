@@ -176,7 +176,7 @@ pub(crate) fn command_line(
     let fresh = Arg::new(FRESH_ID).long(FRESH).action(clap::ArgAction::SetTrue);
     let fresh =
         fresh.help("Delete the data that earlier runs of dev have left in --data-dir, and begin with an empty state");
-    let fresh = Some(fresh).filter(|_| own.iter().all(|name| name != FRESH));
+    let fresh = own.iter().all(|name| name != FRESH).then_some(fresh);
     let complete = |command: clap::Command, port: &Arg, example: String| {
         // The description of a struct with options would replace that of the command.
         let about = command.get_about().cloned().unwrap_or_default();

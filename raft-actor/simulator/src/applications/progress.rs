@@ -113,8 +113,10 @@ impl Engine {
 
         let waits = self.group().applications.audit.take_waits_of(node);
         let run = self.node(node).run;
-        let applied =
-            |sim: &Self| sim.observed_state(node).filter(|_| sim.node(node).run == run).map(|now| now.applied);
+        let applied = |sim: &Self| match sim.observed_state(node) {
+            Some(now) if sim.node(node).run == run => Some(now.applied),
+            _ => None,
+        };
         let stuck_at = applied(self).filter(|applied| self.running().iter().any(|other| other.commit > *applied));
         if stuck_at.is_some() && Arc::strong_count(&waits) > 1 {
             // By the manual: a second to learn of the entries, the time without progress, and the timeout of the read.

@@ -69,7 +69,7 @@ impl ClusterRecords {
         let claim = self.elections.claims.get(&(after.term, candidate)).copied();
         // The server may have acknowledged entries that its damaged log has lost. So the candidate must have them as
         // well.
-        let lost = self.lost.get(&id).filter(|_| before.damage.is_some()).map(|lost| lost.log.last());
+        let lost = if before.damage.is_some() { self.lost.get(&id).map(|lost| lost.log.last()) } else { None };
         let last = before.last.max(lost.unwrap_or(LogPosition::ZERO));
         let is_up_to_date = claim.is_some_and(|claim| claim >= last);
         ensure!(

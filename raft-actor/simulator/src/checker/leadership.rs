@@ -176,7 +176,10 @@ impl ClusterRecords {
     /// term (dissertation 4.2.3).
     fn check_non_member_reply_ignored(&self, step: Step<'_>, run: &ProcessRunRecord) -> Verdict {
         let Step { id, before, after } = step;
-        let Some((from, term)) = run.leadership.answer.filter(|_| after.term != before.term) else { return Ok(()) };
+        if after.term == before.term {
+            return Ok(());
+        }
+        let Some((from, term)) = run.leadership.answer else { return Ok(()) };
         let all = run.log.configurations().iter().rev();
         let in_force = all.copied().find(|at| at.index == before.configured_at);
         let is_known = self.written.configuration(in_force).is_member(from);

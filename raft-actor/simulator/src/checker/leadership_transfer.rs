@@ -153,7 +153,7 @@ impl ClusterRecords {
         // not know of is no violation, because a damaged server does not campaign. A server that has already campaigned
         // may have another leader's entries.
         let is_up = members.get(&to).is_some_and(|member| member.run.is_some());
-        let there = disks.disk(to).filter(|_| is_up).map(|disk| (disk.hard_state().term, disk.last()));
+        let there = if is_up { disks.disk(to).map(|disk| (disk.hard_state().term, disk.last())) } else { None };
         if let Some((_, theirs)) = there.filter(|(theirs, _)| *theirs <= term) {
             let ours = run.log.last();
             let is_believed = run.unheard.were.get(&to).is_some_and(|(_, were)| *were == ours);

@@ -192,7 +192,7 @@ impl Checks {
 
     /// Returns the tenant to which a message belongs.
     pub(super) fn tenant_of_message(&self, server: ServerId, envelope: &Envelope) -> Option<TenantId> {
-        self.tenant_of(server, envelope.group).filter(|_| !matches!(envelope.body, Body::Pulse(_)))
+        if matches!(envelope.body, Body::Pulse(_)) { None } else { self.tenant_of(server, envelope.group) }
     }
 
     /// Returns whether the message reaches a member of another tenant.
@@ -307,7 +307,10 @@ impl Checks {
                 self.flag("committed_entries_stay", server, format!("commits another entry {index} in group {group}"));
             }
         }
-        let Some(term) = log.term_at(commit).filter(|_| commit > known) else { return };
+        let Some(term) = log.term_at(commit) else { return };
+        if commit <= known {
+            return;
+        }
         let holds = |holder| self.histories[tenant].held.get(&(holder, term)).is_some_and(|last| *last >= commit);
         if !log.configurations_from(commit).any(|configuration| self.is_majority(tenant, configuration, holds)) {
             let what =

@@ -196,7 +196,13 @@ impl World {
         self.tenants[tenant].is_deleted = true;
         self.tally.groups_destroyed += 1;
         if self.habits.reuses_ids {
-            self.tenants[tenant].overlooked = (0..self.servers.len()).filter(|_| self.percent(35)).collect();
+            let mut overlooked = BTreeSet::new();
+            for server in 0..self.servers.len() {
+                if self.percent(35) {
+                    overlooked.insert(server);
+                }
+            }
+            self.tenants[tenant].overlooked = overlooked;
             self.create_tenant(Some(tenant));
         }
     }

@@ -113,7 +113,7 @@ impl World {
         let checks = self.checks.lock();
         let node = self.servers[server].node;
         let group = self.tenants[latest].group;
-        let member = checks.members.get(&(server, group)).filter(|_| runs.is_some());
+        let member = if runs.is_some() { checks.members.get(&(server, group)) } else { None };
         let id = member.map_or(latest, |member| member.tenant.unwrap_or(member.created_for));
         let tenant = &self.tenants[id];
         let history = &checks.histories[id];
@@ -159,9 +159,11 @@ impl World {
         let program = Rc::clone(&process.program);
         let checks = self.checks.clone();
         let group = tenant.group;
-        let Some(host) = program.host.get().filter(|_| program.busy.borrow_mut().insert(group)).cloned() else {
+        let Some(host) = program.host.get().cloned() else { return };
+        let was_idle = program.busy.borrow_mut().insert(group);
+        if !was_idle {
             return;
-        };
+        }
         self.note(server, action.describe(), group.get());
         let is_new = !host.groups().contains_key(&group);
         if is_new {
@@ -175,7 +177,9 @@ impl World {
         }
         process.tasks.spawn(async move {
             let running = program.handles.borrow_mut().remove(&group);
-            if let Some(member) = running.as_ref().filter(|_| action == Action::Stop) {
+            if action == Action::Stop
+                && let Some(member) = &running
+            {
                 member.shutdown().await;
             }
             match action.execute(&host, group, options, founders).await {
@@ -253,7 +257,10 @@ impl World {
             self.tenants[id].wanted.extend(last.members());
         }
         let percent = if self.is_calm { 30 } else { self.habits.change_percent };
-        let Some(leader) = self.pick(&self.leaders(id)).filter(|_| self.percent(percent)) else { return };
+        let Some(leader) = self.pick(&self.leaders(id)) else { return };
+        if !self.percent(percent) {
+            return;
+        }
         // The operator may take a replaced host for one that has only moved.
         let skips_removal = !self.is_calm && self.percent(25);
         let checks = self.checks.lock();

@@ -75,7 +75,8 @@ impl World {
     /// Returns the process of a server, unless it is paused.
     pub(super) fn running(&self, server: ServerId) -> Option<&Process> {
         let server = &self.servers[server];
-        server.process.as_ref().filter(|_| server.paused_until_us <= self.time.now())
+        let is_paused = server.paused_until_us > self.time.now();
+        if is_paused { None } else { server.process.as_ref() }
     }
 
     /// Installs a server with an empty disk. It takes over the given address, or gets a new one.

@@ -188,7 +188,9 @@ impl SegmentCursor {
                 RecordKind::Segment | RecordKind::GroupState | RecordKind::Truncate | RecordKind::Reset => None,
                 RecordKind::Purge | RecordKind::Barrier | RecordKind::Seal => None,
             };
-            if let Some(subject) = subject.filter(|_| chosen(record.batch)) {
+            if let Some(subject) = subject
+                && chosen(record.batch)
+            {
                 found.push(RecordLocation {
                     path: self.path.to_path_buf(),
                     offset: offset as u64,

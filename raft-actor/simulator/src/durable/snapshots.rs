@@ -224,7 +224,7 @@ fn read_block(bytes: &[u8], at: usize) -> Result<(u32, &[u8], usize), SegmentFor
     let length = u32_at(bytes, at + 4)? as usize;
     let kind = u32_at(bytes, at + 8)?;
     let begin = at + BEFORE_BLOCK_BYTES;
-    let content = bytes.get(begin..begin + length).filter(|_| length <= BLOCK_BYTES_MAX);
+    let content = if length <= BLOCK_BYTES_MAX { bytes.get(begin..begin + length) } else { None };
     let content = content.ok_or((at, "a block is incomplete"))?;
     let mut hasher = Hasher::new();
     hasher.update(&(at as u64).to_le_bytes());

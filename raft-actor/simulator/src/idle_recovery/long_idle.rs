@@ -38,7 +38,10 @@ impl Engine {
             return Ok(());
         }
         let voters: Vec<NodeId> = self.voters().into_iter().collect();
-        let Some(client) = self.clients.of(self.selected).next().filter(|_| voters.len() >= 3) else { return Ok(()) };
+        if voters.len() < 3 {
+            return Ok(());
+        }
+        let Some(client) = self.clients.of(self.selected).next() else { return Ok(()) };
         self.await_convergence(limit)?;
         let began = self.now();
         let Some(first) = self.write_first_command(client, "before-idle", false, limit)? else { return Ok(()) };

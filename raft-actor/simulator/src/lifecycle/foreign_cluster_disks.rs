@@ -197,7 +197,7 @@ impl Engine {
         let mut handles = self.node(from).process.iter().flat_map(|process| process.handles.values());
         let knows_it = handles.any(|handle| [from, to].iter().all(|id| handle.status().voters.contains(id)));
         let now = (self.node(to).run, self.now_us());
-        if let Some(founder) = self.life.foreign.servers.get_mut(&to).filter(|_| knows_it) {
+        if knows_it && let Some(founder) = self.life.foreign.servers.get_mut(&to) {
             founder.reached = founder.reached.filter(|(run, _)| *run == now.0).or(Some(now));
         }
     }

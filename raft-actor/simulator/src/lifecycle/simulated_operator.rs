@@ -87,7 +87,7 @@ impl Engine {
         self.situations.disk_replaced += 1;
         self.situations.disk_lost_after_restore_or_recovery += u64::from(self.recovered.is_some());
         let has_volume = self.setup.life.contains(&LifecycleEvent::SecondFounding) && self.life.chance.happens(600_000);
-        let volume = self.life.volumes.get(&id).filter(|_| has_volume).map(|volume| volume.fork());
+        let volume = if has_volume { self.life.volumes.get(&id).map(|volume| volume.fork()) } else { None };
         let founds = volume.is_none() && !self.start_options(id).1 && self.life.chance.happens(500_000);
         let is_mistake = founds || volume.is_some();
         let mistake_until_us = is_mistake.then(|| self.now_us() + self.life.chance.between(MISTAKE_US));
@@ -105,7 +105,7 @@ impl Engine {
         }
         // A group with one founder would begin a second time, and no host could know that.
         let creates_groups = founds || (creates_again && !is_alone);
-        let from_us = mistake_until_us.filter(|_| founds).unwrap_or(0);
+        let from_us = if founds { mistake_until_us.unwrap_or(0) } else { 0 };
         self.begin_replacement(id, from_us, mistake_until_us, creates_groups);
         self.schedule_restart(id);
     }
@@ -192,12 +192,19 @@ impl Engine {
         }
         let wanted = *self.life.operator.grows.get(&place)?;
         let voters = self.checks.configuration(self.group().id).voters;
-        let next = self.intact_servers().into_iter().find(|id| !voters.contains(id)).filter(|_| voters.len() < wanted);
+        let next = if voters.len() < wanted {
+            self.intact_servers().into_iter().find(|id| !voters.contains(id))
+        } else {
+            None
+        };
         if next.is_none() && voters.len() >= super::VOTERS_MIN {
             self.life.operator.grows.remove(&place);
             self.situations.grown_from_one_node += 1;
         }
-        next.filter(|_| !voters.is_empty() && !self.group().is_over).map(OperatorMemberChange::Grow)
+        if voters.is_empty() || self.group().is_over {
+            return None;
+        }
+        next.map(OperatorMemberChange::Grow)
     }
 
     /// Asks the leader to apply a change to the last committed membership.

@@ -217,6 +217,6 @@ impl ReplyReceiver {
         if self.wire.is_dead() || (has_ended && self.wire.machine.state().silent.contains(&self.wire.node)) {
             std::future::pending::<()>().await;
         }
-        reply.filter(|_| !has_ended)
+        if has_ended { None } else { reply }
     }
 }

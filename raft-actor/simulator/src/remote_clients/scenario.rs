@@ -242,7 +242,12 @@ impl<'a> Scenario<'a> {
         self.run_until(3 * self.sim.setup.settings.election_timeout_min(), |_| false)?;
         let members = self.groups[group].0.clone();
         let others = self.sim.ids().into_iter().filter(|id| self.sim.is_up(*id) && !members.contains(id));
-        let given: BTreeSet<NodeId> = others.filter(|_| self.chance.happens(800_000)).collect();
+        let mut given = BTreeSet::new();
+        for id in others {
+            if self.chance.happens(800_000) {
+                given.insert(id);
+            }
+        }
         let mut known = given.clone();
         for _ in self.sim.ids() {
             known.extend(known.clone().into_iter().flat_map(|host| self.sim.network.known_hosts(host)));
@@ -284,8 +289,8 @@ impl<'a> Scenario<'a> {
             let leader = sim.leader().filter(|id| sim.node(*id).pauses == 0);
             let Some(leader) = leader else { return false };
             let follows = |id: &&NodeId| {
-                let status = sim.status(**id).filter(|_| !sim.network.is_cut((leader, **id)));
-                status.is_some_and(|status| status.leader_id == Some(leader))
+                let Some(status) = sim.status(**id) else { return false };
+                !sim.network.is_cut((leader, **id)) && status.leader_id == Some(leader)
             };
             members.iter().filter(follows).count() * 2 > members.len()
         })

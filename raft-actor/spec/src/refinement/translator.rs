@@ -163,7 +163,9 @@ impl StepTranslator {
                 disk.vote = None;
             });
         }
-        if let Some(candidate) = vote.filter(|_| vote != self.ordered().vote) {
+        if let Some(candidate) = vote
+            && vote != self.ordered().vote
+        {
             let action = if candidate == me { Action::Campaign } else { Action::Vote(candidate.get()) };
             self.order(write, action, |disk| disk.vote = vote);
         }

@@ -160,8 +160,9 @@ impl Attempts {
     /// Returns whether a request that was only refused so far is near its deadline. If that passed in the middle of another
     /// attempt, the caller would be told "may have been applied" instead of the reason for the refusals.
     pub fn is_too_late_to_retry(&self, now: Time, deadline: Time) -> bool {
-        let refused_since = self.first_sent_at.filter(|_| self.in_doubt_since().is_none());
-        refused_since.is_some_and(|at| deadline.since(now) < (deadline.since(at) / 3).min(LAST_ATTEMPT_NEEDS))
+        let Some(at) = self.first_sent_at else { return false };
+        let is_refused = self.in_doubt_since().is_none();
+        is_refused && deadline.since(now) < (deadline.since(at) / 3).min(LAST_ATTEMPT_NEEDS)
     }
 }
 

@@ -186,7 +186,10 @@ impl ClientSession {
     /// Returns when to send a [keep-alive](crate::remote::keep_alive), which only a driver that was not given the lifetime
     /// needs. Returns `None` if the cluster does not know the session, or if commands keep it alive.
     pub fn next_keep_alive_time(&self) -> Option<Time> {
-        let confirmed_at = self.confirmed_at.filter(|_| self.outstanding.is_empty())?;
+        if !self.outstanding.is_empty() {
+            return None;
+        }
+        let confirmed_at = self.confirmed_at?;
         match self.keep_alive {
             KeepAlive::None => Some(confirmed_at.after(self.keep_alive_interval)),
             KeepAlive::LostAt(at) => Some(at.after(FIRST_KEEP_ALIVE_AFTER.min(self.keep_alive_interval))),

@@ -116,7 +116,9 @@ impl<'a> Spot<'a> {
     /// Adds a number, or the hash of a text or of bytes.
     pub(in crate::encoding) fn add_scalar(self, value: u64) {
         self.add(value);
-        if let Some(mut sums) = self.sums().filter(|_| value != 0) {
+        if value != 0
+            && let Some(mut sums) = self.sums()
+        {
             sums.values = sums.values.wrapping_add(mix_hash(0, value));
         }
     }
@@ -156,7 +158,8 @@ impl<'a> Spot<'a> {
 
     /// Returns a spot that collects nothing, if this is the whole state. So a digest that takes another form has no path of the old one.
     pub(in crate::encoding) fn inner(self) -> Self {
-        Self { hashes: self.hashes.filter(|_| self.path != 0 || self.place != 0 || self.identifies), ..self }
+        let collects = self.path != 0 || self.place != 0 || self.identifies;
+        Self { hashes: if collects { self.hashes } else { None }, ..self }
     }
 
     /// Returns the spot of a part that no field names, such as the content of a variant.
@@ -165,7 +168,7 @@ impl<'a> Spot<'a> {
     }
 
     pub(in crate::encoding) fn field(self, name_hash: u64) -> Self {
-        let hashes = self.hashes.filter(|_| self.names < NAMES_MAX);
+        let hashes = if self.names < NAMES_MAX { self.hashes } else { None };
         let names = self.names.saturating_add(1);
         let path = mix(self.path, name_hash);
         Self { hashes, path, field: path, outer_field: self.field, place: self.place, names, identifies: false }

@@ -59,7 +59,7 @@ impl<'de> Tokens<'de> {
 
     /// Returns the first byte of the next value, if an option, a newtype or a variant there begins no level.
     fn plain_start(&self) -> Option<u8> {
-        self.bytes.first().copied().filter(|_| self.has_shortcuts() && self.dialect == Dialect::Plain)
+        if self.has_shortcuts() && self.dialect == Dialect::Plain { self.bytes.first().copied() } else { None }
     }
 
     /// Reads the next byte if it is this one, and returns whether it is.

@@ -138,7 +138,7 @@ impl SalvagedLog {
             let number = current.segment.number;
             let next = found.get(at + 1);
             let is_next_there = next.is_some_and(|next| next.segment.number == number.saturating_add(1));
-            let end = next.filter(|_| is_next_there).and_then(|next| next.beginning.as_ref()?.previous_end);
+            let end = if is_next_there { next.and_then(|next| next.beginning.as_ref()?.previous_end) } else { None };
             if current.beginning.is_none() {
                 self.is_damaged(&current.segment.path, 0, "the segment does not begin as one");
                 is_doubtful = true;
@@ -262,9 +262,10 @@ impl SalvagedLog {
     ) {
         let id = GroupId::from(header.group);
         if let Some(window) = &mut self.window {
-            return match payload.filter(|_| header.kind == RecordKind::GroupState && restates) {
-                Some(payload) => window.apply_checkpoint(id, payload),
-                None => window.apply_record(segment, offset, header, payload),
+            let is_checkpoint = header.kind == RecordKind::GroupState && restates;
+            return match payload {
+                Some(payload) if is_checkpoint => window.apply_checkpoint(id, payload),
+                _ => window.apply_record(segment, offset, header, payload),
             };
         }
         let place = SalvagedLocation { segment, location: RecordLocation { offset, length: header.length } };

@@ -77,7 +77,7 @@ impl LogWindow {
             RecordKind::Noop | RecordKind::Command | RecordKind::Configuration => {
                 self.groups.insert(group);
                 let is_command = header.kind == RecordKind::Command;
-                if let Some(lag) = payload.filter(|_| is_command).and_then(self.commit_lag) {
+                if is_command && let Some(lag) = payload.and_then(self.commit_lag) {
                     self.committed = self.committed.max(LogIndex::new(index.get().saturating_sub(lag)));
                 }
                 // A moved entry is a copy, so the entries after it stay.

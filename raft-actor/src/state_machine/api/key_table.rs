@@ -220,7 +220,10 @@ impl KeyTable {
 
     /// Erases one large part if the table takes more than this memory. Returns its key.
     pub fn erase_oldest_large(&mut self, bytes_max: u64) -> Option<[u8; 16]> {
-        let (part, _) = *self.large.get_min().filter(|_| self.bytes() > bytes_max)?;
+        let (part, _) = *self.large.get_min()?;
+        if self.bytes() <= bytes_max {
+            return None;
+        }
         self.erase(part);
         Some(part.1)
     }

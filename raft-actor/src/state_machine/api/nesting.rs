@@ -126,7 +126,10 @@ impl Nesting<'_> {
     /// # Errors
     /// If this build is too old for one of the commands.
     pub fn adopt_listed_commands(&mut self, listed: &[u8]) -> io::Result<()> {
-        self.variants.as_mut().filter(|_| !listed.is_empty()).map_or(Ok(()), |variants| variants.import(listed))
+        match &mut self.variants {
+            Some(variants) if !listed.is_empty() => variants.import(listed),
+            _ => Ok(()),
+        }
     }
 
     /// Returns the place of the last id that an outbox has given. If you set it above 0, all outboxes continue from there.

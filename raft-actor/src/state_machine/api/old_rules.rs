@@ -21,7 +21,11 @@ pub(crate) fn alarms_name_fields(ctx: &QueryContext) -> bool {
 /// Returns the fields of an alarm that names none. In revision 0, these are the listed ones. Later, such an entry can
 /// only have crossed the start of the revision, and the leader writes another one for its timers.
 pub fn unnamed_fields<F>(listed: impl Iterator<Item = (&'static str, F)>, ctx: &ApplyContext<'_>) -> Vec<F> {
-    listed.map(|(_, field)| field).filter(|_| !timers_take_turns(ctx)).collect()
+    let mut fields: Vec<F> = listed.map(|(_, field)| field).collect();
+    if !fields.is_empty() && timers_take_turns(ctx) {
+        fields.clear();
+    }
+    fields
 }
 
 /// Before, a message is ready as soon as its claim ends, and the lowest id is claimed first. `Retries` stays empty and is not stored.

@@ -287,7 +287,7 @@ impl Sessions {
         let known = Arc::make_mut(known);
         self.answer_count += usize::from(known.answers.insert(sequence, answer).is_none());
         let has_too_many = known.answers.len() > ANSWERS_MAX;
-        let oldest = known.answers.keys().next().copied().filter(|_| has_too_many);
+        let oldest = if has_too_many { known.answers.keys().next().copied() } else { None };
         record_changed_key(&mut self.changed, || SessionKey::Answer(client.to_owned(), sequence));
         if let Some(oldest) = oldest {
             self.forget_through(client, oldest);

@@ -113,8 +113,9 @@ fn answer_size(value: &str) -> usize {
 async fn respond(http: &HttpRequest, outcome: Outcome, earlier: Option<Claim>) -> actix_web::Result<HttpResponse> {
     let (Outcome::Done { previous: value, .. } | Outcome::Mismatch { current: value }) = &outcome;
     let bytes = value.as_deref().map_or(0, answer_size);
-    let Some(value) = value.as_ref().filter(|_| bytes > UNCOUNTED_BYTES) else {
-        return Ok(write_response(&outcome));
+    let value = match value {
+        Some(value) if bytes > UNCOUNTED_BYTES => value,
+        _ => return Ok(write_response(&outcome)),
     };
     let (status, start) = match &outcome {
         Outcome::Done { index, .. } => (StatusCode::OK, format!(r#"{{"index":{index},"previous":""#)),

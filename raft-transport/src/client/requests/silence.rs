@@ -55,7 +55,10 @@ impl PendingRequests {
     /// Changes the node if it has not answered for a while.
     pub(super) fn switch_node_if_silent(&mut self, now: Instant) {
         let is_due = self.end_of_patience().is_some_and(|end| end <= now);
-        let Some(line) = self.line.as_ref().filter(|_| is_due) else { return };
+        if !is_due {
+            return;
+        }
+        let Some(line) = self.line.as_ref() else { return };
         tracing::info!(node = %line.connection.node, "no answer for a while; asking another node");
         line.connection.close_if_silent(self.options.patience, now);
         // The requests may just take long. But it is of no use to wait for longer than their callers do.

@@ -179,7 +179,9 @@ pub(crate) fn check_removal(findings: &Findings, view: &ClusterView, hosts: &[No
     check_not_down(view.shards.iter().filter(|shard| shard.voters.iter().any(|host| hosts.contains(host))))?;
     let directory = &findings.directory;
     let staying: Hosts = directory.hosts.keys().copied().filter(|host| !directory.draining.contains(host)).collect();
-    if let Some(last) = staying.last().filter(|_| staying.iter().all(|host| hosts.contains(host))) {
+    if let Some(last) = staying.last()
+        && staying.iter().all(|host| hosts.contains(host))
+    {
         return Err(AdminError::LastHost(*last));
     }
     // A host that is silent may return, but it cannot take the place of one that works.

@@ -105,7 +105,9 @@ impl Export {
             next = read.next;
             self.entities += read.entities;
         }
-        if let Some(numbers) = self.numbers.as_ref().filter(|_| start == PageStart::Head) {
+        if start == PageStart::Head
+            && let Some(numbers) = &self.numbers
+        {
             page = Some(numbers.correct_head(shard, page.as_deref())?);
         }
         if next.is_none() && source == Source::Leader {
@@ -161,7 +163,7 @@ impl Export {
         let request = ReplicaRequest {
             salvage: self.id,
             group,
-            last: end.filter(|_| !has_failed).map(|end| end.index),
+            last: if has_failed { None } else { end.map(|end| end.index) },
             page,
             offset,
         };

@@ -63,7 +63,8 @@ impl EntityAdmin {
                     .any(|(other, member)| other == host && end.is_some_and(|end| end.index <= member.applied)),
                 Source::Leader | Source::Lost => true,
             };
-            let mut next = Some(PageStart::Head).filter(|_| export.sources[shard as usize] != Source::Lost);
+            let is_lost = export.sources[shard as usize] == Source::Lost;
+            let mut next = if is_lost { None } else { Some(PageStart::Head) };
             while let Some(start) = next.filter(|start| !matches!(start, PageStart::Entities(..))) {
                 let page = export.read_page(shard, export.sources[shard as usize], start).await?;
                 numbers.add_page(shard, &page.bytes, is_committed)?;

@@ -325,6 +325,7 @@ impl Judge<'_> {
         });
         let failure = failures.min_by_key(|(is_own_fault, _)| !is_own_fault);
         let has_own_fault = failure.as_ref().is_some_and(|(is_own_fault, _)| *is_own_fault);
+        let has_missing_share = report.is_some_and(|report| report.share != Share::Held);
         let problems = [
             findings
                 .is_silent(id)
@@ -336,9 +337,7 @@ impl Judge<'_> {
             report
                 .filter(|report| report.is_disk_low)
                 .map(|_| (HostProblem::DiskFull, "its disk is nearly full. Free some space".to_owned())),
-            lack.clone()
-                .filter(|_| report.is_some_and(|report| report.share != Share::Held))
-                .map(|lack| (HostProblem::Rebuilding, lack)),
+            if has_missing_share { lack.clone().map(|lack| (HostProblem::Rebuilding, lack)) } else { None },
         ];
         let (problem, detail) = problems.into_iter().flatten().next().unzip();
         let draining = findings.directory.draining.contains(&id);

@@ -120,7 +120,9 @@ pub(super) fn judge_host(
         not_ready(ErrorCode::DiskFull, "its disk is full, so it takes no entries and falls behind. Free some space")
     } else if own.has_own_fault && !others.clone().all(|host| !host.answers || host.has_own_fault) {
         not_ready(ErrorCode::MemberFailed, detail)
-    } else if let Some(halt) = report.members.values().find_map(MemberReport::halt).filter(|_| serving == 0) {
+    } else if serving == 0
+        && let Some(halt) = report.members.values().find_map(MemberReport::halt)
+    {
         not_ready(ErrorCode::MemberFailed, explain(halt))
     } else if own.lacks_share && (report.share == Share::New || (report.share == Share::Restarted && !all_lack_share)) {
         not_ready(

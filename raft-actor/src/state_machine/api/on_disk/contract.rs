@@ -298,8 +298,11 @@ const HEAD: &[u8] = &[0];
 
 /// Returns a record that each commit replaces, and an empty one that the next commit removes. Their keys are no text.
 fn records_after(number: usize) -> BTreeMap<Vec<u8>, Vec<u8>> {
+    if number == 0 {
+        return BTreeMap::new();
+    }
     let bytes = (!number).to_le_bytes().to_vec();
-    [(HEAD.to_vec(), bytes.clone()), (bytes, Vec::new())].into_iter().filter(|_| number > 0).collect()
+    BTreeMap::from([(HEAD.to_vec(), bytes.clone()), (bytes, Vec::new())])
 }
 
 fn compute(digest: Option<Digest>) -> io::Result<Option<u64>> {

@@ -137,7 +137,10 @@ pub(crate) fn keep_alive(client: &str, acknowledged: u64, out: &mut impl BufMut)
 }
 
 pub(super) fn write_session_header(once: &SessionHeader<'_>, flags: u8, out: &mut impl BufMut) -> Option<()> {
-    let length = u8::try_from(once.client.len()).ok().filter(|_| is_valid_client_name(once.client))?;
+    let length = u8::try_from(once.client.len()).ok()?;
+    if !is_valid_client_name(once.client) {
+        return None;
+    }
     out.put_u8(SESSION);
     out.put_bytes(0, STAMP_BYTES);
     out.put_u8(flags);

@@ -51,7 +51,10 @@ pub(crate) fn note_commit_lag(framed: &mut [u8], lag: u64) {
 
 /// Returns the lag that was [noted](note_commit_lag) in an entry, if one was.
 pub(crate) fn commit_lag(framed: &[u8]) -> Option<u64> {
-    let flags = framed.get(FLAGS_AT).filter(|_| needs_time_stamp(framed))?;
+    let flags = framed.get(FLAGS_AT)?;
+    if !needs_time_stamp(framed) {
+        return None;
+    }
     Some(1 << (flags >> FLAG_BITS).checked_sub(1)?)
 }
 

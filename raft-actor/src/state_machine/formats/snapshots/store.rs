@@ -431,7 +431,9 @@ impl SnapshotStore {
     /// [`SnapshotError::Over`] if this snapshot is complete and waits for its installation. [`SnapshotError::Io`].
     pub(crate) fn receive(&self, id: SnapshotId) -> Result<PartialSnapshot, SnapshotError> {
         let mut partial = receive(&self.shared, id)?;
-        if let Some(load) = lock(&self.shared.load_state).filter(|_| id.size_bytes >= preload::BYTES_MIN) {
+        if id.size_bytes >= preload::BYTES_MIN
+            && let Some(load) = *lock(&self.shared.load_state)
+        {
             partial.start_preload(self.clone(), load);
         }
         Ok(partial)
@@ -486,7 +488,9 @@ struct TemporaryFile<'a> {
 impl Drop for TemporaryFile<'_> {
     fn drop(&mut self) {
         let _publishing = lock(&self.shared.publishing);
-        if let Some(path) = self.path.as_ref().filter(|_| !self.shared.is_closed()) {
+        if let Some(path) = &self.path
+            && !self.shared.is_closed()
+        {
             remove_obsolete_file(self.shared.disk.as_ref(), path);
         }
     }

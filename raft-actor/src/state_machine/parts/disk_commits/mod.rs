@@ -52,7 +52,7 @@ impl DiskCommits {
             has_deferred_commit: false,
             last_commit: if is_on_disk { LastCommit::tracked() } else { LastCommit::default() },
             first_uncommitted: None,
-            commits_alone_through: failed_at.filter(|_| is_on_disk).unwrap_or(LogIndex::ZERO),
+            commits_alone_through: if is_on_disk { failed_at.unwrap_or(LogIndex::ZERO) } else { LogIndex::ZERO },
         }
     }
 

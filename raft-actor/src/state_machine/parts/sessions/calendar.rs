@@ -30,7 +30,10 @@ impl Calendar {
     /// Returns the calendar after an entry that is applied at the log time `reached_ms`.
     pub(crate) fn after(before: Option<&Self>, entry: &DateEntry, reached_ms: u64) -> Self {
         let DateEntry { time_ms, unix_ms, sets_back, seed } = *entry;
-        let floor_ms = before.filter(|_| !sets_back).map_or(0, |before| before.date_ms(reached_ms));
+        let floor_ms = match before {
+            Some(before) if !sets_back => before.date_ms(reached_ms),
+            _ => 0,
+        };
         Self { time_ms, unix_ms, floor_ms, seed }
     }
 

@@ -20,7 +20,7 @@ pub(super) fn end_of_session(revision: u32, granted_ms: u64, new_ms: u64) -> u64
 }
 
 pub(super) fn unquoted_key(revision: u32, keyed: &CommandKey) -> Option<KeyHash> {
-    keyed.unquoted.filter(|_| revision >= revision::KEY_SETTINGS)
+    if revision >= revision::KEY_SETTINGS { keyed.unquoted } else { None }
 }
 
 pub(super) fn key_lifetime_ms(revision: u32, keyed: &CommandKey) -> u64 {

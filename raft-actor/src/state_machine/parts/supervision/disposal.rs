@@ -16,8 +16,10 @@ use crate::tasks::start_blocking;
 /// `log` gets a panic of the user's `Drop`. A group that stops also waits until `log` is dropped, which follows the state.
 pub(super) fn dispose(state: Box<dyn Send>, log: PanicLog) {
     let has_threads = log.may_start_threads && Handle::try_current().is_ok();
-    let permit = Arc::clone(&log.budget.disposals).try_acquire_owned();
-    let Some(permit) = permit.ok().filter(|_| has_threads) else { return drop(state) };
+    if !has_threads {
+        return drop(state);
+    }
+    let Ok(permit) = Arc::clone(&log.budget.disposals).try_acquire_owned() else { return drop(state) };
     drop(start_blocking(move || {
         _ = log.record(|| silently(|| drop(state)));
         drop(permit);

@@ -44,7 +44,7 @@ pub(super) async fn read_within_budget<T, Read: Future<Output = actix_web::Resul
         // On the heap, so that the future of a small read stays small.
         let claim = Box::pin(timeout_at(deadline, budget.claim(share, bytes))).await;
         time_left = deadline.saturating_duration_since(Instant::now());
-        let claim = claim.ok().filter(|_| !time_left.is_zero());
+        let claim = if time_left.is_zero() { None } else { claim.ok() };
         earlier = Some(claim.ok_or(InvalidRequest::TooManyAnswers { maybe_applied: false })?);
     }
 }
