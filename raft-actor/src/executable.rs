@@ -21,7 +21,9 @@ const HOSTS_MAX: usize = 1 << 10;
 
 /// Returns a hash of this process's executable file, or `None` if that cannot be read.
 pub(crate) fn executable_hash() -> Option<u64> {
-    let warn = |error: &io::Error| tracing::warn!(%error, "the executable cannot be read, so this node's states are not compared");
+    let warn = |error: &io::Error| {
+        tracing::warn!(%error, "the executable cannot be read, so this node's states are not compared");
+    };
     read_hash().inspect_err(warn).ok()
 }
 

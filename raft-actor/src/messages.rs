@@ -188,7 +188,14 @@ macro_rules! replicated_actor {
         [$(($actor:ident: $actor_type:ty, $field:ty, $variant:ident, $stored:literal, { $($impls:tt)* }))*]
         $($method:tt)*
     ) => {
-        #[allow(missing_docs, non_camel_case_types, private_interfaces, unreachable_code, unreachable_patterns, unreachable_pub)]
+        #[allow(
+            missing_docs,
+            non_camel_case_types,
+            private_interfaces,
+            unreachable_code,
+            unreachable_patterns,
+            unreachable_pub
+        )]
         #[allow(unused_variables, clippy::large_enum_variant, clippy::unit_arg)]
         const _: () = {
             use ::core::option::Option::{self, None, Some};
@@ -259,8 +266,12 @@ macro_rules! replicated_actor {
                 })*
                 match __support::earliest_field(fields, |field| __next_deadline(state, field)) {
                     $(Some(__TimerField::$timers) => {
-                        __support::identify_timer(ctx, &|| state.$timers.next_deadline().map(|__at| (__at, state.$timers.count_due(__at))));
-                        if let Some(message) = state.$timers.pop_due(ctx).filter(|__due| __support::begin_timer(ctx, ::core::stringify!($timers), __due)) {
+                        __support::identify_timer(
+                            ctx, &|| state.$timers.next_deadline().map(|__at| (__at, state.$timers.count_due(__at)))
+                        );
+                        if let Some(message) = state.$timers.pop_due(ctx).filter(|__due| {
+                            __support::begin_timer(ctx, ::core::stringify!($timers), __due)
+                        }) {
                             let _ = $crate::messages::Update::update(state, message, ctx);
                         }
                     })*
@@ -323,7 +334,9 @@ macro_rules! replicated_actor {
                 }
 
                 fn query(&self, query: __Query) -> __Answer {
-                    $crate::StateMachine::query_at(self, &<$crate::QueryContext as ::core::default::Default>::default(), query)
+                    $crate::StateMachine::query_at(
+                        self, &<$crate::QueryContext as ::core::default::Default>::default(), query
+                    )
                 }
 
                 fn query_at(&self, ctx: &$crate::QueryContext, query: __Query) -> __Answer {
@@ -332,17 +345,24 @@ macro_rules! replicated_actor {
                             __Answer::$query($crate::messages::Answer::<$query_type>::answer(self, query, ctx))
                         })*
                         $(__Query::$variant(query) => {
-                            __Answer::$variant(<$actor_type as $crate::StateMachine>::query_at(&self.$actor, ctx, query))
+                            __Answer::$variant(
+                                <$actor_type as $crate::StateMachine>::query_at(&self.$actor, ctx, query)
+                            )
                         })*
                     }
                 }
 
                 fn alarm(&self, ctx: &$crate::QueryContext) -> Option<(::core::time::Duration, __Command)> {
-                    let timers = __listed_timers(ctx.version()).filter_map(|(_, field)| __next_deadline(self, field)).min();
+                    let timers =
+                        __listed_timers(ctx.version()).filter_map(|(_, field)| __next_deadline(self, field)).min();
                     let deadline = __support::earliest([
                         timers,
                         $(self.$outbox.next_deadline(),)*
-                        $(if __support::has_begun(ctx.version(), &[$($feed_since)?]) { self.$feed.next_deadline() } else { None },)*
+                        $(if __support::has_begun(ctx.version(), &[$($feed_since)?]) {
+                            self.$feed.next_deadline()
+                        } else {
+                            None
+                        },)*
                     ]);
                     let alarm = deadline.map(|deadline| {
                         let has_timers = |field| __next_deadline(self, field).is_some();
@@ -357,15 +377,18 @@ macro_rules! replicated_actor {
                     let state $(: &$checked)? = self;
                     // An alarm fires the timers of one actor.
                     match if __HAS_ACTORS { __nested::latest_alarm(self) } else { None } {
-                        $(Some(__Command::$variant(_)) => <$actor_type as $crate::StateMachine>::alarms_due(&self.$actor, time),)*
+                        $(Some(__Command::$variant(_)) =>
+                            <$actor_type as $crate::StateMachine>::alarms_due(&self.$actor, time),)*
                         _ => 0 $(+ state.$timers.count_due(time))*,
                     }
                 }
 
                 fn is_taken_on_low_disk(command: &__Command) -> bool {
                     match command {
-                        __Command::__Alarm | __Command::__Timers(_) $(| __Command::$outbox(_))* $(| __Command::$freeing(_))* => true,
-                        $(__Command::$variant(command) => <$actor_type as $crate::StateMachine>::is_taken_on_low_disk(command),)*
+                        __Command::__Alarm | __Command::__Timers(_)
+                            $(| __Command::$outbox(_))* $(| __Command::$freeing(_))* => true,
+                        $(__Command::$variant(command) =>
+                            <$actor_type as $crate::StateMachine>::is_taken_on_low_disk(command),)*
                         _ => <Self as $crate::StateMachine>::frees_space(command),
                     }
                 }

@@ -29,7 +29,8 @@ pub(crate) trait KeyPart {
 /// Implements [`KeyPart`] for a struct: `relative` fields through that trait, `exact` ones through [`Hash`].
 macro_rules! key_fields {
     (
-        $type:ident { relative: [$($relative:ident),*], exact: [$($exact:ident),*] $(, left_out: [$($left_out:ident),*])?
+        $type:ident { relative: [$($relative:ident),*], exact: [$($exact:ident),*]
+            $(, left_out: [$($left_out:ident),*])?
         $(, only_if: |$this:ident, $key:pat_param| $condition:expr => $conditional:ident)? }
     ) => {
         impl $crate::state_key::KeyPart for $type {

@@ -44,7 +44,8 @@ impl NewClusterPlan<'_> {
             let its_http = guess_http_address(address);
             let its_app = app(address);
             text.push_str(&format!(
-                "\n  {start} --join --id {id} --cluster {cluster} --data-dir NEW_DIRECTORY --listen {address} --http {its_http}{its_app} --peer {peers}\n  \
+                "\n  {start} --join --id {id} --cluster {cluster} --data-dir NEW_DIRECTORY --listen {address} \
+                 --http {its_http}{its_app} --peer {peers}\n  \
                  raftctl --node http://{http}{scope} add {id}={address}"
             ));
         }

@@ -20,7 +20,12 @@ const VERSION: &str = env!("VERSION_AND_COMMIT");
 
 /// Operates a cluster.
 #[derive(Debug, Parser)]
-#[command(name = "raftctl", version = VERSION, about = "Operates a cluster of raft-kv or of any other service of raft-actor, through any node", after_help = EXAMPLE)]
+#[command(
+    name = "raftctl",
+    version = VERSION,
+    about = "Operates a cluster of raft-kv or of any other service of raft-actor, through any node",
+    after_help = EXAMPLE
+)]
 pub struct RaftCtl {
     /// HTTP address of any node of the cluster
     #[arg(long, global = true, default_value = "http://127.0.0.1:8101", value_name = "URL")]

@@ -250,13 +250,14 @@ fn describe_losses(group: &GroupRecovery) -> String {
     let mut text = String::new();
     if let Some((first, last)) = group.lost {
         text.push_str(&format!(
-            "Entries {first} to {last} are lost, because entry {first} cannot be read or may not follow the one before.\n"
+            "Entries {first} to {last} are lost, because entry {first} cannot be read or may not follow the one \
+             before.\n"
         ));
     }
     if group.may_have_lost_more {
         text.push_str(
-            "Further entries may be lost: it is unknown what a part of the log held. The last entries that are kept may be \
-             writes that had failed, in place of acknowledged ones.\n",
+            "Further entries may be lost: it is unknown what a part of the log held. The last entries that are kept \
+             may be writes that had failed, in place of acknowledged ones.\n",
         );
     }
     text
@@ -393,8 +394,10 @@ fn offer_without_proof(refusal: Failure, options: &RecoverOptions) -> Failure {
         if matches!(refusal, Failure::FatalEntryOfShard) {
             return refusal;
         }
-        steps.push_str("With --without-proof INDEX, this command needs no proof, and lists what is lost. To learn the index, start the \
-            members again, until one logs that its last run has not finished an entry");
+        steps.push_str(
+            "With --without-proof INDEX, this command needs no proof, and lists what is lost. To learn the index, \
+             start the members again, until one logs that its last run has not finished an entry",
+        );
     }
     Failure::ProofMissing { steps: steps.trim_end().to_owned() }
 }

@@ -43,7 +43,9 @@ pub(crate) fn expand(input: ParseStream<'_>) -> syn::Result<TokenStream> {
     let module = declare_module(name, &state.item.vis, &state.module, &messages, &state.actors);
     let (client_trait, client_impl) = client_methods(&state, &messages, &types);
     let checked = checks.checked(name);
-    let machine = quote_spanned!(at(name)=> raft_actor::replicated_actor!(#name { @checked(#checked, #declaration) #lists methods { #methods } }););
+    let machine = quote_spanned!(at(name)=>
+        raft_actor::replicated_actor!(#name { @checked(#checked, #declaration) #lists methods { #methods } });
+    );
     let scope = in_own_scope(quote! {
         #checks #impls #client_impl #declared #(#versions)* #machine
     });
@@ -103,7 +105,10 @@ fn separate_stored_names(state: &State, handlers: &mut [Handler]) -> Mistakes {
         if !taken.insert((*is_command, stored_name.unraw())) {
             mistakes.add(
                 &*stored_name,
-                format!("an outbox or another handler is stored as `{stored_name}`. Choose another name with `#[handler(name = \"..\")]`"),
+                format!(
+                    "an outbox or another handler is stored as `{stored_name}`. Choose another name with \
+                     `#[handler(name = \"..\")]`"
+                ),
             );
             *stored_name = format_ident!("__{}", method);
         }
@@ -159,7 +164,11 @@ fn declaration(state: &State, checks: &Checks) -> TokenStream {
     let actors = state.actors.iter().map(|actor| checks.checked(&actor.ty));
     quote! {
         || raft_actor::attributes::support::join_declarations(
-            raft_actor::attributes::support::declare(::core::any::type_name::<Self>(), #is_supervised, &[#(#searches),*]),
+            raft_actor::attributes::support::declare(
+                ::core::any::type_name::<Self>(),
+                #is_supervised,
+                &[#(#searches),*]
+            ),
             &[#(<#actors as raft_actor::StateMachine>::HOOKS.declaration),*],
         )
     }

@@ -105,13 +105,17 @@ impl Checks {
                 #options #copy
 
                 impl __serde::Serialize for #target {
-                    fn serialize<__S: __serde::Serializer>(&self, __to: __S) -> ::core::result::Result<__S::Ok, __S::Error> {
+                    fn serialize<__S: __serde::Serializer>(
+                        &self, __to: __S
+                    ) -> ::core::result::Result<__S::Ok, __S::Error> {
                         __Copy::serialize(self, __to)
                     }
                 }
 
                 impl<'de> __serde::Deserialize<'de> for #target {
-                    fn deserialize<__D: __serde::Deserializer<'de>>(__from: __D) -> ::core::result::Result<Self, __D::Error> {
+                    fn deserialize<__D: __serde::Deserializer<'de>>(
+                        __from: __D
+                    ) -> ::core::result::Result<Self, __D::Error> {
                         #from_text
                         __Copy::deserialize(__from)
                     }

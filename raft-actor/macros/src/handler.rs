@@ -239,11 +239,16 @@ impl Handler {
             match &name {
                 None => mistakes.add(
                     &argument.pat,
-                    "the log stores the name of this parameter. Give it one, or write `#[handler(message)]` if it is a message",
+                    "the log stores the name of this parameter. Give it one, or write `#[handler(message)]` if it is \
+                     a message",
                 ),
                 Some(name) if has("default skip_serializing_if") && !(has("default") && has("rename")) => mistakes.add(
                     &argument.pat,
-                    format!("a parameter that may be missing would hide a later rename. Write `#[serde(default, rename = \"{}\")]`", name.unraw()),
+                    format!(
+                        "a parameter that may be missing would hide a later rename. \
+                         Write `#[serde(default, rename = \"{}\")]`",
+                        name.unraw()
+                    ),
                 ),
                 Some(_) => {}
             }
@@ -308,7 +313,12 @@ fn require_entity(PatType { pat, ty, .. }: &PatType, body: &mut syn::Block, stat
     let Some(call) = tokens.windows(4).find(is_call) else { return };
     let mut state = state.clone();
     state.set_span(call[3].span());
-    body.stmts.insert(0, parse_quote! {
-        let #mutability #context: raft_actor::attributes::support::Checked<Self, #ty, { <#state as raft_actor::attributes::IsEntity>::OK }> = #context;
-    });
+    body.stmts.insert(
+        0,
+        parse_quote! {
+            let #mutability #context: raft_actor::attributes::support::Checked<
+                Self, #ty, { <#state as raft_actor::attributes::IsEntity>::OK }
+            > = #context;
+        },
+    );
 }

@@ -146,7 +146,10 @@ impl<'a> Message<'a> {
             let bound = bound.unwrap_or(name.clone());
             let types = self.handler.parameters.iter().map(|it| &it.ty);
             let inline = (!method.is_empty()).then(|| quote!(#[inline]));
-            quote!(#[automatically_derived] impl ::core::#name for #path where #(for<'a> #types: ::core::#bound),* { #inline #method })
+            quote!(
+                #[automatically_derived]
+                impl ::core::#name for #path where #(for<'a> #types: ::core::#bound),* { #inline #method }
+            )
         };
         TokenStream::from_iter([
             implement(
@@ -185,7 +188,8 @@ impl<'a> Message<'a> {
                 None,
                 quote! {
                     fn cmp(&self, __other: &Self) -> ::core::cmp::Ordering {
-                        ::core::cmp::Ordering::Equal #(.then_with(|| ::core::cmp::Ord::cmp(&self.#members, &__other.#members)))*
+                        ::core::cmp::Ordering::Equal
+                            #(.then_with(|| ::core::cmp::Ord::cmp(&self.#members, &__other.#members)))*
                     }
                 },
             ),

@@ -63,7 +63,10 @@ impl NestedActor {
         let actor = quote!(<#ty as raft_actor::nested::support::Declared>);
         quote_spanned! {at(&self.ty)=>
             const _: () = {
-                ::core::assert!(!#actor::HAS_ACTORS, "only the root can have fields with `#[actor]`. Move those of this actor here");
+                ::core::assert!(
+                    !#actor::HAS_ACTORS,
+                    "only the root can have fields with `#[actor]`. Move those of this actor here"
+                );
                 ::core::assert!(
                     #actor::IS_SUPERVISED,
                     "all actors of a node are supervised together. Move `supervised = false` from this actor to the root"
@@ -123,7 +126,8 @@ impl NestedActor {
                 const SINCE: u32 = #since;
                 const OUTBOXES: &'static str = {
                     const __OWN: &[&str] = <#actor as __nested::Declared>::OUTBOXES;
-                    const __FULL: &[u8] = &__nested::full_names::<{ __nested::size_of_full_names(#name, __OWN) }>(#name, __OWN);
+                    const __FULL: &[u8] =
+                        &__nested::full_names::<{ __nested::size_of_full_names(#name, __OWN) }>(#name, __OWN);
                     __nested::as_text(__FULL)
                 };
 

@@ -76,8 +76,8 @@ pub(crate) fn expand(options: TokenStream, tokens: TokenStream) -> syn::Result<T
             impls.extend(quote_spanned! {at(&method)=>
                 const _: () = ::core::assert!(
                     <#ty as ::raft_actor_entities::support::StateMachine>::HOOKS.needed_version.is_none(),
-                    "an entity can have no field with `#[actor]`, and no handler with `#[since]`. List each actor as an entity type of \
-                    its own, and let callers wait for the version"
+                    "an entity can have no field with `#[actor]`, and no handler with `#[since]`. List each actor as \
+                     an entity type of its own, and let callers wait for the version"
                 );
             });
             if is_one_of(&method, TAKEN) {
@@ -89,7 +89,9 @@ pub(crate) fn expand(options: TokenStream, tokens: TokenStream) -> syn::Result<T
                     ),
                 );
             }
-            let signature = quote!(fn #method(&self, key: impl ::core::convert::AsRef<str>) -> ::raft_actor_entities::EntityRef<#ty>);
+            let signature = quote!(
+                fn #method(&self, key: impl ::core::convert::AsRef<str>) -> ::raft_actor_entities::EntityRef<#ty>
+            );
             declared.extend(quote!(#(#docs)* #signature;));
             implemented.extend(quote!(#signature { self.entity::<#ty>(key) }));
         } else if kind == "job" {
@@ -114,7 +116,9 @@ pub(crate) fn expand(options: TokenStream, tokens: TokenStream) -> syn::Result<T
     let hidden = (!matches!(vis, syn::Visibility::Public(_))).then(|| quote!(#[doc(hidden)] #[allow(unreachable_pub)]));
     Ok(quote! {
         #mistakes #checks #module #impls
-        ::raft_actor_entities::entities!(#(#docs)* #hidden pub #types { #entities } jobs { #jobs } changes { #changes });
+        ::raft_actor_entities::entities!(
+            #(#docs)* #hidden pub #types { #entities } jobs { #jobs } changes { #changes }
+        );
 
         #[doc = #doc]
         #[allow(dead_code, missing_docs, unreachable_pub)]

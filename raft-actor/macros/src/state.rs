@@ -138,9 +138,10 @@ impl State {
                 Ok(())
             })?,
             _ => {
-                return Err(
-                    option.error("write `version = N`, `date_and_random`, `module = NAME`, `supervised = false` or `handwritten(TRAIT)`")
-                );
+                return Err(option.error(
+                    "write `version = N`, `date_and_random`, `module = NAME`, `supervised = false` or \
+                     `handwritten(TRAIT)`",
+                ));
             }
         }
         Ok(())
@@ -162,7 +163,8 @@ impl State {
         {
             mistakes.add(
                 since,
-                "only `Timers`, a `Feed` and an `#[actor]` act by themselves. Remove this, and test `ctx.version()` in the handlers",
+                "only `Timers`, a `Feed` and an `#[actor]` act by themselves. Remove this, and test `ctx.version()` \
+                 in the handlers",
             );
         }
         let Some((kind, item)) = found else {
@@ -187,7 +189,9 @@ impl State {
         if kind != "Timers" && !is_plain(item) {
             // The struct itself needs this trait, so the check has to stand in the type of its field.
             let checked = syn::parse_quote_spanned! {syn::spanned::Spanned::span(item)=>
-                <raft_actor::attributes::support::Checked<(), #item, { <#item as raft_actor::attributes::support::Item>::OK }>>
+                <raft_actor::attributes::support::Checked<
+                    (), #item, { <#item as raft_actor::attributes::support::Item>::OK }
+                >>
             };
             if let Type::Path(ty) = &mut field.ty
                 && let Some(last) = ty.path.segments.last_mut()

@@ -37,7 +37,11 @@ pub enum Failure {
     },
     /// The certificate of the node cannot be used.
     #[cfg(feature = "tls")]
-    #[error("{0}{advice}", advice = owner_advice(.0).unwrap_or("; raftctl cert creates certificates, and docs/operate/SECURITY.md says more"))]
+    #[error(
+        "{0}{advice}",
+        advice = owner_advice(.0)
+            .unwrap_or("; raftctl cert creates certificates, and docs/operate/SECURITY.md says more")
+    )]
     Certificate(raft_transport::tls::TlsError),
     /// The certificate for HTTPS cannot be used.
     #[error("cannot serve HTTPS with {certificate} (--https-cert) and {key} (--https-key): {reason}")]
@@ -99,7 +103,11 @@ pub enum Failure {
         source: io::Error,
     },
     /// The node could not start.
-    #[error("node {id} cannot start: {source}{}{}", options_for(source.remedy()), owner_advice(source).unwrap_or_default())]
+    #[error(
+        "node {id} cannot start: {source}{}{}",
+        options_for(source.remedy()),
+        owner_advice(source).unwrap_or_default()
+    )]
     Start {
         /// The id of the node that could not start.
         id: u64,

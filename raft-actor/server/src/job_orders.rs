@@ -79,8 +79,13 @@ fn describe(outbox: &OutboxReport) -> Value {
     let id = |id| format!("{}-{id}", outbox.name);
     let failing = outbox.oldest_failing.map(|(number, attempts)| json!({ "id": id(number), "attempts": attempts }));
     json!({
-        "job": outbox.name, "count": outbox.pending, "ready": outbox.ready, "failing": outbox.failing, "is_paused": outbox.is_paused,
-        "oldest": outbox.oldest.map(id).unwrap_or_default(), "oldest_failing": Value::from_iter(failing),
+        "job": outbox.name,
+        "count": outbox.pending,
+        "ready": outbox.ready,
+        "failing": outbox.failing,
+        "is_paused": outbox.is_paused,
+        "oldest": outbox.oldest.map(id).unwrap_or_default(),
+        "oldest_failing": Value::from_iter(failing),
     })
 }
 

@@ -152,10 +152,13 @@ impl Printer<'_> {
             }
         }
         match last_printed {
-            None => self.note(format_args!("{of_group}no command from entry {} on; the log ends at {last}", from.max(first)))?,
+            None => {
+                let from = from.max(first);
+                self.note(format_args!("{of_group}no command from entry {from} on; the log ends at {last}"))?;
+            }
             Some(index) if index > committed => self.note(format_args!(
-                "{of_group}the entries after {committed} may be uncommitted, because a node does not store its commit index. \
-                 raftctl status shows that of a running node"
+                "{of_group}the entries after {committed} may be uncommitted, because a node does not store its commit \
+                 index. raftctl status shows that of a running node"
             ))?,
             Some(_) => {}
         }

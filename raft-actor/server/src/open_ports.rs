@@ -25,7 +25,8 @@ pub(crate) fn of_node(options: &Node, app: Option<(SocketAddr, PortServer)>) -> 
         }
         if !has_https && (has_tokens || has_tls) {
             warnings.push(format!(
-                "{address} ({option}) is not encrypted, so the network can read its data and tokens; --https encrypts it"
+                "{address} ({option}) is not encrypted, so the network can read its data and tokens; \
+                 --https encrypts it"
             ));
         }
     }

@@ -43,7 +43,11 @@ impl Signals {
         tokio::select! {
             _ = interrupt.recv() => Request::Stop,
             _ = terminate.recv() => Request::Stop,
-            _ = hangup.recv() => if self.stops_with_terminal && !has_terminal() { Request::Stop } else { Request::Reload },
+            _ = hangup.recv() => if self.stops_with_terminal && !has_terminal() {
+                Request::Stop
+            } else {
+                Request::Reload
+            },
         }
     }
 }

@@ -70,8 +70,8 @@ impl Sqlite {
         let mut calls = statements.iter().filter_map(Statement::as_call);
         let refusal = calls.clone().find_map(|(name, arguments)| match leader.functions.get(name) {
             _ if !old_rules::has_functions(ctx.revision()) => Some(
-                "a function needs all members to run version 0.1.4 or later, with no limit on the version of commands; see \
-                 docs/operate/UPGRADING.md"
+                "a function needs all members to run version 0.1.4 or later, with no limit on the version of \
+                 commands; see docs/operate/UPGRADING.md"
                     .to_owned(),
             ),
             Some(_) if arguments.is_empty() => {
@@ -137,7 +137,8 @@ impl Sqlite {
         if may_differ {
             let next = self.applied_migrations + 1;
             ctx.nesting.halt_until_snapshot(format!(
-                "a function may not fit the tables before migration {next}, and then has to test db.version() ({refusal})"
+                "a function may not fit the tables before migration {next}, and then has to test db.version() \
+                 ({refusal})"
             ));
         } else if settings.early_call_at != Some(self.applied_migrations) {
             settings.early_call_at = Some(self.applied_migrations);

@@ -59,7 +59,8 @@ pub(crate) fn may_defer_keys(db: &Connection) -> Result<bool> {
 /// Returns the child and the parent of each foreign key in lower case, for the tables whose definitions contain this word.
 pub(crate) fn foreign_keys(db: &Connection, word: &str) -> Result<Vec<(String, String)>> {
     let mut select = db.prepare(
-        "SELECT lower(name), lower(key.\"table\") FROM main.sqlite_schema CROSS JOIN temp.pragma_foreign_key_list(name, 'main') AS key
+        "SELECT lower(name), lower(key.\"table\") FROM main.sqlite_schema \
+         CROSS JOIN temp.pragma_foreign_key_list(name, 'main') AS key
          WHERE type = 'table' AND rootpage > 0 AND instr(upper(sql), ?)",
     )?;
     select.query_map([word], |row| row.try_into())?.collect()
@@ -90,7 +91,8 @@ pub(crate) fn check_tables(db: &Connection, flags: &[String], is_chosen: &dyn Fn
     crate::math::install(&mut empty)?;
     empty.execute_batch(&flags.join(";"))?;
     let mut select = db.prepare(
-        "SELECT name, sql, rootpage, lower(tbl_name) FROM main.sqlite_schema WHERE type IN ('table', 'index') AND sql NOT NULL AND name NOT GLOB 'sqlite_*'
+        "SELECT name, sql, rootpage, lower(tbl_name) FROM main.sqlite_schema \
+         WHERE type IN ('table', 'index') AND sql NOT NULL AND name NOT GLOB 'sqlite_*'
          ORDER BY type DESC, name",
     )?;
     for row in select.query_map([], |row| row.try_into())? {

@@ -276,7 +276,9 @@ impl Guard {
             // Switching it off would forget the violations so far.
             (_, "defer_foreign_keys", Some(_)) => Ok(Ignore),
             (Mode::Script, "writable_schema", Some(_)) => {
-                Err("PRAGMA writable_schema could damage all members. Load a dump with sqlite3, and then use raft-sqlite import".to_owned())
+                Err("PRAGMA writable_schema could damage all members. Load a dump with sqlite3, and then use \
+                     raft-sqlite import"
+                    .to_owned())
             }
             (Mode::Script | Mode::Schema, ..) => Ok(Ignore),
             (_, "foreign_keys", Some(value)) if self.are_keys_off || is_on(value) => Ok(Ignore),

@@ -30,7 +30,8 @@ pub(crate) type Schema = BTreeSet<Definition>;
 
 pub(crate) fn read_schema(db: &Connection) -> Result<Schema> {
     let mut select = db.prepare_cached(
-        "SELECT name, lower(tbl_name), type = 'trigger', sql FROM main.sqlite_schema WHERE type != 'view' AND sql NOT NULL",
+        "SELECT name, lower(tbl_name), type = 'trigger', sql FROM main.sqlite_schema \
+         WHERE type != 'view' AND sql NOT NULL",
     )?;
     let read = |row: &rusqlite::Row<'_>| {
         Ok(Definition { name: row.get(0)?, table: row.get(1)?, is_trigger: row.get(2)?, sql: row.get(3)? })

@@ -201,10 +201,21 @@ macro_rules! values_from {
     )*};
 }
 
-values_from!(bool => Self::Integer, i32 => Self::Integer, u32 => Self::Integer, i64 => Self::Integer, f64 => Self::Real);
+values_from!(
+    bool => Self::Integer,
+    i32 => Self::Integer,
+    u32 => Self::Integer,
+    i64 => Self::Integer,
+    f64 => Self::Real
+);
 values_from!(&str => Self::Text, &String => Self::Text, String => Self::Text, Vec<u8> => |blob| Self::Blob { blob });
 values_from!(i8 => Self::Integer, u8 => Self::Integer, i16 => Self::Integer, u16 => Self::Integer, f32 => Self::Real);
-values_from!(char => Self::Text, Box<str> => Self::Text, Cow<'_, str> => Self::Text, Bytes => |blob| Self::Blob { blob });
+values_from!(
+    char => Self::Text,
+    Box<str> => Self::Text,
+    Cow<'_, str> => Self::Text,
+    Bytes => |blob| Self::Blob { blob }
+);
 values_from!(&[u8] => |blob: Vec<u8>| Self::from(blob));
 
 impl From<&Vec<u8>> for Value {

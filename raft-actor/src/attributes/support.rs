@@ -121,9 +121,9 @@ pub fn collection_within<T: DeserializeOwned>() -> Option<&'static str> {
 pub fn declare(actor: &str, is_supervised: bool, fields: &[(&str, &str, Option<&str>)]) -> Declaration {
     let mistake = fields.iter().find_map(|(field, place, found)| {
         Some(format!(
-            "the field `{field}` of {actor} at {place} contains {}. An actor fires, delivers and purges only collections that are its own \
-             fields. If `{field}` holds another actor, write #[actor] on it. Otherwise make the collection a field of the actor, or write \
-             #[unmanaged] on `{field}` to keep it as plain data",
+            "the field `{field}` of {actor} at {place} contains {}. An actor fires, delivers and purges only \
+             collections that are its own fields. If `{field}` holds another actor, write #[actor] on it. Otherwise \
+             make the collection a field of the actor, or write #[unmanaged] on `{field}` to keep it as plain data",
             (*found)?
         ))
     });

@@ -89,7 +89,9 @@ impl Search {
 }
 
 macro_rules! blanks {
-    ($($($method:ident)* => $visit:ident($($value:expr)?);)*) => { $(blanks!(@each $($method)* => $visit($($value)?));)* };
+    ($($($method:ident)* => $visit:ident($($value:expr)?);)*) => {
+        $(blanks!(@each $($method)* => $visit($($value)?));)*
+    };
     (@each $($method:ident)* => $visit:ident $value:tt) => {
         $(fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
             if self.makes_blank { visitor.$visit $value } else { Err(stop()) }
@@ -102,7 +104,8 @@ impl<'de> de::Deserializer<'de> for &mut Search {
 
     blanks! {
         deserialize_bool => visit_bool(false);
-        deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_i128 deserialize_f32 deserialize_f64 => visit_u64(1);
+        deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_i128
+            deserialize_f32 deserialize_f64 => visit_u64(1);
         deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128 => visit_u64(1);
         deserialize_char deserialize_str deserialize_string deserialize_identifier => visit_str("1");
         deserialize_bytes deserialize_byte_buf => visit_bytes(&[1; 16]);

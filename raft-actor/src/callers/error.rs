@@ -420,9 +420,9 @@ impl ReadError {
 fn refused(reason: Option<&str>) -> String {
     match reason {
         Some(reason) => format!("the command cannot be encoded and decoded again, so it was not written: {reason}"),
-        None => "the command cannot be encoded and decoded again (check its serde attributes, and that all members run \
-                 builds that know it), or the client's name is empty or too long, or its numbers are wrong: commands are \
-                 counted from 1, and what is acknowledged is below the command's own"
+        None => "the command cannot be encoded and decoded again (check its serde attributes, and that all members \
+                 run builds that know it), or the client's name is empty or too long, or its numbers are wrong: \
+                 commands are counted from 1, and what is acknowledged is below the command's own"
             .to_owned(),
     }
 }

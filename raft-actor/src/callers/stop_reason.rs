@@ -43,7 +43,10 @@ pub enum StopReason {
     Snapshot(Arc<SnapshotError>),
     /// The state machine keeps its state on a disk of its own, and that disk failed. Commands that it had not committed
     /// there are applied again at the next start.
-    #[error("its state machine failed: {0}{advice}", advice = if is_at_entry(.0) { format!(". {FATAL_ENTRY_ADVICE}") } else { String::new() })]
+    #[error(
+        "its state machine failed: {0}{advice}",
+        advice = if is_at_entry(.0) { format!(". {FATAL_ENTRY_ADVICE}") } else { String::new() }
+    )]
     Machine(Arc<MachineError>),
     /// The node found that its own state is inconsistent, and stopped before it could do harm.
     #[error("it found its own state broken: {violation}. Keep a copy of its directory and report this as a bug")]

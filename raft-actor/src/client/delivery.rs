@@ -254,7 +254,12 @@ impl Deliverer {
                 return Err(failed);
             }
             if failures.is_power_of_two() {
-                tracing::warn!(outbox = self.name, error = %failed.error, failures, "cannot wait for messages of the outbox; trying again");
+                tracing::warn!(
+                    outbox = self.name,
+                    error = %failed.error,
+                    failures,
+                    "cannot wait for messages of the outbox; trying again"
+                );
             }
             self.outbox.sleep(PAUSE_AFTER_ERROR).await;
         }
@@ -273,7 +278,11 @@ impl Deliverer {
             Ok(claimed) => return claimed,
             Err(failed) => failed,
         };
-        tracing::warn!(outbox = self.name, error = %failed.error, "cannot claim or finish a message of the outbox; trying again");
+        tracing::warn!(
+            outbox = self.name,
+            error = %failed.error,
+            "cannot claim or finish a message of the outbox; trying again"
+        );
         // The end of a halt may need the restart for which this host stops.
         let delays_stop = failed.is_halt() && !self.host.workers().is_open();
         // Without the report, the message is delivered again. After a final error, the next wait tells why.
@@ -327,7 +336,11 @@ impl Deliverer {
             }
             () = self.hold_claim((id, attempt)) => self.is_worker_silent.store(true, Ordering::Relaxed),
             () = self.host.workers().until_grace_is_over() => {
-                tracing::warn!(id = %running.name, attempt, "this node stops before a job has ended, so another worker repeats it");
+                tracing::warn!(
+                    id = %running.name,
+                    attempt,
+                    "this node stops before a job has ended, so another worker repeats it"
+                );
                 return Some(FinishedAttempt { id, attempt, retry_ms: Some(0) });
             }
         }
@@ -366,12 +379,21 @@ impl Deliverer {
             biased;
             answer = contain_panic_in_future(&mut running.answer) => match answer {
                 Ok(answer) => answer.ok().map(|answer| answer.unwrap_or_else(|| {
-                    tracing::error!(id = %running.name, attempt, "the worker has panicked or stopped; this attempt has failed");
+                    tracing::error!(
+                        id = %running.name,
+                        attempt,
+                        "the worker has panicked or stopped; this attempt has failed"
+                    );
                     Err(Retry)
                 })),
                 Err(panic) => {
                     let panic = panic_message(&*panic);
-                    tracing::error!(id = %running.name, attempt, panic, "the worker has panicked; this attempt has failed");
+                    tracing::error!(
+                        id = %running.name,
+                        attempt,
+                        panic,
+                        "the worker has panicked; this attempt has failed"
+                    );
                     Some(Err(Retry))
                 }
             },

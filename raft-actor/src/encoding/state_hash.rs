@@ -333,7 +333,8 @@ impl<'a> Serializer for ValueHasher<'a> {
     type SerializeStruct = ItemHasher<'a>;
     type SerializeStructVariant = ItemHasher<'a>;
 
-    hash_numbers!(i128::from; serialize_i8: i8, serialize_i16: i16, serialize_i32: i32, serialize_i64: i64, serialize_i128: i128);
+    hash_numbers!(i128::from; serialize_i8: i8, serialize_i16: i16, serialize_i32: i32, serialize_i64: i64);
+    hash_numbers!(i128::from; serialize_i128: i128);
     hash_numbers!(i128::from; serialize_u8: u8, serialize_u16: u16, serialize_u32: u32, serialize_u64: u64);
     hash_numbers!(u128::cast_signed; serialize_u128: u128);
     hash_numbers!(float_bits; serialize_f32: f32, serialize_f64: f64);

@@ -58,8 +58,8 @@ impl fmt::Display for Conflict {
                  separately. Keep one cluster. Let each node of the other join with an empty directory, and add them"
             }
             ConflictReason::OtherDisk => {
-                "it knows this id with another data directory. Mount that one, or let this node join with an empty directory, \
-                 and add it again through a member (raftctl add)"
+                "it knows this id with another data directory. Mount that one, or let this node join with an empty \
+                 directory, and add it again through a member (raftctl add)"
             }
         })
     }

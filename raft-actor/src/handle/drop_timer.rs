@@ -9,7 +9,10 @@ use super::{DirectRequest, RaftAdmin};
 #[non_exhaustive]
 pub enum DropTimerError {
     /// Only the leader knows which timer fails. Ask the leader.
-    #[error("only the leader knows which timer fails; ask {}", leader.map_or("again when there is one".to_owned(), |id| format!("node {id}")))]
+    #[error(
+        "only the leader knows which timer fails; ask {}",
+        leader.map_or("again when there is one".to_owned(), |id| format!("node {id}"))
+    )]
     #[non_exhaustive]
     NotLeader {
         /// The leader, as far as this node knows.

@@ -51,8 +51,8 @@ impl<S: StateMachine> FromRequest for RaftHandle<S> {
             tracing::error!(
                 path = request.path(),
                 state = std::any::type_name::<S>(),
-                "no RaftHandle of this type. If it is the root actor, call App::app_data with a clone of its handle. Any other actor is a \
-                 field with #[actor], and its routes take an ActorRef"
+                "no RaftHandle of this type. If it is the root actor, call App::app_data with a clone of its handle. \
+                 Any other actor is a field with #[actor], and its routes take an ActorRef"
             );
             error::ErrorInternalServerError("the server is not configured: its App has no RaftHandle in app_data")
         }))

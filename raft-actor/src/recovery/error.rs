@@ -274,7 +274,10 @@ pub enum CutRefusal {
     NoMajority {},
     /// On a host with several groups, no group or more than one has left this entry unfinished.
     #[error("{}", if groups.is_empty() {
-        format!("no member shows that it has begun to apply entry {index}. Start the hosts again, until one of them names its entry")
+        format!(
+            "no member shows that it has begun to apply entry {index}. Start the hosts again, until one of them names \
+             its entry"
+        )
     } else {
         format!("several groups have not finished their entry {index}; {}", list_groups(groups))
     })]

@@ -110,10 +110,11 @@ pub(super) fn not_ready_reason(node: &RaftAdmin) -> Option<String> {
         let id = status.node_id;
         let group = node.node.group.map(|group| format!(" --group {group}")).unwrap_or_default();
         // An application that embeds its node founds the cluster by itself.
-        let found = if node.node.program_name.is_some() { "raftctl init" } else { "start one node with HostBuilder::found" };
+        let is_program = node.node.program_name.is_some();
+        let found = if is_program { "raftctl init" } else { "start one node with HostBuilder::found" };
         format!(
-            "this node belongs to no cluster yet. Add it through a member: raftctl --node URL{group} add {id}=HOST:PORT. Only \
-             if the cluster is new, found it: {found}"
+            "this node belongs to no cluster yet. Add it through a member: \
+             raftctl --node URL{group} add {id}=HOST:PORT. Only if the cluster is new, found it: {found}"
         )
     })
 }

@@ -45,7 +45,8 @@ impl Raft {
 
     /// Returns whether this message of this member is a vote that counts only after a new introduction.
     pub fn must_confirm_vote(&self, message: &Message) -> bool {
-        matches!(message, Message::RequestVoteReply(vote) if vote.granted && self.common.identities.must_confirm_vote(vote.term))
+        let Message::RequestVoteReply(vote) = message else { return false };
+        vote.granted && self.common.identities.must_confirm_vote(vote.term)
     }
 
     /// Returns whether this message of this member begins a campaign, so that its introduction should go ahead.

@@ -29,7 +29,12 @@ pub enum Kind {
     /// Creates a certificate for each of these nodes
     Node {
         /// Numbers of the nodes (--id of each node)
-        #[arg(required = true, value_name = "ID", value_delimiter = ',', value_parser = clap::value_parser!(u64).range(1..))]
+        #[arg(
+            required = true,
+            value_name = "ID",
+            value_delimiter = ',',
+            value_parser = clap::value_parser!(u64).range(1..)
+        )]
         ids: Vec<u64>,
         /// Name or IP address under which programs reach these nodes over HTTPS, besides localhost; with commas for
         /// several

@@ -130,7 +130,11 @@ impl<T: EntityTypes> Entities<T> {
 }
 
 fn report_unreadable(job: &str, id: JobId) -> Retry {
-    tracing::error!(job, %id, "this build cannot decode a job, which stays until one can; new fields need #[serde(default)]");
+    tracing::error!(
+        job,
+        %id,
+        "this build cannot decode a job, which stays until one can; new fields need #[serde(default)]"
+    );
     Retry
 }
 

@@ -233,10 +233,15 @@ impl<'a> Planner<'a> {
     fn fallback(&self, placement: &Placement) -> Hosts {
         let mut hosts = &placement.members - &placement.lost;
         if 2 * hosts.iter().filter(|host| self.health(**host) == Health::Alive).count() > hosts.len() {
-            hosts
-                .retain(|host| self.health(*host) < if self.is_leaving(*host) { Health::Silent } else { Health::Dead });
+            hosts.retain(|host| self.may_keep_shards(*host));
         }
         hosts
+    }
+
+    /// Returns whether a host stays among the members to which a shard returns. A leaving host is left out once it is silent.
+    fn may_keep_shards(&self, host: NodeId) -> bool {
+        let too_ill = if self.is_leaving(host) { Health::Silent } else { Health::Dead };
+        self.health(host) < too_ill
     }
 
     /// Returns whether a move cannot end, or would leave too few hosts that answer.

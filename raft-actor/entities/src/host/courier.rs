@@ -85,8 +85,12 @@ async fn warn_of_old_jobs(member: &ShardMember) {
     if let Ok(Reply(Ok(ShardAnswer::OldestOutbox(Some((name, key)))))) =
         member.state.read_local(ShardQuery::OldestOutbox).await
     {
-        tracing::warn!(entity_type = %name, key = ?format!("{key:.200}"),
-            "a message in the outbox of an entity has waited for {} minutes; check its workers", member.raft.oldest_job_age().as_secs() / 60);
+        tracing::warn!(
+            entity_type = %name,
+            key = ?format!("{key:.200}"),
+            "a message in the outbox of an entity has waited for {} minutes; check its workers",
+            member.raft.oldest_job_age().as_secs() / 60
+        );
         return;
     }
     let Ok(Reply(Ok(ShardAnswer::Jobs(reports)))) = member.state.read_local(ShardQuery::Jobs(member.shard)).await
@@ -94,8 +98,15 @@ async fn warn_of_old_jobs(member: &ShardMember) {
         return;
     };
     if let Some(report) = reports.iter().filter(|report| report.count > 0).max_by_key(|report| report.age_seconds) {
-        tracing::warn!(job = report.job, id = %report.oldest, report.count, report.ready, report.is_paused,
-            "a job has waited for {} minutes; check its workers with raftctl jobs", member.raft.oldest_job_age().as_secs() / 60);
+        tracing::warn!(
+            job = report.job,
+            id = %report.oldest,
+            report.count,
+            report.ready,
+            report.is_paused,
+            "a job has waited for {} minutes; check its workers with raftctl jobs",
+            member.raft.oldest_job_age().as_secs() / 60
+        );
     }
 }
 

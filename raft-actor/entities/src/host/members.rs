@@ -113,7 +113,13 @@ impl LocalMembers {
         self.running.remove(&group);
         self.router.health.record_failure(group, error, LogIndex::ZERO);
         if !is_damage(error) {
-            tracing::error!(%node, shard, %group, %error, "this host cannot start its member of a shard, and will try again");
+            tracing::error!(
+                %node,
+                shard,
+                %group,
+                %error,
+                "this host cannot start its member of a shard, and will try again"
+            );
         } else if self.damaged.insert(group) {
             tracing::error!(%node, shard, %group, %error,
                 "this host's copy of a shard is damaged. The host rebuilds it by itself if the shard has a leader; check the disk");
@@ -319,7 +325,10 @@ fn own_record(router: &Router, directory: &Directory) -> HostRecord {
     if zone.is_none()
         && let Some(former) = directory.hosts.get(&router.node).and_then(|record| record.zone.as_ref())
     {
-        tracing::warn!(node = %router.node, "this host has no label zone any more, so it keeps its zone {former:?}. Give it the label again");
+        tracing::warn!(
+            node = %router.node,
+            "this host has no label zone any more, so it keeps its zone {former:?}. Give it the label again"
+        );
         zone = Some(former.clone());
     }
     HostRecord { disk, zone }

@@ -88,7 +88,13 @@ pub(super) async fn run(member: &ShardMember) {
                     && planned_for >= unit * CHANGE_TIMEOUT
                 {
                     epoch.1 = router.now();
-                    tracing::warn!(node = %router.node, shard, to = ?placement.planned(), %error, "a shard has not finished its move yet");
+                    tracing::warn!(
+                        node = %router.node,
+                        shard,
+                        to = ?placement.planned(),
+                        %error,
+                        "a shard has not finished its move yet"
+                    );
                 }
             } else if leads && led_for >= unit * hand_over_after && can_take_over(&status, placement.leader, unit) {
                 hand_over_after = (2 * hand_over_after).min(HAND_OVER_AFTER_MAX);

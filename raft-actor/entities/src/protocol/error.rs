@@ -15,7 +15,10 @@ use super::refusal::{Obstacle, Refusal};
 #[non_exhaustive]
 pub enum EntityError {
     /// The entity's shard has not answered before the deadline.
-    #[error("shard {shard} has not answered in time; check with raftctl groups that it has a leader. {}", advice(*maybe_applied))]
+    #[error(
+        "shard {shard} has not answered in time; check with raftctl groups that it has a leader. {}",
+        advice(*maybe_applied)
+    )]
     #[non_exhaustive]
     TimedOut {
         /// The entity's shard.
@@ -25,7 +28,10 @@ pub enum EntityError {
     },
     /// The deadline has passed, while members of the entity's shard could not apply its log, and no other member led. Run
     /// `raftctl groups`, which says why, before you retry.
-    #[error("no member that can apply the log of shard {shard} leads; raftctl groups says why, and what to do. {}", advice(*maybe_applied))]
+    #[error(
+        "no member that can apply the log of shard {shard} leads; raftctl groups says why, and what to do. {}",
+        advice(*maybe_applied)
+    )]
     #[non_exhaustive]
     CannotApply {
         /// The entity's shard.
@@ -141,7 +147,11 @@ pub enum EntityError {
     #[non_exhaustive]
     QueryFailed {},
     /// The result cannot be encoded or decoded, is too large, or was lost. Correct the handler or its result.
-    #[error("the result cannot be encoded or decoded, is too large, or was lost; check its serde attributes and its size, and that all hosts run compatible builds. {}", advice(*maybe_applied))]
+    #[error(
+        "the result cannot be encoded or decoded, is too large, or was lost; check its serde attributes and its size, \
+         and that all hosts run compatible builds. {}",
+        advice(*maybe_applied)
+    )]
     #[non_exhaustive]
     BadResponse {
         /// Whether the call may have been applied.

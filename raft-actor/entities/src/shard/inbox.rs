@@ -56,8 +56,9 @@ impl Inbox {
 /// Stops the shard on all members, because going on would lose further messages in silence.
 fn report_loss(ctx: &mut ApplyContext<'_>, proof: String) -> Refusal {
     ctx.fail(io::Error::other(format!(
-        "this shard has lost a part of its history: {proof}. A handler was changed, or is not deterministic. Run the build that \
-         has written its log, or restore a backup; see docs/operate/SHARDS.md#a-shard-that-has-lost-messages"
+        "this shard has lost a part of its history: {proof}. A handler was changed, or is not deterministic. Run the \
+         build that has written its log, or restore a backup; see \
+         docs/operate/SHARDS.md#a-shard-that-has-lost-messages"
     )));
     Refusal::Malformed
 }

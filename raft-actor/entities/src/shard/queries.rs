@@ -183,8 +183,14 @@ impl ShardCore {
                 }
                 Scanned::State => table.share(position).encode(Key::default()).map_err(|_| Refusal::QueryFailed),
             };
-            let answer = contain_panic(ask).unwrap_or(Err(Refusal::QueryFailed)).inspect_err(|refusal| {
-                tracing::error!(entity_type = name, key = ?format!("{key:.200}"), ?refusal, "an entity cannot answer the query of a scan");
+            let answer = contain_panic(ask).unwrap_or(Err(Refusal::QueryFailed));
+            let answer = answer.inspect_err(|refusal| {
+                tracing::error!(
+                    entity_type = name,
+                    key = ?format!("{key:.200}"),
+                    ?refusal,
+                    "an entity cannot answer the query of a scan"
+                );
             })?;
             bytes += key.len() + answer.len();
             page.push((key.clone(), answer));

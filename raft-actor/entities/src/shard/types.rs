@@ -180,13 +180,15 @@ macro_rules! entities {
                     turn: &mut __support::Turn<'_, '_>,
                 ) -> ::core::result::Result<__EntityResponse, __support::Refusal> {
                     match command {
-                        $(__EntityCommand::$name(command) => turn.handle::<$entity>(key, command).map(__EntityResponse::$name),)+
+                        $(__EntityCommand::$name(command) =>
+                            turn.handle::<$entity>(key, command).map(__EntityResponse::$name),)+
                     }
                 }
 
                 fn passes_low_disk(command: &__EntityCommand) -> bool {
                     match command {
-                        $(__EntityCommand::$name(command) => (const { <$entity as __support::StateMachine>::HOOKS.is_taken_on_low_disk })(command),)+
+                        $(__EntityCommand::$name(command) =>
+                            (const { <$entity as __support::StateMachine>::HOOKS.is_taken_on_low_disk })(command),)+
                     }
                 }
 

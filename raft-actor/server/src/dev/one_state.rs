@@ -59,8 +59,8 @@ async fn restore_group(members: Vec<RaftAdmin>, report: &StatusPrinter) {
     match source.repair(node, RepairOptions::default().force(true)).await {
         Ok(_) => report.print(
             &format!(
-                "the nodes had different states in group {group} after the change of the program, and now all have that of node \
-                 {node}. The others keep their old states in backup files in their directories"
+                "the nodes had different states in group {group} after the change of the program, and now all have \
+                 that of node {node}. The others keep their old states in backup files in their directories"
             ),
             &json!({ "event": "repaired", "group": group, "from": node }),
         ),

@@ -91,17 +91,18 @@ fn describe_rest(admin: &EntityAdmin, added: &BTreeMap<NodeId, String>, removed:
     let shards = admin.shards();
     let status = admin.directory().status();
     let is_unused = |host: &&NodeId| shards.iter().all(|shard| !shard.members.contains(host));
-    let reason = match (
-        shards.iter().filter(|shard| shard.moving_to.is_some()).count(),
-        status.addresses.keys().filter(|host| added.contains_key(host)).find(is_unused),
-    ) {
+    let moving = shards.iter().filter(|shard| shard.moving_to.is_some()).count();
+    let unused = status.addresses.keys().filter(|host| added.contains_key(host)).find(is_unused);
+    let reason = match (moving, unused) {
         (0, Some(host)) => format!(
-            "host {host} holds no shard. Check that it runs with --join, and that {} is its --listen address; or remove it",
+            "host {host} holds no shard. Check that it runs with --join, and that {} is its --listen address; or \
+             remove it",
             status.addresses[host]
         ),
         (0, None) if removed.iter().any(|host| is_unused(&host) && status.voters.contains(host)) => {
-            "a drained host keeps its vote in the directory until another host can take it. raftctl groups shows which hosts are silent; \
-             start them, or add a host".to_owned()
+            "a drained host keeps its vote in the directory until another host can take it. raftctl groups shows \
+             which hosts are silent; start them, or add a host"
+                .to_owned()
         }
         (0, None) => "no shard can move now. raftctl groups shows which hosts are silent or lack room".to_owned(),
         (moving, _) => format!("{moving} shards are moving, as raftctl groups shows"),

@@ -75,8 +75,15 @@ pub(super) async fn groups(http: HttpRequest) -> Result<HttpResponse> {
 
 fn describe_placement(shard: &ShardPlacement) -> Value {
     json!({
-        "shard": shard.shard, "group": shard.group, "voters": shard.members, "moving_to": shard.moving_to, "leader_id": null,
-        "problem": null, "entities": null, "waiting_messages": null, "set_aside_messages": null,
+        "shard": shard.shard,
+        "group": shard.group,
+        "voters": shard.members,
+        "moving_to": shard.moving_to,
+        "leader_id": null,
+        "problem": null,
+        "entities": null,
+        "waiting_messages": null,
+        "set_aside_messages": null,
     })
 }
 

@@ -40,9 +40,9 @@ impl RetryHeaders {
             Self::Unknown { warning } => {
                 warning.call_once(|| {
                     tracing::warn!(
-                        "a client sends Raft-Client-Id or Raft-Sequence, and expects that its retries are applied once. A route \
-                         that ignores these headers applies them twice. Name the routes that honour them with \
-                         Server::retry_headers, so that all others refuse such requests"
+                        "a client sends Raft-Client-Id or Raft-Sequence, and expects that its retries are applied \
+                         once. A route that ignores these headers applies them twice. Name the routes that honour \
+                         them with Server::retry_headers, so that all others refuse such requests"
                     );
                 });
                 true

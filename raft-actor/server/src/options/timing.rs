@@ -23,10 +23,22 @@ pub struct Timing {
     /// percentage of the election timeout. Give all first members the same value. Below 10, reads may be stale while
     /// chrony adjusts a clock at its default maximum speed. Without this option, such reads ask a majority like all
     /// others
-    #[arg(long, value_name = "PERCENT", num_args = 0..=1, require_equals = true, default_missing_value = "10", value_parser = parse_drift_percent)]
+    #[arg(
+        long,
+        value_name = "PERCENT",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "10",
+        value_parser = parse_drift_percent
+    )]
     pub lease_reads: Option<u8>,
     /// How long the cluster remembers a client that numbers its writes after its last write, for example 90s, 30m or 1h
-    #[arg(long, default_value = "1h", value_name = "TIME", value_parser = |text: &str| parse_time_within(text, "1ms", "49d"))]
+    #[arg(
+        long,
+        default_value = "1h",
+        value_name = "TIME",
+        value_parser = |text: &str| parse_time_within(text, "1ms", "49d")
+    )]
     pub session_ttl: Duration,
 }
 

@@ -39,7 +39,13 @@ impl<F: Fn(&str, Level) -> bool + Send + Sync> log::Log for Bridge<F> {
 
     fn log(&self, record: &log::Record<'_>) {
         if self.enabled(record.metadata()) {
-            tracing::error!(target: TARGET, level = record.level().as_str(), origin = record.target(), "{}", record.args());
+            tracing::error!(
+                target: TARGET,
+                level = record.level().as_str(),
+                origin = record.target(),
+                "{}",
+                record.args()
+            );
         }
     }
 

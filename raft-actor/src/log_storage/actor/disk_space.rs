@@ -167,7 +167,11 @@ impl LogStorageActor {
         self.storage.lock().lend_reserve(plan.lends_reserve)?;
         self.report_space();
         for group in plan.groups {
-            tracing::info!(%group, free_bytes = disk.free_bytes, "the disk is short of space; a snapshot frees the log");
+            tracing::info!(
+                %group,
+                free_bytes = disk.free_bytes,
+                "the disk is short of space; a snapshot frees the log"
+            );
             self.watch.usages[&group].is_freeing.store(true, Ordering::Release);
             self.clients[&group]
                 .space_notices

@@ -42,7 +42,14 @@ impl ApplySpan {
     pub(crate) fn enter(node: Option<NodeId>, group: GroupId, index: LogIndex, replay: bool) -> EnteredApplySpan {
         let outer = CURRENT.replace(Some(Self { node, group, index, replay }));
         let node = node.map(NodeId::get);
-        let span = tracing::error_span!(target: ApplySpan::TARGET, "apply", node, group = group.get(), index = index.get(), replay);
+        let span = tracing::error_span!(
+            target: ApplySpan::TARGET,
+            "apply",
+            node,
+            group = group.get(),
+            index = index.get(),
+            replay
+        );
         EnteredApplySpan { outer, _span: span.entered() }
     }
 }

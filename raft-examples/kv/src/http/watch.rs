@@ -175,7 +175,12 @@ fn upgrade_pending<S: StateMachine>(raft: &RaftHandle<S>, version: u32) -> actix
         "{features} begin when all members run a build that has them, without a --commands-version below {version}; upgrade or \
          start the others, or remove those that are gone"
     );
-    let body = json!({ "error": "upgrade_pending", "maybe_applied": false, "leader_id": raft.status().leader_id, "detail": detail });
+    let body = json!({
+        "error": "upgrade_pending",
+        "maybe_applied": false,
+        "leader_id": raft.status().leader_id,
+        "detail": detail
+    });
     InternalError::from_response(detail, HttpResponse::ServiceUnavailable().json(body)).into()
 }
 

@@ -172,8 +172,8 @@ async fn best_replica(
     report.notes.push(format!("shard {shard} comes from host {host}, through entry {} of its log{sequel}", end.index));
     if !is_sound {
         report.notes.push(format!(
-            "host {host} has refused to serve shard {shard}, so its entities may differ from those that callers have seen. No other replica \
-             reaches as far"
+            "host {host} has refused to serve shard {shard}, so its entities may differ from those that callers have \
+             seen. No other replica reaches as far"
         ));
     }
     Ok(Source::Replica { host, group, end: Some(end), has_failed: remark.is_some() })
