@@ -5,6 +5,7 @@
 
 mod api_docs;
 mod boundaries;
+mod conditions;
 mod dependencies;
 mod documents;
 mod features;
