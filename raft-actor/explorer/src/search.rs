@@ -2,7 +2,7 @@
 
 mod visited;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::hash::{Hash, Hasher};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Mutex, RwLock};
@@ -104,13 +104,26 @@ pub struct Counterexample {
 
 /// The notable things that have happened in a search. They show that its bounds are not too narrow.
 #[derive(Default)]
-pub(crate) struct Witnesses(RwLock<BTreeSet<&'static str>>);
+pub(crate) struct Witnesses {
+    seen: RwLock<BTreeSet<&'static str>>,
+    exceptions: Mutex<BTreeMap<&'static str, u64>>,
+}
 
 impl Witnesses {
     pub(crate) fn add(&self, witness: &'static str) {
-        if !self.0.read().expect("no thread has panicked").contains(witness) {
-            self.0.write().expect("no thread has panicked").insert(witness);
+        if !self.seen.read().expect("no thread has panicked").contains(witness) {
+            self.seen.write().expect("no thread has panicked").insert(witness);
         }
+    }
+
+    /// Counts a step that breaks a rule in a known way. That is a witness too, so a scope can demand that it occurs.
+    pub(crate) fn count_exception(&self, exception: &'static str) {
+        self.add(exception);
+        *self.exceptions.lock().expect("no thread has panicked").entry(exception).or_default() += 1;
+    }
+
+    pub(crate) fn exceptions(&self) -> BTreeMap<&'static str, u64> {
+        self.exceptions.lock().expect("no thread has panicked").clone()
     }
 }
 
@@ -151,6 +164,8 @@ pub struct Report {
     pub memory_bytes: usize,
     /// The notable things that have happened.
     pub witnesses: BTreeSet<&'static str>,
+    /// For each known exception to a rule, the number of steps that fall under it.
+    pub exceptions: BTreeMap<&'static str, u64>,
     /// A shortest run that breaks a rule, if there is one.
     pub counterexample: Option<Counterexample>,
 }
@@ -210,7 +225,8 @@ pub(crate) fn explore<M: Model>(model: &M, options: SearchOptions<'_>) -> Report
         depth,
         is_exhausted: !must_stop.into_inner(),
         memory_bytes: memory_bytes.into_inner(),
-        witnesses: model.witnesses().0.read().expect("no thread has panicked").clone(),
+        witnesses: model.witnesses().seen.read().expect("no thread has panicked").clone(),
+        exceptions: model.witnesses().exceptions(),
         counterexample,
     }
 }

@@ -23,7 +23,13 @@ fn small_scopes_hold_with_known_state_counts() {
     }
     assert_eq!(
         counts,
-        [("spec_elections", 7_180), ("two_terms", 38_115), ("removal", 5_088), ("one_term_any_messages", 1_666)]
+        [
+            ("spec_elections", 7_180),
+            ("two_terms", 38_115),
+            ("removal", 5_088),
+            ("one_term_any_messages", 1_666),
+            ("survivor_upgrade", 10_723)
+        ]
     );
 }
 

@@ -67,6 +67,9 @@ pub use raft_handle::{PendingRead, PendingWrite, PendingWrites, RaftHandle};
 pub use repair::{RepairError, RepairOptions, Repaired};
 pub use session::{Session, SessionWrite};
 pub use slowness::{SlowPart, Slowness};
+#[cfg(feature = "explore")]
+#[doc(hidden)]
+pub use state_check::explored as explored_checks;
 pub use state_check::{FirstDifference, NotCompared, StateCheck, StateCheckError};
 pub use status::{JoiningNode, MembershipStatus, PeerStatus, Status, UncountedMember, UncountedReason};
 pub use status_report::StatusReport;

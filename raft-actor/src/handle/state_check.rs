@@ -11,6 +11,8 @@ use crate::envelope::{MemberDigest, Standing};
 use crate::state_machine::guard::Verdict;
 
 mod advice;
+#[cfg(feature = "explore")]
+pub mod explored;
 mod right_state;
 
 /// The result of comparing the states of all members. It serializes to the JSON of `POST /raft/check`. The JSON leaves out

@@ -80,6 +80,8 @@ pub(crate) use messages::{
     ForwardNotSent, GroupStopped, HostSilent, MembersChanged, PeerExited, PeerIntroduced, PeerMessageReceived,
     PeerMoved, RemoteClientRequest, StartMember, StopMember, VotingPermission,
 };
+#[cfg(feature = "explore")]
+pub(crate) use replay_advice::choose as choose_way_on;
 pub(crate) use setup::{DateSetup, HandleChannels, MachineAddresses, MemberLinks, MemberSetup, MemberStart};
 pub(crate) use time::timer::Timer;
 

@@ -32,7 +32,7 @@ pub(crate) struct ReplayAdvice {
 
 /// Returns the way on, given the answer of the member `peer`. `is_earlier_build`: whether it runs or needs the build that
 /// the replay needs. All writes that it has answered are then those of that build.
-fn choose(peer: NodeId, is_earlier_build: bool, serves: bool, standing: Standing) -> WayOn {
+pub(crate) fn choose(peer: NodeId, is_earlier_build: bool, serves: bool, standing: Standing) -> WayOn {
     if is_earlier_build {
         WayOn::EarlierBuild
     } else if serves && standing.is_settled() {

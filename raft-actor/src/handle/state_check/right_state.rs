@@ -3,6 +3,13 @@
 //! Members that apply a command by another rule than its leader agree with each other, however many they are. So a majority decides only
 //! if its state is confirmed. That it has answered writes is not enough: it may have done so before it went wrong, or in the second before
 //! the check. `state_machine/parts/guard/origin.rs` says how a member knows its standing.
+//!
+//! **While some member has all results that clients were told, no check stops that member, and no advice names a state that lacks some of
+//! them.** The check either prefers a state with all results, or says that it cannot tell. The scopes `survivor_*` of `raft-verify` explore
+//! this property with these functions. docs/internals/VERIFICATION.md lists its known exceptions.
+//!
+//! **This rule is frozen**, with `Origin` and `Trust`. Each further distinction multiplies the cases that a reader has to check. So a new
+//! doubtful case gets no new field and no new level of trust, but the existing answer that the check cannot tell.
 
 use std::collections::{BTreeMap, BTreeSet};
 

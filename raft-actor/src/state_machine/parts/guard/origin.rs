@@ -9,12 +9,18 @@
 //!
 //! A majority has met each leader that has answered a command, so every other majority has a member that knows that leader's build.
 //! Therefore a member stores the build when it meets the leader, even if it has halted and applies nothing.
+//!
+//! **A rollback replaces no recorded state whose results clients were told.** `handle/state_check/right_state.rs` states what the standings
+//! achieve in a check. It also names the model that explores both properties, and says why this rule is frozen.
 
 use raft_actor_core::{LogIndex, LogPosition, Term};
 use serde::{Deserialize, Serialize};
 
 use crate::envelope::{Standing, Trust};
 use crate::executable::Executable;
+
+#[cfg(feature = "explore")]
+pub(super) mod explored;
 
 /// What a member knows about the builds that have answered the commands in its state. It is a part of the member's record.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]

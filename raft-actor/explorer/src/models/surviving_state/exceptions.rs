@@ -1,0 +1,100 @@
+//! The losses that the rule is known not to prevent. Each is defined by what has really happened, and not by what a member believes.
+//!
+//! docs/internals/VERIFICATION.md lists them, and `stories` has a run of each.
+
+use super::truth::Causes;
+use crate::search::Violation;
+
+pub(crate) const FLAWED_LEADER: &str = "a leader with a flawed answer is outvoted";
+pub(crate) const FORGOTTEN_ANSWER: &str = "a flawed answer is forgotten";
+pub(crate) const COPY_IN_PARTIAL_CHECK: &str = "a member misses a check of a wrong copy";
+pub(crate) const FORGOTTEN_COPY: &str = "a member forgets that its wrong state is a copy";
+pub(crate) const MISSED_TERM: &str = "a rollback undoes the results of a missed term";
+pub(crate) const NEW_MEMBER_REPLAYS: &str = "a new member replays the log by another rule";
+pub(crate) const FORGOTTEN_LEADER: &str = "a member has failed to store the build of a leader";
+pub(crate) const ACCEPTED_REPLAY: &str = "a rollback undoes an accepted replay";
+pub(crate) const LOST_ON_ALL: &str = "results return after all members have agreed on others";
+pub(crate) const FLAW_AND_CHANGED_RULE: &str = "a flawed state wins against a member that was rolled back";
+pub(crate) const UNCOMPARED_LEADER: &str = "a halted member names a leader that differs by a flawed result";
+
+/// What the rule has done to the results that clients were told.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Harm {
+    /// A check stops a member with all results, but advises to look first. No result is lost.
+    StopsKeeper,
+    /// A check advises a repair from a state that lacks results.
+    CheckAdvisesRepair,
+    /// A member that has refused its replay advises such a repair.
+    HaltedMemberAdvisesRepair,
+    /// A rollback replaces a recorded state with the right results.
+    Rollback,
+}
+
+/// Whether a leader has told a client a result that no build gives again.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
+pub(super) enum FlawedAnswer {
+    #[default]
+    None,
+    Given,
+    /// Since then, that leader has crashed or was replaced, or a check has compared it with nothing but a copy of its state.
+    Forgotten,
+}
+
+/// The rule has preferred a state that lacks results.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Loss {
+    pub(super) harm: Harm,
+    /// How that state has come about.
+    pub(super) causes: Causes,
+    /// Whether it has a result that no build gives again.
+    pub(super) has_flaw: bool,
+    pub(super) flawed_answer: FlawedAnswer,
+    /// Whether a member with all results has earlier computed one of them by another rule than its leader.
+    pub(super) has_rolled_back_keeper: bool,
+}
+
+impl Loss {
+    /// Returns the name of the exception that covers this loss.
+    pub(super) fn exception(self) -> Option<&'static str> {
+        let Self { harm, causes, has_flaw, flawed_answer, has_rolled_back_keeper } = self;
+        let is_stop = harm == Harm::StopsKeeper;
+        let is_rollback = harm == Harm::Rollback;
+        if is_stop && flawed_answer != FlawedAnswer::None {
+            Some(FLAWED_LEADER)
+        } else if harm == Harm::CheckAdvisesRepair && flawed_answer == FlawedAnswer::Forgotten {
+            Some(FORGOTTEN_ANSWER)
+        } else if !is_rollback && causes.copy_in_partial_check {
+            Some(COPY_IN_PARTIAL_CHECK)
+        } else if !is_rollback && causes.forgotten_copy {
+            Some(FORGOTTEN_COPY)
+        } else if is_rollback && causes.missed_leader {
+            Some(MISSED_TERM)
+        } else if is_rollback && causes.replay_of_new_member {
+            Some(NEW_MEMBER_REPLAYS)
+        } else if harm != Harm::CheckAdvisesRepair && causes.forgotten_leader {
+            Some(FORGOTTEN_LEADER)
+        } else if is_rollback && causes.accepted_replay {
+            Some(ACCEPTED_REPLAY)
+        } else if !is_rollback && causes.found_on_all {
+            Some(LOST_ON_ALL)
+        } else if has_flaw && has_rolled_back_keeper {
+            Some(FLAW_AND_CHANGED_RULE)
+        } else if harm == Harm::HaltedMemberAdvisesRepair && (has_flaw || flawed_answer != FlawedAnswer::None) {
+            Some(UNCOMPARED_LEADER)
+        } else {
+            None
+        }
+    }
+
+    pub(super) fn violation(self) -> Violation {
+        Violation::from(match self.harm {
+            Harm::StopsKeeper => ("keeper_serves", "a check stops no member that has all results"),
+            Harm::CheckAdvisesRepair | Harm::HaltedMemberAdvisesRepair => {
+                ("advice_keeps_results", "no advice overwrites all results with a state that lacks some")
+            }
+            Harm::Rollback => {
+                ("rollback_keeps_results", "a rollback replaces no state whose results clients were told")
+            }
+        })
+    }
+}

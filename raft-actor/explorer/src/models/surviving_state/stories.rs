@@ -1,0 +1,172 @@
+//! A run of each known exception, and the wrong variants of the rule that the model refutes.
+
+use super::Step::{CutOff, Elect, Reconnect, RecordFails, Snapshot};
+use super::exceptions::{
+    ACCEPTED_REPLAY, COPY_IN_PARTIAL_CHECK, FLAW_AND_CHANGED_RULE, FLAWED_LEADER, FORGOTTEN_ANSWER, FORGOTTEN_COPY,
+    FORGOTTEN_LEADER, Harm, LOST_ON_ALL, MISSED_TERM, NEW_MEMBER_REPLAYS, UNCOMPARED_LEADER,
+};
+use super::property::Notes;
+use super::{BrokenRule, NEW, OLD, Step, SurvivalBounds, SurvivingState};
+use crate::models::{self, System};
+use crate::search::{SearchOptions, Witnesses};
+
+/// One thread always finds the same one of several shortest counterexamples.
+const ONE_THREAD: SearchOptions<'_> =
+    SearchOptions { threads: 1, memory_bytes_max: usize::MAX, history_bytes_max: usize::MAX, on_progress: &|_| {} };
+const WRITE: Step = Step::Write { flawed: None };
+const CHECK: Step = Step::Check { late: None };
+const ANY_EVENT: SurvivalBounds = SurvivalBounds {
+    writes: 2,
+    elections: 2,
+    restarts: 4,
+    absences: 1,
+    flaws: 1,
+    snapshots: 1,
+    new_members: 1,
+    accepted_replays: 1,
+    failing_records: 1,
+    ..SurvivalBounds::NONE
+};
+const ONE_UPGRADED: SurvivalBounds = SurvivalBounds { upgraded: 1, ..ANY_EVENT };
+const TWO_UPGRADED: SurvivalBounds = SurvivalBounds { upgraded: 2, ..ANY_EVENT };
+
+fn flawed_write(member: usize) -> Step {
+    Step::Write { flawed: Some(member) }
+}
+
+fn restart(member: usize, build: u8) -> Step {
+    Step::Restart { member, is_crash: false, build, accepts_replay: false }
+}
+
+fn crash(member: usize, build: u8) -> Step {
+    Step::Restart { member, is_crash: true, build, accepts_replay: false }
+}
+
+fn copy_to(member: usize) -> Step {
+    Step::Replace { member, build: OLD, gets_snapshot: true }
+}
+
+/// Takes the steps, also beyond a loss. Returns each harm with the exception that covers it.
+fn play(bounds: SurvivalBounds, steps: &[Step]) -> Vec<(Harm, Option<&'static str>)> {
+    let mut system = SurvivingState::new(bounds);
+    let witnesses = Witnesses::default();
+    let mut notes = Notes::new(&witnesses);
+    for step in steps {
+        assert!(system.steps().contains(step), "{step:?} is not possible");
+        system.carry_out(*step, &mut notes);
+    }
+    notes.losses.iter().map(|loss| (loss.harm, loss.exception())).collect()
+}
+
+#[test]
+fn leader_with_a_flawed_answer_is_stopped_but_not_overwritten() {
+    assert_eq!(play(ANY_EVENT, &[flawed_write(0), CHECK]), [(Harm::StopsKeeper, Some(FLAWED_LEADER))]);
+}
+
+/// The snapshot keeps the result that the client was told, but no record says that this state has answered.
+#[test]
+fn crash_lets_a_leader_forget_its_flawed_answer() {
+    let story = |end: Step| play(ANY_EVENT, &[flawed_write(0), Snapshot(0), end, Elect(0), CHECK]);
+    assert_eq!(story(crash(0, OLD)), [(Harm::CheckAdvisesRepair, Some(FORGOTTEN_ANSWER))]);
+    assert_eq!(story(restart(0, OLD)), [(Harm::StopsKeeper, Some(FLAWED_LEADER))]);
+}
+
+/// The copy and its source confirm each other while the right member is silent. It does not help that an earlier check has found the dispute.
+#[test]
+fn wrong_copy_wins_after_a_check_without_the_right_member() {
+    let copied = [flawed_write(1), Elect(1), copy_to(0), CHECK];
+    let story = |next: Step| play(ANY_EVENT, &[&copied[..], &[next, CHECK]].concat());
+    assert_eq!(story(Step::Check { late: Some(2) }), [(Harm::CheckAdvisesRepair, Some(COPY_IN_PARTIAL_CHECK))]);
+    assert_eq!(story(CHECK), []);
+}
+
+/// The new member has not stored that its state is a copy, so it counts as a second member that has computed the wrong results.
+#[test]
+fn wrong_copy_wins_after_a_crash_before_its_first_check() {
+    let story = |end: Step| play(ANY_EVENT, &[flawed_write(1), Elect(1), copy_to(0), end, CHECK]);
+    assert_eq!(story(crash(0, OLD)), [(Harm::CheckAdvisesRepair, Some(FORGOTTEN_COPY))]);
+    assert_eq!(story(restart(0, OLD)), []);
+}
+
+/// Member 1 meets the old build before and after the term of the new one. A check confirms its right results, and the rollback replaces
+/// them, but keeps the confirmation. The member then confirms the wrong state of the leader, and the two win against the right member.
+#[test]
+fn rollback_after_a_missed_term_of_the_new_build_confirms_wrong_results() {
+    let rollback = [CutOff(1), Elect(2), WRITE, Elect(0), Reconnect(1), CHECK, restart(1, OLD)];
+    let losses = play(TWO_UPGRADED, &[&rollback[..], &[restart(1, NEW), CHECK]].concat());
+    assert_eq!(losses, [(Harm::Rollback, Some(MISSED_TERM)), (Harm::CheckAdvisesRepair, None)]);
+}
+
+/// The new member takes its first leader for the one that has answered all earlier commands.
+#[test]
+fn new_member_without_a_snapshot_rolls_back_to_the_wrong_build() {
+    let joins = Step::Replace { member: 0, build: NEW, gets_snapshot: false };
+    let losses = play(ONE_UPGRADED, &[WRITE, Elect(2), joins, crash(0, OLD), restart(0, NEW)]);
+    assert_eq!(losses, [(Harm::Rollback, Some(NEW_MEMBER_REPLAYS))]);
+}
+
+#[test]
+fn member_that_has_not_stored_a_leader_rolls_its_results_back() {
+    let rollback = [Elect(2), WRITE, Elect(1), restart(0, NEW), restart(0, OLD)];
+    let losses = play(ONE_UPGRADED, &[&[RecordFails(0)], &rollback[..]].concat());
+    assert_eq!(losses, [(Harm::Rollback, Some(FORGOTTEN_LEADER))]);
+    assert_eq!(play(ONE_UPGRADED, &rollback), []);
+}
+
+/// The new build has answered the write, but the member takes the return to the old one for a rollback.
+#[test]
+fn rollback_undoes_an_accepted_replay() {
+    let accepts = Step::Restart { member: 0, is_crash: false, build: NEW, accepts_replay: true };
+    let losses = play(ONE_UPGRADED, &[Elect(2), WRITE, accepts, restart(0, OLD)]);
+    assert_eq!(losses, [(Harm::Rollback, Some(ACCEPTED_REPLAY))]);
+}
+
+/// The new build replays the write after a crash, and all members agree. One cannot record that, and computes the old result again.
+#[test]
+fn results_that_return_after_all_members_have_agreed_are_overwritten() {
+    let story = [WRITE, crash(0, NEW), RecordFails(0), Elect(1), CHECK, restart(0, OLD), restart(0, NEW), CHECK];
+    assert_eq!(play(TWO_UPGRADED, &story), [(Harm::CheckAdvisesRepair, Some(LOST_ON_ALL))]);
+}
+
+/// Member 2 has the right results after its rollback, but is still unconfirmed. So the copy decides between it and the flawed source.
+#[test]
+fn flawed_state_and_its_copy_win_against_a_member_that_was_rolled_back() {
+    let story = [flawed_write(1), Elect(1), copy_to(0), restart(2, OLD), CHECK];
+    assert_eq!(play(ONE_UPGRADED, &story), [(Harm::CheckAdvisesRepair, Some(FLAW_AND_CHANGED_RULE))]);
+}
+
+/// The flawed member misses the only check, and keeps its state through a clean upgrade. The halted member asks only for its standing.
+#[test]
+fn halted_member_names_a_flawed_leader_that_no_check_has_compared() {
+    let story = [flawed_write(1), Step::Check { late: Some(1) }, crash(0, NEW), restart(1, NEW), Elect(1)];
+    assert_eq!(play(ONE_UPGRADED, &story), [(Harm::HaltedMemberAdvisesRepair, Some(UNCOMPARED_LEADER))]);
+}
+
+#[test]
+fn search_refutes_each_broken_rule() {
+    let upgrade = SurvivalBounds { upgraded: 2, writes: 1, elections: 1, restarts: 1, ..SurvivalBounds::NONE };
+    let copy = SurvivalBounds { has_new_build: false, upgraded: 0, restarts: 0, flaws: 1, new_members: 1, ..upgrade };
+    for (bounds, rule, invariant) in [
+        (SurvivalBounds { upgraded: 1, ..upgrade }, BrokenRule::MajorityAlwaysWins, "advice_keeps_results"),
+        (upgrade, BrokenRule::AnyMajorityConfirms, "advice_keeps_results"),
+        (copy, BrokenRule::AnswersAreNotNoted, "advice_keeps_results"),
+        (copy, BrokenRule::CopyCountsAsVote, "advice_keeps_results"),
+        (upgrade, BrokenRule::EveryOlderBuildRollsBack, "rollback_keeps_results"),
+    ] {
+        let explore =
+            |broken_rule| models::explore(SurvivingState::new(SurvivalBounds { broken_rule, ..bounds }), ONE_THREAD);
+        assert!(explore(None).is_exhausted, "{bounds:?}");
+        let found = explore(Some(rule)).counterexample.map(|found| (found.violation.invariant, found.is_confirmed));
+        assert_eq!(found, Some((invariant, true)), "{rule:?}");
+    }
+}
+
+/// This run is longer than the scopes allow. Only the halted member 0 meets the leader with the new build, and all are rolled back.
+#[test]
+fn halted_member_has_to_store_the_builds_of_its_leaders() {
+    let upgrade = [WRITE, CHECK, restart(2, NEW), crash(0, NEW), CutOff(1), Elect(2), WRITE];
+    let story = [&upgrade[..], &[restart(2, OLD), restart(0, OLD), Elect(0), Reconnect(1), CHECK]].concat();
+    assert_eq!(play(ANY_EVENT, &story), []);
+    let broken = SurvivalBounds { broken_rule: Some(BrokenRule::HaltedMemberForgetsLeaders), ..ANY_EVENT };
+    assert_eq!(play(broken, &story), [(Harm::StopsKeeper, None)]);
+}
