@@ -139,16 +139,16 @@ impl StateCheck {
                 check.not_compared.insert(id, NotCompared::OtherBuild);
             }
         }
-        if check.diverged.is_empty()
-            && check.not_compared.is_empty()
-            && BTreeSet::from_iter(check.digests.values()).len() > 1
-        {
+        let has_several_states = BTreeSet::from_iter(check.digests.values()).len() > 1;
+        if check.diverged.is_empty() && check.not_compared.is_empty() && has_several_states {
             // The members of each build agree only among themselves.
             let apart = members.keys().filter(|id| !check.majority.contains(id));
             check.not_compared.extend(apart.map(|id| (*id, NotCompared::OtherBuild)));
         }
         let states = states_of(members);
-        if let Some(right) = only_acknowledged(&states).filter(|right| right.members != check.majority) {
+        if let Some(right) = only_acknowledged(&states)
+            && right.members != check.majority
+        {
             check.follow_acknowledged(right, members);
         }
         Self { agree: check.diverged.is_empty() && check.not_compared.is_empty(), ..check }
@@ -209,6 +209,7 @@ impl StateCheck {
         let is_in_majority = self.majority.contains(&member);
         let is_outvoted = self.outvotes(member, digests, configuration);
         let is_majority_settled = self.state_of_majority(&states).is_some_and(SharedState::is_settled);
+        let has_diverged = self.diverged.contains(&member);
         if !is_majority_settled && !has_ended {
             // A member that has yet to answer may have the only state that clients have seen.
             None
@@ -216,7 +217,7 @@ impl StateCheck {
             Some(Verdict::Acknowledged)
         } else if !self.acknowledged.is_empty() {
             let finding = "this node serves nothing, because clients have seen another state";
-            self.diverged.contains(&member).then(|| Verdict::Refuted(self.stored_reason(finding, digests)))
+            if has_diverged { Some(Verdict::Refuted(self.stored_reason(finding, digests))) } else { None }
         } else if self.agree {
             // No member has a state that could be better.
             Some(if own.is_confirmed() { Verdict::Agreed(Standing::default()) } else { Verdict::Unanimous })
@@ -225,12 +226,15 @@ impl StateCheck {
         } else if is_outvoted {
             let finding = "this node serves nothing, because most voters have another state";
             Some(Verdict::Outvoted(self.stored_reason(finding, digests)))
-        } else if self.diverged.contains(&member) {
-            has_ended.then_some(Verdict::Disputed)
+        } else if !has_ended {
+            None
+        } else if has_diverged {
+            Some(Verdict::Disputed)
         } else {
             let has_other_builds =
                 self.diverged.is_empty() && states.iter().any(|state| !state.members.contains(&member));
-            (has_ended && has_other_builds && own.is_confirmed() && own.has_answered).then_some(Verdict::Acknowledged)
+            let is_acknowledged = has_other_builds && own.is_confirmed() && own.has_answered;
+            if is_acknowledged { Some(Verdict::Acknowledged) } else { None }
         }
     }
 

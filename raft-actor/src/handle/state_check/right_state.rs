@@ -87,14 +87,17 @@ pub(super) fn states_of(digests: &BTreeMap<NodeId, MemberDigest>) -> Vec<SharedS
 /// commands that were applied by another build than the one that has answered them.
 pub(super) fn only_acknowledged(states: &[SharedState]) -> Option<&SharedState> {
     let mut in_use = states.iter().filter(|state| state.is_in_use());
-    let state = in_use.next().filter(|_| in_use.next().is_none())?;
+    let state = in_use.next()?;
+    if in_use.next().is_some() {
+        return None;
+    }
     // A crash lets a member forget that it has answered. The refuted members then remember it.
     let has_refuted = states.iter().any(|other| other.standing.trust == Trust::Refuted);
     let has_rival = states.iter().any(|other| other != state && other.shares_build_with(state));
     // A check that confirms a state also ends its record of answers.
     let has_answered = state.standing.has_answered || state.standing.trust == Trust::Confirmed || has_refuted;
     let is_served = state.standing.is_confirmed() && state.standing.trust != Trust::Recalled;
-    (is_served && has_answered && has_rival).then_some(state)
+    if is_served && has_answered && has_rival { Some(state) } else { None }
 }
 
 /// Returns whether a repair from the state of the `majority` keeps all that clients have seen.

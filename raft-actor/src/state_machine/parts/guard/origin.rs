@@ -91,10 +91,8 @@ impl Origin {
         let has_lost_answer = stored.answered_at.is_some() && self.answered_at.is_none();
         let is_firsthand_again = stored.secondhand_at.is_some() && self.secondhand_at.is_none();
         let has_new_answer = stored.answered_at.is_none() && self.answered_at.is_some();
-        essence(self) != essence(stored)
-            || has_lost_answer
-            || is_firsthand_again
-            || (has_new_answer && (self.unconfirmed_at.is_some() || self.is_disputed))
+        let is_in_doubt = self.unconfirmed_at.is_some() || self.is_disputed;
+        essence(self) != essence(stored) || has_lost_answer || is_firsthand_again || (has_new_answer && is_in_doubt)
     }
 
     pub(super) fn standing(&self) -> Standing {
@@ -123,15 +121,19 @@ impl Origin {
     pub(super) fn for_another_build(self, earlier: Executable, own: Executable) -> Self {
         let renamed = |leader: Option<Executable>| match leader {
             None => Some(earlier),
-            Some(other) => (other != own).then_some(other),
+            Some(other) if other == own => None,
+            Some(other) => Some(other),
         };
+        let has_rollback_to_leader = self.rolls_back_to.is_some() && self.rolls_back_to == self.leader;
         let rolls_back_to = if self.is_rollback_to(own) {
             None
-        } else if self.rolls_back_to.is_some() && self.rolls_back_to == self.leader {
+        } else if has_rollback_to_leader {
             self.rolls_back_to
-        } else {
+        } else if earlier == own {
             // Two builds in one executable differ only in their types, which other members do not learn.
-            (earlier != own).then_some(earlier)
+            None
+        } else {
+            Some(earlier)
         };
         Self { leader: renamed(self.leader), earlier_leader: renamed(self.earlier_leader), rolls_back_to, ..self }
     }
@@ -202,7 +204,9 @@ impl Origin {
             self.secondhand_at.take_if(|index| *index < check);
             self.is_refuted = false;
             self.is_disputed = false;
-            self.is_copy &= self.secondhand_at.is_some();
+            if self.secondhand_at.is_none() {
+                self.is_copy = false;
+            }
             return;
         }
         // The members that know this may be absent from a later check.
