@@ -20,7 +20,6 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use raft_actor::handle::Gateway;
 use raft_actor::{RaftHandle, StateMachine};
-use raft_actor_entities::{Entities, EntityTypes};
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinHandle;
 
@@ -121,15 +120,8 @@ impl<S: StateMachine> EmbeddedNode<S> {
     }
 }
 
-impl<T: EntityTypes> EmbeddedNode<Entities<T>> {
-    /// Returns the entities of the whole cluster. Like [`raft`](Self::raft), call this for each use.
-    pub fn entities(&self) -> Entities<T> {
-        self.running().entities().clone()
-    }
-}
-
 impl<S> EmbeddedNode<S> {
-    fn running(&self) -> RunningNode<S> {
+    pub(crate) fn running(&self) -> RunningNode<S> {
         let Shared { data, first_start, .. } = &*self.shared;
         let handle = data.slots.own.started().map_or_else(|| Arc::clone(&first_start.handle), |node| node.handle);
         RunningNode { handle, options: Arc::default(), access: data.guard.clone(), state: PhantomData }

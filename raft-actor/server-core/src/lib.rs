@@ -35,13 +35,14 @@
 //! ```
 //!
 //! Begin with the [tutorial](raft_actor::manual::tutorial), or with [`Server::embed`]. A program without a `main` and an `HttpServer`
-//! of its own calls [`Server::main`] instead, as [SERVICES](raft_actor::manual::guide::services) shows. [`Server::entities`] runs entities
-//! in shards in both ways.
+//! of its own calls [`Server::main`] instead, as [SERVICES](raft_actor::manual::guide::services) shows. With the feature `entities`,
+//! `Server::entities` runs entities in shards in both ways.
 //!
 //! Most programs need none of the modules. [`http`] and [`input`] help with routes and options of your own, and [`data_dir`],
 //! [`access`] and [`signals`] with tools for operators. The others let a program [run with options](Server::run_config) that it has built itself.
 //!
 //! The features `tls` and `tower` are on by default. A program that does not need them builds faster without them.
+//! The feature `entities` is off in the package `raft-actor-server-core`, and always on in the package `raft-actor-server`.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 #![cfg_attr(docsrs, feature(doc_cfg))]
@@ -58,6 +59,7 @@ mod commands;
 mod connection_limit;
 mod dev;
 mod embedded;
+#[cfg(feature = "entities")]
 mod entities;
 mod fault_switch;
 mod history;

@@ -29,7 +29,7 @@ type Launch<O> = dyn Fn(HostBuilder, NodePlace, Arc<O>) -> StartFuture + Send + 
 type Task<S, O> = dyn Fn(RunningNode<S, O>, &NodePlace) -> TaskFuture + Send + Sync;
 type AdjustHost<O> = dyn Fn(HostBuilder, &O) -> HostBuilder + Send + Sync;
 
-/// A program with the commands `dev`, `node` and `log` that runs the state machine `S`, or [entities](Server::entities). `O` are the
+/// A program with the commands `dev`, `node` and `log` that runs the state machine `S`, or entities (`Server::entities`). `O` are the
 /// application's own options. The [crate's page](crate) has an example.
 #[must_use = "call main or run"]
 pub struct Server<S, O = ()> {

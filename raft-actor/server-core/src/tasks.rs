@@ -9,6 +9,7 @@ use futures_util::FutureExt;
 use futures_util::future::try_join_all;
 use raft_actor::client::FollowError;
 use raft_actor::{RaftHost, ReadError, Status, WriteError};
+#[cfg(feature = "entities")]
 use raft_actor_entities::EntityError;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -148,10 +149,14 @@ fn is_unknown_to_leader(error: &(dyn Error + 'static)) -> bool {
 /// The status would miss a halt that is over already, and that of a shard on other hosts.
 fn is_error_of_halt(error: &(dyn Error + 'static)) -> bool {
     successors(Some(error), |&error| error.source()).any(|error| {
+        #[cfg(feature = "entities")]
+        if matches!(error.downcast_ref(), Some(EntityError::CannotApply { .. }))
+            || matches!(error.downcast_ref(), Some(FollowError::Read(EntityError::CannotApply { .. })))
+        {
+            return true;
+        }
         matches!(error.downcast_ref(), Some(WriteError::CannotApply { .. }))
             || matches!(error.downcast_ref(), Some(ReadError::CannotApply { .. }))
             || matches!(error.downcast_ref(), Some(FollowError::Read(ReadError::CannotApply { .. })))
-            || matches!(error.downcast_ref(), Some(EntityError::CannotApply { .. }))
-            || matches!(error.downcast_ref(), Some(FollowError::Read(EntityError::CannotApply { .. })))
     })
 }

@@ -1,7 +1,8 @@
 //! The Cargo features of the released packages, which programs name in their manifests.
 
 use crate::assert_none;
-use crate::source::{find_forbidden_words, manifest_keys, read};
+use crate::source::{manifest_keys, read};
+use crate::tiers::cargo_tree;
 
 /// For each package, the features that a release had.
 const RELEASED: [(&str, &str); 9] = [
@@ -27,11 +28,31 @@ fn released_features_can_still_be_named() {
     assert_none(lost, "Cargo refuses a manifest that names an unknown feature");
 }
 
+/// Returns whether a program that selects a package and its features in this way compiles the entities.
+fn compiles_entities(selection: &str) -> bool {
+    let packages = cargo_tree(&format!("--edges=normal --package {selection}"));
+    packages.iter().any(|package| package.starts_with("raft-actor-entities "))
+}
+
 #[test]
 fn server_has_entities_without_any_feature() {
     let why = "programs of 0.1.2 use Server::entities with default-features = false";
-    assert_none(find_forbidden_words("raft-actor/server/src", &["cfg(feature = \"entities\")"]), why);
+    assert!(compiles_entities("raft-actor-server --no-default-features"), "{why}");
+}
+
+#[test]
+fn first_programs_do_not_compile_entities() {
+    assert!(!compiles_entities("raft-actor-server-core"));
+    for page in ["README.md", "docs/tutorial/FIRST_ACTOR.md"] {
+        assert!(read(page).contains("package = \"raft-actor-server-core\""), "{page}");
+    }
+}
+
+#[test]
+fn server_passes_its_features_on_to_its_core() {
     let manifest = read("raft-actor/server/Cargo.toml");
-    let dependency = manifest.lines().find(|line| line.starts_with("raft-actor-entities"));
-    assert!(dependency.is_some_and(|line| !line.contains("optional")), "{why}");
+    let mut features = manifest_keys("raft-actor/server-core/Cargo.toml", "features");
+    features.retain(|name| name != "default" && name != "entities");
+    features.retain(|name| !manifest.contains(&format!("{name} = [\"raft-actor-server-core/{name}\"]")));
+    assert_none(features, "add these to raft-actor/server/Cargo.toml");
 }

@@ -15,7 +15,7 @@ const ALLOWED: [(&str, &str); 11] = [
     // This only avoids a repetition, whatever the words are.
     ("sqlite/src/readers.rs", "&reason"),
     // clap puts this before each message, and names options only in its text.
-    ("server/src/embedded.rs", "\"error: \""),
+    ("server-core/src/embedded.rs", "\"error: \""),
     ("config/value_origins.rs", "&format!(\"--{name}\")"),
     // The bundled SQLite has one code for all these errors.
     ("sqlite/src/catalog.rs", "\"non-deterministic\""),

@@ -18,7 +18,7 @@ fn options_of(tier: &str) -> String {
 
 /// Returns the lines of `cargo tree`. That command has no options that select test programs, so it refuses a tier that
 /// runs only a part of a package.
-fn cargo_tree(options: &str) -> BTreeSet<String> {
+pub(crate) fn cargo_tree(options: &str) -> BTreeSet<String> {
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(["tree", "--locked", "--prefix=none"]).args(options.split_whitespace()).current_dir(workspace());
     let output = cargo.output().expect("cargo runs");

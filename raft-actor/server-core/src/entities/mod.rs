@@ -13,6 +13,7 @@ use raft_actor::web::support::{self, AdminRoute, Answer, Methods, Target};
 use raft_actor::{HostBuilder, Metrics};
 use raft_actor_entities::{Entities, EntityAdmin, EntityHost, EntityOptions, EntityTypes};
 
+use crate::embedded::EmbeddedNode;
 use crate::node_context::RunningNode;
 use crate::server::Server;
 use crate::service::{Launch, NodePlace, OwnRoute, Service, StartFuture};
@@ -68,6 +69,13 @@ impl<T: EntityTypes, O> RunningNode<Entities<T>, O> {
     /// Returns the operator's handle of the cluster, which also knows this host.
     pub fn admin(&self) -> &EntityAdmin {
         self.handle::<EntityHost<T>>().admin()
+    }
+}
+
+impl<T: EntityTypes> EmbeddedNode<Entities<T>> {
+    /// Returns the entities of the whole cluster. Like [`raft`](Self::raft), call this for each use.
+    pub fn entities(&self) -> Entities<T> {
+        self.running().entities().clone()
     }
 }
 

@@ -4,6 +4,7 @@
 
 use raft_actor::NodeId;
 use raft_actor::handle::JoiningNode;
+#[cfg(feature = "entities")]
 use raft_actor_entities::MessageFilter;
 use serde::{Deserialize, Serialize};
 
@@ -127,6 +128,7 @@ pub struct KeysAnswer {
 }
 
 /// The request of `POST /raft/messages`.
+#[cfg(feature = "entities")]
 #[derive(Debug, Deserialize)]
 #[cfg_attr(feature = "operator-client", derive(Serialize))]
 #[serde(rename_all = "snake_case")]
