@@ -65,11 +65,11 @@ mod state_guard;
 pub(crate) use any_state::AnyState;
 pub(crate) use at_stop::{STOP_WAIT_MAX, SaveAtStop, warn_of_large_state, warn_of_unsaved_state};
 pub(crate) use link::GuardLink;
-#[cfg(feature = "explore")]
-pub use origin::explored::{ExploredOrigin, ExploredReplay, ExploredStanding};
 pub(crate) use lost_fields::{LossRules, LossWatch};
 pub(crate) use machine::{Guarded, WriteState};
 pub(crate) use messages::{GuardNotice, GuardOrder, Verdict};
+#[cfg(feature = "explore")]
+pub use origin::explored::{ExploredOrigin, ExploredReplay, ExploredStanding};
 pub(crate) use recent_digests::{RecentDigests, TracedCommand};
 pub(crate) use record::{EarlierStates, RecordFile};
 pub(crate) use replay::ReplayMode;
