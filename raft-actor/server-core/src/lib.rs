@@ -46,6 +46,7 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 #![cfg_attr(docsrs, feature(doc_cfg))]
+#![cfg_attr(not(feature = "entities"), allow(dead_code, reason = "only the entities use some fields and errors"))]
 
 // `server` is the builder. It reads the `config`, and erases the application's types into an `application`. The commands `dev`
 // and `node` start nodes in a `node_slot` each, and `serve` runs their HTTP servers and `tasks` until a signal comes. All that
