@@ -36,7 +36,7 @@ pub(super) enum StopStateOutcome {
     /// This build reads it as the replayed state, for example because it converts a field. So the member's state is right.
     SameAsReplay,
     /// The member continues from it.
-    Adopted(AdoptedState),
+    Adopted(Box<AdoptedState>),
     /// There is no such state, or it cannot be used.
     Useless {
         /// Whether it shows that the replay differs, which the hashes may have left open.
@@ -122,7 +122,7 @@ impl ReturnToStop<'_> {
             Err(error) => return unproven(Some(error.to_string())),
         };
         match self.replace_wrong_replay(machine, file, replayed, saved.as_ref()) {
-            Ok(adopted) => StopStateOutcome::Adopted(adopted),
+            Ok(adopted) => StopStateOutcome::Adopted(Box::new(adopted)),
             Err(error) => {
                 StopStateOutcome::Useless { proves_difference: saved.is_some(), problem: Some(error.to_string()) }
             }

@@ -315,7 +315,7 @@ impl ReplayStep<'_> {
             match self.return_to_stop(replay).after_difference(machine, replayed, comparison) {
                 StopStateOutcome::SameAsReplay => return Ok(false),
                 StopStateOutcome::Adopted(adopted) => {
-                    self.on_stop_state_adopted(machine, replay, adopted);
+                    self.on_stop_state_adopted(machine, replay, *adopted);
                     return Ok(false);
                 }
                 StopStateOutcome::Useless { proves_difference, problem: why } => {
