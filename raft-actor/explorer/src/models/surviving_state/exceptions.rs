@@ -14,7 +14,7 @@ pub(crate) const NEW_MEMBER_REPLAYS: &str = "a new member replays the log by ano
 pub(crate) const FORGOTTEN_LEADER: &str = "a member has failed to store the build of a leader";
 pub(crate) const ACCEPTED_REPLAY: &str = "a rollback undoes an accepted replay";
 pub(crate) const LOST_ON_ALL: &str = "results return after all members have agreed on others";
-pub(crate) const FLAW_AND_CHANGED_RULE: &str = "a flawed state wins against a member that was rolled back";
+pub(crate) const FLAW_AND_CHANGED_RULE: &str = "a flawed state wins against a new or rolled back member";
 pub(crate) const UNCOMPARED_LEADER: &str = "a halted member names a leader that differs by a flawed result";
 
 /// What the rule has done to the results that clients were told.
@@ -49,14 +49,14 @@ pub(super) struct Loss {
     /// Whether it has a result that no build gives again.
     pub(super) has_flaw: bool,
     pub(super) flawed_answer: FlawedAnswer,
-    /// Whether a member with all results has earlier computed one of them by another rule than its leader.
-    pub(super) has_rolled_back_keeper: bool,
+    /// Whether a member with all results has earlier computed one of them by another rule than its leader, or as a new member.
+    pub(super) has_doubtful_keeper: bool,
 }
 
 impl Loss {
     /// Returns the name of the exception that covers this loss.
     pub(super) fn exception(self) -> Option<&'static str> {
-        let Self { harm, causes, has_flaw, flawed_answer, has_rolled_back_keeper } = self;
+        let Self { harm, causes, has_flaw, flawed_answer, has_doubtful_keeper } = self;
         let is_stop = harm == Harm::StopsKeeper;
         let is_rollback = harm == Harm::Rollback;
         if is_stop && flawed_answer != FlawedAnswer::None {
@@ -77,7 +77,7 @@ impl Loss {
             Some(ACCEPTED_REPLAY)
         } else if !is_rollback && causes.found_on_all {
             Some(LOST_ON_ALL)
-        } else if has_flaw && has_rolled_back_keeper {
+        } else if has_flaw && has_doubtful_keeper {
             Some(FLAW_AND_CHANGED_RULE)
         } else if harm == Harm::HaltedMemberAdvisesRepair && (has_flaw || flawed_answer != FlawedAnswer::None) {
             Some(UNCOMPARED_LEADER)

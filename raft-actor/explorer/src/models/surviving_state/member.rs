@@ -71,7 +71,8 @@ pub(super) struct Member {
     // These three belong to the truth, and no rule reads them.
     meetings: Meetings,
     wrong_copy: WrongCopy,
-    pub(super) has_used_another_rule: bool,
+    /// Whether it has ever applied a command by another rule than its leader, or one from before it joined.
+    pub(super) has_reason_to_doubt: bool,
     broken_rule: Option<BrokenRule>,
 }
 
@@ -93,7 +94,7 @@ impl Member {
             memory: Memory::default(),
             meetings: Meetings::of_new_member(history.told.count()),
             wrong_copy: WrongCopy::None,
-            has_used_another_rule: false,
+            has_reason_to_doubt: false,
             broken_rule,
         };
         member.start(build, false);
@@ -119,7 +120,7 @@ impl Member {
             mut memory,
             meetings,
             wrong_copy,
-            has_used_another_rule,
+            has_reason_to_doubt,
             broken_rule: _,
         } = *self;
         // Only a start reads the file and the last term, and only a replay reads the recorded state.
@@ -140,7 +141,7 @@ impl Member {
             memory,
             meetings.in_terms(terms),
             wrong_copy,
-            has_used_another_rule && has_flaws,
+            has_reason_to_doubt && has_flaws,
         )
     }
 
@@ -315,7 +316,8 @@ impl Member {
         if self.file.build == NO_BUILD {
             self.store();
         }
-        self.has_used_another_rule |= history.is_by_another_rule(command, result);
+        self.has_reason_to_doubt |=
+            history.is_by_another_rule(command, result) || self.meetings.has_joined_after(command);
         history.apply(&mut self.memory.state, result, self.meetings);
     }
 

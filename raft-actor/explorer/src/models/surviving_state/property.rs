@@ -48,8 +48,8 @@ impl SurvivingState {
         let results = self.members[preferred].state().results;
         let alike = self.members.iter().map(Member::state).filter(|state| state.results == results);
         let causes = alike.map(|state| state.causes).fold(Causes::default(), Causes::or);
-        let has_rolled_back_keeper = self.members.iter().any(|its| self.is_keeper(its) && its.has_used_another_rule);
-        Loss { harm, causes, has_flaw: results.has_flaw(), flawed_answer: self.flawed_answer(), has_rolled_back_keeper }
+        let has_doubtful_keeper = self.members.iter().any(|its| self.is_keeper(its) && its.has_reason_to_doubt);
+        Loss { harm, causes, has_flaw: results.has_flaw(), flawed_answer: self.flawed_answer(), has_doubtful_keeper }
     }
 
     /// A check must neither stop a keeper, nor advise to overwrite its state.
@@ -108,7 +108,7 @@ impl SurvivingState {
                 causes,
                 flawed_answer: self.flawed_answer(),
                 has_flaw: false,
-                has_rolled_back_keeper: false,
+                has_doubtful_keeper: false,
             });
         } else if !self.history.is_contradicted_by(replayed) {
             notes.witnesses.add(ROLLS_BACK);

@@ -135,6 +135,14 @@ fn flawed_state_and_its_copy_win_against_a_member_that_was_rolled_back() {
     assert_eq!(play(ONE_UPGRADED, &story), [(Harm::CheckAdvisesRepair, Some(FLAW_AND_CHANGED_RULE))]);
 }
 
+/// The new member takes its first leader, which has another build, for the one that has answered the write. So it is unconfirmed.
+#[test]
+fn flawed_state_stops_a_new_member_that_has_replayed_the_log() {
+    let joins = Step::Replace { member: 0, build: OLD, gets_snapshot: false };
+    let losses = play(ONE_UPGRADED, &[flawed_write(1), Elect(2), joins, CHECK]);
+    assert_eq!(losses, [(Harm::StopsKeeper, Some(FLAW_AND_CHANGED_RULE))]);
+}
+
 /// The flawed member misses the only check, and keeps its state through a clean upgrade. The halted member asks only for its standing.
 #[test]
 fn halted_member_names_a_flawed_leader_that_no_check_has_compared() {

@@ -110,6 +110,10 @@ impl Meetings {
         Self { joined_after: commands as u8, ..Self::default() }
     }
 
+    pub(super) fn has_joined_after(self, command: usize) -> bool {
+        command < usize::from(self.joined_after)
+    }
+
     pub(super) fn in_terms(self, terms: u8) -> Self {
         Self { met: self.met & terms, unstored: self.unstored & terms, ..self }
     }
@@ -171,7 +175,7 @@ impl History {
             return;
         }
         let term = 1 << self.term_of(command);
-        if command < usize::from(meetings.joined_after) {
+        if meetings.has_joined_after(command) {
             state.causes.replay_of_new_member = true;
         } else if meetings.met & term == 0 {
             state.causes.missed_leader = true;
