@@ -41,12 +41,7 @@ async fn start(network: &LocalNetwork, data: &Path, node: u64, executable: u64) 
 
 async fn wait_until_in_charge(raft: &RaftHandle<Counter>) {
     let is_in_charge = || raft.status().builds.as_ref().is_some_and(|its| its.in_charge.as_ref() == Some(&its.own));
-    let waiting = async {
-        while !is_in_charge() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    assert!(tokio::time::timeout(TIMEOUT, waiting).await.is_ok(), "{:?}", raft.status().builds);
+    raft_test_support::wait::wait_until(is_in_charge).await;
 }
 
 fn copy_directory(from: &Path, to: &Path) {
