@@ -275,9 +275,17 @@ impl SurvivingState {
         if !is_partial && are_alike && self.history.is_contradicted_by(first) {
             self.members.iter_mut().for_each(Member::on_loss_on_all);
         }
+        let keepers = self.members.iter().filter(|member| self.history.is_kept_by(member.state()));
+        let builds_of_keepers = Vec::from_iter(keepers.map(|keeper| keeper.build));
+        let is_doubtful = |at: &usize| has_digest[*at] && self.members[*at].has_reason_to_doubt;
+        let doubted = Vec::from_iter((0..VOTERS).filter(is_doubtful).map(|at| self.members[at].state().results));
         for (member, has_digest) in self.members.iter_mut().zip(has_digest) {
             if has_digest {
-                member.on_compared(is_partial);
+                member.has_reason_to_doubt |= doubted.contains(&member.state().results);
+                // A check compares only members with one build, so a keeper with another build misses it too.
+                let is_flaw_uncompared =
+                    member.state().results.has_flaw() && !builds_of_keepers.contains(&member.build);
+                member.on_compared(is_partial || is_flaw_uncompared);
             }
         }
     }

@@ -49,7 +49,7 @@ pub(super) struct Loss {
     /// Whether it has a result that no build gives again.
     pub(super) has_flaw: bool,
     pub(super) flawed_answer: FlawedAnswer,
-    /// Whether a member with all results has earlier computed one of them by another rule than its leader, or as a new member.
+    /// Whether a member with all results has a [reason to doubt](super::member::Member::has_reason_to_doubt) them.
     pub(super) has_doubtful_keeper: bool,
 }
 

@@ -71,7 +71,8 @@ pub(super) struct Member {
     // These three belong to the truth, and no rule reads them.
     meetings: Meetings,
     wrong_copy: WrongCopy,
-    /// Whether it has ever applied a command by another rule than its leader, or one from before it joined.
+    /// Whether it has ever applied a command by another rule than its leader, or one from before it joined, or a check has found it
+    /// with the state of such a member.
     pub(super) has_reason_to_doubt: bool,
     broken_rule: Option<BrokenRule>,
 }
@@ -165,7 +166,7 @@ impl Member {
         self.is_connected && !self.is_halted() && !self.memory.record.has_diverged
     }
 
-    /// Notes in the truth that the member has given its digest to a check. `is_partial`: whether another member has given none.
+    /// Notes in the truth that the member has given its digest to a check. `is_partial`: whether it was not compared with some member.
     pub(super) fn on_compared(&mut self, is_partial: bool) {
         if self.wrong_copy == WrongCopy::None {
             return;

@@ -80,6 +80,13 @@ fn wrong_copy_wins_after_a_check_without_the_right_member() {
     assert_eq!(story(CHECK), []);
 }
 
+/// The right member takes part in the first check, but with another build.
+#[test]
+fn flawed_copy_wins_after_a_check_in_which_the_right_member_has_another_build() {
+    let story = [flawed_write(1), restart(0, NEW), Elect(1), copy_to(2), CHECK, restart(0, OLD), CHECK];
+    assert_eq!(play(ONE_UPGRADED, &story), [(Harm::StopsKeeper, Some(COPY_IN_PARTIAL_CHECK))]);
+}
+
 /// The new member has not stored that its state is a copy, so it counts as a second member that has computed the wrong results.
 #[test]
 fn wrong_copy_wins_after_a_crash_before_its_first_check() {
