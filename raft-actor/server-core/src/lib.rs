@@ -1,48 +1,5 @@
-//! Runs a replicated actor, or any other state machine, as a node that you can deploy: with options, a configuration file, TLS,
-//! tokens, metrics, health checks, a page that shows the cluster, and all that `raftctl` needs.
-//!
-//! ```no_run
-//! use actix_web::{HttpServer, web};
-//! use clap::Parser;
-//! use raft_actor::prelude::*;
-//! use raft_actor_server::{BoxError, NodeOptions, Server};
-//!
-//! #[replicated]
-//! #[derive(Default)]
-//! struct Visits {
-//!     count: u64,
-//! }
-//!
-//! #[handlers]
-//! impl Visits {
-//!     fn visit(&mut self) -> u64 {
-//!         self.count += 1;
-//!         self.count
-//!     }
-//! }
-//!
-//! async fn visit(visits: RaftHandle<Visits>) -> actix_web::Result<web::Json<u64>> {
-//!     Ok(web::Json(visits.visit().await?))
-//! }
-//!
-//! #[actix_web::main]
-//! async fn main() -> Result<(), BoxError> {
-//!     let server = Server::new("visits", |_| Ok(Visits::default())).one_build_at_a_time();
-//!     let node = server.embed(NodeOptions::parse(), "/admin").await?;
-//!     let shared = node.clone();
-//!     Ok(node.run(HttpServer::new(move || shared.app().route("/visits", web::post().to(visit)))).await?)
-//! }
-//! ```
-//!
-//! Begin with the [tutorial](raft_actor::manual::tutorial), or with [`Server::embed`]. A program without a `main` and an `HttpServer`
-//! of its own calls [`Server::main`] instead, as [SERVICES](raft_actor::manual::guide::services) shows. With the feature `entities`,
-//! `Server::entities` runs entities in shards in both ways.
-//!
-//! Most programs need none of the modules. [`http`] and [`input`] help with routes and options of your own, and [`data_dir`],
-//! [`access`] and [`signals`] with tools for operators. The others let a program [run with options](Server::run_config) that it has built itself.
-//!
-//! The features `tls` and `tower` are on by default. A program that does not need them builds faster without them.
-//! The feature `entities` is off in the package `raft-actor-server-core`, and always on in the package `raft-actor-server`.
+// The package `raft-actor-server` shows the same page, because `cargo doc` keeps only one library of a name.
+#![doc = include_str!("front_page.md")]
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 #![cfg_attr(docsrs, feature(doc_cfg))]
