@@ -223,6 +223,9 @@ pub use raft_actor_core as consensus;
 #[cfg(feature = "explore")]
 #[doc(hidden)]
 pub use builds::explored as explored_builds;
+#[cfg(feature = "explore")]
+#[doc(hidden)]
+pub use node::advises_repair_from_leader;
 
 // The front page shows the types that most applications use.
 #[doc(inline)]

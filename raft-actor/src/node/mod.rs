@@ -81,7 +81,7 @@ pub(crate) use messages::{
     PeerMoved, RemoteClientRequest, StartMember, StopMember, VotingPermission,
 };
 #[cfg(feature = "explore")]
-pub(crate) use replay_advice::choose as choose_way_on;
+pub use replay_advice::advises_repair_from_leader;
 pub(crate) use setup::{DateSetup, HandleChannels, MachineAddresses, MemberLinks, MemberSetup, MemberStart};
 pub(crate) use time::timer::Timer;
 

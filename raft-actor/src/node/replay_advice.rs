@@ -32,7 +32,7 @@ pub(crate) struct ReplayAdvice {
 
 /// Returns the way on, given the answer of the member `peer`. `is_earlier_build`: whether it runs or needs the build that
 /// the replay needs. All writes that it has answered are then those of that build.
-pub(crate) fn choose(peer: NodeId, is_earlier_build: bool, serves: bool, standing: Standing) -> WayOn {
+fn choose(peer: NodeId, is_earlier_build: bool, serves: bool, standing: Standing) -> WayOn {
     if is_earlier_build {
         WayOn::EarlierBuild
     } else if serves && standing.is_settled() {
@@ -41,6 +41,19 @@ pub(crate) fn choose(peer: NodeId, is_earlier_build: bool, serves: bool, standin
         WayOn::LookAt(peer)
     } else {
         WayOn::EarlierBuild
+    }
+}
+
+/// Returns whether a member that has refused its replay advises a repair from a leader that serves. `is_earlier_build`: whether that
+/// leader runs the build that the replay needs.
+#[cfg(feature = "explore")]
+pub fn advises_repair_from_leader(
+    is_earlier_build: bool,
+    standing: crate::state_machine::guard::ExploredStanding,
+) -> bool {
+    match choose(NodeId::new(1), is_earlier_build, true, standing.0) {
+        WayOn::RepairFrom(_) => true,
+        WayOn::EarlierBuild | WayOn::LookAt(_) => false,
     }
 }
 

@@ -6,8 +6,8 @@ use raft_actor_core::{Configuration, LogIndex, NodeId};
 
 use super::StateCheck;
 use crate::envelope::MemberDigest;
+use crate::state_machine::guard::Verdict;
 pub use crate::state_machine::guard::{ExploredOrigin, ExploredReplay, ExploredStanding};
-use crate::state_machine::guard::{Verdict, WayOn};
 
 /// A member's answer in a check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -70,14 +70,5 @@ impl ExploredCheck {
         };
         let verdicts = digests.keys().map(verdict_on).collect();
         Self { verdicts, advice: check.advice }
-    }
-}
-
-/// Returns whether a member that has refused its replay advises a repair from a leader that serves. `is_earlier_build`: whether that
-/// leader runs the build that the replay needs.
-pub fn advises_repair_from_leader(is_earlier_build: bool, standing: ExploredStanding) -> bool {
-    match crate::node::choose_way_on(NodeId::new(1), is_earlier_build, true, standing.0) {
-        WayOn::RepairFrom(_) => true,
-        WayOn::EarlierBuild | WayOn::LookAt(_) => false,
     }
 }

@@ -1,6 +1,7 @@
 //! Compares what the rule decides with the truth. A *keeper* is a member that has all results that clients were told.
 
-use raft_actor::handle::explored_checks::{ExploredVerdict, advises_repair_from_leader};
+use raft_actor::advises_repair_from_leader;
+use raft_actor::handle::explored_checks::ExploredVerdict;
 
 use super::SurvivingState;
 use super::exceptions::{Harm, Loss};
