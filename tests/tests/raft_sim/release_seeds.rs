@@ -10,7 +10,7 @@ fn report(seed: u64) -> Report {
 }
 
 /// The situations named `release_with_` are the features of the shop and the faults of disks, each together with a switch. Only about
-/// one seed in a hundred has a replay that panics, so that is left to longer searches.
+/// one seed in a hundred has a replay that panics, so that has a seed of its own.
 fn is_required(situation: &str) -> bool {
     situation.starts_with("release_") && situation != "release_replay_panicked"
 }
@@ -27,4 +27,10 @@ fn no_release_changes_a_result() {
         assert!(seed < 100, "{name} has never happened");
         seen.add(&report(seed).situations);
     }
+}
+
+/// In this run, the new build panics in a replay that the operator has accepted, and a corrected build takes over.
+#[test]
+fn corrected_build_follows_an_accepted_replay_that_panics() {
+    assert_eq!(report(86).situations.release_replay_panicked, 1);
 }
