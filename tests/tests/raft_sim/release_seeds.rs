@@ -34,3 +34,21 @@ fn no_release_changes_a_result() {
 fn corrected_build_follows_an_accepted_replay_that_panics() {
     assert_eq!(report(86).situations.release_replay_panicked, 1);
 }
+
+/// Runs a seed as `raft-sim` does by default.
+fn run_for_twelve_seconds(seed: u64) {
+    let config = RunConfig { lasting: std::time::Duration::from_secs(12), ..RunConfig::of_releases(seed) };
+    run_releases(&config, false).unwrap_or_else(|failure| panic!("{config}: {failure}"));
+}
+
+/// In these runs, a slow leader's answer to a tip or an order is overdue while the caller's node stops.
+#[test]
+fn call_on_a_stopping_node_may_end_with_an_unknown_outcome() {
+    [94_000_325, 94_001_028].into_iter().for_each(run_for_twelve_seconds);
+}
+
+/// In this run, a build without coupons replays an order with one, and a client repeats that order afterwards.
+#[test]
+fn retry_gets_the_answer_of_an_accepted_replay() {
+    run_for_twelve_seconds(94_001_389);
+}

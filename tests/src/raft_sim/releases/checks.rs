@@ -44,6 +44,10 @@ pub(super) struct Seen {
     pub(super) receipts: BTreeSet<u64>,
     /// While the operator accepts a replay, the fees of earlier orders may change. Nothing else may.
     pub(super) accepts_replay: bool,
+    /// The number of sales at the end of the last accepted replay.
+    replayed_sales: usize,
+    /// How often the operator has restarted each node.
+    restarts: BTreeMap<NodeId, u64>,
     /// The first order from which on each call has to succeed, unless its own node stops.
     pub(super) must_succeed_from: Option<u64>,
     pub(super) violation: Option<Violation>,
@@ -75,6 +79,34 @@ impl Seen {
         // A stored response keeps the earlier fee if the member that has replayed had it in its snapshot, so neither is demanded.
         self.sold.retain(|_, sale| ledger.sales.get(sale.position) == Some(sale));
         self.accepts_replay = false;
+        self.replayed_sales = ledger.sales.len();
+    }
+
+    /// Returns whether an accepted replay may have computed this sale. A build without coupons then stores its own fee as the response,
+    /// which a later retry gets. The operator has accepted that, but for no sale after the replay.
+    fn may_be_replayed(&self, sale: Sale) -> bool {
+        self.accepts_replay || sale.position < self.replayed_sales
+    }
+
+    pub(super) fn on_restart(&mut self, node: NodeId) {
+        *self.restarts.entry(node).or_default() += 1;
+    }
+
+    /// Returns the node's process to which a call goes now.
+    pub(super) fn callee(&self, node: NodeId) -> Callee {
+        Callee { node, restarts: self.restarts.get(&node).copied().unwrap_or(0) }
+    }
+
+    /// Returns whether a call has failed because its own node has stopped.
+    ///
+    /// If a slow leader's answer is overdue, the node sends the call again. A node that is stopping cannot do that, so it has to
+    /// report that the outcome is unknown. That error stays a violation on a node that the operator has not restarted during the call.
+    fn has_node_stopped(&self, callee: Callee, error: &WriteError) -> bool {
+        if matches!(error, WriteError::Unknown { .. }) {
+            self.callee(callee.node) != callee
+        } else {
+            matches!(error, WriteError::ShuttingDown { .. } | WriteError::NodeStopped { .. })
+        }
     }
 
     pub(super) fn on_sale(&mut self, node: NodeId, order: Order, sale: Sale) {
@@ -83,7 +115,7 @@ impl Seen {
             format!("n{node} answers {sale:?} after {first:?}")
         });
         self.require(
-            !order.has_coupon || sale.fee != Build::First.fee() || self.accepts_replay,
+            !order.has_coupon || sale.fee != Build::First.fee() || self.may_be_replayed(sale),
             "coupon_is_not_ignored",
             || format!("n{node} answers {sale:?}"),
         );
@@ -100,7 +132,8 @@ impl Seen {
     }
 
     /// `was_sold`: whether an earlier call of this order had succeeded when this one began.
-    pub(super) fn on_failed_order(&mut self, node: NodeId, order: Order, was_sold: bool, error: &WriteError) {
+    pub(super) fn on_failed_order(&mut self, callee: Callee, order: Order, was_sold: bool, error: &WriteError) {
+        let node = callee.node;
         let id = order.id;
         if !order.has_key && !error.maybe_applied() {
             self.refused.insert(id);
@@ -114,12 +147,14 @@ impl Seen {
         // A call with a key that has panicked and was sent twice gets `Unknown`, because the other copy could still succeed.
         let fails_for_bug =
             has_panicked || (has_met_bug && order.has_key && matches!(error, WriteError::Unknown { .. }));
-        let is_excused = order.has_coupon || fails_for_bug || has_node_stopped(error) || !self.must_succeed(id);
+        let is_excused =
+            order.has_coupon || fails_for_bug || self.has_node_stopped(callee, error) || !self.must_succeed(id);
         self.require(is_excused, "switch_is_no_error", || format!("order {id} fails on n{node}: {error}"));
     }
 
     /// `next_order`: the number of orders when the call began.
-    pub(super) fn on_tip(&mut self, node: NodeId, id: u64, next_order: u64, outcome: Result<(), WriteError>) {
+    pub(super) fn on_tip(&mut self, callee: Callee, id: u64, next_order: u64, outcome: Result<(), WriteError>) {
+        let node = callee.node;
         let Err(error) = outcome else {
             self.tips.insert(id, true);
             return;
@@ -127,7 +162,7 @@ impl Seen {
         if !error.maybe_applied() {
             self.tips.insert(id, false);
         }
-        let is_excused = has_node_stopped(&error) || !self.must_succeed(next_order);
+        let is_excused = self.has_node_stopped(callee, &error) || !self.must_succeed(next_order);
         self.require(is_excused, "switch_is_no_error", || format!("tip {id} fails on n{node}: {error}"));
     }
 
@@ -214,6 +249,9 @@ impl Seen {
     }
 }
 
-fn has_node_stopped(error: &WriteError) -> bool {
-    matches!(error, WriteError::ShuttingDown { .. } | WriteError::NodeStopped { .. })
+/// One process of a node.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Callee {
+    node: NodeId,
+    restarts: u64,
 }

@@ -180,6 +180,7 @@ impl<'a> Operator<'a> {
 
     pub(super) fn restart(&mut self, node: NodeId, launch: Launch, signal: Signal) {
         self.set_launch(node, launch);
+        observe(|seen| seen.on_restart(node));
         if signal == Signal::Kill || !self.world.shut_down(node) {
             self.world.crash(node);
             self.world.start(node);
@@ -267,9 +268,10 @@ impl<'a> Operator<'a> {
             self.orders[id as usize]
         };
         let was_sold = observe(|seen| seen.sold.contains_key(&order.id));
+        let callee = observe(|seen| seen.callee(node));
         self.spawn(node, async move |process| match process.client.order(order).await {
             Ok(sale) => observe(|seen| seen.on_sale(node, order, sale)),
-            Err(error) => observe(|seen| seen.on_failed_order(node, order, was_sold, &error)),
+            Err(error) => observe(|seen| seen.on_failed_order(callee, order, was_sold, &error)),
         });
     }
 
@@ -278,9 +280,10 @@ impl<'a> Operator<'a> {
         let next_order = self.orders.len() as u64;
         let id = self.tips;
         self.tips += 1;
+        let callee = observe(|seen| seen.callee(node));
         self.spawn(node, async move |process| {
             let outcome = process.client.give_tip(id).await;
-            observe(|seen| seen.on_tip(node, id, next_order, outcome));
+            observe(|seen| seen.on_tip(callee, id, next_order, outcome));
         });
     }
 
