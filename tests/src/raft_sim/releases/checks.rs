@@ -83,7 +83,7 @@ impl Seen {
     }
 
     /// Returns whether an accepted replay may have computed this sale. A build without coupons then stores its own fee as the response,
-    /// which a later retry gets. The operator has accepted that, but for no sale after the replay.
+    /// which a later retry gets. The operator has accepted that. The sales after the read that ends the replay stay checked.
     fn may_be_replayed(&self, sale: Sale) -> bool {
         self.accepts_replay || sale.position < self.replayed_sales
     }
