@@ -258,7 +258,7 @@ impl Builds {
             is_on: setup.charge.release.is_some(),
             standbys: group.standbys().map(|(id, _)| id).collect(),
         };
-        let waits_for = what_switch_waits_for(&own, leader);
+        let waits_for = describe_wait_for_switch(&own, leader);
         let not_ready = why_not_ready(&group, &own, waits_for.as_deref(), self.was_ready);
         let is_held = group.members.iter().any(|member| member.holds_switch);
         self.was_ready |= own.standby().is_some() && not_ready.is_none();
@@ -338,7 +338,7 @@ fn reason_in(status: &Option<BuildStatus>) -> Option<&str> {
 }
 
 /// Returns what the leader says that the next switch waits for. The leader may be this member.
-fn what_switch_waits_for(own: &Report, leader: Option<LeaderNews<'_>>) -> Option<String> {
+fn describe_wait_for_switch(own: &Report, leader: Option<LeaderNews<'_>>) -> Option<String> {
     let report = if own.leader.is_some() { own } else { leader?.report };
     report.leader.as_ref()?.waits_for.clone()
 }

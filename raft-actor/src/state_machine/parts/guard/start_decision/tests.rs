@@ -120,7 +120,7 @@ fn record_stays_with_the_earlier_build_while_that_may_have_to_return() {
 }
 
 #[test]
-fn record_forgets_what_this_run_cannot_use() {
+fn record_forgets_its_unusable_parts() {
     // The answers are for the recorded states, the skipped fields, and the state of the stop.
     assert_rows(
         |GuardStart { record, .. }| (record.forgets_states, record.forgets_skipped, record.forgets_stop_state),
