@@ -30,11 +30,23 @@ variables=$(echo "$name" | tr 'a-z-' 'A-Z_')
 # Kubernetes allows no underscore in a name.
 resource=$(echo "$name" | tr _ -)
 
-# The lines that are marked with YOUR PROGRAM.
-build="ARG RAFT_ACTOR_GIT\\
-RUN cargo install --locked --git \"\$RAFT_ACTOR_GIT\" --root /tools raft-actor-ctl\\
-RUN cargo build --release --locked --bin raft-kv \\&\\& cp /tools/bin/raftctl target/release/"
-own_program="/# YOUR PROGRAM:/d; s|^RUN cargo build .*|$build|"
+# Prints a file. Your program's build replaces the line that is marked with YOUR PROGRAM, and the line after it.
+with_own_program() {
+  sed '/# YOUR PROGRAM:/,$d' "$1"
+  grep -q '# YOUR PROGRAM:' "$1" || return 0
+  cat <<'END'
+# raftctl comes from the commit of raft-actor that Cargo.lock names. If the context has the bare clone raft-actor.git, Cargo fetches from
+# that, because a container reaches no local or private repository. The argument names another repository for raftctl.
+ARG RAFT_ACTOR_GIT
+RUN locked=$(sed -n '/^name = "raft-actor"$/,/^$/s/^source = "git+\(.*\)"$/\1/p' Cargo.lock); url=${locked%%[?#]*}; \
+    if [ -d raft-actor.git ] && [ -n "$url" ]; then \
+      printf '[url "file://%s/raft-actor.git"]\ninsteadOf = "%s"\n' "$PWD" "$url" >>"$HOME/.gitconfig"; \
+    fi; \
+    cargo install --locked --git "${RAFT_ACTOR_GIT:-$url}" ${locked:+--rev=${locked##*#}} --root /tools raft-actor-ctl
+RUN cargo build --release --locked --bin raft-kv && cp /tools/bin/raftctl target/release/
+END
+  sed '1,/^RUN cargo build /d' "$1"
+}
 
 # The lines that are marked with EMBEDDED.
 embedded='/# EMBEDDED:/d'
@@ -51,11 +63,11 @@ for source in "$(dirname "$0")"/*; do
   file=${source##*/}
   case $file in
     README.md | adapt.sh) continue ;;
-    kubernetes.yaml | backup.yaml | restore.yaml | upgrade.sh) rename="s|raft-kv|$resource|g; s|exec $resource |exec $name |" ;;
+    kubernetes.yaml | backup.yaml | restore.yaml | *.sh) rename="s|raft-kv|$resource|g; s|exec $resource |exec $name |" ;;
     *) rename="s|raft-kv|$name|g; s|RAFT_KV_|${variables}_|g" ;;
   esac
   copy=$directory/$(echo "$file" | sed "s|raft-kv|$name|")
-  sed -e "$own_program" -e "$embedded" -e "$rename" "$source" >"$copy"
+  with_own_program "$source" | sed -e "$embedded" -e "$rename" >"$copy"
   echo "$copy"
 done
-chmod +x "$directory/upgrade.sh"
+chmod +x "$directory"/*.sh

@@ -27,7 +27,7 @@ spec:
           securityContext: {runAsNonRoot: true, runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001, fsGroupChangePolicy: OnRootMismatch}
           containers:
             - name: backup
-              image: raft-kv:latest
+              image: raft-kv:COMMIT
               # EMBEDDED: add the prefix of the operator's routes after the port.
               command: [raftctl, --node, "raft-kv-http:8101", --timeout, 10m, backup, /backups, --keep, "14"]
               env:

@@ -71,7 +71,8 @@ spec:
     metadata:
       labels: {app: raft-kv}
     spec:
-      terminationGracePeriodSeconds: 30
+      # This time includes the 5 s of preStop. The rest must be longer than --stop-timeout.
+      terminationGracePeriodSeconds: 35
       # Variables for services with names like raft-kv-tls would look like options.
       enableServiceLinks: false
       securityContext: {runAsNonRoot: true, runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001, fsGroupChangePolicy: OnRootMismatch}
@@ -90,7 +91,8 @@ spec:
             matchLabels: {app: raft-kv}
       containers:
         - name: raft-kv
-          image: raft-kv:latest
+          # Give each build a tag of its own, and never use latest.
+          image: raft-kv:COMMIT
           # The pods are numbered from 0, the nodes from 1. The command is the same for any number of replicas, and never
           # bootstraps a cluster: raftctl init does that, once. Where the kernel has IPv6, the address [::] also accepts IPv4.
           command: [sh, -c]
@@ -128,6 +130,11 @@ spec:
             httpGet: {path: /health/live, port: http}
             periodSeconds: 10
             failureThreshold: 6
+          # A node refuses requests as soon as it gets SIGTERM, but the Service needs a moment to stop sending them. This runs the
+          # image's program sleep, because older versions of Kubernetes lack the action of that name.
+          lifecycle:
+            preStop:
+              exec: {command: [sleep, "5"]}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

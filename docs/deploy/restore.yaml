@@ -8,7 +8,7 @@ spec:
   securityContext: {runAsNonRoot: true, runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001, fsGroupChangePolicy: OnRootMismatch}
   containers:
     - name: restore
-      image: raft-kv:latest
+      image: raft-kv:COMMIT
       command: [sleep, infinity]
       volumeMounts:
         - {name: data, mountPath: /data}
@@ -26,7 +26,7 @@ spec:
   securityContext: {runAsNonRoot: true, runAsUser: 10001, runAsGroup: 10001}
   containers:
     - name: backups
-      image: raft-kv:latest
+      image: raft-kv:COMMIT
       command: [sleep, infinity]
       volumeMounts:
         - {name: backups, mountPath: /backups, readOnly: true}

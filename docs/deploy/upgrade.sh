@@ -2,8 +2,8 @@
 # Replaces the pods of the StatefulSet raft-kv that do not run its present template. Arguments go to kubectl, such as -n shop.
 #
 # A pod goes only if raftctl can-stop agrees, because ready pods do not prove that every shard keeps its majority. The script
-# evicts the pod, so the PodDisruptionBudget has to agree too. It deletes only a pod that is not ready anyway; see may_delete. It waits
-# while the new build has a halted member; see new_build_works. It can be interrupted and run again.
+# evicts the pod, so the PodDisruptionBudget has to agree too. It deletes only a standby, or a pod that is not ready anyway; see
+# may_delete. It waits while the new build has a halted member; see new_build_works. It can be interrupted and run again.
 #
 #   RAFTCTL_OPTIONS            options for raftctl inside the pods, such as --token-file FILE
 #   UPGRADE_SKIP_CAN_STOP=1    leaves the decision to the budget alone
@@ -58,25 +58,62 @@ can_stop() {
   new_build_works "$@"
 }
 
-# Succeeds if the pod in $pod may go without the budget, after can_stop has agreed. Halted nodes vote but are not ready, so the budget
-# would keep all of them from their correction. An up-to-date pod that is not ready stops this, because its build may be the fault.
+# Succeeds if the node in the pod $1 answers that it is a standby. The other arguments go to kubectl.
+is_standby() {
+  standby=$1
+  shift
+  kubectl "$@" exec "$standby" -c raft-kv -- raftctl $RAFTCTL_OPTIONS --json status 2>/dev/null | grep -q '"is_standby":true'
+}
+
+# Succeeds if the pod in $pod may go without the budget, after can_stop has agreed. The budget would keep two kinds of pods for ever:
+#
+# - Halted nodes vote but are not ready. An up-to-date pod that is not ready keeps them, because its build may be the fault.
+# - A standby may hold the switch or run a third build, while up-to-date standbys are not ready before that switch. A standby runs no
+#   commands, so the build in charge loses no voter with it.
 may_delete() {
   [ "${UPGRADE_SKIP_CAN_STOP:-}" != 1 ] || return 1
-  [ "${status#*,}" != True ] || return 1
+  # A pod that is being deleted still runs during its preStop delay, so can-stop has counted on it.
+  case $deletion_times in *[0-9]Z*) return 1 ;; esac
   pods=$(kubectl "$@" get pods -l "app=raft-kv,controller-revision-hash=$revision" -o jsonpath='{range .items[*]}{.metadata.name} {.status.conditions[?(@.type=="Ready")].status}{"\n"}{end}') || return 1
-  [ "$(echo "$pods" | grep -c ' True$')" = "${updated:-0}" ]
+  [ "$(echo "$pods" | grep -c .)" = "${updated:-0}" ] || return 1
+  unready_pods=$(echo "$pods" | sed '/ True$/d; s/ .*//')
+  if [ -z "$unready_pods" ]; then
+    [ "${status#*,}" != True ]
+    return
+  fi
+  for each_pod in $pod $unready_pods; do
+    is_standby "$each_pod" "$@" || return 1
+  done
 }
 
 # Prints the pods that do not run the present template. Standbys come first: a third build keeps the new one from its majority.
 outdated_pods() {
   others=
   for old_pod in $(kubectl "$@" get pods -l "app=raft-kv,controller-revision-hash!=$revision" -o jsonpath='{.items[*].metadata.name}'); do
-    case $(kubectl "$@" exec "$old_pod" -c raft-kv -- raftctl $RAFTCTL_OPTIONS --json status 2>/dev/null) in
-      *'"is_standby":true'*) echo "$old_pod" ;;
-      *) others="$others $old_pod" ;;
-    esac
+    if is_standby "$old_pod" "$@"; then echo "$old_pod"; else others="$others $old_pod"; fi
   done
   echo "$others"
+}
+
+# Succeeds if the template's image has the tag latest, which an image without a tag has too.
+is_latest() {
+  case ${image##*/} in
+    *:latest) return 0 ;;
+    '' | *:*) return 1 ;;
+    *) return 0 ;;
+  esac
+}
+
+# Ends the script when all pods have the template. A push of latest changes no template, so only a pod that has started during this run
+# is known to have the pushed image.
+finish() {
+  if is_latest && [ "$updated_before" != 0 ]; then
+    echo "cannot tell whether the pods run the image that was last pushed as $image. Push it with a tag of its own, such as the id" \
+      "of the commit, put that tag into the template, and run this script again" >&2
+    exit 1
+  fi
+  echo "all $replicas pods are up to date and ready"
+  exit 0
 }
 
 # Replaces the pod in $pod, or says why it has to wait.
@@ -88,18 +125,20 @@ replace() {
 }
 
 give_up_at=$(($(date +%s) + ${UPGRADE_TIMEOUT_SECONDS:-3600}))
+updated_before=
 while :; do
-  state=$(kubectl "$@" get statefulset raft-kv -o jsonpath='{.metadata.namespace},{.metadata.generation},{.status.observedGeneration},{.status.updateRevision},{.spec.replicas},{.status.updatedReplicas},{.status.readyReplicas}')
-  IFS=, read -r namespace generation observed revision replicas updated ready <<END
+  state=$(kubectl "$@" get statefulset raft-kv -o jsonpath='{.metadata.namespace},{.metadata.generation},{.status.observedGeneration},{.status.updateRevision},{.spec.replicas},{.status.updatedReplicas},{.status.readyReplicas},{.spec.template.spec.containers[?(@.name=="raft-kv")].image}')
+  IFS=, read -r namespace generation observed revision replicas updated ready image <<END
 $state
 END
   # Without its budget, every eviction would succeed.
   kubectl "$@" get poddisruptionbudget raft-kv >/dev/null
   if [ "$generation" = "$observed" ]; then
+    updated_before=${updated_before:-${updated:-0}}
     if [ "${updated:-0}" = "$replicas" ] && [ "${ready:-0}" = "$replicas" ]; then
-      echo "all $replicas pods are up to date and ready"
-      exit 0
+      finish
     fi
+    deletion_times=$(kubectl "$@" get pods -l app=raft-kv -o jsonpath='{.items[*].metadata.deletionTimestamp}')
     for pod in $(outdated_pods "$@"); do
       if said=$(replace "$@" 2>&1); then
         echo "$pod is being replaced"

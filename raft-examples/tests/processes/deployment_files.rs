@@ -19,7 +19,7 @@ fn run(command: &mut Command) -> Output {
     spawn(command.stdout(Stdio::piped()).stderr(Stdio::piped())).wait_with_output().expect("a child of ours")
 }
 
-fn run_adapt(name: &str, directory: &Path, prefix: Option<&str>) -> Output {
+pub(crate) fn run_adapt(name: &str, directory: &Path, prefix: Option<&str>) -> Output {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/deploy/adapt.sh");
     run(Command::new("sh").arg(script).arg(name).arg(directory).args(prefix))
 }
@@ -41,7 +41,7 @@ fn adapt(name: &str, prefix: Option<&str>) -> BTreeMap<String, String> {
 }
 
 /// Returns each part of the text that lies between `start` and the next `end`.
-fn parts<'a>(text: &'a str, start: &str, end: &str) -> Vec<&'a str> {
+pub(crate) fn parts<'a>(text: &'a str, start: &str, end: &str) -> Vec<&'a str> {
     text.split(start).skip(1).map(|rest| rest.split_once(end).expect("the part ends").0).collect()
 }
 
@@ -169,6 +169,41 @@ fn service_keeps_its_command_and_paths() {
     for (name, text) in &files {
         assert!(!text.contains("raft-kv") && !text.contains("RAFT_KV"), "{name} still names raft-kv");
     }
+}
+
+/// Makes a library with a `raftctl` in two commits, and a program that has locked the first one.
+const LIBRARY_AND_PROGRAM: &str = r#"
+    commit() { git add . && git -c user.name=ada -c user.email=ada@example.org commit -qm "$1"; }
+    package() { mkdir -p $1/src; printf '[package]\nname = "%s"\nedition = "2024"\n%b\n' $1 "$2" >$1/Cargo.toml; }
+    git init -q library && cd library
+    package raft-actor '' && touch raft-actor/src/lib.rs
+    package raft-actor-ctl '[[bin]]\nname = "raftctl"\npath = "src/main.rs"'
+    echo 'fn main() { print!("locked") }' >raft-actor-ctl/src/main.rs && commit first
+    cd .. && package shop "[dependencies]\nraft-actor = { git = \"file://$HOME/library\" }"
+    cd shop && echo 'fn main() {}' >src/main.rs && cargo generate-lockfile && git init -q && commit first
+    cd ../library && echo 'fn main() { print!("later") }' >raft-actor-ctl/src/main.rs && commit second
+    cd ../shop
+"#;
+
+/// Like a container, the commands of the Containerfile find neither the library's repository nor Cargo's copy of it.
+#[test]
+fn image_builds_from_a_local_clone_with_the_locked_raftctl() {
+    let containerfile = adapt("shop", None)["Containerfile"].replace("\\\n", "").replace("/tools", "$HOME/tools");
+    let build =
+        containerfile.lines().filter_map(|line| line.strip_prefix("RUN ")).filter(|command| command.contains("cargo "));
+    let build = Vec::from_iter(build).join("\n");
+    let manual = parts(include_str!("../../../docs/deploy/README.md"), "## Containers", "## Kubernetes")[0];
+    let manual = parts(manual, "```sh", "```")[0].replace("YOUR_CLONE_URL", "file://$HOME/library");
+    let docker = format!("docker() {{\nrm -rf \"$HOME/library\" \"$HOME/.cargo\"\ncd \"$context\"\n{build}\n}}");
+    let script = format!("{LIBRARY_AND_PROGRAM}\n{docker}\n{manual}\ntarget/release/shop\ntarget/release/raftctl");
+
+    let home = TempDir::new().expect("a temporary directory");
+    let toolchain = Path::new(env!("CARGO")).parent().expect("a directory").display();
+    let path = format!("{toolchain}:{}", std::env::var("PATH").expect("a path"));
+    let mut shell = Command::new("sh");
+    shell.args(["-ec", &script]).current_dir(home.path()).env_clear().env("PATH", path);
+    let output = run(shell.env("HOME", home.path()).env("TMPDIR", home.path()));
+    assert_eq!(String::from_utf8_lossy(&output.stdout), "locked", "{}", String::from_utf8_lossy(&output.stderr));
 }
 
 #[test]

@@ -1,6 +1,6 @@
-//! What `docs/deploy/upgrade.sh` does while members have halted. A shell function stands in for `kubectl`.
+//! What `docs/deploy/upgrade.sh` does while members have halted or are standbys, and when it succeeds. A shell function stands in for `kubectl`.
 
-use std::process::Command;
+use std::process::{Command, Output};
 
 const SCRIPT: &str = include_str!("../../../docs/deploy/upgrade.sh");
 const KUBECTL: &str = include_str!("upgrade_script_kubectl.sh");
@@ -12,28 +12,41 @@ struct Pods {
     can_stop: bool,
     status: &'static str,
     shards: &'static str,
+    standbys: &'static str,
+    deleted_at: &'static str,
 }
 
 /// In one group, the old pods have halted and are not ready.
-const ONE_GROUP: Pods = Pods { ready: "2", can_stop: true, status: r#"{"cannot_apply":null}"#, shards: "" };
+const ONE_GROUP: Pods =
+    Pods { ready: "2", can_stop: true, status: r#"{"cannot_apply":null}"#, shards: "", standbys: "", deleted_at: "" };
 /// Hosts of entities stay ready with their halted members.
 const ENTITIES: Pods = Pods {
     ready: "0 1 2",
     can_stop: true,
     status: r#"{"cannot_apply":null,"group":1}"#,
     shards: r#"{"group":2,"missing":[1,2]}"#,
+    ..ONE_GROUP
 };
+/// The first pod serves, the second one is a canary, and the up-to-date pod waits for the switch.
+const CANARY: Pods =
+    Pods { ready: "0 1", status: r#"{"cannot_apply":null,"builds":{"is_standby":true}}"#, standbys: "1", ..ONE_GROUP };
 
-/// Runs one round of the script, and returns what that has done to the pods.
-fn run_round(pods: Pods) -> String {
-    let output = Command::new("sh")
-        .args(["-c", &format!("exec 3>&1 1>&2\n{KUBECTL}\n{SCRIPT}")])
+/// Runs the script after these commands of the shell.
+fn run_script(pods: Pods, prelude: &str) -> Output {
+    Command::new("sh")
+        .args(["-c", &format!("exec 3>&1 1>&2\n{KUBECTL}\n{prelude}\n{SCRIPT}")])
+        .envs([("STANDBYS", pods.standbys), ("DELETED_AT", pods.deleted_at)])
         .envs([("READY", pods.ready), ("STATUS", pods.status), ("SHARDS", pods.shards)])
         .env("CAN_STOP", pods.can_stop.to_string())
         .env("UPGRADE_TIMEOUT_SECONDS", "0")
         .env_remove("UPGRADE_SKIP_CAN_STOP")
         .output()
-        .expect("the shell starts");
+        .expect("the shell starts")
+}
+
+/// Runs one round of the script, and returns what that has done to the pods.
+fn run_round(pods: Pods) -> String {
+    let output = run_script(pods, "IMAGE= UPDATED=");
     let log = String::from_utf8_lossy(&output.stderr);
     assert!(log.contains("giving up: 1 of 3 pods"), "the round has not ended: {log}");
     String::from_utf8_lossy(&output.stdout).trim().to_owned()
@@ -61,4 +74,39 @@ fn halted_member_of_the_new_build_stops_the_upgrade() {
 fn lost_shard_holds_up_no_upgrade() {
     let shards = r#"{"group":2,"missing":[1,3],"problem":"lost"}"#;
     assert_eq!(run_round(Pods { shards, ..ENTITIES }), "evicted raft-kv-0");
+}
+
+#[test]
+fn canary_is_deleted_only_for_standbys_that_wait() {
+    assert_eq!(run_round(CANARY), "deleted raft-kv-1");
+    assert_eq!(run_round(Pods { can_stop: false, ..CANARY }), "");
+    assert_eq!(run_round(Pods { standbys: "", ..CANARY }), "", "a pod that serves stays");
+    assert_eq!(run_round(Pods { status: r#"{"cannot_apply":null}"#, ..CANARY }), "", "the new pod has another fault");
+}
+
+#[test]
+fn no_pod_is_deleted_during_the_delay_of_another() {
+    for pods in [ONE_GROUP, CANARY] {
+        assert_eq!(run_round(Pods { deleted_at: "2026-01-31T02:00:00Z", ..pods }), "");
+    }
+}
+
+#[test]
+fn latest_is_up_to_date_only_if_all_pods_were_replaced() {
+    let succeeds = |image: &str, updated_before: u8| {
+        // All pods are up to date after the first round.
+        let prelude =
+            format!("IMAGE={image} UPDATED={updated_before} UPGRADE_TIMEOUT_SECONDS=3600; sleep() {{ UPDATED=3; }}");
+        let output = run_script(ENTITIES, &prelude);
+        let log = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(log.contains("are up to date"), output.status.success(), "{log}");
+        assert_eq!(log.contains("a tag of its own"), !output.status.success(), "{log}");
+        output.status.success()
+    };
+    for image in ["shop:latest", "shop", "registry:5000/shop"] {
+        assert_eq!([0, 1, 3].map(|updated| succeeds(image, updated)), [true, false, false], "{image}");
+    }
+    for image in ["registry:5000/shop:4f2a9c1", "shop@sha256:9b1c", "shop:latest@sha256:9b1c"] {
+        assert!(succeeds(image, 3), "{image}");
+    }
 }

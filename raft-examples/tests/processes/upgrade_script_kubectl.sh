@@ -4,6 +4,10 @@
 #   CAN_STOP    true or false: whether raftctl can-stop agrees
 #   STATUS      what raftctl status prints in raft-kv-2. The other pods always have a halted member
 #   SHARDS      what raftctl groups prints
+#   STANDBYS    the numbers of the other pods that are standbys instead
+#   DELETED_AT  when a pod was deleted that still runs
+#   IMAGE       the image of the template
+#   UPDATED     how many pods the StatefulSet calls up to date; 1 by default
 
 is_ready() {
   case $READY in *"$1"*) echo True ;; *) echo False ;; esac
@@ -19,8 +23,9 @@ evict() {
 
 kubectl() {
   case $* in
-    'get statefulset '*) echo "shop,2,2,new,3,1,$(echo "$READY" | wc -w | tr -d ' ')" ;;
+    'get statefulset '*) echo "shop,2,2,new,3,${UPDATED:-1},$(echo "$READY" | wc -w | tr -d ' '),${IMAGE:-shop:4f2a9c1}" ;;
     'get poddisruptionbudget '*) ;;
+    'get pods '*deletionTimestamp*) echo "${DELETED_AT:-}" ;;
     'get pods '*'hash!=new '*) echo raft-kv-0 raft-kv-1 ;;
     'get pods '*'hash=new '*Ready*) echo "raft-kv-2 $(is_ready 2)" ;;
     'get pods '*'hash=new '*) echo raft-kv-2 ;;
@@ -28,7 +33,12 @@ kubectl() {
     'get pod '*) echo "true,$(is_ready "${3##*-}")" ;;
     'exec '*' can-stop '*) $CAN_STOP ;;
     'exec raft-kv-2 '*' status') echo "$STATUS" ;;
-    'exec '*' status') echo '{"cannot_apply":{"index":7}}' ;;
+    'exec '*' status')
+      case ${STANDBYS:-} in
+        *"${2##*-}"*) echo '{"cannot_apply":null,"builds":{"is_standby":true}}' ;;
+        *) echo '{"cannot_apply":{"index":7}}' ;;
+      esac
+      ;;
     'exec '*' groups') echo "$SHARDS" ;;
     'create --raw '*/eviction' '*)
       cat >/dev/null

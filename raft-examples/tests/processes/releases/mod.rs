@@ -2,10 +2,12 @@
 
 mod compiler;
 mod edits;
+mod kubernetes;
 mod load;
 #[expect(dead_code, reason = "the module is here to be checked and formatted; the tests compile its text")]
 mod program;
 mod site;
+mod stateful_set;
 
 use raft_test_clusters::{PendingResponse, eventually};
 use serde_json::{Value, json};
