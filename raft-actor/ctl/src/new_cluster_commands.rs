@@ -2,6 +2,16 @@
 
 use raft_actor_server::data_dir::ProgramRecord;
 
+/// The option in each printed command of a copy, which is a backup that was restored under another cluster name. The old cluster
+/// probably still runs, and has done the jobs of the backup.
+pub(super) const COPY_OPTION: &str = " --pause-jobs";
+
+/// Ends the instructions for a copy.
+pub(super) const COPY_ADVICE: &str = "\
+This is a copy under another name, so --pause-jobs keeps it from repeating the jobs of the old cluster. To resume the jobs,
+restart its nodes without that option.
+Your program's tasks, timers and routes still run. Give the copy no database, credentials or addresses of the old cluster.";
+
 /// The only node of a restored or recovered cluster, and the former members that may join it.
 pub(super) struct NewClusterPlan<'a> {
     /// The text of the data's [`ProgramRecord`].
@@ -13,12 +23,16 @@ pub(super) struct NewClusterPlan<'a> {
     pub(super) data_dir: &'a str,
     /// The ids and addresses of the other nodes that the old cluster had.
     pub(super) others: &'a [(u64, &'a str)],
+    /// Whether the cluster has another name than the old one. Its commands then pause the jobs, and name none of the `others`.
+    pub(super) is_copy: bool,
 }
 
 impl NewClusterPlan<'_> {
     /// Returns the shell commands that start the cluster, with instructions for the operator.
     pub(super) fn commands(&self) -> String {
-        let Self { program, cluster, node, address, data_dir, others } = *self;
+        let Self { program, cluster, node, address, data_dir, others, is_copy } = *self;
+        let others = if is_copy { &[] } else { others };
+        let pause = if is_copy { COPY_OPTION } else { "" };
         let scope = ProgramRecord::embedded_scope(program);
         let program = ProgramRecord::parse(program);
         let name = shell_quote(program.name.as_deref().unwrap_or("PROGRAM"));
@@ -36,7 +50,7 @@ impl NewClusterPlan<'_> {
         // With `--join`, no node founds a cluster if its directory is empty one day.
         let mut text = format!(
             "Start this node:\n  \
-             {start} --id {node} --cluster {cluster} --data-dir {data_dir} --listen {address} --http {http}{own_app} --join --peer {peers}\n\
+             {start} --id {node} --cluster {cluster} --data-dir {data_dir} --listen {address} --http {http}{own_app} --join --peer {peers}{pause}\n\
              Start each other node with --join and an empty directory, and add it:"
         );
         let example = [(node + 1, "HOST:PORT")];
@@ -45,7 +59,7 @@ impl NewClusterPlan<'_> {
             let its_app = app(address);
             text.push_str(&format!(
                 "\n  {start} --join --id {id} --cluster {cluster} --data-dir NEW_DIRECTORY --listen {address} \
-                 --http {its_http}{its_app} --peer {peers}\n  \
+                 --http {its_http}{its_app} --peer {peers}{pause}\n  \
                  raftctl --node http://{http}{scope} add {id}={address}"
             ));
         }
@@ -53,12 +67,19 @@ impl NewClusterPlan<'_> {
             text.push_str(
                 "\nThe data does not name its program. If yours has other options, give it the same settings.",
             );
+            if is_copy {
+                text.push_str(" In Rust, --pause-jobs is HostBuilder::pause_jobs.");
+            }
         }
         let guessed = if program.has_port { "--http and --app" } else { "--http" };
-        text.push_str(&format!(
-            "\nAdd your other options, such as those for TLS. The addresses after {guessed} are guesses.\n\
-             Do not start nodes with their old directories: a majority of them would continue the old cluster.",
-        ));
+        if is_copy {
+            text.push_str(&format!("\nThe addresses after {guessed} are guesses.\n{COPY_ADVICE}"));
+        } else {
+            text.push_str(&format!(
+                "\nAdd your other options, such as those for TLS. The addresses after {guessed} are guesses.\n\
+                 Do not start nodes with their old directories: a majority of them would continue the old cluster.",
+            ));
+        }
         text
     }
 }
@@ -88,11 +109,32 @@ pub(super) fn shell_quote(text: &str) -> String {
 mod tests {
     use super::*;
 
+    const PLAN: NewClusterPlan<'static> = NewClusterPlan {
+        program: "",
+        cluster: "c",
+        node: 1,
+        address: "a:1",
+        data_dir: "d",
+        others: &[(2, "b:2")],
+        is_copy: false,
+    };
+
+    #[test]
+    fn each_command_of_a_copy_pauses_jobs_and_names_no_old_node() {
+        let text = NewClusterPlan { is_copy: true, ..PLAN }.commands();
+        let starts = text.lines().filter(|line| line.contains("PROGRAM node"));
+        assert_eq!(
+            Vec::from_iter(starts.map(|line| line.ends_with(" --peer 1=a:1 --pause-jobs"))),
+            [true; 2],
+            "{text}"
+        );
+        assert!(!text.contains("b:2") && text.contains("HostBuilder::pause_jobs"), "{text}");
+        assert!(!PLAN.commands().contains("pause"));
+    }
+
     #[test]
     fn no_printed_command_founds_a_cluster() {
-        let text =
-            NewClusterPlan { program: "", cluster: "c", node: 1, address: "a:1", data_dir: "d", others: &[(2, "b:2")] }
-                .commands();
+        let text = PLAN.commands();
         let starts = text.lines().filter(|line| line.contains("PROGRAM node"));
         let is_safe = |line: &str| line.contains(" --join ") && line.ends_with(" --peer 1=a:1,2=b:2");
         assert_eq!(starts.map(is_safe).collect::<Vec<_>>(), [true; 2], "{text}");

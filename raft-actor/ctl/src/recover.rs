@@ -300,7 +300,15 @@ fn describe_result(recovery: &RecoveryReport, path: &Path, note: &str, fatal_ent
     let others: Vec<(u64, &str)> = others.map(|(id, address)| (id.get(), address.as_str())).collect();
     let data_dir = &path.to_string_lossy();
     let program = &raft_actor_server::input::read_text_file(&path.join(PROGRAM_FILE)).unwrap_or_default();
-    let beginning = NewClusterPlan { program, cluster, node: node_id.get(), address: own, data_dir, others: &others };
+    let beginning = NewClusterPlan {
+        program,
+        cluster,
+        node: node_id.get(),
+        address: own,
+        data_dir,
+        others: &others,
+        is_copy: false,
+    };
     text + &beginning.commands()
 }
 

@@ -18,7 +18,7 @@ use super::backup_file::CheckedBackup;
 use super::entity_backup::{EntityBackup, MIRROR_WARNING, describe};
 use super::errors::{Failure, file_error};
 use super::file_owner::run_preserving_owner;
-use super::new_cluster_commands::{NewClusterPlan, guess_http_address, shell_quote};
+use super::new_cluster_commands::{COPY_ADVICE, COPY_OPTION, NewClusterPlan, guess_http_address, shell_quote};
 use super::node_client::NodeClient;
 use super::printer::Printer;
 use super::progress::ProgressLine;
@@ -59,7 +59,7 @@ pub struct RestoreOptions {
     /// Number of this node
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
     pub id: u64,
-    /// Name of the new cluster. By default, it keeps its name
+    /// Name of the new cluster. By default, it keeps its name. Under another name it is a copy, and the printed commands pause its jobs
     #[arg(long, value_name = "NAME")]
     pub cluster: Option<String>,
     /// Address where the node will listen for other nodes (--listen). By default, the one that it had when the backup was
@@ -173,14 +173,27 @@ fn next_steps(
     let index = info.position.index;
     let data_dir = &options.data_dir.to_string_lossy();
     let program = info.program.as_deref().unwrap_or_default();
-    let beginning = NewClusterPlan { program, cluster, node: node.get(), address, data_dir, others };
+    let is_copy = *cluster != info.cluster;
+    let beginning = NewClusterPlan { program, cluster, node: node.get(), address, data_dir, others, is_copy };
+    let warning = if is_copy { warn_of_old_address(info, address) } else { String::new() };
     format!(
         "{} has the state of cluster {:?} after entry {index}, as a new cluster with node {node} alone.\n\
          Its indexes continue above {continues_above}.\n\
-         Restore on one node only: a second restore would begin a second cluster.\n{note}{}",
+         Restore on one node only: a second restore would begin a second cluster.\n{note}{warning}{}",
         shell_quote(data_dir),
         info.cluster,
         beginning.commands()
+    )
+}
+
+/// Returns a line of warning if a node of the old cluster had this address.
+fn warn_of_old_address(info: &BackupInfo, address: &str) -> String {
+    let Some((node, _)) = info.configuration.addresses.iter().find(|(_, old)| old.as_str() == address) else {
+        return String::new();
+    };
+    format!(
+        "Warning: {address} is the address of node {node} in the old cluster. If that cluster still runs, the copy could take that node's \
+         ports and its clients. Restore again into another directory, with a free address such as --address 127.0.0.1:7199.\n"
     )
 }
 
@@ -199,15 +212,22 @@ fn print_next_steps(
     let cluster = shell_quote(options.cluster.as_ref().unwrap_or(&summary.cluster));
     let address = options.address.as_deref().unwrap_or("HOST:PORT");
     let http = guess_http_address(address);
+    let is_copy = options.cluster.as_ref().is_some_and(|name| *name != summary.cluster);
+    let pause = if is_copy { COPY_OPTION } else { "" };
+    let last_advice = if is_copy {
+        format!("{COPY_ADVICE}\nA backup of entities names no hosts, so choose addresses that no old host uses.")
+    } else {
+        "Do not start hosts with their old directories: they would continue the old cluster.".to_owned()
+    };
     let text = format!(
         "{contents}.\n{note}{MIRROR_WARNING}\n\
          Start one host on it, with your program and your other options. It founds a new cluster, and restores all shards:\n  \
-         PROGRAM node --id {id} --cluster {cluster} --data-dir {data_dir} --listen {address} --http {http} --join\n\
-         Start each other host with --join and an empty directory, and add it. Do not run raftctl init:\n  \
+         PROGRAM node --id {id} --cluster {cluster} --data-dir {data_dir} --listen {address} --http {http} --join{pause}\n\
+         Start each other host with --join{pause} and an empty directory, and add it. Do not run raftctl init:\n  \
          raftctl --node http://{http} add ID=HOST:PORT\n\
          For an embedded node, leave out the word node, and add its scope to the URL.\n\
          If one host cannot hold all entities, found an empty cluster instead, and restore without --data-dir.\n\
-         Do not start hosts with their old directories: they would continue the old cluster."
+         {last_advice}"
     );
     if out.json {
         warn_of_mirrors_on_stderr();

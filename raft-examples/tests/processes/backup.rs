@@ -5,11 +5,26 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use raft_test_clusters::{Client, Process, eventually, spawn};
+use raft_test_clusters::{Client, PortBlock, Process, eventually, spawn};
 use serde_json::{Value, json};
 
 use crate::kv;
 use crate::raftctl::{run, run_expecting_failure, run_expecting_success};
+
+/// Returns the arguments of the first command that `raftctl restore` has printed. The first node's ports replace the guessed ones.
+pub(crate) fn printed_start(said: &str, ports: &PortBlock) -> Vec<String> {
+    let line = said.lines().find(|line| line.contains(" --listen ")).expect("a command");
+    let mut words = Vec::from_iter(line.split_whitespace().skip(1).map(str::to_owned));
+    for (option, address) in [("--http", ports.http(0)), ("--app", ports.app(0))] {
+        if let Some(at) = words.iter().position(|word| word == option) {
+            words[at + 1] = address;
+        }
+    }
+    words
+}
+
+/// What a node logs at its start with `--pause-jobs`.
+pub(crate) const JOBS_ARE_PAUSED: &str = "this node runs no jobs";
 
 /// The new cluster refuses the members of the old one.
 #[test]
@@ -55,6 +70,17 @@ fn backup_under_load_restores_a_new_cluster() {
     let said = run_expecting_success(&["restore", file, "--data-dir", new]);
     assert!(said.contains("raft-kv node --id 1 --cluster test") && said.contains("--join --id 2"), "{said}");
     assert!(said.contains(&format!("add 3={}", cluster.ports.raft(2))), "{said}");
+
+    assert!(!said.contains("pause") && !said.contains("Warning"), "{said}");
+    let restore_as = |cluster: &str, directory: &str, more: &str| {
+        run_in_shell(&place, &format!("$0 restore one.backup --data-dir {directory} --cluster {cluster} {more}"))
+    };
+    assert!(!restore_as("test", "same-name", "").contains("pause"));
+    let copy = restore_as("laptop", "at-old-address", "");
+    assert!(copy.contains(&format!("Warning: {} is the address of node 1", cluster.ports.raft(0))), "{copy}");
+    let copy = restore_as("laptop", "at-free-address", &format!("--address {}", cluster.ports.raft(3)));
+    assert!(!copy.contains("Warning") && (0..3).all(|at| !copy.contains(&cluster.ports.raft(at))), "{copy}");
+    assert!(copy.contains("To resume the jobs") && copy.contains("tasks, timers and routes still run"), "{copy}");
 
     // The first node starts with its usual options, apart from the directory.
     cluster.nodes[0].set("--data-dir", new).restart();

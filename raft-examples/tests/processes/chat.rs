@@ -157,6 +157,14 @@ fn operators_reach_all_nodes_below_the_scope() {
     let _socket = Socket::open(&address, "/rooms/lobby").expect("the node serves");
     cluster.terminate(leader);
     assert!(events.answer().ends_with("\r\n0\r\n\r\n"));
+
+    // The printed command starts a copy with paused jobs.
+    cluster.nodes.iter_mut().for_each(raft_test_clusters::Process::kill);
+    let copy = cluster.path("copy").display().to_string();
+    let said = raftctl::run_expecting_success(&["restore", &backup, "--data-dir", &copy, "--cluster", "laptop"]);
+    cluster.nodes[0].restart_with(crate::backup::printed_start(&said, &cluster.ports));
+    eventually("the copy leads alone", || cluster.leader_among([0]));
+    assert!(cluster.nodes[0].printed().contains(crate::backup::JOBS_ARE_PAUSED));
 }
 
 #[cfg(target_os = "linux")]

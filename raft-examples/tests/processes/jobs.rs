@@ -174,6 +174,35 @@ fn paused_payments_wait_through_a_restart_until_they_are_resumed() {
 }
 
 #[test]
+fn copy_of_a_backup_pays_nothing_until_its_jobs_are_resumed() {
+    let (mut site, calls) = start_orders(1);
+    assert!(site.host(1).terminate().success());
+    site.host(1).args.push("--pause-jobs".to_owned());
+    site.start(1);
+    place(&site.http, 1, 0..3);
+    site.succeed(1, "backup monday");
+    site.host(1).kill();
+
+    let said =
+        site.succeed(1, &format!("restore monday --data-dir copy --cluster laptop --address {}", site.address(1)));
+    assert!(said.contains("To resume the jobs"), "{said}");
+    let printed = crate::backup::printed_start(&said, site.ports());
+    let args = &mut site.host(1).args;
+    args.retain(|arg| arg.starts_with("--payments=") || arg.starts_with("--tokens="));
+    args.splice(..0, printed);
+    site.start(1);
+    assert_eq!(site.http.get(1, "/orders?state=pending").json(), json!(["0", "1", "2"]));
+    // A graceful stop waits for the jobs that have begun.
+    assert!(site.host(1).terminate().success());
+    assert_eq!(site.host(1).printed().matches(crate::backup::JOBS_ARE_PAUSED).count(), 2);
+    assert_eq!(calls.try_iter().count(), 0);
+
+    site.host(1).args.retain(|arg| arg != "--pause-jobs");
+    site.start(1);
+    check_paid_once(&site, &calls, 0..3);
+}
+
+#[test]
 fn orders_are_listed_in_pages() {
     let (site, _calls) = start_orders(1);
     place(&site.http, 1, 0..7);

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use raft_test_clusters::{Client, Process, ProcessCluster, Program, Response, eventually, spawn};
 use serde_json::{Value, json};
 
+use crate::backup::{JOBS_ARE_PAUSED, printed_start};
 use crate::examples::example_path;
 use crate::raftctl;
 
@@ -163,8 +164,8 @@ impl Site {
     fn restore_under_another_name(&mut self) {
         self.succeed(1, "backup monday");
         self.cluster.nodes.iter_mut().for_each(Process::kill);
-        for command in ["restore monday --data-dir restored --cluster other", "recover --data-dir data-1 --yes"] {
-            let advice = self.succeed(0, command);
+        let restored = self.succeed(0, "restore monday --data-dir restored --cluster other");
+        for advice in [&restored, &self.succeed(0, "recover --data-dir data-1 --yes")] {
             assert!(advice.contains(&format!("  {} node --id 1 ", self.name)), "{advice}");
             assert!(self.name == "raft-kv" || !advice.contains("raft-kv"), "{advice}");
             let mut starts = advice.lines().filter(|line| line.contains(" --listen "));
@@ -177,15 +178,15 @@ impl Site {
         self.cluster.nodes[0].restart();
         self.read_all(0);
         self.cluster.nodes[0].kill();
-        self.cluster.nodes[0].args = self.cluster.node_args(0, &format!("{} --join", self.app_option(0)));
+        self.cluster.nodes[0].args = printed_start(&restored, &self.cluster.ports);
         self.cluster.nodes[0].program = Program::server(&self.service.program);
-        self.cluster.nodes[0].set("--data-dir", "restored").set("--cluster", "other");
         for _ in 0..2 {
             self.cluster.nodes[0].restart();
             self.write(0);
             self.read_all(0);
             self.cluster.nodes[0].kill();
         }
+        assert_eq!(self.cluster.nodes[0].printed().matches(JOBS_ARE_PAUSED).count(), 2);
     }
 
     fn app_option(&self, at: usize) -> String {

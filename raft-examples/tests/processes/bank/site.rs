@@ -6,7 +6,9 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::thread;
 
-use raft_test_clusters::{Client, NoResponse, Process, ProcessCluster, Program, Response, eventually, spawn};
+use raft_test_clusters::{
+    Client, NoResponse, PortBlock, Process, ProcessCluster, Program, Response, eventually, spawn,
+};
 use raft_tests::length::scaled;
 use serde_json::{Value, json};
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -101,7 +103,11 @@ impl Site {
         self.succeed(1, "init");
     }
 
-    pub(super) fn address(&self, id: usize) -> String {
+    pub(crate) fn ports(&self) -> &PortBlock {
+        &self.cluster.ports
+    }
+
+    pub(crate) fn address(&self, id: usize) -> String {
         self.cluster.ports.raft(id - 1)
     }
 
