@@ -188,7 +188,7 @@ fn stream_to_stdout(node: &NodeClient, kind: BackupKind) -> Result<(), Failure> 
 }
 
 /// Asks a node for a backup, and passes each piece of it to `take`.
-fn download_backup(
+pub(super) fn download_backup(
     node: &NodeClient,
     shows_progress: bool,
     kind: BackupKind,
@@ -212,7 +212,7 @@ fn download_backup(
 }
 
 /// Reads on a thread of its own, so that a node that falls silent is noticed.
-fn read_chunks(mut body: impl Read + Send + 'static) -> impl Iterator<Item = io::Result<Vec<u8>>> {
+pub(super) fn read_chunks(mut body: impl Read + Send + 'static) -> impl Iterator<Item = io::Result<Vec<u8>>> {
     let (sender, receiver) = sync_channel(2);
     thread::spawn(move || {
         loop {

@@ -11,8 +11,8 @@ use super::node_client::NodeClient;
 use super::options::{Command, RaftCtl};
 use super::printer::Printer;
 use super::{
-    backup, can_stop, cert, entities, groups, init, inspect, jobs, log_level, membership, messages, record_events,
-    recover, repair, restore, shards, token, watch_events,
+    backup, can_stop, cert, entities, export, groups, init, inspect, jobs, log_level, membership, messages,
+    record_events, recover, repair, restore, shards, token, watch_events,
 };
 
 /// A command of `raftctl`. A variant without a comment takes its help from its options.
@@ -45,6 +45,7 @@ pub(super) enum AnyCommand {
     Check,
     /// Deletes the timer whose handler panics, for good. Give --node the leader, whose status shows that timer
     DropTimer,
+    Export(export::ExportOptions),
     Messages(messages::MessagesOptions),
     Jobs(jobs::JobsOptions),
     Entities(entities::EntitiesOptions),
@@ -119,6 +120,7 @@ impl AnyCommand {
             Self::Groups => groups::groups(&node()?, out),
             Self::Check => groups::check(&node()?, out),
             Self::DropTimer => groups::drop_timer(&node()?, out),
+            Self::Export(options) => export::run(&node, added.group, out, options),
             Self::Messages(options) => messages::run(&node()?, out, options),
             Self::Jobs(options) => jobs::run(&node()?, out, options),
             Self::Entities(options) => entities::list(&node()?, out, options),

@@ -23,7 +23,7 @@ const LINES_MAX: usize = 20;
 pub(crate) const MIRROR_WARNING: &str = "If the program has a mirror, save its database first: after the restore, the mirror deletes all rows that \
     the backup lacks. Restored jobs run at once, unless the hosts have --pause-jobs.";
 
-fn unusable(error: AdminError) -> Failure {
+pub(super) fn unusable(error: AdminError) -> Failure {
     Failure::EntityBackup(Box::new(error))
 }
 
@@ -56,19 +56,20 @@ pub(super) struct EntityBackup {
 }
 
 impl EntityBackup {
-    /// Returns `None` if the file does not begin like a backup of entities.
-    pub(super) fn open(path: &Path, progress: &ProgressLine) -> Result<Option<Self>, Failure> {
+    /// Returns whether the file begins like a backup of entities.
+    pub(super) fn is_in(mut file: &File) -> bool {
         let mut beginning = [0; 8];
-        let file =
-            File::open(path).and_then(|mut file| file.read_exact(&mut beginning).and(file.rewind()).map(|()| file));
-        let Ok(mut file) = file else { return Ok(None) };
-        if !BackupCheck::recognizes(&beginning) {
-            return Ok(None);
-        }
+        let read = file.rewind().and_then(|()| file.read_exact(&mut beginning));
+        read.is_ok() && BackupCheck::recognizes(&beginning)
+    }
+
+    /// Checks all of the file. Errors call it `path`.
+    pub(super) fn check(mut file: File, path: &Path, progress: &ProgressLine) -> Result<Self, Failure> {
+        file.rewind().map_err(file_error("read", path))?;
         let mut check = BackupCheck::default();
         for_each_piece(progress.reading(&file), path, |piece| check.push(piece).map_err(unusable))?;
         file.rewind().map_err(file_error("read", path))?;
-        Ok(Some(Self { file, summary: check.finish().map_err(unusable)? }))
+        Ok(Self { file, summary: check.finish().map_err(unusable)? })
     }
 
     /// Copies the backup into an empty data directory. The host that starts there restores it.

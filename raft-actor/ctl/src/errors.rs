@@ -346,6 +346,11 @@ pub(super) fn not_added(detail: impl Into<String>) -> Failure {
     failure_named("not_added", detail)
 }
 
+/// Returns the failure of `export` if the backup is intact, but does not have what was asked for in a form that it can print.
+pub(super) fn not_exported(detail: impl Into<String>) -> Failure {
+    failure_named("not_exported", detail)
+}
+
 /// Returns a failure that `raftctl` has found itself, with the code that a node would give it.
 pub(super) fn refused(code: ErrorCode, detail: impl Into<String>) -> Failure {
     failure_named(code.name(), detail)

@@ -5,6 +5,7 @@
 //!   [`raft_actor::web::bodies`], [`raft_actor_server::http::bodies`] and `reports`. Any other answer is a failure.
 //! - `members` computes the next membership from the present one, and `membership` changes it.
 //! - `shards` and `entity_backup` act on a whole cluster of entities.
+//! - `export` prints the state in a backup as JSON.
 //! - `old_nodes` has what only the nodes of earlier releases need.
 //! - [`inspect`] and [`recover`] work on the data directory of a stopped node. [`cert`] and [`token`] need no node either.
 //! - `tables` and `shard_table` format results for people. With `--json`, the `printer` prints the node's answers as they
@@ -27,6 +28,7 @@ mod credentials;
 mod entities;
 mod entity_backup;
 mod errors;
+mod export;
 mod file_owner;
 mod groups;
 mod init;

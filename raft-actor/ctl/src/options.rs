@@ -34,7 +34,7 @@ pub struct RaftCtl {
     #[arg(long, global = true)]
     pub json: bool,
     /// Maximum time for the whole command, for example 500ms, 90s or 10m. Adding a voter may take long, because it
-    /// first receives the whole state. For backup, it limits the wait for the first byte
+    /// first receives the whole state. For backup and export, it limits the wait for the first byte
     #[arg(long, global = true, default_value = "60s", value_name = "TIME", value_parser = parse_timeout)]
     pub timeout: Duration,
     /// File with the token that the nodes ask for, if they run with --tokens. Without it, the variable RAFT_TOKEN counts

@@ -66,6 +66,7 @@ pub mod sim;
 
 pub use api::admin::{EntityAdmin, ShardActivity, ShardPlacement};
 pub use api::backup::file::{BackupCheck, BackupSummary, SalvageReport};
+pub use api::backup::stored::{StoredEntities, StoredEntity};
 pub use api::changes::{ChangeEvent, Changes, ShardRef};
 pub use api::client::{Entities, EntityRef};
 pub use api::context::{CommandOf, EntityContext, EntityQueryContext};

@@ -1,5 +1,6 @@
 //! A backup file whose content was checked.
 
+use std::fs::File;
 use std::io;
 use std::path::Path;
 
@@ -8,7 +9,7 @@ use raft_actor_core::{Configuration, GroupId, LogPosition};
 use super::error::{BackupError, io_error};
 use super::file_slice::{FileSlice, from_snapshot_error};
 use super::format::{self, BackupHeader};
-use crate::log_storage::disk::{Disk, HostDisk};
+use crate::log_storage::disk::{Disk, DiskFile, HostDisk, from_open_file};
 use crate::state_machine::Sessions;
 use crate::state_machine::snapshots::{IncrementalVerifier, SnapshotFile, SnapshotId};
 
@@ -84,8 +85,28 @@ impl BackupFile {
         progress: impl Fn(u64) + Send + Sync + 'static,
     ) -> Result<Self, BackupError> {
         let file = disk.open_to_read(path).map_err(io_error("open", path))?;
+        Self::check(file, path, Box::new(progress))
+    }
+
+    /// Like [`open_with`](Self::open_with), for a file that is open already, such as a temporary one. Errors call it `name`.
+    ///
+    /// # Errors
+    /// As for [`open`](Self::open).
+    pub fn from_file(
+        file: File,
+        name: &Path,
+        progress: impl Fn(u64) + Send + Sync + 'static,
+    ) -> Result<Self, BackupError> {
+        Self::check(from_open_file(file).map_err(io_error("open", name))?, name, Box::new(progress))
+    }
+
+    fn check(
+        file: Box<dyn DiskFile>,
+        path: &Path,
+        progress: Box<dyn Fn(u64) + Send + Sync>,
+    ) -> Result<Self, BackupError> {
         let (header, start) = format::read(file.as_ref(), path)?;
-        let part = FileSlice { file, start, progress: Box::new(progress) };
+        let part = FileSlice { file, start, progress };
         let group = header.group;
         let id = header.snapshot;
         let (id, meta) =
@@ -105,7 +126,7 @@ impl BackupFile {
     /// If the file cannot be read.
     pub fn state(&self) -> io::Result<impl io::Read + use<>> {
         let mut body = self.snapshot.body();
-        Sessions::load(&mut body).map(|_| body)
+        Sessions::skip(&mut body).map(|()| body)
     }
 
     pub(super) fn snapshot(&self) -> &SnapshotFile {

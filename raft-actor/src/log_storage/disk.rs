@@ -27,10 +27,12 @@ pub(crate) use gradual_sync::GradualSync;
 pub(crate) use read_only::ReadOnlyDisk;
 #[cfg(unix)]
 pub use real::RealDisk;
+#[cfg(unix)]
+pub(crate) use real::from_open_file;
 #[cfg(not(unix))]
 pub(super) use unsupported::is_open_file_limit_error;
 #[cfg(not(unix))]
-pub(crate) use unsupported::{HostDisk, HostDisk as ReadOnlyDisk};
+pub(crate) use unsupported::{HostDisk, HostDisk as ReadOnlyDisk, from_open_file};
 
 /// A file system.
 pub trait Disk: fmt::Debug + Send + Sync + 'static {

@@ -190,7 +190,7 @@ fn no_command_takes_foreign_json_for_success() {
     let bank = steps("d442502c-bank");
     let backup = bank.iter().find(|step| step.command.starts_with("backup")).expect("a backup");
     assert_eq!(run(dir.path(), &backup.command, backup.playback()).0, 0, "restore needs the file");
-    let more = ["watch", "record events", "backup -", "jobs drop 1-1", "jobs pause a", "jobs resume a"];
+    let more = ["watch", "record events", "backup -", "export", "jobs drop 1-1", "jobs pause a", "jobs resume a"];
     let commands = BTreeSet::from_iter(bank.iter().map(|step| step.command.as_str()).chain(more));
 
     let help = run_expecting_success(&["--help"]);

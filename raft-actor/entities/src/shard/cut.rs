@@ -28,7 +28,7 @@ use super::old_rules::keys::SavedCall;
 use super::queues::Queue;
 use super::set_aside::SetAside;
 use super::state::{Contents, CutCopy, Outside, ShardState};
-use crate::protocol::batch::{BYTES_MAX, Piece};
+use crate::protocol::batch::{Address, BYTES_MAX, Piece};
 use crate::protocol::{EntityId, ExportedPiece, Key, PageStart, Refusal, Timeline};
 
 /// How long a query waits for its page. Calls wait meanwhile.
@@ -69,6 +69,32 @@ pub(super) enum Page {
         name: Key,
         entities: Vec<Bytes>,
     },
+}
+
+/// Finds the entities that exist in the pages of a backup. It needs none of their types.
+#[derive(Debug, Default)]
+pub(crate) struct PageReader {
+    /// The entities of the present shard that are deleted, and are in its pages only for their outboxes.
+    draining: OrdSet<EntityId>,
+}
+
+impl PageReader {
+    /// Takes the next page, and returns the name of a type with encoded entities of it. Returns `None` if the page cannot be decoded.
+    pub(crate) fn entities_in(&mut self, page: &[u8]) -> Option<(Key, Vec<Bytes>)> {
+        match remote::decode_answer(page).ok()? {
+            Page::Head { .. } => self.draining.clear(),
+            Page::Unfinished { draining, .. } => self.draining = draining,
+            Page::Entities { name, mut entities } => {
+                if !self.draining.is_empty() {
+                    entities.retain(|encoded| !self.draining.contains(&EntityId::of(&name, Address::of(encoded).key)));
+                }
+                return Some((name, entities));
+            }
+            // These pages have only the library's own data.
+            Page::Outside(_) | Page::JobMessages(_) | Page::KeyedCalls(_) | Page::Keys(_) | Page::Queues(_) => {}
+        }
+        Some(Default::default())
+    }
 }
 
 impl ShardState {

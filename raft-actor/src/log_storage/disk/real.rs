@@ -186,6 +186,11 @@ impl RealFile {
     }
 }
 
+/// Takes over a file that the caller has opened.
+pub(crate) fn from_open_file(file: File) -> io::Result<Box<dyn DiskFile>> {
+    Ok(Box::new(RealFile::new(file)))
+}
+
 impl DiskFile for RealFile {
     fn length(&self) -> io::Result<u64> {
         Ok(self.file.metadata()?.len())

@@ -54,3 +54,8 @@ impl Disk for HostDisk {
         unsupported_error()
     }
 }
+
+/// Fails like every other way to a file.
+pub(crate) fn from_open_file(_: std::fs::File) -> io::Result<Box<dyn DiskFile>> {
+    unsupported_error()
+}

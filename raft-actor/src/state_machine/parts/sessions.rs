@@ -542,6 +542,15 @@ impl Sessions {
         out.write_all(&saved)
     }
 
+    /// Reads past the sessions in a snapshot, and keeps none of them in memory.
+    pub(crate) fn skip(input: &mut dyn Read) -> io::Result<()> {
+        let mut length = [0; 8];
+        input.read_exact(&mut length)?;
+        let length = u64::from_le_bytes(length);
+        let skipped = io::copy(&mut input.take(length), &mut io::sink())?;
+        if skipped == length { Ok(()) } else { Err(io::ErrorKind::UnexpectedEof.into()) }
+    }
+
     /// Reads the sessions from a snapshot, exactly as many bytes as [`save`](Self::save) wrote.
     pub(crate) fn load(input: &mut dyn Read) -> io::Result<Self> {
         let mut length = [0; 8];

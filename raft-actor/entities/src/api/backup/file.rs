@@ -112,7 +112,7 @@ impl BackupCheck {
         }
     }
 
-    fn fault(&self, what: &'static str) -> AdminError {
+    pub(super) fn fault(&self, what: &'static str) -> AdminError {
         AdminError::BadBackup { what, offset: self.summary.size_bytes }
     }
 

@@ -3,6 +3,7 @@
 mod export;
 pub(crate) mod file;
 pub(crate) mod salvage;
+pub(crate) mod stored;
 
 use std::io;
 use std::pin::pin;

@@ -1,0 +1,1 @@
+//! Tests of the forms, the paths and the failures of an export.
