@@ -319,7 +319,7 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
         self.host(|host, _| host.supervised())
     }
 
-    /// Lets [only one build](HostBuilder::one_build_at_a_time) run the commands, so that you can deploy any edit without a version. It
+    /// Lets [only one build](HostBuilder::one_build_at_a_time) run the commands, so that you can change any rule without a version. It
     /// also makes the program [strict](Self::strict). For an embedded node, call it before [`embed`](Self::embed).
     /// [DEPLOYING](raft_actor::manual::operate::deploying) shows a release.
     ///

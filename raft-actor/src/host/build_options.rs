@@ -28,7 +28,7 @@ pub(crate) struct BuildOptions {
 }
 
 impl HostBuilder {
-    /// Lets only one build run the commands, so that you can deploy any edit without a [version](crate::StateMachine::version).
+    /// Lets only one build run the commands, so that you can change any rule without a [version](crate::StateMachine::version).
     /// It also makes the program [strict](Self::strict). See [DEPLOYING](crate::manual::operate::deploying).
     ///
     /// A node with another executable passes its requests on to the leader. When most voters have it, writes pause while the state
