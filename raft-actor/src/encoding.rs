@@ -37,6 +37,7 @@ pub(crate) mod survey;
 mod tests;
 mod tokens;
 pub(crate) mod unused;
+pub(crate) mod unwritten;
 pub(crate) mod walk;
 pub(crate) mod writer;
 

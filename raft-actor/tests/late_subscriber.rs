@@ -1,13 +1,9 @@
 //! A host leaves tracing alone if the program has no subscriber. This test has a file of its own, because it sets the global one.
 
-#[path = "clusters/warnings.rs"]
-#[allow(dead_code, reason = "this program needs only the subscriber")]
-mod warnings;
-
 use raft_actor::LocalCluster;
 use raft_actor::prelude::*;
+use raft_test_support::warnings::Warnings;
 use serde::{Deserialize, Serialize};
-use warnings::Warnings;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Bell;

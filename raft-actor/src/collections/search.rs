@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::Feed;
 use super::outbox::PendingMessage;
-use crate::encoding::walk::{Visitor, walk};
+use crate::encoding::walk::{Visitor, walk_state};
 
 /// What consumers and workers would lose with a state, such as an entity that is deleted. Applications do not need it.
 #[derive(Debug, Clone, Copy, Default)]
@@ -22,7 +22,7 @@ impl CollectionsWithin {
     /// Searches all that serde writes of a state, up to 16 levels deep.
     pub fn of(state: &impl Serialize) -> Self {
         let mut found = Self::default();
-        walk(state, &mut found);
+        walk_state(state, &mut found);
         found
     }
 }

@@ -3,12 +3,15 @@
 //! The compiler generates these functions again for each type that is read, so they decide nothing.
 
 use std::any::type_name;
+use std::hash::Hash;
+use std::mem::discriminant;
 
 use rmp_serde::decode::Error;
 use serde::de::{Deserialize, DeserializeSeed, Deserializer, EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor};
 
 use super::head::{EMPTY_LIST, EMPTY_MAP};
 use super::tokens::{Level, Token, Tokens, Wanted};
+use super::unwritten;
 
 /// `OF_USER`: whether the values have types of the user, which may accept any token anywhere. The framework's own structs and
 /// names accept only one, for which the compiler generates much less code.
@@ -85,17 +88,28 @@ impl<'de, const OF_USER: bool> Reader<'de, OF_USER> {
         self.leave(outer, value)
     }
 
-    fn visit_entries<V: Visitor<'de>>(&mut self, wanted: Wanted, visitor: V) -> Result<V::Value, Error> {
+    /// `fields`: the names that the visitor reads, if it is that of a struct.
+    fn visit_entries<V: Visitor<'de>>(
+        &mut self,
+        fields: Option<&'static [&'static str]>,
+        visitor: V,
+    ) -> Result<V::Value, Error> {
         let outer = self.0.level;
         if !self.0.enter_short(EMPTY_MAP) {
             if OF_USER {
-                return self.visit(wanted, visitor);
+                return self.visit(wanted_entries(fields), visitor);
             }
             self.0.enter_record()?;
         }
         let value = visitor.visit_map(ItemReader(self));
         self.leave(outer, value)
     }
+}
+
+fn wanted_entries(fields: Option<&'static [&'static str]>) -> Wanted {
+    let Some(fields) = fields else { return Wanted::Any };
+    unwritten::note_struct(fields);
+    Wanted::Fields
 }
 
 // These two keep the code of an allocation out of each type's decoder.
@@ -127,8 +141,19 @@ impl<'de, const OF_USER: bool> Deserializer<'de> for &mut Reader<'de, OF_USER> {
     ask_for!(visit_number(Number): deserialize_i8() deserialize_i16() deserialize_i32() deserialize_i64());
     ask_for!(visit_elements(List): deserialize_seq() deserialize_tuple(usize) deserialize_tuple_struct(&str, usize));
     ask_for!(visit(UnitStruct): deserialize_unit_struct(&str));
-    ask_for!(visit_entries(Any): deserialize_map());
-    ask_for!(visit_entries(Fields): deserialize_struct(&str, &[&str]));
+
+    fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.visit_entries(None, visitor)
+    }
+
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        _: &str,
+        fields: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        self.visit_entries(Some(fields), visitor)
+    }
 
     fn is_human_readable(&self) -> bool {
         self.0.is_human_readable()
@@ -147,12 +172,16 @@ impl<'de, const OF_USER: bool> Deserializer<'de> for &mut Reader<'de, OF_USER> {
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         // A derived name is a small number, unless `flatten` keeps unknown names.
         let wanted = const { if size_of::<V::Value>() < size_of::<&str>() { Wanted::Owned } else { Wanted::Any } };
-        if OF_USER {
-            self.0.begin_name();
-            self.visit_text(wanted, visitor)
-        } else {
-            visitor.visit_str(self.0.name()?)
+        if !OF_USER {
+            return visitor.visit_str(self.0.name()?);
         }
+        self.0.begin_name();
+        if let Some(text) = self.0.short_text() {
+            return visitor.visit_borrowed_str(text);
+        }
+        let field = self.visit(wanted, visitor)?;
+        unwritten::note_field(&|hasher| discriminant(&field).hash(hasher));
+        Ok(field)
     }
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -279,7 +308,7 @@ impl<'de, const OF_USER: bool> VariantAccess<'de> for VariantReader<'_, 'de, OF_
         self.content("tuple variant")?.visit_elements(Wanted::Fields, visitor)
     }
 
-    fn struct_variant<V: Visitor<'de>>(self, _: &[&str], visitor: V) -> Result<V::Value, Error> {
-        self.content("struct variant")?.visit_entries(Wanted::Fields, visitor)
+    fn struct_variant<V: Visitor<'de>>(self, fields: &'static [&'static str], visitor: V) -> Result<V::Value, Error> {
+        self.content("struct variant")?.visit_entries(Some(fields), visitor)
     }
 }

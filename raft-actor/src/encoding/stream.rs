@@ -6,6 +6,7 @@ use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread::scope;
 
 use rmp_serde::decode;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::fingerprint::Fingerprint;
@@ -138,8 +139,12 @@ fn open_stream(input: &mut dyn Read) -> Result<Tokens<'_>, decode::Error> {
 ///
 /// # Errors
 /// The errors of [`read_state`], and an error if the state that was read differs from the one that was written.
-pub(crate) fn check<T: Encodable + DeserializeOwned + 'static>(input: &mut dyn Read) -> io::Result<()> {
-    check_with(input, |input| Ok(Box::new(read_state::<T>(input)?)))
+pub(crate) fn check<T: Serialize + DeserializeOwned + Send + 'static>(input: &mut dyn Read) -> io::Result<()> {
+    check_with(input, |input| {
+        let state = read_state::<T>(input)?;
+        super::unwritten::search(&state);
+        Ok(Box::new(state))
+    })
 }
 
 fn check_with(input: &mut dyn Read, read: fn(&mut dyn Read) -> io::Result<Box<dyn Encodable>>) -> io::Result<()> {

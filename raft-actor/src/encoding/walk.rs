@@ -6,6 +6,7 @@ use std::fmt::{Display, Error};
 use serde::ser::{self, Serialize, Serializer};
 
 use super::head::{EMPTY_LIST, EMPTY_MAP, EMPTY_TEXT, NIL};
+use super::writer::Writable;
 
 /// Maximum number of steps from a value to a part that is shown.
 const DEPTH_MAX: u8 = 16;
@@ -26,15 +27,31 @@ pub(crate) trait Visitor {
 
     /// The value, or a part of it, has the type with this name.
     fn part(&mut self, _type_name: &'static str) {}
+
+    /// The last part is a struct, or this variant with named fields. Returns whether the next two calls are wanted for it.
+    fn wants_fields(&mut self, _variant: Option<&'static str>) -> bool {
+        false
+    }
+
+    /// The struct writes this field, unless `skip_serializing_if` leaves it out.
+    fn field(&mut self, _name: &'static str) {}
+
+    /// The struct at this place has no further fields.
+    fn end_of_fields(&mut self, _: &Place<'_>) {}
 }
 
 /// Shows the parts of a value to a visitor.
-pub(crate) fn walk<T: Serialize>(value: &T, visitor: &mut impl Visitor) {
+pub(crate) fn walk<T: Serialize, V: Visitor + ?Sized>(value: &T, visitor: &mut V) {
     // A value that cannot be serialized has no further parts to show.
     let _ = Walker { place: Place { last: None, depth: 0 }, visitor }.show(value);
 }
 
-/// The way from a value to one of its parts. It contains names from the source, and none of the value's data.
+/// Like [`walk`], but the compiler generates the code for a state only once for all visitors.
+pub(crate) fn walk_state<T: Serialize>(state: &T, visitor: &mut dyn Visitor) {
+    walk(state, visitor);
+}
+
+/// The way from a value to one of its parts. Apart from the keys of maps, it contains only names from the source.
 #[derive(Clone, Copy)]
 pub(crate) struct Place<'a> {
     last: Option<(&'a Place<'a>, Step<'a>)>,
@@ -49,8 +66,8 @@ enum Step<'a> {
     /// An element of a list, or of a tuple whose earlier elements have these blanks.
     Element(&'a [u8]),
     Key,
-    /// A value in a map whose key has this blank.
-    Value(u8),
+    /// A value in a map whose key has this blank. Serde does not always show the key together with it.
+    Value(u8, Option<&'a dyn Writable>),
 }
 
 impl Place<'_> {
@@ -70,7 +87,7 @@ impl Place<'_> {
                     Step::Variant(name) | Step::Field(name, _) => address(name),
                     Step::Element(before) => 2 + before.len() as u64,
                     Step::Key => 0,
-                    Step::Value(_) => 1,
+                    Step::Value(..) => 1,
                 },
             );
             place = outer;
@@ -86,14 +103,22 @@ impl Place<'_> {
     /// Returns the beginning of an encoded value that leads straight to this place, and has this name there.
     pub(crate) fn encode(&self, name: &str) -> Vec<u8> {
         let mut out = Vec::new();
-        self.encode_steps(&mut out);
+        self.encode_steps(false, &mut out);
         encode_name(name, &mut out);
         out
     }
 
-    fn encode_steps(&self, out: &mut Vec<u8>) {
+    /// Returns the beginning of an encoded value that leads straight to this place. It has the real keys, because not every type of
+    /// key accepts a blank.
+    pub(super) fn encode_with_keys(&self) -> Vec<u8> {
+        let mut out = Vec::new();
+        self.encode_steps(true, &mut out);
+        out
+    }
+
+    fn encode_steps(&self, has_keys: bool, out: &mut Vec<u8>) {
         let Some((outer, step)) = self.last else { return };
-        outer.encode_steps(out);
+        outer.encode_steps(has_keys, out);
         match step {
             Step::Variant(name) | Step::Field(name, _) => {
                 out.push(EMPTY_MAP + 1);
@@ -104,7 +129,12 @@ impl Place<'_> {
                 out.extend_from_slice(before);
             }
             Step::Key => out.push(EMPTY_MAP + 1),
-            Step::Value(key) => out.extend([EMPTY_MAP + 1, key]),
+            Step::Value(_, Some(key)) if has_keys => {
+                out.push(EMPTY_MAP + 1);
+                // A key that cannot be encoded only leads to no place.
+                drop(super::encode_into(key, out));
+            }
+            Step::Value(blank, _) => out.extend([EMPTY_MAP + 1, blank]),
         }
     }
 }
@@ -122,12 +152,12 @@ fn mix(key: u64, number: u64) -> u64 {
 }
 
 /// Walks through the value at a place, and returns its blank.
-struct Walker<'a, V> {
+struct Walker<'a, V: ?Sized> {
     place: Place<'a>,
     visitor: &'a mut V,
 }
 
-impl<'a, V: Visitor> Walker<'a, V> {
+impl<'a, V: Visitor + ?Sized> Walker<'a, V> {
     fn show<T: Serialize + ?Sized>(self, value: &T) -> Result<u8, Error> {
         self.visitor.part(type_name::<T>());
         if self.place.depth < DEPTH_MAX { value.serialize(self) } else { Ok(NIL) }
@@ -143,7 +173,12 @@ impl<'a, V: Visitor> Walker<'a, V> {
         if let Some(name) = variant {
             self.visitor.variant(&self.place, name);
         }
-        Ok(Parts { whole: self, variant, blanks: [NIL; ELEMENTS_MAX], count: 0 })
+        Ok(Parts { whole: self, variant, blanks: [NIL; ELEMENTS_MAX], count: 0, shows_fields: false })
+    }
+
+    fn fields(self, variant: Option<&'static str>) -> Result<Parts<'a, V>, Error> {
+        let shows_fields = self.visitor.wants_fields(variant);
+        Ok(Parts { shows_fields, ..self.parts(variant)? })
     }
 }
 
@@ -155,7 +190,7 @@ macro_rules! blanks {
     };
 }
 
-impl<'a, V: Visitor> Serializer for Walker<'a, V> {
+impl<'a, V: Visitor + ?Sized> Serializer for Walker<'a, V> {
     type Ok = u8;
     type Error = Error;
     type SerializeSeq = Parts<'a, V>;
@@ -259,7 +294,7 @@ impl<'a, V: Visitor> Serializer for Walker<'a, V> {
     }
 
     fn serialize_struct(self, _: &'static str, _: usize) -> Result<Parts<'a, V>, Error> {
-        self.parts(None)
+        self.fields(None)
     }
 
     fn serialize_struct_variant(
@@ -269,12 +304,12 @@ impl<'a, V: Visitor> Serializer for Walker<'a, V> {
         name: &'static str,
         _: usize,
     ) -> Result<Parts<'a, V>, Error> {
-        self.parts(Some(name))
+        self.fields(Some(name))
     }
 }
 
 /// Walks through the parts of a list, a tuple, a map or a struct.
-struct Parts<'a, V> {
+struct Parts<'a, V: ?Sized> {
     whole: Walker<'a, V>,
     /// The variant whose parts these are, if they belong to an enum.
     variant: Option<&'static str>,
@@ -282,9 +317,11 @@ struct Parts<'a, V> {
     blanks: [u8; ELEMENTS_MAX],
     /// Number of elements of a tuple, or fields of a struct, so far.
     count: usize,
+    /// Whether the visitor [wants the fields](Visitor::wants_fields) of this struct.
+    shows_fields: bool,
 }
 
-impl<V: Visitor> Parts<'_, V> {
+impl<V: Visitor + ?Sized> Parts<'_, V> {
     fn show<T: Serialize + ?Sized>(&mut self, step: Step<'_>, value: &T) -> Result<u8, Error> {
         let whole = self.variant.map_or(self.whole.place, |name| self.whole.place.then(Step::Variant(name)));
         Walker { place: whole.then(step), visitor: &mut *self.whole.visitor }.show(value)
@@ -302,20 +339,35 @@ impl<V: Visitor> Parts<'_, V> {
 
     fn show_field<T: Serialize + ?Sized>(&mut self, name: &'static str, value: &T) -> Result<(), Error> {
         self.count += 1;
+        self.show_name(name);
         self.show(Step::Field(name, self.count == 1), value).map(drop)
+    }
+
+    fn show_name(&mut self, name: &'static str) {
+        if self.shows_fields {
+            self.whole.visitor.field(name);
+        }
+    }
+
+    fn show_end(self) {
+        if self.shows_fields {
+            let Walker { place, visitor } = self.whole;
+            visitor.end_of_fields(&self.variant.map_or(place, |name| place.then(Step::Variant(name))));
+        }
     }
 }
 
 /// Implements one of serde's traits for the parts of a value.
 macro_rules! parts {
     ($kind:ident, $blank:expr, { $($methods:tt)* }) => {
-        impl<V: Visitor> ser::$kind for Parts<'_, V> {
+        impl<V: Visitor + ?Sized> ser::$kind for Parts<'_, V> {
             type Ok = u8;
             type Error = Error;
 
             $($methods)*
 
             fn end(self) -> Result<u8, Error> {
+                self.show_end();
                 Ok($blank)
             }
         }
@@ -350,11 +402,21 @@ parts!(SerializeStruct, EMPTY_MAP, {
     fn serialize_field<T: Serialize + ?Sized>(&mut self, name: &'static str, value: &T) -> Result<(), Error> {
         self.show_field(name, value)
     }
+
+    fn skip_field(&mut self, name: &'static str) -> Result<(), Error> {
+        self.show_name(name);
+        Ok(())
+    }
 });
 
 parts!(SerializeStructVariant, NIL, {
     fn serialize_field<T: Serialize + ?Sized>(&mut self, name: &'static str, value: &T) -> Result<(), Error> {
         self.show_field(name, value)
+    }
+
+    fn skip_field(&mut self, name: &'static str) -> Result<(), Error> {
+        self.show_name(name);
+        Ok(())
     }
 });
 
@@ -364,6 +426,15 @@ parts!(SerializeMap, EMPTY_MAP, {
     }
 
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
-        self.show(Step::Value(self.blanks[0]), value).map(drop)
+        self.show(Step::Value(self.blanks[0], None), value).map(drop)
+    }
+
+    fn serialize_entry<K: Serialize + ?Sized, T: Serialize + ?Sized>(
+        &mut self,
+        key: &K,
+        value: &T,
+    ) -> Result<(), Error> {
+        let blank = self.show(Step::Key, key)?;
+        self.show(Step::Value(blank, Some(&key)), value).map(drop)
     }
 });

@@ -35,6 +35,7 @@ pub use api::on_disk::{
 };
 pub use api::query_context::{QueryContext, Stamped};
 pub use api::reader::{ReadCaller, Reader};
+pub use api::round_trip::assert_survives_snapshot;
 pub use api::snapshot::Snapshot;
 pub use api::topics::ChangedTopics;
 pub use api::view::View;

@@ -26,7 +26,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
 use crate::support::{LONG_TIMEOUT, gauge, in_virtual_time, local_peers};
-use crate::warnings::Warnings;
+use raft_test_support::warnings::Warnings;
 
 const DAY: Duration = Duration::from_secs(86_400);
 const YEAR: Duration = Duration::from_secs(365 * 86_400);

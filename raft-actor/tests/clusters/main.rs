@@ -44,7 +44,6 @@ mod support;
 mod undecodable_command;
 mod value_encoding;
 mod waiting_reads;
-mod warnings;
 mod who_counts;
 
 use raft_test_support::length;

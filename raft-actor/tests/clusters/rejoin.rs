@@ -11,7 +11,7 @@ use raft_actor::{DesiredMembership, GroupError, GroupOptions, RaftHandle, RaftHo
 use raft_test_support::wait::wait_until;
 
 use crate::support::{host_on_this_thread, in_virtual_time, local_peers};
-use crate::warnings::Warnings;
+use raft_test_support::warnings::Warnings;
 
 const GROUP: u64 = 7;
 

@@ -15,7 +15,7 @@ use raft_test_support::wait::wait_until;
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::support::PATIENCE;
-use crate::warnings::Warnings;
+use raft_test_support::warnings::Warnings;
 
 fn alone() -> HostBuilder {
     let host = RaftHost::builder().node(1).in_memory().transport(LocalNetwork::default().transport(1));

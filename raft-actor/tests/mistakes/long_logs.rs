@@ -4,7 +4,7 @@ use raft_actor::LocalCluster;
 use raft_test_support::wait::eventually_async;
 
 use crate::support::{PATIENCE, Till};
-use crate::warnings::Warnings;
+use raft_test_support::warnings::Warnings;
 
 #[actix_rt::test]
 async fn strict_node_takes_snapshots_unless_it_is_told_otherwise() {

@@ -17,5 +17,3 @@ mod sieve;
 mod support;
 mod switched_maps;
 mod unstable_digests;
-#[path = "../clusters/warnings.rs"]
-mod warnings;

@@ -14,7 +14,7 @@ use raft_test_support::wait::eventually_async;
 use serde::{Deserialize, Serialize};
 
 use crate::support::{Data, PATIENCE, Till};
-use crate::warnings::Warnings;
+use raft_test_support::warnings::Warnings;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Build {

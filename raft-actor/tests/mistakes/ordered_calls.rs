@@ -11,7 +11,7 @@ use raft_test_support::wait::wait_until;
 use serde::{Deserialize, Serialize};
 
 use crate::support::PATIENCE;
-use crate::warnings::Warnings;
+use raft_test_support::warnings::Warnings;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Chat(Vec<String>);

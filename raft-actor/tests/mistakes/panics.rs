@@ -14,7 +14,7 @@ use raft_test_support::wait::{eventually_async, wait_until};
 use serde::{Deserialize, Serialize};
 
 use crate::support::{Data, PATIENCE, refusal};
-use crate::warnings::Warnings;
+use raft_test_support::warnings::Warnings;
 
 /// The amount at which the old build panics, after it has added it.
 const UNLUCKY: u64 = 13;

@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use tracing::span;
 
 use crate::support::PATIENCE;
-use crate::warnings::Warnings;
+use raft_test_support::warnings::Warnings;
 
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 enum Fault {

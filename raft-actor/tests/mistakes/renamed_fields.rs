@@ -5,7 +5,7 @@ use raft_actor::{ApplyContext, LocalCluster, RaftClient, StateMachine};
 use serde::{Deserialize, Serialize};
 
 use crate::support::{Data, PATIENCE, refusal};
-use crate::warnings::Warnings;
+use raft_test_support::warnings::Warnings;
 
 macro_rules! notes {
     ($build:ident, $field:ident, $kept:ident, $step:literal) => {

@@ -14,7 +14,7 @@ use raft_actor::transport::LocalNetwork;
 use raft_actor::{Placement, WriteError};
 
 use crate::support::PATIENCE;
-use crate::warnings::Warnings;
+use raft_test_support::warnings::Warnings;
 
 const CLONE_TIME: Duration = Duration::from_millis(600);
 /// A test sends this many calls that panic, twenty a second.

@@ -10,3 +10,5 @@ pub mod length;
 pub mod tab;
 #[cfg(feature = "wait")]
 pub mod wait;
+#[cfg(feature = "wait")]
+pub mod warnings;

@@ -70,6 +70,7 @@ fn examples_and_manual_need_only_the_prelude() {
         let paths = program.text.lines().filter(|line| line.contains("raft_actor::"));
         // A new name in the prelude could clash with one that a released program imports from elsewhere.
         let allowed = [
+            "    raft_actor::state_machine::assert_survives_snapshot(",
             "use raft_actor::prelude::*;",
             "use raft_actor::collections::StateMap;",
             "use raft_actor::date_and_random::DateAndRandom;",

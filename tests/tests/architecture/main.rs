@@ -134,7 +134,7 @@ fn modules_use_only_lower_modules() {
 /// polls for work, gathers requests or contains panics, the key of the entity that is answering, and the span of the command that is being applied. The simulated
 /// program with mistakes also reaches its observer in this way, and SQLite's progress handler its connection. A model of the
 /// explorer remembers the results of a pure function.
-const THREAD_LOCAL_FILES: [&str; 14] = [
+const THREAD_LOCAL_FILES: [&str; 15] = [
     "raft-actor/explorer/src/models/surviving_state/operator.rs",
     "raft-actor/src/contained_panics.rs",
     "raft-actor/sqlite/src/large_values.rs",
@@ -143,6 +143,7 @@ const THREAD_LOCAL_FILES: [&str; 14] = [
     "raft-actor/src/state_machine/parts/supervision/panic_log.rs",
     "raft-actor/src/state_machine/parts/supervision/silence.rs",
     "raft-actor/src/encoding/skipped.rs",
+    "raft-actor/src/encoding/unwritten.rs",
     "raft-actor/src/state_machine/parts/apply_span.rs",
     "raft-actor/entities/src/shard/scope.rs",
     "raft-actor/src/encoding.rs",

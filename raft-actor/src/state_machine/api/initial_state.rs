@@ -15,7 +15,7 @@ use super::digest::Digest;
 use super::needs::Needs;
 use super::snapshot::Snapshot;
 use crate::contained_panics::contain_panic;
-use crate::encoding::walk::{Visitor, walk};
+use crate::encoding::walk::{Visitor, walk_state};
 use crate::encoding::{Encodable, StateHash, is_encoded_size_at_most, write_state};
 
 /// Maximum size of an initial state that is searched for collections, in bytes.
@@ -88,7 +88,7 @@ impl Collections {
     fn within(state: &impl Serialize) -> Self {
         let mut found = Self::default();
         if is_encoded_size_at_most(state, BYTES_MAX) {
-            walk(state, &mut found);
+            walk_state(state, &mut found);
         }
         found
     }

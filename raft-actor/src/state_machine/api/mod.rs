@@ -20,6 +20,7 @@ pub(crate) mod query_context;
 pub(crate) mod random;
 pub(crate) mod reader;
 pub(crate) mod rollback;
+pub(crate) mod round_trip;
 pub(crate) mod snapshot;
 pub(crate) mod told;
 pub(crate) mod topics;

@@ -57,6 +57,9 @@ type LoadNew<S> = fn(&mut dyn Read) -> io::Result<S>;
 ///    that an active follower still needs, up to `log_tail_bytes_max`, so that a follower that lags a little needs no snapshot. A
 ///    new build drops these entries at its start, so that no other member applies them by changed rules.
 ///
+/// The verification warns once of each field that is read but never written, as with `skip_serializing`. It cannot see such a field in or
+/// below a struct with a flattened field, or in an enum with `tag` or `untagged`. [A test](crate::state_machine::assert_survives_snapshot) can.
+///
 /// A node without a data directory keeps its snapshots in memory. A node that takes no regular snapshots takes one only when its
 /// disk is short of space. It warns when its log has 100 000 entries or 1 GiB, and each time that the log has doubled after that.
 ///

@@ -1,5 +1,6 @@
 //! Stores the snapshots of one group.
 
+use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,6 +19,7 @@ use super::memory_disk::MemoryDisk;
 use super::partial::{IncomingSnapshots, PartialSnapshot, ReceivedSnapshot, receive};
 use super::preload::{self, LoadState};
 use super::space_margin::{FileWithFreeSpaceMargin, MARGIN_BYTES_MAX};
+use crate::encoding::unwritten::{self, UnwrittenField};
 use crate::log_storage::disk::{Disk, DiskFile, GradualSync};
 use crate::log_storage::machine_space::MachineSpace;
 use crate::log_storage::{LogCounters, ReleaseSpace};
@@ -51,6 +53,8 @@ pub(super) struct StoreState {
     machine_space: OnceLock<Arc<MachineSpace>>,
     /// How long the last snapshot of this run took to write.
     last_save_time: Mutex<std::time::Duration>,
+    /// The fields of which [`SnapshotStore::read_back`] has warned.
+    unwritten_fields: Mutex<BTreeSet<UnwrittenField>>,
 }
 
 /// The error of operations on a closed store. Another host may use the directory by then.
@@ -146,7 +150,7 @@ impl StoreState {
 /// Writes the content of a snapshot.
 type WriteContent<'a> = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + 'a>;
 /// Reads a new snapshot back to verify it, before it replaces the older ones.
-type VerifyContent<'a> = Box<dyn FnOnce(&mut dyn Read) -> Result<(), SnapshotError> + 'a>;
+pub(crate) type VerifyContent<'a> = Box<dyn FnOnce(&mut dyn Read) -> Result<(), SnapshotError> + 'a>;
 
 impl SnapshotStore {
     /// Opens a directory, and creates it if needed. Verifies the newest snapshot, and removes files that a crash has
@@ -238,6 +242,7 @@ impl SnapshotStore {
             load_state: Mutex::default(),
             machine_space: OnceLock::new(),
             last_save_time: Mutex::default(),
+            unwritten_fields: Mutex::default(),
         };
         Self { shared: Arc::new(shared) }
     }
@@ -365,7 +370,7 @@ impl SnapshotStore {
         let (id, mut sync) = writer.end().map_err(io_error("write to", path))?;
         sync.end(file.as_ref()).map_err(io_error("sync", path))?;
         let written = SnapshotFile::new(id, meta.clone(), path.clone(), shared.group, file);
-        if let Err(error) = check(&mut self.body(&written)) {
+        if let Err(error) = self.read_back(&written, check) {
             shared.check_open()?;
             return Err(error);
         }
@@ -373,6 +378,23 @@ impl SnapshotStore {
         let published = shared.publish(path, id, meta.clone(), file)?;
         temporary.path = None;
         Ok(published)
+    }
+
+    /// Verifies a file that was just written, and warns once of each field that its state has lost by never writing it.
+    pub(crate) fn read_back(&self, file: &SnapshotFile, check: VerifyContent<'_>) -> Result<(), SnapshotError> {
+        let (checked, fields) = unwritten::during(|| check(&mut self.body(file)));
+        for field in fields {
+            if lock(&self.shared.unwritten_fields).insert(field.clone()) {
+                tracing::warn!(
+                    "the field `{}` of `{}` is read but never written, so each snapshot loses its values, and a restart resets them. If \
+                     the state needs them, remove #[serde(skip_serializing)], and answer queries with another type. Ignore this if the \
+                     field only reads old data",
+                    field.names.join("` or `"),
+                    field.owner
+                );
+            }
+        }
+        checked
     }
 
     /// Opens a received snapshot for reading, without adopting it.

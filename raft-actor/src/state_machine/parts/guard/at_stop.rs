@@ -76,7 +76,7 @@ pub(super) fn freeze_state(setup: &GuardSetup, record: &Record, machine: &dyn Gu
         let write = |(format, write)| {
             catch_panic(|| {
                 let id = files.write_stop_state(&meta, format, write)?;
-                check(&mut files.body(&files.open_stop_state(id)?)).map(|()| id)
+                files.read_back(&files.open_stop_state(id)?, Box::new(check)).map(|()| id)
             })
         };
         match frozen.map(write) {

@@ -6,7 +6,7 @@ use tracing::span;
 
 /// Collects the warnings and errors of one thread.
 #[derive(Clone, Default)]
-pub(crate) struct Warnings(pub(crate) Arc<Mutex<Vec<String>>>);
+pub struct Warnings(pub Arc<Mutex<Vec<String>>>);
 
 impl tracing::Subscriber for Warnings {
     fn enabled(&self, metadata: &tracing::Metadata<'_>) -> bool {
