@@ -522,6 +522,50 @@ tests:
       - expr: count(ALERTS{alertname="Rollout unfinished",alertstate="firing"}) or vector(0)
         eval_time: 20m
         exp_samples: [{labels: '{}', value: 0}]
+  - name: a single serving voter beside a canary, with an election
+    interval: 15s
+    input_series:
+      - {series: 'raft_single_serving_voter{cluster="c",node="1"}', values: 1x10 0x1 1x30}
+      - {series: 'raft_switch_held{cluster="c",node="1"}', values: 1x42}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="Single serving voter",alertstate="firing"}) or vector(0)
+        eval_time: 6m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: the single serving voter of an ordinary rollout
+    interval: 15s
+    input_series:
+      - {series: 'raft_single_serving_voter{cluster="c",node="1"}', values: 0x3 1x8 0x40}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="Single serving voter",alertstate="firing"}) or vector(0)
+        eval_time: 6m
+        exp_samples: [{labels: '{}', value: 0}]
+      - expr: count(ALERTS{alertname="Single serving voter",alertstate="firing"}) or vector(0)
+        eval_time: 8m
+        exp_samples: [{labels: '{}', value: 0}]
+  - name: no build in charge, although the switch is held
+    interval: 15s
+    input_series:
+      - {series: 'raft_no_build_in_charge{cluster="c",node="1"}', values: 1x90}
+      - {series: 'raft_switch_held{cluster="c",node="1"}', values: 1x90}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="No build in charge",alertstate="firing"}) or vector(0)
+        eval_time: 9m
+        exp_samples: [{labels: '{}', value: 0}]
+      - expr: count(ALERTS{alertname="No build in charge",alertstate="firing"}) or vector(0)
+        eval_time: 11m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: no build in charge, which is no rollout
+    interval: 15s
+    input_series:
+      - {series: 'raft_no_build_in_charge{cluster="c",node="1"}', values: 1x90}
+      - {series: 'raft_switch_waits{cluster="c",node="1",reason="a"}', values: 1x90}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="No build in charge",alertstate="firing"}) or vector(0)
+        eval_time: 20m
+        exp_samples: [{labels: '{}', value: 1}]
+      - expr: count(ALERTS{alertname="Rollout unfinished",alertstate="firing"}) or vector(0)
+        eval_time: 20m
+        exp_samples: [{labels: '{}', value: 0}]
   - name: a standby that leads
     interval: 15s
     input_series:

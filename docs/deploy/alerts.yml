@@ -56,6 +56,14 @@ groups:
         annotations:
           summary: "Clients of cluster {{ $labels.cluster }} get errors: no voter with the build in charge serves. Run raftctl status."
           what_to_do: docs/reference/METRICS.md#standby-leads
+      - alert: Single serving voter
+        # Each rollout among three voters has this moment. A canary does not silence it. The minute bridges an election.
+        expr: max by (cluster) (max_over_time(raft_single_serving_voter[1m])) == 1
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "Only one voter of {{ $labels.cluster }} serves, and its crash would stop the cluster. Run raftctl status."
+          what_to_do: docs/reference/METRICS.md#single-serving-voter
       - alert: Groups unavailable
         # A group that stops after each restart changes between these two problems.
         # For entities, only a stopped member counts, and only if no other rule reports its shard.
@@ -230,11 +238,20 @@ groups:
         expr: >-
           max by (cluster) (max_over_time(raft_switch_waits[1m])) == 1
           unless max by (cluster) (max_over_time(raft_switch_held[1m])) == 1
+          unless max by (cluster) (max_over_time(raft_no_build_in_charge[1m])) == 1
         for: 15m
         labels: {severity: ticket}
         annotations:
           summary: "The rollout in {{ $labels.cluster }} stands still. Run raftctl status."
           what_to_do: docs/reference/METRICS.md#rollout-unfinished
+      - alert: No build in charge
+        # The minute bridges a restart. The ten minutes leave time for the rollout that turns one build at a time on.
+        expr: max by (cluster) (max_over_time(raft_no_build_in_charge[1m])) == 1
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "No build is in charge of {{ $labels.cluster }}, so a release could change results. Run raftctl status."
+          what_to_do: docs/reference/METRICS.md#no-build-in-charge
       - alert: Slow snapshot
         expr: raft_snapshot_seconds >= raft_stop_timeout_seconds / 2
         for: 5m

@@ -31,6 +31,7 @@ export const ALERTS = new Map(
     "Wrong cluster": [(m) => m("raft_wrong_cluster") === 1, "Clients may be writing to two clusters.", "bad"],
     "State diverged": [divergedPeers, "Its state differs from the others. raftctl check says what to do.", "bad"],
     "Standby leads": [leadsAsStandby, "Writes fail, because no voter with the build in charge serves.", "bad"],
+    "Single serving voter": [(m) => m("raft_single_serving_voter") === 1, "Keep this node running until the switch."],
     "Groups unavailable": [hasUnavailableGroups, "Some groups do not serve. raftctl groups names them.", "bad"],
     "Messages wait": [
         (m) => m("raft_entity_longest_queue_bytes") > 2_000_000 || m("raft_entity_full_queues") > 0,
@@ -61,9 +62,10 @@ export const ALERTS = new Map(
     ],
     "No snapshots": [lacksSnapshot, "The log grows. Check the free space, and try raftctl snapshot."],
     "Rollout unfinished": [
-      (m) => m("raft_switch_waits") === 1 && m("raft_switch_held") !== 1,
+      (m) => m("raft_switch_waits") === 1 && m("raft_switch_held") !== 1 && m("raft_no_build_in_charge") !== 1,
       "The switch to another build waits. raftctl status says for what.",
     ],
+    "No build in charge": [(m) => m("raft_no_build_in_charge") === 1, "A release could change results. Run raftctl status."],
     "Slow snapshot": [
       (m) => m("raft_snapshot_seconds") >= m("raft_stop_timeout_seconds") / 2,
       "A stop may soon end before the state is stored. Raise --stop-timeout.",

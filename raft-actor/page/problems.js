@@ -147,7 +147,8 @@ function alertsIn(view, leader) {
     const problem = { ...alertProblem(name, `${list(ids)}: ${name.toLowerCase()}${when}`), ids };
     const conflict = name.endsWith(" cluster") && source.conflicts?.[0]?.detail;
     const waits_for = ["Rollout unfinished", "Standby leads"].includes(name) && source.builds?.waits_for;
-    return { ...problem, advice: conflict || waits_for || problem.advice };
+    const unprotected = name === "No build in charge" && source.builds?.unprotected;
+    return { ...problem, advice: conflict || waits_for || unprotected || problem.advice };
   });
 }
 

@@ -4,12 +4,22 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::fs::File;
 use std::io::{self, Read};
+use std::path::{Path, PathBuf};
 
 use raft_actor_core::NodeId;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::registry::Registry;
+
+#[cfg(target_os = "linux")]
+mod code_files;
+
+#[cfg(target_os = "linux")]
+use code_files::code_files;
+
+/// This link leads to the file that runs, even after an upgrade has replaced it.
+const EXECUTABLE: &str = "/proc/self/exe";
 
 /// Number of bytes at the beginning of the file that are hashed. They hold the linker's id of the build.
 const HEAD_BYTES: u64 = 256 << 10;
@@ -19,17 +29,46 @@ const BUILD_ID_NOTE: &[u8] = b"\x03\0\0\0GNU\0";
 /// Maximum number of hosts in [`PeerExecutables`], except for members.
 const HOSTS_MAX: usize = 1 << 10;
 
-/// Returns a hash of this process's executable file, or `None` if that cannot be read.
-pub(crate) fn executable_hash() -> Option<u64> {
+/// Returns a hash of the files with this process's code, or `None` if one cannot be read. `machine_code`: an address in the code of
+/// the state machine, if the host starts with one.
+pub(crate) fn executable_hash(machine_code: Option<usize>) -> Option<u64> {
     let warn = |error: &io::Error| {
         tracing::warn!(%error, "the executable cannot be read, so this node's states are not compared");
     };
-    read_hash().inspect_err(warn).ok()
+    let own_code = (executable_hash as *const ()).addr();
+    let addresses = Vec::from_iter(machine_code.into_iter().chain([own_code]));
+    hash_code_at(&addresses).inspect_err(warn).ok()
 }
 
-fn read_hash() -> io::Result<u64> {
-    // The link leads to the file that runs, even after an upgrade has replaced it.
-    let file = File::open("/proc/self/exe").or_else(|_| File::open(std::env::current_exe()?))?;
+#[cfg(not(target_os = "linux"))]
+fn code_files(_addresses: &[usize]) -> Vec<PathBuf> {
+    vec![EXECUTABLE.into()]
+}
+
+/// A single file gives its own hash, so a program is the same build with and without the dynamic loader in its command line.
+fn hash_code_at(addresses: &[usize]) -> io::Result<u64> {
+    let files: Vec<PathBuf> = code_files(addresses);
+    let mut hashes = Vec::new();
+    for path in &files {
+        let name_file = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", path.display()));
+        hashes.push(open(path).and_then(read_hash).map_err(name_file)?);
+    }
+    // A file that was replaced has another name now, and its old name may have led to other code than the one that runs.
+    if code_files(addresses) != files {
+        return Err(io::Error::other("a file of the program was replaced during the start"));
+    }
+    let combined = hashes.into_iter().reduce(|all, next| xxh3_64_with_seed(&next.to_le_bytes(), all));
+    Ok(combined.expect("a program has a file"))
+}
+
+fn open(path: &Path) -> io::Result<File> {
+    match File::open(path) {
+        Err(_) if path == Path::new(EXECUTABLE) => File::open(std::env::current_exe()?),
+        opened => opened,
+    }
+}
+
+fn read_hash(file: File) -> io::Result<u64> {
     let size = file.metadata()?.len();
     let mut head = Vec::new();
     (&file).take(HEAD_BYTES).read_to_end(&mut head)?;

@@ -107,6 +107,8 @@ pub(super) struct Builds {
     pub(super) members: BTreeMap<u64, String>,
     pub(super) waits_for: Option<String>,
     pub(super) is_held: bool,
+    pub(super) unprotected: Option<String>,
+    pub(super) single_serving_voter: Option<u64>,
     pub(super) not_ready: Option<String>,
     pub(super) snapshot_ms: u64,
     pub(super) stop_timeout_ms: u64,

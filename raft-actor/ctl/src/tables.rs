@@ -175,7 +175,12 @@ fn build_rows(builds: &Builds) -> Vec<(&'static str, String)> {
     rows.extend(format_ids(members).map(|members| ("builds", members)));
     rows.extend(builds.is_held.then(|| ("switch held", "yes, until no node has --hold-switch".to_owned())));
     rows.extend(builds.waits_for.clone().map(|reason| ("switch waits", reason)));
-    let not_ready = builds.not_ready.clone().filter(|reason| builds.waits_for.as_ref() != Some(reason));
+    rows.extend(builds.unprotected.clone().map(|warning| ("warning", warning)));
+    let describe_single = |id| format!("only node {id} serves, so keep it running until the switch");
+    rows.extend(builds.single_serving_voter.map(|id| ("warning", describe_single(id))));
+    let is_shown =
+        |reason: &String| [&builds.waits_for, &builds.unprotected].iter().any(|row| row.as_ref() == Some(reason));
+    let not_ready = builds.not_ready.clone().filter(|reason| !is_shown(reason));
     rows.extend(not_ready.map(|reason| ("not ready", reason)));
     let Builds { snapshot_ms, stop_timeout_ms, .. } = builds;
     rows.push(("stop", format!("a snapshot takes about {snapshot_ms} of the {stop_timeout_ms} ms that it may take")));

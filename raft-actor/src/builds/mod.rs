@@ -6,6 +6,7 @@
 //! | file | has |
 //! |---|---|
 //! | `charge` | the names of builds, the switch, and the one rule on which safety depends |
+//! | `adoption` | what keeps the first build from taking charge, and when a new group takes no command |
 //! | `report` | what the members tell each other |
 //! | `plan` | when a leader pauses the writes, and when it appends a switch |
 //! | `standby` | which snapshot a standby needs, what its trial says, and whether it is ready |
@@ -13,6 +14,7 @@
 //!
 //! `state_machine/runner/duty.rs` applies the first file to the log, and `node/builds` drives the others.
 
+mod adoption;
 mod charge;
 #[cfg(feature = "explore")]
 pub mod explored;
@@ -23,6 +25,7 @@ mod stop;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use adoption::{Founders, describe_missing_charge};
 #[cfg(test)]
 pub(crate) use charge::Release;
 pub(crate) use charge::{BuildId, Charge, EntryKind, Switch, name_of};

@@ -8,6 +8,7 @@
 
 use raft_actor_core::{Configuration, LogIndex, NodeId};
 
+use super::adoption::Obstacle;
 use super::charge::{BuildId, Charge, Release, Switch};
 use super::report::{Duty, Report, StandbyReport, Trial};
 
@@ -52,7 +53,7 @@ pub(crate) enum Plan {
 }
 
 impl<'a> Group<'a> {
-    fn reports(&self) -> impl Iterator<Item = (&Member<'a>, &'a Report)> {
+    pub(super) fn reports(&self) -> impl Iterator<Item = (&Member<'a>, &'a Report)> {
         self.members.iter().filter_map(|member| Some((member, member.report?)))
     }
 
@@ -77,6 +78,16 @@ impl<'a> Group<'a> {
 
     pub(crate) fn is_served(&self) -> bool {
         self.serving_voters().next().is_some()
+    }
+
+    pub(crate) fn has_standby_voter(&self) -> bool {
+        self.reports().any(|(member, report)| member.is_voter && report.standby().is_some())
+    }
+
+    /// Returns the voter whose crash would stop a rollout among three or more voters, because no other one serves.
+    pub(crate) fn single_serving_voter(&self) -> Option<NodeId> {
+        let is_single = self.voter_count() >= 3 && self.has_standby_voter() && self.serving_voters().count() == 1;
+        if is_single { self.serving_voters().next() } else { None }
     }
 
     /// Returns the members that have lately reported as standbys.
@@ -136,15 +147,10 @@ impl<'a> Group<'a> {
             return Plan::Nothing;
         }
         let release = Release::of(&own.build, self.builds());
-        let obstacle = |member: &Member<'_>| match member.report {
-            None => Some("does not answer"),
-            Some(report) if !release.contains(report.build.executable) => Some("runs another build"),
-            Some(report) if !report.is_wanted => Some("allows mixed builds"),
-            Some(report) if report.holds_switch => Some("holds the switch, or limits the version of commands"),
-            Some(_) => None,
-        };
-        match self.members.iter().find_map(|member| Some((member.id, obstacle(member)?))) {
-            Some((id, obstacle)) => Plan::Wait(format!("no build is in charge yet, because node {id} {obstacle}")),
+        match self.members.iter().find_map(|member| Some((member.id, Obstacle::of(member, &release)?))) {
+            Some((id, obstacle)) => {
+                Plan::Wait(format!("no build is in charge yet, because node {id} {}", obstacle.cause()))
+            }
             None => Plan::Append(Switch::to(release)),
         }
     }
@@ -195,6 +201,13 @@ impl<'a> Group<'a> {
             format!(
                 "the switch is done, and the rollout has yet to replace the earlier build {name} on {count} of the voters"
             )
+        } else if is_served
+            && count == 0
+            && let Some(learner) = self.learner_left_behind(target)
+        {
+            format!(
+                "the switch is done, and the rollout has yet to replace the earlier build {name} on learner {learner}"
+            )
         } else if let Some(failure) = failure {
             failure
         } else if count >= majority {
@@ -207,6 +220,14 @@ impl<'a> Group<'a> {
                  needs. Start one of these two builds on the other voters"
             )
         }
+    }
+
+    /// Returns a learner that still runs this release, which has been in charge.
+    fn learner_left_behind(&self, release: &Release) -> Option<NodeId> {
+        let is_left_behind = |report: &Report| {
+            release.contains(report.build.executable) && report.standby().is_some_and(|standby| standby.is_left_behind)
+        };
+        self.reports().find(|(member, report)| !member.is_voter && is_left_behind(report)).map(|(member, _)| member.id)
     }
 
     /// No stored state has all commands. Only the operator can let another build run them.

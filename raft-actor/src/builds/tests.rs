@@ -1,5 +1,6 @@
 //! Tests of the rules for builds, and the values that they share.
 
+mod adoptions;
 mod charges;
 mod formats;
 mod plans;

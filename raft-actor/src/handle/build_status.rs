@@ -23,7 +23,11 @@ pub struct BuildStatus {
     pub waits_for: Option<String>,
     /// Whether a member [holds the switch](crate::HostBuilder::hold_switch).
     pub is_held: bool,
-    /// Why a rollout must not go on after this standby. It is the `detail` in the answer of `/health/ready`.
+    /// Why no build is in charge, and which node to start, replace or remove. `None` in the first seconds, which the first switch may take.
+    pub unprotected: Option<String>,
+    /// At the leader of three or more voters: the only voter that serves, while another one is a standby.
+    pub single_serving_voter: Option<NodeId>,
+    /// Why a rollout must not go on after this standby, or why a new cluster takes no command. It is the `detail` in the answer of `/health/ready`.
     pub not_ready: Option<String>,
     /// About how long this node takes to store its state. It has to do that when it stops.
     #[serde(rename = "snapshot_ms", serialize_with = "as_millis")]

@@ -35,6 +35,8 @@ pub(super) trait UnstartedMachine: Send {
     /// Call this before a state is loaded, because the machine's answer may be a copy of it.
     fn describe(&mut self) -> MachineTraits;
     fn state(&self) -> &dyn AnyState;
+    /// Returns where the code is that applies the commands.
+    fn code_address(&self) -> usize;
     /// See [`check_stored`].
     fn check_stored(&self, sessions: &mut Sessions) -> io::Result<()>;
     /// Lets a later [`load`](Self::load) take the state of another build than this one as a trial.
@@ -180,6 +182,10 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
 
     fn state(&self) -> &dyn AnyState {
         &self.0
+    }
+
+    fn code_address(&self) -> usize {
+        (S::apply as *const ()).addr()
     }
 
     fn check_stored(&self, sessions: &mut Sessions) -> io::Result<()> {

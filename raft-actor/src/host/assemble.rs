@@ -63,7 +63,7 @@ pub(super) fn assemble(
     let StoredGroups { states, addresses } = find_groups(&mut opened, only_group, &gate)?;
     let labels = KnownLabels::new(std::mem::take(&mut builder.labels), Some(builder.program.clone()));
     let groups = Arc::new(GroupTable::new(states));
-    let executable = builder.executable.or_else(executable_hash);
+    let executable = builder.executable.or_else(|| executable_hash(builder.machine_code));
     // A host with a single group forgets only the peers that have left this group, so its member needs none of them.
     let searched = if gate.has_many_groups { builder.peers.keys().copied().collect() } else { BTreeSet::new() };
     let forgotten = ForgottenPeers::new(searched);

@@ -32,7 +32,8 @@ impl HostBuilder {
     /// It also makes the program [strict](Self::strict). See [DEPLOYING](crate::manual::operate::deploying).
     ///
     /// A node with another executable passes its requests on to the leader. When most voters have it, writes pause while the state
-    /// moves to it as a snapshot. Add this call in a release that changes no rule.
+    /// moves to it as a snapshot. Add this call in a release that changes no rule. A new cluster takes no command while its founders run
+    /// different builds.
     ///
     /// It is only for [a host with one group](Self::start) whose state is in memory. Any other host refuses to start.
     ///
@@ -112,6 +113,16 @@ impl BuildOptions {
         );
         Err(StartError::Settings { what })
     }
+
+    /// Fails if the program asks for one build at a time, and the host has no hash of its executable.
+    pub(super) fn check_executable(&self, hash: Option<u64>) -> Result<(), StartError> {
+        if hash.is_some() || !self.is_asked_for {
+            return Ok(());
+        }
+        let what = "one_build_at_a_time has to read the executable, which it cannot. Correct the mode of that file, so that the node's \
+                    user may read it (chmod a+r), and start again. The warning in the log has the error";
+        Err(StartError::Settings { what: what.to_owned() })
+    }
 }
 
 /// What the start of a member has found on its disk.
@@ -143,5 +154,19 @@ pub(super) fn build_setup(config: &MemberConfig, executable: u64, losses: &LossR
         stop_timeout: options.stop_timeout.unwrap_or(STOP_TIMEOUT),
         charge: found.charge,
         standby: found.standby,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unreadable_executable_is_refused_with_advice_on_its_mode() {
+        let asked = BuildOptions { is_asked_for: true, ..BuildOptions::default() };
+        let advice = asked.check_executable(None).expect_err("builds cannot be told apart").to_string();
+        assert!(advice.contains("Correct the mode") && !advice.contains("Remove"), "{advice}");
+        assert!(asked.check_executable(Some(1)).is_ok());
+        assert!(BuildOptions::default().check_executable(None).is_ok());
     }
 }

@@ -75,6 +75,8 @@ pub struct HostBuilder {
     pub(super) observer: Option<Arc<dyn Observer>>,
     pub(super) index_after_recovery: Option<LogIndex>,
     pub(super) executable: Option<u64>,
+    /// An address in the code of the state machine with which the host starts.
+    pub(super) machine_code: Option<usize>,
     /// Whether the program was built with `panic = "abort"`.
     pub(super) panics_abort: bool,
 }
@@ -103,6 +105,7 @@ impl Default for HostBuilder {
             observer: None,
             index_after_recovery: None,
             executable: None,
+            machine_code: None,
             panics_abort: cfg!(panic = "abort"),
         }
     }

@@ -50,11 +50,12 @@ impl HostBuilder {
     }
 
     fn start_with(
-        self,
+        mut self,
         machine: AnyMachine,
         lifetime: GroupLifetime,
     ) -> BoxFuture<'static, Result<(RaftHost, StartedGroup), StartError>> {
         Box::pin(async move {
+            self.machine_code = Some(machine.code_address());
             let config = self.member.for_only_group();
             let host = self.launch(Some(GROUP), lifetime).await?;
             let started = host.start_first_group(machine, config, lifetime).await;

@@ -51,7 +51,7 @@ impl RaftHost {
         config.dates.are_written = traits.needs_dates;
         config.dates.are_needed |= traits.needs_dates;
         config.builds.check(traits.is_in_memory, "this state is on disk")?;
-        config.builds.check(self.shared.executable.is_some(), "it has to read the executable, which it cannot")?;
+        config.builds.check_executable(self.shared.executable)?;
         let executable = self.shared.executable.unwrap_or_default();
         machine.set_executable(executable);
         let snapshots = {

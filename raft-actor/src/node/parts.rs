@@ -223,7 +223,7 @@ parts! {
     repairs: repairs::Repairs => run(),
     snapshot_fetch: snapshot_fetch::SnapshotFetch => run(apply),
     replay_advice: replay_advice::ReplayAdvice => run(),
-    builds: builds::Builds => run(apply, status),
+    builds: builds::Builds => run(apply, status, log_time),
     new_members: snapshots::new_members::NewMembers,
     shutdown: shutdown::Shutdown,
 }

@@ -79,7 +79,7 @@ impl MembershipAnswer {
 pub struct CanStopAnswer {
     /// Always true, because a refusal is an error.
     pub can_stop: bool,
-    /// What limits the permission.
+    /// What limits the permission, or a warning that no build is in charge.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub detail: Option<String>,
     /// How many groups of a host were checked.

@@ -114,11 +114,13 @@ async fn group_ready(node: &RaftAdmin, timeout: Duration) -> actix_web::Result<H
     })
 }
 
-/// Returns the answer for a standby after which a rollout must not go on.
+/// Returns the answer for a standby after which a rollout must not go on, or for a founder whose cluster takes no command.
 fn standby_fault(node: &RaftAdmin) -> Option<HttpResponse> {
     let status = node.status();
-    let detail = status.builds.as_ref()?.not_ready.as_ref()?;
-    Some(unhealthy_response(ErrorCode::Standby, detail))
+    let builds = status.builds.as_ref()?;
+    // A cluster that has not begun has this code for its other reasons too.
+    let error = if builds.is_standby { ErrorCode::Standby } else { ErrorCode::NoLeader };
+    Some(unhealthy_response(error, builds.not_ready.as_ref()?))
 }
 
 /// Returns why a node is not a full member of its cluster at the moment, although it may answer reads.

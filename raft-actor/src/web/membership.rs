@@ -75,7 +75,13 @@ pub(super) async fn can_stop(http: HttpRequest, target: Target) -> actix_web::Re
     let host = match target {
         Target::Group(node) => {
             node.with_timeout(timeout).can_stop(id).await.map_err(explained(&node))?;
-            return Ok(HttpResponse::Ok().json(CanStopAnswer::yes(id, None)));
+            let detail = node
+                .status()
+                .builds
+                .as_ref()
+                .and_then(|builds| builds.unprotected.as_ref())
+                .map(|why| format!("warning: {why}"));
+            return Ok(HttpResponse::Ok().json(CanStopAnswer { detail, ..CanStopAnswer::yes(id, None) }));
         }
         Target::Host(host) => host,
     };

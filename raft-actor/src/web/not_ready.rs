@@ -95,6 +95,12 @@ pub(super) fn not_ready_reason(node: &RaftAdmin) -> Option<String> {
         ));
     }
     let status = node.status();
+    if let Some(builds) = &status.builds
+        && !builds.is_standby
+        && builds.not_ready.is_some()
+    {
+        return builds.not_ready.clone();
+    }
     // A standby is unready for the leader's reason exactly if no voter serves.
     if let Some(builds) = status.builds.as_ref().filter(|builds| builds.not_ready == builds.waits_for)
         && let Some(reason) = &builds.waits_for

@@ -33,6 +33,8 @@ const SCENES: &[(&str, &str, &str)] = &[
     ("State machine behind", "warning", "two.raft_commit_index = 10_006"),
     ("Standby leads", "bad", r#"one.raft_standby = one['raft_role,role="leader"'] = 1"#),
     ("Rollout unfinished", "warning", r#"two['raft_switch_waits,reason="a, b"'] = 1"#),
+    ("Single serving voter", "warning", "one.raft_single_serving_voter = 1"),
+    ("No build in charge", "warning", "two.raft_no_build_in_charge = 1"),
     ("Slow snapshot", "warning", "two.raft_snapshot_seconds = 4.25; two.raft_stop_timeout_seconds = 8.5"),
     ("Disk does not answer", "warning", "two.raft_last_log_index = 6"),
     ("Slow disk", "warning", SLOW_DISK),

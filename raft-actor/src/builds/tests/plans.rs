@@ -66,6 +66,39 @@ fn nothing_happens_between_releases() {
 }
 
 #[test]
+fn learner_that_is_left_behind_is_no_waiting_release() {
+    let in_charge = charge(NEW);
+    let plan_with_learner = |learner| {
+        let reports = [serving(NEW), serving(NEW), serving(NEW), learner];
+        let mut group = group(&in_charge, &reports);
+        group.members[3].is_voter = false;
+        plan_in(&group)
+    };
+    assert_waits(
+        plan_with_learner(standby_with(OLD, StandbyReport { is_left_behind: true, ..passed() })),
+        "the switch is done, and the rollout has yet to replace the earlier build 0000000a on learner 4",
+    );
+    assert_waits(plan_with_learner(standby(THIRD, 9)), "runs on 0 of the voters, and the switch needs 2");
+}
+
+#[test]
+fn single_serving_voter_counts_only_in_a_rollout_among_three_or_more() {
+    let in_charge = charge(OLD);
+    let single = |reports: &[Report]| group(&in_charge, reports).single_serving_voter().map(NodeId::get);
+    let canary = Report { holds_switch: true, ..standby(NEW, 9) };
+    assert_eq!(single(&[canary.clone(), serving(OLD), standby(NEW, 9)]), Some(2));
+    assert_eq!(single(&[canary.clone(), serving(OLD), serving(OLD)]), None);
+    assert_eq!(single(&[canary.clone(), serving(OLD)]), None);
+
+    for (first, expected) in [(canary, Some(NodeId::new(2))), (Report { duty: Duty::Unable, ..serving(OLD) }, None)] {
+        let reports = [first, serving(OLD), serving(OLD)];
+        let mut group = group(&in_charge, &reports);
+        group.members[2].report = None;
+        assert_eq!(group.single_serving_voter(), expected);
+    }
+}
+
+#[test]
 fn three_voters_pause_at_the_second_standby() {
     assert_waits(
         plan(&[serving(OLD), serving(OLD), standby(NEW, 9)]),

@@ -23,6 +23,10 @@ impl Metrics {
         let waits = (format!(",reason=\"{}\"", label_value(&reason)), u8::from(builds.waits_for.is_some()).to_string());
         self.gauges("raft_switch_waits", "1 while the switch to another build waits, with the reason.", [waits]);
         self.gauge("raft_switch_held", "1 if a member holds the switch.", builds.is_held.into());
+        let help = "1 if no build is in charge, although the program asks for one build at a time.";
+        self.gauge("raft_no_build_in_charge", help, builds.unprotected.is_some().into());
+        let help = "1 at the leader if only one of three or more voters serves during a rollout.";
+        self.gauge("raft_single_serving_voter", help, builds.single_serving_voter.is_some().into());
 
         let seconds = |time: Duration| [(String::new(), time.as_secs_f64().to_string())];
         let help = "About how long the node takes to store its state, as it has to when it stops.";
@@ -51,6 +55,7 @@ mod tests {
             is_standby: true,
             members: [(1.into(), "0000000a".into()), (2.into(), "0000000b".into())].into(),
             waits_for: Some("no \"fee\"".into()),
+            single_serving_voter: Some(1.into()),
             snapshot_time: Duration::from_millis(250),
             stop_timeout: Duration::from_secs(9),
             ..BuildStatus::default()
@@ -62,6 +67,8 @@ mod tests {
             r#"raft_standby{node="2"} 1"#,
             r#"raft_switch_waits{node="2",reason="no \"fee\""} 1"#,
             r#"raft_switch_held{node="2"} 0"#,
+            r#"raft_no_build_in_charge{node="2"} 0"#,
+            r#"raft_single_serving_voter{node="2"} 1"#,
             r#"raft_snapshot_seconds{node="2"} 0.25"#,
             r#"raft_stop_timeout_seconds{node="2"} 9"#,
         ];

@@ -3,6 +3,7 @@
 //! | file | is about |
 //! |---|---|
 //! | `reports` | the reports of the other members |
+//! | `adopting` | the time before the first switch: the first command of a new group, and the warning |
 //! | `leading` | the pause and the switch, and which stopping members the leader still needs |
 //! | `fetching` | a standby's snapshots and its trial, and the snapshots that a member takes for standbys |
 //! | `stopping` | the snapshot of a stop |
@@ -20,6 +21,7 @@ use super::condition::BuildCondition;
 use super::context::{Order, PartContext};
 use super::parts::{Part, RoleChange};
 use super::status::StatusPublisher;
+use super::time::log_time::LogTime;
 use crate::builds::{BuildId, Charge, Duty, Group, Report, StandbyProgress, StandbyReport, Trial, TrialRules, name_of};
 use crate::envelope::Carried;
 use crate::executable::PeerExecutables;
@@ -29,11 +31,13 @@ use crate::state_machine::SharedSessions;
 use crate::state_machine::guard::{RecentDigests, is_accepted};
 use crate::state_machine::snapshots::SnapshotStore;
 
+mod adopting;
 mod fetching;
 mod leading;
 mod reports;
 mod stopping;
 
+use adopting::Adopting;
 use fetching::{Fetching, OwnSnapshot};
 use leading::Leading;
 use reports::{LeaderNews, Reports};
@@ -102,6 +106,7 @@ pub(crate) struct Builds {
     /// Its `charge` follows the log.
     setup: BuildSetup,
     reports: Reports,
+    adopting: Adopting,
     leading: Leading,
     fetching: Fetching,
     own_snapshot: OwnSnapshot,
@@ -225,6 +230,7 @@ impl Builds {
         cx: &mut PartContext<'_>,
         apply: &ApplyProgress,
         status: &mut StatusPublisher,
+        log_time: &LogTime,
     ) {
         let has_settled = self.shown.is_none() && !cx.condition.builds.holds_commands;
         if !self.setup.is_active() && has_settled && !self.reports.owes_answer() {
@@ -232,6 +238,7 @@ impl Builds {
         }
         self.fetching.measure_trial(cx);
         let mut own = self.plain_report(cx);
+        let is_unused = self.setup.charge.is_unset() && self.is_unused(log_time);
         let Self { setup, reports, leading, fetching, own_snapshot, stopping, .. } = self;
         let seen = own.clone();
         let group = reports.group(cx, &seen, &setup.charge);
@@ -253,19 +260,26 @@ impl Builds {
         if cx.service().leads_as_last_resort(setup.only_hands_over) {
             lead_only_if_no_voter_serves(cx, &group);
         }
+        let waits_for = describe_wait_for_switch(&own, leader);
+        let adoption = self.adopting.run(cx, &group, &own, &self.executables, is_unused, waits_for.as_deref());
+        let holds_commands = holds_commands || (cx.is_leader() && adoption.not_ready.is_some());
         let condition = BuildCondition {
+            is_founding: adoption.is_founding,
             holds_commands: holds_commands || cx.service().is_standby() || setup.only_hands_over,
             is_on: setup.charge.release.is_some(),
             standbys: group.standbys().map(|(id, _)| id).collect(),
         };
-        let waits_for = describe_wait_for_switch(&own, leader);
-        let not_ready = why_not_ready(&group, &own, waits_for.as_deref(), self.was_ready);
+        let not_ready = why_not_ready(&group, &own, waits_for.as_deref(), self.was_ready).or(adoption.not_ready);
+        // Only the leader is sure to hear all voters that serve.
+        let counts_serving_voters = cx.is_leader() && group.has_standby_voter();
+        let single_serving_voter = if counts_serving_voters { group.single_serving_voter() } else { None };
         let is_held = group.members.iter().any(|member| member.holds_switch);
         self.was_ready |= own.standby().is_some() && not_ready.is_none();
 
         let is_unsettled = self.setup.is_active()
             && (own.duty != Duty::Serves || own.is_stopping || waits_for.is_some() || condition.holds_commands);
         let is_asking = is_unsettled || (own.leader.is_some() && self.setup.is_active() && self.needs_reports());
+        let is_asking = is_asking || adoption.is_pending || counts_serving_voters;
         self.is_watching = cx.condition.stop.is_shutting_down()
             || self.leading.is_busy()
             || self.fetching.is_busy()
@@ -273,10 +287,31 @@ impl Builds {
         if condition != cx.condition.builds {
             cx.order(Order::SetBuildCondition(Box::new(condition)));
         }
-        self.show(cx, status, waits_for, not_ready, is_held, remedy_for_trial(&own));
+        let mut shown = None;
+        if self.setup.is_active() {
+            let unprotected = adoption.warning;
+            shown = Some(BuildStatus {
+                waits_for,
+                not_ready,
+                is_held,
+                unprotected,
+                single_serving_voter,
+                ..self.own_status(cx)
+            });
+        }
+        self.show(cx, status, shown, remedy_for_trial(&own));
         let is_active = self.setup.is_active();
         let ask_at = self.reports.send(cx, own, is_active, is_asking);
         self.run_at = if is_active { ask_at.min(cx.now.after(REFRESH_EVERY)) } else { Time::NEVER };
+    }
+
+    /// Returns whether this member has seen no command, in this run or an earlier one.
+    ///
+    /// A snapshot does not say that. But commands move the log time and leave their variants, and nothing else moves the log time of a
+    /// group that [is being founded](BuildCondition::is_founding).
+    fn is_unused(&self, log_time: &LogTime) -> bool {
+        let (time_ms, _) = self.sessions.time_and_version();
+        time_ms == 0 && !log_time.has_commands_after_snapshot() && self.sessions.lock().variants.is_empty()
     }
 
     /// Returns whether a leader has to keep asking: for the first switch or the last one, or whether a member has returned.
@@ -288,16 +323,9 @@ impl Builds {
         &mut self,
         cx: &PartContext<'_>,
         status: &mut StatusPublisher,
-        waits_for: Option<String>,
-        not_ready: Option<String>,
-        is_held: bool,
+        shown: Option<BuildStatus>,
         remedy: Option<Remedy>,
     ) {
-        let shown = if self.setup.is_active() {
-            Some(BuildStatus { waits_for, not_ready, is_held, ..self.own_status(cx) })
-        } else {
-            None
-        };
         if shown == self.shown {
             return;
         }
@@ -332,9 +360,9 @@ impl Builds {
     }
 }
 
-/// Returns why a status says that its member is not ready.
+/// Returns why a status says that its standby is not ready.
 fn reason_in(status: &Option<BuildStatus>) -> Option<&str> {
-    status.as_ref()?.not_ready.as_deref()
+    status.as_ref().filter(|status| status.is_standby)?.not_ready.as_deref()
 }
 
 /// Returns what the leader says that the next switch waits for. The leader may be this member.
@@ -383,6 +411,7 @@ impl Part for Builds {
         Self {
             setup: BuildSetup { standby: None, ..setup.start.builds.clone() },
             reports: Reports::new(setup.raft.settings()),
+            adopting: Adopting::default(),
             leading: Leading::default(),
             fetching: Fetching::default(),
             own_snapshot: OwnSnapshot::default(),
@@ -408,6 +437,7 @@ impl Part for Builds {
 
     fn on_role_change(&mut self, change: &RoleChange) {
         self.leading = Leading::since(change.now);
+        self.adopting.on_leader_change(change.now);
         self.fetching.on_leader_change();
     }
 

@@ -111,6 +111,9 @@ pub(super) struct BuildCondition {
     pub(super) holds_commands: bool,
     /// Whether a build is in charge.
     pub(super) is_on: bool,
+    /// Whether the group waits for its first build in charge, and has run no command. The member then neither records the time nor saves
+    /// its state at a stop. So the group is still new after a restart, and no founder's first state outlasts its build.
+    pub(super) is_founding: bool,
     /// The members that are known to be standbys.
     pub(super) standbys: BTreeSet<NodeId>,
 }

@@ -143,7 +143,8 @@ impl Member {
             self.status.publish(cx);
             self.machine.record_limit(cx);
             // While one build is in charge, the member has taken a snapshot instead.
-            if matches!(reason, StopReason::ShutDown) && !self.condition.builds.is_on {
+            let builds = &self.condition.builds;
+            if matches!(reason, StopReason::ShutDown) && !builds.is_on && !builds.is_founding {
                 self.machine.actor.do_send(GuardOrder::SaveAtStop);
             }
             self.stopped = Some(reason);

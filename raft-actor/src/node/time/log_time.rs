@@ -25,6 +25,8 @@ pub(crate) struct LogTime {
     clock: LogClock,
     /// No command that the state machine was given has a higher index.
     last_command: LogIndex,
+    /// The end of the last snapshot that the state machine has loaded.
+    loaded_through: LogIndex,
     /// The last time stamp that this leader has put into the log.
     stamped_ms: Option<u64>,
     /// When each member was last sent a reading, on its present connection.
@@ -45,6 +47,7 @@ impl LogTime {
         Self {
             clock: LogClock::new(applied, Duration::from_millis(time_ms), now),
             last_command: applied,
+            loaded_through: applied,
             stamped_ms: None,
             readings_sent: LiteMap::new(),
             lifetime_ms: u32::try_from(lifetime.as_millis()).unwrap_or(u32::MAX),
@@ -102,6 +105,7 @@ impl LogTime {
     /// The state machine has loaded a snapshot, whose log time is `time_ms`. Any of its entries may be a command.
     pub(crate) fn on_snapshot_loaded(&mut self, through: LogIndex, time_ms: u64, now: Time) {
         self.last_command = self.last_command.max(through);
+        self.loaded_through = through;
         self.applied(through, time_ms, now);
     }
 
@@ -119,6 +123,11 @@ impl LogTime {
     /// Returns whether the state machine may have been given a command, in this run or an earlier one.
     pub(crate) fn has_commands(&self) -> bool {
         self.last_command > LogIndex::ZERO
+    }
+
+    /// Returns whether the state machine may have been given a command since it has loaded its state.
+    pub(crate) fn has_commands_after_snapshot(&self) -> bool {
+        self.last_command > self.loaded_through
     }
 
     /// A leader that cannot apply its no-op does not know the time. It stamps 0, which leaves the log time as it is.
@@ -238,7 +247,10 @@ impl LogTime {
 
     /// Proposes an entry that only holds the time, if this leader has been idle for long, or a member shuts down.
     pub(in crate::node) fn record_if_due(&mut self, cx: &mut PartContext<'_>) {
-        if self.clock.must_record(self.is_record_requested, cx.now) && proposals::may_propose_own(cx) {
+        if self.clock.must_record(self.is_record_requested, cx.now)
+            && proposals::may_propose_own(cx)
+            && !cx.condition.builds.is_founding
+        {
             self.is_record_requested = false;
             cx.order(Order::Propose(OwnEntry::Time));
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::sync::{Mutex, PoisonError};
 
@@ -20,17 +20,25 @@ static COMPILED: Mutex<BTreeSet<Release>> = Mutex::new(BTreeSet::new());
 /// Returns the executable of a release. The first call compiles it, after the releases before it. In that order each compilation sees only
 /// a small edit, and reuses most of the previous one.
 pub(super) fn executable(release: Release) -> Program {
-    let place = Path::new(env!("CARGO_TARGET_TMPDIR")).join("releases");
-    let path = |release: Release| place.join(format!("{release:?}"));
+    let place = place();
     let mut compiled = COMPILED.lock().unwrap_or_else(PoisonError::into_inner);
     for next in Release::ALL.into_iter().filter(|next| *next <= release) {
         if !compiled.contains(&next) {
             compile(&next.source(), &place);
-            fs::rename(place.join("till"), path(next)).expect("the compiler has written it");
+            fs::rename(place.join("till"), path_of(next)).expect("the compiler has written it");
             compiled.insert(next);
         }
     }
-    Program::plain(path(release))
+    Program::plain(path_of(release))
+}
+
+fn place() -> PathBuf {
+    Path::new(env!("CARGO_TARGET_TMPDIR")).join("releases")
+}
+
+/// Returns where the [executable] of a release is, once it has been compiled.
+pub(super) fn path_of(release: Release) -> PathBuf {
+    place().join(format!("{release:?}"))
 }
 
 fn compile(source: &str, place: &Path) {

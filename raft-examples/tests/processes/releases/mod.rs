@@ -2,6 +2,7 @@
 
 mod compiler;
 mod edits;
+mod founders;
 mod kubernetes;
 mod load;
 #[expect(dead_code, reason = "the module is here to be checked and formatted; the tests compile its text")]

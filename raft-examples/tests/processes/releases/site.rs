@@ -43,6 +43,15 @@ impl Site {
         site
     }
 
+    /// Returns a new cluster, whose founders have yet to be [started](Self::start).
+    pub(super) fn without_processes(size: usize) -> Self {
+        let cluster = ProcessCluster::new(executable(Release::First), ELECTION_TIMEOUT_MS).with_founders(size, OPTIONS);
+        let args = (0..size).map(|at| cluster.args(at)).collect();
+        let site = Self { cluster, balancer: Balancer::default(), args };
+        site.balancer.set_nodes(&site.cluster.clients);
+        site
+    }
+
     pub(super) fn node(&self, at: usize) -> &Client {
         &self.cluster.clients[at]
     }
