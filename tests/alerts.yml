@@ -11,6 +11,17 @@ tests:
       - expr: count(ALERTS{alertname="Disk does not answer",alertstate="firing"}) or vector(0)
         eval_time: 5m
         exp_samples: [{labels: '{}', value: 1}]
+  - name: a snapshot that fails while the log is short
+    interval: 15s
+    input_series:
+      - {series: 'raft_snapshot_failing{cluster="c",node="1"}', values: 0 0 1 0}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="Snapshot fails",alertstate="firing"}) or vector(0)
+        eval_time: 30s
+        exp_samples: [{labels: '{}', value: 1}]
+      - expr: count(ALERTS{alertname="Snapshot fails",alertstate="firing"}) or vector(0)
+        eval_time: 45s
+        exp_samples: [{labels: '{}', value: 0}]
   - name: one write under way at a scrape
     interval: 15s
     input_series:

@@ -226,6 +226,13 @@ groups:
         annotations:
           summary: "A handler has panicked on node {{ $labels.node }} of {{ $labels.cluster }}. Its log names it."
           what_to_do: docs/reference/METRICS.md#handler-panics
+      - alert: Snapshot fails
+        expr: raft_snapshot_failing == 1
+        for: 0s
+        labels: {severity: ticket}
+        annotations:
+          summary: "The last snapshot of node {{ $labels.node }} of {{ $labels.cluster }} has failed."
+          what_to_do: docs/reference/METRICS.md#snapshot-fails
       - alert: No snapshots
         expr: raft_last_applied - raft_snapshot_index > 500000 unless raft_snapshot_postponed == 1
         for: 10m

@@ -60,6 +60,7 @@ export const ALERTS = new Map(
       (m) => m.increase("raft_handler_panics_total", 10 * MINUTE) > 0,
       "Calls fail, or messages and timers wait. The node's log names the handler.",
     ],
+    "Snapshot fails": [(m) => m("raft_snapshot_failing") === 1, "The log grows. raftctl status says why."],
     "No snapshots": [lacksSnapshot, "The log grows. Check the free space, and try raftctl snapshot."],
     "Rollout unfinished": [
       (m) => m("raft_switch_waits") === 1 && m("raft_switch_held") !== 1 && m("raft_no_build_in_charge") !== 1,
@@ -156,6 +157,7 @@ export function alertsOfStatus(status) {
     raft_disk_full: ["low", "full"].includes(status.disk_room),
     raft_log_damaged: status.damaged,
     raft_cannot_apply: status.cannot_apply,
+    raft_snapshot_failing: status.snapshot_failure,
   };
   const set = Object.keys(flags).filter((name) => flags[name]);
   return set.length ? alertsOf(status.node_id, createSeries(), new Map(set.map((name) => [name, 1])), 0) : [];

@@ -31,6 +31,7 @@ export const HOST_FIELDS = [
   "disk_room",
   "http",
   "builds",
+  "snapshot_failure",
 ];
 
 /** Whether an event comes from its node, and so shows that the node lives. */

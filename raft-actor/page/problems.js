@@ -148,7 +148,8 @@ function alertsIn(view, leader) {
     const conflict = name.endsWith(" cluster") && source.conflicts?.[0]?.detail;
     const waits_for = ["Rollout unfinished", "Standby leads"].includes(name) && source.builds?.waits_for;
     const unprotected = name === "No build in charge" && source.builds?.unprotected;
-    return { ...problem, advice: conflict || waits_for || unprotected || problem.advice };
+    const failure = name === "Snapshot fails" && source.snapshot_failure;
+    return { ...problem, advice: conflict || waits_for || unprotected || failure || problem.advice };
   });
 }
 

@@ -50,7 +50,7 @@ pub(crate) use json::{path_of_variant, to_json, variant_of};
 use large_stack::on_large_stack;
 use reader::Reader;
 pub(crate) use state_hash::{NESTED, hash_command, hash_in_order, hash_state, hash_value, split_nested};
-pub(crate) use stream::{check, read_state, write_state};
+pub(crate) use stream::{check, is_undecodable, read_state, write_state};
 use tokens::{Dialect, Tokens};
 use writer::{EncodingForm, LossyConstructs, Writable, write, write_stream};
 

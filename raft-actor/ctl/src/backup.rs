@@ -67,6 +67,8 @@ const NEXT_STEPS: &str = "\nCalls that the cluster takes from now on are not in 
 const PIECE_BYTES: usize = 256 << 10;
 /// How long to wait for the next bytes.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
+/// How long to wait for the status of a node whose backup has broken off.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) fn backup(
     node: &NodeClient,
@@ -174,7 +176,7 @@ fn stream_to_stdout(node: &NodeClient, kind: BackupKind) -> Result<(), Failure> 
     })?;
     let summary = entities.finish()?;
     if summary.is_none() && !end.is_complete() {
-        return Err(Failure::BackupBroke { url: node.url().to_owned(), source: ErrorKind::UnexpectedEof.into() });
+        return Err(explain_break(node, ErrorKind::UnexpectedEof.into()));
     }
     if kind == BackupKind::Salvaged
         && let Some(summary) = summary
@@ -194,7 +196,7 @@ pub(super) fn download_backup(
     kind: BackupKind,
     mut take: impl FnMut(&[u8]) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    let broke = |source| Failure::BackupBroke { url: node.url().to_owned(), source };
+    let broke = |source| explain_break(node, source);
     let (size_bytes, body) = node.backup(kind)?;
     let progress = ProgressLine::new("saved", size_bytes.unwrap_or(0), shows_progress);
     let mut saved = 0;
@@ -208,6 +210,15 @@ pub(super) fn download_backup(
         Ok(())
     } else {
         Err(broke(ErrorKind::UnexpectedEof.into()))
+    }
+}
+
+/// A stream cannot carry an error, so a node that cannot save its state names the cause in its status.
+fn explain_break(node: &NodeClient, source: io::Error) -> Failure {
+    let url = node.url().to_owned();
+    match node.with_time_left(STATUS_TIMEOUT).status().ok().and_then(|status| status.snapshot_failure.clone()) {
+        Some(error) => Failure::SnapshotFails { url, error },
+        None => Failure::BackupBroke { url, source },
     }
 }
 

@@ -30,6 +30,7 @@ pub(super) struct Status {
     pub(super) first_log_index: u64,
     pub(super) last_log_index: u64,
     pub(super) snapshot_index: u64,
+    pub(super) snapshot_failure: Option<String>,
     pub(super) voters: BTreeSet<u64>,
     pub(super) learners: BTreeSet<u64>,
     pub(super) changing_to: Option<Members>,

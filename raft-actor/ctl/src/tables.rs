@@ -33,6 +33,9 @@ pub(super) fn format_status(status: &Status) -> String {
     let last = status.last_log_index;
     row("log", if first > last { "empty".into() } else { format!("{first} to {last}") });
     row("snapshot", status.snapshot_index.to_string());
+    if let Some(error) = status.snapshot_failure.as_deref() {
+        row("snapshot fails", format!("{error}. The log grows until one succeeds"));
+    }
     for (name, value) in status.builds.iter().flat_map(build_rows) {
         row(name, value);
     }

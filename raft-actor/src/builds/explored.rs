@@ -1,6 +1,7 @@
 //! The rules for builds on small plain values, so that an exhaustive search can copy and compare its states.
 //!
-//! Builds, members and log indexes are small numbers. All members are voters. Each function calls the production rule with its name.
+//! Builds, members and log indexes are small numbers. All members are voters, and each build can read its own snapshots back.
+//! Each function calls the production rule with its name.
 
 use std::time::Duration;
 
@@ -124,6 +125,7 @@ impl ExploredReport {
             trial: TrialRules::default().judge(&progress, took),
             is_left_behind: progress.is_left_behind,
             accepts_replay: self.accepts_replay,
+            loads_unverified: true,
         });
         Report {
             build: build_id(self.build),

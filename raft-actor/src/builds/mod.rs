@@ -11,6 +11,7 @@
 //! | `plan` | when a leader pauses the writes, and when it appends a switch |
 //! | `standby` | which snapshot a standby needs, what its trial says, and whether it is ready |
 //! | `stop` | when a member may stop, so that the last state that is stored has all commands |
+//! | `unverified` | how a state passes on that the build in charge cannot read back |
 //!
 //! `state_machine/runner/duty.rs` applies the first file to the log, and `node/builds` drives the others.
 
@@ -24,12 +25,12 @@ mod standby;
 mod stop;
 #[cfg(test)]
 mod tests;
+mod unverified;
 
 pub(crate) use adoption::{Founders, describe_missing_charge};
-#[cfg(test)]
-pub(crate) use charge::Release;
-pub(crate) use charge::{BuildId, Charge, EntryKind, Switch, name_of};
+pub(crate) use charge::{BuildId, Charge, EntryKind, Release, Switch, name_of};
 pub(crate) use plan::{Group, Member, Plan};
 pub(crate) use report::{Duty, LeaderReport, Report, StandbyReport, Trial};
 pub(crate) use standby::{LoadOutcome, StandbyProgress, TrialRules, needed_snapshot, why_not_ready};
 pub(crate) use stop::{StopRule, stop_rule};
+pub(crate) use unverified::{Flaw, Unverified, is_needed};

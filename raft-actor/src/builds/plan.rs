@@ -249,7 +249,7 @@ impl<'a> Group<'a> {
                 member.id
             ));
         }
-        if fit.iter().any(|(_, report, _)| report.snapshot < newest) {
+        if fit.iter().any(|(id, report, standby)| report.snapshot < newest || self.awaits_unverified(*id, standby)) {
             return Plan::Wait(format!("the members fetch the last state of build {name}"));
         }
         let first_step = match self.members.iter().find(|member| member.report.is_none()) {

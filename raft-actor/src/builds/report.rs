@@ -6,6 +6,7 @@ use raft_actor_core::{LogIndex, NodeId, Term};
 use serde::{Deserialize, Serialize};
 
 use super::charge::{BuildId, Charge};
+use super::unverified::Unverified;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Report {
@@ -23,6 +24,9 @@ pub(crate) struct Report {
     pub(crate) charge: Charge,
     /// The end of the snapshot that it can give to others.
     pub(crate) snapshot: LogIndex,
+    /// The later snapshots that it can give, which their writers could not read back.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) unverified: Vec<Unverified>,
     pub(crate) duty: Duty,
     /// `None` unless it leads.
     pub(crate) leader: Option<LeaderReport>,
@@ -53,6 +57,9 @@ pub(crate) struct StandbyReport {
     pub(crate) is_left_behind: bool,
     /// Whether the operator lets it run the commands of the build in charge.
     pub(crate) accepts_replay: bool,
+    /// Whether it can use an unverified snapshot. Releases up to 0.1.5 cannot.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) loads_unverified: bool,
 }
 
 /// Whether a standby's build can take the state over. The texts are for the operator.

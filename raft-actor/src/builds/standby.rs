@@ -7,6 +7,7 @@ use raft_actor_core::LogIndex;
 
 use super::plan::Group;
 use super::report::{Report, StandbyReport, Trial};
+use super::unverified::Unverified;
 
 /// Maximum number of fields that a message names.
 const NAMED_MAX: usize = 5;
@@ -38,13 +39,15 @@ pub(crate) struct StandbyProgress {
     pub(crate) scanned: LogIndex,
     /// Whether the member has been in charge with its present build.
     pub(crate) is_left_behind: bool,
+    /// The snapshot from which it has loaded its state, if that is unverified.
+    pub(crate) unverified: Option<Box<Unverified>>,
 }
 
 impl StandbyProgress {
     /// Returns the progress directly after loading a snapshot that ends at this entry.
     pub(crate) fn new(load: LoadOutcome, reached: LogIndex, is_left_behind: bool) -> Self {
         let is_blocked = !matches!(load, LoadOutcome::Loaded { .. });
-        Self { load, reached, is_blocked, scanned: reached, is_left_behind }
+        Self { load, reached, is_blocked, scanned: reached, is_left_behind, unverified: None }
     }
 }
 
@@ -69,6 +72,11 @@ impl TrialRules {
                 ));
             }
         };
+        if let Some(name) = &self.name_to_accept_loss
+            && let Some(why) = progress.describe_other_values(dropped, name)
+        {
+            return Trial::Failed(why);
+        }
         if !dropped.is_empty()
             && let Some(name) = &self.name_to_accept_loss
         {

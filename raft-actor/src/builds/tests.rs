@@ -5,10 +5,10 @@ mod charges;
 mod formats;
 mod plans;
 mod standbys;
+mod unverified;
 
 use raft_actor_core::{LogIndex, NodeId};
 
-use super::charge::Release;
 use super::*;
 
 const OLD: u64 = 0xa;

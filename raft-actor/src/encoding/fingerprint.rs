@@ -3,6 +3,7 @@
 use std::io::{self, Write};
 
 use super::head::{ContentKind, ValueHeader};
+use super::skipped::{NAME_BYTES_MAX, NAMES_MAX};
 
 /// A hash of the MessagePack that is written to it. The order of the elements of a list and of the entries of a map
 /// does not matter, because a `HashMap` or `HashSet` has another order each time it is loaded.
@@ -15,6 +16,12 @@ pub(super) struct Fingerprint {
     /// The hash of all complete values outside of lists and maps.
     sum: u64,
     state: ParseState,
+    /// The first keys of the outermost map, each with the hash of its value. `None` unless they were asked for.
+    fields: Option<Vec<(Vec<u8>, u64)>>,
+    /// The number of bytes that the last of those keys still lacks.
+    name_bytes_left: usize,
+    /// Whether the next value of the outermost map belongs to the last of those keys.
+    is_in_field: bool,
 }
 
 #[derive(Debug)]
@@ -44,7 +51,67 @@ pub(super) const fn mix_hash(hash: u64, word: u64) -> u64 {
 
 impl Fingerprint {
     pub(super) const fn new() -> Self {
-        Self { open: Vec::new(), sum: 0, state: ParseState::Between }
+        Self {
+            open: Vec::new(),
+            sum: 0,
+            state: ParseState::Between,
+            fields: None,
+            name_bytes_left: 0,
+            is_in_field: false,
+        }
+    }
+
+    /// Also hashes each field of a struct on its own, so that a message can name the one that differs.
+    pub(super) fn with_fields() -> Self {
+        Self { fields: Some(Vec::new()), ..Self::new() }
+    }
+
+    /// Returns a field that has another value in `other`, or that only one of the two has.
+    pub(super) fn differing_field(&self, other: &Self) -> Option<String> {
+        let own = self.fields.as_ref()?;
+        let others = other.fields.as_ref()?;
+        let (name, _) = own.iter().chain(others).find(|field| !own.contains(field) || !others.contains(field))?;
+        Some(String::from_utf8_lossy(name).into_owned())
+    }
+
+    /// Notes a text of this length, if it is the name of a field.
+    fn begin_name(&mut self, first: u8, length: u64, rest: &[u8]) {
+        let [UnfinishedListOrMap { content: ContentKind::Entries, key: None, left, .. }] = self.open[..] else {
+            return;
+        };
+        let Some(fields) = &mut self.fields else { return };
+        // A larger map is no struct, and two copies of it may begin with different keys.
+        if fields.len() as u64 + left / 2 > NAMES_MAX as u64 {
+            self.fields = None;
+        } else if matches!(first, 0xa0..=0xbf | 0xd9) && length <= NAME_BYTES_MAX as u64 {
+            fields.push((Vec::new(), 0));
+            self.name_bytes_left = length as usize;
+            self.is_in_field = true;
+            self.continue_name(rest);
+        }
+    }
+
+    fn last_field(&mut self) -> Option<&mut (Vec<u8>, u64)> {
+        self.fields.as_mut()?.last_mut()
+    }
+
+    /// Copies the part of a field's name with which `bytes` begin.
+    fn continue_name(&mut self, bytes: &[u8]) {
+        let count = self.name_bytes_left.min(bytes.len());
+        self.name_bytes_left -= count;
+        if let Some((name, _)) = self.last_field() {
+            name.extend_from_slice(&bytes[..count]);
+        }
+    }
+
+    /// Notes the hash of a complete key or value of the outermost map.
+    fn complete_field(&mut self, hash: u64) {
+        if self.open[0].key.is_some()
+            && std::mem::take(&mut self.is_in_field)
+            && let Some((_, value)) = self.last_field()
+        {
+            *value = hash;
+        }
     }
 
     /// Returns the hash, or `None` in the middle of a value.
@@ -71,12 +138,13 @@ impl Fingerprint {
         rest
     }
 
-    /// Handles the start of a value, once the number after its first byte is complete.
-    fn begin_value(&mut self, first: u8, number: u64) {
+    /// Handles the start of a value, once the number after its first byte is complete. `rest`: the bytes after that number.
+    fn begin_value(&mut self, first: u8, number: u64, rest: &[u8]) {
         let ValueHeader { fixed, content, .. } = ValueHeader::of(first);
         let count = number + u64::from(fixed);
         let left = match content {
             ContentKind::Bytes => {
+                self.begin_name(first, count, rest);
                 let hash = mix_hash(u64::from(first), count);
                 self.state = ParseState::Bytes { left: count, hash, word: 0 };
                 if count == 0 {
@@ -98,7 +166,11 @@ impl Fingerprint {
     /// next outer one, and so on.
     fn complete_value(&mut self, mut hash: u64) {
         self.state = ParseState::Between;
-        while let Some(open) = self.open.last_mut() {
+        loop {
+            if self.open.len() == 1 {
+                self.complete_field(hash);
+            }
+            let Some(open) = self.open.last_mut() else { break };
             open.left -= 1;
             match (open.content, open.key.take()) {
                 (ContentKind::Entries, None) => open.key = Some(hash),
@@ -118,19 +190,20 @@ impl Fingerprint {
 impl Write for Fingerprint {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let mut left = bytes;
+        self.continue_name(left);
         loop {
             left = self.hash_whole_words(left);
             let Some((&byte, rest)) = left.split_first() else { return Ok(bytes.len()) };
             left = rest;
             match self.state {
                 ParseState::Between => match ValueHeader::of(byte).width {
-                    0 => self.begin_value(byte, 0),
+                    0 => self.begin_value(byte, 0, rest),
                     left => self.state = ParseState::Number { first: byte, left, number: 0 },
                 },
                 ParseState::Number { first, left, number } => {
                     let number = number << 8 | u64::from(byte);
                     match left - 1 {
-                        0 => self.begin_value(first, number),
+                        0 => self.begin_value(first, number, rest),
                         left => self.state = ParseState::Number { first, left, number },
                     }
                 }

@@ -148,10 +148,10 @@ pub(crate) fn check<T: Serialize + DeserializeOwned + Send + 'static>(input: &mu
 }
 
 fn check_with(input: &mut dyn Read, read: fn(&mut dyn Read) -> io::Result<Box<dyn Encodable>>) -> io::Result<()> {
-    let mut seen = FingerprintReader { input, fingerprint: Fingerprint::new(), head: [0; 2], read: 0 };
-    let mut state = read(&mut seen)?;
+    let mut seen = FingerprintReader { input, fingerprint: Fingerprint::with_fields(), head: [0; 2], read: 0 };
+    let mut state = read(&mut seen).map_err(|error| io::Error::new(error.kind(), Undecodable(error)))?;
     io::copy(&mut seen, &mut io::sink())?;
-    let expected = seen.fingerprint.end();
+    let expected = seen.fingerprint;
     let head = seen.head;
     let mut found = reencoded_hash(&*state, head, SHALLOW);
     if found.is_none() {
@@ -159,19 +159,35 @@ fn check_with(input: &mut dyn Read, read: fn(&mut dyn Read) -> io::Result<Box<dy
         let state = &mut *state;
         found = on_large_stack(move || reencoded_hash(&*state, head, DEPTH_MAX))?;
     }
-    if found.is_some() && found == expected {
-        return Ok(());
-    }
-    Err(io::Error::other(
-        "it is read back as another state; check its serde attributes, such as skip_serializing_if without the default \
-         that belongs to it",
-    ))
+    let field = match &found {
+        Some(found) if found.end() == expected.end() => return Ok(()),
+        Some(found) => found.differing_field(&expected),
+        None => None,
+    };
+    let place = match field {
+        Some(field) => format!(", with other values in the field `{field}`"),
+        None => String::new(),
+    };
+    Err(io::Error::other(format!(
+        "it is read back as another state{place}; check its serde attributes, such as skip_serializing_if without the default \
+         that belongs to it"
+    )))
+}
+
+/// The error of a [`check`] that has decoded no state at all.
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
+struct Undecodable(io::Error);
+
+/// Returns whether a [`check`] has failed because it could decode no state, and not because it has read another one.
+pub(crate) fn is_undecodable(error: &io::Error) -> bool {
+    error.get_ref().is_some_and(|cause| cause.is::<Undecodable>())
 }
 
 /// Encodes a state again and returns the hash of that encoding, or `None` if the state cannot be encoded. `head`, the
 /// first two bytes of the original encoding, selects the form of encoding.
-fn reencoded_hash(state: &dyn Writable, head: [u8; 2], depth_max: u16) -> Option<u64> {
-    let mut fingerprint = Fingerprint::new();
+fn reencoded_hash(state: &dyn Writable, head: [u8; 2], depth_max: u16) -> Option<Fingerprint> {
+    let mut fingerprint = Fingerprint::with_fields();
     let form = match head {
         [NOT_PLAIN, EXACT] => EncodingForm::Exact,
         [NOT_PLAIN, READABLE] => EncodingForm::Readable,
@@ -181,7 +197,8 @@ fn reencoded_hash(state: &dyn Writable, head: [u8; 2], depth_max: u16) -> Option
         fingerprint.write_all(&head).ok()?;
     }
     write_stream(state, form, depth_max, &mut fingerprint).1.ok()?;
-    fingerprint.end()
+    fingerprint.end()?;
+    Some(fingerprint)
 }
 
 /// Computes the fingerprint of the bytes that are read through it.

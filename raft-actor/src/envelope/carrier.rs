@@ -364,7 +364,7 @@ mod tests {
                 b"\x81\xaeCommandDigests\x92\x09\x91\x83\xa5index\x09\xa8previous\x00\xa4hash\x02"),
             (Carried::Repair(Box::new(RepairMessage::Request { id: 7, step: RepairStep::Await { index } })),
                 b"\x81\xa6Repair\x81\xa7Request\x82\xa2id\x07\xa4step\x81\xa5Await\x81\xa5index\x09"),
-            (Carried::Repair(Box::new(RepairMessage::WantsState { from: index, through: index, source: None })),
+            (Carried::Repair(Box::new(RepairMessage::WantsState { from: index, through: index, source: None, is_unverified: false })),
                 b"\x81\xa6Repair\x81\xaaWantsState\x82\xa4from\x09\xa7through\x09"),
             (client_request(Vec::new()),
                 b"\x81\xadClientRequest\x84\xa2id\x07\xaatimeout_ms\x05\xa4kind\xa5Write\xa4term\xc0"),

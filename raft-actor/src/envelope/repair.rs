@@ -21,6 +21,9 @@ pub(crate) enum RepairMessage {
         /// The source that the entry names.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         source: Option<NodeId>,
+        /// Whether the sender asks for an unverified snapshot, which the receiver has named in its report.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_unverified: bool,
     },
 }
 

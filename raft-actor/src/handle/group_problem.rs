@@ -65,8 +65,8 @@ impl GroupProblem {
                     || peers.any(|peer| lag(peer.match_index) > 100_000)
             }
             Self::NoSnapshots => {
-                status.last_applied.get().saturating_sub(status.snapshot_index.get()) > 500_000
-                    && !status.snapshot_postponed
+                let is_long = status.last_applied.get().saturating_sub(status.snapshot_index.get()) > 500_000;
+                (is_long && !status.snapshot_postponed) || status.snapshot_failure.is_some()
             }
             Self::NotMember => status.was_removed || (status.voters.is_empty() && status.awaited_founders.is_empty()),
         }

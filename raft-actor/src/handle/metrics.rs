@@ -180,6 +180,8 @@ impl Metrics {
         self.gauge("raft_disk_full", help, (status.disk_room != DiskSpace::Enough).into());
         let help = "1 while the next snapshot waits until the log is a multiple of the last one.";
         self.gauge("raft_snapshot_postponed", help, status.snapshot_postponed.into());
+        let help = "1 if the last snapshot has failed. The status has the error.";
+        self.gauge("raft_snapshot_failing", help, status.snapshot_failure.is_some().into());
         for (name, help, version) in [
             ("raft_commands_version", "The version of commands that the group uses.", status.commands_version),
             (

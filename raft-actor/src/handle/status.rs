@@ -79,6 +79,10 @@ pub struct Status {
     /// Whether the next snapshot [waits for a larger log](crate::HostBuilder::snapshot_expansion).
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub snapshot_postponed: bool,
+    /// Why the last snapshot or streamed backup of this run has failed. It stays until the member takes or loads a snapshot. The JSON
+    /// leaves out `None`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub snapshot_failure: Option<String>,
     /// The index of the first entry in the log. If the log is empty, the index of the next entry.
     pub first_log_index: LogIndex,
     /// The first entry of each term in the log, by ascending term; only the last 16.
@@ -285,6 +289,7 @@ impl Status {
             durable_index: core.durable,
             snapshot_index: core.snapshot.index,
             snapshot_postponed: false,
+            snapshot_failure: None,
             first_log_index: core.base.index.next(),
             log_terms: Vec::new(),
             voters: voters.collect(),

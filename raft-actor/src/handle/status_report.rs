@@ -37,6 +37,7 @@ use super::{Conflict, JoiningNode, RaftAdmin, Status};
 /// | `diverged` | the members whose states differed in the last check. Absent if there are none |
 /// | `builds` | the [builds of the members](super::BuildStatus). Absent unless the group runs one build at a time |
 /// | `group` | the group of this status, on a host with several groups |
+/// | `snapshot_failure` | why the last snapshot or backup has failed. Absent once the node has taken or loaded a snapshot |
 /// | `snapshot_postponed` | true while the next snapshot is postponed until the log has grown; otherwise absent |
 /// | `rests` | true while the group is quiescent |
 /// | `longest_silence_ms` | the longest time that this node has waited for a message from a leader, since the node started |

@@ -44,6 +44,7 @@ pub(super) struct StatusPublisher {
     diverged: Box<[NodeId]>,
     handler_panics: u64,
     failing_timer: Option<Box<str>>,
+    snapshot_failure: Option<Box<str>>,
     uncounted: Box<[UncountedMember]>,
     awaited_founders: Box<[NodeId]>,
     builds: Option<Box<BuildStatus>>,
@@ -79,6 +80,7 @@ impl StatusPublisher {
             diverged: Box::default(),
             handler_panics: 0,
             failing_timer: None,
+            snapshot_failure: None,
             uncounted: Box::default(),
             awaited_founders: Box::default(),
             builds: None,
@@ -132,6 +134,13 @@ impl StatusPublisher {
         if (self.handler_panics, self.failing_timer.as_deref()) != (panics, timer) {
             self.handler_panics = panics;
             self.failing_timer = timer.map(Box::from);
+            self.mark_urgent();
+        }
+    }
+
+    pub(super) fn set_snapshot_failure(&mut self, error: Option<String>) {
+        if self.snapshot_failure.as_deref() != error.as_deref() {
+            self.snapshot_failure = error.map(Box::from);
             self.mark_urgent();
         }
     }
@@ -262,6 +271,7 @@ impl StatusPublisher {
         status.diverged = self.diverged.to_vec();
         status.handler_panics = self.handler_panics;
         status.failing_timer = self.failing_timer.as_deref().map(String::from);
+        status.snapshot_failure = self.snapshot_failure.as_deref().map(String::from);
         status.uncounted = self.uncounted.to_vec();
         status.awaited_founders = self.awaited_founders.to_vec();
         Arc::new(status)

@@ -42,6 +42,7 @@ mod state_checks;
 mod streamed_backups;
 mod support;
 mod undecodable_command;
+mod unverified_snapshots;
 mod value_encoding;
 mod waiting_reads;
 mod who_counts;

@@ -9,6 +9,7 @@ use raft_actor_core::{LogIndex, Time};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use super::reports::LeaderNews;
+use super::unverified::{self, loaded_end};
 use super::{BuildSetup, Builds};
 use crate::builds::{Duty, Group, Report, StandbyProgress, Trial, needed_snapshot};
 use crate::handle::{StopReason, TakeSnapshotError};
@@ -54,10 +55,10 @@ pub(super) fn snapshot_end(cx: &PartContext<'_>) -> LogIndex {
 fn best_offer(group: &Group<'_>, serving: Option<LeaderNews<'_>>, wants: LogIndex) -> Option<Offer> {
     let Some(leader) = serving else {
         let (giver, end) = group.newest_snapshot()?;
-        return Some(Offer { giver, end });
+        return Some(Offer { giver, end, is_unverified: false });
     };
     let end = leader.report.snapshot;
-    if end >= wants { Some(Offer { giver: leader.id, end }) } else { None }
+    if end >= wants { Some(Offer { giver: leader.id, end, is_unverified: false }) } else { None }
 }
 
 impl Builds {
@@ -70,6 +71,11 @@ impl Builds {
     ) {
         self.fetching.callers.push((cx.raft.commit(), cx.now.after(timeout), answer));
     }
+
+    /// The load has ended the order, although the member's snapshot is the same.
+    pub(in crate::node) fn on_unverified_loaded(&mut self) {
+        self.fetching.ordered = None;
+    }
 }
 
 impl Fetching {
@@ -80,7 +86,7 @@ impl Fetching {
     /// Ends the trial if its snapshot is loaded.
     pub(super) fn measure_trial(&mut self, cx: &PartContext<'_>) {
         if let Some((through, began)) = self.trial
-            && through <= snapshot_end(cx)
+            && through <= loaded_end(cx)
         {
             self.trial = None;
             self.measured = Some((cx.now.since(began), cx.now));
@@ -118,6 +124,9 @@ impl Fetching {
             Some(leader) if leader.report.serves(group.charge) => Some(leader),
             Some(_) | None => None,
         };
+        if let Some(leader) = serving {
+            self.fail_callers(leader.report);
+        }
         let mut wants = LogIndex::ZERO;
         let has_halted_before_switch = !cx.service().applies_entries() && group.charge.excludes(setup.own.executable);
         // A snapshot that ends before this entry is of no use.
@@ -135,7 +144,11 @@ impl Fetching {
         };
         let offer = match best_offer(group, serving, wants) {
             Some(offer) if offer.end >= useful_from && !cx.condition.stop.is_shutting_down() => Some(offer),
-            Some(_) | None => None,
+            Some(_) | None => {
+                // A leader that serves takes the snapshot that is wanted, but a standby cannot use one of its own build.
+                let can_ask_leader = serving.is_some() && group.charge.excludes(setup.own.executable);
+                unverified::best_offer(cx, group, if can_ask_leader { wants } else { LogIndex::ZERO })
+            }
         };
         self.fetch(cx, offer, apply);
         wants
@@ -148,10 +161,20 @@ impl Fetching {
         }
     }
 
+    /// Answers the callers whose snapshot the leader has failed to take.
+    fn fail_callers(&mut self, leader: &Report) {
+        for (through, deadline, answer) in std::mem::take(&mut self.callers) {
+            match unverified::failure_of(leader, through) {
+                Some(error) => drop(answer.send(Err(error))),
+                None => self.callers.push((through, deadline, answer)),
+            }
+        }
+    }
+
     /// Measures what a switch takes: the leader writes a snapshot, and this member fetches and loads it. `serving`: the leader, if it
     /// serves. Returns the entry that the snapshot has to cover.
     fn run_trial(&mut self, cx: &PartContext<'_>, verdict: &Trial, serving: Option<LeaderNews<'_>>) -> LogIndex {
-        let own = snapshot_end(cx);
+        let own = loaded_end(cx);
         let is_due = match (verdict, self.measured) {
             (Trial::Passed, _) => false,
             (_, None) => true,
@@ -173,9 +196,12 @@ impl Fetching {
     fn fetch(&mut self, cx: &mut PartContext<'_>, offer: Option<Offer>, apply: &ApplyProgress) {
         self.awaits_commit = matches!(offer, Some(offer) if offer.end > apply.allowed());
         let own = snapshot_end(cx);
+        let goes_on = |ordered: Offer, offer: Offer| {
+            ordered.end > own && ordered.giver == offer.giver && ordered.is_unverified == offer.is_unverified
+        };
         let order = match (self.ordered, offer) {
             // A transfer that has begun goes on, or a busy leader could offer one snapshot after the other, and none would arrive.
-            (Some(ordered), Some(offer)) if ordered.end > own && ordered.giver == offer.giver => Some(ordered),
+            (Some(ordered), Some(offer)) if goes_on(ordered, offer) => Some(ordered),
             _ if self.awaits_commit => None,
             _ => offer,
         };
@@ -205,6 +231,8 @@ fn needed_for_switch(
 pub(super) struct OwnSnapshot {
     taking: Option<oneshot::Receiver<SnapshotOutcome>>,
     not_before: Time,
+    /// The last applied entry when the last snapshot was ordered.
+    began_at: LogIndex,
     /// Whether a standby waits for a snapshot that this member has yet to take.
     is_wanted: bool,
 }
@@ -228,6 +256,7 @@ impl OwnSnapshot {
     pub(super) fn begin(&mut self, cx: &mut PartContext<'_>) {
         let (answer, answered) = oneshot::channel();
         self.taking = Some(answered);
+        self.began_at = cx.raft.applied();
         cx.order(Order::TakeSnapshot(answer));
     }
 
@@ -239,13 +268,18 @@ impl OwnSnapshot {
         own: &Report,
         apply: &ApplyProgress,
     ) {
-        let wanted = group.standbys().map(|(_, standby)| standby.wants).max().unwrap_or_default();
+        let wanted = group.wanted_of(own);
         let applied = cx.raft.applied();
         let is_serving_leader = cx.is_leader() && own.duty == Duty::Serves;
-        let has_newer_state = matches!(own.duty, Duty::Serves | Duty::HandsOver { .. }) && applied > own.snapshot;
+        let has_newer_state = matches!(own.duty, Duty::Serves | Duty::HandsOver { .. }) && applied > own.last_stored();
         let is_giver = !own.is_stopping && (is_serving_leader || (has_newer_state && !group.is_served()));
         self.is_wanted = is_giver && wanted > own.snapshot;
-        if !self.has_ended(cx.now) || !self.is_wanted || cx.now < self.not_before {
+        if !self.has_ended(cx.now) || !self.is_wanted {
+            return;
+        }
+        // An unverified snapshot counts as a failure, but the next one must not make the pause longer.
+        let wants_later_state = (self.began_at..wanted).contains(&own.last_stored());
+        if cx.now < self.not_before && !wants_later_state {
             return;
         }
         let must_cover = if is_serving_leader { wanted } else { apply.allowed() };

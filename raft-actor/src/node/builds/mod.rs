@@ -7,6 +7,7 @@
 //! | `leading` | the pause and the switch, and which stopping members the leader still needs |
 //! | `fetching` | a standby's snapshots and its trial, and the snapshots that a member takes for standbys |
 //! | `stopping` | the snapshot of a stop |
+//! | `unverified` | the snapshots that the build in charge cannot read back |
 //!
 //! The part sends nothing unless its program asks for one build at a time, a build is in charge, or another member asks.
 
@@ -22,7 +23,9 @@ use super::context::{Order, PartContext};
 use super::parts::{Part, RoleChange};
 use super::status::StatusPublisher;
 use super::time::log_time::LogTime;
-use crate::builds::{BuildId, Charge, Duty, Group, Report, StandbyProgress, StandbyReport, Trial, TrialRules, name_of};
+use crate::builds::{
+    BuildId, Charge, Duty, Group, LoadOutcome, Report, StandbyProgress, StandbyReport, Trial, TrialRules, name_of,
+};
 use crate::envelope::Carried;
 use crate::executable::PeerExecutables;
 use crate::handle::{BuildStatus, StopReason};
@@ -36,6 +39,7 @@ mod fetching;
 mod leading;
 mod reports;
 mod stopping;
+mod unverified;
 
 use adopting::Adopting;
 use fetching::{Fetching, OwnSnapshot};
@@ -197,6 +201,7 @@ impl Builds {
                 && (cx.raft.is_damaged() || !cx.raft.has_suffrage() || cx.raft.role() == Role::Learner),
             charge: setup.charge.clone(),
             snapshot: if cx.service().may_offer_snapshot() { fetching::snapshot_end(cx) } else { LogIndex::ZERO },
+            unverified: unverified::to_report(cx, &self.store),
             duty: self.duty(cx),
             leader: None,
         }
@@ -210,7 +215,9 @@ impl Builds {
                 wants: LogIndex::ZERO,
                 trial: setup.trial.judge(progress, self.fetching.trial_time()),
                 is_left_behind: progress.is_left_behind,
-                accepts_replay: setup.accepts_replay(),
+                accepts_replay: setup.accepts_replay() && progress.unverified.is_none(),
+                // Its diverged snapshot would stay, and would no longer count as such.
+                loads_unverified: progress.load != LoadOutcome::Diverged,
             });
         }
         if !cx.service().serves() {
@@ -222,7 +229,8 @@ impl Builds {
         let applied = cx.raft.applied();
         let has_applied_all =
             setup.fatal_entry == Some(applied.next()) || cx.raft.log().term_at(applied) == Some(cx.raft.term());
-        Duty::HandsOver { has_stored_all: has_applied_all && fetching::snapshot_end(cx) >= applied }
+        let is_stored = fetching::snapshot_end(cx) >= applied || self.store.unverified_from(applied).is_some();
+        Duty::HandsOver { has_stored_all: has_applied_all && is_stored }
     }
 
     pub(in crate::node) fn run(

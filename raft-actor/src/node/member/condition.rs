@@ -7,6 +7,7 @@ use crate::callers::DEFAULT_TIMEOUT;
 use crate::events::EventKind;
 use crate::handle::{CannotApplyCause, UndecodableEntry};
 use crate::node::Turn;
+use crate::node::snapshot_fetch::Fetched;
 use crate::remedy::Remedy;
 use crate::state_machine::entry;
 use crate::state_machine::guard::GuardNotice;
@@ -98,7 +99,11 @@ impl Member {
             if !cx.service().is_standby() {
                 tracing::info!(node = %cx.node(), group = %cx.group(), "this node has taken the state of the repair");
             }
-            cx.input(Input::SnapshotTaken(fetched));
+            match fetched {
+                Fetched::Verified(meta) => cx.input(Input::SnapshotTaken(meta)),
+                // The core would cut the log.
+                Fetched::Unverified => self.parts.builds().on_unverified_loaded(),
+            }
             self.resume_unless_installing(position, turn);
         } else {
             cx.input(Input::SnapshotInstalled(position));

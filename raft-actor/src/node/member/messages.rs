@@ -19,7 +19,7 @@ use crate::node::{
     commit_notices,
 };
 use crate::replication::{DataForPeerUnreadable, PeerUnreachable, SnapshotReceived};
-use crate::state_machine::{SnapshotDone, StateMachineStopped};
+use crate::state_machine::{SnapshotDone, SnapshotError, StateMachineStopped};
 use crate::transport::ClientRequest;
 
 impl Member {
@@ -452,6 +452,10 @@ impl Member {
     /// A snapshot travels in chunks. The core gets its `InstallSnapshot` once the file is complete.
     fn on_snapshot_received(&mut self, received: SnapshotReceived, turn: &mut Turn) {
         let SnapshotReceived { from, term, round, snapshot } = received;
+        // This is the rest of a fetch that has ended. The core would cut the log.
+        if snapshot.flaw().is_some() {
+            return;
+        }
         let message = RaftMessage::InstallSnapshot(InstallSnapshot { term, round, snapshot: snapshot.meta().clone() });
         let cx = context!(self, turn);
         self.parts.snapshots().hold_received(snapshot);
@@ -463,11 +467,22 @@ impl Member {
         self.parts.snapshots().report_size(cx, &self.space_usage);
         let (input, outcome) = match done {
             SnapshotDone::Taken(meta) => {
+                self.status.set_snapshot_failure(None);
                 let through = meta.position.index;
                 (Input::SnapshotTaken(*meta), Ok(through))
             }
-            SnapshotDone::Failed(error) => (Input::SnapshotFailed, Err(TakeSnapshotError::Failed(error))),
-            SnapshotDone::Restored(position) => return self.on_restored(position, turn),
+            SnapshotDone::Failed(error) => {
+                // Otherwise the state machine has not tried, for example because it is a standby.
+                if !matches!(*error, SnapshotError::Over { .. }) {
+                    self.status.set_snapshot_failure(Some(error.to_string()));
+                }
+                (Input::SnapshotFailed, Err(TakeSnapshotError::Failed(error)))
+            }
+            SnapshotDone::Restored(position) => {
+                self.status.set_snapshot_failure(None);
+                return self.on_restored(position, turn);
+            }
+            SnapshotDone::BackupFailed(error) => return self.status.set_snapshot_failure(Some(error)),
         };
         self.parts.snapshots().end_taking();
         self.parts.builds().on_snapshot_ended();

@@ -17,7 +17,10 @@ impl Member {
         match message {
             RepairMessage::Request { id, step } => self.parts.repairs().on_request(cx, apply, fetch, (from, id), step),
             RepairMessage::Reply { id, outcome } => self.parts.repairs().on_reply(id, outcome),
-            RepairMessage::WantsState { from: first, through, source } => {
+            RepairMessage::WantsState { from: first, through, is_unverified: true, .. } => {
+                self.parts.snapshot_fetch().give_unverified(cx, from, first, through)
+            }
+            RepairMessage::WantsState { from: first, through, source, is_unverified: false } => {
                 self.parts.repairs().resume_if_source(cx, source, first);
                 self.parts.snapshot_fetch().give(cx, from, first, through);
                 self.parts.snapshot_fetch().resume_if_all_wait(cx, apply, from, first);

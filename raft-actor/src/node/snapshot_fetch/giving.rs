@@ -6,6 +6,7 @@ use super::SnapshotFetch;
 use crate::envelope::SnapshotReply;
 use crate::node::context::{Order, PartContext};
 use crate::replication::OutgoingTransfer;
+use crate::state_machine::snapshots::SnapshotFile;
 
 impl SnapshotFetch {
     /// Sends `peer` a snapshot that ends between the entries `from` and `through`. If this member has to take one first, the peer gets it
@@ -20,6 +21,26 @@ impl SnapshotFetch {
             Some(file) if file.id().position.index >= from => file,
             Some(_) | None => return cx.order(Order::CompactThrough(from)),
         };
+        self.send(cx, peer, file, through);
+    }
+
+    /// Like [`give`](Self::give), for an unverified snapshot that this member has named in its report.
+    pub(in crate::node) fn give_unverified(
+        &mut self,
+        cx: &mut PartContext<'_>,
+        peer: NodeId,
+        from: LogIndex,
+        through: LogIndex,
+    ) {
+        if cx.service().may_offer_snapshot()
+            && let Some(stored) = self.streams.snapshots.unverified_from(from)
+        {
+            cx.wake_group();
+            self.send(cx, peer, stored.file, through);
+        }
+    }
+
+    fn send(&mut self, cx: &PartContext<'_>, peer: NodeId, file: SnapshotFile, through: LogIndex) {
         let position = file.id().position;
         if position.index <= through {
             let order = SendSnapshotOrder { peer, term: cx.raft.term(), round: Round::default(), position };

@@ -1,7 +1,8 @@
 //! Fetches a snapshot from another member, and lets the state machine load it.
 //!
 //! The snapshot does not travel through the core, whose log lacks nothing. The member takes only a snapshot whose entries it has committed
-//! and stored, so the core sees it as one that the member has taken itself.
+//! and stored, so the core sees it as one that the member has taken itself. Of an [unverified](crate::builds::Unverified) one, the core
+//! learns nothing.
 //!
 //! | a member fetches | from | on the order of |
 //! |---|---|---|
@@ -48,6 +49,14 @@ pub(super) struct Offer {
     pub(super) giver: NodeId,
     /// The last entry that the snapshot covers.
     pub(super) end: LogIndex,
+    /// The giver of an unverified snapshot may be this member.
+    pub(super) is_unverified: bool,
+}
+
+/// A fetched snapshot that the state machine loads.
+pub(super) enum Fetched {
+    Verified(SnapshotMeta),
+    Unverified,
 }
 
 /// How far a member is with fetching, for the parts that have to know.
@@ -62,11 +71,12 @@ pub(crate) struct SnapshotFetch {
     /// The source of the repair at whose entry the state machine has halted. Each request names it.
     source: Option<NodeId>,
     /// The snapshot that the state machine loads.
-    loading: Option<SnapshotMeta>,
+    loading: Option<Fetched>,
     /// The transfers to the members that have asked this one.
     sendings: LiteMap<NodeId, OutgoingTransfer>,
     streams: StreamContext,
     machine: Addr<StateMachineActor>,
+    executable: u64,
 }
 
 struct AwaitedSnapshot {
@@ -74,6 +84,7 @@ struct AwaitedSnapshot {
     index: LogIndex,
     /// The member that has offered the snapshot. Without one, all members are asked in turn.
     giver: Option<NodeId>,
+    is_unverified: bool,
     ask_at: Time,
     attempts: usize,
     reception: Option<SnapshotReceiverHandle>,
@@ -83,7 +94,7 @@ struct AwaitedSnapshot {
 
 impl AwaitedSnapshot {
     fn new(index: LogIndex, giver: Option<NodeId>, now: Time) -> Self {
-        Self { index, giver, ask_at: now, attempts: 0, reception: None, also_waiting: Vec::new() }
+        Self { index, giver, is_unverified: false, ask_at: now, attempts: 0, reception: None, also_waiting: Vec::new() }
     }
 
     fn member_to_ask(&self, cx: &PartContext<'_>) -> NodeId {
@@ -104,8 +115,8 @@ impl SnapshotFetch {
 
     /// Begins to fetch the snapshot that a member has offered. `None` ends the wait for an earlier offer.
     pub(super) fn fetch_offered(&mut self, cx: &PartContext<'_>, offer: Option<Offer>) {
-        if let Some(Offer { giver, end }) = offer {
-            self.awaited = Some(AwaitedSnapshot::new(end, Some(giver), cx.now));
+        if let Some(Offer { giver, end, is_unverified }) = offer {
+            self.awaited = Some(AwaitedSnapshot { is_unverified, ..AwaitedSnapshot::new(end, Some(giver), cx.now) });
         } else if let Some(AwaitedSnapshot { giver: Some(_), .. }) = self.awaited {
             self.end_wait();
         }
@@ -133,10 +144,18 @@ impl SnapshotFetch {
         awaited.ask_at = cx.now.after(pause);
         awaited.attempts += 1;
         awaited.reception = None;
-        if self.loading.is_none() {
+        if self.loading.is_some() {
+            return;
+        }
+        let AwaitedSnapshot { index: from, is_unverified, .. } = *awaited;
+        let giver = awaited.member_to_ask(cx);
+        let store = &self.streams.snapshots;
+        if !is_unverified || giver != cx.node() {
             let request =
-                RepairMessage::WantsState { from: awaited.index, through: apply.allowed(), source: self.source };
-            cx.send_to_any_member(awaited.member_to_ask(cx), request);
+                RepairMessage::WantsState { from, through: apply.allowed(), source: self.source, is_unverified };
+            cx.send_to_any_member(giver, request);
+        } else if let Some(stored) = store.unverified_from(from) {
+            cx.address().do_send(SnapshotFetched(ReceivedSnapshot::of_stored(store, stored)));
         }
     }
 
@@ -165,15 +184,21 @@ impl SnapshotFetch {
         let SnapshotFetched(snapshot) = fetched;
         let end = snapshot.meta().position;
         let is_busy = self.loading.is_some() || cx.raft.is_taking_snapshot() || cx.raft.installing().is_some();
+        let awaits_unverified = matches!(self.awaited, Some(AwaitedSnapshot { is_unverified: true, .. }));
+        let fetched = match snapshot.flaw() {
+            None => Fetched::Verified(snapshot.meta().clone()),
+            Some(flaw) if awaits_unverified && !flaw.release.contains(self.executable) => Fetched::Unverified,
+            Some(_) => return,
+        };
         if !is_busy && self.wants(apply, end) && cx.raft.log().contains(end) {
-            self.loading = Some(snapshot.meta().clone());
+            self.loading = Some(fetched);
             apply.pause_for_snapshot();
             self.machine.do_send(RestoreSnapshot { snapshot });
         }
     }
 
-    /// The state machine has loaded a snapshot, or needs none any more. Returns what the snapshot covers, if it was a fetched one.
-    pub(super) fn finish(&mut self) -> Option<SnapshotMeta> {
+    /// The state machine has loaded a snapshot, or needs none any more. Returns the snapshot, if it was a fetched one.
+    pub(super) fn finish(&mut self) -> Option<Fetched> {
         self.awaited = None;
         self.source = None;
         self.loading.take()
@@ -202,6 +227,7 @@ impl Part for SnapshotFetch {
             sendings: LiteMap::new(),
             streams: setup.links.streams.clone(),
             machine: setup.machine.actor.clone(),
+            executable: setup.start.builds.own.executable,
         }
     }
 

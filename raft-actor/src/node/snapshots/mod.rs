@@ -98,6 +98,7 @@ impl SnapshotDamaged {
     /// Tells the core, unless the snapshot was replaced already, and returns whether it did. The state machine is intact,
     /// so the core orders another snapshot, which can be sent to peers.
     pub(super) fn report(self, cx: &mut PartContext<'_>, store: &SnapshotStore) -> bool {
+        store.forget_unverified(self.id);
         let is_newest = store.newest().is_some_and(|newest| newest.id() == self.id);
         if is_newest {
             tracing::error!(node = %cx.node(), group = %cx.group(), error = %self.error,

@@ -108,7 +108,7 @@ impl Handler<RestoreSnapshot> for StateMachineActor {
         }
         self.simulate_delay(SimulatedWork::Load, ctx);
         let Some(mut owned) = self.owned.take() else { return };
-        if !owned.service_state().may_load_snapshot() || owned.refuses_snapshot(snapshot.meta().position.index) {
+        if !owned.service_state().may_load_snapshot() || owned.refuses_snapshot(&snapshot) {
             self.owned.replace(Some(owned));
             return;
         }

@@ -134,7 +134,7 @@ pub trait Snapshot: Sized {
     /// you abort, and compare what you can. The default only reads the bytes.
     ///
     /// # Errors
-    /// If `saved` cannot be loaded or is another state. The snapshot is then discarded, and the log is not compacted.
+    /// If `saved` cannot be loaded or is another state. The snapshot then replaces no other one, and the log is not compacted.
     fn check_saved(saved: &mut dyn Read) -> io::Result<()> {
         io::copy(saved, &mut io::sink()).map(drop)
     }

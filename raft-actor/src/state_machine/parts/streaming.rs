@@ -40,13 +40,15 @@ pub(crate) fn write_to_memory(
     check.map_or(Ok(()), |check| check(&mut state.as_slice())).map(|()| file)
 }
 
-/// Begins to write the file on another thread, which drops `guard` when it has dropped the state.
+/// Begins to write the file on another thread, which drops `guard` when it has dropped the state. `on_flaw` gets the error if
+/// the state machine is the cause of a failure.
 pub(crate) fn stream(
     store: SnapshotStore,
     (meta, format): (SnapshotMeta, u32),
     write: WriteState<'static>,
     check: Option<CheckState>,
     guard: Box<dyn Send>,
+    on_flaw: Box<dyn FnOnce(String) + Send>,
 ) -> PipeReader {
     let (mut writer, reader) = pipe(&store);
     let work = move || {
@@ -60,6 +62,9 @@ pub(crate) fn stream(
         let written = written.unwrap_or_else(|panic| Err(io::Error::other(panicked("save", &*panic))));
         if let Err(error) = &written {
             tracing::warn!(%error, "a backup was not written to its end");
+            if !writer.has_failed() {
+                on_flaw(error.to_string());
+            }
         }
         // A reader that has seen the end may ask for the next backup at once.
         drop((write, guard));

@@ -11,9 +11,10 @@ use crate::builds::{Charge, EntryKind, LoadOutcome, StandbyProgress, Switch};
 use crate::callers::CannotApplyCause;
 use crate::state_machine::api::machine::StateMachine;
 use crate::state_machine::formats::entry::DecodedEntry;
+use crate::state_machine::formats::snapshots::ReceivedSnapshot;
 
 impl<S: StateMachine> MachineRunner<S> {
-    fn charge(&self) -> Charge {
+    pub(super) fn charge(&self) -> Charge {
         self.state.sessions.shared().lock().charge.clone()
     }
 
@@ -64,7 +65,7 @@ impl<S: StateMachine> MachineRunner<S> {
     }
 
     /// Continues with a snapshot that was just loaded. `foreign`: what this build has made of it, if another one is in charge there.
-    pub(super) fn follow_charge_of_snapshot(&mut self, foreign: Option<LoadOutcome>) {
+    pub(super) fn follow_charge_of_snapshot(&mut self, foreign: Option<StandbyProgress>) {
         self.duty.replays_through = LogIndex::ZERO;
         let charge = self.charge();
         if charge.is_unset() {
@@ -73,7 +74,7 @@ impl<S: StateMachine> MachineRunner<S> {
         let since = charge.since;
         self.tell_node(DutyNotice::Charge(charge));
         match foreign {
-            Some(load) => self.stand_by(StandbyProgress::new(load, self.applied(), self.duty.has_been_in_charge)),
+            Some(progress) => self.stand_by(progress),
             None => {
                 self.record_own_charge(since);
                 self.tell_node(DutyNotice::IsInCharge);
@@ -136,7 +137,7 @@ impl<S: StateMachine> MachineRunner<S> {
         self.tell_node(DutyNotice::Charge(switch.charge_at(index)));
         let is_chosen = switch.replayed_by.is_some() && switch.replayed_by == self.duty.node;
         let has_build = matches!(self.duty.executable, Some(own) if switch.to.contains(own));
-        if is_chosen && has_build && matches!(progress.load, LoadOutcome::Loaded { .. }) {
+        if is_chosen && has_build && progress.may_replay() {
             self.tell_node(DutyNotice::MustReplay(index));
         }
     }
@@ -157,8 +158,7 @@ impl<S: StateMachine> MachineRunner<S> {
 
     /// Runs all commands through the switch at this index, which has named this member.
     pub(super) fn replay_through(&mut self, index: LogIndex) {
-        let has_state = |progress: &StandbyProgress| matches!(progress.load, LoadOutcome::Loaded { .. });
-        if matches!(&self.service, ServiceState::Standby(progress) if has_state(progress)) && self.applied() < index {
+        if matches!(&self.service, ServiceState::Standby(progress) if progress.may_replay()) && self.applied() < index {
             tracing::warn!(
                 "this node runs the commands of entries {} to {index} with another build than the one that has answered them, as it was \
                  told to",
@@ -196,8 +196,9 @@ impl<S: StateMachine> MachineRunner<S> {
     }
 
     /// Returns whether a snapshot that the member has fetched as a standby comes too late, because it has taken charge meanwhile.
-    pub(super) fn refuse_late_snapshot(&self, end: LogIndex) -> bool {
-        let is_late = self.service.applies_entries() && end <= self.applied() && !self.charge().is_unset();
+    pub(super) fn refuse_late_snapshot(&self, snapshot: &ReceivedSnapshot) -> bool {
+        let is_useless = snapshot.meta().position.index <= self.applied() || snapshot.flaw().is_some();
+        let is_late = self.service.applies_entries() && is_useless && !self.charge().is_unset();
         if is_late {
             self.tell_node(DutyNotice::RefusedSnapshot(self.state.covered.position));
         }

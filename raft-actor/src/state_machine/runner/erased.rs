@@ -81,8 +81,8 @@ pub(crate) trait TypeErasedMachine: Original + Send {
     /// Runs the commands of another build, through the switch at this index.
     fn replay_other_build(&mut self, through: LogIndex);
 
-    /// Returns whether the snapshot with this end is not needed any more, and tells the node if so.
-    fn refuses_snapshot(&self, end: LogIndex) -> bool;
+    /// Returns whether this snapshot is not needed any more, and tells the node if so.
+    fn refuses_snapshot(&self, snapshot: &ReceivedSnapshot) -> bool;
 
     /// Tells the node that reads wait for it again.
     fn announce_returned_reads(&self);
@@ -182,8 +182,8 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
         self.replay_through(through);
     }
 
-    fn refuses_snapshot(&self, end: LogIndex) -> bool {
-        self.refuse_late_snapshot(end)
+    fn refuses_snapshot(&self, snapshot: &ReceivedSnapshot) -> bool {
+        self.refuse_late_snapshot(snapshot)
     }
 
     fn announce_returned_reads(&self) {

@@ -68,6 +68,8 @@ pub(crate) enum SnapshotDone {
     Failed(Arc<SnapshotError>),
     /// The received snapshot is durable and loaded. The entries that it covers will not be applied any more.
     Restored(LogPosition),
+    /// The state could not be saved or read back for a streamed backup, with this error. The core has not ordered that snapshot.
+    BackupFailed(String),
 }
 
 /// Tells the node how the state machine stands to [the build in charge](crate::builds).

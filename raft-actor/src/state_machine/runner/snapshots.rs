@@ -6,8 +6,9 @@ use std::sync::Arc;
 use raft_actor_core::LogPosition;
 
 use super::machine_runner::MachineRunner;
+use super::messages::SnapshotDone;
 use super::service_state::ServiceState;
-use crate::builds::LoadOutcome;
+use crate::builds::{LoadOutcome, StandbyProgress, Unverified};
 use crate::callers::StopReason;
 use crate::state_machine::api::machine::StateMachine;
 use crate::state_machine::api::on_disk::{MachineError, cannot_erase};
@@ -26,6 +27,7 @@ pub(crate) struct Restored {
     position: LogPosition,
     /// What this build has made of it, if another one is in charge.
     foreign: Option<LoadOutcome>,
+    unverified: Option<Box<Unverified>>,
 }
 
 impl<S: StateMachine> MachineRunner<S> {
@@ -54,7 +56,7 @@ impl<S: StateMachine> MachineRunner<S> {
             return Err(IS_UNPROVEN);
         }
         let frozen = self.state.copy_with(saving::freeze)?;
-        let snapshots = in_memory.unwrap_or_else(|| self.state.snapshots.clone());
+        let snapshots = in_memory.unwrap_or_else(|| self.store_for_own_snapshot());
         let meta = self.state.covered.clone();
         let sessions = self.state.sessions.shared().frozen();
         let clock = self.clock.clone();
@@ -69,6 +71,12 @@ impl<S: StateMachine> MachineRunner<S> {
         } else {
             saving::save_in_background(save)
         })
+    }
+
+    /// While a build is in charge, the store keeps a snapshot that fails its check, unless the state is known to be wrong.
+    fn store_for_own_snapshot(&self) -> SnapshotStore {
+        let in_charge = if self.service.serves() { self.charge().release } else { None };
+        self.state.snapshots.keeping_unverified(in_charge)
     }
 
     /// Freezes the state, and begins to write it on another thread. That thread drops `guard` when it has dropped the
@@ -89,7 +97,10 @@ impl<S: StateMachine> MachineRunner<S> {
         let bytes: Box<dyn io::Read + Send> = if self.saves_here {
             Box::new(io::Cursor::new(streaming::write_to_memory((group, &meta, format), write, check)?))
         } else {
-            Box::new(streaming::stream(self.state.snapshots.clone(), (meta.clone(), format), write, check, guard))
+            let node = self.feedback.snapshots.clone();
+            let on_flaw = Box::new(move |error| node.do_send(SnapshotDone::BackupFailed(error)));
+            let store = self.state.snapshots.clone();
+            Box::new(streaming::stream(store, (meta.clone(), format), write, check, guard, on_flaw))
         };
         Ok(StreamedSnapshot { group, meta, format, bytes })
     }
@@ -102,7 +113,9 @@ impl<S: StateMachine> MachineRunner<S> {
         let preloaded = received.take_preloaded().and_then(|state| state.downcast().ok());
         let snapshots = self.state.snapshots.clone();
         let decoder_error = self.service.decoder_error();
-        let (file, unadopted) = if decoder_error.is_some() {
+        let end = received.meta().position.index;
+        let unverified = received.flaw().map(|flaw| Box::new(Unverified { end, flaw: flaw.clone() }));
+        let (file, unadopted) = if decoder_error.is_some() && unverified.is_none() {
             // The snapshot may not list the command at which this member has stopped. So adopt the file only if this
             // build may pass that command, because the next start would not know of it.
             (snapshots.open_received(&received).map_err(unusable)?, Some(received))
@@ -130,9 +143,11 @@ impl<S: StateMachine> MachineRunner<S> {
             None => file,
         };
         self.state.continue_from(file.meta().clone(), sessions);
-        self.guard.with(|guard| guard.examine_received(&self.state, &file, &unread));
+        if unverified.is_none() {
+            self.guard.with(|guard| guard.examine_received(&self.state, &file, &unread));
+        }
         self.commit_loaded_state().map_err(|error| StopReason::Machine(Arc::new(error)))?;
-        Ok(Restored { position: self.state.covered.position, foreign })
+        Ok(Restored { position: self.state.covered.position, foreign, unverified })
     }
 
     /// If the state machine is on disk, commits the state that it has loaded, and makes it durable.
@@ -146,12 +161,13 @@ impl<S: StateMachine> MachineRunner<S> {
     }
 
     /// Serves again, whatever has stopped it, because the state of another member has replaced its own. Halts if that has lost values.
-    pub(super) fn continue_after_snapshot(&mut self, Restored { position, foreign }: Restored) {
+    pub(super) fn continue_after_snapshot(&mut self, Restored { position, foreign, unverified }: Restored) {
         if !self.advance_limit(position) {
             return;
         }
-        if foreign.is_some() {
-            self.follow_charge_of_snapshot(foreign);
+        if let Some(load) = foreign {
+            let progress = StandbyProgress::new(load, position.index, self.duty.has_been_in_charge);
+            self.follow_charge_of_snapshot(Some(StandbyProgress { unverified, ..progress }));
             return self.feedback.restored(position);
         }
         if let Some(loss) = self.guard.get().loss() {

@@ -10,12 +10,15 @@ use raft_actor_core::{GroupId, SnapshotMeta};
 use serde::{Deserialize, Serialize};
 
 use super::id::SnapshotId;
+use crate::builds::Flaw;
 use crate::encoding::{decode_record, encode_to_vec};
 use crate::log_storage::disk::{DiskFile, GradualSync};
 use crate::log_storage::seal_header;
 use crate::state_machine::formats::versions::Versions;
 
 const MAGIC: &[u8; 8] = b"raft-sn\n";
+/// The first bytes of an unverified snapshot. They differ, because releases up to 0.1.5 would ignore its flaw, and cut their logs.
+const MAGIC_OF_UNVERIFIED: &[u8; 8] = b"raft-un\n";
 /// The newest format version that this build can read. The formats differ only in this number.
 pub(crate) const VERSION: u32 = VERSION_WITH_KEYS;
 /// The format version that marks snapshots with idempotency keys. An earlier build would drop the keys when it restores a backup.
@@ -55,6 +58,15 @@ const KIND_END: u32 = 3;
 pub(super) struct SnapshotHeader {
     pub(super) group: GroupId,
     pub(super) meta: SnapshotMeta,
+    /// `None` unless the snapshot is unverified.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) flaw: Option<Flaw>,
+}
+
+impl SnapshotHeader {
+    fn magic(&self) -> &'static [u8; 8] {
+        if self.flaw.is_some() { MAGIC_OF_UNVERIFIED } else { MAGIC }
+    }
 }
 
 /// Why a file cannot be read.
@@ -96,11 +108,14 @@ pub(super) struct SnapshotWriter<'a> {
 
 impl<'a> SnapshotWriter<'a> {
     pub(super) fn begin(file: &'a dyn DiskFile, group: GroupId, meta: &SnapshotMeta, version: u32) -> io::Result<Self> {
-        let header = SnapshotHeader { group, meta: meta.clone() };
-        let header = encode_to_vec(&header).map_err(io::Error::other)?;
-        let start = seal_header(MAGIC, version, &header).map_err(io::Error::other)?;
+        Self::begin_with(file, SnapshotHeader { group, meta: meta.clone(), flaw: None }, version)
+    }
+
+    pub(super) fn begin_with(file: &'a dyn DiskFile, header: SnapshotHeader, version: u32) -> io::Result<Self> {
+        let encoded = encode_to_vec(&header).map_err(io::Error::other)?;
+        let start = seal_header(header.magic(), version, &encoded).map_err(io::Error::other)?;
         let block = vec![0; BLOCK_HEADER_BYTES];
-        let meta = meta.clone();
+        let meta = header.meta;
         let sync = GradualSync::default();
         let whole = Hasher::new();
         let mut writer = Self { file, meta, offset: 0, sync, whole, block, failed: None };
@@ -208,7 +223,7 @@ impl SnapshotParser {
         let damaged = |offset: usize, what| FormatError::Damaged { offset: offset as u64, what };
         let mut raw = Vec::new();
         fill_buffer(file, 0, &mut raw, PREAMBLE_BYTES)?;
-        if raw[..MAGIC.len()] != *MAGIC {
+        if !raw.starts_with(MAGIC) && !raw.starts_with(MAGIC_OF_UNVERIFIED) {
             return Err(damaged(0, "this is no snapshot"));
         }
         let length = u32_at(&raw, 12) as usize;
@@ -225,8 +240,11 @@ impl SnapshotParser {
         if !(VERSION_PLAIN..=VERSION).contains(&version) {
             return Err(FormatError::Version { found: version });
         }
-        let header = decode_record(&raw[PREAMBLE_BYTES..end])
+        let header: SnapshotHeader = decode_record(&raw[PREAMBLE_BYTES..end])
             .map_err(|_| damaged(PREAMBLE_BYTES, "the header cannot be decoded"))?;
+        if !raw.starts_with(header.magic()) {
+            return Err(damaged(0, "its first bytes do not match its header"));
+        }
         let mut whole = Hasher::new();
         whole.update(&raw);
         Ok(Self { header, offset: raw.len() as u64, whole, raw })
@@ -343,7 +361,7 @@ mod tests {
     fn sample_snapshot() -> (Vec<u8>, usize) {
         let configuration = Configuration::of_voters([(NodeId::new(1), "host-1:7101")]);
         let meta = SnapshotMeta { position: LogPosition::ZERO, configuration, configured_at: LogPosition::ZERO };
-        let bytes = written(&SnapshotHeader { group: GroupId::new(1), meta });
+        let bytes = written(&SnapshotHeader { group: GroupId::new(1), meta, flaw: None });
         let block_at = bytes.len() - BLOCK_HEADER_BYTES - END_BYTES;
         (bytes, block_at)
     }

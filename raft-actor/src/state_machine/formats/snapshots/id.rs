@@ -9,6 +9,8 @@ pub use crate::envelope::SnapshotId;
 pub(super) enum SnapshotFileName {
     /// A complete, durable snapshot.
     Whole(SnapshotId),
+    /// A complete, durable snapshot that has failed its check.
+    Unverified(SnapshotId),
     /// A snapshot that is being received.
     Received(SnapshotId),
     /// A snapshot that this node is writing from its own state.
@@ -54,6 +56,11 @@ impl SnapshotId {
         format!("{}.snapshot", self.stem())
     }
 
+    /// Returns the final name of an unverified snapshot. Releases up to 0.1.5 leave such a file alone.
+    pub(super) fn unverified_name(&self) -> String {
+        format!("{}.unverified", self.stem())
+    }
+
     /// Returns the file's name while it is being received.
     pub(super) fn name_while_receiving(&self) -> String {
         format!("received-{}.tmp", self.stem())
@@ -64,6 +71,9 @@ impl SnapshotFileName {
     pub(super) fn parse(name: &str) -> Self {
         if let Some(id) = name.strip_suffix(".snapshot").and_then(SnapshotId::parse) {
             return Self::Whole(id);
+        }
+        if let Some(id) = name.strip_suffix(".unverified").and_then(SnapshotId::parse) {
+            return Self::Unverified(id);
         }
         let Some(stem) = name.strip_suffix(".tmp") else { return Self::Foreign };
         if stem.starts_with("written-")
@@ -99,11 +109,13 @@ mod tests {
     fn mutated_names_are_foreign_or_exact() {
         let position = LogPosition::new(Term::new(7), LogIndex::new(100_000));
         let sample = SnapshotId { position, size_bytes: 51_234, checksum: 0x1a2b_3c4d };
-        let samples = [sample.final_name(), sample.name_while_receiving(), name_while_writing(3)];
+        let samples =
+            [sample.final_name(), sample.unverified_name(), sample.name_while_receiving(), name_while_writing(3)];
         let mut identified = 0;
         for bytes in crate::fuzz::mutations(&samples.each_ref().map(String::as_bytes)) {
             let exact = match SnapshotFileName::parse(&String::from_utf8_lossy(&bytes)) {
                 SnapshotFileName::Whole(id) => id.final_name(),
+                SnapshotFileName::Unverified(id) => id.unverified_name(),
                 SnapshotFileName::Received(id) => id.name_while_receiving(),
                 SnapshotFileName::Written | SnapshotFileName::Foreign => continue,
             };

@@ -14,6 +14,7 @@
 //! | `store` | the snapshots of one group: open, write, receive, adopt |
 //! | `file` | a complete snapshot, to be sent or loaded |
 //! | `partial` | a snapshot that is being received |
+//! | `unverified` | the snapshots that have failed their check, and are kept for the next build |
 //! | `verifier` | verifies a snapshot while it is being written or sent |
 //! | `pipe` | a snapshot that goes to another thread instead of a file |
 //! | `format` | the format of the file |
@@ -34,6 +35,7 @@ mod space_margin;
 mod store;
 #[cfg(test)]
 mod tests;
+mod unverified;
 mod verifier;
 
 pub use crate::machine_errors::snapshot::SnapshotError;

@@ -7,11 +7,14 @@ use std::sync::Arc;
 use raft_actor_core::SnapshotMeta;
 
 use super::SnapshotError;
-use super::format::{FormatError, SnapshotParser, VerifiedBlock};
+use super::file::SnapshotFile;
+use super::format::{FormatError, SnapshotHeader, SnapshotParser, VerifiedBlock};
 use super::id::SnapshotId;
 use super::preload::{LoadState, LoadedState, Preload};
 use super::store::{SnapshotStore, StoreState};
+use super::unverified::UnverifiedFile;
 use super::verifier::IncrementalVerifier;
+use crate::builds::Flaw;
 use crate::log_storage::disk::{DiskFile, GradualSync};
 use crate::machine_errors::snapshot::{io_error, remove_obsolete_file};
 
@@ -212,9 +215,9 @@ impl PartialSnapshot {
             return Err(SnapshotError::Gap { offset: size_bytes, received, size_bytes });
         }
         let outcome = std::mem::take(&mut self.verifier)
-            .finish(self.file.as_ref(), &self.path, self.shared.group, Some(self.id))
-            .and_then(|(_, meta)| {
-                self.sync.end(self.file.as_ref()).map_err(io_error("sync", &self.path)).map(|()| meta)
+            .finish_with_header(self.file.as_ref(), &self.path, self.shared.group, Some(self.id))
+            .and_then(|(_, header)| {
+                self.sync.end(self.file.as_ref()).map_err(io_error("sync", &self.path)).map(|()| header)
             });
         let mut receptions = self.shared.lock_incoming();
         if !receptions.is_owned_by(self.owner) {
@@ -223,11 +226,12 @@ impl PartialSnapshot {
         self.shared.check_open()?;
         receptions.current = None;
         match outcome {
-            Ok(meta) => {
+            Ok(SnapshotHeader { meta, flaw, .. }) => {
                 receptions.complete.push(self.id);
                 drop(receptions);
                 let Self { shared, id, path, file, preload, .. } = self;
-                Ok(ReceivedSnapshot { shared, id, meta, path, file: Some(file), is_adopted: false, preload })
+                let file = Some(file);
+                Ok(ReceivedSnapshot { shared, id, meta, flaw, path, file, stored: None, is_adopted: false, preload })
             }
             Err(error) => {
                 remove_obsolete_file(self.shared.disk.as_ref(), &self.path);
@@ -242,9 +246,12 @@ pub(crate) struct ReceivedSnapshot {
     shared: Arc<StoreState>,
     id: SnapshotId,
     meta: SnapshotMeta,
+    flaw: Option<Flaw>,
     path: PathBuf,
     /// The open snapshot file. `None` once this snapshot is being adopted as the newest one of the member.
     file: Option<Box<dyn DiskFile>>,
+    /// The file, if this is an unverified snapshot that the store has already.
+    pub(super) stored: Option<SnapshotFile>,
     /// Whether the file has its final name.
     pub(super) is_adopted: bool,
     preload: Option<Preload>,
@@ -257,6 +264,26 @@ impl fmt::Debug for ReceivedSnapshot {
 }
 
 impl ReceivedSnapshot {
+    /// Lets a member load one of its own unverified snapshots, as if it had received it.
+    pub(crate) fn of_stored(store: &SnapshotStore, UnverifiedFile { file, flaw }: UnverifiedFile) -> Self {
+        Self {
+            shared: Arc::clone(&store.shared),
+            id: file.id(),
+            meta: file.meta().clone(),
+            flaw: Some(flaw),
+            path: file.path().to_owned(),
+            file: None,
+            stored: Some(file),
+            is_adopted: true,
+            preload: None,
+        }
+    }
+
+    /// Returns `None` unless the snapshot is unverified.
+    pub(crate) fn flaw(&self) -> Option<&Flaw> {
+        self.flaw.as_ref()
+    }
+
     /// Returns the snapshot's identity.
     pub(crate) fn id(&self) -> SnapshotId {
         self.id

@@ -28,6 +28,7 @@ pub(crate) struct PipeWriter {
     /// Returns the buffers that were read.
     emptied: Receiver<Vec<u8>>,
     store: SnapshotStore,
+    has_failed: bool,
 }
 
 /// The reading end of a pipe.
@@ -45,7 +46,7 @@ pub(crate) fn pipe(store: &SnapshotStore) -> (PipeWriter, PipeReader) {
     let (fill, filled) = sync_channel(2 * PIECES);
     let (empty, emptied) = sync_channel(2 * PIECES);
     (2..PIECES).for_each(|_| drop(empty.send(Vec::new())));
-    let writer = PipeWriter { piece: Vec::new(), filled: fill, emptied, store: store.clone() };
+    let writer = PipeWriter { piece: Vec::new(), filled: fill, emptied, store: store.clone(), has_failed: false };
     (writer, PipeReader { piece: io::Cursor::default(), filled, emptied: empty, has_ended: false })
 }
 
@@ -55,6 +56,18 @@ impl PipeWriter {
         let outcome = outcome.and_then(|()| self.flush());
         // The reader may have been dropped. Ignore the error.
         drop(self.filled.send(outcome.map(|()| Vec::new())));
+    }
+
+    /// Returns whether a write has failed, because the reader has left or the group has stopped.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.has_failed
+    }
+
+    fn send_piece(&mut self) -> io::Result<()> {
+        self.filled.send(Ok(std::mem::take(&mut self.piece))).map_err(|_| ErrorKind::BrokenPipe)?;
+        self.piece = self.next_buffer()?;
+        self.piece.clear();
+        Ok(())
     }
 
     /// Waits for a buffer that the reader has emptied.
@@ -86,10 +99,7 @@ impl Write for PipeWriter {
         if self.piece.is_empty() {
             return Ok(());
         }
-        self.filled.send(Ok(std::mem::take(&mut self.piece))).map_err(|_| ErrorKind::BrokenPipe)?;
-        self.piece = self.next_buffer()?;
-        self.piece.clear();
-        Ok(())
+        self.send_piece().inspect_err(|_| self.has_failed = true)
     }
 }
 

@@ -19,6 +19,8 @@ use super::memory_disk::MemoryDisk;
 use super::partial::{IncomingSnapshots, PartialSnapshot, ReceivedSnapshot, receive};
 use super::preload::{self, LoadState};
 use super::space_margin::{FileWithFreeSpaceMargin, MARGIN_BYTES_MAX};
+use super::unverified::UnverifiedFile;
+use crate::builds::Release;
 use crate::encoding::unwritten::{self, UnwrittenField};
 use crate::log_storage::disk::{Disk, DiskFile, GradualSync};
 use crate::log_storage::machine_space::MachineSpace;
@@ -30,6 +32,8 @@ use crate::machine_errors::snapshot::{io_error, remove_obsolete_file};
 #[derive(Debug, Clone)]
 pub(crate) struct SnapshotStore {
     pub(super) shared: Arc<StoreState>,
+    /// See [`keeping_unverified`](Self::keeping_unverified).
+    pub(super) keeps_unverified_of: Option<Release>,
 }
 
 /// The shared part of a [`SnapshotStore`]. To hold several of its locks, take `publishing` first.
@@ -38,7 +42,8 @@ pub(super) struct StoreState {
     pub(super) disk: Arc<dyn Disk>,
     pub(super) directory: PathBuf,
     pub(super) group: GroupId,
-    newest: Mutex<Option<SnapshotFile>>,
+    pub(super) newest: Mutex<Option<SnapshotFile>>,
+    pub(super) unverified: Mutex<Vec<UnverifiedFile>>,
     receptions: Mutex<IncomingSnapshots>,
     /// Locked while files are renamed or removed. Contains the number of files that this process has written.
     publishing: Mutex<u64>,
@@ -60,7 +65,7 @@ pub(super) struct StoreState {
 /// The error of operations on a closed store. Another host may use the directory by then.
 const CLOSED: SnapshotError = SnapshotError::Over { reason: "the host stops" };
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     // No operation under these locks can leave a partial change, so continue with a poisoned mutex.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -143,6 +148,7 @@ impl StoreState {
             // A transfer that has the removed file open can still read it.
             remove_obsolete_file(self.disk.as_ref(), replaced.path());
         }
+        self.remove_needless_unverified();
         Ok(published)
     }
 }
@@ -167,10 +173,12 @@ impl SnapshotStore {
         disk.sync_directory(directory).map_err(io_error("sync", directory))?;
         let mut whole = Vec::new();
         let mut received = Vec::new();
+        let mut unverified = Vec::new();
         let mut useless = Vec::new();
         for name in names {
             match SnapshotFileName::parse(&name) {
                 SnapshotFileName::Whole(id) => whole.push(id),
+                SnapshotFileName::Unverified(id) => unverified.push(id),
                 SnapshotFileName::Received(id) => received.push(id),
                 SnapshotFileName::Written => useless.push(name),
                 SnapshotFileName::Foreign => {}
@@ -193,7 +201,9 @@ impl SnapshotStore {
             let path = directory.join(name);
             disk.remove(&path).map_err(io_error("remove", &path))?;
         }
-        Ok(Self::new(disk, directory, group, newest, IncomingSnapshots::new(leftover)))
+        let store = Self::new(disk, directory, group, newest, IncomingSnapshots::new(leftover));
+        store.open_unverified(unverified)?;
+        Ok(store)
     }
 
     /// Reads only the header of the newest snapshot in a directory. Returns `None` if there is no snapshot, or if its
@@ -235,6 +245,7 @@ impl SnapshotStore {
             directory: directory.to_owned(),
             group,
             newest: Mutex::new(newest),
+            unverified: Mutex::default(),
             receptions: Mutex::new(receptions),
             publishing: Mutex::new(0),
             is_closed: AtomicBool::new(false),
@@ -244,7 +255,7 @@ impl SnapshotStore {
             last_save_time: Mutex::default(),
             unwritten_fields: Mutex::default(),
         };
-        Self { shared: Arc::new(shared) }
+        Self { shared: Arc::new(shared), keeps_unverified_of: None }
     }
 
     /// Returns a store without snapshots on the same directory, which is closed apart from this one.
@@ -339,6 +350,15 @@ impl SnapshotStore {
         written.inspect_err(|error| self.shared.on_write_failure(error))
     }
 
+    pub(super) fn create_temporary(&self) -> Result<(TemporaryFile<'_>, PathBuf, Box<dyn DiskFile>), SnapshotError> {
+        let shared = &self.shared;
+        let mut written = shared.keep_open()?;
+        *written += 1;
+        let path = shared.directory.join(name_while_writing(*written));
+        let file = shared.disk.create(&path).map_err(io_error("create", &path))?;
+        Ok((TemporaryFile { shared, path: Some(path.clone()) }, path, file))
+    }
+
     fn write_file(
         &self,
         meta: &SnapshotMeta,
@@ -347,13 +367,7 @@ impl SnapshotStore {
         check: VerifyContent<'_>,
     ) -> Result<SnapshotFile, SnapshotError> {
         let shared = &self.shared;
-        let (mut temporary, path, file) = {
-            let mut written = shared.keep_open()?;
-            *written += 1;
-            let path = shared.directory.join(name_while_writing(*written));
-            let file = shared.disk.create(&path).map_err(io_error("create", &path))?;
-            (TemporaryFile { shared, path: Some(path.clone()) }, path, file)
-        };
+        let (mut temporary, path, file) = self.create_temporary()?;
         let path = &path;
         let mut with_margin = FileWithFreeSpaceMargin::new(file.as_ref(), shared.disk.as_ref(), &shared.directory);
         with_margin.machine_space = self.machine_space().map(Arc::as_ref);
@@ -372,6 +386,7 @@ impl SnapshotStore {
         let written = SnapshotFile::new(id, meta.clone(), path.clone(), shared.group, file);
         if let Err(error) = self.read_back(&written, check) {
             shared.check_open()?;
+            self.keep_unverified(&written, &error);
             return Err(error);
         }
         let file = written.into_file().expect("nobody else knows it yet");
@@ -421,8 +436,9 @@ impl SnapshotStore {
             let path = directory.join(&name);
             match SnapshotFileName::parse(&name) {
                 SnapshotFileName::Whole(id) | SnapshotFileName::Received(id) if id.position.index >= index => {}
+                SnapshotFileName::Unverified(id) if id.position.index >= index => {}
                 SnapshotFileName::Received(id) if !receptions.abandon(id) => in_use.push(name),
-                SnapshotFileName::Whole(_) | SnapshotFileName::Received(_) => {
+                SnapshotFileName::Whole(_) | SnapshotFileName::Received(_) | SnapshotFileName::Unverified(_) => {
                     disk.remove(&path).map_err(io_error("remove", &path))?
                 }
                 // A record whose write has failed is no snapshot.
@@ -462,15 +478,21 @@ impl SnapshotStore {
     }
 
     /// Makes a received snapshot the newest one of this member. When this returns, it is durable and the older ones are
-    /// removed.
+    /// removed. An unverified snapshot is only stored beside the newest one.
     ///
     /// # Errors
     /// [`SnapshotError::Io`]. The file is then removed.
     pub(crate) fn adopt(&self, mut received: ReceivedSnapshot) -> Result<SnapshotFile, SnapshotError> {
+        if let Some(stored) = received.stored.take() {
+            return Ok(stored);
+        }
         let id = received.id();
         let meta = received.meta().clone();
         let path = received.path().to_owned();
-        let published = self.shared.publish(&path, id, meta, received.take_file())?;
+        let published = match received.flaw().cloned() {
+            Some(flaw) => self.shared.publish_unverified(&path, (id, meta), flaw, received.take_file())?,
+            None => self.shared.publish(&path, id, meta, received.take_file())?,
+        };
         received.is_adopted = true;
         Ok(published)
     }
@@ -501,10 +523,10 @@ impl<T: Read> Read for CancellableIo<'_, T> {
 }
 
 /// Removes an unfinished file when dropped.
-struct TemporaryFile<'a> {
+pub(super) struct TemporaryFile<'a> {
     shared: &'a StoreState,
     /// Path of the unfinished file. `None` once the file has its final name.
-    path: Option<PathBuf>,
+    pub(super) path: Option<PathBuf>,
 }
 
 impl Drop for TemporaryFile<'_> {

@@ -14,6 +14,7 @@ use crate::log_storage::sim_disk::{KeepUnsynced, SimDisk};
 mod crashes;
 mod damage;
 mod reception;
+mod unverified;
 
 const GROUP: GroupId = GroupId::new(1);
 

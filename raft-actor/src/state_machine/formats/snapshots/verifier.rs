@@ -6,7 +6,7 @@ use raft_actor_core::{GroupId, SnapshotMeta};
 
 use super::SnapshotError;
 use super::file::{damaged, from_format_error};
-use super::format::{PART_BYTES_MAX, SnapshotParser};
+use super::format::{PART_BYTES_MAX, SnapshotHeader, SnapshotParser};
 use super::id::SnapshotId;
 use crate::log_storage::disk::DiskFile;
 
@@ -56,7 +56,7 @@ impl IncrementalVerifier {
         if end.saturating_add(PART_BYTES_MAX) < id.size_bytes {
             return self.verify_parts_before(file, path, end);
         }
-        std::mem::take(self).finish(file, path, group, Some(id))?;
+        std::mem::take(self).finish_with_header(file, path, group, Some(id))?;
         self.is_done = true;
         Ok(())
     }
@@ -65,7 +65,7 @@ impl IncrementalVerifier {
     /// one it is, and what it covers.
     ///
     /// # Errors
-    /// As for [`verify_up_to`](Self::verify_up_to).
+    /// As for [`verify_up_to`](Self::verify_up_to). An unverified snapshot counts as damaged.
     pub(crate) fn finish(
         self,
         file: &dyn DiskFile,
@@ -73,6 +73,21 @@ impl IncrementalVerifier {
         group: GroupId,
         id: Option<SnapshotId>,
     ) -> Result<(SnapshotId, SnapshotMeta), SnapshotError> {
+        let (found, header) = self.finish_with_header(file, path, group, id)?;
+        if header.flaw.is_some() {
+            return Err(damaged(path, 0, "the build that has written it could not read it back"));
+        }
+        Ok((found, header.meta))
+    }
+
+    /// Like [`finish`](Self::finish), but also accepts an unverified snapshot.
+    pub(super) fn finish_with_header(
+        self,
+        file: &dyn DiskFile,
+        path: &Path,
+        group: GroupId,
+        id: Option<SnapshotId>,
+    ) -> Result<(SnapshotId, SnapshotHeader), SnapshotError> {
         let failed = |flaw| from_format_error(flaw, path);
         let mut parser =
             self.parser.map_or_else(|| SnapshotParser::begin(file).map_err(failed), |parser| Ok(*parser))?;
@@ -83,6 +98,6 @@ impl IncrementalVerifier {
         if id.is_some_and(|id| id != found) {
             return Err(damaged(path, 0, "it is another snapshot than its name says"));
         }
-        Ok((found, parser.header().meta.clone()))
+        Ok((found, parser.header().clone()))
     }
 }
