@@ -191,6 +191,7 @@ pub mod manual;
 mod member_recipient;
 pub mod messages;
 mod metrics;
+pub mod migrations;
 pub mod nested;
 mod node;
 pub mod observer;

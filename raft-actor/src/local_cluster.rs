@@ -351,12 +351,14 @@ impl<S: StateMachine> LocalCluster<S> {
         let id = id.into();
         self.stop(id).await;
         let placement = Placement::on_thread(&self.thread);
+        let mut member = self.builder.member.clone();
+        member.builds.is_local_cluster = true;
         let builder = RaftHost::builder()
             .node(id)
             .cluster("local")
             .transport(self.network.transport(id))
             .peers(self.addresses())
-            .member(self.builder.member.clone())
+            .member(member)
             .placement(if self.builder.apply_inline { placement.apply_inline() } else { placement });
         let builder = if self.joined.contains(&id) { builder.join() } else { builder };
         let builder = match self.data_dir() {

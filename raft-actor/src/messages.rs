@@ -134,6 +134,7 @@ pub trait HandlesQuery<Q: Message>: StateMachine {
 ///     outboxes { mail: Mail }                      // FIELD: TYPE, for a field of type Outbox<TYPE>
 ///     feeds { sales }                              // FIELD, of type Feed<E>, whose events a maximum age or a purge removes
 ///     frees_space { cancel }                       // NAME of a command that only makes the state smaller
+///     schema { 1, migrate(0 = to_cents) }          // the schema of the state, with its migrations
 ///     methods { fn version(&self) -> u32 { 2 } }   // further methods of StateMachine
 /// });
 /// ```
@@ -161,10 +162,11 @@ macro_rules! replicated_actor {
         $(outboxes { $($outbox:ident: $item:ty),* $(,)? })?
         $(feeds { $($(#[since($feed_since:expr)])? $feed:ident),* $(,)? })?
         $(frees_space { $($freeing:ident),* $(,)? })?
+        $(schema { $($schema:tt)* })?
         $(methods { $($method:tt)* })?
     }) => {
         $crate::replicated_actor! {
-            @implement $state [$($checked)?] [$($declaration)?];
+            @implement $state [$($checked)?] [$($declaration)?] [$($crate::migrations::schema!($($schema)*))?];
             [$($($command: $command_type,)*)? $($($outbox: $crate::collections::OutboxStep<$item>,)*)?]
             [$($($query: $query_type,)*)? $($($outbox: $crate::collections::AskOutbox<$item>,)*)?]
             [$($($timers: [$($since)?],)*)?]
@@ -177,7 +179,7 @@ macro_rules! replicated_actor {
         }
     };
     (
-        @implement $state:ty [$($checked:ty)?] [$($declaration:expr)?];
+        @implement $state:ty [$($checked:ty)?] [$($declaration:expr)?] [$($schema:expr)?];
         [$($command:ident: $command_type:ty,)*]
         [$($query:ident: $query_type:ty,)*]
         [$($timers:ident: [$($since:expr)?],)*]
@@ -290,6 +292,7 @@ macro_rules! replicated_actor {
                 const HOOKS: $crate::extension::Hooks<Self> = {
                     let mut __hooks = $crate::extension::Hooks::<Self>::DEFAULT;
                     $(__hooks.declaration = $declaration;)?
+                    $(__hooks.schema = $schema;)?
                     if __HAS_ACTORS || !<[u32]>::is_empty(&[$($version),*]) {
                         __hooks.needed_version = Some(|command| match command {
                             $(__Command::$versioned(_) => $version,)*

@@ -84,6 +84,7 @@ fn describe_for_roots(state: &State, has_own_methods: bool) -> TokenStream {
     let outboxes = outboxes.map(|outbox| outbox.field.unraw().to_string());
     let has_actors = !state.actors.is_empty();
     let is_supervised = state.is_supervised;
+    let has_schema = state.schema.is_some();
     quote! {
         impl raft_actor::nested::support::Declared for #name {
             const COMMANDS_VERSION_OF_ACTOR: u32 = #version;
@@ -91,6 +92,7 @@ fn describe_for_roots(state: &State, has_own_methods: bool) -> TokenStream {
             const HAS_ACTORS: bool = #has_actors;
             const IS_SUPERVISED: bool = #is_supervised;
             const HAS_OWN_METHODS: bool = #has_own_methods;
+            const HAS_OWN_SCHEMA: bool = #has_schema;
         }
     }
 }
@@ -138,6 +140,8 @@ fn lists(state: &State, handlers: &[Handler], types: &[Type], checks: &Checks) -
         .iter()
         .filter_map(|Handler { stored_name, since, .. }| since.as_ref().map(|since| quote!(#stored_name: #since)));
     let actors = state.actors.iter().map(|actor| actor.list(&state.item.ident, &state.module, checks));
+    let (earlier, functions): (Vec<_>, Vec<_>) = state.migrations.iter().cloned().unzip();
+    let schema = state.schema.as_ref().map(|number| quote!(schema { #number, migrate(#(#earlier = #functions),*) }));
     quote! {
         @since { #(#versioned),* }
         @actors { #(#actors)* }
@@ -147,6 +151,7 @@ fn lists(state: &State, handlers: &[Handler], types: &[Type], checks: &Checks) -
         outboxes { #(#outboxes),* }
         feeds { #(#feeds),* }
         frees_space { #(#freeing),* }
+        #schema
     }
 }
 

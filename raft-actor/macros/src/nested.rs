@@ -76,6 +76,10 @@ impl NestedActor {
                     "a node calls only the root's methods with `#[state_machine]`. Move those of this actor to the root"
                 );
                 ::core::assert!(
+                    !#actor::HAS_OWN_SCHEMA,
+                    "the root's schema counts for all actors. Move `schema` to the root, and let its migration convert this actor too"
+                );
+                ::core::assert!(
                     ::core::primitive::u32::saturating_sub(#actor::COMMANDS_VERSION_OF_ACTOR, #root_version) == 0,
                     "the root's version counts for all actors, and this actor has a higher one. Write one constant in the \
                     `#[replicated(version = ..)]` of both"

@@ -79,6 +79,10 @@ pub(crate) fn expand(options: TokenStream, tokens: TokenStream) -> syn::Result<T
                     "an entity can have no field with `#[actor]`, and no handler with `#[since]`. List each actor as \
                      an entity type of its own, and let callers wait for the version"
                 );
+                const _: () = ::core::assert!(
+                    <#ty as ::raft_actor_entities::support::StateMachine>::HOOKS.schema.number() == 0,
+                    "an entity can have no schema. Remove it, and migrate each entity with a command"
+                );
             });
             if is_one_of(&method, TAKEN) {
                 mistakes.add(

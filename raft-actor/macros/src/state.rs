@@ -4,7 +4,7 @@ use proc_macro2::{Span, TokenStream};
 use quote::{format_ident, quote, quote_spanned};
 use syn::parse::Parser;
 use syn::punctuated::Punctuated;
-use syn::{Data, DeriveInput, Expr, Field, Ident, LitBool, Type};
+use syn::{Data, DeriveInput, Expr, Field, Ident, LitBool, LitInt, Type};
 
 use crate::checks::{Checks, has_own_decoding};
 use crate::message::module_name;
@@ -24,6 +24,9 @@ pub(crate) struct State {
     /// The module of the messages.
     pub(crate) module: Ident,
     pub(crate) version: Option<Expr>,
+    pub(crate) schema: Option<Expr>,
+    /// The function for each earlier schema.
+    pub(crate) migrations: Vec<(LitInt, Expr)>,
     pub(crate) is_supervised: bool,
     pub(crate) needs_date_and_random: bool,
     handwritten: Vec<Ident>,
@@ -108,6 +111,8 @@ impl State {
             module: module_name(&item.ident),
             item,
             version: None,
+            schema: None,
+            migrations: Vec::new(),
             is_supervised: true,
             needs_date_and_random: false,
             handwritten: Vec::new(),
@@ -116,6 +121,9 @@ impl State {
             searched: Vec::new(),
         };
         mistakes.note(syn::meta::parser(|option| state.read_option(&option)).parse2(options));
+        if let (None, Some((from, _))) = (&state.schema, state.migrations.first()) {
+            mistakes.add(from, "a migration leads to a higher schema. Write its number too, as in `schema = 1`");
+        }
         for field in fields_mut(&mut data) {
             field.ty = without_self(&field.ty, &state.item.ident);
             state.read_field(field, mistakes);
@@ -129,6 +137,12 @@ impl State {
     fn read_option(&mut self, option: &syn::meta::ParseNestedMeta<'_>) -> syn::Result<()> {
         match option.path.require_ident()?.to_string().as_str() {
             "version" => self.version = Some(option.value()?.parse()?),
+            "schema" => self.schema = Some(option.value()?.parse()?),
+            "migrate" => {
+                let list;
+                syn::parenthesized!(list in option.input);
+                self.migrations.extend(list.parse_terminated(read_migration, syn::Token![,])?);
+            }
             "module" => self.module = option.value()?.parse()?,
             "supervised" => self.is_supervised = option.value()?.parse::<LitBool>()?.value,
             "date_and_random" => self.needs_date_and_random = true,
@@ -139,8 +153,8 @@ impl State {
             })?,
             _ => {
                 return Err(option.error(
-                    "write `version = N`, `date_and_random`, `module = NAME`, `supervised = false` or \
-                     `handwritten(TRAIT)`",
+                    "write `version = N`, `schema = N`, `migrate(N = FUNCTION)`, `date_and_random`, `module = NAME`, \
+                     `supervised = false` or `handwritten(TRAIT)`",
                 ));
             }
         }
@@ -320,6 +334,15 @@ impl State {
             Some(version) => quote!(#version),
         }
     }
+}
+
+fn read_migration(input: syn::parse::ParseStream<'_>) -> syn::Result<(LitInt, Expr)> {
+    let advise = |error: syn::Error| {
+        syn::Error::new(error.span(), "write the stored schema and its function, as in `migrate(0 = to_cents)`")
+    };
+    let from = input.parse().map_err(advise)?;
+    input.parse::<syn::Token![=]>().map_err(advise)?;
+    Ok((from, input.parse()?))
 }
 
 /// Removes the user's derives of the traits that the attribute implements with fewer errors. Returns them, so that their imports stay in use.

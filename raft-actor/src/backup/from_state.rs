@@ -16,6 +16,9 @@ use crate::state_machine::{Sessions, Versions};
 /// Writes a backup file with this state, so that a new cluster can begin with existing data. `state` has the bytes that
 /// [`Snapshot::load`](crate::Snapshot::load) reads. The backup has no members, so [`restore`](super::restore) needs an address.
 ///
+/// If the state declares a schema, begin with its [prefix](crate::migrations::Schema::prefix). Otherwise the bytes count as schema 0, and
+/// are migrated.
+///
 /// # Errors
 /// As for [`BackupWriter::create`], or if `state` cannot be read.
 pub fn write_from_state(path: &Path, cluster: &str, state: &mut dyn Read) -> Result<BackupInfo, BackupError> {

@@ -2,6 +2,7 @@
 //!
 //! Builds, members and log indexes are small numbers. All members are voters, and each build can read its own snapshots back.
 //! Each function calls the production rule with its name.
+//! No build migrates the state.
 
 use std::time::Duration;
 
@@ -126,6 +127,7 @@ impl ExploredReport {
             is_left_behind: progress.is_left_behind,
             accepts_replay: self.accepts_replay,
             loads_unverified: true,
+            migration: None,
         });
         Report {
             build: build_id(self.build),

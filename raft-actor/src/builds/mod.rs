@@ -10,6 +10,7 @@
 //! | `report` | what the members tell each other |
 //! | `plan` | when a leader pauses the writes, and when it appends a switch |
 //! | `standby` | which snapshot a standby needs, what its trial says, and whether it is ready |
+//! | `migration` | when a standby that has migrated the state counts for a switch |
 //! | `stop` | when a member may stop, so that the last state that is stored has all commands |
 //! | `unverified` | how a state passes on that the build in charge cannot read back |
 //!
@@ -19,6 +20,7 @@ mod adoption;
 mod charge;
 #[cfg(feature = "explore")]
 pub mod explored;
+mod migration;
 mod plan;
 mod report;
 mod standby;
@@ -29,6 +31,7 @@ mod unverified;
 
 pub(crate) use adoption::{Founders, describe_missing_charge};
 pub(crate) use charge::{BuildId, Charge, EntryKind, Release, Switch, name_of};
+pub(crate) use migration::{MigrationCheck, MigrationFailure};
 pub(crate) use plan::{Group, Member, Plan};
 pub(crate) use report::{Duty, LeaderReport, Report, StandbyReport, Trial};
 pub(crate) use standby::{LoadOutcome, StandbyProgress, TrialRules, needed_snapshot, why_not_ready};

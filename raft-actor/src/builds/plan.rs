@@ -10,6 +10,7 @@ use raft_actor_core::{Configuration, LogIndex, NodeId};
 
 use super::adoption::Obstacle;
 use super::charge::{BuildId, Charge, Release, Switch};
+use super::migration;
 use super::report::{Duty, Report, StandbyReport, Trial};
 
 const PAGE: &str = "docs/operate/DEPLOYING.md";
@@ -57,7 +58,7 @@ impl<'a> Group<'a> {
         self.members.iter().filter_map(|member| Some((member, member.report?)))
     }
 
-    fn builds(&self) -> impl Iterator<Item = &'a BuildId> {
+    pub(super) fn builds(&self) -> impl Iterator<Item = &'a BuildId> {
         self.reports().map(|(_, report)| &report.build)
     }
 
@@ -65,7 +66,7 @@ impl<'a> Group<'a> {
         self.members.iter().filter(|member| member.is_voter).count()
     }
 
-    fn majority(&self) -> usize {
+    pub(super) fn majority(&self) -> usize {
         self.voter_count() / 2 + 1
     }
 
@@ -138,7 +139,7 @@ impl<'a> Group<'a> {
         if is_served || !has_heard_all {
             return Plan::Wait(format!("the members fetch the last state of build {}", current.name()));
         }
-        self.plan_replay(current, target, &fit)
+        self.plan_replay(current, target, &fit, last)
     }
 
     /// The first switch changes no build. So it needs one build on all members, and no transfer.
@@ -231,7 +232,7 @@ impl<'a> Group<'a> {
     }
 
     /// No stored state has all commands. Only the operator can let another build run them.
-    fn plan_replay(&self, current: &Release, target: Release, fit: &[StandbyVoter<'_>]) -> Plan {
+    fn plan_replay(&self, current: &Release, target: Release, fit: &[StandbyVoter<'_>], last: LogIndex) -> Plan {
         let newest = match self.newest_snapshot() {
             Some((_, end)) => end,
             None => LogIndex::ZERO,
@@ -251,6 +252,10 @@ impl<'a> Group<'a> {
         }
         if fit.iter().any(|(id, report, standby)| report.snapshot < newest || self.awaits_unverified(*id, standby)) {
             return Plan::Wait(format!("the members fetch the last state of build {name}"));
+        }
+        let migrations = Vec::from_iter(fit.iter().filter_map(|(_, _, standby)| standby.migration));
+        if !migrations.is_empty() {
+            return Plan::Wait(migration::describe_wait(&migrations, last, &name));
         }
         let first_step = match self.members.iter().find(|member| member.report.is_none()) {
             Some(Member { id, .. }) => {

@@ -48,7 +48,7 @@ pub(crate) enum Duty {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StandbyReport {
-    /// The last entry of its loaded state.
+    /// The last entry of its loaded state. Zero while the result of its migration is [unconfirmed](super::migration).
     pub(crate) reached: LogIndex,
     /// The entry that its next snapshot has to cover, or zero if it needs none.
     pub(crate) wants: LogIndex,
@@ -60,6 +60,18 @@ pub(crate) struct StandbyReport {
     /// Whether it can use an unverified snapshot. Releases up to 0.1.5 cannot.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) loads_unverified: bool,
+    /// `None` unless it has migrated its state.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) migration: Option<MigrationReport>,
+}
+
+/// The result of a standby's migration.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct MigrationReport {
+    /// The first and the last entry after which the group had the state that the standby has migrated.
+    pub(crate) from: LogIndex,
+    pub(crate) through: LogIndex,
+    pub(crate) digest: u64,
 }
 
 /// Whether a standby's build can take the state over. The texts are for the operator.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use raft_actor_core::LogIndex;
 
+use super::migration::MigrationFailure;
 use super::plan::Group;
 use super::report::{Report, StandbyReport, Trial};
 use super::unverified::Unverified;
@@ -23,6 +24,13 @@ pub(crate) enum LoadOutcome {
         dropped: BTreeSet<String>,
     },
     Failed(String),
+    /// It has migrated the state of the snapshot that ends at this entry. Such a state is never used for a replay.
+    Migrated {
+        snapshot: LogIndex,
+        digest: u64,
+    },
+    /// The state has another schema, and it cannot migrate it.
+    NotMigrated(MigrationFailure),
     /// A check had found the state wrong, so neither this member nor another one may use the snapshot.
     Diverged,
 }
@@ -46,7 +54,7 @@ pub(crate) struct StandbyProgress {
 impl StandbyProgress {
     /// Returns the progress directly after loading a snapshot that ends at this entry.
     pub(crate) fn new(load: LoadOutcome, reached: LogIndex, is_left_behind: bool) -> Self {
-        let is_blocked = !matches!(load, LoadOutcome::Loaded { .. });
+        let is_blocked = !matches!(load, LoadOutcome::Loaded { .. } | LoadOutcome::Migrated { .. });
         Self { load, reached, is_blocked, scanned: reached, is_left_behind, unverified: None }
     }
 }
@@ -64,6 +72,8 @@ impl TrialRules {
     pub(crate) fn judge(&self, progress: &StandbyProgress, took: Option<Duration>) -> Trial {
         let dropped = match &progress.load {
             LoadOutcome::Loaded { dropped } => dropped,
+            LoadOutcome::Migrated { .. } => &BTreeSet::new(),
+            LoadOutcome::NotMigrated(failure) => return Trial::Failed(failure.why.clone()),
             LoadOutcome::Diverged => return Trial::NotBegun,
             LoadOutcome::Failed(error) => {
                 return Trial::Failed(format!(
@@ -121,7 +131,7 @@ pub(crate) fn needed_snapshot(
     }
     match (&progress.load, leader.paused_at()) {
         // Another snapshot would fail too, and the leader would write one after the other.
-        (LoadOutcome::Failed(_), _) => LogIndex::ZERO,
+        (LoadOutcome::Failed(_) | LoadOutcome::NotMigrated(_), _) => LogIndex::ZERO,
         (_, Some(last)) => next.max(last),
         (_, None) if leader.serves(group.charge) => LogIndex::ZERO,
         (_, None) => next,

@@ -138,7 +138,8 @@ impl Group<'_> {
 
     /// Returns whether the standby `id` has yet to load an unverified snapshot with a later state than its own.
     pub(super) fn awaits_unverified(&self, id: NodeId, standby: &StandbyReport) -> bool {
-        matches!(self.newest_unverified(id), Some((_, end)) if end > standby.reached)
+        let reached = standby.migration.map_or(standby.reached, |migration| migration.through);
+        matches!(self.newest_unverified(id), Some((_, end)) if end > reached)
     }
 
     /// Returns the entry that the next snapshot of a giver has to cover, or zero if each standby can use one that the giver has.

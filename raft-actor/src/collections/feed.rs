@@ -12,6 +12,7 @@ use crate::encoding::{SizeInBuild, content_size, encoded_size};
 use crate::state_machine::supervision::is_rehearsing;
 use crate::state_machine::{ApplyContext, Needs, old_rules};
 
+mod convert;
 mod reserve;
 
 use reserve::Reserve;

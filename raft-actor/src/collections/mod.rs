@@ -3,6 +3,7 @@
 //! They are plain data in the state. So they are the same on all members, and snapshots, backups and the simulator cover
 //! them like any other field. Each operation takes O(log n), and a clone shares all but a few small items with the original.
 
+pub(crate) mod convert;
 mod feed;
 mod outbox;
 mod search;

@@ -15,6 +15,7 @@ use crate::clock::millis;
 use crate::history::{INDEXES_PER_TERM, TERMS_APART};
 use crate::state_machine::{ApplyContext, Backlog, OutboxReport, QueryContext, old_rules};
 
+mod convert;
 mod messages;
 mod retries;
 #[cfg(test)]

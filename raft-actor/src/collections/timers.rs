@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde::ser::SerializeSeq;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::convert::ConvertItems;
 use super::small::{SmallMap, SmallSet};
 use crate::clock::{deadline_millis, millis};
 use crate::state_machine::{ApplyContext, old_rules};
@@ -147,6 +148,20 @@ impl<K: Ord + Clone> Timers<K> {
     /// Returns whether there is no timer.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
+    }
+}
+
+impl<Old: Ord + Clone, New: Ord + Clone> ConvertItems<Old, New> for Timers<Old> {
+    type Converted = Timers<New>;
+
+    fn convert_items(self, mut convert: impl FnMut(Old) -> New) -> Timers<New> {
+        let mut timers = Timers::default();
+        // Each takes a turn, because the new keys may have another order.
+        for (key, deadline_ms) in self.in_order() {
+            timers.insert(convert(key.clone()), deadline_ms, true);
+        }
+        assert!(timers.len() == self.len(), "two timers have got the same key, so one of them would be lost");
+        timers
     }
 }
 

@@ -17,9 +17,9 @@ use crate::revision;
 use crate::state_machine::guard::{AnyState, LossRules};
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::{
-    Backlog, Declaration, Digest, InitialState, LoadedMachineProgress, MachineActorSetup, Needs, OnDisk, QueryContext,
-    Replay, Sessions, SnapshotError, StateMachine, StateMachineActor, check_stored, freeze, load_foreign, load_past,
-    load_sessions, save,
+    Backlog, Declaration, Digest, ForeignLoad, InitialState, LoadedMachineProgress, MachineActorSetup, Needs, OnDisk,
+    QueryContext, Replay, Sessions, SnapshotError, StateMachine, StateMachineActor, check_stored, freeze,
+    load_any_schema, load_foreign, load_past, load_sessions, save,
 };
 
 /// A state machine of any type, whose group does not run yet.
@@ -43,10 +43,12 @@ pub(super) trait UnstartedMachine: Send {
     fn set_executable(&mut self, executable: u64);
 
     /// Returns what the last load has made of the state, if another build is in charge of that.
-    fn take_foreign_load(&mut self) -> Option<Result<Unread, String>>;
+    fn take_foreign_load(&mut self) -> Option<ForeignLoad>;
 
     /// See [`load_past`].
     fn load(&mut self, body: &mut dyn io::Read) -> Result<Sessions, SnapshotError>;
+    /// See [`load_any_schema`].
+    fn load_any_schema(&mut self, saved: &mut dyn io::Read) -> Result<(), String>;
     /// Returns what the last load has left unread, if there was one.
     fn unread(&self) -> Option<&Unread>;
     /// See [`save`].
@@ -152,7 +154,7 @@ struct Typed<S>(S, Loads);
 struct Loads {
     executable: Option<u64>,
     unread: Option<Unread>,
-    foreign: Option<Result<Unread, String>>,
+    foreign: Option<ForeignLoad>,
 }
 
 impl<S: StateMachine> UnstartedMachine for Typed<S> {
@@ -206,11 +208,16 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
         Ok(sessions)
     }
 
+    fn load_any_schema(&mut self, saved: &mut dyn io::Read) -> Result<(), String> {
+        (self.0, _) = load_any_schema(saved)?;
+        Ok(())
+    }
+
     fn set_executable(&mut self, executable: u64) {
         self.1.executable = Some(executable);
     }
 
-    fn take_foreign_load(&mut self) -> Option<Result<Unread, String>> {
+    fn take_foreign_load(&mut self) -> Option<ForeignLoad> {
         self.1.foreign.take()
     }
 
@@ -260,6 +267,7 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
         let version = machine.version();
         let views = Arc::clone(queue.views());
         let mut initial = if is_new { InitialState::of(&machine) } else { InitialState::default() };
+        initial.name_schema(&(const { S::HOOKS.schema }).prefix());
         initial.needs.add(Needs::rules_of((const { S::HOOKS.needs_revision })().into()));
         if let Some(revision) = S::first_revision() {
             initial.needs = Needs::rules_of(revision);

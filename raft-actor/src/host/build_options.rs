@@ -10,6 +10,7 @@ use super::{HostBuilder, StartError};
 use crate::builds::{BuildId, Charge, StandbyProgress, TrialRules};
 use crate::node::BuildSetup;
 use crate::state_machine::guard::LossRules;
+use crate::state_machine::schema::{OwnSchema, PAGE};
 
 /// Less than the default timeout of a call.
 const SWITCH_PAUSE_MAX: Duration = Duration::from_secs(4);
@@ -22,6 +23,8 @@ pub(crate) struct BuildOptions {
     allows_mixed_builds: bool,
     release_name: Option<Arc<str>>,
     holds_switch: bool,
+    /// Whether all members run in this process, so that there is no other build.
+    pub(crate) is_local_cluster: bool,
     pub(super) only_hands_over: bool,
     switch_pause_max: Option<Duration>,
     stop_timeout: Option<Duration>,
@@ -122,6 +125,21 @@ impl BuildOptions {
         let what = "one_build_at_a_time has to read the executable, which it cannot. Correct the mode of that file, so that the node's \
                     user may read it (chmod a+r), and start again. The warning in the log has the error";
         Err(StartError::Settings { what: what.to_owned() })
+    }
+
+    /// Fails if the state declares a schema that this program cannot keep.
+    pub(super) fn check_schema(&self, schema: OwnSchema) -> Result<(), StartError> {
+        let needs = if schema.number == 0 {
+            return Ok(());
+        } else if !schema.is_saved_by_serde {
+            "serde to save it, and this one has a handwritten Snapshot. Remove the schema, and convert old data in `load`"
+        } else if !self.is_asked_for && !self.is_local_cluster {
+            "one_build_at_a_time, on a host with one group. Add that call. If the cluster runs already, add it in a release before the \
+             one with the schema"
+        } else {
+            return Ok(());
+        };
+        Err(StartError::Settings { what: format!("a state with a schema needs {needs}; see {PAGE}") })
     }
 }
 

@@ -56,6 +56,7 @@ mod purge;
 mod raft_host;
 mod reconcile_group;
 mod rejoin;
+mod restored_state;
 mod salvage;
 mod start;
 mod start_decision;

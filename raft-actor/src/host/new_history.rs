@@ -148,12 +148,16 @@ impl OpenedGroup {
         {
             let load = judge_foreign_load(self.machine.state(), &snapshot, outcome);
             // The state is saved again, so it must be whole.
-            let is_whole = matches!(&load, LoadOutcome::Loaded { dropped } if dropped.is_empty());
+            let is_whole = match &load {
+                LoadOutcome::Loaded { dropped } => dropped.is_empty(),
+                LoadOutcome::Migrated { .. } => true,
+                LoadOutcome::Failed(_) | LoadOutcome::NotMigrated(_) | LoadOutcome::Diverged => false,
+            };
             let progress = StandbyProgress::new(load, loaded.covered.position.index, false);
             standby = Some(StandbyProgress { is_blocked: !is_whole, ..progress });
         }
-        let has_state = !matches!(&standby, Some(StandbyProgress { load: LoadOutcome::Failed(_), .. }));
-        let replays_all = has_state && is_accepted(accepts_replay_of, &loaded.sessions.charge.name());
+        let may_replay = matches!(&standby, None | Some(StandbyProgress { load: LoadOutcome::Loaded { .. }, .. }));
+        let replays_all = may_replay && is_accepted(accepts_replay_of, &loaded.sessions.charge.name());
         let Self { machine, owner, recovered, snapshots, .. } = self;
         let group = owner.group;
         let last = recovered.log.last().index;

@@ -19,10 +19,10 @@ use super::reconcile_group::{OpenedGroup, recover};
 use super::threads::run_on_new_thread;
 use super::{GroupError, StartError};
 use crate::log_storage::RecoveredGroup;
-use crate::state_machine::MachineError;
 use crate::state_machine::entry::PREAMBLE_HEAD_BYTES;
 use crate::state_machine::guard::{LossWatch, RecordFile, judge_foreign_load};
 use crate::state_machine::snapshots::SnapshotStore;
+use crate::state_machine::{ForeignLoad, MachineError};
 
 /// Whether a group stops together with its host, or on its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,6 +52,8 @@ impl RaftHost {
         config.dates.are_needed |= traits.needs_dates;
         config.builds.check(traits.is_in_memory, "this state is on disk")?;
         config.builds.check_executable(self.shared.executable)?;
+        let schema = machine.state().schema();
+        config.builds.check_schema(schema)?;
         let executable = self.shared.executable.unwrap_or_default();
         machine.set_executable(executable);
         let snapshots = {
@@ -93,6 +95,15 @@ impl RaftHost {
                     opened.recovered = self.recover(group, &opened.snapshots).await?;
                 }
             }
+            if schema.number > 0 {
+                let node = home.node;
+                let is_saved;
+                let migrate = move || opened.migrate_restored_state(node).map(|is_saved| (opened, claim, is_saved));
+                (opened, claim, is_saved) = self.run_blocking(may_block, migrate).await??;
+                if is_saved {
+                    opened.recovered = self.recover(group, &opened.snapshots).await?;
+                }
+            }
             let load = move || opened.load().map(|loaded| (opened, claim, loaded));
             self.run_blocking(may_block, load).await??
         };
@@ -101,7 +112,7 @@ impl RaftHost {
             && let Some(snapshot) = opened.snapshots.newest()
         {
             // A recovery has saved the state with this build, so it has left nothing unread.
-            let outcome = opened.machine.take_foreign_load().unwrap_or(Ok(Default::default()));
+            let outcome = opened.machine.take_foreign_load().unwrap_or(ForeignLoad::Plain(Ok(Default::default())));
             let judge = move || (judge_foreign_load(opened.machine.state(), &snapshot, outcome), opened, claim);
             let outcome;
             (outcome, opened, claim) = self.run_blocking(may_block, judge).await?;

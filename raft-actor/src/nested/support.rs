@@ -21,6 +21,7 @@ pub trait Declared {
     const HAS_ACTORS: bool;
     const IS_SUPERVISED: bool;
     const HAS_OWN_METHODS: bool;
+    const HAS_OWN_SCHEMA: bool;
 }
 
 #[diagnostic::on_unimplemented(

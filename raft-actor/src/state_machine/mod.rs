@@ -52,7 +52,7 @@ pub(crate) use api::needs::Needs;
 pub(crate) use api::on_disk::{CommandCheck, LastCommit, MigrationHooks};
 pub(crate) use api::panics::panic_message;
 pub(crate) use api::{
-    backlog, date_and_random, hooks, key_table, nesting, old_rules, random, rollback, told, variants,
+    backlog, date_and_random, hooks, key_table, nesting, old_rules, old_state, random, rollback, schema, told, variants,
 };
 pub(crate) use formats::versions::Versions;
 pub(crate) use formats::{entry, snapshots};
@@ -64,6 +64,7 @@ pub(crate) use parts::apply_note::{ApplyNote, NoteWriter};
 pub(crate) use parts::apply_span;
 pub(crate) use parts::background::HostBudget;
 pub(crate) use parts::backlog::SharedBacklog;
+pub(crate) use parts::migrating::{ForeignLoad, load_any_schema};
 pub(crate) use parts::replies::BatchCallers;
 pub(crate) use parts::requests::{ReadRequests, WriteRequests};
 pub(crate) use parts::saving::{check_stored, freeze, load_foreign, load_past, load_sessions, save};

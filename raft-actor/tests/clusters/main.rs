@@ -21,6 +21,7 @@ mod log_time;
 mod lost_disks;
 mod membership;
 mod message_forms;
+mod migrations;
 mod nested_actors;
 mod no_caller_hangs;
 mod on_disk_contract;

@@ -75,6 +75,7 @@ fn examples_and_manual_need_only_the_prelude() {
             "use raft_actor::collections::StateMap;",
             "use raft_actor::date_and_random::DateAndRandom;",
             "use raft_actor::messages::{HandlesCommand, HandlesQuery};",
+            "use raft_actor::migrations::",
             "use raft_actor::nested::",
         ];
         let others = paths.filter(|line| !allowed.iter().any(|start| line.starts_with(start)));

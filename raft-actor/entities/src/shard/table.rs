@@ -115,6 +115,13 @@ impl<E: Entity> AnyTable for Table<E> {
                 E::NAME
             ));
         }
+        if const { E::HOOKS.schema.number() > 0 } {
+            declared.mistake = Some(format!(
+                "the entity type `{}` has a schema, which only a single group can have. Remove it, and migrate each entity with a \
+                 command; see docs/guide/COMPATIBILITY.md#changing-an-entity",
+                E::NAME
+            ));
+        }
         declared
     }
 

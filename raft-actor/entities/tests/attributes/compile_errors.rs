@@ -143,6 +143,7 @@ fn mistake_in_a_field_with_an_actor() {
         #[replicated] struct Safe; #[handlers] impl Safe {}
         #[replicated] #[derive(Default)] struct Mall { #[actor] till: Till } #[handlers] impl Mall {}
         #[replicated(version = 1)] #[derive(Default)] struct Later; #[handlers] impl Later {}
+        #[replicated(schema = 1)] #[derive(Default)] struct Moved; #[handlers] impl Moved {}
         #[replicated(supervised = false)] #[derive(Default)] struct Bold; #[handlers] impl Bold {}
         #[replicated] #[derive(Default)] struct Own; #[handlers] impl Own { #[state_machine] fn checks_snapshots() -> bool { false } }";
     let program = PROGRAM.replace("// ITEM", actors).replace("// METHOD", "fn to_bank(&self) {}");
@@ -151,6 +152,7 @@ fn mistake_in_a_field_with_an_actor() {
         ("#[actor] safe: Safe", "write `#[replicated]` and `#[derive(Default)]`"),
         ("#[actor] mall: Mall", "only the root can have fields with `#[actor]`"),
         ("#[actor] later: Later", "the root's version counts for all actors"),
+        ("#[actor] moved: Moved", "Move `schema` to the root"),
         ("#[actor] bold: Bold", "supervised together"),
         ("#[actor] own: Own", "Move those of this actor to the root"),
         ("#[actor] #[since(1)] till: Till", "#[replicated(version = ..)]"),
@@ -171,6 +173,11 @@ fn mistake_in_an_item() {
             "#[replicated] #[derive(Default)] struct Till { #[actor] cart: Cart } #[handlers] impl Till {} #[sharded] struct Shop { till: Till }",
             "an entity can have no field with `#[actor]`",
         ),
+        (
+            "#[replicated(schema = 1)] #[derive(Default)] struct Till; #[handlers] impl Till {} #[sharded] struct Shop { till: Till }",
+            "an entity can have no schema",
+        ),
+        ("#[replicated(migrate(0 = same))] struct Till;", "as in `schema = 1`"),
         ("#[replicated(verison = 1)] struct Till;", "write `version = N`"),
         ("#[handlers] impl Socket { fn get(&self) {} }", "Socket_needs_the_attribute_replicated"),
         ("#[replicated] struct Till<T>(T); #[handlers] impl<T> Till<T> {}", "cannot be generic"),

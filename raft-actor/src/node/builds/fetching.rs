@@ -128,7 +128,9 @@ impl Fetching {
             self.fail_callers(leader.report);
         }
         let mut wants = LogIndex::ZERO;
-        let has_halted_before_switch = !cx.service().applies_entries() && group.charge.excludes(setup.own.executable);
+        // A new member of the build in charge halts at a first state of an earlier schema.
+        let is_before_switch = group.charge.excludes(setup.own.executable) || cx.raft.applied() < group.charge.since;
+        let has_halted_before_switch = !cx.service().applies_entries() && is_before_switch;
         // A snapshot that ends before this entry is of no use.
         let useful_from = if let Some(progress) = cx.service().standby_progress() {
             let for_switch = needed_for_switch(cx, setup, group, progress, leader);

@@ -24,7 +24,8 @@ use super::parts::{Part, RoleChange};
 use super::status::StatusPublisher;
 use super::time::log_time::LogTime;
 use crate::builds::{
-    BuildId, Charge, Duty, Group, LoadOutcome, Report, StandbyProgress, StandbyReport, Trial, TrialRules, name_of,
+    BuildId, Charge, Duty, Group, LoadOutcome, MigrationCheck, Report, StandbyProgress, StandbyReport, Trial,
+    TrialRules, name_of,
 };
 use crate::envelope::Carried;
 use crate::executable::PeerExecutables;
@@ -113,6 +114,7 @@ pub(crate) struct Builds {
     adopting: Adopting,
     leading: Leading,
     fetching: Fetching,
+    migration: MigrationCheck,
     own_snapshot: OwnSnapshot,
     stopping: Stopping,
     was_ready: bool,
@@ -218,6 +220,7 @@ impl Builds {
                 accepts_replay: setup.accepts_replay() && progress.unverified.is_none(),
                 // Its diverged snapshot would stay, and would no longer count as such.
                 loads_unverified: progress.load != LoadOutcome::Diverged,
+                migration: None,
             });
         }
         if !cx.service().serves() {
@@ -246,6 +249,10 @@ impl Builds {
         }
         self.fetching.measure_trial(cx);
         let mut own = self.plain_report(cx);
+        if let Some(progress) = cx.service().standby_progress() {
+            let plain = own.clone();
+            self.migration.review(&self.reports.group(cx, &plain, &self.setup.charge), cx.node(), progress, &mut own);
+        }
         let is_unused = self.setup.charge.is_unset() && self.is_unused(log_time);
         let Self { setup, reports, leading, fetching, own_snapshot, stopping, .. } = self;
         let seen = own.clone();
@@ -422,6 +429,7 @@ impl Part for Builds {
             adopting: Adopting::default(),
             leading: Leading::default(),
             fetching: Fetching::default(),
+            migration: MigrationCheck::default(),
             own_snapshot: OwnSnapshot::default(),
             stopping: Stopping::default(),
             was_ready: false,

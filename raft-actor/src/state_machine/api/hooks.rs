@@ -7,6 +7,7 @@ use raft_actor_core::LogIndex;
 use super::backlog::Backlog;
 use super::machine::{CommandDecoder, StateMachine};
 use super::query_context::QueryContext;
+use super::schema::Schema;
 
 /// The value of [`StateMachine::HOOKS`]. Begin with [`DEFAULT`](Self::DEFAULT), and replace what you need; see the [example](crate::extension).
 ///
@@ -42,6 +43,8 @@ pub struct Hooks<S: StateMachine> {
     /// Returns the [version](StateMachine::version) before which the leader refuses this command, as `#[since]` says. It is never above
     /// the version of this build.
     pub needed_version: Option<fn(&S::Command) -> u32>,
+    /// The schema of the saved state, with its [migrations](crate::migrations).
+    pub schema: Schema<S>,
 }
 
 impl<S: StateMachine> Hooks<S> {
@@ -57,6 +60,7 @@ impl<S: StateMachine> Hooks<S> {
         report_backlog: |_, _, _| {},
         declaration: Declaration::default,
         needed_version: None,
+        schema: Schema::NONE,
     };
 }
 

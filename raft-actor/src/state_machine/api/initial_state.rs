@@ -46,6 +46,13 @@ impl InitialState {
         contain_panic(|| machine.describe_initial_state()).unwrap_or_default()
     }
 
+    /// Puts the prefix of a schema before the saved state, so that a build with another schema runs none of the commands after it.
+    pub(crate) fn name_schema(&mut self, prefix: &[u8]) {
+        for saved in self.saved.iter_mut().chain(&mut self.plain) {
+            saved.splice(..0, prefix.iter().copied());
+        }
+    }
+
     pub(crate) fn describe<T: Encodable + Serialize + Clone + 'static>(state: &T) -> Self {
         let found = Collections::within(state);
         let mut saved = Vec::new();

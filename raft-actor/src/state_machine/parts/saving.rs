@@ -8,12 +8,14 @@ use raft_actor_core::SnapshotMeta;
 
 use super::background::run_at_low_priority;
 use super::guard::skipped_fields::while_loading;
+use super::migrating::{ForeignLoad, migrate};
 use super::sessions::Sessions;
 use crate::clock::{Clock, SimulatedWork};
 use crate::contained_panics::contain_panic;
 use crate::encoding::skipped::Unread;
 use crate::state_machine::api::machine::StateMachine;
 use crate::state_machine::api::panics::panic_message;
+use crate::state_machine::api::schema::OwnSchema;
 use crate::state_machine::api::snapshot::Snapshot;
 use crate::state_machine::api::variants::{ProbeDecoder, Tally, TallyingReader, UnknownCommand};
 use crate::state_machine::formats::snapshots::{LoadedState, SnapshotError, SnapshotStore};
@@ -54,14 +56,22 @@ pub(crate) fn save<S: StateMachine>(
     frozen: S::Frozen,
 ) -> Result<SnapshotMeta, SnapshotError> {
     let written = || {
-        let fill = |out: &mut dyn io::Write| {
-            sessions.save(out)?;
-            S::save(frozen, out)
-        };
+        let fill = |out: &mut dyn io::Write| write_body::<S>(sessions, frozen, out);
         snapshots.write_checked(&meta, sessions.snapshot_format(), fill, check::<S>)
     };
     contain_panic(written).unwrap_or_else(|panic| Err(panicked("save", &*panic)))?;
     Ok(meta)
+}
+
+/// Writes the content of a snapshot.
+pub(crate) fn write_body<S: StateMachine>(
+    sessions: &Sessions,
+    frozen: S::Frozen,
+    out: &mut dyn io::Write,
+) -> io::Result<()> {
+    sessions.save(out)?;
+    out.write_all(&(const { S::HOOKS.schema }).prefix())?;
+    S::save(frozen, out)
 }
 
 /// Verifies what [`save`] wrote by reading it back. Does not use the running state machine.
@@ -70,7 +80,7 @@ pub(crate) fn check<S: StateMachine>(saved: &mut dyn io::Read) -> Result<(), Sna
         return Ok(());
     }
     let action = "read back";
-    let checked = || Sessions::load(saved).and_then(|_| S::check_saved(saved));
+    let checked = || Sessions::load(saved).and_then(|_| S::check_saved(&mut OwnSchema::of::<S>().open(saved)?));
     match contain_panic(checked) {
         Ok(checked) => checked.map_err(|source| SnapshotError::Machine { action, source }),
         Err(panic) => Err(panicked(action, &*panic)),
@@ -92,10 +102,11 @@ pub(crate) fn load<S: StateMachine>(
     load_past(machine, known, (sessions, body), None, None).map(|(sessions, _)| sessions)
 }
 
-/// Loads the state of a snapshot into a new state machine, without any of the checks of [`load`].
+/// Loads the state of a snapshot into a new state machine, without any of the checks of [`load`]. Fails for another schema.
 pub(crate) fn preload<S: StateMachine>(body: &mut dyn io::Read) -> io::Result<LoadedState> {
     let load = S::loader_of_new_state().ok_or(io::ErrorKind::Unsupported)?;
     Sessions::load(body)?;
+    let body = &mut OwnSchema::of::<S>().open(body)?;
     let (state, unread) = while_loading(|| load(body));
     Ok(Box::new((state?, unread)))
 }
@@ -111,13 +122,26 @@ pub(crate) fn load_foreign<S: StateMachine>(
     machine: &mut S,
     (sessions, body): (&mut Sessions, &mut dyn io::Read),
     preloaded: Option<Box<(S, Unread)>>,
-) -> Result<Unread, String> {
-    sessions.versions().check(machine.version())?;
+) -> ForeignLoad {
+    if let Err(why) = sessions.versions().check(machine.version()) {
+        return ForeignLoad::Plain(Err(why));
+    }
     sessions.variants.remove_unknown(&ProbeDecoder::of((const { S::HOOKS.command_decoder })(machine)));
-    match contain_panic(|| load_or_take(machine, body, preloaded)) {
+    let own = OwnSchema::of::<S>();
+    let (stored, mut body) = match own.split(body) {
+        Ok(split) => split,
+        Err(error) => return ForeignLoad::Plain(Err(error.to_string())),
+    };
+    if stored != own.number {
+        return ForeignLoad::Migration(migrate(stored, &mut body).map(|(migrated, digest)| {
+            *machine = migrated;
+            digest
+        }));
+    }
+    ForeignLoad::Plain(match contain_panic(|| load_or_take(machine, &mut body, preloaded)) {
         Ok(loaded) => loaded.map_err(|error| error.to_string()),
         Err(panic) => Err(format!("it panicked: {}", panic_message(&*panic))),
-    }
+    })
 }
 
 /// Like [`load`] after the sessions, and also returns what the state has left unread.
@@ -133,6 +157,7 @@ pub(crate) fn load_past<S: StateMachine>(
 ) -> Result<(Sessions, Unread), SnapshotError> {
     let unusable = |source| SnapshotError::Machine { action: "load", source };
     sessions.versions().check(known).map_err(|why| unusable(io::Error::other(why)))?;
+    let body = &mut OwnSchema::of::<S>().open(body).map_err(unusable)?;
     let version = sessions.variants.latest_version().max(sessions.version());
     let unknown = sessions.variants.remove_unknown(&ProbeDecoder::of((const { S::HOOKS.command_decoder })(machine)));
     let unknown = unknown.or(undecodable.map(|error| UnknownCommand { error, version }));

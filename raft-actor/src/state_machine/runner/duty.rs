@@ -107,7 +107,7 @@ impl<S: StateMachine> MachineRunner<S> {
             progress.is_blocked = progress.is_blocked || !self.may_pass(position.index, kind);
             match kind {
                 EntryKind::Switch(switch) if progress.is_blocked => self.note_switch(switch, position.index, &progress),
-                EntryKind::Switch(switch) => return self.take_charge(switch, position),
+                EntryKind::Switch(switch) => return self.take_charge(switch, position, &progress.load),
                 EntryKind::Neutral | EntryKind::Command if progress.is_blocked => {}
                 EntryKind::Neutral => {
                     self.apply_neutral(position, &entry.payload, decoded.as_ref());
@@ -142,9 +142,13 @@ impl<S: StateMachine> MachineRunner<S> {
         }
     }
 
-    fn take_charge(&mut self, switch: &Switch, position: LogPosition) {
+    fn take_charge(&mut self, switch: &Switch, position: LogPosition, load: &LoadOutcome) {
         self.state.covered.position = position;
         self.serve_loaded_state();
+        if let LoadOutcome::Migrated { .. } = load {
+            // A member that has started late has not compared its result, so a check has to follow.
+            self.guard.note_change();
+        }
         self.enter_switch(switch, position.index);
         self.tell_node(DutyNotice::Resumed(position));
     }

@@ -10,6 +10,7 @@ use crate::history::HistoryId;
 use crate::revision;
 use crate::state_machine::api::machine::StateMachine;
 use crate::state_machine::api::on_disk::MachineError;
+use crate::state_machine::api::schema::OwnSchema;
 use crate::state_machine::formats::entry::{DateEntry, PreambleEntry, Tick};
 use crate::state_machine::formats::versions::Versions;
 use crate::state_machine::parts::disk_commits::erase_derived;
@@ -29,6 +30,8 @@ impl<S: StateMachine> MachineRunner<S> {
         tick: &Tick<'_>,
         saved: &[u8],
     ) -> Result<CommandOutcome<S>, EntryError> {
+        let saved = OwnSchema::of::<S>().open_first_state(saved);
+        let saved = saved.map_err(|reason| EntryError::undecodable(self.applied(), reason))?;
         if !self.state.sessions.has_time_begun()
             && let Err(error) = self.guard.with(|guard| guard.load_first_state(&mut self.state, saved))
         {

@@ -9,7 +9,7 @@ use super::machine_runner::MachineRunner;
 use super::messages::Apply;
 use super::service_state::ServiceState;
 use super::setup::{LoadedMachineProgress, MachineActorSetup};
-use crate::builds::LoadOutcome;
+use crate::builds::{LoadOutcome, MigrationFailure};
 use crate::callers::WriteError;
 use crate::state_machine::api::machine::StateMachine;
 use crate::state_machine::api::on_disk::MachineError;
@@ -34,7 +34,11 @@ impl<S: StateMachine> Replay<S> {
             }
             let name = &self.1;
             let source = io::Error::other(match &progress.load {
-                LoadOutcome::Failed(error) => {
+                LoadOutcome::Migrated { .. } => format!(
+                    "this build migrates the state, so it never runs the commands of build {name}, even with the option accept_replay. \
+                     Start that build for the recovery, and deploy this one afterwards"
+                ),
+                LoadOutcome::Failed(error) | LoadOutcome::NotMigrated(MigrationFailure { why: error, .. }) => {
                     format!(
                         "this build cannot load the state ({error}). Start build {name} for the recovery, and deploy this one afterwards"
                     )

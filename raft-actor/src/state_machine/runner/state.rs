@@ -16,6 +16,7 @@ use crate::state_machine::api::on_disk::MachineError;
 use crate::state_machine::api::panics::catch_panic;
 use crate::state_machine::api::query_context::QueryContext;
 use crate::state_machine::api::rollback::Rollback;
+use crate::state_machine::api::schema::OwnSchema;
 use crate::state_machine::api::variants::VariantRecorder;
 use crate::state_machine::formats::snapshots::{SnapshotError, SnapshotStore};
 use crate::state_machine::parts::disk_commits::DiskCommits;
@@ -162,7 +163,7 @@ impl<S: StateMachine> Guarded for MachineState<S> {
     fn freeze(&self) -> Result<(u32, WriteState), SnapshotError> {
         let frozen = saving::freeze(&self.machine)?;
         let sessions = self.sessions.shared().frozen();
-        Ok((sessions.snapshot_format(), Box::new(move |out| sessions.save(out).and_then(|()| S::save(frozen, out)))))
+        Ok((sessions.snapshot_format(), Box::new(move |out| saving::write_body::<S>(&sessions, frozen, out))))
     }
 
     fn check_of_saved(&self) -> fn(&mut dyn Read) -> Result<(), SnapshotError> {
@@ -171,7 +172,11 @@ impl<S: StateMachine> Guarded for MachineState<S> {
 
     fn digest_of_saved(&self, body: &mut dyn Read) -> Option<io::Result<Digest>> {
         let load = S::loader_of_new_state()?;
-        Some(catch_panic(|| Sessions::load(body).and_then(|_| Ok(Digest::of_machine(&load(body)?)))).flatten())
+        let digest = || {
+            Sessions::load(body)?;
+            Ok(Digest::of_machine(&load(&mut OwnSchema::of::<S>().open(body)?)?))
+        };
+        Some(catch_panic(digest).flatten())
     }
 
     fn load(&mut self, body: &mut dyn Read) -> Result<Sessions, SnapshotError> {

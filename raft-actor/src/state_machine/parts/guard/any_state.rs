@@ -5,11 +5,14 @@ use std::io::{self, Read, Write};
 use crate::state_machine::api::digest::Digest;
 use crate::state_machine::api::machine::StateMachine;
 use crate::state_machine::api::panics::catch_panic;
+use crate::state_machine::api::schema::OwnSchema;
 
 /// A panic in the user's code makes these functions fail.
 pub(crate) trait AnyState: Send {
     /// See [`Snapshot::fork`](crate::Snapshot::fork).
     fn copy(&self) -> Option<Box<dyn AnyState>>;
+    fn schema(&self) -> OwnSchema;
+    /// Neither this function nor the next one knows the prefix of a schema.
     fn write_state(&self, out: &mut dyn Write) -> io::Result<()>;
     fn read_state(&mut self, input: &mut dyn Read) -> io::Result<()>;
     /// Returns the digest that the members compare.
@@ -22,6 +25,10 @@ impl<S: StateMachine> AnyState for S {
     fn copy(&self) -> Option<Box<dyn AnyState>> {
         let Ok(Some(copy)) = catch_panic(|| self.fork()) else { return None };
         Some(Box::new(copy))
+    }
+
+    fn schema(&self) -> OwnSchema {
+        OwnSchema::of::<S>()
     }
 
     fn write_state(&self, out: &mut dyn Write) -> io::Result<()> {

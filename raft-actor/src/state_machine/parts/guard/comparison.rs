@@ -109,7 +109,7 @@ impl<'a> Reference<'a> {
         let mut body = machine.snapshots().body(&file);
         let mut copy = machine.state().copy()?;
         Sessions::load(&mut body).ok()?;
-        copy.read_state(&mut body).ok()?;
+        copy.read_state(&mut machine.state().schema().open(&mut body).ok()?).ok()?;
         copy.compared_digest().compute(&|| true).ok()
     }
 }

@@ -23,6 +23,7 @@ impl FirstStateStep<'_> {
     /// Loads the first state of the log, unless this member's constructor has given the same one.
     pub(super) fn adopt(&mut self, machine: &mut dyn Guarded, entry: &[u8]) -> Result<(), String> {
         let (first, saved) = FirstState::decode(entry).ok_or("the group's first state has a form of a newer build")?;
+        let saved = machine.state().schema().open_first_state(saved)?;
         let Some(own) = machine.describe_initial_state().hash else { return Ok(()) };
         let is_same_build = self.setup.rules.build == Some(first.build);
         let may_lose_values = own.has_lost_values_of(&first.hash) == Some(true);

@@ -8,14 +8,18 @@ use crate::builds::LoadOutcome;
 use crate::encoding::skipped::{Unread, while_surveying};
 use crate::encoding::survey::{Dropped, Survey};
 use crate::state_machine::formats::snapshots::SnapshotFile;
+use crate::state_machine::parts::migrating::ForeignLoad;
 use crate::state_machine::parts::sessions::Sessions;
 
-/// Returns what a standby has made of the snapshot of another build. `loaded`: what the `state` has left unread, or why it cannot be loaded.
-pub(crate) fn judge_foreign_load(
-    state: &dyn AnyState,
-    snapshot: &SnapshotFile,
-    loaded: Result<Unread, String>,
-) -> LoadOutcome {
+/// Returns what a standby has made of the snapshot of another build. `load`: what has come of loading it into `state`.
+pub(crate) fn judge_foreign_load(state: &dyn AnyState, snapshot: &SnapshotFile, load: ForeignLoad) -> LoadOutcome {
+    let loaded = match load {
+        ForeignLoad::Plain(loaded) => loaded,
+        ForeignLoad::Migration(Ok(digest)) => {
+            return LoadOutcome::Migrated { snapshot: snapshot.meta().position.index, digest };
+        }
+        ForeignLoad::Migration(Err(failure)) => return LoadOutcome::NotMigrated(failure),
+    };
     match loaded {
         Ok(unread) if unread.is_empty() => LoadOutcome::Loaded { dropped: BTreeSet::new() },
         Ok(unread) => LoadOutcome::Loaded { dropped: survey_snapshot(state, snapshot, &unread).fields },
@@ -26,8 +30,8 @@ pub(crate) fn judge_foreign_load(
 /// Like [`survey`], for a file in the format of a snapshot.
 pub(super) fn survey_snapshot(state: &dyn AnyState, snapshot: &SnapshotFile, unread: &Unread) -> Dropped {
     let mut body = snapshot.body();
-    match Sessions::load(&mut body) {
-        Ok(_) => survey(state, &mut body, unread),
+    match Sessions::load(&mut body).and_then(|_| state.schema().open(&mut body)) {
+        Ok(mut saved) => survey(state, &mut saved, unread),
         Err(_) => Dropped { fields: unread.skipped.clone(), lacks_fields: false },
     }
 }
