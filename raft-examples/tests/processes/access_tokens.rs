@@ -46,8 +46,11 @@ fn node_configured_by_file_requires_token() {
     assert_eq!((read("GET").status, read("PUT").status), (404, 403));
     let snapshot = ["--node", node.base(), "snapshot"];
     let level = ["--node", node.base(), "log-level", "debug", "--for=1h"];
+    let export = ["--node", node.base(), "export"];
     for (args, token, says) in [
-        (&snapshot as &[&str], None, "RAFT_TOKEN"),
+        (&export as &[&str], Some("read"), "ada may only read"),
+        (&export, Some("administer"), r#"{"values":{}"#),
+        (&snapshot, None, "RAFT_TOKEN"),
         (&snapshot, Some("read"), "ada may only read"),
         (&snapshot, Some("administer"), "there is a snapshot"),
         (&level, Some("administer"), "the node logs debug for 1h, then "),

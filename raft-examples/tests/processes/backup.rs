@@ -107,7 +107,7 @@ fn backup_under_load_restores_a_new_cluster() {
 
 /// Runs a line of the shell in `place` that must succeed, and returns its output. `$0` is `raftctl`.
 #[track_caller]
-fn run_in_shell(place: &Path, line: &str) -> String {
+pub(crate) fn run_in_shell(place: &Path, line: &str) -> String {
     let mut command = Command::new("sh");
     command.args(["-c", line, env!("CARGO_BIN_EXE_raftctl")]).current_dir(place).stdout(Stdio::piped());
     let output = spawn(&mut command).wait_with_output().expect("a child of ours");

@@ -69,6 +69,7 @@ fn backup_of_one_group_deletes_no_backup_of_another() {
     for group in ["7", "8", "7"] {
         expect_success_on(&hosts[0], &["--group", group, "backup", &dir.path().to_string_lossy(), "--keep", "1"]);
     }
+    assert!(expect_success_on(&hosts[0], &["--group", "8", "export"]).ends_with(",false]\n"));
     let files = std::fs::read_dir(&dir).expect("a directory").flatten();
     let mut names: Vec<_> = files.map(|file| file.file_name().to_string_lossy().into_owned()).collect();
     names.sort();

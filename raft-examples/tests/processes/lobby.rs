@@ -5,6 +5,7 @@ use std::time::SystemTime;
 use raft_test_clusters::{Client, eventually};
 
 use crate::chat::start_embedded;
+use crate::raftctl::expect_success_on;
 
 fn open_table(node: &Client, key: &str) -> String {
     let id = node.served("POST", "/tables", "ada", &[("Idempotency-Key", key)]).json();
@@ -34,5 +35,7 @@ fn ids_dates_and_quotas_survive_the_leader() {
     assert_eq!(open_table(&second, "first"), id);
     assert_eq!(second.served("GET", &format!("/tables/{id}"), "", &[]).json(), table);
     assert_eq!(second.served("GET", "/quotas/ada", "", &[]).json(), 2);
+    let used = expect_success_on(&cluster.clients[(leader + 1) % 3], &["export", "--path", "limiter.used"]);
+    assert_eq!(used, "{\"ada\":1}\n", "an export shows the nested actor");
     assert_ne!(open_table(&second, "second"), id);
 }

@@ -19,6 +19,7 @@ mod deployment_files;
 mod dev_cluster;
 mod entity_tasks;
 mod examples;
+mod export;
 mod fatal_entry;
 mod host_with_groups;
 mod http_api;

@@ -136,6 +136,20 @@ fn answers_of_each_release_are_understood() {
     }
 }
 
+#[test]
+fn nodes_of_each_release_with_backups_are_exported() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    for recording in &RECORDINGS[1..] {
+        let steps = steps(recording);
+        let backup = steps.iter().find(|step| step.command.starts_with("backup")).expect("a backup");
+        let (code, output, errors) = run(dir.path(), "export", backup.playback());
+        assert_eq!(code, 0, "{recording}: {errors}");
+        let exported: Value = serde_json::from_str(&output).expect("a group, or one entity");
+        let field = if recording.ends_with("raft-kv") { "values" } else { "value" };
+        assert!(exported[field].is_object(), "{recording}: {output}");
+    }
+}
+
 /// Adds a field to each struct, and gives states and problems a code that no build has.
 fn make_newer(value: &mut Value) {
     match value {

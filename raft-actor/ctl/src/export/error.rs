@@ -6,6 +6,8 @@ use std::io;
 pub(super) const LEVELS_MAX: usize = 8_192;
 /// Maximum nesting of keys within keys, if they are no texts. Each level doubles the backslashes in the JSON.
 pub(super) const KEY_LEVELS_MAX: usize = 4;
+/// Maximum size of the JSON of such a key, which is kept in memory.
+pub(super) const KEY_BYTES_MAX: usize = 16 << 20;
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ExportError {
@@ -30,10 +32,11 @@ pub(super) enum ExportError {
     )]
     UnknownForm(u8),
     #[error(
-        "the state has more than {LEVELS_MAX} levels of lists and maps, or more than {KEY_LEVELS_MAX} levels of keys within keys. \
-         Choose another part of it with --path"
+        "the state has more than {LEVELS_MAX} levels of lists and maps, more than {KEY_LEVELS_MAX} levels of keys within keys, or a \
+         key of more than {} MiB. Choose another part of it with --path",
+        KEY_BYTES_MAX >> 20
     )]
-    TooDeep,
+    OverLimit,
 }
 
 pub(super) type Result<T> = std::result::Result<T, ExportError>;

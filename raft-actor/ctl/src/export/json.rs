@@ -10,7 +10,7 @@
 
 use std::io::Write;
 
-use super::error::{ExportError, KEY_LEVELS_MAX, LEVELS_MAX, Result};
+use super::error::{ExportError, KEY_BYTES_MAX, KEY_LEVELS_MAX, LEVELS_MAX, Result};
 use super::input::{Input, Token};
 use super::text::{SHORT_BYTES, is_plain_ascii, push_escaped, push_hex};
 
@@ -55,7 +55,15 @@ impl<'a> JsonWriter<'a> {
 
     #[inline]
     fn flush_if_full(&mut self) -> Result<()> {
-        if self.buffer.len() >= FLUSH_BYTES && self.open_keys == 0 { self.flush() } else { Ok(()) }
+        if self.buffer.len() < FLUSH_BYTES { Ok(()) } else { self.flush_unless_in_key() }
+    }
+
+    #[cold]
+    fn flush_unless_in_key(&mut self) -> Result<()> {
+        if self.open_keys == 0 {
+            return self.flush();
+        }
+        if self.buffer.len() > FLUSH_BYTES + KEY_BYTES_MAX { Err(ExportError::OverLimit) } else { Ok(()) }
     }
 
     /// Appends JSON as it is.
@@ -92,7 +100,7 @@ impl<'a> JsonWriter<'a> {
     /// Appends a key as a value, which stays in the buffer. Returns where it begins.
     fn hold_value(&mut self, input: &mut Input<'_>, token: Token) -> Result<usize> {
         if self.open_keys == KEY_LEVELS_MAX {
-            return Err(ExportError::TooDeep);
+            return Err(ExportError::OverLimit);
         }
         let start = self.buffer.len();
         self.open_keys += 1;
@@ -113,7 +121,7 @@ impl<'a> JsonWriter<'a> {
             let token = input.token()?;
             if let Some(inner) = self.begin_value(input, token)? {
                 if self.outer.len() + 2 > LEVELS_MAX {
-                    return Err(ExportError::TooDeep);
+                    return Err(ExportError::OverLimit);
                 }
                 self.outer.push(open);
                 open = inner;

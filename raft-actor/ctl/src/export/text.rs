@@ -28,7 +28,7 @@ pub(super) fn is_plain_ascii(bytes: &[u8; SHORT_BYTES], length: usize) -> bool {
     let mut checked = 0;
     for word in bytes.as_chunks().0 {
         let word = u64::from_le_bytes(*word);
-        let found = special_bytes(word) | word & HIGH_BITS;
+        let found = special_bytes(word) | (word & HIGH_BITS);
         checked += found.trailing_zeros() as usize / 8;
         if checked >= length {
             return true;

@@ -60,6 +60,11 @@ fn sum_survives_hosts_that_come_go_and_die() {
     assert!(accounts.len() as u64 == ACCOUNTS as u64 && accounts == of_all_types, "{accounts:?}");
     assert!(accounts.contains(&json!({ "type": "account", "key": "0" })));
     assert_eq!(site.json(4, "entities --type account --prefix 0"), [json!({ "type": "account", "key": "0" })]);
+    let exported = site.json(4, "export --type account --path balance");
+    let mut balances =
+        site.audit(4).into_iter().enumerate().map(|(key, balance)| (json!(key.to_string()), json!(balance)));
+    let found = Vec::from_iter(exported.iter().map(|line| (line["key"].clone(), line["value"]["$i128"].clone())));
+    assert!(found.len() == ACCOUNTS && balances.all(|pair| found.contains(&pair)), "{found:?}");
     site.fail(4, "entities acount", "the types are account");
     for parameters in
         ["type=acount", "type=account&cursor=x", "type=account&cursor=99999999999", "type=account&group=2"]

@@ -113,7 +113,7 @@ fn raftctl_has_the_commands_and_their_options() {
     for row in rows("RAFTCTL.md") {
         if row.title == "command" {
             documented.extend(backquoted(&row.cells[0]).flat_map(|synopsis| facts_of_synopsis(synopsis, is_global)));
-        } else {
+        } else if row.title == "option of every command" {
             documented.extend(documented_options(&row).map(|option| fact("", option)));
         }
     }
