@@ -50,6 +50,13 @@ pub fn accept_any_replay(mut host: HostBuilder) -> HostBuilder {
     host
 }
 
+/// Marks the present value of [`snapshot_every`](HostBuilder::snapshot_every) as the default of a command line. The user has not chosen
+/// it, so it does not turn off the snapshots of a quiet node.
+pub fn mark_snapshot_every_as_default(mut host: HostBuilder) -> HostBuilder {
+    host.member.builds.is_snapshot_interval_chosen = Some(false);
+    host
+}
+
 /// Encodes a value that a command carries as binary data. An idempotency key and the command `log` then see the value, not its bytes.
 ///
 /// # Errors

@@ -1,6 +1,7 @@
 //! When the nodes take snapshots.
 
 use raft_actor::HostBuilder;
+use raft_actor::extension::mark_snapshot_every_as_default;
 
 /// How many times as large as the last snapshot the log grows before the next one (dissertation 5.1.3).
 const EXPANSION: u32 = 4;
@@ -13,7 +14,7 @@ pub(super) enum SnapshotPolicy {
     /// The operator has set `--snapshot-every`, so only that number of entries decides when a snapshot is taken.
     AsOrdered,
     /// `--snapshot-every` has its default value. The nodes then take snapshots of a large state less often, because
-    /// each snapshot writes all of it.
+    /// each snapshot writes all of it. With one build at a time, a quiet node also takes one.
     BySize,
 }
 
@@ -22,7 +23,9 @@ impl SnapshotPolicy {
     pub(super) fn apply_to(self, host: HostBuilder) -> HostBuilder {
         match self {
             Self::AsOrdered => host,
-            Self::BySize => host.snapshot_expansion(EXPANSION).snapshot_every_bytes(LOG_BYTES_MAX),
+            Self::BySize => {
+                mark_snapshot_every_as_default(host).snapshot_expansion(EXPANSION).snapshot_every_bytes(LOG_BYTES_MAX)
+            }
         }
     }
 }

@@ -295,6 +295,24 @@ fn one_build_serves_after_each_edit_that_keeps_the_state() {
 }
 
 #[test]
+fn quiet_nodes_keep_their_results_through_a_kill_and_an_edit() {
+    if serve() {
+        return;
+    }
+    let mut dev = Dev::with_payment("quiet_nodes_keep_their_results_through_a_kill_and_an_edit", &[("EXECUTABLE", 1)]);
+    dev.await_charge(1);
+    let index = |name: &str| dev.0.clients[0].served("GET", "/raft/status", "", &[]).json()[name].as_u64();
+    assert_eq!(dev.0.clients[0].served("POST", "/raft/snapshot", "", &[]).status, 200);
+    let before = index("snapshot_index");
+    assert_eq!(dev.0.clients[0].served("POST", "/till", "", &[]).status, 200);
+    eventually("the node takes a snapshot", || (index("snapshot_index") > before).then_some(()));
+
+    dev.0.nodes[0].kill();
+    dev.start(&[("EXECUTABLE", 2), ("FEE", 1)]);
+    assert_eq!(dev.sums(), ["200"; 3]);
+}
+
+#[test]
 fn node_that_hands_over_serves_only_its_operators() {
     if serve() {
         return;

@@ -13,8 +13,9 @@
 //! | `migration` | when a standby that has migrated the state counts for a switch |
 //! | `stop` | when a member may stop, so that the last state that is stored has all commands |
 //! | `unverified` | how a state passes on that the build in charge cannot read back |
+//! | `quiet` | when a member takes a snapshot, so that the crash of a quiet group leaves a state with all commands |
 //!
-//! `state_machine/runner/duty.rs` applies the first file to the log, and `node/builds` drives the others.
+//! `state_machine/runner/duty.rs` applies the first file to the log, `node/snapshots/quiet.rs` drives the last one, and `node/builds` the others.
 
 mod adoption;
 mod charge;
@@ -22,6 +23,7 @@ mod charge;
 pub mod explored;
 mod migration;
 mod plan;
+mod quiet;
 mod report;
 mod standby;
 mod stop;
@@ -33,6 +35,7 @@ pub(crate) use adoption::{Founders, describe_missing_charge};
 pub(crate) use charge::{BuildId, Charge, EntryKind, Release, Switch, name_of};
 pub(crate) use migration::{MigrationCheck, MigrationFailure};
 pub(crate) use plan::{Group, Member, Plan};
+pub(crate) use quiet::{LastCommand, QUIET_TIME, QuietRule};
 pub(crate) use report::{Duty, LeaderReport, Report, StandbyReport, Trial};
 pub(crate) use standby::{LoadOutcome, StandbyProgress, TrialRules, needed_snapshot, why_not_ready};
 pub(crate) use stop::{StopRule, stop_rule};

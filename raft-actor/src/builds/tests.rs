@@ -4,6 +4,7 @@ mod adoptions;
 mod charges;
 mod formats;
 mod plans;
+mod quiet;
 mod standbys;
 mod unverified;
 

@@ -28,6 +28,8 @@ pub(crate) struct BuildOptions {
     pub(super) only_hands_over: bool,
     switch_pause_max: Option<Duration>,
     stop_timeout: Option<Duration>,
+    /// Whether `snapshot_every` comes from the user, and is not the default of a command line. `None` if it was not set.
+    pub(crate) is_snapshot_interval_chosen: Option<bool>,
 }
 
 impl HostBuilder {
@@ -38,13 +40,16 @@ impl HostBuilder {
     /// moves to it as a snapshot. Add this call in a release that changes no rule. A new cluster takes no command while its founders run
     /// different builds.
     ///
+    /// A node with a small state takes a snapshot about five seconds after the last command, so that another build can follow a crash.
+    /// [`snapshot_every`](Self::snapshot_every) turns that off.
+    ///
     /// It is only for [a host with one group](Self::start) whose state is in memory. Any other host refuses to start.
     ///
     /// # Special cases
     /// A *standby* is a node whose executable is not the build in charge.
     ///
     /// - The leader answers the local reads, waiting reads and feeds of a standby, so these need a leader. Waiting reads and feeds
-    ///   at a standby poll the leader, every 50 ms or less often.
+    ///   at a standby poll the leader, every 50 ms or less often. After the switch, local reads need a leader until the node has caught up.
     /// - If a query that a standby has passed on panics, the caller gets a timeout, and not `QueryPanicked`.
     /// - The workers of a standby claim no job, and only the leader fires timers. So a corrected handler first runs after the
     ///   switch.
@@ -152,6 +157,13 @@ pub(super) struct FoundBuild {
     pub(super) failed_at: Option<LogIndex>,
 }
 
+/// Returns whether the user has said after how many entries to take a snapshot, by the option or in the settings.
+fn has_chosen_snapshot_interval(config: &MemberConfig) -> bool {
+    let has_default_of_strict = config.expansion_if_strict.is_some();
+    let is_in_settings = config.settings.snapshot_entries > 0 && !has_default_of_strict;
+    config.builds.is_snapshot_interval_chosen.unwrap_or(is_in_settings)
+}
+
 pub(super) fn build_setup(config: &MemberConfig, executable: u64, losses: &LossRules, found: FoundBuild) -> BuildSetup {
     let options = &config.builds;
     let architecture = format!("{}-{}", std::env::consts::ARCH, std::env::consts::OS);
@@ -170,6 +182,7 @@ pub(super) fn build_setup(config: &MemberConfig, executable: u64, losses: &LossR
         accepts_replay_of: config.accepts_replay_of.clone(),
         accepts_any_replay: config.accepts_any_replay,
         stop_timeout: options.stop_timeout.unwrap_or(STOP_TIMEOUT),
+        takes_quiet_snapshots: options.is_wanted() && !has_chosen_snapshot_interval(config),
         charge: found.charge,
         standby: found.standby,
     }

@@ -92,7 +92,7 @@ pub(super) struct MemberConfig {
     /// snapshot.
     pub(super) snapshot_expansion: u32,
     /// The expansion of a strict program, if no option says when to take snapshots.
-    expansion_if_strict: Option<u32>,
+    pub(super) expansion_if_strict: Option<u32>,
     pub(super) staggers_snapshots_from_bytes: u64,
     pub(super) spreads_leaders: bool,
     pub(super) check_state_every: Option<Duration>,
@@ -333,8 +333,9 @@ macro_rules! member_option_setters {
         /// Takes a snapshot whenever this many entries were applied since the last one, and then compacts the log before it. With
         /// 0, the default unless the program is [strict](Self::strict), their number does not matter. Takes precedence over the
         /// [`settings`](Self::settings). If both this and `snapshot_every_bytes` are 0, the log grows until the disk is short of
-        /// space.
+        /// space. Any value turns off the snapshots of a quiet node with [one build at a time](crate::HostBuilder::one_build_at_a_time).
         pub fn snapshot_every(mut self, entries: u64) -> Self {
+            self.member.builds.is_snapshot_interval_chosen = Some(true);
             self.member.snapshot_entries = Some(entries);
             self
         }

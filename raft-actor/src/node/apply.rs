@@ -11,7 +11,9 @@ use raft_actor_core::{Entries, LogIndex};
 use super::MemberSetup;
 use super::context::{Order, PartContext};
 use super::requests::pending::PendingRequests;
+use super::snapshots::quiet::end_of_commands;
 use super::time::log_time::LogTime;
+use crate::builds::LastCommand;
 use crate::callers::WaitingCallers;
 use crate::handle::StopReason;
 use crate::log_storage::{LogCache, LogError, LogReader};
@@ -45,6 +47,8 @@ pub(super) struct ApplyProgress {
     unproven: (LogIndex, LogIndex),
     /// The state machine gets neither this entry nor a later one, because it has failed there, and only hands over now.
     fatal_entry: Option<LogIndex>,
+    /// `None` unless the member takes [snapshots when it is quiet](super::snapshots::quiet).
+    last_command: Option<LastCommand>,
 }
 
 /// The next entries to give to the state machine.
@@ -74,6 +78,10 @@ impl ApplyProgress {
     /// Returns the index of the last entry that the state machine has been given.
     pub(super) fn sent(&self) -> LogIndex {
         self.sent
+    }
+
+    pub(super) fn last_command(&self) -> Option<LastCommand> {
+        self.last_command
     }
 
     /// Returns the last entry that the state machine has to apply, unless it has stopped or loads a snapshot.
@@ -191,6 +199,7 @@ impl MachineFeed {
             progress: ApplyProgress {
                 unproven: (setup.start.state.unproven_after, setup.start.state.unproven_before),
                 fatal_entry: setup.start.builds.fatal_entry,
+                last_command: setup.start.builds.takes_quiet_snapshots.then(LastCommand::default),
                 ..ApplyProgress::new(setup.raft.applied())
             },
             is_unchecked: setup.start.state.is_unchecked(),
@@ -308,6 +317,11 @@ impl MachineFeed {
         let is_final_batch = entries.last_position().is_some_and(|last| self.progress.is_final_batch(last.index));
         self.progress.record_sent(&entries);
         log_time.note_commands(&entries);
+        if let Some(last) = &mut self.progress.last_command
+            && let Some(index) = end_of_commands(&entries)
+        {
+            *last = LastCommand { index, at: cx.now };
+        }
         let apply = Apply { answers: pending.apply(&entries), entries };
         match &self.inline {
             Some(machine) if is_final_batch => {

@@ -225,5 +225,7 @@ parts! {
     replay_advice: replay_advice::ReplayAdvice => run(),
     builds: builds::Builds => run(apply, status, log_time),
     new_members: snapshots::new_members::NewMembers,
+    quiet_snapshots: snapshots::quiet::QuietSnapshots => run(apply),
+    local_reads: requests::local_reads::LocalReads => run(queue),
     shutdown: shutdown::Shutdown,
 }

@@ -46,6 +46,7 @@ pub(crate) use actor::machine_actor::{
     EraseDeleted, GetDueAlarm, InlineMachine, Query, RecordApplyLimit, StateMachineActor,
 };
 pub(crate) use actor::snapshots::{RestoreSnapshot, TakeSnapshot};
+pub(crate) use actor::state_size::MeasureState;
 pub(crate) use api::backlog::Backlog;
 pub(crate) use api::hooks::Declaration;
 pub(crate) use api::needs::Needs;

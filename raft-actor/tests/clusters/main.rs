@@ -12,6 +12,7 @@ mod forgotten_peers;
 mod full_disk;
 mod group_threads;
 mod groups;
+mod hand_over;
 mod hooks;
 mod idempotency_keys;
 mod leadership_transfer;

@@ -57,8 +57,9 @@ fn any_build(disk: &SimDisk, executable: u64) -> HostBuilder {
     host_builder(1, &Disks::from([(1, disk.clone())]), &LocalNetwork::default()).executable(executable)
 }
 
+/// A quiet node would take a snapshot, but the disks must keep commands that none covers.
 fn one_build(disk: &SimDisk, executable: u64) -> HostBuilder {
-    any_build(disk, executable).one_build_at_a_time().release_name(&format!("release {executable}"))
+    any_build(disk, executable).snapshot_every(0).one_build_at_a_time().release_name(&format!("release {executable}"))
 }
 
 async fn start<S: StateMachine>(host: HostBuilder, machine: S) -> RaftHandle<S> {

@@ -213,7 +213,8 @@ impl Builds {
         ExploredGroup::new(self.log.committed_charge(), reports)
     }
 
-    /// Returns whether the leader holds the commands for a stop, and whether it lets the stopping members go.
+    /// Returns whether the leader holds the commands for a stop, and whether it lets the stopping members go. A crashed voter never counts
+    /// as staying, because a leader counts only those that have reported since the stop began.
     fn stop_rule(&self, leader: Leader) -> (bool, bool) {
         let count = |process| self.members.iter().filter(|member| member.process == process).count();
         if count(Process::Stopping) + count(Process::Stopped) == 0 || self.breaks(BrokenRule::MembersStopAtOnce) {

@@ -161,6 +161,7 @@ fn explicit_snapshot_interval_is_exact() {
     };
     assert_eq!(snapshots("raft-kv", None), SnapshotPolicy::BySize);
     assert_eq!(snapshots("raft-kv dev --snapshot-every 100000", None), SnapshotPolicy::AsOrdered);
+    assert_eq!(snapshots("raft-kv dev", Some("100000")), SnapshotPolicy::AsOrdered);
     assert_eq!(snapshots("raft-kv dev", Some("0")), SnapshotPolicy::AsOrdered);
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft_actor_core::{LogIndex, NodeId, Time};
+use raft_actor_core::{LogIndex, Time};
 
 use super::BuildSetup;
 use super::reports::Reports;
@@ -104,7 +104,7 @@ impl Leading {
             stopping.push(cx.node());
         }
         if !stopping.is_empty() && setup.charge.release.is_some() {
-            let rule = rule_for(cx, own, &stopping);
+            let rule = rule_for(cx, own, reports);
             holds_commands |= rule.holds_commands;
             if rule.lets_members_stop {
                 report.may_stop = stopping;
@@ -178,15 +178,10 @@ impl Leading {
     }
 }
 
-fn rule_for(cx: &PartContext<'_>, own: &Report, stopping: &[NodeId]) -> StopRule {
+fn rule_for(cx: &PartContext<'_>, own: &Report, reports: &Reports) -> StopRule {
     let voters = &cx.raft.log().configuration().voters;
-    let patience = cx.raft.settings().election_timeout_min();
-    let is_present = |last_contact: Option<Time>| {
-        let Some(at) = last_contact else { return false };
-        cx.raft.is_quiescent() || cx.now.since(at) < patience
-    };
-    let answering = cx.raft.peers().filter(|(_, peer)| is_present(peer.last_contact)).map(|(id, _)| id);
-    let staying = answering.chain([cx.node()]).filter(|id| voters.contains(id) && !stopping.contains(id));
+    // If the leader itself stops, the number of staying voters does not matter.
+    let staying = reports.staying(cx.now).chain([cx.node()]).filter(|id| voters.contains(id));
     let goes_on = own.duty == Duty::Serves && !own.is_stopping;
     stop_rule(goes_on, staying.count(), voters.len(), cx.raft.commit() == cx.raft.log().last().index)
 }

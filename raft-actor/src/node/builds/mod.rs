@@ -67,6 +67,7 @@ pub(crate) struct BuildSetup {
     pub(crate) accepts_replay_of: Option<Arc<str>>,
     pub(crate) accepts_any_replay: bool,
     pub(crate) stop_timeout: Duration,
+    pub(crate) takes_quiet_snapshots: bool,
     pub(crate) charge: Charge,
     /// `None` unless the member starts as a standby. Only its [`Service`](super::condition::Service) has the later progress.
     pub(crate) standby: Option<StandbyProgress>,

@@ -25,6 +25,8 @@ struct Received {
     report: Report,
     commit: LogIndex,
     counts_until: Time,
+    /// Whether it has arrived after this member last learnt of a stop.
+    follows_last_stop: bool,
 }
 
 /// The latest report of another member that leads.
@@ -48,7 +50,12 @@ impl Reports {
     }
 
     pub(super) fn add(&mut self, now: Time, from: NodeId, report: Report, commit: LogIndex, wants_answer: bool) {
-        self.received.insert(from, Received { report, commit, counts_until: now.after(self.lifetime) });
+        if report.is_stopping && !self.stopping().any(|id| id == from) {
+            self.received.values_mut().for_each(|received| received.follows_last_stop = false);
+            self.ask_at = Time::ZERO;
+        }
+        let counts_until = now.after(self.lifetime);
+        self.received.insert(from, Received { report, commit, counts_until, follows_last_stop: true });
         if wants_answer {
             self.askers.insert(from);
         }
@@ -72,6 +79,12 @@ impl Reports {
     /// Returns the members that have begun to stop, and have not returned.
     pub(super) fn stopping(&self) -> impl Iterator<Item = NodeId> {
         self.received.iter().filter(|(_, received)| received.report.is_stopping).map(|(id, _)| *id)
+    }
+
+    /// Returns the other members that have shown since the last stop began that they run, and have not been lost since.
+    pub(super) fn staying(&self, now: Time) -> impl Iterator<Item = NodeId> {
+        let stays = move |its: &Received| its.follows_last_stop && its.counts_at(now) && !its.report.is_stopping;
+        self.received.iter().filter(move |(_, received)| stays(received)).map(|(id, _)| *id)
     }
 
     /// Returns `None` unless another member has lately reported as the leader of this term.

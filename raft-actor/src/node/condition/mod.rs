@@ -44,6 +44,11 @@ impl Condition {
         self.builds.holds_commands && self.stop.is_shutting_down()
     }
 
+    /// Returns whether a build is in charge, and a switch or a stop is about to store its last state.
+    pub(super) fn hands_state_over(&self) -> bool {
+        self.builds.is_on && (self.builds.holds_commands || self.stop.is_shutting_down())
+    }
+
     /// Returns whether this member may ask for a comparison of the states. It has to apply the entry of that check.
     pub(super) fn may_ask_for_check(&self) -> bool {
         self.service.applies_entries() && !self.stop.is_shutting_down() && !self.belonging.has_left()

@@ -44,6 +44,11 @@ impl Member {
                 self.pending.wait_for_index(index, waiting);
                 self.machine.serve_confirmed_reads(&mut self.pending);
             }
+            Order::LeaderHasAnswered => {
+                self.reads.is_state_behind_answers = true;
+                self.parts.local_reads().on_answer_of_leader();
+            }
+            Order::StateHasCaughtUp => self.reads.is_state_behind_answers = false,
             Order::Applied(applied) => self.on_applied(&applied, turn),
             Order::ChangeInDoubt(term, change) => self.parts.changes().mark_in_doubt(cx, term, change),
             Order::WatchChange(first, change) => self.parts.changes().watch(first, change),
@@ -73,7 +78,8 @@ impl Member {
             Order::FetchFromAny(index) => self.parts.snapshot_fetch().fetch_from_any(cx, index),
             Order::EndFetch => self.parts.snapshot_fetch().end_wait(),
             Order::TakeSnapshot(answer) => {
-                self.parts.snapshots().add_caller(cx, &self.machine.progress, Duration::MAX, answer)
+                self.parts.snapshots().add_caller(cx, &self.machine.progress, Duration::MAX, answer);
+                self.parts.snapshots().turns.is_urgent = true;
             }
         }
     }
@@ -85,7 +91,7 @@ impl Member {
         if let Some(waiting) = local_reads {
             match self.machine.progress.awaited_proof() {
                 Some(index) => self.pending.wait_for_index(index, waiting),
-                None if cx.service().passes_queries_on() => {
+                None if cx.service().passes_queries_on() || self.reads.is_state_behind_answers => {
                     cx.order(Order::Dispatch(LeaderRequest::Read { waiting, by_lease: true }))
                 }
                 None => self.machine.query(&mut self.pending, vec![waiting]),

@@ -178,6 +178,8 @@ impl Member {
                 | Order::FetchFromAny(_)
                 | Order::EndFetch
                 | Order::TakeSnapshot(_)
+                | Order::LeaderHasAnswered
+                | Order::StateHasCaughtUp
                 | Order::SnapshotRequested => {}
             }
         }

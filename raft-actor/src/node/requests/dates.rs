@@ -5,6 +5,8 @@
 //! It also writes one directly after each version, because commands that are being rehearsed may come after that version without being
 //! prepared again.
 
+use raft_actor_core::Commands;
+
 use super::preambles::DateReading;
 use crate::clock::{Clock, millis, unix_millis};
 use crate::node::MemberSetup;
@@ -12,7 +14,7 @@ use crate::node::context::PartContext;
 use crate::node::time::log_time::LogTime;
 use crate::remedy::Remedy;
 use crate::revision;
-use crate::state_machine::entry::DateEntry;
+use crate::state_machine::entry::{self, DateEntry};
 use crate::state_machine::random::Seed;
 use crate::state_machine::{SharedSessions, Versions};
 
@@ -55,9 +57,18 @@ impl Dates {
     }
 
     /// Returns the entry that must precede the next commands, if they need one.
-    pub(super) fn before_commands(&mut self, cx: &PartContext<'_>, log_time: &LogTime) -> Option<Vec<u8>> {
+    pub(super) fn before_commands(
+        &mut self,
+        cx: &PartContext<'_>,
+        log_time: &LogTime,
+        commands: &Commands,
+    ) -> Option<Vec<u8>> {
         let present = DateReading::new(self.clock.unix_ms(), log_time.time_ms(cx.now), cx.now);
         if !self.is_understood() || self.last.is_some_and(|last| last.is_valid_at(present)) {
+            return None;
+        }
+        // Checks and keep-alives read no date. Another build may pass them after a crash, but could not pass this entry.
+        if !commands.is_empty() && commands.iter().all(entry::is_neutral) {
             return None;
         }
         let entry = self.write(cx, log_time)?;

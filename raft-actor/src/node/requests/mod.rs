@@ -21,6 +21,7 @@ pub(super) mod forwarding;
 pub(super) mod incoming;
 pub(super) mod leader_only;
 pub(super) mod leader_request;
+pub(super) mod local_reads;
 mod new_sessions;
 pub(super) mod pending;
 mod preambles;

@@ -214,7 +214,7 @@ impl Proposals {
     /// Puts the entry of a date before commands that need one. Returns whether it did.
     #[inline(never)]
     fn add_date(&mut self, cx: &PartContext<'_>, log_time: &LogTime, commands: &mut Commands) -> bool {
-        let entry = self.dates.as_mut().and_then(|dates| dates.before_commands(cx, log_time));
+        let entry = self.dates.as_mut().and_then(|dates| dates.before_commands(cx, log_time, commands));
         entry.inspect(|entry| commands.prepend(entry)).is_some()
     }
 
@@ -258,6 +258,8 @@ impl Proposals {
             OwnEntry::Switch(switch) => single(entry::switch_entry(switch)),
             // The entry with the initial state has a time stamp, too.
             OwnEntry::Time => match self.initial_state_if_first(cx, queue, log_time) {
+                // Only the build in charge may pass that entry, and no snapshot might cover it.
+                Some(_) if cx.condition.hands_state_over() => return,
                 Some(initial_state) => initial_state,
                 None => log_time.time_entry(cx.now, uncommitted(cx)),
             },

@@ -23,6 +23,7 @@ use crate::tasks::start_blocking;
 
 pub(super) mod disk_space;
 pub(super) mod new_members;
+pub(super) mod quiet;
 pub(super) mod transfers;
 mod turns;
 
@@ -344,6 +345,7 @@ impl Snapshots {
         for caller in self.callers.extract_if(.., |caller| caller.deadline <= cx.now) {
             caller.answer(Err(TakeSnapshotError::TimedOut {}));
         }
+        self.turns.is_urgent &= !self.callers.is_empty();
         self.request_for_callers(cx);
         self.purge_if_wanted(cx);
         self.turns.run(cx, !self.callers.is_empty() || self.space.is_freeing());

@@ -30,6 +30,8 @@ pub(crate) struct SnapshotTurns {
     /// The size from which a snapshot waits for its turn.
     bytes_min: u64,
     waiting: Option<WaitingSnapshot>,
+    /// Whether a switch, its trial or a stop waits for the next snapshot.
+    pub(in crate::node) is_urgent: bool,
     /// When to ask next. [`Time::NEVER`] unless this member waits for a turn or has one.
     ask_at: Time,
     /// The id of the questions about the present turn.
@@ -49,7 +51,15 @@ struct WaitingSnapshot {
 
 impl SnapshotTurns {
     pub(super) fn new(machine: Recipient<TakeSnapshot>, bytes_min: u64) -> Self {
-        Self { machine, bytes_min, waiting: None, ask_at: Time::NEVER, question: None, given: LiteMap::new() }
+        Self {
+            machine,
+            bytes_min,
+            waiting: None,
+            is_urgent: false,
+            ask_at: Time::NEVER,
+            question: None,
+            given: LiteMap::new(),
+        }
     }
 
     pub(super) fn next_deadline(&self) -> Time {
@@ -86,7 +96,7 @@ impl SnapshotTurns {
     /// Begins the snapshot that waits for its turn, if there is one.
     pub(in crate::node) fn begin(&mut self) {
         if self.waiting.take().is_some() {
-            self.machine.do_send(TakeSnapshot::ForLog);
+            self.machine.do_send(if self.is_urgent { TakeSnapshot::Urgent } else { TakeSnapshot::ForLog });
         }
     }
 

@@ -5,4 +5,5 @@ mod guard_orders;
 pub(super) mod machine_actor;
 mod rehearsals;
 pub(super) mod snapshots;
+pub(super) mod state_size;
 mod waiting_reads;

@@ -11,7 +11,7 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use super::machine_actor::StateMachineActor;
 use crate::clock::SimulatedWork;
 use crate::state_machine::formats::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore};
-use crate::state_machine::parts::background::HostBudget;
+use crate::state_machine::parts::background::{HostBudget, Priority};
 use crate::state_machine::parts::streaming::StreamedSnapshot;
 use crate::tasks::start_blocking;
 
@@ -22,6 +22,8 @@ use crate::tasks::start_blocking;
 pub(crate) enum TakeSnapshot {
     /// The snapshot replaces the group's newest one. The node gets `SnapshotDone`.
     ForLog,
+    /// The same at the normal priority, and without a permit, because writes or a stop wait for it.
+    Urgent,
     /// The snapshot goes into this store in memory, for a backup that has no space on the disk. A state that is not in
     /// memory itself is refused, because it may be far too large.
     InMemory(SnapshotStore, oneshot::Sender<Result<SnapshotMeta, SnapshotError>>),
@@ -40,18 +42,18 @@ pub(crate) struct RestoreSnapshot {
 impl StateMachineActor {
     fn save_within_budget(&mut self, ctx: &mut Context<Self>) {
         if let Ok(permit) = Arc::clone(&self.budget.snapshots).try_acquire_owned() {
-            return self.save_for_log(Some(permit), ctx);
+            return self.save_for_log(Some(permit), Priority::Low, ctx);
         }
         let permit = Arc::clone(&self.budget.snapshots).acquire_owned().into_actor(self);
         self.waiting_snapshot = Some(ctx.spawn(permit.map(|permit, actor, ctx| {
             if actor.waiting_snapshot.take().is_some() && actor.is_node_running() {
-                actor.save_for_log(permit.ok(), ctx);
+                actor.save_for_log(permit.ok(), Priority::Low, ctx);
             }
         })));
     }
 
-    fn save_for_log(&mut self, permit: Option<OwnedSemaphorePermit>, ctx: &mut Context<Self>) {
-        let mut saving = match self.owned.borrow_mut().as_mut().map(|owned| owned.begin_snapshot(None)) {
+    fn save_for_log(&mut self, permit: Option<OwnedSemaphorePermit>, priority: Priority, ctx: &mut Context<Self>) {
+        let mut saving = match self.owned.borrow_mut().as_mut().map(|owned| owned.begin_snapshot(None, priority)) {
             Some(Ok(saving)) => saving,
             Some(Err(error)) => return self.feedback.report_snapshot_outcome(Err(error)),
             None => return,
@@ -82,10 +84,14 @@ impl Handler<TakeSnapshot> for StateMachineActor {
                 drop(place);
                 self.save_within_budget(ctx);
             }
+            TakeSnapshot::Urgent => {
+                drop(place);
+                self.save_for_log(None, Priority::Normal, ctx);
+            }
             // The caller may have given up. Ignore the error.
             TakeSnapshot::Stream(guard, answer) => drop(answer.send(owned.stream_snapshot(guard))),
             TakeSnapshot::InMemory(store, answer) => {
-                let saving = owned.begin_snapshot(Some(store));
+                let saving = owned.begin_snapshot(Some(store), Priority::Low);
                 let saved = async move { saving?.await }.into_actor(self);
                 // The node may have stopped. Ignore the error.
                 ctx.spawn(saved.map(|outcome, _, _| drop(answer.send(outcome))));
@@ -104,7 +110,7 @@ impl Handler<RestoreSnapshot> for StateMachineActor {
         // The core has ordered that snapshot first.
         if let Some(waiting) = self.waiting_snapshot.take() {
             ctx.cancel_future(waiting);
-            self.save_for_log(None, ctx);
+            self.save_for_log(None, Priority::Low, ctx);
         }
         self.simulate_delay(SimulatedWork::Load, ctx);
         let Some(mut owned) = self.owned.take() else { return };

@@ -2,7 +2,7 @@
 //!
 //! Writing a snapshot keeps a processor busy for as long as it takes to encode the state and to read it back. If all
 //! processors are in use, clients would wait for that work. At the low priority, a snapshot takes up to ten times as
-//! long on busy processors, even if an operator waits for it.
+//! long on busy processors, even if an operator waits for it. Only a snapshot for a switch of builds or for a stop has the normal one.
 
 use std::collections::BTreeSet;
 use std::panic::resume_unwind;
@@ -14,6 +14,13 @@ use std::time::Duration;
 use raft_actor_core::Time;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
+
+/// The priority of the thread that writes a snapshot.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Priority {
+    Low,
+    Normal,
+}
 
 /// Limits the snapshots and digests of all groups of a host. Each holds a frozen state, and groups with even load become due together.
 #[derive(Debug)]

@@ -6,7 +6,7 @@ use std::pin::Pin;
 
 use raft_actor_core::SnapshotMeta;
 
-use super::background::run_at_low_priority;
+use super::background::{Priority, run_at_low_priority};
 use super::guard::skipped_fields::while_loading;
 use super::migrating::{ForeignLoad, migrate};
 use super::sessions::Sessions;
@@ -36,8 +36,11 @@ pub(crate) fn save_inline(save: SaveJob, clock: Clock) -> SnapshotFuture {
     })
 }
 
-pub(crate) fn save_in_background(save: SaveJob) -> SnapshotFuture {
-    let saved = start_blocking(move || run_at_low_priority(save));
+pub(crate) fn save_in_background(save: SaveJob, priority: Priority) -> SnapshotFuture {
+    let saved = start_blocking(move || match priority {
+        Priority::Low => run_at_low_priority(save),
+        Priority::Normal => save(),
+    });
     Box::pin(async move { saved.await.unwrap_or(Err(SnapshotError::Over { reason: "its thread has ended" })) })
 }
 

@@ -14,7 +14,8 @@ use crate::state_machine::formats::snapshots::{ReceivedSnapshot, SnapshotError, 
 use crate::state_machine::parts::alarm;
 use crate::state_machine::parts::alarm::DueAlarm;
 use crate::state_machine::parts::apply_limit::ApplyLimit;
-use crate::state_machine::parts::guard::{SaveAtStop, StateGuard, Verdict};
+use crate::state_machine::parts::background::Priority;
+use crate::state_machine::parts::guard::{Guarded, SaveAtStop, StateGuard, Verdict, WriteState};
 use crate::state_machine::parts::saving::SnapshotFuture;
 use crate::state_machine::parts::streaming::StreamedSnapshot;
 use crate::state_machine::parts::supervision::Original;
@@ -54,7 +55,14 @@ pub(crate) trait TypeErasedMachine: Original + Send {
 
     /// Takes a read-only copy of the current state for a snapshot. Entries that are applied later are not part of it.
     /// The snapshot goes into the group's store, unless one `in_memory` is given.
-    fn begin_snapshot(&mut self, in_memory: Option<SnapshotStore>) -> Result<SnapshotFuture, SnapshotError>;
+    fn begin_snapshot(
+        &mut self,
+        in_memory: Option<SnapshotStore>,
+        priority: Priority,
+    ) -> Result<SnapshotFuture, SnapshotError>;
+
+    /// Takes a read-only copy of the current state, and returns the function that writes it with its sessions.
+    fn freeze_state(&self) -> Result<WriteState, SnapshotError>;
 
     /// Like [`begin_snapshot`](Self::begin_snapshot), into a pipe for a backup.
     fn stream_snapshot(&mut self, guard: Box<dyn Send>) -> Result<StreamedSnapshot, SnapshotError>;
@@ -132,8 +140,16 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
         }
     }
 
-    fn begin_snapshot(&mut self, in_memory: Option<SnapshotStore>) -> Result<SnapshotFuture, SnapshotError> {
-        self.start_saving(in_memory)
+    fn begin_snapshot(
+        &mut self,
+        in_memory: Option<SnapshotStore>,
+        priority: Priority,
+    ) -> Result<SnapshotFuture, SnapshotError> {
+        self.start_saving(in_memory, priority)
+    }
+
+    fn freeze_state(&self) -> Result<WriteState, SnapshotError> {
+        Guarded::freeze(&self.state).map(|(_, write)| write)
     }
 
     fn stream_snapshot(&mut self, guard: Box<dyn Send>) -> Result<StreamedSnapshot, SnapshotError> {

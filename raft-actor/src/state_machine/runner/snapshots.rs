@@ -13,6 +13,7 @@ use crate::callers::StopReason;
 use crate::state_machine::api::machine::StateMachine;
 use crate::state_machine::api::on_disk::{MachineError, cannot_erase};
 use crate::state_machine::formats::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore};
+use crate::state_machine::parts::background::Priority;
 use crate::state_machine::parts::guard::Guarded;
 use crate::state_machine::parts::guard::judge_foreign_load;
 use crate::state_machine::parts::saving::SnapshotFuture;
@@ -32,7 +33,11 @@ pub(crate) struct Restored {
 
 impl<S: StateMachine> MachineRunner<S> {
     /// Takes a read-only copy of the current state for a snapshot. Entries that are applied later are not part of it.
-    pub(super) fn start_saving(&mut self, in_memory: Option<SnapshotStore>) -> Result<SnapshotFuture, SnapshotError> {
+    pub(super) fn start_saving(
+        &mut self,
+        in_memory: Option<SnapshotStore>,
+        priority: Priority,
+    ) -> Result<SnapshotFuture, SnapshotError> {
         let machine = &mut self.state.machine;
         if in_memory.is_some() && (machine.on_disk().is_some() || machine.durable_through().is_some()) {
             return Err(SnapshotError::Over { reason: "a state on disk is not copied into memory" });
@@ -69,7 +74,7 @@ impl<S: StateMachine> MachineRunner<S> {
         Ok(if self.saves_here {
             saving::save_inline(save, self.clock.clone())
         } else {
-            saving::save_in_background(save)
+            saving::save_in_background(save, priority)
         })
     }
 

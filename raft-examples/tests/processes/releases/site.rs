@@ -9,8 +9,8 @@ use super::load::Balancer;
 use crate::raftctl::expect_success_on;
 
 const ELECTION_TIMEOUT_MS: u64 = 1_000;
-/// No trial fails only because the machine is busy.
-const OPTIONS: &str = "--switch-pause-max 20s";
+/// No trial fails only because the machine is busy. For the same reason, no quiet node takes a snapshot before a test kills it.
+const OPTIONS: &str = "--switch-pause-max 20s --snapshot-every 100000";
 
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Signal {

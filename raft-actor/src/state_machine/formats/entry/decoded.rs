@@ -189,3 +189,8 @@ impl<'a> DecodedEntry<'a> {
         }
     }
 }
+
+/// Returns whether [any build](EntryKind::Neutral) may pass this entry.
+pub(crate) fn is_neutral(framed: &[u8]) -> bool {
+    matches!(DecodedEntry::decode(framed).kind_for_builds(), EntryKind::Neutral)
+}

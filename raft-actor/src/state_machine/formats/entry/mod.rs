@@ -35,7 +35,7 @@ mod tests;
 mod ticks;
 
 pub(crate) use date::DateEntry;
-pub(crate) use decoded::{Command, DecodedEntry, Deduplication};
+pub(crate) use decoded::{Command, DecodedEntry, Deduplication, is_neutral};
 pub(crate) use keyed::{CommandKey, KeyHash, KeyHashes, decide_on_new_key, hash_key, keyed_header};
 pub(crate) use leader_only::{purge_entry, repair_entry, switch_entry, version_entry};
 pub(crate) use mark::{Mark, failed_entry, failed_handlers_entry, refused_entry};
