@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use raft_actor_core::{Configuration, LogIndex, NodeId};
 use serde::Serialize;
 
-use self::right_state::{SharedState, only_acknowledged, states_of};
+use self::right_state::{SharedState, has_never_voted, only_acknowledged, states_of};
 use super::{DirectRequest, RaftAdmin, ReadError};
-use crate::envelope::{MemberDigest, Standing};
+use crate::envelope::{MemberDigest, Standing, Trust};
 use crate::state_machine::guard::Verdict;
 
 mod advice;
@@ -222,7 +222,7 @@ impl StateCheck {
             // No member has a state that could be better.
             Some(if own.is_confirmed() { Verdict::Agreed(Standing::default()) } else { Verdict::Unanimous })
         } else if is_in_majority {
-            Some(Verdict::Agreed(own))
+            Some(self.verdict_on_majority(own, digests, configuration))
         } else if is_outvoted {
             let finding = "this node serves nothing, because most voters have another state";
             Some(Verdict::Outvoted(self.stored_reason(finding, digests)))
@@ -235,6 +235,34 @@ impl StateCheck {
                 self.diverged.is_empty() && states.iter().any(|state| !state.members.contains(&member));
             let is_acknowledged = has_other_builds && own.is_confirmed() && own.has_answered;
             if is_acknowledged { Some(Verdict::Acknowledged) } else { None }
+        }
+    }
+
+    /// Returns the verdict on the members of the majority, if some other member differs or was not compared. `shared`: their standing.
+    fn verdict_on_majority(
+        &self,
+        shared: Standing,
+        digests: &BTreeMap<NodeId, MemberDigest>,
+        configuration: &Configuration,
+    ) -> Verdict {
+        let is_silent_learner =
+            |id: &NodeId| digests[id] == MemberDigest::Pending && has_never_voted(configuration, *id);
+        let lacks_only_learners = digests.keys().all(|id| self.majority.contains(id) || is_silent_learner(id));
+        let has_computed = |id: &NodeId| match digests[id] {
+            MemberDigest::Ready { standing, .. } => standing.trust != Trust::Copied,
+            MemberDigest::Pending | MemberDigest::Missing => false,
+        };
+        let needs_copies = !is_majority(configuration, &self.majority.iter().copied().filter(has_computed).collect());
+        let lacks_voter = self.not_compared.keys().any(|id| configuration.is_voter(*id));
+        if shared.trust == Trust::Unconfirmed && lacks_only_learners {
+            // Each member that may have answered a write has this state. A refuted state does not count, because a learner may have
+            // refuted it.
+            Verdict::Unanimous
+        } else if shared.is_confirmed() && needs_copies && lacks_voter {
+            // A copy repeats the mistake of its source, and the missing voter may differ from both. So the two keep their standings.
+            Verdict::Agreed(Standing { trust: Trust::Disputed, ..shared })
+        } else {
+            Verdict::Agreed(shared)
         }
     }
 
@@ -297,8 +325,9 @@ impl RaftAdmin {
 
 #[cfg(test)]
 mod tests {
+    use raft_actor_core::{DirectoryId, TargetMembership};
+
     use super::*;
-    use crate::envelope::Trust;
 
     /// Judges a group with this many voters. Further members are learners.
     fn check(voters: u64, builds_and_hashes: &[(u64, u64)]) -> (StateCheck, Vec<u64>) {
@@ -423,6 +452,62 @@ mod tests {
         }
         assert_eq!(judge_three(CONFIRMED, CONFIRMED, CONFIRMED).1, [1]);
         assert_eq!(judge_three(UNCONFIRMED, CONFIRMED, Standing::of(Trust::Copied)).1, [1]);
+    }
+
+    /// Returns the verdict on three voters with one state of this standing. Node 4 is a learner, and has given this digest.
+    fn verdict_beside_learner(
+        standing: Standing,
+        learner: MemberDigest,
+        change: fn(&mut Configuration),
+    ) -> Option<Verdict> {
+        let mut configuration = Configuration::of_voters((1..=3).map(|id| (NodeId::new(id), "")));
+        configuration.directories.extend((1..=3).map(|id| (NodeId::new(id), DirectoryId(7))));
+        configuration.learners.insert(LEARNER);
+        change(&mut configuration);
+        let voter = MemberDigest::Ready { build: 1, hash: 7, standing, any_order: None };
+        let digests = (1..).map(NodeId::new).zip([voter, voter, voter, learner]).collect();
+        let check = StateCheck::of(LogIndex::new(1), &digests, &configuration);
+        check.verdict_on(NodeId::new(1), &digests, &configuration, true)
+    }
+
+    const LEARNER: NodeId = NodeId::new(4);
+
+    #[test]
+    fn voters_confirm_their_state_without_a_learner_that_has_never_voted() {
+        assert_eq!(verdict_beside_learner(UNCONFIRMED, MemberDigest::Pending, |_| {}), Some(Verdict::Unanimous));
+    }
+
+    #[test]
+    fn voters_wait_for_a_learner_that_may_have_voted() {
+        let was_demoted: fn(&mut Configuration) = |its| its.directories.extend([(LEARNER, DirectoryId(7))]);
+        let records_no_disks: fn(&mut Configuration) = |its| its.directories.clear();
+        let awaits_promotion: fn(&mut Configuration) =
+            |its| its.wish = Some(TargetMembership { voters: its.members(), learners: BTreeSet::new() });
+        for change in [was_demoted, records_no_disks, awaits_promotion] {
+            assert_eq!(
+                verdict_beside_learner(UNCONFIRMED, MemberDigest::Pending, change),
+                Some(Verdict::Agreed(UNCONFIRMED))
+            );
+        }
+    }
+
+    #[test]
+    fn voters_wait_for_a_learner_that_has_halted_or_refuted_them() {
+        let refuted = Standing::of(Trust::Refuted);
+        assert_eq!(verdict_beside_learner(refuted, MemberDigest::Pending, |_| {}), Some(Verdict::Agreed(refuted)));
+        assert_eq!(
+            verdict_beside_learner(UNCONFIRMED, MemberDigest::Missing, |_| {}),
+            Some(Verdict::Agreed(UNCONFIRMED))
+        );
+    }
+
+    #[test]
+    fn copy_without_its_source_refutes_no_member() {
+        let refuted = Standing::of(Trust::Refuted);
+        assert_eq!(judge_apart(SECONDHAND, refuted).1, [2, 3]);
+        let (advice, stopped) = judge_apart(Standing::of(Trust::Copied), refuted);
+        assert_eq!(stopped, [0; 0]);
+        assert!(advice.contains("cannot know"), "{advice}");
     }
 
     #[test]

@@ -142,15 +142,15 @@ impl RaftHost {
             let home = home.clone();
             let open = move || {
                 past.notes = home.apply_notes(group, opened.recovered.log.last());
-                let record = past.record.insert(RecordFile::open(&opened.snapshots, home.directory));
+                let record = past.record.insert(RecordFile::open(&opened.snapshots, home.directory)?);
                 if let Some(snapshot) = opened.snapshots.newest()
                     && let Some(unread) = opened.machine.unread()
                 {
                     past.losses.examine_newest(opened.machine.state(), &snapshot, unread, record);
                 }
-                (opened, claim, past)
+                Ok::<_, StartError>((opened, claim, past))
             };
-            self.run_blocking(true, open).await?
+            self.run_blocking(true, open).await??
         };
         // Give every start another seed. An odd factor maps different counts to different numbers.
         let starts = self.shared.starts.fetch_add(1, Ordering::Relaxed);

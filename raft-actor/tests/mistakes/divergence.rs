@@ -115,6 +115,48 @@ async fn repair_gives_all_members_one_state_and_keeps_the_old_ones_from_a_purge(
 }
 
 #[actix_rt::test]
+async fn record_that_cannot_be_read_fails_the_start() {
+    let data = Data::new();
+    let mut cluster = diverged(data.builder().strict(), [1, 0, 0]).await;
+    refusal(cluster.node(1), CannotApplyCause::Diverged).await;
+    cluster.stop(1).await;
+    let record = data.of_node(1).join("snapshots/1/written-state-record.tmp");
+    std::fs::remove_file(&record).expect("it exists");
+    std::fs::create_dir(&record).expect("the name is free");
+    let error = cluster.restart(1).await.expect_err("the node cannot know that it has diverged").to_string();
+    assert!(error.contains(&format!("cannot read {}", record.display())), "{error}");
+}
+
+#[actix_rt::test]
+async fn leader_knows_after_a_crash_that_it_has_answered_with_the_state_of_its_snapshot() {
+    let data = Data::new();
+    let unchecked = |data: &Data| data.builder().strict().check_state_every(Duration::ZERO);
+    let (cluster, flaws) = start_with_flaws(unchecked(&data), [0; 3]).await;
+    let leader = cluster.leader().await.with_timeout(PATIENCE);
+    let id = leader.status().node_id.get();
+    let has_stored_answer =
+        || data.state_files(id).iter().any(|(_, bytes)| bytes.windows(6).any(|word| word == b"origin"));
+    // The first command is always stored, until a check confirms it.
+    leader.apply_once(100).await.expect("served");
+    let is_confirmed = async || {
+        drop(leader.admin().check_state().await);
+        (data.has_record(id) && !has_stored_answer()).then_some(())
+    };
+    eventually_async("a check confirms the first payment", is_confirmed).await;
+
+    flaws[id as usize - 1].store(1, Ordering::Relaxed);
+    assert_eq!(leader.apply_once(100).await.expect("served"), 201);
+    leader.admin().snapshot().await.expect("it is taken");
+    eventually_async("the leader stores its answer", async || has_stored_answer().then_some(())).await;
+    let left = data.crash(cluster).await;
+    let (cluster, _) = start_with_flaws(unchecked(&left), [0; 3]).await;
+    let compares_all =
+        async || cluster.leader().await.admin().check_state().await.ok().filter(|check| check.digests.len() == 3);
+    let advice = eventually_async("the members differ", compares_all).await.advice.expect("they differ");
+    assert!(advice.contains("cannot know which state is right"), "{advice}");
+}
+
+#[actix_rt::test]
 async fn unfinished_record_holds_up_no_purge() {
     let data = Data::new();
     let (cluster, _) = start_with_flaws(data.builder().check_state_every(Duration::ZERO), [0; 3]).await;

@@ -1,7 +1,8 @@
 //! Two builds with different rules run in one cluster, and neither a guard nor its advice gives up what clients were told.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use raft_actor::handle::{CannotApplyCause, RepairError, RepairOptions};
@@ -109,6 +110,16 @@ impl Site {
             Build::New => Node::New(host.start(Till::default()).await.expect("starts").with_timeout(PATIENCE)),
         };
         self.nodes.insert(id, node);
+    }
+
+    /// Runs the old rule in this executable, without automatic checks. Returns what the node adds to each payment by mistake.
+    async fn run_unchecked(&mut self, id: u64, executable: u64) -> Arc<AtomicU64> {
+        self.stop(id).await;
+        let flaw = Arc::default();
+        let host = host(&self.data, &self.network, id, executable).check_state_every(Duration::ZERO);
+        let raft = host.start(Till::with_flaw(Arc::clone(&flaw))).await.expect("starts");
+        self.nodes.insert(id, Node::Old(raft.with_timeout(PATIENCE)));
+        flaw
     }
 
     /// Lets the power fail once each node has a record, and starts all founders with this build.
@@ -374,6 +385,57 @@ async fn rollback_corrects_the_writes_that_a_follower_has_got_from_the_new_build
     assert_eq!(site.sum(2).await, 1_050);
     site.run(2, Build::Old).await;
     assert_eq!(site.sum(2).await, 1_100);
+}
+
+/// Node 4 joins, and is down as a learner. Each voter applies a payment of another executable with the same rule, and a check finds them
+/// equal. Then node 3 goes wrong.
+async fn with_flaw_after_upgrade(has_node_4_voted: bool) -> Site {
+    let mut site = Site { data: Data::new(), network: LocalNetwork::default(), nodes: BTreeMap::new() };
+    for id in 1..=4 {
+        site.run_unchecked(id, 1).await;
+    }
+    site.let_lead(1).await;
+    if has_node_4_voted {
+        site.add_node_4(Build::Old).await;
+    }
+    let wanted = DesiredMembership::of_voters([1, 2, 3]).learners([4]).address(4, "local:4");
+    site.admin(1).change_membership(wanted).await.expect("served");
+    site.stop(4).await;
+
+    site.run_unchecked(2, 2).await;
+    let flaw = site.run_unchecked(3, 2).await;
+    for (leader, sum) in [(1, 100), (2, 200)] {
+        site.let_lead(leader).await;
+        site.pay(leader, 1).await;
+        assert_eq!(site.sums([1, 2, 3]).await, [sum; 3]);
+    }
+    site.run_unchecked(1, 2).await;
+    let are_equal = async || site.admin(2).check_state().await.ok().filter(|check| check.majority.len() == 3);
+    eventually_async("the voters are equal", are_equal).await;
+
+    flaw.store(1, Ordering::Relaxed);
+    site.let_lead(2).await;
+    site.pay(2, 1).await;
+    site
+}
+
+#[actix_rt::test]
+async fn learner_that_is_down_in_an_upgrade_does_not_keep_a_wrong_voter_serving() {
+    let site = with_flaw_after_upgrade(false).await;
+    let is_stopped = async || {
+        drop(site.admin(2).check_state().await);
+        site.admin(3).status().cannot_apply.clone()
+    };
+    assert_eq!(eventually_async("node 3 stops serving", is_stopped).await.cause, CannotApplyCause::Diverged);
+    assert_eq!(site.sums([1, 2]).await, [300; 2]);
+}
+
+#[actix_rt::test]
+async fn voters_do_not_confirm_their_state_without_a_former_voter() {
+    let site = with_flaw_after_upgrade(true).await;
+    let finds_difference = async || site.admin(2).check_state().await.ok().filter(|check| check.majority.len() == 2);
+    let advice = eventually_async("node 3 differs", async || finds_difference().await?.advice).await;
+    assert!(advice.contains("check again when the nodes [4]"), "{advice}");
 }
 
 #[actix_rt::test]

@@ -25,8 +25,8 @@ fn complete_scope_exits_with_zero() {
 
 #[test]
 fn known_exceptions_are_counted_and_fail_no_scope() {
-    let (code, report) = report(&["--scope", "survivor_accepted_replay"]);
-    assert_eq!((code, &report["exceptions"]), (Some(0), &json!({ "a rollback undoes an accepted replay": 177 })));
+    let (code, report) = report(&["--scope", "survivor_new_member"]);
+    assert_eq!((code, &report["exceptions"]), (Some(0), &json!({ "a new member replays the log by another rule": 9 })));
 }
 
 #[test]

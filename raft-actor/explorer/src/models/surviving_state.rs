@@ -1,6 +1,6 @@
 //! The rule that picks the surviving state, under upgrades, rollbacks, crashes, missed terms, snapshots and repairs.
 //!
-//! Three voters of a strict program run the production `Origin`, and the production check judges their digests. Two builds give
+//! Three members of a strict program run the production `Origin`, and the production check judges their digests. Two builds give
 //! different results for each command. Cores and clocks are left out: a connected member applies each entry at once.
 //!
 //! | file | has |
@@ -20,7 +20,7 @@ pub(crate) mod property;
 mod stories;
 mod truth;
 
-use raft_actor::handle::explored_checks::ExploredDigest;
+use raft_actor::handle::explored_checks::{ExploredDigest, ExploredPlace, ExploredVerdict};
 
 use self::exceptions::{FlawedAnswer, Harm};
 use self::member::{LogEnd, Member};
@@ -29,12 +29,13 @@ use self::truth::{FLAWED, History};
 use super::System;
 use crate::search::{self, Replay, Violation, Witnesses};
 
-const VOTERS: usize = 3;
+const MEMBERS: usize = 3;
 const OLD: u8 = 1;
 const NEW: u8 = 2;
 
 pub(crate) const COPIES_WRONG_STATE: &str = "a snapshot passes a wrong state on";
 pub(crate) const REPAIRS: &str = "a repair replaces a state";
+pub(crate) const CONFIRMS_WITHOUT_LEARNER: &str = "the voters confirm their state without a learner";
 
 /// How often each event may happen in a run. Checks have no limit.
 #[derive(Debug, Clone, Copy, Hash)]
@@ -43,6 +44,10 @@ pub(crate) struct SurvivalBounds {
     pub(crate) upgraded: u8,
     /// Whether a member may start with the new build.
     pub(crate) has_new_build: bool,
+    /// Whether member 1 is a learner from the beginning. The other members begin as voters.
+    pub(crate) has_learner: bool,
+    /// A voter becomes a learner.
+    pub(crate) demotions: u8,
     pub(crate) writes: u8,
     pub(crate) elections: u8,
     /// A member crashes or stops, and starts with either build.
@@ -66,6 +71,8 @@ impl SurvivalBounds {
     pub(crate) const NONE: Self = Self {
         upgraded: 0,
         has_new_build: true,
+        has_learner: false,
+        demotions: 0,
         writes: 0,
         elections: 0,
         restarts: 0,
@@ -96,6 +103,8 @@ pub(crate) enum BrokenRule {
     CopyCountsAsVote,
     /// A return to the old build always keeps the replay, even if the new build has answered commands.
     EveryOlderBuildRollsBack,
+    /// The voters confirm their state without any learner, even if it has been a voter.
+    NoLearnerHasAnswered,
 }
 
 /// The numbers are positions of members, from 0.
@@ -110,6 +119,7 @@ pub(crate) enum Step {
         late: Option<usize>,
     },
     Elect(usize),
+    Demote(usize),
     Restart {
         member: usize,
         is_crash: bool,
@@ -131,7 +141,8 @@ pub(crate) enum Step {
 
 #[derive(Clone)]
 pub(crate) struct SurvivingState {
-    members: [Member; VOTERS],
+    members: [Member; MEMBERS],
+    places: [ExploredPlace; MEMBERS],
     leader: Option<usize>,
     term: u8,
     history: History,
@@ -151,12 +162,17 @@ fn spend(left: &mut u8) -> bool {
 impl SurvivingState {
     pub(crate) fn new(bounds: SurvivalBounds) -> Self {
         let members = std::array::from_fn(|position| {
-            let is_upgraded = position + usize::from(bounds.upgraded) >= VOTERS;
+            let is_upgraded = position + usize::from(bounds.upgraded) >= MEMBERS;
             Member::founder(OLD, if is_upgraded { NEW } else { OLD }, bounds.broken_rule)
         });
+        let mut places = [ExploredPlace::Voter; MEMBERS];
+        if bounds.has_learner {
+            places[1] = ExploredPlace::Learner;
+        }
         let history = History::default();
         let mut system = Self {
             members,
+            places,
             leader: None,
             term: 0,
             history,
@@ -168,8 +184,16 @@ impl SurvivingState {
         system
     }
 
+    fn is_voter(&self, position: usize) -> bool {
+        self.places[position] == ExploredPlace::Voter
+    }
+
+    fn voters(&self) -> impl Iterator<Item = usize> {
+        (0..MEMBERS).filter(|position| self.is_voter(*position))
+    }
+
     fn has_quorum(&self) -> bool {
-        2 * self.members.iter().filter(|member| member.is_connected).count() > VOTERS
+        2 * self.voters().filter(|voter| self.members[*voter].is_connected).count() > self.voters().count()
     }
 
     fn log_end(&self) -> LogEnd {
@@ -191,7 +215,7 @@ impl SurvivingState {
     fn elect(&mut self, leader: usize, notes: &mut Notes<'_>) {
         self.term += 1;
         self.leader = Some(leader);
-        for member in 0..VOTERS {
+        for member in 0..MEMBERS {
             if self.members[member].is_connected {
                 self.follow(member, notes);
             }
@@ -212,8 +236,7 @@ impl SurvivingState {
                 notes.witnesses.add(COPIES_WRONG_STATE);
             }
         }
-        member.log = end;
-        if let Some(rollback) = member.catch_up(&self.history) {
+        if let Some(rollback) = member.catch_up(&self.history, end) {
             self.judge_rollback(rollback, notes);
         }
     }
@@ -228,7 +251,7 @@ impl SurvivingState {
         }
     }
 
-    fn on_process_lost(&mut self, member: usize) {
+    fn on_record_lost(&mut self, member: usize) {
         self.flawed_answerer.take_if(|answerer| *answerer == member);
     }
 
@@ -251,7 +274,14 @@ impl SurvivingState {
         if let Some(late) = late {
             digests[late] = ExploredDigest::Pending;
         }
-        let outcome = operator::check(digests);
+        let mut places = self.places;
+        if self.left.broken_rule == Some(BrokenRule::NoLearnerHasAnswered) {
+            places = places.map(|place| if place == ExploredPlace::Voter { place } else { ExploredPlace::Learner });
+        }
+        let outcome = operator::check(digests, places);
+        if digests.contains(&ExploredDigest::Pending) && outcome.verdicts.contains(&Some(ExploredVerdict::Unanimous)) {
+            notes.witnesses.add(CONFIRMS_WITHOUT_LEARNER);
+        }
         self.note_comparison(digests);
         self.judge_check(outcome, notes);
         self.commit();
@@ -263,29 +293,22 @@ impl SurvivingState {
     }
 
     /// Notes in the truth which members a check has compared.
-    fn note_comparison(&mut self, digests: [ExploredDigest; VOTERS]) {
+    fn note_comparison(&mut self, digests: [ExploredDigest; MEMBERS]) {
         let has_digest = digests.map(|digest| matches!(digest, ExploredDigest::Ready { .. }));
         let is_partial = has_digest.contains(&false);
-        let keepers = (0..VOTERS).filter(|at| has_digest[*at] && self.history.is_kept_by(self.members[*at].state()));
-        if is_partial && keepers.count() > 1 {
-            self.flawed_answerer = None;
+        let is_silent_learner =
+            |at: &usize| self.places[*at] == ExploredPlace::Learner && digests[*at] == ExploredDigest::Pending;
+        let needed = Vec::from_iter((0..MEMBERS).filter(|at| !is_silent_learner(at)));
+        let first = self.members[needed[0]].state();
+        let are_alike = needed.iter().all(|at| has_digest[*at] && self.members[*at].state().results == first.results);
+        if are_alike && self.history.is_contradicted_by(first) {
+            needed.iter().for_each(|at| self.members[*at].on_loss_on_all(is_partial));
         }
-        let first = self.members[0].state();
-        let are_alike = self.members.iter().all(|member| member.state().results == first.results);
-        if !is_partial && are_alike && self.history.is_contradicted_by(first) {
-            self.members.iter_mut().for_each(Member::on_loss_on_all);
-        }
-        let keepers = self.members.iter().filter(|member| self.history.is_kept_by(member.state()));
-        let builds_of_keepers = Vec::from_iter(keepers.map(|keeper| keeper.build));
         let is_doubtful = |at: &usize| has_digest[*at] && self.members[*at].has_reason_to_doubt;
-        let doubted = Vec::from_iter((0..VOTERS).filter(is_doubtful).map(|at| self.members[at].state().results));
+        let doubted = Vec::from_iter((0..MEMBERS).filter(is_doubtful).map(|at| self.members[at].state().results));
         for (member, has_digest) in self.members.iter_mut().zip(has_digest) {
             if has_digest {
                 member.has_reason_to_doubt |= doubted.contains(&member.state().results);
-                // A check compares only members with one build, so a keeper with another build misses it too.
-                let is_flaw_uncompared =
-                    member.state().results.has_flaw() && !builds_of_keepers.contains(&member.build);
-                member.on_compared(is_partial || is_flaw_uncompared);
             }
         }
     }
@@ -312,10 +335,15 @@ impl SurvivingState {
             Step::Write { flawed } => self.write(self.leader.expect("a write has a leader"), flawed),
             Step::Check { late } => self.check(late, notes),
             Step::Elect(member) => self.elect(member, notes),
+            Step::Demote(member) => {
+                self.places[member] = ExploredPlace::FormerVoter;
+                self.commit();
+                self.leader.take_if(|leader| *leader == member);
+            }
             Step::Restart { member, is_crash, build, accepts_replay } => {
                 self.members[member].end(is_crash);
-                if is_crash {
-                    self.on_process_lost(member);
+                if self.members[member].cannot_store() {
+                    self.on_record_lost(member);
                 }
                 self.leader.take_if(|leader| *leader == member);
                 self.members[member].start(build, accepts_replay);
@@ -326,14 +354,14 @@ impl SurvivingState {
                 self.members[member].is_connected = true;
                 self.follow(member, notes);
             }
-            Step::Snapshot(member) => self.members[member].snapshot = self.members[member].state(),
+            Step::Snapshot(member) => self.members[member].take_snapshot(),
             Step::Replace { member, build, gets_snapshot } => {
                 let leader = &mut self.members[self.leader.expect("a change of members has a leader")];
                 if gets_snapshot {
-                    leader.snapshot = leader.state();
+                    leader.take_snapshot();
                 }
                 self.members[member] = Member::new(build, &self.history, self.left.broken_rule);
-                self.on_process_lost(member);
+                self.on_record_lost(member);
                 self.follow(member, notes);
             }
             Step::Repair(source) => self.repair(source, notes),
@@ -349,6 +377,7 @@ impl SurvivingState {
         let is_allowed = match step {
             Step::Write { flawed } => spend(&mut left.writes) && (flawed.is_none() || spend(&mut left.flaws)),
             Step::Elect(_) => spend(&mut left.elections),
+            Step::Demote(_) => spend(&mut left.demotions),
             Step::Restart { accepts_replay, .. } => {
                 spend(&mut left.restarts) && (!accepts_replay || spend(&mut left.accepted_replays))
             }
@@ -379,7 +408,7 @@ impl SurvivingState {
         if !member.serves() {
             return;
         }
-        if self.has_quorum() && !member.log.is_behind {
+        if self.is_voter(position) && self.has_quorum() && !member.log.is_behind {
             steps.push(Step::Elect(position));
         }
         if member.state().results != member.snapshot.results {
@@ -390,10 +419,17 @@ impl SurvivingState {
     /// Adds the steps of a leader that can commit.
     fn add_steps_with_leader(&self, leader: usize, steps: &mut Vec<Step>) {
         steps.extend([Step::Write { flawed: None }, Step::Check { late: None }]);
-        for member in 0..VOTERS {
+        for member in 0..MEMBERS {
             if self.members[member].is_connected && !self.members[member].is_halted() {
                 let its = Some(member);
-                steps.extend([Step::Write { flawed: its }, Step::Check { late: its }, Step::Repair(member)]);
+                steps.extend([Step::Write { flawed: its }, Step::Check { late: its }]);
+                if self.is_voter(member) {
+                    steps.push(Step::Repair(member));
+                }
+            }
+            let are_others_connected = self.voters().all(|voter| voter == member || self.members[voter].is_connected);
+            if self.is_voter(member) && are_others_connected {
+                steps.push(Step::Demote(member));
             }
             if member != leader {
                 for &build in self.builds() {
@@ -414,7 +450,7 @@ impl System for SurvivingState {
         {
             self.add_steps_with_leader(leader, &mut steps);
         }
-        for member in 0..VOTERS {
+        for member in 0..MEMBERS {
             self.add_steps_of(member, &mut steps);
         }
         steps.retain(|step| self.left_after(*step).is_some());
@@ -439,9 +475,10 @@ impl System for SurvivingState {
     /// States that differ only in the order of their members count as one.
     fn fingerprint(&self) -> u128 {
         let terms = self.history.terms() | 1 << self.term;
-        let mut members: [u128; VOTERS] = std::array::from_fn(|position| {
+        let mut members: [u128; MEMBERS] = std::array::from_fn(|position| {
             let key = self.members[position].key(self.left.restarts > 0, self.has_flaws, terms);
-            search::fingerprint(&(key, self.leader == Some(position), self.flawed_answerer == Some(position)))
+            let roles = (self.places[position], self.leader == Some(position), self.flawed_answerer == Some(position));
+            search::fingerprint(&(key, roles))
         });
         members.sort_unstable();
         search::fingerprint(&(members, self.term, self.history, self.left))
@@ -455,7 +492,7 @@ impl System for SurvivingState {
             replay.story.push(format!("    clients were told {}", self.history.told));
             for (position, member) in self.members.iter().enumerate() {
                 let role = if self.leader == Some(position) { "leads, " } else { "" };
-                replay.story.push(format!("    {position} {role}{member}"));
+                replay.story.push(format!("    {position} is a {:?}, {role}{member}", self.places[position]));
             }
         }
         replay

@@ -2,13 +2,13 @@
 
 use super::{Scope, ScopeSize, Subject};
 use crate::models::surviving_state::exceptions::{
-    ACCEPTED_REPLAY, COPY_IN_PARTIAL_CHECK, FLAW_AND_CHANGED_RULE, FLAWED_LEADER, FORGOTTEN_ANSWER, FORGOTTEN_COPY,
-    FORGOTTEN_LEADER, LOST_ON_ALL, MISSED_TERM, NEW_MEMBER_REPLAYS, UNCOMPARED_LEADER,
+    FLAW_AND_CHANGED_RULE, FLAWED_LEADER, FORGOTTEN_ANSWER, FORGOTTEN_COPY, FORGOTTEN_LEADER, LOST_ON_ALL, MISSED_TERM,
+    NEW_MEMBER_REPLAYS, SILENT_LEARNER, UNCOMPARED_LEADER,
 };
 use crate::models::surviving_state::property::{
     ADVISES_REPAIR, CANNOT_TELL, NAMES_LEADER, NO_KEEPER, OUTVOTES, REFUTES, ROLLS_BACK,
 };
-use crate::models::surviving_state::{COPIES_WRONG_STATE, REPAIRS, SurvivalBounds};
+use crate::models::surviving_state::{CONFIRMS_WITHOUT_LEARNER, COPIES_WRONG_STATE, REPAIRS, SurvivalBounds};
 
 /// Both followers have the new build, and the leader has the old one.
 const UPGRADE: SurvivalBounds =
@@ -28,8 +28,15 @@ pub(super) const SCOPES: &[Scope] = &[
         name: "survivor_missed_term",
         about: "The same with two elections, so that a member misses a whole term",
         size: ScopeSize::Medium,
-        witnesses: &[ROLLS_BACK, MISSED_TERM],
+        witnesses: &[ROLLS_BACK],
         subject: Subject::SurvivingState(SurvivalBounds { elections: 2, absences: 1, ..UPGRADE }),
+    },
+    Scope {
+        name: "survivor_replayed_term",
+        about: "The same with one upgraded follower, so that the other one can miss a term before its upgrade",
+        size: ScopeSize::Medium,
+        witnesses: &[ROLLS_BACK, MISSED_TERM],
+        subject: Subject::SurvivingState(SurvivalBounds { elections: 2, absences: 1, ..ONE_UPGRADED }),
     },
     Scope {
         name: "survivor_two_writes",
@@ -42,15 +49,22 @@ pub(super) const SCOPES: &[Scope] = &[
         name: "survivor_new_member",
         about: "A member is replaced during an upgrade, with or without a snapshot",
         size: ScopeSize::Medium,
-        witnesses: &[COPIES_WRONG_STATE, COPY_IN_PARTIAL_CHECK, FORGOTTEN_COPY, NEW_MEMBER_REPLAYS],
+        witnesses: &[COPIES_WRONG_STATE, NEW_MEMBER_REPLAYS],
         subject: Subject::SurvivingState(SurvivalBounds { new_members: 1, ..ONE_UPGRADED }),
     },
     Scope {
         name: "survivor_flaw",
         about: "One build is not deterministic, and snapshots keep and copy the flawed result",
         size: ScopeSize::Medium,
-        witnesses: &[OUTVOTES, FLAWED_LEADER, FORGOTTEN_ANSWER, COPY_IN_PARTIAL_CHECK, FORGOTTEN_COPY],
+        witnesses: &[OUTVOTES, CANNOT_TELL, COPIES_WRONG_STATE, FLAWED_LEADER],
         subject: Subject::SurvivingState(SurvivalBounds { snapshots: 1, new_members: 1, ..FLAW }),
+    },
+    Scope {
+        name: "survivor_unrecorded_flaw",
+        about: "A snapshot keeps a flawed result, a member is absent, and a record cannot be written",
+        size: ScopeSize::Medium,
+        witnesses: &[FORGOTTEN_ANSWER, FORGOTTEN_COPY],
+        subject: Subject::SurvivingState(SurvivalBounds { snapshots: 1, absences: 1, failing_records: 1, ..FLAW }),
     },
     Scope {
         name: "survivor_flaw_in_upgrade",
@@ -70,7 +84,7 @@ pub(super) const SCOPES: &[Scope] = &[
         name: "survivor_accepted_replay",
         about: "One of three restarts accepts a changed replay",
         size: ScopeSize::Medium,
-        witnesses: &[ACCEPTED_REPLAY],
+        witnesses: &[ROLLS_BACK],
         subject: Subject::SurvivingState(SurvivalBounds { restarts: 3, accepted_replays: 1, ..ONE_UPGRADED }),
     },
     Scope {
@@ -79,6 +93,25 @@ pub(super) const SCOPES: &[Scope] = &[
         size: ScopeSize::Medium,
         witnesses: &[LOST_ON_ALL],
         subject: Subject::SurvivingState(SurvivalBounds { restarts: 3, failing_records: 1, ..UPGRADE }),
+    },
+    Scope {
+        name: "survivor_learner",
+        about: "An upgrade of two voters and a learner, with an absence and three restarts",
+        size: ScopeSize::Medium,
+        witnesses: &[CONFIRMS_WITHOUT_LEARNER, REFUTES, SILENT_LEARNER],
+        subject: Subject::SurvivingState(SurvivalBounds {
+            has_learner: true,
+            absences: 1,
+            restarts: 3,
+            ..ONE_UPGRADED
+        }),
+    },
+    Scope {
+        name: "survivor_demotion",
+        about: "A voter becomes a learner during an upgrade, and may have answered the write",
+        size: ScopeSize::Medium,
+        witnesses: &[REFUTES, ROLLS_BACK],
+        subject: Subject::SurvivingState(SurvivalBounds { demotions: 1, absences: 1, ..UPGRADE }),
     },
     Scope {
         name: "survivor_forgotten_leader",
@@ -96,14 +129,14 @@ pub(super) const SCOPES: &[Scope] = &[
         name: "survivor_flaw_and_copy",
         about: "A flawed result and a new member during an upgrade",
         size: ScopeSize::Long,
-        witnesses: &[FLAW_AND_CHANGED_RULE, UNCOMPARED_LEADER, FORGOTTEN_COPY],
+        witnesses: &[FLAW_AND_CHANGED_RULE, UNCOMPARED_LEADER],
         subject: Subject::SurvivingState(SurvivalBounds { flaws: 1, new_members: 1, ..ONE_UPGRADED }),
     },
     Scope {
         name: "survivor_long_upgrade",
         about: "An upgrade with two writes, two elections, an absence and two restarts",
         size: ScopeSize::Long,
-        witnesses: &[MISSED_TERM, COPY_IN_PARTIAL_CHECK, FORGOTTEN_COPY, NO_KEEPER],
+        witnesses: &[ROLLS_BACK, NO_KEEPER],
         subject: Subject::SurvivingState(SurvivalBounds { writes: 2, elections: 2, absences: 1, ..UPGRADE }),
     },
     Scope {

@@ -1,8 +1,8 @@
-//! The rule that picks the surviving state, on small plain values for an exhaustive search. All members are voters.
+//! The rule that picks the surviving state, on small plain values for an exhaustive search.
 
 use std::collections::BTreeMap;
 
-use raft_actor_core::{Configuration, LogIndex, NodeId};
+use raft_actor_core::{Configuration, DirectoryId, LogIndex, NodeId};
 
 use super::StateCheck;
 use crate::envelope::MemberDigest;
@@ -16,6 +16,17 @@ pub enum ExploredDigest {
     Pending,
     Missing,
     Ready { build: u8, hash: u8, standing: ExploredStanding },
+}
+
+/// A member's place in the configuration.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum ExploredPlace {
+    /// It votes.
+    Voter,
+    /// It is a learner that has been a voter.
+    FormerVoter,
+    /// It has always been a learner.
+    Learner,
 }
 
 /// What a check says of one member.
@@ -40,8 +51,8 @@ pub struct ExploredCheck {
 }
 
 impl ExploredCheck {
-    /// Judges the digests of a check that waits for no further answer.
-    pub fn of(answers: &[ExploredDigest]) -> Self {
+    /// Judges the digests of a check that waits for no further answer. `places` has the same order.
+    pub fn of(answers: &[ExploredDigest], places: &[ExploredPlace]) -> Self {
         let mut digests = BTreeMap::new();
         for (id, answer) in (1..).map(NodeId::new).zip(answers) {
             let digest = match *answer {
@@ -56,7 +67,17 @@ impl ExploredCheck {
             };
             digests.insert(id, digest);
         }
-        let configuration = Configuration::of_voters(digests.keys().map(|id| (*id, "")));
+        let mut configuration = Configuration::default();
+        for (&id, &place) in digests.keys().zip(places) {
+            if place == ExploredPlace::Voter {
+                configuration.voters.insert(id);
+            } else {
+                configuration.learners.insert(id);
+            }
+            if place != ExploredPlace::Learner {
+                configuration.directories.insert(id, DirectoryId(1));
+            }
+        }
         let check = StateCheck::of(LogIndex::new(1), &digests, &configuration).explained(None, &digests);
         let verdict_on = |id: &NodeId| {
             Some(match check.clone().verdict_on(*id, &digests, &configuration, true)? {

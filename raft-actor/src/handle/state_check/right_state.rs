@@ -13,7 +13,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raft_actor_core::NodeId;
+use raft_actor_core::{Configuration, NodeId};
 
 use crate::envelope::{MemberDigest, Standing, Trust};
 
@@ -91,13 +91,26 @@ pub(super) fn only_acknowledged(states: &[SharedState]) -> Option<&SharedState> 
     if in_use.next().is_some() {
         return None;
     }
-    // A crash lets a member forget that it has answered. The refuted members then remember it.
-    let has_refuted = states.iter().any(|other| other.standing.trust == Trust::Refuted);
+    // A crash lets a member forget that it has answered. The refuted members then remember it. But a copy may come from another state
+    // than the one that has refuted them.
+    let is_copy = state.standing.trust == Trust::Copied;
+    let has_refuted = !is_copy && states.iter().any(|other| other.standing.trust == Trust::Refuted);
     let has_rival = states.iter().any(|other| other != state && other.shares_build_with(state));
     // A check that confirms a state also ends its record of answers.
     let has_answered = state.standing.has_answered || state.standing.trust == Trust::Confirmed || has_refuted;
     let is_served = state.standing.is_confirmed() && state.standing.trust != Trust::Recalled;
     if is_served && has_answered && has_rival { Some(state) } else { None }
+}
+
+/// Returns whether this member is a learner that has never been a voter, and so has answered no write.
+///
+/// A configuration records the disk of each voter, and keeps it when the voter becomes a learner. The absence of that record proves nothing
+/// if a voter lacks it too, or if the learner waits for a promotion, which removes the record.
+pub(super) fn has_never_voted(configuration: &Configuration, member: NodeId) -> bool {
+    let has_record = |id: &NodeId| configuration.directories.contains_key(id);
+    let records_voters = configuration.voter_sets().flatten().all(has_record);
+    let awaits_promotion = configuration.future_voters().any(|id| id == member);
+    configuration.learners.contains(&member) && !has_record(&member) && records_voters && !awaits_promotion
 }
 
 /// Returns whether a repair from the state of the `majority` keeps all that clients have seen.

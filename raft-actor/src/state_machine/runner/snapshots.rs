@@ -14,8 +14,8 @@ use crate::state_machine::api::machine::StateMachine;
 use crate::state_machine::api::on_disk::{MachineError, cannot_erase};
 use crate::state_machine::formats::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore};
 use crate::state_machine::parts::background::Priority;
-use crate::state_machine::parts::guard::Guarded;
 use crate::state_machine::parts::guard::judge_foreign_load;
+use crate::state_machine::parts::guard::{Guarded, StateGuard};
 use crate::state_machine::parts::saving::SnapshotFuture;
 use crate::state_machine::parts::streaming::{self, CheckState, StreamedSnapshot};
 use crate::state_machine::parts::{disk_commits, saving};
@@ -61,6 +61,7 @@ impl<S: StateMachine> MachineRunner<S> {
             return Err(IS_UNPROVEN);
         }
         let frozen = self.state.copy_with(saving::freeze)?;
+        self.guard.with(StateGuard::on_snapshot);
         let snapshots = in_memory.unwrap_or_else(|| self.store_for_own_snapshot());
         let meta = self.state.covered.clone();
         let sessions = self.state.sessions.shared().frozen();

@@ -7,12 +7,11 @@ use crate::search::Violation;
 
 pub(crate) const FLAWED_LEADER: &str = "a leader with a flawed answer is outvoted";
 pub(crate) const FORGOTTEN_ANSWER: &str = "a flawed answer is forgotten";
-pub(crate) const COPY_IN_PARTIAL_CHECK: &str = "a member misses a check of a wrong copy";
-pub(crate) const FORGOTTEN_COPY: &str = "a member forgets that its wrong state is a copy";
-pub(crate) const MISSED_TERM: &str = "a rollback undoes the results of a missed term";
+pub(crate) const FORGOTTEN_COPY: &str = "a member has failed to store that its wrong state is a copy";
+pub(crate) const MISSED_TERM: &str = "a rollback undoes the replay of a missed term";
 pub(crate) const NEW_MEMBER_REPLAYS: &str = "a new member replays the log by another rule";
 pub(crate) const FORGOTTEN_LEADER: &str = "a member has failed to store the build of a leader";
-pub(crate) const ACCEPTED_REPLAY: &str = "a rollback undoes an accepted replay";
+pub(crate) const SILENT_LEARNER: &str = "the voters have agreed on wrong results without a learner";
 pub(crate) const LOST_ON_ALL: &str = "results return after all members have agreed on others";
 pub(crate) const FLAW_AND_CHANGED_RULE: &str = "a flawed state wins against a new or rolled back member";
 pub(crate) const UNCOMPARED_LEADER: &str = "a halted member names a leader that differs by a flawed result";
@@ -36,7 +35,7 @@ pub(super) enum FlawedAnswer {
     #[default]
     None,
     Given,
-    /// Since then, that leader has crashed or was replaced, or a check has compared it with nothing but a copy of its state.
+    /// Since then, that leader was replaced, or has ended while it could not write its record.
     Forgotten,
 }
 
@@ -63,18 +62,16 @@ impl Loss {
             Some(FLAWED_LEADER)
         } else if harm == Harm::CheckAdvisesRepair && flawed_answer == FlawedAnswer::Forgotten {
             Some(FORGOTTEN_ANSWER)
-        } else if !is_rollback && causes.copy_in_partial_check {
-            Some(COPY_IN_PARTIAL_CHECK)
         } else if !is_rollback && causes.forgotten_copy {
             Some(FORGOTTEN_COPY)
-        } else if is_rollback && causes.missed_leader {
+        } else if is_rollback && causes.replay_of_missed_term {
             Some(MISSED_TERM)
         } else if is_rollback && causes.replay_of_new_member {
             Some(NEW_MEMBER_REPLAYS)
         } else if harm != Harm::CheckAdvisesRepair && causes.forgotten_leader {
             Some(FORGOTTEN_LEADER)
-        } else if is_rollback && causes.accepted_replay {
-            Some(ACCEPTED_REPLAY)
+        } else if !is_rollback && causes.found_without_learner {
+            Some(SILENT_LEARNER)
         } else if !is_rollback && causes.found_on_all {
             Some(LOST_ON_ALL)
         } else if has_flaw && has_doubtful_keeper {

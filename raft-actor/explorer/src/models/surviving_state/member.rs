@@ -10,7 +10,7 @@ use raft_actor::handle::explored_checks::{
 };
 
 use super::BrokenRule;
-use super::truth::{History, Meetings, State, WrongCopy};
+use super::truth::{Causes, History, Meetings, State};
 
 /// The build in the record of a member that has never stored one.
 const NO_BUILD: u8 = 0;
@@ -70,7 +70,8 @@ pub(super) struct Member {
     memory: Memory,
     // These three belong to the truth, and no rule reads them.
     meetings: Meetings,
-    wrong_copy: WrongCopy,
+    /// Whether it has loaded wrong results with the snapshot of another member.
+    is_wrong_copy: bool,
     /// Whether it has ever applied a command by another rule than its leader, or one from before it joined, or a check has found it
     /// with the state of such a member.
     pub(super) has_reason_to_doubt: bool,
@@ -94,7 +95,7 @@ impl Member {
             file: Record::default(),
             memory: Memory::default(),
             meetings: Meetings::of_new_member(history.told.count()),
-            wrong_copy: WrongCopy::None,
+            is_wrong_copy: false,
             has_reason_to_doubt: false,
             broken_rule,
         };
@@ -120,7 +121,7 @@ impl Member {
             mut file,
             mut memory,
             meetings,
-            wrong_copy,
+            is_wrong_copy,
             has_reason_to_doubt,
             broken_rule: _,
         } = *self;
@@ -141,7 +142,7 @@ impl Member {
             file,
             memory,
             meetings.in_terms(terms),
-            wrong_copy,
+            is_wrong_copy,
             has_reason_to_doubt && has_flaws,
         )
     }
@@ -166,33 +167,18 @@ impl Member {
         self.is_connected && !self.is_halted() && !self.memory.record.has_diverged
     }
 
-    /// Notes in the truth that the member has given its digest to a check. `is_partial`: whether it was not compared with some member.
-    pub(super) fn on_compared(&mut self, is_partial: bool) {
-        if self.wrong_copy == WrongCopy::None {
-            return;
-        }
-        self.wrong_copy = WrongCopy::Checked;
-        if is_partial {
-            self.memory.state.causes.copy_in_partial_check = true;
-            self.snapshot.causes.copy_in_partial_check = true;
-        }
-    }
-
-    /// Notes in the truth that all members have this member's wrong results.
-    pub(super) fn on_loss_on_all(&mut self) {
-        self.memory.state.causes.found_on_all = true;
+    /// Notes in the truth that all members have this member's wrong results. `lacks_learner`: except for a learner that is silent.
+    pub(super) fn on_loss_on_all(&mut self, lacks_learner: bool) {
+        let found = Causes { found_on_all: !lacks_learner, found_without_learner: lacks_learner, ..Causes::default() };
+        self.memory.state.causes = self.memory.state.causes.or(found);
         if self.snapshot.results == self.state().results {
-            self.snapshot.causes.found_on_all = true;
+            self.snapshot.causes = self.snapshot.causes.or(found);
         }
     }
 
     /// Ends the process. The next start loses its memory.
     pub(super) fn end(&mut self, is_crash: bool) {
-        self.snapshot.causes.forgotten_copy |= match self.wrong_copy {
-            WrongCopy::None => false,
-            WrongCopy::Unchecked => is_crash || self.memory.cannot_store,
-            WrongCopy::Checked => self.memory.cannot_store,
-        };
+        self.snapshot.causes.forgotten_copy |= self.is_wrong_copy && self.memory.cannot_store;
         if !is_crash {
             self.store_at_stop();
         }
@@ -256,6 +242,17 @@ impl Member {
         self.memory.cannot_store = true;
     }
 
+    pub(super) fn cannot_store(&self) -> bool {
+        self.memory.cannot_store
+    }
+
+    pub(super) fn take_snapshot(&mut self) {
+        self.snapshot = self.state();
+        if self.owns_record() && self.standing() != self.memory.record.origin.standing() {
+            self.store();
+        }
+    }
+
     fn owns_record(&self) -> bool {
         self.memory.record.build == self.build
     }
@@ -299,10 +296,15 @@ impl Member {
         }
     }
 
-    /// Applies all commands that the state lacks. Returns what a rollback has done on the way.
-    pub(super) fn catch_up(&mut self, history: &History) -> Option<Rollback> {
+    /// Gets the log up to `end`, and applies all commands that the state lacks. Returns what a rollback has done on the way.
+    pub(super) fn catch_up(&mut self, history: &History, end: LogEnd) -> Option<Rollback> {
+        let commands_before = usize::from(std::mem::replace(&mut self.log, end).commands);
         let rollback = self.compare_replay(history);
         while !self.is_halted() && self.state().results.count() < history.told.count() {
+            let command = self.state().results.count();
+            let has_missed_term =
+                !self.meetings.has_met(history.term_of(command)) && !self.meetings.has_joined_after(command);
+            self.memory.state.causes.replay_of_missed_term |= has_missed_term && command < commands_before;
             self.apply(history, self.build);
         }
         rollback
@@ -342,11 +344,11 @@ impl Member {
                     self.memory.state = recorded;
                     self.snapshot = recorded;
                 }
-                ExploredReplay::RollsBack => rollback = Some(Rollback { recorded, replayed: self.state() }),
-                ExploredReplay::Accepts => {
-                    self.memory.state.causes.accepted_replay = true;
-                    self.change_origin(ExploredOrigin::on_results_changed);
+                ExploredReplay::RollsBack => {
+                    rollback = Some(Rollback { recorded, replayed: self.state() });
+                    self.change_origin(ExploredOrigin::on_rolled_back);
                 }
+                ExploredReplay::Accepts => self.change_origin(ExploredOrigin::on_results_changed),
             }
             self.memory.record.state = None;
         }
@@ -362,7 +364,7 @@ impl Member {
 
     /// Loads the snapshot of another member.
     pub(super) fn load(&mut self, snapshot: State, history: &History) {
-        self.wrong_copy = if history.is_contradicted_by(snapshot) { WrongCopy::Unchecked } else { WrongCopy::None };
+        self.is_wrong_copy = history.is_contradicted_by(snapshot);
         let Record { state, has_diverged, origin, .. } = self.memory.record;
         self.snapshot = snapshot;
         self.memory.state = snapshot;
@@ -385,7 +387,7 @@ impl Member {
             self.store();
         }
         self.memory.state = State { results: self.state().results, ..State::default() };
-        self.wrong_copy = WrongCopy::None;
+        self.is_wrong_copy = false;
         self.snapshot = self.state();
         self.snapshot
     }

@@ -2,10 +2,10 @@
 
 use std::cell::RefCell;
 
-use raft_actor::handle::explored_checks::{ExploredCheck, ExploredDigest, ExploredVerdict};
+use raft_actor::handle::explored_checks::{ExploredCheck, ExploredDigest, ExploredPlace, ExploredVerdict};
 use rustc_hash::FxHashMap;
 
-use super::VOTERS;
+use super::MEMBERS;
 
 /// What the text of a check tells the operator to do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,24 +20,26 @@ pub(super) enum Advice {
 
 #[derive(Clone, Copy)]
 pub(super) struct Outcome {
-    pub(super) verdicts: [Option<ExploredVerdict>; VOTERS],
+    pub(super) verdicts: [Option<ExploredVerdict>; MEMBERS],
     pub(super) advice: Advice,
 }
 
+type Answers = ([ExploredDigest; MEMBERS], [ExploredPlace; MEMBERS]);
+
 thread_local! {
     /// Few different sets of digests occur, and the texts of a check take long to write.
-    static OUTCOMES: RefCell<FxHashMap<[ExploredDigest; VOTERS], Outcome>> = RefCell::default();
+    static OUTCOMES: RefCell<FxHashMap<Answers, Outcome>> = RefCell::default();
 }
 
-pub(super) fn check(digests: [ExploredDigest; VOTERS]) -> Outcome {
+pub(super) fn check(digests: [ExploredDigest; MEMBERS], places: [ExploredPlace; MEMBERS]) -> Outcome {
     let judge = || {
-        let ExploredCheck { verdicts, advice } = ExploredCheck::of(&digests);
+        let ExploredCheck { verdicts, advice } = ExploredCheck::of(&digests, &places);
         Outcome {
             verdicts: verdicts.try_into().expect("each member has a place"),
             advice: advice.as_deref().map_or(Advice::Nothing, read),
         }
     };
-    OUTCOMES.with_borrow_mut(|known| *known.entry(digests).or_insert_with(judge))
+    OUTCOMES.with_borrow_mut(|known| *known.entry((digests, places)).or_insert_with(judge))
 }
 
 fn read(advice: &str) -> Advice {

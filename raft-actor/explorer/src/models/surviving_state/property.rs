@@ -103,7 +103,7 @@ impl SurvivingState {
     /// A rollback must not replace a recorded state whose results clients were told.
     pub(super) fn judge_rollback(&self, Rollback { recorded, replayed }: Rollback, notes: &mut Notes<'_>) {
         if !self.history.is_contradicted_by(recorded) {
-            let causes = Causes { accepted_replay: recorded.causes.accepted_replay, ..replayed.causes };
+            let causes = Causes { replay_of_missed_term: recorded.causes.replay_of_missed_term, ..replayed.causes };
             notes.losses.push(Loss {
                 harm: Harm::Rollback,
                 causes,

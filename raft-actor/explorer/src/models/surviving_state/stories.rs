@@ -1,9 +1,9 @@
-//! A run of each known exception, and the wrong variants of the rule that the model refutes.
+//! A run of each known exception, similar runs that lose nothing, and the wrong variants of the rule that the model refutes.
 
-use super::Step::{CutOff, Elect, Reconnect, RecordFails, Snapshot};
+use super::Step::{CutOff, Demote, Elect, Reconnect, RecordFails, Snapshot};
 use super::exceptions::{
-    ACCEPTED_REPLAY, COPY_IN_PARTIAL_CHECK, FLAW_AND_CHANGED_RULE, FLAWED_LEADER, FORGOTTEN_ANSWER, FORGOTTEN_COPY,
-    FORGOTTEN_LEADER, Harm, LOST_ON_ALL, MISSED_TERM, NEW_MEMBER_REPLAYS, UNCOMPARED_LEADER,
+    FLAW_AND_CHANGED_RULE, FLAWED_LEADER, FORGOTTEN_ANSWER, FORGOTTEN_COPY, FORGOTTEN_LEADER, Harm, LOST_ON_ALL,
+    MISSED_TERM, NEW_MEMBER_REPLAYS, SILENT_LEARNER, UNCOMPARED_LEADER,
 };
 use super::property::Notes;
 use super::{BrokenRule, NEW, OLD, Step, SurvivalBounds, SurvivingState};
@@ -17,6 +17,7 @@ const WRITE: Step = Step::Write { flawed: None };
 const CHECK: Step = Step::Check { late: None };
 const ANY_EVENT: SurvivalBounds = SurvivalBounds {
     writes: 2,
+    demotions: 1,
     elections: 2,
     restarts: 4,
     absences: 1,
@@ -63,45 +64,70 @@ fn leader_with_a_flawed_answer_is_stopped_but_not_overwritten() {
     assert_eq!(play(ANY_EVENT, &[flawed_write(0), CHECK]), [(Harm::StopsKeeper, Some(FLAWED_LEADER))]);
 }
 
-/// The snapshot keeps the result that the client was told, but no record says that this state has answered.
+/// The snapshot keeps the result that the client was told, and only the record says that this state has answered.
 #[test]
-fn crash_lets_a_leader_forget_its_flawed_answer() {
-    let story = |end: Step| play(ANY_EVENT, &[flawed_write(0), Snapshot(0), end, Elect(0), CHECK]);
-    assert_eq!(story(crash(0, OLD)), [(Harm::CheckAdvisesRepair, Some(FORGOTTEN_ANSWER))]);
-    assert_eq!(story(restart(0, OLD)), [(Harm::StopsKeeper, Some(FLAWED_LEADER))]);
+fn leader_forgets_its_flawed_answer_only_if_it_cannot_store_it() {
+    let story = [flawed_write(0), Snapshot(0), crash(0, OLD), Elect(0), CHECK];
+    assert_eq!(play(ANY_EVENT, &story), [(Harm::StopsKeeper, Some(FLAWED_LEADER))]);
+    let losses = play(ANY_EVENT, &[&[RecordFails(0)], &story[..]].concat());
+    assert_eq!(losses, [(Harm::CheckAdvisesRepair, Some(FORGOTTEN_ANSWER))]);
 }
 
-/// The copy and its source confirm each other while the right member is silent. It does not help that an earlier check has found the dispute.
 #[test]
-fn wrong_copy_wins_after_a_check_without_the_right_member() {
-    let copied = [flawed_write(1), Elect(1), copy_to(0), CHECK];
-    let story = |next: Step| play(ANY_EVENT, &[&copied[..], &[next, CHECK]].concat());
-    assert_eq!(story(Step::Check { late: Some(2) }), [(Harm::CheckAdvisesRepair, Some(COPY_IN_PARTIAL_CHECK))]);
-    assert_eq!(story(CHECK), []);
+fn wrong_copy_and_its_source_do_not_confirm_each_other_without_the_right_member() {
+    let story = [flawed_write(1), Elect(1), copy_to(0), CHECK, Step::Check { late: Some(2) }, CHECK];
+    assert_eq!(play(ANY_EVENT, &story), []);
 }
 
 /// The right member takes part in the first check, but with another build.
 #[test]
-fn flawed_copy_wins_after_a_check_in_which_the_right_member_has_another_build() {
+fn wrong_copy_and_its_source_do_not_confirm_each_other_beside_another_build() {
     let story = [flawed_write(1), restart(0, NEW), Elect(1), copy_to(2), CHECK, restart(0, OLD), CHECK];
-    assert_eq!(play(ONE_UPGRADED, &story), [(Harm::StopsKeeper, Some(COPY_IN_PARTIAL_CHECK))]);
+    assert_eq!(play(ONE_UPGRADED, &story), []);
 }
 
-/// The new member has not stored that its state is a copy, so it counts as a second member that has computed the wrong results.
 #[test]
-fn wrong_copy_wins_after_a_crash_before_its_first_check() {
-    let story = |end: Step| play(ANY_EVENT, &[flawed_write(1), Elect(1), copy_to(0), end, CHECK]);
-    assert_eq!(story(crash(0, OLD)), [(Harm::CheckAdvisesRepair, Some(FORGOTTEN_COPY))]);
-    assert_eq!(story(restart(0, OLD)), []);
+fn wrong_copy_is_known_as_one_after_a_crash() {
+    assert_eq!(play(ANY_EVENT, &[flawed_write(1), Elect(1), copy_to(0), crash(0, OLD), CHECK]), []);
 }
 
-/// Member 1 meets the old build before and after the term of the new one. A check confirms its right results, and the rollback replaces
-/// them, but keeps the confirmation. The member then confirms the wrong state of the leader, and the two win against the right member.
+/// The member has not stored that its state is a copy, so it counts as a second member that has computed the wrong results.
 #[test]
-fn rollback_after_a_missed_term_of_the_new_build_confirms_wrong_results() {
-    let rollback = [CutOff(1), Elect(2), WRITE, Elect(0), Reconnect(1), CHECK, restart(1, OLD)];
-    let losses = play(TWO_UPGRADED, &[&rollback[..], &[restart(1, NEW), CHECK]].concat());
-    assert_eq!(losses, [(Harm::Rollback, Some(MISSED_TERM)), (Harm::CheckAdvisesRepair, None)]);
+fn wrong_copy_wins_if_the_member_cannot_store_that_it_is_one() {
+    let copied = [RecordFails(2), CutOff(2), flawed_write(1), Elect(1), Snapshot(1), Reconnect(2)];
+    let losses = play(ANY_EVENT, &[&copied[..], &[crash(2, OLD), CHECK]].concat());
+    assert_eq!(losses, [(Harm::StopsKeeper, Some(FORGOTTEN_COPY))]);
+}
+
+/// Member 1 meets the old build before and after the term of the new one.
+const MISSES_NEW_BUILD: [Step; 5] = [CutOff(1), Elect(2), WRITE, Elect(0), Reconnect(1)];
+
+#[test]
+fn rollback_keeps_the_results_of_a_missed_term() {
+    let story = [&MISSES_NEW_BUILD[..], &[CHECK, restart(1, OLD), restart(1, NEW), CHECK]].concat();
+    assert_eq!(play(TWO_UPGRADED, &story), []);
+}
+
+/// The upgraded member finds the write in its log, and takes it for one of the old build. A check confirms its right results, and the
+/// rollback replaces them. The member is then unconfirmed, so it does not win.
+#[test]
+fn rollback_undoes_the_replay_of_a_missed_term_but_confirms_no_wrong_results() {
+    let story = [&MISSES_NEW_BUILD[..], &[crash(1, NEW), CHECK, restart(1, OLD), restart(1, NEW), CHECK]].concat();
+    assert_eq!(play(ONE_UPGRADED, &story), [(Harm::Rollback, Some(MISSED_TERM))]);
+}
+
+/// The leader loses its results in a crash. Only the learner has them, and it misses the check in which the voters agree.
+#[test]
+fn voters_overwrite_the_results_of_a_learner_that_has_never_voted() {
+    let story = [WRITE, crash(0, NEW), Elect(2), Step::Check { late: Some(1) }, restart(1, NEW), CHECK];
+    let losses = play(SurvivalBounds { has_learner: true, ..ONE_UPGRADED }, &story);
+    assert_eq!(losses, [(Harm::CheckAdvisesRepair, Some(SILENT_LEARNER))]);
+}
+
+#[test]
+fn voters_wait_for_a_learner_that_has_answered_a_write() {
+    let story = [WRITE, Demote(0), Elect(1), Step::Check { late: Some(0) }, restart(0, NEW), CHECK];
+    assert_eq!(play(TWO_UPGRADED, &story), []);
 }
 
 /// The new member takes its first leader for the one that has answered all earlier commands.
@@ -120,12 +146,11 @@ fn member_that_has_not_stored_a_leader_rolls_its_results_back() {
     assert_eq!(play(ONE_UPGRADED, &rollback), []);
 }
 
-/// The new build has answered the write, but the member takes the return to the old one for a rollback.
+/// The new build has answered the write, so the accepted results are the right ones.
 #[test]
-fn rollback_undoes_an_accepted_replay() {
+fn rollback_keeps_an_accepted_replay() {
     let accepts = Step::Restart { member: 0, is_crash: false, build: NEW, accepts_replay: true };
-    let losses = play(ONE_UPGRADED, &[Elect(2), WRITE, accepts, restart(0, OLD)]);
-    assert_eq!(losses, [(Harm::Rollback, Some(ACCEPTED_REPLAY))]);
+    assert_eq!(play(ONE_UPGRADED, &[Elect(2), WRITE, accepts, restart(0, OLD)]), []);
 }
 
 /// The new build replays the write after a crash, and all members agree. One cannot record that, and computes the old result again.
@@ -161,11 +186,13 @@ fn halted_member_names_a_flawed_leader_that_no_check_has_compared() {
 fn search_refutes_each_broken_rule() {
     let upgrade = SurvivalBounds { upgraded: 2, writes: 1, elections: 1, restarts: 1, ..SurvivalBounds::NONE };
     let copy = SurvivalBounds { has_new_build: false, upgraded: 0, restarts: 0, flaws: 1, new_members: 1, ..upgrade };
+    let demotion = SurvivalBounds { demotions: 1, ..upgrade };
     for (bounds, rule, invariant) in [
         (SurvivalBounds { upgraded: 1, ..upgrade }, BrokenRule::MajorityAlwaysWins, "advice_keeps_results"),
         (upgrade, BrokenRule::AnyMajorityConfirms, "advice_keeps_results"),
         (copy, BrokenRule::AnswersAreNotNoted, "advice_keeps_results"),
         (copy, BrokenRule::CopyCountsAsVote, "advice_keeps_results"),
+        (demotion, BrokenRule::NoLearnerHasAnswered, "advice_keeps_results"),
         (upgrade, BrokenRule::EveryOlderBuildRollsBack, "rollback_keeps_results"),
     ] {
         let explore =

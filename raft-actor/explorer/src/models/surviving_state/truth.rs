@@ -48,34 +48,30 @@ impl fmt::Display for Results {
 /// What has happened to a state. Unless a field says otherwise, it is set only for results that differ from those that clients were told.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub(super) struct Causes {
-    /// A member has applied a command of a leader that it has never met.
-    pub(super) missed_leader: bool,
+    /// After a restart, a member has computed these results from a command in its log whose leader it has never met. They may well
+    /// be the right ones.
+    pub(super) replay_of_missed_term: bool,
     /// A member has applied a command of a leader whose build it has failed to store.
     pub(super) forgotten_leader: bool,
     /// A new member has applied a command from before it joined.
     pub(super) replay_of_new_member: bool,
-    /// A member has loaded these results with the snapshot of another one, and has then given its digest to a check that
-    /// another member has missed.
-    pub(super) copy_in_partial_check: bool,
-    /// A member has loaded these results with the snapshot of another one, and has then crashed before its next check, or
-    /// has ended while it could not write its record.
+    /// A member has loaded these results with the snapshot of another one, and has ended while it could not write its record.
     pub(super) forgotten_copy: bool,
     /// A check has found these results on all members, so the right ones were lost at that time.
     pub(super) found_on_all: bool,
-    /// A member has computed these results in a replay that the operator has accepted. They may well be the right ones.
-    pub(super) accepted_replay: bool,
+    /// A check has found these results on all members but a silent learner that has never been a voter.
+    pub(super) found_without_learner: bool,
 }
 
 impl Causes {
     pub(super) fn or(self, other: Self) -> Self {
         Self {
-            missed_leader: self.missed_leader || other.missed_leader,
+            replay_of_missed_term: self.replay_of_missed_term || other.replay_of_missed_term,
             forgotten_leader: self.forgotten_leader || other.forgotten_leader,
             replay_of_new_member: self.replay_of_new_member || other.replay_of_new_member,
             forgotten_copy: self.forgotten_copy || other.forgotten_copy,
             found_on_all: self.found_on_all || other.found_on_all,
-            accepted_replay: self.accepted_replay || other.accepted_replay,
-            copy_in_partial_check: self.copy_in_partial_check || other.copy_in_partial_check,
+            found_without_learner: self.found_without_learner || other.found_without_learner,
         }
     }
 }
@@ -85,14 +81,6 @@ impl Causes {
 pub(super) struct State {
     pub(super) results: Results,
     pub(super) causes: Causes,
-}
-
-/// Whether a member has loaded wrong results with the snapshot of another one, and whether it has taken part in a check since.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) enum WrongCopy {
-    None,
-    Unchecked,
-    Checked,
 }
 
 /// The leaders that a member has really met, in all its runs. Each set has a bit for each term.
@@ -114,12 +102,16 @@ impl Meetings {
         command < usize::from(self.joined_after)
     }
 
+    pub(super) fn has_met(self, term: u8) -> bool {
+        self.met & (1 << term) != 0
+    }
+
     pub(super) fn in_terms(self, terms: u8) -> Self {
         Self { met: self.met & terms, unstored: self.unstored & terms, ..self }
     }
 
     pub(super) fn add(&mut self, term: u8, can_store: bool) {
-        let is_new = self.met & (1 << term) == 0;
+        let is_new = !self.has_met(term);
         self.met |= 1 << term;
         if can_store {
             self.unstored &= !(1 << term);
@@ -177,8 +169,6 @@ impl History {
         let term = 1 << self.term_of(command);
         if meetings.has_joined_after(command) {
             state.causes.replay_of_new_member = true;
-        } else if meetings.met & term == 0 {
-            state.causes.missed_leader = true;
         } else if meetings.unstored & term != 0 {
             state.causes.forgotten_leader = true;
         }

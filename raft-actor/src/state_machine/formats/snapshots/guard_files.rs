@@ -15,9 +15,9 @@ use crate::log_storage::{LogError, SealedFile};
 use crate::machine_errors::snapshot::{io_error, remove_obsolete_file};
 
 impl SnapshotStore {
-    /// Returns `None` if the file is missing or cannot be read.
-    pub(crate) fn read_record<T: SealedFile>(&self) -> Option<T> {
-        T::read(self.shared.disk.as_ref(), &self.shared.directory.join(STATE_RECORD_FILE)).ok()?
+    /// Returns `None` if the file is missing or damaged.
+    pub(crate) fn read_record<T: SealedFile>(&self) -> Result<Option<T>, LogError> {
+        T::read(self.shared.disk.as_ref(), &self.shared.directory.join(STATE_RECORD_FILE))
     }
 
     /// Does nothing once the store is closed.

@@ -52,7 +52,7 @@ pub(crate) enum GuardOrder {
 pub(crate) enum Verdict {
     /// More than half of all voters have this member's state, which has this standing.
     Agreed(Standing),
-    /// All members have this member's state, which none of them has confirmed.
+    /// All members have this member's state, which none of them has confirmed. A learner that has never voted may be down.
     Unanimous,
     /// More than half of all voters have one other, confirmed state, with the same build. The text is for the operator.
     Outvoted(String),

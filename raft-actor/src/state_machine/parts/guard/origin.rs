@@ -86,7 +86,7 @@ impl Origin {
     pub(super) fn has_outdated(&self, stored: &Self) -> bool {
         let essence = |origin: &Self| {
             let doubts = (origin.unconfirmed_at.is_some(), origin.is_refuted, origin.is_disputed);
-            (origin.leader, origin.since, origin.rolls_back_to, doubts)
+            (origin.leader, origin.since, origin.rolls_back_to, origin.is_copy, doubts)
         };
         let has_lost_answer = stored.answered_at.is_some() && self.answered_at.is_none();
         let is_firsthand_again = stored.secondhand_at.is_some() && self.secondhand_at.is_none();
@@ -184,11 +184,14 @@ impl Origin {
         if answerer.is_some() || is_forgotten {
             self.unconfirmed_at = Some(position.index);
         }
-        if !self.met.contains(&Some(position.term)) {
+        let has_met_leader = self.met.contains(&Some(position.term));
+        if !has_met_leader {
             self.secondhand_at = Some(position.index);
         }
+        // Any build may have led in such a term, even if the leaders before and after it have one build.
+        let has_missed_term = !has_met_leader && position.term > self.term_at_start;
         let is_between_builds = self.earlier_until < position.term && position.term < self.since;
-        if answerer != self.rolls_back_to || is_forgotten || is_between_builds {
+        if answerer != self.rolls_back_to || is_forgotten || is_between_builds || has_missed_term {
             self.rolls_back_to = None;
         }
         if self.led == Some(position.term) {
@@ -218,16 +221,25 @@ impl Origin {
         }
     }
 
-    /// All members have this state, and none of them is confirmed. So no better one is left, and a rollback must keep it: a member that has
-    /// it from a snapshot could not return to the earlier results.
+    /// All members that may have answered writes have this state, and none of them is confirmed. So no better one is left, and a rollback
+    /// must keep it: a member that has it from a snapshot could not return to the earlier results.
     pub(super) fn on_unanimity(&mut self) {
         self.rolls_back_to = None;
     }
 
-    /// The operator has accepted other results for the commands through this entry. No client has seen those.
+    /// The operator has accepted other results for the commands through this entry. This member has told no client of those.
     pub(super) fn on_results_changed(&mut self, through: LogIndex) {
+        // If the earlier results were in doubt, the accepted ones may be those that clients were told. A rollback must not undo them.
+        if self.standing().trust != Trust::Confirmed {
+            self.rolls_back_to = None;
+        }
         self.unconfirmed_at = Some(through);
         self.answered_at = None;
+    }
+
+    /// A rollback has replaced the results of the commands through this entry. If a check has confirmed a state, it was the replaced one.
+    pub(super) fn on_rolled_back(&mut self, through: LogIndex) {
+        self.unconfirmed_at.get_or_insert(through);
     }
 
     pub(super) fn refute(&mut self) {
@@ -321,11 +333,35 @@ mod tests {
     fn rollback_ends_when_a_missed_leader_may_have_had_the_new_build() {
         let mut origin = upgraded_follower();
         origin.on_leader(Term::new(4), Some(OLD));
-        origin.on_command(at(3, 12));
-        assert!(origin.is_rollback_to(OLD), "the leaders before and after it have one build");
-        origin.on_leader(Term::new(6), None);
-        origin.on_command(at(5, 14));
-        assert!(!origin.is_rollback_to(OLD));
+        origin.on_command(at(4, 12));
+        assert!(origin.is_rollback_to(OLD), "the missed term has no command");
+        for next_leader in [Some(OLD), None] {
+            let mut origin = origin;
+            origin.on_leader(Term::new(6), next_leader);
+            origin.on_command(at(5, 14));
+            assert!(!origin.is_rollback_to(OLD));
+        }
+    }
+
+    #[test]
+    fn rollback_undoes_an_accepted_replay_only_of_a_confirmed_state() {
+        let is_undone = |leader| {
+            let mut origin = Origin::default();
+            origin.on_leader(Term::new(2), leader);
+            origin.on_command(at(2, 10));
+            let mut origin = origin.for_another_build(OLD, NEW);
+            origin.on_results_changed(LogIndex::new(10));
+            origin.is_rollback_to(OLD)
+        };
+        assert!(is_undone(None));
+        assert!(!is_undone(Some(NEW)));
+    }
+
+    #[test]
+    fn copy_is_stored_at_once() {
+        let mut copy = Origin::default();
+        copy.on_state_replaced(LogIndex::new(10));
+        assert!(copy.has_outdated(&Origin::default()));
     }
 
     #[test]

@@ -5,6 +5,7 @@
 //!
 //! Builds that do not know the file would not keep it true. So it has a name that they all take for an unfinished snapshot, which
 //! they remove when they start. A damaged file counts as none, because a replay that is not checked is better than a false alarm.
+//! A file that cannot be read fails the start, because it may be intact: the member would overwrite it, and remove the state of its stop.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -23,8 +24,8 @@ use super::setup::GuardSetup;
 use super::start_decision::{DatabaseStart, FoundRecord, GuardStart};
 use crate::encoding::StateHash;
 use crate::executable::{Build, Executable};
-use crate::log_storage::SealedFile;
 use crate::log_storage::disk::Disk;
+use crate::log_storage::{LogError, SealedFile};
 use crate::state_machine::formats::snapshots::{
     STATE_RECORD_FILE, STOP_STATE_FILE, SnapshotFile, SnapshotId, SnapshotStore,
 };
@@ -379,9 +380,20 @@ impl Record {
 
     /// The member has stopped cleanly. The next run needs the present standing of the state.
     pub(super) fn on_stop(&mut self) {
-        if self.present_origin().standing() != self.content.origin.standing() {
+        if self.has_new_standing() {
             self.store();
         }
+    }
+
+    /// The member takes a snapshot. That keeps its results through a crash, so the record has to say whether it has answered with them.
+    pub(super) fn on_snapshot(&mut self) {
+        if self.has_new_standing() {
+            self.store_soon();
+        }
+    }
+
+    fn has_new_standing(&self) -> bool {
+        self.present_origin().standing() != self.content.origin.standing()
     }
 
     /// Returns the record for the thread that writes the state of the stop. `None` if the member has no data directory.
@@ -474,16 +486,16 @@ pub(crate) struct RecordFile {
 
 impl RecordFile {
     /// Reads the record from the directory of a group's snapshots.
-    pub(crate) fn open(snapshots: &SnapshotStore, directory: DirectoryId) -> Self {
+    pub(crate) fn open(snapshots: &SnapshotStore, directory: DirectoryId) -> Result<Self, LogError> {
         let files = snapshots.for_guard();
-        let found = match files.read_record::<StateRecord>() {
+        let found = match files.read_record::<StateRecord>()? {
             Some(record) if record.directory == Some(directory) => record,
             Some(_) | None => StateRecord { directory: Some(directory), ..StateRecord::default() },
         };
         if found.at_stop.is_none() {
             files.remove_stop_state();
         }
-        Self { found, file: WriterOwner::new(files, warn_of_failed_store) }
+        Ok(Self { found, file: WriterOwner::new(files, warn_of_failed_store) })
     }
 
     /// Returns what the judgement of the start needs.
@@ -537,8 +549,13 @@ pub(crate) struct EarlierStates {
 
 impl EarlierStates {
     /// `path`: the directory of the group's snapshots. This changes no file.
+    ///
+    /// The callers rescue data from a failing disk, so a record that cannot be read only causes a warning.
     pub(crate) fn read(disk: &dyn Disk, path: &Path, group: GroupId, directory: DirectoryId) -> Self {
-        let record = StateRecord::read(disk, &path.join(STATE_RECORD_FILE)).unwrap_or_default();
+        let record = StateRecord::read(disk, &path.join(STATE_RECORD_FILE)).unwrap_or_else(|error| {
+            tracing::warn!(%group, %error, "the state record cannot be read, so nothing checks that a replay gives the earlier results");
+            None
+        });
         let mut record = match record {
             Some(record) if record.directory == Some(directory) => record,
             Some(_) | None => return Self::default(),

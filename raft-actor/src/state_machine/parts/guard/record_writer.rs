@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use crate::log_storage::SealedFile;
+use crate::log_storage::{LogError, SealedFile};
 use crate::state_machine::formats::snapshots::SnapshotStore;
 use crate::tasks::start_blocking;
 
@@ -69,8 +69,11 @@ impl<R: SealedFile + Clone + Send + 'static> RecordWriter<R> {
     /// Changes the record that is in the file. Returns whether the file has the change now.
     pub(super) fn amend(&self, change: impl FnOnce(R) -> R) -> bool {
         self.write_waiting();
-        let Some(stored) = self.files.read_record::<R>() else { return false };
-        self.store(&change(stored));
+        match self.files.read_record::<R>() {
+            Ok(Some(stored)) => self.store(&change(stored)),
+            Ok(None) => return false,
+            Err(error) => self.note_outcome(Err(error)),
+        }
         !self.has_failed()
     }
 
@@ -83,7 +86,10 @@ impl<R: SealedFile + Clone + Send + 'static> RecordWriter<R> {
     fn write_waiting(&self) {
         let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(record) = self.waiting.lock().unwrap_or_else(PoisonError::into_inner).take() else { return };
-        let stored = self.files.store_record(&record);
+        self.note_outcome(self.files.store_record(&record));
+    }
+
+    fn note_outcome(&self, stored: Result<(), LogError>) {
         if !self.has_failed.swap(stored.is_err(), Ordering::Relaxed)
             && let Err(error) = stored
         {

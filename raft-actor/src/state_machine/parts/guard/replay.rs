@@ -329,6 +329,8 @@ impl ReplayStep<'_> {
         let decision = accept_after_edit(&self.setup.rules, decide(findings), machine, replayed.as_ref());
         if decision == Decision::ContinueAsAccepted {
             self.record.change_origin(|origin| origin.on_results_changed(last.position.index));
+        } else if decision == Decision::ContinueAfterRollback {
+            self.record.change_origin(|origin| origin.on_rolled_back(last.position.index));
         }
         self.carry_out(decision, machine, replay, replayed.as_ref(), problem)?;
         Ok(comparison == Comparison::Same)

@@ -161,6 +161,11 @@ impl StateGuard {
         self.record.store_leaders();
     }
 
+    /// See [`Record::on_snapshot`].
+    pub(crate) fn on_snapshot(&mut self) {
+        self.record.on_snapshot();
+    }
+
     /// See [`Record::on_switch`].
     pub(crate) fn on_switch(&mut self, index: LogIndex) {
         self.record.on_switch(index);

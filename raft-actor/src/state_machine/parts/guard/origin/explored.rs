@@ -187,6 +187,10 @@ impl ExploredOrigin {
         self.change(|origin| origin.on_results_changed(EARLIER));
     }
 
+    pub fn on_rolled_back(&mut self) {
+        self.change(|origin| origin.on_rolled_back(EARLIER));
+    }
+
     pub fn refute(&mut self) {
         self.change(Origin::refute);
     }
