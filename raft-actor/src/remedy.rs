@@ -29,7 +29,7 @@ pub enum Remedy {
     DropFatalEntry,
     /// Give up the values of a lost field, with [`HostBuilder::accept_replay`](crate::HostBuilder::accept_replay).
     AcceptLoss,
-    /// Set the option that a rollout with [one build at a time](crate::HostBuilder::one_build_at_a_time) waits for, if it names one.
+    /// Set the option that a rollout with [one build at a time](crate::HostBuilder::one_build_at_a_time) waits for.
     SteerRollout,
     /// See [`HostBuilder::set_date_back`](crate::HostBuilder::set_date_back).
     SetDateBack,

@@ -9,6 +9,7 @@ use raft_actor_core::GroupId;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+pub use crate::callers::UNSENDABLE_ANSWER;
 pub use crate::callers::observation::{LastSeenAnswer, ObservedAnswer, encode_observation, encode_ping};
 use crate::callers::{Failure, Refusal, WriteError};
 use crate::encoding;

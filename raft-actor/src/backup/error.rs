@@ -34,7 +34,8 @@ pub enum TakeBackupError {
 
 /// Returns the message for a backup that no leader has confirmed. That of a read would advise a stale answer.
 fn unconfirmed_message(error: &ReadError) -> String {
-    if !matches!(error, ReadError::NoLeader { is_member: true, .. } | ReadError::TimedOut { .. }) {
+    if !matches!(error, ReadError::NoLeader { is_member: true, stalled_switch: None, .. } | ReadError::TimedOut { .. })
+    {
         return error.to_string();
     }
     "no backup was made: a leader has to confirm that this node has every acknowledged write, and that did not happen \

@@ -127,7 +127,7 @@ impl ExploredReport {
             is_left_behind: progress.is_left_behind,
             accepts_replay: self.accepts_replay,
             loads_unverified: true,
-            migration: None,
+            ..StandbyReport::default()
         });
         Report {
             build: build_id(self.build),
@@ -170,7 +170,7 @@ impl ExploredGroup {
     /// Decides for a leader whose log ends at `last`, and that has waited long enough for all reports.
     pub fn plan(&self, leader: ExploredReport, last: u8) -> ExploredPlan {
         match self.real().plan(&leader.real(&self.charge), index(last), true) {
-            Plan::Nothing | Plan::Wait(_) => ExploredPlan::Wait,
+            Plan::Nothing | Plan::Wait(_) | Plan::AskForOption(_) => ExploredPlan::Wait,
             Plan::Pause(_) => ExploredPlan::Pause,
             Plan::Append(switch) => ExploredPlan::Append(ExploredEntry::Switch {
                 to: (0..=u8::MAX).find(|build| switch.to.contains((*build).into())).expect("a release has a build"),

@@ -76,7 +76,10 @@ impl MigrationCheck {
                 self.refusal.get_or_insert_with(|| failure.why.clone());
             }
             LoadOutcome::NotMigrated(_) => {}
-            LoadOutcome::Loaded { .. } | LoadOutcome::Failed(_) | LoadOutcome::Diverged => return,
+            LoadOutcome::Loaded { .. }
+            | LoadOutcome::Failed(_)
+            | LoadOutcome::ChangesKeys(_)
+            | LoadOutcome::Diverged => return,
         }
         if let Some(refusal) = &self.refusal {
             standby.trial = Trial::Failed(refusal.clone());

@@ -9,6 +9,7 @@
 //! | `adoption` | what keeps the first build from taking charge, and when a new group takes no command |
 //! | `report` | what the members tell each other |
 //! | `plan` | when a leader pauses the writes, and when it appends a switch |
+//! | `advice` | the ways on if no stored state has all commands |
 //! | `standby` | which snapshot a standby needs, what its trial says, and whether it is ready |
 //! | `migration` | when a standby that has migrated the state counts for a switch |
 //! | `stop` | when a member may stop, so that the last state that is stored has all commands |
@@ -18,6 +19,7 @@
 //! `state_machine/runner/duty.rs` applies the first file to the log, `node/snapshots/quiet.rs` drives the last one, and `node/builds` the others.
 
 mod adoption;
+mod advice;
 mod charge;
 #[cfg(feature = "explore")]
 pub mod explored;
@@ -32,11 +34,14 @@ mod tests;
 mod unverified;
 
 pub(crate) use adoption::{Founders, describe_missing_charge};
+pub(crate) use advice::whole_value;
 pub(crate) use charge::{BuildId, Charge, EntryKind, Release, Switch, name_of};
 pub(crate) use migration::{MigrationCheck, MigrationFailure};
 pub(crate) use plan::{Group, Member, Plan};
 pub(crate) use quiet::{LastCommand, QUIET_TIME, QuietRule};
 pub(crate) use report::{Duty, LeaderReport, Report, StandbyReport, Trial};
-pub(crate) use standby::{LoadOutcome, StandbyProgress, TrialRules, needed_snapshot, why_not_ready};
+pub(crate) use standby::{
+    KEYS_FOLLOW_THE_SOURCE, LoadOutcome, StandbyProgress, TrialRules, needed_snapshot, why_not_ready,
+};
 pub(crate) use stop::{StopRule, stop_rule};
 pub(crate) use unverified::{Flaw, Unverified, is_needed};

@@ -9,11 +9,10 @@
 use raft_actor_core::{Configuration, LogIndex, NodeId};
 
 use super::adoption::Obstacle;
+use super::advice::advise_on_replay;
 use super::charge::{BuildId, Charge, Release, Switch};
 use super::migration;
 use super::report::{Duty, Report, StandbyReport, Trial};
-
-const PAGE: &str = "docs/operate/DEPLOYING.md";
 
 /// A member, as another one sees it.
 #[derive(Debug, Clone, Copy)]
@@ -48,6 +47,8 @@ pub(crate) enum Plan {
     Nothing,
     /// The text tells the operator what is missing.
     Wait(String),
+    /// Like `Wait`, and the text names an option that the operator can set.
+    AskForOption(String),
     /// Hold the commands, so that the standbys can get a state that has all of them. Give up after this many milliseconds.
     Pause(u32),
     Append(Switch),
@@ -128,7 +129,10 @@ impl<'a> Group<'a> {
         };
         let fit = Vec::from_iter(standbys.iter().copied().filter(|(_, _, standby)| is_fit(&standby.trial)));
         if fit.len() < self.majority() {
-            return Plan::Wait(self.describe_missing_voters(&target, &standbys, is_served));
+            if !is_served && has_heard_all && self.needs_loss_and_replay(&standbys, last) {
+                return self.plan_replay(current, target, &standbys, last);
+            }
+            return self.wait_for_voters(&target, &standbys, is_served);
         }
         if fit.iter().filter(|(_, _, standby)| standby.reached >= last).count() >= self.majority() {
             return Plan::Append(Switch::to(target));
@@ -188,17 +192,30 @@ impl<'a> Group<'a> {
         of_release.filter_map(|(member, report)| Some((member.id, report, report.standby()?)))
     }
 
-    fn describe_missing_voters(&self, target: &Release, standbys: &[StandbyVoter<'_>], is_served: bool) -> String {
+    /// Returns whether these standbys would need a replay once their loss is accepted, so that one message has to name both. None of them
+    /// accepts that replay, so [`plan_replay`](Self::plan_replay) appends no switch for them.
+    fn needs_loss_and_replay(&self, standbys: &[StandbyVoter<'_>], last: LogIndex) -> bool {
+        let lacks_both =
+            |standby: &StandbyReport| standby.dropped.is_some() && standby.reached < last && !standby.accepts_replay;
+        standbys.len() >= self.majority() && standbys.iter().all(|(.., standby)| lacks_both(standby))
+    }
+
+    fn wait_for_voters(&self, target: &Release, standbys: &[StandbyVoter<'_>], is_served: bool) -> Plan {
         let name = target.name();
         let failure = standbys.iter().find_map(|(id, _, standby)| match &standby.trial {
             Trial::Failed(why) | Trial::TooSlow(why) => {
-                Some(format!("build {name} has failed its trial on node {id}: {why}"))
+                let text = format!("build {name} has failed its trial on node {id}: {why}");
+                Some(if standby.asks_for_option() { Plan::AskForOption(text) } else { Plan::Wait(text) })
             }
             Trial::NotBegun | Trial::Untimed | Trial::Passed => None,
         });
         let count = standbys.len();
         let majority = self.majority();
-        if is_served && count > 0 && count < majority && standbys.iter().all(|(_, _, standby)| standby.is_left_behind) {
+        let text = if is_served
+            && count > 0
+            && count < majority
+            && standbys.iter().all(|(_, _, standby)| standby.is_left_behind)
+        {
             format!(
                 "the switch is done, and the rollout has yet to replace the earlier build {name} on {count} of the voters"
             )
@@ -210,7 +227,7 @@ impl<'a> Group<'a> {
                 "the switch is done, and the rollout has yet to replace the earlier build {name} on learner {learner}"
             )
         } else if let Some(failure) = failure {
-            failure
+            return failure;
         } else if count >= majority {
             format!("the members with build {name} load the state as a trial")
         } else if is_served {
@@ -220,7 +237,8 @@ impl<'a> Group<'a> {
                 "no voter with the build in charge serves, and build {name} runs on {count} of the {majority} voters that a switch \
                  needs. Start one of these two builds on the other voters"
             )
-        }
+        };
+        Plan::Wait(text)
     }
 
     /// Returns a learner that still runs this release, which has been in charge.
@@ -244,7 +262,7 @@ impl<'a> Group<'a> {
             applies && !is_empty && current.contains(report.build.executable)
         };
         if let Some((member, _)) = self.reports().find(|(_, report)| may_store_more(report)) {
-            return Plan::Wait(format!(
+            return Plan::AskForOption(format!(
                 "node {} has yet to store the last state of build {name}. If it hangs, kill it, and start it with the option \
                  only_hand_over once more",
                 member.id
@@ -257,20 +275,13 @@ impl<'a> Group<'a> {
         if !migrations.is_empty() {
             return Plan::Wait(migration::describe_wait(&migrations, last, &name));
         }
-        let first_step = match self.members.iter().find(|member| member.report.is_none()) {
-            Some(Member { id, .. }) => {
-                format!("node {id} does not answer, and may have a later state, so start it first. If it is lost: ")
-            }
-            None => String::new(),
-        };
         // The operator has accepted the replay of one build, and not that of the build which an earlier replay has put in charge.
         match fit.iter().find(|(_, report, standby)| standby.accepts_replay && report.charge == *self.charge) {
             Some((id, ..)) => Plan::Append(Switch { replayed_by: Some(*id), ..Switch::to(target) }),
-            None => Plan::Wait(format!(
-                "{first_step}no member with the build in charge, {name}, serves, and entries follow its last stored state at entry {newest}. Only \
-                 that build knows their results. Start it again on one node that has its data, and replace it by a graceful stop when it is ready. Or let the new build run \
-                 their commands, which may change results that clients have seen: start the members with the option accept_replay set \
-                 to {name}; see {PAGE}#after-a-crash-of-all-nodes"
+            None => Plan::AskForOption(advise_on_replay(
+                self,
+                newest,
+                &Vec::from_iter(fit.iter().map(|(.., standby)| *standby)),
             )),
         }
     }

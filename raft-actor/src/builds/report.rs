@@ -63,6 +63,15 @@ pub(crate) struct StandbyReport {
     /// `None` unless it has migrated its state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) migration: Option<MigrationReport>,
+    /// The value that its option `accept_replay` needs, apart from the name of a replay: the present one, and the name of its loss.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) accept_value: Option<String>,
+    /// The names of some fields, if its trial has failed because it would drop their values.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) dropped: Option<String>,
+    /// Whether its trial has failed because it would drop or change values, which that value accepts.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) awaits_acceptance: bool,
 }
 
 /// The result of a standby's migration.
@@ -96,6 +105,16 @@ pub(crate) struct LeaderReport {
     pub(crate) may_stop: Vec<NodeId>,
     /// What the next switch waits for.
     pub(crate) waits_for: Option<String>,
+    /// Whether that text names an option that the operator can set.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) asks_for_option: bool,
+}
+
+impl StandbyReport {
+    /// Returns whether its trial has failed, and an option would let it pass.
+    pub(crate) fn asks_for_option(&self) -> bool {
+        self.awaits_acceptance || matches!(self.trial, Trial::TooSlow(_))
+    }
 }
 
 impl Report {

@@ -16,6 +16,10 @@ const NAMED_MAX: usize = 5;
 const MIXED_STATE_IS_MISSING: &str = "the previous build has allowed mixed builds, but no member that answers has stored \
     its state since. Start that build once more on one node, and replace it after it has taken a snapshot";
 
+/// Follows each advice to keep a stored name.
+pub(crate) const KEYS_FOLLOW_THE_SOURCE: &str =
+    "The keys of an outbox's jobs change nevertheless, so let these jobs finish first";
+
 /// What a standby's build has made of its newest snapshot.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum LoadOutcome {
@@ -31,6 +35,8 @@ pub(crate) enum LoadOutcome {
     },
     /// The state has another schema, and it cannot migrate it.
     NotMigrated(MigrationFailure),
+    /// It has loaded the state, but would repeat attempted jobs under other keys. These are its names for their outboxes.
+    ChangesKeys(BTreeSet<String>),
     /// A check had found the state wrong, so neither this member nor another one may use the snapshot.
     Diverged,
 }
@@ -63,17 +69,39 @@ impl StandbyProgress {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct TrialRules {
     pub(crate) pause_max: Duration,
-    /// The value of `accept_replay` that accepts a loss, unless the operator has given it.
+    /// The whole value of `accept_replay` that accepts a loss, unless the operator has accepted it.
     pub(crate) name_to_accept_loss: Option<String>,
 }
 
 impl TrialRules {
+    /// Returns the names of some fields whose values the standby would drop, unless the operator has accepted that.
+    pub(crate) fn refused_loss(&self, progress: &StandbyProgress) -> Option<String> {
+        let LoadOutcome::Loaded { dropped } = &progress.load else { return None };
+        let is_refused = !dropped.is_empty() && self.name_to_accept_loss.is_some();
+        if is_refused { Some(list_names(dropped)) } else { None }
+    }
+
+    /// Returns the value of `accept_replay` that the trial waits for, if the standby would drop or change values.
+    pub(crate) fn awaited_value(&self, progress: &StandbyProgress) -> Option<&str> {
+        let may_change_values = progress.unverified.as_ref().is_some_and(|snapshot| snapshot.flaw.has_other_values);
+        let is_refused = match &progress.load {
+            LoadOutcome::Loaded { dropped } => may_change_values || !dropped.is_empty(),
+            LoadOutcome::Migrated { .. } => may_change_values,
+            LoadOutcome::Failed(_)
+            | LoadOutcome::NotMigrated(_)
+            | LoadOutcome::ChangesKeys(_)
+            | LoadOutcome::Diverged => false,
+        };
+        if is_refused { self.name_to_accept_loss.as_deref() } else { None }
+    }
+
     /// `took`: how long it took to get a fresh snapshot and to load it, if that was measured.
     pub(crate) fn judge(&self, progress: &StandbyProgress, took: Option<Duration>) -> Trial {
         let dropped = match &progress.load {
             LoadOutcome::Loaded { dropped } => dropped,
             LoadOutcome::Migrated { .. } => &BTreeSet::new(),
             LoadOutcome::NotMigrated(failure) => return Trial::Failed(failure.why.clone()),
+            LoadOutcome::ChangesKeys(outboxes) => return Trial::Failed(advise_on_changed_keys(outboxes)),
             LoadOutcome::Diverged => return Trial::NotBegun,
             LoadOutcome::Failed(error) => {
                 return Trial::Failed(format!(
@@ -87,19 +115,18 @@ impl TrialRules {
         {
             return Trial::Failed(why);
         }
-        if !dropped.is_empty()
+        if let Some(fields) = self.refused_loss(progress)
             && let Some(name) = &self.name_to_accept_loss
         {
-            let fields = Vec::from_iter(dropped.iter().take(NAMED_MAX).map(|field| format!("`{field}`"))).join(", ");
             return Trial::Failed(format!(
                 "it would drop the stored values of {fields}. If a field was moved or renamed, keep its stored name with \
-                 #[serde(rename)] or #[serde(flatten)]. If it was removed, as by a rollback, you can delete its values for good: until \
+                 #[serde(rename)] or #[serde(flatten)]. {KEYS_FOLLOW_THE_SOURCE}. If a field was removed, as by a rollback, you can delete its values for good: until \
                  the switch is done, set the option accept_replay to {name}"
             ));
         }
         match took {
             // The state has moved between these two builds before.
-            _ if progress.is_left_behind => Trial::Passed,
+            None if progress.is_left_behind => Trial::Passed,
             None => Trial::Untimed,
             // The rest is a margin, because a switch that is abandoned again and again would leave one member to serve.
             Some(took) if took <= self.pause_max * 3 / 4 => Trial::Passed,
@@ -111,6 +138,20 @@ impl TrialRules {
             )),
         }
     }
+}
+
+fn list_names(names: &BTreeSet<String>) -> String {
+    Vec::from_iter(names.iter().take(NAMED_MAX).map(|name| format!("`{name}`"))).join(", ")
+}
+
+fn advise_on_changed_keys(outboxes: &BTreeSet<String>) -> String {
+    format!(
+        "it gives an outbox the new name {}, which is a part of the keys of its jobs. A provider may have seen a waiting job, and would take \
+         its next attempt for a new one. Deploy a build in which the outbox and its actor have their old fields. Or let the build in \
+         charge run until these jobs have finished or you have dropped them, and pause the outbox if new ones keep coming. See \
+         docs/operate/DEPLOYING.md#renaming-an-outbox",
+        list_names(outboxes)
+    )
 }
 
 /// Returns the entry that a standby's next snapshot has to cover for the sake of a switch, or zero if it can wait.

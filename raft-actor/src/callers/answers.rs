@@ -134,12 +134,12 @@ impl AnswerSink {
         match &segment.callers {
             CallersOfSlots::Local(_) => segment.fail_one(segment.start, &Failure::Unknown),
             CallersOfSlots::Remote(_) => {
-                let answer = answer.map_err(|error| {
+                let answer = answer.unwrap_or_else(|error| {
                     tracing::warn!(%error, "an answer cannot be encoded");
-                    ForwardError::Unknown
+                    super::UNSENDABLE_ANSWER
                 });
-                self.remote_bytes += answer.as_ref().map_or(0, Bytes::len);
-                self.remote.push(answer);
+                self.remote_bytes += answer.len();
+                self.remote.push(Ok(answer));
             }
             CallersOfSlots::Gone => {}
         }

@@ -13,8 +13,8 @@ use super::{ErrorCode, Failure, Refusal, StopReason};
 /// - If it returns true, the command may have been applied. It may also be applied later, even after a read has shown no effect.
 ///   Retry only if the command is idempotent. Writes in a [`Session`](crate::Session) rarely end this way, because the session
 ///   retries them safely.
-/// - After [`BadResponse`](Self::BadResponse) and [`ResultErased`](Self::ResultErased), it returns true because the command was
-///   certainly applied. Do not retry.
+/// - After [`BadResponse`](Self::BadResponse), [`UnreadableResponse`](Self::UnreadableResponse) and
+///   [`ResultErased`](Self::ResultErased), it returns true because the command was certainly applied. Do not retry.
 ///
 /// ```
 /// use raft_actor::{RaftHandle, StateMachine, WriteError};
@@ -42,13 +42,15 @@ use super::{ErrorCode, Failure, Refusal, StopReason};
 pub enum WriteError {
     /// No leader could be found or reached before the deadline. Nothing was applied. Check that a majority of the voters is
     /// running, and that the cluster was bootstrapped.
-    #[error("{}", no_leader(leader, *is_member, "try again"))]
+    #[error("{}", not_served(stalled_switch.as_deref(), no_leader(leader, *is_member, "try again")))]
     #[non_exhaustive]
     NoLeader {
         /// The leader, as far as this node knows.
         leader: Option<NodeId>,
         /// Whether this node is a member. A node that was removed no longer hears of leaders, so use another one.
         is_member: bool,
+        /// Why no voter serves and what to do, if the group waits for a [build](crate::HostBuilder::one_build_at_a_time).
+        stalled_switch: Option<Arc<str>>,
     },
     /// Too many requests are in progress (backpressure), or calls like this one keep panicking in a
     /// [supervised](crate::HostBuilder::supervised) program. Nothing was applied. Retry after a pause, or raise the [queue's
@@ -142,7 +144,7 @@ pub enum WriteError {
     /// applied, or may still be applied.
     ///
     /// A [`Session`](crate::Session) retries such a command. It returns this error only if 16 attempts had unknown outcomes, if a
-    /// retry was refused (for example with `NoLeader` or `Overloaded`), or if this build cannot decode the stored response.
+    /// retry was refused (for example with `NoLeader` or `Overloaded`), or if the response could not be stored.
     #[error(
         "the leader changed or gave no answer in time; it may have been or may yet be applied: read before you try again"
     )]
@@ -207,6 +209,14 @@ pub enum WriteError {
     #[error("the handler of this command has panicked; see the log of the leader. Nothing was applied")]
     #[non_exhaustive]
     Panicked {},
+    /// The command was applied, but this node cannot decode its response, or the leader cannot send it. Do not retry. Usually another
+    /// build has [changed the response](crate::manual::guide::compatibility#changing-commands-and-responses).
+    #[error("the command was applied, so do not repeat it. But this node cannot read its response: {reason}")]
+    #[non_exhaustive]
+    UnreadableResponse {
+        /// What is wrong with the response, and what to do.
+        reason: Arc<str>,
+    },
 }
 
 impl WriteError {
@@ -217,7 +227,11 @@ impl WriteError {
             Self::TimedOut { maybe_applied }
             | Self::NodeStopped { maybe_applied, .. }
             | Self::CannotApply { maybe_applied, .. } => *maybe_applied,
-            Self::SessionExpired {} | Self::Unknown {} | Self::BadResponse {} | Self::ResultErased {} => true,
+            Self::SessionExpired {}
+            | Self::Unknown {}
+            | Self::BadResponse {}
+            | Self::UnreadableResponse { .. }
+            | Self::ResultErased {} => true,
             Self::NoLeader { .. }
             | Self::NotLeading { .. }
             | Self::Overloaded {}
@@ -260,6 +274,7 @@ impl WriteError {
             Self::TooLarge { .. } => (413, ErrorCode::TooLarge),
             Self::KeyReused {} => (422, ErrorCode::KeyReused),
             Self::BadResponse {} => (500, ErrorCode::BadResponse),
+            Self::UnreadableResponse { .. } => (500, ErrorCode::UnreadableAnswer),
             Self::Panicked {} => (500, ErrorCode::HandlerPanicked),
         }
     }
@@ -273,6 +288,7 @@ impl WriteError {
             known @ (Self::SessionExpired {}
             | Self::Unknown {}
             | Self::BadResponse {}
+            | Self::UnreadableResponse { .. }
             | Self::KeyReused {}
             | Self::ResultErased {}) => known,
             Self::NoLeader { .. }
@@ -307,6 +323,7 @@ impl WriteError {
             | Self::SessionExpired {}
             | Self::NotLeading { .. }
             | Self::BadResponse {}
+            | Self::UnreadableResponse { .. }
             | Self::UnsafeRetry {}
             | Self::KeyReused {}
             | Self::BadKey {}
@@ -325,13 +342,15 @@ impl WriteError {
 pub enum ReadError {
     /// No leader could be found or reached before the deadline. [`read_local`](crate::RaftHandle::read_local) needs no
     /// leader, but its answer may be stale.
-    #[error("{}", no_leader(leader, *is_member, "try again, or ask for a stale answer"))]
+    #[error("{}", not_served(stalled_switch.as_deref(), no_leader(leader, *is_member, "try again, or ask for a stale answer")))]
     #[non_exhaustive]
     NoLeader {
         /// The leader, as far as this node knows.
         leader: Option<NodeId>,
         /// Whether this node is a member. A node that was removed cannot answer such reads, so use another one.
         is_member: bool,
+        /// Why no voter serves and what to do, if the group waits for a [build](crate::HostBuilder::one_build_at_a_time).
+        stalled_switch: Option<Arc<str>>,
     },
     /// Too many requests are in progress: more than the [queue's limits](crate::HostBuilder::queue_limits) allow. Retry after a
     /// pause.
@@ -391,6 +410,14 @@ pub enum ReadError {
         /// The limit.
         max: u32,
     },
+    /// The query was answered, but this node cannot decode the answer, or the leader cannot send it. A retry at this node fails too.
+    /// Usually this node is a [standby](crate::handle::BuildStatus::is_standby), whose queries the leader answers.
+    #[error("the query was answered, but this node cannot read the answer: {reason}")]
+    #[non_exhaustive]
+    UnreadableAnswer {
+        /// What is wrong with the answer, and what to do.
+        reason: Arc<str>,
+    },
 }
 
 impl ReadError {
@@ -407,6 +434,7 @@ impl ReadError {
             | Self::TooManyWaiters { .. }
             | Self::UnknownToLeader {}
             | Self::Standby {}
+            | Self::UnreadableAnswer { .. }
             | Self::QueryPanicked {} => None,
         }
     }
@@ -436,6 +464,13 @@ fn disk_full(free_bytes: Option<u64>) -> String {
     )
 }
 
+fn not_served(stalled_switch: Option<&str>, otherwise: String) -> String {
+    match stalled_switch {
+        Some(reason) => format!("the group serves no request at the moment: {reason}"),
+        None => otherwise,
+    }
+}
+
 /// Returns the message for a missing leader, with advice.
 pub(super) fn no_leader(leader: &Option<NodeId>, is_member: bool, then: &str) -> String {
     if !is_member {
@@ -451,8 +486,11 @@ pub(super) fn no_leader(leader: &Option<NodeId>, is_member: bool, then: &str) ->
 impl From<Failure> for WriteError {
     fn from(failure: Failure) -> Self {
         match failure {
-            Failure::NoLeader { leader } => Self::NoLeader { leader, is_member: true },
-            Failure::NotMember => Self::NoLeader { leader: None, is_member: false },
+            Failure::NoLeader { leader } => Self::NoLeader { leader, is_member: true, stalled_switch: None },
+            Failure::NoServingVoter { leader, reason } => {
+                Self::NoLeader { leader, is_member: true, stalled_switch: Some(reason) }
+            }
+            Failure::NotMember => Self::NoLeader { leader: None, is_member: false, stalled_switch: None },
             Failure::NotLeading { term } => Self::NotLeading { term },
             Failure::Overloaded => Self::Overloaded {},
             Failure::DiskFull { free_bytes } => Self::DiskFull { free_bytes },
@@ -465,6 +503,7 @@ impl From<Failure> for WriteError {
             Failure::TooLarge { bytes, bytes_max } => Self::TooLarge { bytes, bytes_max },
             Failure::CannotApply { index, reason, maybe_applied } => Self::CannotApply { index, reason, maybe_applied },
             Failure::SessionExpired => Self::SessionExpired {},
+            Failure::Unreadable { reason } => Self::UnreadableResponse { reason },
             Failure::Refused(Refusal::Panicked) => Self::Panicked {},
             Failure::Refused(Refusal::KeyReused) => Self::KeyReused {},
             Failure::Refused(Refusal::TooManyKeys) => Self::TooManyKeys {},
@@ -479,9 +518,12 @@ impl From<Failure> for WriteError {
 impl From<Failure> for ReadError {
     fn from(failure: Failure) -> Self {
         match failure {
-            Failure::NoLeader { leader } => Self::NoLeader { leader, is_member: true },
-            Failure::NotMember => Self::NoLeader { leader: None, is_member: false },
-            Failure::NotLeading { .. } => Self::NoLeader { leader: None, is_member: true },
+            Failure::NoLeader { leader } => Self::NoLeader { leader, is_member: true, stalled_switch: None },
+            Failure::NoServingVoter { leader, reason } => {
+                Self::NoLeader { leader, is_member: true, stalled_switch: Some(reason) }
+            }
+            Failure::NotMember => Self::NoLeader { leader: None, is_member: false, stalled_switch: None },
+            Failure::NotLeading { .. } => Self::NoLeader { leader: None, is_member: true, stalled_switch: None },
             // Reads have no limit in bytes, so they do not get `TooLarge`. They need no space on the disk either.
             Failure::Overloaded | Failure::DiskFull { .. } | Failure::TooLarge { .. } => Self::Overloaded {},
             Failure::TimedOut { .. } | Failure::SessionExpired | Failure::Refused(_) | Failure::Unknown => {
@@ -493,6 +535,7 @@ impl From<Failure> for ReadError {
             Failure::BadRequest | Failure::NotEncodable { .. } => Self::BadRequest {},
             Failure::CannotApply { index, reason, .. } => Self::CannotApply { index, reason },
             Failure::QueryPanicked => Self::QueryPanicked {},
+            Failure::Unreadable { reason } => Self::UnreadableAnswer { reason },
         }
     }
 }

@@ -188,6 +188,8 @@ error_codes! {
     TransferInProgress = "transfer_in_progress",
     /// The leader's build does not know this command.
     UnknownToLeader = "unknown_to_leader",
+    /// The request was served, but this node cannot read the answer. A command was applied.
+    UnreadableAnswer = "unreadable_answer",
     /// The request needs a version that not all members use yet.
     UpgradePending = "upgrade_pending",
     /// The node belongs to another cluster than its peers.

@@ -18,6 +18,12 @@ pub(crate) enum Failure {
         /// The leader, as far as this node knows.
         leader: Option<NodeId>,
     },
+    /// A member leads, but no voter runs the build in charge and serves. Nothing was appended.
+    NoServingVoter {
+        leader: Option<NodeId>,
+        /// What has happened, and what to do.
+        reason: Arc<str>,
+    },
     /// This node is no longer a member, so it knows no leader or may not answer itself. Nothing was appended.
     NotMember,
     /// The command was only to be written if this node leads in this term. Nothing was appended.
@@ -71,6 +77,11 @@ pub(crate) enum Failure {
     SessionExpired,
     /// The command was not applied now, although it is in the log.
     Refused(Refusal),
+    /// The request was served, but its answer cannot be given to the caller.
+    Unreadable {
+        /// What is wrong with the answer, and what to do.
+        reason: Arc<str>,
+    },
     /// The outcome is unknown, because the leader changed while the request was in progress. The command may be
     /// applied.
     Unknown,
@@ -86,7 +97,9 @@ impl Failure {
     /// Converts this failure to the error that is sent to the node that forwarded the request.
     pub(crate) fn to_wire(&self) -> ForwardError {
         match self {
-            Self::NoLeader { leader } => ForwardError::NotLeader { leader: *leader },
+            Self::NoLeader { leader } | Self::NoServingVoter { leader, .. } => {
+                ForwardError::NotLeader { leader: *leader }
+            }
             Self::NotMember | Self::NotLeading { .. } => ForwardError::NotLeader { leader: None },
             Self::Overloaded | Self::DiskFull { .. } | Self::TooLarge { .. } => ForwardError::Overloaded,
             Self::TimedOut { maybe_applied: true } | Self::NodeStopped { maybe_applied: true, .. } => {
@@ -101,7 +114,11 @@ impl Failure {
             Self::BadRequest | Self::NotEncodable { .. } | Self::UnknownToLeader => ForwardError::BadRequest,
             Self::SessionExpired => ForwardError::SessionExpired,
             Self::CannotApply { maybe_applied: false, .. } => ForwardError::NotLeader { leader: None },
-            Self::CannotApply { .. } | Self::QueryPanicked | Self::Refused(_) | Self::Unknown => ForwardError::Unknown,
+            Self::CannotApply { .. }
+            | Self::Unreadable { .. }
+            | Self::QueryPanicked
+            | Self::Refused(_)
+            | Self::Unknown => ForwardError::Unknown,
         }
     }
 
@@ -109,14 +126,9 @@ impl Failure {
     pub(super) fn to_remote_outcome(&self) -> Result<Bytes, ForwardError> {
         match self {
             Self::Refused(refusal) => Ok(refusal.encode()),
+            Self::Unreadable { .. } => Ok(super::UNSENDABLE_ANSWER),
             other => Err(other.to_wire()),
         }
-    }
-
-    /// Returns the failure for an answer of the leader that this build cannot decode.
-    pub(super) fn of_undecodable_answer(error: &rmp_serde::decode::Error) -> Self {
-        tracing::warn!(%error, "an answer from the leader cannot be decoded; do all members run the same build?");
-        Self::Unknown
     }
 
     /// Returns the failure that a leader at another node reported. `None` means that it certainly did not append the

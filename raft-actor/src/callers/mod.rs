@@ -23,6 +23,7 @@ pub(crate) mod slots;
 mod snapshot_error;
 mod stop_reason;
 mod transfer_error;
+mod unreadable;
 mod waiting;
 
 pub use cannot_apply::{CannotApplyCause, UndecodableEntry};
@@ -34,6 +35,7 @@ pub use snapshot_error::TakeSnapshotError;
 pub use stop_reason::StopReason;
 pub(crate) use stop_reason::second_founding_message;
 pub use transfer_error::TransferError;
+pub use unreadable::UNSENDABLE_ANSWER;
 
 pub(crate) use answers::{AnswerSink, SingleCaller};
 pub(crate) use barrier::ReadBarrier;
@@ -41,4 +43,5 @@ pub(crate) use failure::{DEFAULT_TIMEOUT, Failure};
 pub(crate) use refusal::Refusal;
 pub(crate) use request::RequestKind;
 pub(crate) use slot_range::ReplySink;
+pub(crate) use unreadable::advise_on_decoder_error;
 pub(crate) use waiting::WaitingCallers;

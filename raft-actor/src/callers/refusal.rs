@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::encoding::NOT_PLAIN;
 
 /// Stands in the place of the form of an encoded value. No value has this form.
-const NO_VALUE: u8 = 0xff;
+pub(super) const NO_VALUE: u8 = 0xff;
 
 /// Sessions store a refusal in the field for the response, and nodes send it there, because
 /// [`ForwardError`](crate::envelope::ForwardError) cannot grow. So each reader of that field begins with [`check`](Self::check).
@@ -16,6 +16,7 @@ pub(crate) enum Refusal {
     ResultErased = 3,
     /// The handler of the command has panicked in its rehearsal.
     Panicked = 4,
+    // 5 stands for an answer that cannot be sent.
 }
 
 impl Refusal {

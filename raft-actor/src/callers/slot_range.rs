@@ -57,7 +57,7 @@ impl<R: RequestKind> TypeErasedSlotPage for SlotPage<R> {
     fn settle_encoded(&self, index: usize, answer: &[u8]) {
         let outcome = match Refusal::check(answer).map(decode_for_caller::<R::Output>) {
             Ok(Ok(output)) => Ok(output),
-            Ok(Err(error)) => Err(Failure::of_undecodable_answer(&error).into()),
+            Ok(Err(error)) => Err(super::unreadable::failure_of(answer, &error).into()),
             Err(refusal) => Err(Failure::Refused(refusal).into()),
         };
         self.settle(index, || outcome);

@@ -411,6 +411,15 @@ pub trait RequestError: Error + Send + Sync + 'static {
 
     /// Returns the error for a request that cannot be encoded, or for a result that is not of its type.
     fn malformed(maybe_applied: bool) -> Self;
+
+    /// Returns the error for the answer to a query, if that cannot be decoded. `reason` is the error of the decoder.
+    fn unreadable_answer(reason: &str) -> Self
+    where
+        Self: Sized,
+    {
+        let _ = reason;
+        Self::malformed(false)
+    }
 }
 
 impl RequestError for WriteError {
@@ -440,6 +449,7 @@ impl RequestError for WriteError {
             | Self::BadKey {}
             | Self::ResultErased {}
             | Self::Panicked {}
+            | Self::UnreadableResponse { .. }
             | Self::BadResponse {} => false,
         }
     }
@@ -467,11 +477,16 @@ impl RequestError for ReadError {
             | Self::NodeStopped { .. }
             | Self::BadRequest {}
             | Self::CannotApply { .. }
+            | Self::UnreadableAnswer { .. }
             | Self::QueryPanicked {} => false,
         }
     }
 
     fn malformed(_: bool) -> Self {
         Self::BadRequest {}
+    }
+
+    fn unreadable_answer(reason: &str) -> Self {
+        Self::UnreadableAnswer { reason: crate::callers::advise_on_decoder_error(reason).into() }
     }
 }

@@ -19,7 +19,8 @@ pub(super) fn decode_answer<S: StateMachine, T, E: RequestError>(
     observed: &ObservedAnswer,
     unwrap: ExtractResult<S, T>,
 ) -> Result<T, E> {
-    decode(observed.answer()).ok().and_then(unwrap).ok_or_else(|| E::malformed(false))
+    let answer = decode(observed.answer()).map_err(|error| E::unreadable_answer(&error.to_string()))?;
+    unwrap(answer).ok_or_else(|| E::malformed(false))
 }
 
 pub(super) async fn wait_for<S: StateMachine, C: RaftClient<S>, T>(

@@ -87,7 +87,7 @@ struct Unfinished {
     within: Option<u64>,
     next: Option<u64>,
     hash: u64,
-    /// Whether it is an [unused](super::unused) actor, which counts as blank.
+    /// Whether it is an [unused](super::unused) actor, outbox or feed, which counts as blank.
     is_unused: bool,
 }
 
@@ -110,7 +110,7 @@ impl Survey {
         self.has_readable_form |= encoded.starts_with(&[NOT_PLAIN, READABLE]);
         let mut rest = if let [NOT_PLAIN, _, value @ ..] = encoded { value } else { encoded };
         let mut unfinished = Vec::<Unfinished>::new();
-        while let (is_unused, Some((first, count, content))) = (super::unused::is_marked(rest), split_value(&mut rest))
+        while let (is_unused, Some((first, count, content))) = (super::unused::is_unused(rest), split_value(&mut rest))
         {
             let kind = ValueHeader::of(first).content;
             let left = match kind {

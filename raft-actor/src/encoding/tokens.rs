@@ -179,7 +179,7 @@ impl<'de> Tokens<'de> {
     pub(super) fn note_skipped(&mut self) {
         let value = self.stream.as_ref().map_or(self.bytes, |stream| stream.buffer());
         let Some(from_name) = self.name.take() else { return };
-        if super::unused::is_marked(value) {
+        if super::unused::is_unused(value) {
             return;
         }
         match &self.stream {

@@ -3,6 +3,8 @@
 //! An empty outbox has a capacity, so such an actor is not blank. It cannot be left out either: an edit of its `Default` would then
 //! change stored values. So it is written in full, and the mark is a header of 32 bits for its map or list, where a shorter one would do.
 //! Every reader of MessagePack takes that header, and the hash of a state does not see it.
+//!
+//! An outbox or a feed that equals its default needs no mark, because its bytes are known. Timers and maps are stored as empty collections.
 
 use serde::Serialize;
 
@@ -16,6 +18,12 @@ const LIST_32: u8 = 0xdd;
 const MAP_16: u8 = 0xde;
 const MAP_32: u8 = 0xdf;
 
+/// How `Outbox::default()` and `Feed::default()` are stored.
+const DEFAULT_OUTBOX: &[u8] =
+    b"\x86\xa8capacity\xce\0\x01\0\0\xa6pushed\0\xa7last_id\0\xa8messages\x80\xa5ready\x90\xa7delayed\x90";
+const DEFAULT_FEED: &[u8] =
+    b"\x85\xaaevents_max\xcd\x80\0\xa9bytes_max\xce\x02\0\0\0\xa6events\x90\xa5bytes\0\xa9compacted\0";
+
 /// Marks the value that begins at this position, if it is a map or a list.
 pub(super) fn mark(bytes: &mut Vec<u8>, at: usize) {
     let header: &[u8] = match bytes[at] {
@@ -28,9 +36,11 @@ pub(super) fn mark(bytes: &mut Vec<u8>, at: usize) {
     bytes.splice(at..=at, header.iter().copied());
 }
 
-/// Returns whether these bytes begin with a marked value.
-pub(super) fn is_marked(value: &[u8]) -> bool {
+/// Returns whether these bytes begin with a marked value, or with an outbox or a feed that was never used.
+pub(super) fn is_unused(value: &[u8]) -> bool {
     matches!(value, [MAP_32 | LIST_32, 0, 0, ..])
+        || value.starts_with(DEFAULT_OUTBOX)
+        || value.starts_with(DEFAULT_FEED)
 }
 
 /// Returns whether serde writes the same for both values. It stops at the size of `default`, so a large value costs little.

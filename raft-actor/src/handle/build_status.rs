@@ -6,6 +6,8 @@ use std::time::Duration;
 use raft_actor_core::NodeId;
 use serde::{Serialize, Serializer};
 
+use crate::remedy::Remedy;
+
 /// The builds of a group that runs [one build at a time](crate::HostBuilder::one_build_at_a_time). A build is named by eight hex
 /// digits of the hash of its executable. In JSON, the two durations are `snapshot_ms` and `stop_timeout_ms`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -35,6 +37,15 @@ pub struct BuildStatus {
     /// How long [a stop may take](crate::HostBuilder::stop_timeout).
     #[serde(rename = "stop_timeout_ms", serialize_with = "as_millis")]
     pub stop_timeout: Duration,
+    #[serde(skip)]
+    pub(crate) remedy: Option<Remedy>,
+}
+
+impl BuildStatus {
+    /// Returns what the text [`not_ready`](Self::not_ready) advises, if a program may have an option for that.
+    pub fn remedy(&self) -> Option<Remedy> {
+        self.remedy
+    }
 }
 
 fn as_millis<S: Serializer>(time: &Duration, to: S) -> Result<S::Ok, S::Error> {

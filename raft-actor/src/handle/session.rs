@@ -346,7 +346,7 @@ impl RetriedCommand {
     fn finish(&mut self, error: Option<&WriteError>) {
         let Some(own) = self.outstanding.take() else { return };
         match error {
-            None | Some(WriteError::Panicked {}) => {
+            None | Some(WriteError::Panicked {} | WriteError::UnreadableResponse { .. }) => {
                 own.record_answer(self.attempts.first_sent_at().unwrap_or_default())
             }
             // The other commands in progress under the old name will fail in the same way.

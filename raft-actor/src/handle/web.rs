@@ -201,7 +201,7 @@ impl ResponseError for TakeSnapshotError {
 }
 
 /// Responds with status 503 and the JSON fields `{"error", "maybe_applied", "leader_id", "detail"}`. The status is 400
-/// if the query is not valid, and 500 if the state machine panicked on it.
+/// if the query is not valid, and 500 if the state machine panicked on it or the answer cannot be read.
 impl ResponseError for ReadError {
     fn status_code(&self) -> StatusCode {
         self.error_response().status()
@@ -221,6 +221,7 @@ impl ResponseError for ReadError {
             Self::UnknownToLeader {} => (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::UnknownToLeader),
             Self::Standby {} => (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::Standby),
             Self::BadRequest {} => (StatusCode::BAD_REQUEST, ErrorCode::BadRequest),
+            Self::UnreadableAnswer { .. } => (StatusCode::INTERNAL_SERVER_ERROR, ErrorCode::UnreadableAnswer),
             Self::QueryPanicked {} => (StatusCode::INTERNAL_SERVER_ERROR, ErrorCode::QueryPanicked),
         };
         let maybe_applied = self.maybe_applied();

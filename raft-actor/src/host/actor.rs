@@ -71,6 +71,7 @@ pub(super) struct SharedHostResources {
     pub(super) budget: Arc<crate::state_machine::HostBudget>,
     /// The addresses of other hosts that the operator has configured.
     pub(super) peers: BTreeMap<NodeId, String>,
+    pub(super) message_bytes_max: u64,
     pub(super) snapshot_message_bytes_max: u64,
     pub(super) address_rule: Option<AddressRule>,
     pub(super) disk_check: Option<DiskCheck>,

@@ -92,6 +92,7 @@ pub(super) fn assemble(
         budget: Arc::default(),
         is_on_one_thread: placement.is_current_thread(),
         peers: builder.peers,
+        message_bytes_max,
         snapshot_message_bytes_max: transport.snapshot_message_bytes_max(),
         address_rule: transport.address_rule(),
         transport_metrics: transport.metrics(),

@@ -51,6 +51,8 @@ impl HostBuilder {
     /// - The leader answers the local reads, waiting reads and feeds of a standby, so these need a leader. Waiting reads and feeds
     ///   at a standby poll the leader, every 50 ms or less often. After the switch, local reads need a leader until the node has caught up.
     /// - If a query that a standby has passed on panics, the caller gets a timeout, and not `QueryPanicked`.
+    /// - If a standby cannot decode an answer of the leader, or the answer fits into no message, the caller gets
+    ///   [`UnreadableResponse`](crate::WriteError::UnreadableResponse) or [`UnreadableAnswer`](crate::ReadError::UnreadableAnswer).
     /// - The workers of a standby claim no job, and only the leader fires timers. So a corrected handler first runs after the
     ///   switch.
     /// - If a command or a query has a field that the build in charge does not know, the call is refused, unless the value is
@@ -177,7 +179,7 @@ pub(super) fn build_setup(config: &MemberConfig, executable: u64, losses: &LossR
         fatal_entry: if stops_before_failure { found.failed_at } else { None },
         trial: TrialRules {
             pause_max: options.switch_pause_max.unwrap_or(SWITCH_PAUSE_MAX),
-            name_to_accept_loss: if losses.accepts_loss() { None } else { Some(losses.own_name()) },
+            name_to_accept_loss: if losses.accepts_loss() { None } else { Some(losses.value_to_accept_loss()) },
         },
         accepts_replay_of: config.accepts_replay_of.clone(),
         accepts_any_replay: config.accepts_any_replay,

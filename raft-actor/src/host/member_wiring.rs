@@ -80,6 +80,7 @@ impl UnwiredMember {
         let addresses = start_machine(Box::new(|| (machine.into_actor)(machine_setup)), machines.as_ref());
         storage.do_send(LogReplyRecipients { group, failed: node.recipient(), space_notices: node.recipient() });
         let links = MemberLinks {
+            message_bytes_max: resources.message_bytes_max,
             address: node,
             observer: resources.observer.clone(),
             streams,

@@ -151,7 +151,10 @@ impl OpenedGroup {
             let is_whole = match &load {
                 LoadOutcome::Loaded { dropped } => dropped.is_empty(),
                 LoadOutcome::Migrated { .. } => true,
-                LoadOutcome::Failed(_) | LoadOutcome::NotMigrated(_) | LoadOutcome::Diverged => false,
+                LoadOutcome::Failed(_)
+                | LoadOutcome::NotMigrated(_)
+                | LoadOutcome::ChangesKeys(_)
+                | LoadOutcome::Diverged => false,
             };
             let progress = StandbyProgress::new(load, loaded.covered.position.index, false);
             standby = Some(StandbyProgress { is_blocked: !is_whole, ..progress });

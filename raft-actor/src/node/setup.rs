@@ -56,6 +56,8 @@ pub(crate) struct MemberLinks {
     pub(crate) observer: Option<Arc<dyn Observer>>,
     /// The transport, the log and the snapshots, which the member shares with its replication streams.
     pub(crate) streams: StreamContext,
+    /// The size of the largest message that the transport takes.
+    pub(crate) message_bytes_max: u64,
     pub(crate) carrier_readers: Arc<CarrierReaders>,
     pub(crate) handles: HandleChannels,
     /// The host's actor, for the two things that the member tells it.

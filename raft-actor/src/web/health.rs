@@ -120,7 +120,11 @@ fn standby_fault(node: &RaftAdmin) -> Option<HttpResponse> {
     let builds = status.builds.as_ref()?;
     // A cluster that has not begun has this code for its other reasons too.
     let error = if builds.is_standby { ErrorCode::Standby } else { ErrorCode::NoLeader };
-    Some(unhealthy_response(error, builds.not_ready.as_ref()?))
+    let mut response = unhealthy_response(error, builds.not_ready.as_ref()?);
+    if let Some(remedy) = builds.remedy() {
+        response.extensions_mut().insert(remedy);
+    }
+    Some(response)
 }
 
 /// Returns why a node is not a full member of its cluster at the moment, although it may answer reads.

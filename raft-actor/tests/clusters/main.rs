@@ -43,6 +43,7 @@ mod standby_readiness;
 mod state_checks;
 mod streamed_backups;
 mod support;
+mod switch_advice;
 mod undecodable_command;
 mod unverified_snapshots;
 mod value_encoding;

@@ -44,7 +44,7 @@ async fn wait_until_in_charge(raft: &RaftHandle<Counter>) {
     raft_test_support::wait::wait_until(is_in_charge).await;
 }
 
-fn copy_directory(from: &Path, to: &Path) {
+pub(crate) fn copy_directory(from: &Path, to: &Path) {
     fs::create_dir(to).expect("the name is free");
     for entry in fs::read_dir(from).expect("it is a directory") {
         let path = entry.expect("it can be listed").path();

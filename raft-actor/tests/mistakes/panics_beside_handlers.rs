@@ -91,10 +91,9 @@ async fn panic_in_a_forwarded_result_loses_only_that_result() {
     let follower = cluster.node(leader.get() % 3 + 1).with_timeout(PATIENCE);
     follower.apply_once(Fault::None).await.unwrap();
     for fault in [Fault::InSerialize, Fault::InDeserialize] {
-        assert!(matches!(follower.write(fault).await, Err(WriteError::Unknown { .. })), "{fault:?}");
+        assert!(matches!(follower.write(fault).await, Err(WriteError::UnreadableResponse { .. })), "{fault:?}");
     }
-    // Each retry makes all members decode the remembered result.
-    assert!(matches!(follower.apply_once(Fault::InDeserialize).await, Err(WriteError::Unknown { .. })));
+    assert!(matches!(follower.apply_once(Fault::InDeserialize).await, Err(WriteError::UnreadableResponse { .. })));
     assert!(matches!(follower.apply_once(Fault::InSerialize).await, Err(WriteError::Panicked { .. })));
     assert_eq!(follower.apply_once(Fault::None).await.unwrap().0, 5);
     cluster.assert_same_state().await;

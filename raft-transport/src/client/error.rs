@@ -68,9 +68,12 @@ pub enum RemoteError {
         /// Whether the request may have been applied, or may still be applied.
         maybe_applied: bool,
     },
-    /// The request was answered, but this client cannot decode the answer, because its build does not match that of the members.
-    /// Do not retry.
-    #[error("the answer cannot be decoded; check that this client and the members run compatible builds")]
+    /// The request was answered, but this client cannot decode the answer, because its build does not match that of the members,
+    /// or because the node cannot send it. Do not retry.
+    #[error(
+        "the answer cannot be decoded; check that this client and the members run compatible builds, and that the answer fits into a message{}",
+        if *maybe_applied { ". The command was applied, so do not repeat it" } else { "" }
+    )]
     #[non_exhaustive]
     BadAnswer {
         /// Whether the request was a command. If so, the command was applied.
@@ -166,6 +169,10 @@ impl RequestError for RemoteError {
 
     fn malformed(maybe_applied: bool) -> Self {
         if maybe_applied { Self::BadAnswer { maybe_applied } } else { Self::BadRequest {} }
+    }
+
+    fn unreadable_answer(_: &str) -> Self {
+        Self::BadAnswer { maybe_applied: false }
     }
 }
 

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor::envelope::{Body, Envelope, Forward, ForwardError, ForwardKind, ForwardReply};
-use raft_actor::remote::ClientNotice;
+use raft_actor::remote::{ClientNotice, UNSENDABLE_ANSWER};
 use raft_actor::transport::ClientRequest;
 use raft_actor::{GroupId, NodeId};
 use tokio::sync::Notify;
@@ -185,25 +185,36 @@ impl ClientAnswers {
 
     fn send(&self, backlog: &mut Backlog, group: GroupId, reply: ForwardReply) {
         let envelope = |reply| Envelope { from: self.node, to: CLIENT_NODE_ID, group, body: Body::ForwardReply(reply) };
-        let id = reply.id;
-        let first = reply.first;
-        let count = reply.outcomes.len();
+        let whole = envelope(reply);
         // One batch of entries often answers many messages of a client. Collect the answers for one write to the socket,
         // unless that would wake another thread.
         let write = if thread::current().id() == self.home { SharedWriter::push_deferred } else { SharedWriter::push };
-        match write(&self.pipe, &envelope(reply)) {
+        match write(&self.pipe, &whole) {
             Ok(()) => self.counters.increment(TcpCounterKind::MessagesOut),
             Err(PushError::Unsendable(error)) => {
                 tracing::warn!(%error, "an answer to a client cannot be sent");
                 self.counters.increment(TcpCounterKind::DroppedUnsendable);
-                let outcomes = vec![Err(ForwardError::Unknown); count];
-                // This fails only if the connection is closed, and the client notices that.
-                let _ = self.pipe.push(&envelope(ForwardReply { id, first, outcomes }));
+                if let Body::ForwardReply(reply) = whole.body {
+                    self.send_singly(reply, envelope);
+                }
             }
             // The client repeats the request over another connection.
             Err(PushError::Closed) => {}
         }
         self.count_waiting(backlog, self.pipe.bytes());
+    }
+
+    /// Sends each outcome of a reply that is too large in a message of its own, or says that it fits into none.
+    #[cold]
+    fn send_singly(&self, reply: ForwardReply, envelope: impl Fn(ForwardReply) -> Envelope) {
+        let id = reply.id;
+        for (first, outcome) in (reply.first..).zip(reply.outcomes) {
+            let push = |outcome| self.pipe.push(&envelope(ForwardReply { id, first, outcomes: vec![outcome] }));
+            if let Err(PushError::Unsendable(_)) = push(outcome) {
+                // This fails only if the connection is closed, and the client notices that.
+                let _ = push(Ok(UNSENDABLE_ANSWER));
+            }
+        }
     }
 
     /// Updates this client's part of the bytes that wait for all clients. The first few do not count.

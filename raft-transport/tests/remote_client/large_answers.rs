@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use raft_actor::{ApplyContext, RaftClient, StateMachine};
-use raft_transport::client::ClientOptions;
+use raft_actor::{ApplyContext, RaftClient, StateMachine, WriteError};
+use raft_transport::client::{ClientOptions, RemoteError};
 use raft_transport::{RemoteClient, TcpCounterKind};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
@@ -60,5 +60,46 @@ async fn reads_wait_for_room_and_each_gets_its_own_answer() {
         assert!(sizes.eq((0..READS).map(|number| (number, PAGE_BYTES))));
     }
     assert_eq!(counters.get(TcpCounterKind::ClientsAdmitted), connections);
+    hosts.shut_down().await;
+}
+
+/// Answers a command or a query with a text of that length, and counts the commands.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Texts(u64);
+
+impl StateMachine for Texts {
+    type Command = usize;
+    type Response = String;
+    type Query = usize;
+    type Answer = (u64, String);
+
+    fn apply(&mut self, _: &mut ApplyContext<'_>, bytes: usize) -> String {
+        self.0 += 1;
+        "x".repeat(bytes)
+    }
+
+    fn query(&self, bytes: usize) -> (u64, String) {
+        (self.0, "x".repeat(bytes))
+    }
+}
+
+#[tokio::test]
+async fn answer_that_fits_into_no_message_is_no_lost_leader() {
+    const FRAME_BYTES: usize = 10 << 20;
+    let long = Duration::from_secs(120);
+    let mut hosts = cluster_of(2);
+    hosts.options.frame_bytes_max = FRAME_BYTES as u32;
+    let hosts = hosts.found(async |host| host.start(Texts::default()).await).await;
+    let options = ClientOptions { timeout: long, patience: long, ..ClientOptions::default() };
+    let client = RemoteClient::<Texts>::connect_with("sum", hosts.addresses(), options).await.unwrap();
+    let error = client.write(FRAME_BYTES).await.unwrap_err();
+    assert!(matches!(error, RemoteError::BadAnswer { maybe_applied: true, .. }), "{error}");
+    let error = client.read(FRAME_BYTES).await.unwrap_err();
+    assert!(matches!(error, RemoteError::BadAnswer { maybe_applied: false, .. }), "{error}");
+
+    let follower = hosts.host(3 - hosts.leader().await).with_timeout(long);
+    let error = follower.apply_once(FRAME_BYTES).await.unwrap_err();
+    assert!(matches!(error, WriteError::UnreadableResponse { .. }), "{error}");
+    assert_eq!(client.read(1).await.unwrap(), (2, "x".to_owned()));
     hosts.shut_down().await;
 }

@@ -74,7 +74,7 @@ fn describe(status: &Status) -> Option<(Problem, String)> {
         return Some((Problem::Diverged, what.to_owned()));
     }
     if let Some(reason) = switch::waits_for(status) {
-        let options = options_for(Some(Remedy::SteerRollout));
+        let options = options_for(status.builds.as_ref()?.remedy());
         return Some((Problem::StalledSwitch, format!("the nodes serve nothing yet, because {reason}{options}")));
     }
     let reason = status.refused_migration.as_ref()?;

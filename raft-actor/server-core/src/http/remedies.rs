@@ -58,7 +58,12 @@ fn remedy_for(code: ErrorCode, node: &RaftAdmin) -> Option<Remedy> {
             }
         }
         ErrorCode::UpgradePending => Some(Remedy::LiftVersionLimit),
-        ErrorCode::Standby => Some(Remedy::SteerRollout),
+        ErrorCode::NoLeader => {
+            let status = node.status();
+            let builds = status.builds.as_ref()?;
+            // Without a leader, the error does not repeat why the standby is not ready.
+            if builds.waits_for == builds.not_ready { builds.remedy() } else { None }
+        }
         _ => None,
     }
 }

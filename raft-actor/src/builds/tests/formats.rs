@@ -59,6 +59,7 @@ fn report_has_its_documented_bytes() {
         paused_at: Some(at(9)),
         may_stop: vec![NodeId::new(2)],
         waits_for: Some("x".to_owned()),
+        asks_for_option: false,
     };
     let report = Report { charge: Charge::default(), leader: Some(leader), ..standby(NEW, 5) };
     let message = Carried::Builds { report: Box::new(report), commit: at(8), wants_answer: true };

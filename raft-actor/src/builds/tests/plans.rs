@@ -20,7 +20,10 @@ fn switch_to(executable: u64) -> Plan {
 
 #[track_caller]
 fn assert_waits(plan: Plan, text: &str) {
-    assert!(matches!(&plan, Plan::Wait(reason) if reason.contains(text)), "{plan:?} does not wait with {text:?}");
+    assert!(
+        matches!(&plan, Plan::Wait(reason) | Plan::AskForOption(reason) if reason.contains(text)),
+        "{plan:?} does not wait with {text:?}"
+    );
 }
 
 fn with_trial(trial: Trial, reached: u64) -> Report {
@@ -271,4 +274,30 @@ fn replay_waits_for_every_newer_state() {
     let charge = charge(OLD);
     let reports = [accepting_replay(5), accepting_replay(5)];
     assert_waits(group(&charge, &reports).plan(&reports[0], at(9), false), fetching);
+}
+
+#[test]
+fn replay_is_named_with_the_losses_of_all_standbys_but_not_ordered_for_them() {
+    let lossy = |value: &str, reached, accepts_replay| {
+        let trial = Trial::Failed("it would drop".to_owned());
+        let dropped = Some("`fees`".to_owned());
+        let accept_value = Some(value.to_owned());
+        standby_with(
+            NEW,
+            StandbyReport { trial, dropped, accept_value, accepts_replay, reached: at(reached), ..passed() },
+        )
+    };
+    assert_waits(plan(&[lossy("x86", 5, false), lossy("arm", 5, false)]), "accept_replay set to 0000000a,x86,arm;");
+    assert_waits(plan(&[lossy("x86", 9, false), lossy("x86", 9, false)]), "has failed its trial");
+    assert_waits(plan(&[lossy("x86", 5, true), lossy("x86", 5, true)]), "has failed its trial");
+}
+
+#[test]
+fn plan_asks_for_an_option_only_if_one_helps() {
+    let after = |trial| plan(&[serving(OLD), with_trial(trial, 5)]);
+    assert!(matches!(after(Trial::TooSlow("slow".to_owned())), Plan::AskForOption(_)));
+    assert!(matches!(after(Trial::Failed("unknown variant".to_owned())), Plan::Wait(_)));
+    assert!(matches!(after(Trial::Passed), Plan::Wait(_)));
+    let lossy = StandbyReport { trial: Trial::Failed("it would drop".to_owned()), awaits_acceptance: true, ..passed() };
+    assert!(matches!(plan(&[serving(OLD), standby_with(NEW, lossy)]), Plan::AskForOption(_)));
 }

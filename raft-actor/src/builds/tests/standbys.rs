@@ -137,3 +137,17 @@ fn trial_keeps_only_a_new_build_unready() {
         assert!(is_ready(&StandbyReport { is_left_behind: true, ..own }, &others, false));
     }
 }
+
+#[test]
+fn rollback_fails_its_trial_if_a_pause_was_too_short_for_it() {
+    let left_behind = StandbyProgress { is_left_behind: true, ..blocked() };
+    assert!(matches!(RULES.judge(&left_behind, Some(Duration::from_secs(5))), Trial::TooSlow(_)));
+}
+
+#[test]
+fn no_option_accepts_changed_keys_of_jobs() {
+    let renamed = StandbyProgress::new(LoadOutcome::ChangesKeys(["mail".to_owned()].into()), at(5), true);
+    let trial = RULES.judge(&renamed, QUICK);
+    assert!(matches!(&trial, Trial::Failed(why) if why.contains("new name `mail`")), "{trial:?}");
+    assert!(renamed.is_blocked);
+}

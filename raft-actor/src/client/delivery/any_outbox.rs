@@ -34,7 +34,9 @@ impl Failed {
 
 fn erase(error: impl RequestError) -> Failed {
     let mut failed = Failed { is_temporary: error.is_temporary(), error: Box::new(error) };
-    failed.is_temporary |= failed.is_halt();
+    // A later build may have pushed the message. Its claim ends, and another worker gets it.
+    let is_unreadable = matches!(failed.error.downcast_ref(), Some(WriteError::UnreadableResponse { .. }));
+    failed.is_temporary |= is_unreadable || failed.is_halt();
     failed
 }
 

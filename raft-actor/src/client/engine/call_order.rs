@@ -267,7 +267,7 @@ impl CallOrder {
 
 /// Returns whether the session remembers this outcome, so that the next call can follow.
 fn is_answer(outcome: &Result<(), WriteError>) -> bool {
-    matches!(outcome, Ok(()) | Err(WriteError::Panicked {}))
+    matches!(outcome, Ok(()) | Err(WriteError::Panicked {} | WriteError::UnreadableResponse { .. }))
 }
 
 #[cfg(test)]

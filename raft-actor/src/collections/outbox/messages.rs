@@ -70,7 +70,8 @@ impl<M> Delivery<M> {
     /// Returns the [`key`](Self::key) after the name of the outbox, such as `mail-17-11e1f2998dda1c`. So it also differs between the outboxes
     /// of one actor. Change from `key` to this only while the outbox is empty, or a repeated job reaches its provider with another key.
     ///
-    /// The name is the one that the log stores for the outbox's commands. Without a name, this returns the plain key: in a delivery that no
+    /// The name is that of the outbox's field in the source, after that of its actor's field. So the key changes if you
+    /// [rename or move either](crate::manual::operate::deploying#renaming-an-outbox), whatever serde stores. Without a name, this returns the plain key: in a delivery that no
     /// worker has got, and if a handwritten state machine has no variant for its [`OutboxStep`].
     pub fn named_key(&self) -> String {
         match &self.outbox {

@@ -11,7 +11,7 @@ use tokio::sync::oneshot::{self, error::TryRecvError};
 use super::reports::LeaderNews;
 use super::unverified::{self, loaded_end};
 use super::{BuildSetup, Builds};
-use crate::builds::{Duty, Group, Report, StandbyProgress, Trial, needed_snapshot};
+use crate::builds::{Duty, Group, LoadOutcome, Report, StandbyProgress, Trial, needed_snapshot};
 use crate::handle::{StopReason, TakeSnapshotError};
 use crate::node::apply::ApplyProgress;
 use crate::node::context::{Order, PartContext};
@@ -21,6 +21,8 @@ use crate::node::snapshot_fetch::Offer;
 /// A trial that was too slow is repeated, because a busy moment may have caused that. The first rest is as long as the trial. Each
 /// further one is twice as long, up to this many times the trial's duration.
 const RESTS_PER_TRIAL_MAX: u32 = 20;
+/// A trial that waits for jobs is repeated too. The rests count as if it took at least this long.
+const JOBS_TRIAL_TIME_MIN: Duration = Duration::from_millis(250);
 /// How long a member waits after a snapshot that has failed.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
@@ -30,6 +32,8 @@ type SnapshotOutcome = Result<LogIndex, TakeSnapshotError>;
 pub(super) struct Fetching {
     /// The entry that the snapshot of the running trial has to cover, and when the member has asked for it.
     trial: Option<(LogIndex, Time)>,
+    /// The end of the leader's log in its present pause, and when this member has learnt of that pause.
+    pause: Option<(LogIndex, Time)>,
     /// How long the last trial took, and when it ended.
     measured: Option<(Duration, Time)>,
     /// How many times the duration of that trial the member rests before the next one.
@@ -100,6 +104,7 @@ impl Fetching {
 
     /// An election would count as a part of the trial.
     pub(super) fn on_leader_change(&mut self) {
+        self.pause = None;
         self.trial = None;
     }
 
@@ -134,7 +139,9 @@ impl Fetching {
         // A snapshot that ends before this entry is of no use.
         let useful_from = if let Some(progress) = cx.service().standby_progress() {
             let for_switch = needed_for_switch(cx, setup, group, progress, leader);
-            let for_trial = self.run_trial(cx, &setup.trial.judge(progress, self.trial_time()), serving);
+            let verdict = setup.trial.judge(progress, self.trial_time());
+            self.watch_pause(cx, progress, &verdict, serving);
+            let for_trial = self.run_trial(cx, progress, &verdict, serving);
             let for_callers = self.callers.iter().map(|(through, ..)| *through).max().unwrap_or_default();
             wants = for_switch.max(for_trial).max(for_callers);
             own.next()
@@ -142,6 +149,7 @@ impl Fetching {
             group.charge.since.max(cx.raft.applied().next())
         } else {
             self.trial = None;
+            self.measured = None;
             LogIndex::new(u64::MAX)
         };
         let offer = match best_offer(group, serving, wants) {
@@ -173,13 +181,47 @@ impl Fetching {
         }
     }
 
+    /// Lets a pause that has ended too early for this member go on as its trial. The last one may have passed with a smaller state, or
+    /// over a faster link, and the leader would otherwise pause the writes in vain for ever.
+    fn watch_pause(
+        &mut self,
+        cx: &PartContext<'_>,
+        progress: &StandbyProgress,
+        verdict: &Trial,
+        serving: Option<LeaderNews<'_>>,
+    ) {
+        let Some(leader) = serving else {
+            self.pause = None;
+            return;
+        };
+        if let Some(last) = leader.report.paused_at() {
+            self.pause.get_or_insert((last, cx.now));
+        } else if let Some((last, began)) = self.pause.take() {
+            let was_too_late = progress.is_blocked && loaded_end(cx) < last && progress.reached < last;
+            if was_too_late && *verdict == Trial::Passed {
+                self.trial.get_or_insert((last, began));
+                self.rests = 0;
+            }
+        }
+    }
+
     /// Measures what a switch takes: the leader writes a snapshot, and this member fetches and loads it. `serving`: the leader, if it
     /// serves. Returns the entry that the snapshot has to cover.
-    fn run_trial(&mut self, cx: &PartContext<'_>, verdict: &Trial, serving: Option<LeaderNews<'_>>) -> LogIndex {
+    fn run_trial(
+        &mut self,
+        cx: &PartContext<'_>,
+        progress: &StandbyProgress,
+        verdict: &Trial,
+        serving: Option<LeaderNews<'_>>,
+    ) -> LogIndex {
         let own = loaded_end(cx);
         let is_due = match (verdict, self.measured) {
-            (Trial::Passed, _) => false,
+            (Trial::Passed, _) => self.trial.is_some(),
             (_, None) => true,
+            // The jobs may have ended since, but only if the log has grown.
+            (Trial::Failed(_), Some((took, ended))) if matches!(progress.load, LoadOutcome::ChangesKeys(_)) => {
+                cx.raft.commit() > own && cx.now >= ended.after(took.max(JOBS_TRIAL_TIME_MIN) * self.rests)
+            }
             (Trial::TooSlow(_), Some((took, ended))) => cx.now >= ended.after(took * self.rests),
             (Trial::NotBegun | Trial::Untimed | Trial::Failed(_), Some(_)) => false,
         };

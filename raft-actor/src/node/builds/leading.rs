@@ -26,6 +26,8 @@ pub(super) struct Leading {
     phase: Phase,
     /// No pause begins before this time.
     pause_not_before: Time,
+    /// Number of pauses that have reached their limit.
+    overruns: u32,
     /// The new build has until this time to take over from this leader.
     takeover_until: Time,
     /// The last text that was logged.
@@ -87,14 +89,17 @@ impl Leading {
         let awaits_takeover = own.duty != Duty::Serves && cx.now < self.takeover_until;
         let knows_charge = cx.raft.log().term_at(known) == Some(cx.raft.term()) || setup.fatal_entry.is_some();
         let mut waits_for = None;
+        let mut asks_for_option = false;
         if knows_charge && !awaits_takeover && matches!(self.phase, Phase::Serving | Phase::Paused { .. }) {
             let has_heard_all = cx.now.since(self.elected_at) >= cx.raft.settings().election_timeout_min()
                 || group.members.iter().all(|member| member.report.is_some());
             let plan = group.plan(own, cx.raft.log().last().index, has_heard_all);
+            asks_for_option = matches!(plan, Plan::AskForOption(_));
             waits_for = self.follow(cx, plan, revision);
         }
-        self.log(cx, waits_for.as_ref(), own);
-        let mut report = LeaderReport { term: cx.raft.term(), paused_at: None, may_stop: Vec::new(), waits_for };
+        let mut report =
+            LeaderReport { term: cx.raft.term(), paused_at: None, may_stop: Vec::new(), waits_for, asks_for_option };
+        self.log(cx, &report, own);
         if let Phase::Paused { .. } = self.phase {
             report.paused_at = Some(cx.raft.log().last().index);
         }
@@ -122,7 +127,7 @@ impl Leading {
                 self.end_pause(cx, "the members with the new build have left");
                 None
             }
-            Plan::Wait(reason) => {
+            Plan::Wait(reason) | Plan::AskForOption(reason) => {
                 self.end_pause(cx, &reason);
                 Some(reason)
             }
@@ -139,21 +144,29 @@ impl Leading {
                 cx.order(Order::Propose(OwnEntry::Switch(Box::new(switch))));
                 None
             }
-            Plan::Pause(pause_ms_max) => Some(self.pause(cx, Duration::from_millis(pause_ms_max.into())).to_owned()),
+            Plan::Pause(pause_ms_max) => Some(self.pause(cx, Duration::from_millis(pause_ms_max.into()))),
         }
     }
 
-    fn pause(&mut self, cx: &PartContext<'_>, time_max: Duration) -> &'static str {
+    fn pause(&mut self, cx: &PartContext<'_>, time_max: Duration) -> String {
         if self.next_deadline() <= cx.now {
+            self.overruns = self.overruns.saturating_add(1);
             self.end_pause(cx, "the state has not moved in time");
         }
+        // After one overrun, the standbys measure how long the state takes. This is for a cause that they do not see.
+        if cx.now < self.pause_not_before && self.overruns > 1 {
+            return format!(
+                "the switch is abandoned again and again, because the state does not move within {time_max:?}. Start the new build with a \
+                 higher value of the option switch_pause_max, and give your calls such a timeout"
+            );
+        }
         if cx.now < self.pause_not_before {
-            return "the last switch was abandoned, and the leader tries again soon";
+            return "the last switch was abandoned, and the leader tries again soon".to_owned();
         }
         if self.phase == Phase::Serving {
             self.phase = Phase::Paused { since: cx.now, until: cx.now.after(time_max) };
         }
-        "writes are paused while the state moves to the new build"
+        "writes are paused while the state moves to the new build".to_owned()
     }
 
     fn end_pause(&mut self, cx: &PartContext<'_>, why: &str) {
@@ -164,15 +177,16 @@ impl Leading {
         self.pause_not_before = cx.now.after((took * SERVES_PER_PAUSE).max(cx.raft.settings().election_timeout_min()));
     }
 
-    fn log(&mut self, cx: &PartContext<'_>, waits_for: Option<&String>, own: &Report) {
-        let Some(reason) = waits_for else { return };
+    fn log(&mut self, cx: &PartContext<'_>, report: &LeaderReport, own: &Report) {
+        let Some(reason) = &report.waits_for else { return };
         if self.waits_for.as_ref() == Some(reason) {
             return;
         }
+        let remedy = if report.asks_for_option { Some(Remedy::SteerRollout.logged()) } else { None };
         if own.duty == Duty::Serves {
-            tracing::info!(node = %cx.node(), group = %cx.group(), "{reason}");
+            tracing::info!(node = %cx.node(), group = %cx.group(), remedy, "{reason}");
         } else {
-            tracing::warn!(node = %cx.node(), group = %cx.group(), remedy = Remedy::SteerRollout.logged(), "{reason}");
+            tracing::warn!(node = %cx.node(), group = %cx.group(), remedy, "{reason}");
         }
         self.waits_for = Some(reason.clone());
     }

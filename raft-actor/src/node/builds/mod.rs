@@ -24,7 +24,7 @@ use super::parts::{Part, RoleChange};
 use super::status::StatusPublisher;
 use super::time::log_time::LogTime;
 use crate::builds::{
-    BuildId, Charge, Duty, Group, LoadOutcome, MigrationCheck, Report, StandbyProgress, StandbyReport, Trial,
+    BuildId, Charge, Duty, Group, LeaderReport, LoadOutcome, MigrationCheck, Report, StandbyProgress, StandbyReport,
     TrialRules, name_of,
 };
 use crate::envelope::Carried;
@@ -98,6 +98,11 @@ impl BuildSetup {
 
     fn is_active(&self) -> bool {
         self.is_wanted || self.charge.release.is_some()
+    }
+
+    /// See [`StandbyReport::accept_value`].
+    fn accept_value(&self, progress: &StandbyProgress) -> Option<String> {
+        self.trial.awaited_value(progress).or(self.accepts_replay_of.as_deref()).map(str::to_owned)
     }
 
     /// Returns whether the operator lets this member run the commands of the build in charge.
@@ -222,6 +227,9 @@ impl Builds {
                 // Its diverged snapshot would stay, and would no longer count as such.
                 loads_unverified: progress.load != LoadOutcome::Diverged,
                 migration: None,
+                accept_value: setup.accept_value(progress),
+                dropped: setup.trial.refused_loss(progress),
+                awaits_acceptance: setup.trial.awaited_value(progress).is_some(),
             });
         }
         if !cx.service().serves() {
@@ -279,13 +287,17 @@ impl Builds {
         let waits_for = describe_wait_for_switch(&own, leader);
         let adoption = self.adopting.run(cx, &group, &own, &self.executables, is_unused, waits_for.as_deref());
         let holds_commands = holds_commands || (cx.is_leader() && adoption.not_ready.is_some());
+        let not_ready = why_not_ready(&group, &own, waits_for.as_deref(), self.was_ready);
+        let remedy = remedy_for_standby(&group, &own, leader);
+        let is_led_in_vain = (own.leader.is_some() || leader.is_some()) && !group.is_served();
         let condition = BuildCondition {
+            unserved: if is_led_in_vain { waits_for.as_deref().or(not_ready.as_deref()).map(Arc::from) } else { None },
             is_founding: adoption.is_founding,
             holds_commands: holds_commands || cx.service().is_standby() || setup.only_hands_over,
             is_on: setup.charge.release.is_some(),
             standbys: group.standbys().map(|(id, _)| id).collect(),
         };
-        let not_ready = why_not_ready(&group, &own, waits_for.as_deref(), self.was_ready).or(adoption.not_ready);
+        let not_ready = not_ready.or(adoption.not_ready);
         // Only the leader is sure to hear all voters that serve.
         let counts_serving_voters = cx.is_leader() && group.has_standby_voter();
         let single_serving_voter = if counts_serving_voters { group.single_serving_voter() } else { None };
@@ -310,12 +322,13 @@ impl Builds {
                 waits_for,
                 not_ready,
                 is_held,
+                remedy,
                 unprotected,
                 single_serving_voter,
                 ..self.own_status(cx)
             });
         }
-        self.show(cx, status, shown, remedy_for_trial(&own));
+        self.show(cx, status, shown, remedy);
         let is_active = self.setup.is_active();
         let ask_at = self.reports.send(cx, own, is_active, is_asking);
         self.run_at = if is_active { ask_at.min(cx.now.after(REFRESH_EVERY)) } else { Time::NEVER };
@@ -383,8 +396,12 @@ fn reason_in(status: &Option<BuildStatus>) -> Option<&str> {
 
 /// Returns what the leader says that the next switch waits for. The leader may be this member.
 fn describe_wait_for_switch(own: &Report, leader: Option<LeaderNews<'_>>) -> Option<String> {
+    report_of_leader(own, leader)?.waits_for.clone()
+}
+
+fn report_of_leader<'a>(own: &'a Report, leader: Option<LeaderNews<'a>>) -> Option<&'a LeaderReport> {
     let report = if own.leader.is_some() { own } else { leader?.report };
-    report.leader.as_ref()?.waits_for.clone()
+    report.leader.as_ref()
 }
 
 /// Returns why a rollout must not go on after this member.
@@ -399,11 +416,14 @@ fn why_not_ready(group: &Group<'_>, own: &Report, waits_for: Option<&str>, was_r
     crate::builds::why_not_ready(group, own.build.executable, standby, was_ready)
 }
 
-fn remedy_for_trial(own: &Report) -> Option<Remedy> {
-    match own.standby()?.trial {
-        Trial::Failed(_) | Trial::TooSlow(_) => Some(Remedy::SteerRollout),
-        Trial::NotBegun | Trial::Untimed | Trial::Passed => None,
-    }
+/// Returns a remedy if the text of [`why_not_ready`] names an option.
+fn remedy_for_standby(group: &Group<'_>, own: &Report, leader: Option<LeaderNews<'_>>) -> Option<Remedy> {
+    let standby = own.standby()?;
+    let asks_for_option = match report_of_leader(own, leader) {
+        Some(report) if !group.is_served() && report.waits_for.is_some() => report.asks_for_option,
+        Some(_) | None => standby.asks_for_option() && !standby.is_left_behind,
+    };
+    if asks_for_option { Some(Remedy::SteerRollout) } else { None }
 }
 
 /// A member that takes no commands has to lead if no voter serves, because the group must still commit a switch. It hands over as soon as one does.

@@ -10,6 +10,7 @@
 //! A question about one condition is a method of its type. A question about several is a method of [`Condition`].
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use raft_actor_core::NodeId;
 
@@ -121,4 +122,6 @@ pub(super) struct BuildCondition {
     pub(super) is_founding: bool,
     /// The members that are known to be standbys.
     pub(super) standbys: BTreeSet<NodeId>,
+    /// Why no voter serves, although a member leads.
+    pub(super) unserved: Option<Arc<str>>,
 }

@@ -53,7 +53,9 @@ impl Member {
 
     pub(super) fn set_build_condition(&mut self, builds: BuildCondition) {
         self.links.handles.queue.refuse_unread_fields(builds.is_on);
-        if self.condition.builds.holds_commands && !builds.holds_commands {
+        let before = &self.condition.builds;
+        let is_served_again = before.unserved.is_some() && builds.unserved.is_none();
+        if is_served_again || (before.holds_commands && !builds.holds_commands) {
             self.parts.forwarding().retry_at_once();
         }
         self.change_condition().builds = builds;

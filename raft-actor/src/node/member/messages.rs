@@ -100,7 +100,9 @@ impl Member {
                 self.replace_damaged_snapshot(SnapshotDamaged { id, error: Arc::new(error), caller: None }, turn);
             }
             MemberMessage::DirectRequest(request) => self.on_direct_request(request, turn),
-            MemberMessage::SendReply(SendReply { to, reply }) => drop(cx.send(to, PeerMessage::ForwardReply(reply))),
+            MemberMessage::SendReply(SendReply { to, reply }) => {
+                incoming::send_reply(cx, to, reply, self.links.message_bytes_max)
+            }
             MemberMessage::EntriesRead(read) => {
                 self.machine.on_read_from_disk(cx, &mut self.log_time, &mut self.pending, read)
             }

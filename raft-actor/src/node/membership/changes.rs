@@ -423,7 +423,9 @@ fn is_too_large(wanted: &DesiredMembership, latest: &Configuration) -> bool {
 impl From<Failure> for MembershipError {
     fn from(failure: Failure) -> Self {
         match failure {
-            Failure::NoLeader { leader } => Self::NoLeader { leader, is_member: true },
+            Failure::NoLeader { leader } | Failure::NoServingVoter { leader, .. } => {
+                Self::NoLeader { leader, is_member: true }
+            }
             Failure::NotMember => Self::NoLeader { leader: None, is_member: false },
             Failure::NotLeading { .. } => Self::NoLeader { leader: None, is_member: true },
             Failure::CannotApply { .. } => Self::NoLeader { leader: None, is_member: true },
@@ -441,6 +443,7 @@ impl From<Failure> for MembershipError {
             | Failure::TooLarge { .. }
             | Failure::QueryPanicked
             | Failure::Refused(_)
+            | Failure::Unreadable { .. }
             | Failure::SessionExpired => Self::Unknown {},
         }
     }

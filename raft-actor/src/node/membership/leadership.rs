@@ -152,7 +152,9 @@ pub(in crate::node) fn decode_forward(
 impl From<Failure> for TransferError {
     fn from(failure: Failure) -> Self {
         match failure {
-            Failure::NoLeader { leader } => Self::NoLeader { leader, is_member: true },
+            Failure::NoLeader { leader } | Failure::NoServingVoter { leader, .. } => {
+                Self::NoLeader { leader, is_member: true }
+            }
             Failure::NotMember => Self::NoLeader { leader: None, is_member: false },
             Failure::NotLeading { .. } => Self::NoLeader { leader: None, is_member: true },
             Failure::CannotApply { .. } => Self::NoLeader { leader: None, is_member: true },
@@ -169,6 +171,7 @@ impl From<Failure> for TransferError {
             | Failure::TooLarge { .. }
             | Failure::QueryPanicked
             | Failure::Refused(_)
+            | Failure::Unreadable { .. }
             | Failure::SessionExpired => Self::TimedOut {},
         }
     }

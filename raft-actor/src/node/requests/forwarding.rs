@@ -44,6 +44,7 @@ use crate::state_machine::entry;
 
 mod queries;
 mod sizes;
+mod unserved;
 
 use sizes::count_fitting_in_forward;
 
@@ -293,6 +294,9 @@ impl Forwarding {
 
     /// Sends a request to the leader, in messages that a transport accepts.
     pub(in crate::node) fn forward(&mut self, cx: &mut PartContext<'_>, leader: NodeId, mut request: LeaderRequest) {
+        if unserved::is_useless_to_forward(cx, leader, &request) {
+            return self.park_for_retry(cx, request);
+        }
         if cx.service().passes_queries_on()
             && let Some(queries) = request.encode_queries()
             && let LeaderRequest::Read { waiting, by_lease } = request
@@ -501,8 +505,7 @@ impl Forwarding {
     /// Fails the callers whose deadlines have passed, and handles the requests whose answers are overdue.
     fn expire_requests(&mut self, cx: &mut PartContext<'_>) {
         let now = cx.now;
-        let cannot_apply = cx.service().cannot_apply().map(|entry| entry.failure(false));
-        let no_leader = cannot_apply.unwrap_or(Failure::NoLeader { leader: cx.raft.leader() });
+        let no_leader = unserved::failure_of_parked(cx);
         let overdue = self.fail_expired(now, &no_leader, cx.raft.log().configuration());
         let mut has_reads = false;
         let mut has_writes = false;

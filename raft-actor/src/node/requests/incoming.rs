@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use raft_actor_core::NodeId;
 
 use super::duplicates::RecentForwards;
-use crate::callers::{ReplySink, observation};
+use crate::callers::{ReplySink, UNSENDABLE_ANSWER, observation};
 use crate::envelope::{Forward, ForwardError, ForwardKind, ForwardReply, PeerMessage};
 use crate::handle::{ClientBatch, ClientQueue};
 use crate::node::context::PartContext;
@@ -13,6 +14,10 @@ use crate::node::messages::SendReply;
 use crate::node::snapshots::disk_space;
 use crate::transport::ClientRequest;
 use crate::transport::client_notice::ClientNotice;
+
+/// Upper bounds for the size of a reply without its outcomes, and for what each outcome adds to its answer.
+const REPLY_OVERHEAD_BYTES: u64 = 64;
+const OUTCOME_OVERHEAD_BYTES: u64 = 16;
 
 /// Returns whether to serve requests that another node has forwarded. Otherwise they were sent back, or are a copy.
 pub(in crate::node) fn may_serve_forward(
@@ -127,6 +132,28 @@ pub(in crate::node) fn accept_or_refuse(
 pub(in crate::node) fn refuse(cx: &PartContext<'_>, origin: NodeId, forward: &Forward, error: ForwardError) {
     let outcomes = forward.requests.iter().map(|_| Err(error)).collect();
     cx.send(origin, PeerMessage::ForwardReply(ForwardReply { id: forward.id, first: 0, outcomes }));
+}
+
+/// Sends answers to the node `origin`, in messages of at most `bytes_max`. The transport would drop a larger one, and its callers would
+/// take that for a lost leader.
+pub(in crate::node) fn send_reply(cx: &PartContext<'_>, origin: NodeId, reply: ForwardReply, bytes_max: u64) {
+    if fits_in_message(&reply.outcomes, bytes_max) {
+        cx.send(origin, PeerMessage::ForwardReply(reply));
+        return;
+    }
+    for (first, outcome) in (reply.first..).zip(reply.outcomes) {
+        let mut outcomes = vec![outcome];
+        if !fits_in_message(&outcomes, bytes_max) {
+            tracing::warn!(%origin, bytes_max, "an answer is too large for a message; return less data, or raise frame_bytes_max");
+            outcomes = vec![Ok(UNSENDABLE_ANSWER)];
+        }
+        cx.send(origin, PeerMessage::ForwardReply(ForwardReply { id: reply.id, first, outcomes }));
+    }
+}
+
+fn fits_in_message(outcomes: &[Result<Bytes, ForwardError>], bytes_max: u64) -> bool {
+    let answer_bytes: usize = outcomes.iter().flatten().map(Bytes::len).sum();
+    REPLY_OVERHEAD_BYTES + outcomes.len() as u64 * OUTCOME_OVERHEAD_BYTES + answer_bytes as u64 <= bytes_max
 }
 
 /// Returns a function that sends answers to the node `origin`, which forwarded the requests. Any thread may call

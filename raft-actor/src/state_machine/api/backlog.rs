@@ -42,6 +42,9 @@ pub struct OutboxReport {
     pub dropped: u64,
     /// Whether an operator has paused it.
     pub is_paused: bool,
+    /// Whether a worker has got one of its messages.
+    #[serde(skip)]
+    pub(crate) has_attempts: bool,
 }
 
 impl Backlog {
@@ -68,6 +71,10 @@ impl Backlog {
         self.keys += count;
         self.key_bytes += lasting_bytes + large_bytes;
         self.key_fill_percent = self.key_fill_percent.max(100 * lasting_bytes / limits.bytes_max.max(1));
+    }
+
+    pub(crate) fn outboxes_with_attempts(&self) -> Vec<&'static str> {
+        self.outboxes.iter().filter(|outbox| outbox.has_attempts).map(|outbox| outbox.name).collect()
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -25,13 +25,15 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::contained_panics::contain_panic;
 use crate::encoding::walk::{Place, Visitor, walk};
-use crate::encoding::{decode_record, encode_to_bytes};
+use crate::encoding::{decode_record, encode_to_bytes, encode_to_vec};
 
 #[cfg(test)]
 mod tests;
 
 /// Maximum number of variants that are listed. Only recursive commands come near it.
 const VARIANTS_MAX: usize = 4_096;
+/// The header with which a probe enters the command of a nested actor.
+const MAP_OF_ONE: u8 = 0x81;
 
 /// Returns whether the error of a [decoder](crate::extension::Hooks::command_decoder) means that this build lacks a variant of an enum.
 ///
@@ -90,6 +92,18 @@ impl UnknownCommand {
 impl AppliedVariants {
     pub(crate) fn is_empty(&self) -> bool {
         self.probes.is_empty()
+    }
+
+    /// Returns whether no step of the outbox with this [name](super::backlog::OutboxReport::name) was applied. Returns `false` if the name is
+    /// no variant of this build's commands, as in a handwritten state machine, because the list then says nothing about it.
+    pub(crate) fn lacks_steps_of(&self, outbox: &str, decoder: &ProbeDecoder) -> bool {
+        let text = |name: &str| encode_to_vec(&name.trim_start_matches("r#")).expect("a text can be written to memory");
+        let probe = match outbox.split_once('.') {
+            Some((field, own)) => [vec![MAP_OF_ONE], text(&format!("@{field}")), text(own)].concat(),
+            None => text(outbox),
+        };
+        let is_variant = decoder.unknown(&text("")).is_some() && decoder.unknown(&probe).is_none();
+        is_variant && !self.probes.contains_key(&probe[..])
     }
 
     /// Returns the highest version of a build that has applied a new variant.

@@ -36,6 +36,14 @@ impl<S: StateMachine> CommandOutcome<S> {
         let response = response.and_then(|response| decode_for_caller(response).map_err(|_| otherwise));
         response.map_or_else(Self::Failed, |response| Self::Response(response, None))
     }
+
+    /// Returns the response that a session remembers. An empty one could not be stored.
+    pub(crate) fn repeated_in_session(remembered: &[u8]) -> Self {
+        const REASON: &str = "the session has stored it in a form that the leader's build cannot decode";
+        let otherwise =
+            if remembered.is_empty() { Failure::Unknown } else { Failure::Unreadable { reason: REASON.into() } };
+        Self::repeated(remembered, otherwise)
+    }
 }
 
 /// Encodes a response that has to be remembered. If that fails or is too large, the state machine may repair the response.

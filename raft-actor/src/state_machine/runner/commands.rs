@@ -90,7 +90,7 @@ impl<S: StateMachine> MachineRunner<S> {
                 self.news.needs.add(needs);
                 CommandOutcome::Response(response, for_caller)
             }
-            DuplicateCheck::Answered(answer) => CommandOutcome::repeated(&answer, Failure::Unknown),
+            DuplicateCheck::Answered(answer) => CommandOutcome::repeated_in_session(&answer),
             DuplicateCheck::Forgotten => CommandOutcome::Failed(Failure::SessionExpired),
         };
         self.state.commit_after_command()?;

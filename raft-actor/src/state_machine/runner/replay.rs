@@ -43,6 +43,10 @@ impl<S: StateMachine> Replay<S> {
                         "this build cannot load the state ({error}). Start build {name} for the recovery, and deploy this one afterwards"
                     )
                 }
+                LoadOutcome::ChangesKeys(outboxes) => format!(
+                    "this build would repeat the attempted jobs of {outboxes:?} under other keys, because it has renamed their outboxes. \
+                     Start build {name} for the recovery, and deploy this one when these jobs have ended"
+                ),
                 LoadOutcome::Loaded { .. } | LoadOutcome::Diverged => format!(
                     "another build is in charge of this state, or of commands after it. Start that build for the recovery, and deploy \
                      this one afterwards. If both refuse, start the later one with the option accept_replay set to {name}: it then runs \

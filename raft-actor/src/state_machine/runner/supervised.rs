@@ -56,7 +56,7 @@ impl<S: StateMachine> MachineRunner<S> {
                 self.state.sessions.remember(&session, Refusal::Panicked.encode());
                 panicked
             }
-            DuplicateCheck::Answered(answer) => CommandOutcome::repeated(&answer, Failure::Unknown),
+            DuplicateCheck::Answered(answer) => CommandOutcome::repeated_in_session(&answer),
             DuplicateCheck::Forgotten => CommandOutcome::Failed(Failure::SessionExpired),
         }
     }

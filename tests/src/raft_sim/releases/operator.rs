@@ -361,6 +361,7 @@ async fn read_and_check(node: NodeId, process: &Process) -> Option<Ledger> {
     Some(ledger)
 }
 
+/// Returns the first name of a value. The others are set already, or belong to a loss that its node names again.
 fn name_after(advice: &str, words: &str) -> Option<String> {
-    advice.split_once(words)?.1.split([';', ' ']).next().map(str::to_owned)
+    advice.split_once(words)?.1.split([';', ' ', ',']).next().map(str::to_owned)
 }

@@ -2,10 +2,13 @@
 
 use std::io::{self, Read, Write};
 
+use crate::state_machine::api::backlog::Backlog;
 use crate::state_machine::api::digest::Digest;
 use crate::state_machine::api::machine::StateMachine;
 use crate::state_machine::api::panics::catch_panic;
+use crate::state_machine::api::query_context::QueryContext;
 use crate::state_machine::api::schema::OwnSchema;
+use crate::state_machine::api::variants::ProbeDecoder;
 
 /// A panic in the user's code makes these functions fail.
 pub(crate) trait AnyState: Send {
@@ -19,6 +22,9 @@ pub(crate) trait AnyState: Send {
     fn compared_digest(&self) -> Digest;
     /// Returns the digest of all that serde saves, which a digest of the program may not cover.
     fn digest_of_all(&self) -> Digest;
+    /// Returns the names of the outboxes in which a job waits that a worker has got.
+    fn outboxes_with_attempts(&self) -> Vec<&'static str>;
+    fn probe_decoder(&self) -> ProbeDecoder;
 }
 
 impl<S: StateMachine> AnyState for S {
@@ -41,6 +47,17 @@ impl<S: StateMachine> AnyState for S {
 
     fn compared_digest(&self) -> Digest {
         Digest::of_machine(self)
+    }
+
+    fn outboxes_with_attempts(&self) -> Vec<&'static str> {
+        let mut backlog = Backlog::default();
+        // A report that panics has still named the outboxes before the panic.
+        drop(catch_panic(|| (const { S::HOOKS.report_backlog })(self, &QueryContext::default(), &mut backlog)));
+        backlog.outboxes_with_attempts()
+    }
+
+    fn probe_decoder(&self) -> ProbeDecoder {
+        ProbeDecoder::of((const { S::HOOKS.command_decoder })(self))
     }
 
     fn digest_of_all(&self) -> Digest {

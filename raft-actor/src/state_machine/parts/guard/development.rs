@@ -3,6 +3,7 @@
 use super::machine::Guarded;
 use super::replay_decision::{Decision, WrongEntries};
 use super::rules::GuardRules;
+use crate::builds::KEYS_FOLLOW_THE_SOURCE;
 use crate::encoding::StateHash;
 
 /// Turns the refusal of a replay into its acceptance, if the member runs for development. A failed attempt to load the state of
@@ -25,7 +26,8 @@ pub(super) fn accept_after_edit(
 /// Says how to go on after a lost field. Giving its values up deletes data, so even a developer has to ask for that, with this name.
 pub(super) fn advise_on_loss_after_edit(name: &str) -> String {
     format!(
-        "To keep them, undo the edit, or keep the stored name, with #[serde(rename = \"old name\")] or #[serde(flatten)]. To give up only \
+        "To keep them, undo the edit, or keep the stored name, with #[serde(rename = \"old name\")] or #[serde(flatten)]. \
+         {KEYS_FOLLOW_THE_SOURCE}. To give up only \
          these values, and keep the other data, set the option accept_replay to {name}"
     )
 }

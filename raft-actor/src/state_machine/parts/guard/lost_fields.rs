@@ -26,6 +26,7 @@ use super::recorded::{LoadedSnapshot, RecordedState};
 use super::rules::is_accepted;
 use super::start_decision::{FirstPhase, SnapshotLoss};
 use super::survey::{survey, survey_snapshot};
+use crate::builds::{KEYS_FOLLOW_THE_SOURCE, whole_value};
 use crate::callers::{CannotApplyCause, UndecodableEntry};
 use crate::encoding::skipped::Unread;
 use crate::encoding::survey::Dropped;
@@ -74,8 +75,13 @@ struct Suspicion {
 
 impl LossRules {
     /// Returns what the operator gives `accept_replay` to accept a loss. It accepts nothing under another executable.
-    pub(crate) fn own_name(&self) -> String {
+    fn own_name(&self) -> String {
         format!("{:08x}", xxh3_64(self.build.to_string().as_bytes()) as u32)
+    }
+
+    /// Returns the value of `accept_replay` that accepts a loss, and all that the present value accepts.
+    pub(crate) fn value_to_accept_loss(&self) -> String {
+        whole_value(&self.own_name(), self.accepts_replay_of.as_deref())
     }
 
     pub(crate) fn accepts_loss(&self) -> bool {
@@ -91,12 +97,12 @@ impl LossRules {
         if !is_loss(&dropped, None) {
             return Ok(());
         }
-        Err(io::Error::other(format!("{}. {}", describe_loss(&dropped.fields), advise(&self.own_name()))))
+        Err(io::Error::other(format!("{}. {}", describe_loss(&dropped.fields), advise(&self.value_to_accept_loss()))))
     }
 
     /// Tells the operator why the member halts at this entry, where it has lost the values of these fields.
     fn refusal(&self, index: LogIndex, fields: &BTreeSet<String>) -> UndecodableEntry {
-        let name = self.own_name();
+        let name = self.value_to_accept_loss();
         let advice = if self.is_for_development { advise_on_loss_after_edit(&name) } else { advise(&name) };
         let reason = format!(
             "{}, so this node serves nothing, and takes no snapshot. {advice}; see docs/operate/RECOVERY.md#a-lost-field",
@@ -358,7 +364,7 @@ fn describe_loss(fields: &BTreeSet<String>) -> String {
 fn advise(name: &str) -> String {
     format!(
         "Start the earlier build, which finds its data, and let the new one keep the stored name, with \
-         #[serde(rename = \"old name\", alias = \"new name\")] or #[serde(flatten)]. If another member or shard serves with this build, \
+         #[serde(rename = \"old name\", alias = \"new name\")] or #[serde(flatten)]. {KEYS_FOLLOW_THE_SOURCE}. If another member or shard serves with this build, \
          it may have stored the new name, so go straight to the corrected build. To give these values up for good instead, set the \
          option accept_replay to {name}"
     )

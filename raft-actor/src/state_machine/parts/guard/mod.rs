@@ -10,6 +10,7 @@
 //! | `origin` | a majority with a changed rule | a note of the builds that have answered the commands in the state |
 //! | `inherited_log` | a changed rule on a database | a snapshot at the first start of another build |
 //! | `lost_fields` | a moved or renamed field | a `survey` of what a loaded state has dropped |
+//! | `job_keys` | a moved or renamed outbox | the variants that the state of another build has applied |
 //! | `unstable_digest` | a false alarm | several loads of one state, which `comparison` and `checks` ask for after a difference |
 //! | `repair` | | the entry at which all members take the state of one |
 //! | `development` | | a changed replay that is accepted, because a developer has edited the program |
@@ -32,6 +33,7 @@ mod start_decision;
 // Tools: access to the state machine and to the node.
 mod any_state;
 mod development;
+mod job_keys;
 mod machine;
 mod messages;
 mod recent_digests;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::io::{self, Read};
 
 use super::any_state::AnyState;
+use super::job_keys::renamed_outboxes;
 use crate::builds::LoadOutcome;
 use crate::encoding::skipped::{Unread, while_surveying};
 use crate::encoding::survey::{Dropped, Survey};
@@ -13,16 +14,20 @@ use crate::state_machine::parts::sessions::Sessions;
 
 /// Returns what a standby has made of the snapshot of another build. `load`: what has come of loading it into `state`.
 pub(crate) fn judge_foreign_load(state: &dyn AnyState, snapshot: &SnapshotFile, load: ForeignLoad) -> LoadOutcome {
-    let loaded = match load {
-        ForeignLoad::Plain(loaded) => loaded,
-        ForeignLoad::Migration(Ok(digest)) => {
-            return LoadOutcome::Migrated { snapshot: snapshot.meta().position.index, digest };
+    let outcome = match load {
+        ForeignLoad::Plain(Ok(unread)) if unread.is_empty() => LoadOutcome::Loaded { dropped: BTreeSet::new() },
+        ForeignLoad::Plain(Ok(unread)) => {
+            LoadOutcome::Loaded { dropped: survey_snapshot(state, snapshot, &unread).fields }
         }
+        ForeignLoad::Migration(Ok(digest)) => {
+            LoadOutcome::Migrated { snapshot: snapshot.meta().position.index, digest }
+        }
+        ForeignLoad::Plain(Err(error)) => return LoadOutcome::Failed(error),
         ForeignLoad::Migration(Err(failure)) => return LoadOutcome::NotMigrated(failure),
     };
-    match loaded {
-        Ok(unread) if unread.is_empty() => LoadOutcome::Loaded { dropped: BTreeSet::new() },
-        Ok(unread) => LoadOutcome::Loaded { dropped: survey_snapshot(state, snapshot, &unread).fields },
+    match renamed_outboxes(state, snapshot) {
+        Ok(renamed) if renamed.is_empty() => outcome,
+        Ok(renamed) => LoadOutcome::ChangesKeys(renamed),
         Err(error) => LoadOutcome::Failed(error),
     }
 }
