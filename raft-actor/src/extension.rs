@@ -30,6 +30,7 @@ pub use crate::callers::ErrorCode;
 pub use crate::client::delivery::{DeliveryHost, HostedJob, Workers};
 pub use crate::contained_panics::{contain_panic, contain_panic_in_future, is_panic_for_hook};
 use crate::encoding;
+use crate::encoding::skipped::Unread;
 use crate::host::HostBuilder;
 pub use crate::remedy::Remedy;
 use crate::remote::{Malformed, encode_request};
@@ -39,6 +40,7 @@ pub use crate::state_machine::date_and_random::DateAndSeed;
 pub use crate::state_machine::hooks::{Declaration, Hooks};
 pub use crate::state_machine::key_table::{FirstUse, KeyTable};
 pub use crate::state_machine::nesting::Nesting;
+use crate::state_machine::old_state::{OldState, name_fields};
 pub use crate::state_machine::rollback::Rollback;
 pub use crate::state_machine::variants::is_unknown_variant;
 
@@ -64,6 +66,32 @@ pub fn mark_snapshot_every_as_default(mut host: HostBuilder) -> HostBuilder {
 pub fn nest<T: Serialize + DeserializeOwned + Send>(mut value: T) -> Result<Bytes, Malformed> {
     let hash = encoding::hash_command(&mut value).map_err(|_| Malformed)?;
     Ok([encoding::NESTED, &hash.to_le_bytes(), &encode_request(value)?].concat().into())
+}
+
+/// Decodes a stored value, and checks that its type drops none of the stored fields. `encode` saves the decoded value again.
+///
+/// # Errors
+/// The error of `decode`, or a message that names the dropped fields.
+pub fn decode_without_loss<T>(
+    stored: &[u8],
+    decode: impl Fn(&[u8]) -> Result<T, String>,
+    encode: impl Fn(&T) -> Result<Bytes, Malformed>,
+) -> Result<T, String> {
+    let (decoded, unread) = Unread::during(|| decode(stored));
+    let decoded = decoded?;
+    if unread.is_empty() {
+        return Ok(decoded);
+    }
+    let again = encode(&decoded).map_err(|error| format!("it cannot save the value again ({error})"))?;
+    let read = |saved: &[u8]| decode(saved).map(drop).map_err(std::io::Error::other);
+    let dropped = OldState(stored).survey(&again, &read, &unread).map_err(|error| error.to_string())?;
+    if dropped.is_empty() {
+        return Ok(decoded);
+    }
+    let names = name_fields(&dropped);
+    Err(format!(
+        "it would drop the stored values of {names}. Keep the stored name of a field that was moved or renamed"
+    ))
 }
 
 /// Returns whether a value can be encoded in at most this many bytes. It stops at that size, so a large value costs little.

@@ -286,5 +286,9 @@ struct SeveralActorsDoctests;
 struct CompatibilityDoctests;
 
 #[cfg(doctest)]
+#[doc = include_str!("../../docs/guide/FROM_POSTGRES.md")]
+struct FromPostgresDoctests;
+
+#[cfg(doctest)]
 #[doc = include_str!("../../docs/reference/EVENTS.md")]
 struct EventsDoctests;

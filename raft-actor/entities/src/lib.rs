@@ -67,6 +67,7 @@ pub mod sim;
 pub use api::admin::{EntityAdmin, ShardActivity, ShardPlacement};
 pub use api::backup::file::{BackupCheck, BackupSummary, SalvageReport};
 pub use api::backup::stored::{StoredEntities, StoredEntity};
+pub use api::backup::typed::{BackupEntities, read_backup};
 pub use api::changes::{ChangeEvent, Changes, ShardRef};
 pub use api::client::{Entities, EntityRef};
 pub use api::context::{CommandOf, EntityContext, EntityQueryContext};

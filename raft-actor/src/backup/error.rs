@@ -129,6 +129,15 @@ pub enum BackupError {
         /// The last entry of the backup.
         index: LogIndex,
     },
+    /// The program's type does not fit the state in the backup.
+    #[error("this build cannot load the state in {path}: {why}")]
+    #[non_exhaustive]
+    Unloadable {
+        /// Path of the backup.
+        path: PathBuf,
+        /// What does not fit, and how to correct that.
+        why: String,
+    },
     /// The backups cannot be restored together.
     #[error("{what}")]
     Together {

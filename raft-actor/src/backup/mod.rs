@@ -43,6 +43,7 @@
 //! | `file` | a backup file that was checked |
 //! | `format` | the beginning of the file; a snapshot follows |
 //! | `from_state` | a backup of data from outside of any cluster |
+//! | `load` | the state in a backup, as the program's own type |
 //! | `restore` | the data directory of a new cluster |
 
 mod end_check;
@@ -51,6 +52,7 @@ mod file;
 mod file_slice;
 mod format;
 mod from_state;
+mod load;
 mod restore;
 mod stream;
 #[cfg(test)]
@@ -61,6 +63,7 @@ pub use end_check::BackupEndCheck;
 pub use error::{BackupError, TakeBackupError};
 pub use file::{BackupFile, BackupInfo};
 pub use from_state::write_from_state;
+pub use load::load;
 pub use restore::{NewCluster, RestoreReport, restore, restore_on};
 pub use stream::{Backup, BackupStream};
 pub use writer::BackupWriter;

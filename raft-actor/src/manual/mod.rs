@@ -44,6 +44,7 @@ pub mod guide {
     page!(databases, "guide/DATABASES.md");
     page!(embedding, "guide/EMBEDDING.md");
     page!(entities, "guide/ENTITIES.md");
+    page!(from_postgres, "guide/FROM_POSTGRES.md");
     page!(groups, "guide/GROUPS.md");
     page!(outside, "guide/OUTSIDE.md");
     page!(reads, "guide/READS.md");

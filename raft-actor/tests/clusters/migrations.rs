@@ -5,7 +5,7 @@ mod wallets;
 use std::io::{self, Read};
 use std::path::PathBuf;
 
-use raft_actor::backup::{BackupFile, BackupWriter, NewCluster, restore};
+use raft_actor::backup::{BackupFile, BackupWriter, NewCluster, load, restore};
 use raft_actor::handle::BuildStatus;
 use raft_actor::prelude::*;
 use raft_actor::transport::LocalNetwork;
@@ -256,4 +256,26 @@ async fn new_cluster_begins_with_its_schema() {
     let mut saved = Vec::new();
     backup.state().and_then(|mut state| state.read_to_end(&mut saved)).expect("it can be read");
     assert_eq!(saved, include_bytes!("../released/schema/wallets.bin"));
+}
+
+#[actix_rt::test]
+async fn backup_is_loaded_with_the_types_of_the_next_release() {
+    #[replicated]
+    #[derive(Debug, Default)]
+    struct Renamed {
+        #[serde(default)]
+        balances: Balances,
+    }
+    #[handlers]
+    impl Renamed {}
+
+    let site = Site::new(1);
+    let old = site.found().await;
+    let backup = site.back_up(&old[0].admin()).await;
+    assert_eq!(load::<Euros>(&backup).expect("the same type").euros(), only_ann(3));
+    assert_eq!(load::<Cents>(&backup).expect("it has a migration").cents(), (only_ann(300), 300));
+    let lacks_migration = load::<Total>(&backup).err().expect("it migrates only cents").to_string();
+    assert!(lacks_migration.contains("migrate(0 = FUNCTION)"), "{lacks_migration}");
+    let drops_values = load::<Renamed>(&backup).expect_err("it lacks two fields").to_string();
+    assert!(drops_values.contains("would drop the stored values of `books`, `euros`"), "{drops_values}");
 }

@@ -21,6 +21,7 @@ mod entity_tasks;
 mod examples;
 mod export;
 mod fatal_entry;
+mod from_postgres;
 mod host_with_groups;
 mod http_api;
 mod jobs;

@@ -71,6 +71,7 @@ fn examples_and_manual_need_only_the_prelude() {
         // A new name in the prelude could clash with one that a released program imports from elsewhere.
         let allowed = [
             "    raft_actor::state_machine::assert_survives_snapshot(",
+            "    let billing: Billing = raft_actor::backup::load(",
             "use raft_actor::prelude::*;",
             "use raft_actor::collections::StateMap;",
             "use raft_actor::date_and_random::DateAndRandom;",

@@ -353,6 +353,17 @@ pub enum AdminError {
         /// Where the faulty record begins.
         offset: u64,
     },
+    /// The program's types do not fit an entity that [`read_backup`](crate::read_backup) has met.
+    #[error("this build cannot load the entity {entity_type} {key:?}: {why}")]
+    #[non_exhaustive]
+    Unloadable {
+        /// The stored name of the entity's type.
+        entity_type: String,
+        /// The entity's key.
+        key: String,
+        /// What does not fit, and how to correct that.
+        why: String,
+    },
     /// The shards still follow the rules of version 0.1.2, which cannot list messages or set them aside.
     #[error(
         "this needs revision 2 of the library's rules. Upgrade and start all hosts, with no limit on the version of commands"

@@ -14,7 +14,7 @@ use super::keys::Keys;
 use crate::protocol::{Key, Refusal};
 
 /// An entity that later commands do not change.
-pub(super) type SharedEntity = Arc<dyn AnyEntity>;
+pub(crate) type SharedEntity = Arc<dyn AnyEntity>;
 
 /// An entity of any type.
 pub trait AnyEntity: Any + Send + Sync {

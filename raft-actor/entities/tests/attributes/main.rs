@@ -8,6 +8,7 @@ mod second_actor;
 mod several_actors;
 mod shop;
 mod stored_forms;
+mod typed_backups;
 
 const PATIENCE: std::time::Duration = std::time::Duration::from_secs(120);
 

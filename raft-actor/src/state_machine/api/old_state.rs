@@ -42,7 +42,7 @@ impl OldState<'_> {
     }
 
     /// Returns the stored fields whose values are missing in `again`, which the old type has saved.
-    fn survey(
+    pub(crate) fn survey(
         self,
         again: &[u8],
         read: &dyn Fn(&[u8]) -> io::Result<()>,
@@ -62,8 +62,13 @@ impl OldState<'_> {
 const NEEDS_SERIALIZE: &str = "its old type has a part with `flatten`, `tag` or `untagged`, where serde skips stored values unseen. \
     Derive Serialize for that type too, so that the library can check it";
 
+/// Returns the first of these fields, for a message.
+pub(crate) fn name_fields(fields: &BTreeSet<String>) -> String {
+    Vec::from_iter(fields.iter().take(NAMED_MAX).map(|field| format!("`{field}`"))).join(", ")
+}
+
 fn describe_unread(fields: &BTreeSet<String>) -> String {
-    let names = Vec::from_iter(fields.iter().take(NAMED_MAX).map(|field| format!("`{field}`"))).join(", ");
+    let names = name_fields(fields);
     format!(
         "its old type does not read the stored values of {names}. Give it each stored field with its stored type. To delete the values \
          of a field, read it, and leave it out of the new state"

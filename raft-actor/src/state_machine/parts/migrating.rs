@@ -31,7 +31,9 @@ pub(crate) enum ForeignLoad {
 /// Also returns what the present type has left unread. That is nothing after a migration, which fails instead.
 pub(crate) fn load_any_schema<S: StateMachine>(saved: &mut dyn Read) -> Result<(S, Unread), String> {
     let Some(load) = S::loader_of_new_state() else {
-        return Err("the state has a handwritten Snapshot, so only a running state can load it".to_owned());
+        return Err(
+            "the state has a handwritten Snapshot, so pass the bytes of BackupFile::state to its `load`".to_owned()
+        );
     };
     let own = OwnSchema::of::<S>();
     let (stored, mut state) = own.split(saved).map_err(|error| error.to_string())?;

@@ -33,7 +33,7 @@ pub(super) mod euros {
             self.euros.remove(&name);
         }
 
-        fn euros(&self) -> Balances {
+        pub(crate) fn euros(&self) -> Balances {
             self.euros.clone()
         }
     }
@@ -66,7 +66,7 @@ pub(super) mod cents {
             self.books.turnover_cents += cents;
         }
 
-        fn cents(&self) -> (Balances, u64) {
+        pub(crate) fn cents(&self) -> (Balances, u64) {
             (self.cents.clone(), self.books.turnover_cents)
         }
     }

@@ -4,6 +4,7 @@ mod export;
 pub(crate) mod file;
 pub(crate) mod salvage;
 pub(crate) mod stored;
+pub(crate) mod typed;
 
 use std::io;
 use std::pin::pin;

@@ -42,6 +42,10 @@ impl StoredEntity {
         &self.key
     }
 
+    pub(super) fn encoded(&self) -> &[u8] {
+        &self.encoded
+    }
+
     /// Returns its state as an [encoded value](raft_actor::manual::internals::disk_format).
     pub fn state(&self) -> Vec<u8> {
         [split_form(&self.encoded).0, &self.encoded[self.state_offset..]].concat()

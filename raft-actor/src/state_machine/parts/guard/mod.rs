@@ -80,5 +80,5 @@ pub(crate) use rules::{GuardRules, is_accepted};
 pub(crate) use setup::GuardSetup;
 pub(crate) use start_decision::{FoundRecord, FoundState, GuardStart, SnapshotLoss, StateAtStart};
 pub(crate) use state_guard::StateGuard;
-pub(crate) use survey::judge_foreign_load;
+pub(crate) use survey::{judge_foreign_load, survey_snapshot};
 pub(crate) use unstable_digest::StabilityTest;

@@ -33,7 +33,7 @@ pub(crate) fn judge_foreign_load(state: &dyn AnyState, snapshot: &SnapshotFile, 
 }
 
 /// Like [`survey`], for a file in the format of a snapshot.
-pub(super) fn survey_snapshot(state: &dyn AnyState, snapshot: &SnapshotFile, unread: &Unread) -> Dropped {
+pub(crate) fn survey_snapshot(state: &dyn AnyState, snapshot: &SnapshotFile, unread: &Unread) -> Dropped {
     let mut body = snapshot.body();
     match Sessions::load(&mut body).and_then(|_| state.schema().open(&mut body)) {
         Ok(mut saved) => survey(state, &mut saved, unread),
