@@ -4,10 +4,12 @@
 //! First an operator deploys carelessly amid faults, and then follows the advice until one build serves. Then the faults end, and the
 //! operator ships further releases by the manual, which have to need no advice.
 
+mod adoption;
 mod amid_faults;
 mod by_the_manual;
 mod checks;
 mod features;
+mod flaws;
 mod handler_runs;
 mod ledger;
 mod operator;

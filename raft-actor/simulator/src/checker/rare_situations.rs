@@ -310,6 +310,14 @@ situations! {
     release_replay_accepted,
     /// That build has panicked in one of them, and the operator let a corrected build run them.
     release_replay_panicked,
+    /// The founders had different executables, and none was ready until they had the same.
+    release_founders_differed,
+    /// A warning has named a member that kept the first build from taking charge, and the operator gave it that build.
+    release_adoption_waited,
+    /// A build could not load the state, and the operator has shipped another one instead.
+    release_was_given_up,
+    /// A build that cannot read its own state has passed it to the next build.
+    release_with_unreadable_state,
     /// The first sale after a switch was rehearsed by the new build.
     release_with_supervision,
     /// A call has failed with a panic, in a run with a switch.

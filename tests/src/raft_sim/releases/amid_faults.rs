@@ -87,11 +87,14 @@ impl Operator<'_> {
             let mut ticks = 0;
             self.wait_for("advice_leads_out", |operator| {
                 operator.machines.ids().into_iter().for_each(|node| operator.accept_loss_of_coupons(node));
+                operator.correct_target();
                 ticks = if operator.missed_build().is_some() { ticks + 1 } else { 0 };
                 ticks >= TICKS_BEFORE_ACTING || (operator.has_reached_target() && operator.machines.are_settled())
             })?;
+            // The other members could not load the state of such a replay.
+            let may_replay = !self.features.is_unreadable(self.target);
             match self.missed_build() {
-                Some(build) if self.chance.happens(300_000) => self.accept_replay_of(build)?,
+                Some(build) if may_replay && self.chance.happens(300_000) => self.accept_replay_of(build)?,
                 Some(build) => self.start_once_more(build)?,
                 None => return self.wait_for_sale("cluster_serves"),
             }
@@ -146,7 +149,7 @@ impl Operator<'_> {
     fn replay_with_corrected_build(&mut self) -> Result<(), Violation> {
         self.world.situations_mut().release_replay_panicked += 1;
         let in_charge = self.target;
-        self.target = self.other_build();
+        self.target = self.correct_build();
         for node in self.machines.ids() {
             self.set_launch(node, Launch::of(self.target));
         }

@@ -14,17 +14,6 @@ use super::operator::{Launch, Operator, Signal};
 use super::shops::Build;
 
 impl Operator<'_> {
-    /// Puts the first build in charge. A cluster that has begun without the line gets it by a rollout.
-    pub(super) fn adopt(&mut self) -> Result<(), Violation> {
-        self.wait_for_sale("cluster_serves")?;
-        if self.target == Build::Mixed {
-            self.target = Build::First;
-            let signal = self.any_signal();
-            self.replace_in_turn(signal, &Launch::of(Build::First))?;
-        }
-        self.wait_for("cluster_adopts_one_build", Self::has_reached_target)
-    }
-
     pub(super) fn ship_by_the_manual(&mut self, has_snapshots: bool) -> Result<(), Violation> {
         let handler_time = self.features.handler_time;
         if !handler_time.is_zero() {
@@ -33,6 +22,7 @@ impl Operator<'_> {
         for _ in 0..2 {
             let old = self.target;
             self.target = self.other_build();
+            let has_snapshots = has_snapshots && !self.features.is_unreadable(old);
             // A single node has to stop gracefully, and two cannot spare one.
             let can_spare_one = self.machines.ids().len() >= 3;
             match self.chance.between(0..=6) {
@@ -48,9 +38,9 @@ impl Operator<'_> {
             }
             self.wait_for_watchers()?;
         }
-        // A timer that panics waits for a corrected build.
-        if self.features.panics(self.target) {
-            self.target = self.other_build();
+        // A timer that panics waits for a corrected build, and so does the backup of a state that its build cannot read.
+        if self.features.has_bug(self.target) {
+            self.target = self.correct_build();
             self.roll_out(Signal::Term)?;
         }
         Ok(())
@@ -70,7 +60,15 @@ impl Operator<'_> {
 
     /// Replaces the nodes in any order, each as soon as the one before it is ready.
     fn replace_in_turn(&mut self, signal: Signal, launch: &Launch) -> Result<(), Violation> {
-        let mut nodes = self.machines.ids();
+        self.replace_these_in_turn(self.machines.ids(), signal, launch)
+    }
+
+    pub(super) fn replace_these_in_turn(
+        &mut self,
+        mut nodes: Vec<NodeId>,
+        signal: Signal,
+        launch: &Launch,
+    ) -> Result<(), Violation> {
         while !nodes.is_empty() {
             let node = nodes.swap_remove(self.chance.between(0..=nodes.len() as u64 - 1) as usize);
             self.restart(node, launch.clone(), signal);
@@ -225,7 +223,10 @@ impl Operator<'_> {
         let backup = Rc::clone(&taken);
         self.spawn(node, async move |process| *backup.borrow_mut() = process.admin.stream_backup().await.ok());
         self.wait_for("backup_is_taken", |_| taken.borrow().is_some())?;
-        self.target = if self.target == Build::Third { Build::Second } else { Build::Third };
+        let later = if self.target == Build::Third { Build::Second } else { Build::Third };
+        if self.can_load(later) {
+            self.target = later;
+        }
         self.set_launch(node, Launch::of(self.target));
         observe(|seen| seen.runs.on_restore());
         self.machines.keep_only(node);

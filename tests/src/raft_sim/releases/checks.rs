@@ -42,6 +42,8 @@ pub(super) struct Seen {
     /// The number of sales that a read has to return if it begins now.
     pub(super) known_sales: usize,
     pub(super) receipts: BTreeSet<u64>,
+    /// Whether the state may have a value that one build cannot read.
+    pub(super) has_notes: bool,
     /// While the operator accepts a replay, the fees of earlier orders may change. Nothing else may.
     pub(super) accepts_replay: bool,
     /// The number of sales at the end of the last accepted replay.

@@ -6,8 +6,24 @@ use raft_simulator::SimRng;
 
 use super::shops::Build;
 
+/// The executables of the founders.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Beginning {
+    #[default]
+    OneBuild,
+    /// The program does not ask for one build at a time yet.
+    WithoutTheLine,
+    /// Some founders have compiled the first build themselves.
+    SeparateCompilations,
+}
+
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Features {
+    pub(super) beginning: Beginning,
+    /// Whether a member is down while the first build is to take charge.
+    pub(super) has_absent_member: bool,
+    /// The fee of the build that cannot read its own state.
+    pub(super) unreadable_fee: Option<u64>,
     pub(super) is_supervised: bool,
     /// The fee of the build that panics in some calls and timers. Only a supervised program has one, because a panic would halt all
     /// members of any other.
@@ -29,7 +45,11 @@ impl Features {
         let is_supervised = chance.happens(750_000);
         let panics = is_supervised && chance.happens(600_000);
         let panicking = *chance.pick(&Build::RELEASES);
+        let unreadable = *chance.pick(&Build::RELEASES);
         Self {
+            beginning: *chance.pick(&[Beginning::OneBuild, Beginning::WithoutTheLine, Beginning::SeparateCompilations]),
+            has_absent_member: chance.happens(300_000),
+            unreadable_fee: chance.happens(300_000).then_some(unreadable.fee()),
             is_supervised,
             panicking_fee: panics.then_some(panicking.fee()),
             has_nested_actor: chance.happens(500_000),
@@ -45,6 +65,15 @@ impl Features {
 
     pub(super) fn panics(self, build: Build) -> bool {
         self.panicking_fee == Some(build.fee())
+    }
+
+    pub(super) fn is_unreadable(self, build: Build) -> bool {
+        self.unreadable_fee == Some(build.fee())
+    }
+
+    /// Returns whether the operator has to replace this build in the end.
+    pub(super) fn has_bug(self, build: Build) -> bool {
+        self.panics(build) || self.is_unreadable(build)
     }
 
     /// Returns whether this order panics in the build with the bugs.

@@ -13,7 +13,7 @@ use raft_simulator::programs::World;
 use raft_simulator::{SimRng, Violation};
 
 use super::checks::observe;
-use super::features::Features;
+use super::features::{Beginning, Features};
 use super::ledger::{Ledger, Order};
 use super::shops::{self, Build, Process};
 use crate::raft_sim::mistakes::machines::Machines;
@@ -85,8 +85,13 @@ pub(super) struct Operator<'a> {
 impl<'a> Operator<'a> {
     pub(super) fn install(world: &'a mut World, machines: Machines, features: Features, mut chance: SimRng) -> Self {
         observe(|seen| seen.reset(features));
-        let target = *chance.pick(&[Build::Mixed, Build::First, Build::First]);
-        let server = |node| (node, Server { next: Launch::of(target), process: None, is_ready: Rc::default() });
+        let target = if features.beginning == Beginning::WithoutTheLine { Build::Mixed } else { Build::First };
+        let original = *chance.pick(&machines.ids());
+        let server = |node| {
+            let may_differ = features.beginning == Beginning::SeparateCompilations && node != original;
+            let build = if may_differ && chance.happens(700_000) { Build::Recompiled } else { target };
+            (node, Server { next: Launch::of(build), process: None, is_ready: Rc::default() })
+        };
         let servers = Rc::new(RefCell::new(BTreeMap::from_iter(world.ids().into_iter().map(server))));
         let of_program = Rc::clone(&servers);
         let program = move |node, builder: HostBuilder| -> LocalBoxFuture<'static, _> {
@@ -173,6 +178,7 @@ impl<'a> Operator<'a> {
                 Build::Second => "gets the second build",
                 Build::Third => "gets the third build",
                 Build::Moved => "gets the build with a moved field",
+                Build::Recompiled => "gets another executable of the first build",
             },
         );
         self.servers.borrow_mut().entry(node).and_modify(|server| server.next = launch);
@@ -197,7 +203,7 @@ impl<'a> Operator<'a> {
 
     /// Returns a build other than the target that can take charge.
     pub(super) fn other_build(&mut self) -> Build {
-        let others = Build::RELEASES.into_iter().filter(|build| *build != self.target);
+        let others = Build::RELEASES.into_iter().filter(|build| *build != self.target && self.can_load(*build));
         *self.chance.pick(&Vec::from_iter(others))
     }
 

@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use super::checks::observe;
 use super::features::Features;
+use super::flaws::{read_notes, writes_note};
 use super::handler_runs::{CloneMark, Run, Work};
 use super::ledger::{Ledger, Order, Sale, Ticket, has_receipt};
 use crate::raft_sim::mistakes::workers;
@@ -34,6 +35,8 @@ pub(super) enum Build {
     Third,
     /// It has renamed a field of the second build, so it must never take charge.
     Moved,
+    /// Another executable of the first build. Only founders run it.
+    Recompiled,
 }
 
 impl Build {
@@ -47,12 +50,12 @@ impl Build {
     }
 
     pub(super) fn knows_coupons(self) -> bool {
-        !matches!(self, Self::Mixed | Self::First)
+        !matches!(self, Self::Mixed | Self::First | Self::Recompiled)
     }
 
     pub(super) const fn fee(self) -> u64 {
         match self {
-            Self::Mixed | Self::First => 10,
+            Self::Mixed | Self::First | Self::Recompiled => 10,
             Self::Second => 20,
             Self::Third => 30,
             Self::Moved => 40,
@@ -114,6 +117,8 @@ macro_rules! build {
                 $sales: StateMap<usize, Sale>,
                 fired: Vec<Sale>,
                 thanked: Vec<u64>,
+                #[serde(deserialize_with = "read_notes::<FEE, _>")]
+                notes: Vec<u64>,
                 later: Timers<shop::Expire>,
                 receipts: Outbox<u64>,
                 news: Feed<Sale>,
@@ -132,6 +137,9 @@ macro_rules! build {
                     self.$sales.insert(sale.position, sale);
                     $(self.$coupon.extend($coupon.then_some(id));)?
                     self.later.set(shop::Expire { id }, TIMER_DELAY, ctx);
+                    if writes_note(FEE, id) {
+                        self.notes.push(id);
+                    }
                     if has_receipt(id) {
                         self.receipts.push(id, ctx).expect("a run has few orders");
                     }
@@ -268,7 +276,7 @@ macro_rules! builds {
 
             pub(super) async fn start(builder: HostBuilder, build: Build) -> Result<Process, StartError> {
                 match build {
-                    Build::Mixed | Build::First => first::start(builder, build).await,
+                    Build::Mixed | Build::First | Build::Recompiled => first::start(builder, build).await,
                     Build::Second => second::start(builder, build).await,
                     Build::Third => third::start(builder, build).await,
                     Build::Moved => moved::start(builder, build).await,

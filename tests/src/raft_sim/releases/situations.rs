@@ -21,6 +21,11 @@ impl Operator<'_> {
         counts.release_with_replaced_disk += self.replaced_disks;
         counts.release_with_nested_actor += first_after_switch(&ledger.booked).count() as u64;
         counts.release_with_dates += switches.iter().filter(|sale| sale.ticket.is_some()).count() as u64;
+        let leaves_unreadable_state = |pair: &&[Sale]| {
+            let has_switched = pair[0].fee != pair[1].fee;
+            has_switched && Some(pair[0].fee) == self.features.unreadable_fee
+        };
+        counts.release_with_unreadable_state += ledger.sales.windows(2).filter(leaves_unreadable_state).count() as u64;
         observe(|seen| {
             let rehearsed = BTreeSet::from_iter(seen.runs.rehearsed());
             let is_rehearsed = |sale: &Sale| rehearsed.contains(&Run { work: Work::Call, id: sale.id, fee: sale.fee });

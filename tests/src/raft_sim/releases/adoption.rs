@@ -1,0 +1,94 @@
+//! An operator who puts the first build in charge, and believes a cluster that is ready and gives no warning.
+
+use raft_actor::consensus::NodeId;
+use raft_simulator::Violation;
+
+use super::features::Beginning;
+use super::operator::{Launch, Operator, Signal};
+use super::shops::Build;
+
+/// For how many ticks the operator watches a cluster that names no build in charge, before the next release.
+const TICKS_OF_WATCHING: u32 = 300;
+
+impl Operator<'_> {
+    /// A cluster that has begun without the line gets it by a rollout.
+    pub(super) fn adopt(&mut self) -> Result<(), Violation> {
+        let can_spare_one = self.machines.ids().len() >= 3;
+        let absent = if self.features.has_absent_member && can_spare_one { Some(self.any_node()) } else { None };
+        if self.features.beginning == Beginning::WithoutTheLine {
+            self.wait_for_sale("cluster_serves")?;
+        }
+        if let Some(node) = absent {
+            self.world.crash(node);
+        }
+        let running = Vec::from_iter(self.machines.ids().into_iter().filter(|node| Some(*node) != absent));
+        match self.features.beginning {
+            Beginning::OneBuild => {}
+            Beginning::WithoutTheLine => {
+                self.target = Build::First;
+                let signal = self.any_signal();
+                self.replace_these_in_turn(running.clone(), signal, &Launch::of(Build::First))?;
+            }
+            Beginning::SeparateCompilations => self.unify_founders(&running)?,
+        }
+        if self.heed_warnings(&running)? {
+            self.wait_for("cluster_adopts_one_build", Self::has_reached_target)?;
+        }
+        self.wait_for_sale("cluster_serves")
+    }
+
+    /// Gives all founders one executable if they say that they are not ready.
+    fn unify_founders(&mut self, running: &[NodeId]) -> Result<(), Violation> {
+        if running.iter().all(|node| self.launch(*node).build == self.launch(running[0]).build) {
+            return Ok(());
+        }
+        // Not every client waits until a node is ready.
+        self.takes_orders = self.chance.happens(500_000);
+        let refuses = |operator: &Self, node| operator.builds(node).is_some_and(|builds| builds.not_ready.is_some());
+        let mut ticks = 0;
+        self.wait_for("founders_say_how_to_go_on", |operator| {
+            ticks += 1;
+            let are_ready = running.iter().filter(|node| operator.is_ready(**node)).count() == running.len();
+            ticks >= 50 && (are_ready || running.iter().all(|node| refuses(operator, *node)))
+        })?;
+        self.takes_orders = true;
+        if !running.iter().all(|node| refuses(self, *node)) {
+            return Ok(());
+        }
+        self.world.situations_mut().release_founders_differed += 1;
+        for node in running {
+            if self.launch(*node).build != self.target {
+                let signal = self.any_signal();
+                self.restart(*node, Launch::of(self.target), signal);
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives the target to the nodes that a warning names. Returns false if the cluster has neither warned nor named a build in charge.
+    fn heed_warnings(&mut self, running: &[NodeId]) -> Result<bool, Violation> {
+        let mut ticks = 0;
+        while ticks < TICKS_OF_WATCHING {
+            if running.iter().any(|node| self.builds(*node).is_some_and(|builds| builds.in_charge.is_some())) {
+                return Ok(true);
+            }
+            self.pause()?;
+            ticks += 1;
+            let asked = *self.chance.pick(running);
+            let Some(warning) = self.warning(asked) else { continue };
+            for node in self.machines.ids() {
+                let is_obstacle = !self.world.is_up(node) || self.launch(node).build != self.target;
+                if is_obstacle && warning.contains(&format!("node {node}")) {
+                    self.world.situations_mut().release_adoption_waited += 1;
+                    self.restart(node, Launch::of(self.target), Signal::Term);
+                    ticks = 0;
+                }
+            }
+        }
+        Ok(false)
+    }
+
+    fn warning(&self, _node: NodeId) -> Option<String> {
+        None
+    }
+}
