@@ -12,6 +12,7 @@ mod features;
 mod flaws;
 mod handler_runs;
 mod ledger;
+mod migrations;
 mod operator;
 mod shops;
 mod situations;
@@ -35,7 +36,7 @@ const SNAPSHOT_ENTRIES: u64 = 30;
 /// If a check fails.
 pub fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
     let mut chance = SimRng::new(run.seed ^ u64::from_be_bytes(*b"releases"));
-    let features = Features::draw(&mut chance);
+    let features = Features::draw(&mut chance, run.nodes);
     let has_snapshots = chance.happens(600_000);
     let settings = Settings {
         election_timeout_ms_min: 300,

@@ -316,6 +316,14 @@ situations! {
     release_adoption_waited,
     /// A build could not load the state, and the operator has shipped another one instead.
     release_was_given_up,
+    /// A build with a migration has taken charge.
+    release_migrated,
+    /// A migration that panics or is not deterministic has run on most voters, and the old build went on.
+    release_migration_failed,
+    /// The operator has accepted a replay of old commands on a migrated state, and none of them ran.
+    release_replay_was_refused,
+    /// A build with a migration has restored a backup from before it.
+    release_restore_migrated,
     /// A build that cannot read its own state has passed it to the next build.
     release_with_unreadable_state,
     /// The first sale after a switch was rehearsed by the new build.

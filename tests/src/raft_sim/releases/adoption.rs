@@ -75,10 +75,10 @@ impl Operator<'_> {
             self.pause()?;
             ticks += 1;
             let asked = *self.chance.pick(running);
-            let Some(warning) = self.warning(asked) else { continue };
+            let Some(warning) = self.builds(asked).and_then(|builds| builds.unprotected) else { continue };
             for node in self.machines.ids() {
                 let is_obstacle = !self.world.is_up(node) || self.launch(node).build != self.target;
-                if is_obstacle && warning.contains(&format!("node {node}")) {
+                if is_obstacle && warning.contains(&format!("Node {node} ")) {
                     self.world.situations_mut().release_adoption_waited += 1;
                     self.restart(node, Launch::of(self.target), Signal::Term);
                     ticks = 0;
@@ -86,9 +86,5 @@ impl Operator<'_> {
             }
         }
         Ok(false)
-    }
-
-    fn warning(&self, _node: NodeId) -> Option<String> {
-        None
     }
 }

@@ -7,7 +7,7 @@ use raft_actor::handle::CannotApplyCause;
 use raft_simulator::Violation;
 
 use super::checks::observe;
-use super::operator::{Launch, Operator, Signal, TICK};
+use super::operator::{Launch, MissedBuild, Operator, Signal, TICK};
 use super::shops::Build;
 
 /// For how many ticks the operator has to read an advice before following it.
@@ -15,7 +15,7 @@ const TICKS_BEFORE_ACTING: u32 = 20;
 
 impl Operator<'_> {
     pub(super) fn deploy_amid_faults(&mut self, duration: Duration) -> Result<(), Violation> {
-        self.target = self.other_build();
+        self.target = self.any_other_build();
         let deploy_parts = *self.chance.pick(&[50_000, 100_000, 250_000]);
         for _ in 0..duration.as_millis() / TICK.as_millis() {
             let node = self.any_node();
@@ -23,7 +23,7 @@ impl Operator<'_> {
             if self.launch(node).build != self.target && self.chance.happens(deploy_parts) {
                 self.restart(node, Launch::of(self.target), signal);
             } else if self.chance.happens(20_000) {
-                self.target = self.other_build();
+                self.target = self.any_other_build();
             } else if self.chance.happens(8_000) {
                 self.restart_all(signal);
             } else if self.chance.happens(10_000) {
@@ -39,6 +39,12 @@ impl Operator<'_> {
             self.pause()?;
         }
         Ok(())
+    }
+
+    /// Returns a release other than the target, even one that cannot load the state.
+    fn any_other_build(&mut self) -> Build {
+        let others = Vec::from_iter(self.features.releases().filter(|build| *build != self.target));
+        *self.chance.pick(&others)
     }
 
     /// Returns whether the build without the line stays out of charge if this node gets it. In charge, it allows mixed builds again, so
@@ -82,8 +88,8 @@ impl Operator<'_> {
 
     /// Does what the nodes advise until the target serves on all of them.
     pub(super) fn follow_advice(&mut self) -> Result<(), Violation> {
-        // Giving up the last old voter again may ask for a second round.
-        for _ in 0..3 {
+        // Giving up the last old voter again may ask for a second round, and so may a target that cannot load the state.
+        for _ in 0..4 {
             let mut ticks = 0;
             self.wait_for("advice_leads_out", |operator| {
                 operator.machines.ids().into_iter().for_each(|node| operator.accept_loss_of_coupons(node));
@@ -91,13 +97,19 @@ impl Operator<'_> {
                 ticks = if operator.missed_build().is_some() { ticks + 1 } else { 0 };
                 ticks >= TICKS_BEFORE_ACTING || (operator.has_reached_target() && operator.machines.are_settled())
             })?;
+            let Some(MissedBuild { build, offers_replay }) = self.missed_build() else {
+                return self.wait_for_sale("cluster_serves");
+            };
             // The other members could not load the state of such a replay.
-            let may_replay = !self.features.is_unreadable(self.target);
-            match self.missed_build() {
-                Some(build) if may_replay && self.chance.happens(300_000) => self.accept_replay_of(build)?,
-                Some(build) => self.start_once_more(build)?,
-                None => return self.wait_for_sale("cluster_serves"),
+            let wants_replay = !self.features.is_unreadable(self.target) && self.chance.happens(300_000);
+            if wants_replay && offers_replay {
+                self.accept_replay_of(build)?;
+                continue;
             }
+            if wants_replay {
+                self.try_replay_after_migration(build)?;
+            }
+            self.start_once_more(build)?;
         }
         Err(self.violation("advice_leads_out"))
     }
@@ -130,7 +142,7 @@ impl Operator<'_> {
     }
 
     /// Starts all nodes with the option that accepts a replay of this build's commands.
-    fn restart_to_replay(&mut self, build: Build) {
+    pub(super) fn restart_to_replay(&mut self, build: Build) {
         for node in self.machines.ids() {
             let mut launch = self.launch(node);
             launch.accepts.insert(build.name());

@@ -32,7 +32,9 @@ impl Operator<'_> {
                     self.restart_all(Signal::Kill);
                     self.follow_advice()?;
                 }
-                4 => self.stall_at_moved_field(old)?,
+                4 | 6 if can_spare_one && self.would_meet_flaw() => self.stall_at_flawed_migration(old)?,
+                4 if self.is_migrated => self.stall_at(Build::Second, "the earlier schema 0", old)?,
+                4 => self.stall_at(Build::Moved, "`sales`", old)?,
                 5 if can_spare_one => self.hold_canary(old, has_snapshots)?,
                 _ => self.roll_out(Signal::Term)?,
             }
@@ -80,7 +82,7 @@ impl Operator<'_> {
         Ok(())
     }
 
-    fn wait_for_target(&mut self, invariant: &'static str) -> Result<(), Violation> {
+    pub(super) fn wait_for_target(&mut self, invariant: &'static str) -> Result<(), Violation> {
         self.wait_for(invariant, |operator| {
             operator.machines.ids().into_iter().for_each(|node| operator.accept_loss_of_coupons(node));
             operator.has_reached_target()
@@ -99,13 +101,13 @@ impl Operator<'_> {
         self.wait_for_target("full_stop_needs_no_operator")
     }
 
-    /// The first node with the moved field names it, and stays unready while the old build serves. Then it gets that build again.
-    fn stall_at_moved_field(&mut self, old: Build) -> Result<(), Violation> {
+    /// The first node with the `unfit` build names the cause, and stays unready while the old build serves. Then it gets that build again.
+    fn stall_at(&mut self, unfit: Build, cause: &str, old: Build) -> Result<(), Violation> {
         self.target = old;
         let node = self.any_node();
-        self.restart(node, Launch::of(Build::Moved), Signal::Term);
-        self.wait_for("stalled_rollout_names_the_field", |operator| {
-            operator.builds(node).and_then(|builds| builds.not_ready).is_some_and(|why| why.contains("`sales`"))
+        self.restart(node, Launch::of(unfit), Signal::Term);
+        self.wait_for("stalled_rollout_names_the_cause", |operator| {
+            operator.builds(node).and_then(|builds| builds.not_ready).is_some_and(|why| why.contains(cause))
         })?;
         for _ in 0..10 {
             if self.is_ready(node) {
@@ -223,7 +225,13 @@ impl Operator<'_> {
         let backup = Rc::clone(&taken);
         self.spawn(node, async move |process| *backup.borrow_mut() = process.admin.stream_backup().await.ok());
         self.wait_for("backup_is_taken", |_| taken.borrow().is_some())?;
-        let later = if self.target == Build::Third { Build::Second } else { Build::Third };
+        let later = match self.target {
+            Build::LaterCents => Build::Cents,
+            _ if self.features.migrates => Build::LaterCents,
+            Build::Third => Build::Second,
+            _ => Build::Third,
+        };
+        self.world.situations_mut().release_restore_migrated += u64::from(later.stores_cents() && !self.is_migrated);
         if self.can_load(later) {
             self.target = later;
         }

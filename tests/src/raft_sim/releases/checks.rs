@@ -1,7 +1,8 @@
 //! Checks what callers are told.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 use raft_actor::WriteError;
 use raft_actor::consensus::NodeId;
@@ -44,6 +45,11 @@ pub(super) struct Seen {
     pub(super) receipts: BTreeSet<u64>,
     /// Whether the state may have a value that one build cannot read.
     pub(super) has_notes: bool,
+    /// Whether a read has shown a migrated state.
+    pub(super) has_shown_cents: bool,
+    /// How often a migration has given another result than before.
+    pub(super) flawed_migrations: u64,
+    running_node: Option<Rc<Cell<NodeId>>>,
     /// While the operator accepts a replay, the fees of earlier orders may change. Nothing else may.
     pub(super) accepts_replay: bool,
     /// The number of sales at the end of the last accepted replay.
@@ -56,8 +62,13 @@ pub(super) struct Seen {
 }
 
 impl Seen {
-    pub(super) fn reset(&mut self, features: Features) {
-        *self = Self { features, ..Self::default() };
+    pub(super) fn reset(&mut self, features: Features, running_node: Rc<Cell<NodeId>>) {
+        *self = Self { features, running_node: Some(running_node), ..Self::default() };
+    }
+
+    /// Returns the node whose code calls this.
+    pub(super) fn running_node(&self) -> NodeId {
+        self.running_node.as_ref().expect("the run has begun").get()
     }
 
     pub(super) fn require(&mut self, holds: bool, invariant: &'static str, what: impl FnOnce() -> String) {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use raft_simulator::SimRng;
 
+use super::migrations::{FlawKind, MigrationFlaw};
 use super::shops::Build;
 
 /// The executables of the founders.
@@ -24,6 +25,9 @@ pub(super) struct Features {
     pub(super) has_absent_member: bool,
     /// The fee of the build that cannot read its own state.
     pub(super) unreadable_fee: Option<u64>,
+    /// Whether the operator also has builds that migrate the state. They exist only with dates, which saves compiling them twice.
+    pub(super) migrates: bool,
+    pub(super) migration_flaw: Option<MigrationFlaw>,
     pub(super) is_supervised: bool,
     /// The fee of the build that panics in some calls and timers. Only a supervised program has one, because a panic would halt all
     /// members of any other.
@@ -41,12 +45,19 @@ pub(super) struct Features {
 }
 
 impl Features {
-    pub(super) fn draw(chance: &mut SimRng) -> Self {
+    pub(super) fn draw(chance: &mut SimRng, voters: u64) -> Self {
         let is_supervised = chance.happens(750_000);
         let panics = is_supervised && chance.happens(600_000);
         let panicking = *chance.pick(&Build::RELEASES);
         let unreadable = *chance.pick(&Build::RELEASES);
+        let migrates = chance.happens(350_000);
+        let kind = *chance.pick(&[FlawKind::Panics, FlawKind::DiffersInEachRun, FlawKind::DiffersOnEachNode]);
+        // A single voter has no other result to compare. Two voters become one while a disk is replaced.
+        let can_notice_flaw = kind != FlawKind::DiffersOnEachNode || voters >= 3;
+        let has_flaw = migrates && can_notice_flaw && chance.happens(600_000);
         Self {
+            migrates,
+            migration_flaw: has_flaw.then_some(MigrationFlaw { kind, from_sales: *chance.pick(&[0, 30, 60, 100]) }),
             beginning: *chance.pick(&[Beginning::OneBuild, Beginning::WithoutTheLine, Beginning::SeparateCompilations]),
             has_absent_member: chance.happens(300_000),
             unreadable_fee: chance.happens(300_000).then_some(unreadable.fee()),
@@ -55,12 +66,18 @@ impl Features {
             has_nested_actor: chance.happens(500_000),
             has_feed: chance.happens(500_000),
             has_waiting_reads: chance.happens(500_000),
-            has_dates: chance.happens(500_000),
+            has_dates: migrates || chance.happens(350_000),
             has_coupons: chance.happens(700_000),
             flips_bits: chance.happens(600_000),
             replaces_disks: chance.happens(700_000),
             handler_time: Duration::from_micros(*chance.pick(&[0, 500, 2_000])),
         }
+    }
+
+    /// Returns the builds that the operator may want in charge.
+    pub(super) fn releases(self) -> impl Iterator<Item = Build> {
+        let migrating: &[Build] = if self.migrates { &Build::MIGRATING } else { &[] };
+        Build::RELEASES.into_iter().chain(migrating.iter().copied())
     }
 
     pub(super) fn panics(self, build: Build) -> bool {

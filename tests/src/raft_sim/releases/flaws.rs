@@ -1,5 +1,6 @@
-//! A build that stores a value which it cannot read, and an operator who gives such builds up.
+//! A build that stores a value which it cannot read, and an operator who gives up a build that cannot load the state.
 
+use raft_actor::consensus::NodeId;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 
@@ -26,31 +27,37 @@ pub(super) fn read_notes<'de, const FEE: u64, D: Deserializer<'de>>(from: D) -> 
 impl Operator<'_> {
     /// Returns whether this build can certainly load the present state.
     pub(super) fn can_load(&self, build: Build) -> bool {
-        !(self.features.is_unreadable(build) && observe(|seen| seen.has_notes))
+        if self.is_migrated {
+            return build.stores_cents();
+        }
+        let may_meet_flaw = build == Build::Cents && self.features.migration_flaw.is_some();
+        let meets_own_notes = self.features.is_unreadable(build) && observe(|seen| seen.has_notes);
+        !may_meet_flaw && !meets_own_notes
     }
 
-    /// Returns a build without a bug, which can load the present state.
+    /// Returns a build without a bug, which can load the present state without a migration.
     pub(super) fn correct_build(&mut self) -> Build {
-        let correct =
-            Build::RELEASES.into_iter().filter(|build| !self.features.has_bug(*build) && self.can_load(*build));
-        *self.chance.pick(&Vec::from_iter(correct))
+        let is_correct = |build: &Build| !self.features.has_bug(*build) && build.stores_cents() == self.is_migrated;
+        let correct = Vec::from_iter(self.features.releases().filter(is_correct));
+        *self.chance.pick(&correct)
     }
 
-    /// Gives all nodes another build if a node has failed its trial with the target, and has to fail it.
+    pub(super) fn has_failed_trial(&self, node: NodeId) -> bool {
+        let why = self.builds(node).and_then(|builds| builds.not_ready);
+        self.is_current(node) && why.is_some_and(|why| why.contains("failed its trial"))
+    }
+
+    /// Gives all nodes another build if the target cannot take charge. A trial that fails for no such reason is left to stall the run.
     pub(super) fn correct_target(&mut self) {
-        let is_stalled = |node| {
-            let why = self.builds(node).and_then(|builds| builds.not_ready);
-            self.is_current(node) && why.is_some_and(|why| why.contains("failed its trial"))
-        };
-        if self.can_load(self.target) || !self.machines.ids().into_iter().any(is_stalled) {
+        let is_stalled = self.machines.ids().into_iter().any(|node| self.has_failed_trial(node));
+        if self.can_load(self.target) || !(is_stalled || self.is_migrated) {
             return;
         }
         self.world.situations_mut().release_was_given_up += 1;
         self.target = self.other_build();
         for node in self.machines.ids() {
             let signal = self.any_signal();
-            let accepts = self.launch(node).accepts;
-            self.restart(node, Launch { accepts, ..Launch::of(self.target) }, signal);
+            self.restart(node, Launch::of(self.target), signal);
         }
     }
 }

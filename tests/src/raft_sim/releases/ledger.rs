@@ -57,6 +57,11 @@ pub(super) struct Ledger {
     pub(super) tips: Vec<u64>,
     /// The tips whose timers have fired in the nested actor.
     pub(super) paid_out: Vec<u64>,
+    /// The sums of the fees, which each actor keeps in the unit of its build.
+    pub(super) takings_cents: u64,
+    pub(super) booked_cents: u64,
+    /// Whether the build that has answered stores cents.
+    pub(super) is_migrated: bool,
 }
 
 impl Ledger {

@@ -24,6 +24,8 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// The words before the name that an operator has to give to `accept_replay`.
 const BEFORE_LOSS: &str = "set the option accept_replay to ";
 const BEFORE_REPLAY: &str = "the option accept_replay set to ";
+/// The words before the name of the build in charge, if a new build may not run its commands.
+const BEFORE_RESTART: &str = "Then start build ";
 
 /// How a server starts next time.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,6 +62,14 @@ pub(super) enum Signal {
     Kill,
 }
 
+/// The build in charge, when no node runs it.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct MissedBuild {
+    pub(super) build: Build,
+    /// Whether the new build could run its commands instead.
+    pub(super) offers_replay: bool,
+}
+
 struct Server {
     next: Launch,
     /// The running process, and how it was started.
@@ -80,11 +90,13 @@ pub(super) struct Operator<'a> {
     tips: u64,
     pub(super) features: Features,
     pub(super) replaced_disks: u64,
+    /// Whether a node has named a build with a schema as the one in charge.
+    pub(super) is_migrated: bool,
 }
 
 impl<'a> Operator<'a> {
     pub(super) fn install(world: &'a mut World, machines: Machines, features: Features, mut chance: SimRng) -> Self {
-        observe(|seen| seen.reset(features));
+        observe(|seen| seen.reset(features, world.running_server()));
         let target = if features.beginning == Beginning::WithoutTheLine { Build::Mixed } else { Build::First };
         let original = *chance.pick(&machines.ids());
         let server = |node| {
@@ -126,6 +138,7 @@ impl<'a> Operator<'a> {
             tips: 0,
             features,
             replaced_disks: 0,
+            is_migrated: false,
         }
     }
 
@@ -179,6 +192,8 @@ impl<'a> Operator<'a> {
                 Build::Third => "gets the third build",
                 Build::Moved => "gets the build with a moved field",
                 Build::Recompiled => "gets another executable of the first build",
+                Build::Cents => "gets the first build with cents",
+                Build::LaterCents => "gets the second build with cents",
             },
         );
         self.servers.borrow_mut().entry(node).and_modify(|server| server.next = launch);
@@ -203,7 +218,7 @@ impl<'a> Operator<'a> {
 
     /// Returns a build other than the target that can take charge.
     pub(super) fn other_build(&mut self) -> Build {
-        let others = Build::RELEASES.into_iter().filter(|build| *build != self.target && self.can_load(*build));
+        let others = self.features.releases().filter(|build| *build != self.target && self.can_load(*build));
         *self.chance.pick(&Vec::from_iter(others))
     }
 
@@ -222,11 +237,16 @@ impl<'a> Operator<'a> {
         }
     }
 
-    /// Returns the build in charge, if a node says that only that build knows the last results.
-    pub(super) fn missed_build(&self) -> Option<Build> {
-        let mut statuses = self.machines.ids().into_iter().filter_map(|node| self.builds(node));
-        let name = statuses.find_map(|builds| name_after(&builds.waits_for?, BEFORE_REPLAY))?;
-        Build::ALL.into_iter().find(|build| build.name() == name)
+    /// Returns what to do, if a node says that only the build in charge knows the last results.
+    pub(super) fn missed_build(&self) -> Option<MissedBuild> {
+        let mut advices = self.machines.ids().into_iter().filter_map(|node| self.builds(node)?.waits_for);
+        advices.find_map(|advice| {
+            let replay = name_after(&advice, BEFORE_REPLAY);
+            let offers_replay = replay.is_some();
+            let name = replay.or_else(|| name_after(&advice, BEFORE_RESTART))?;
+            let build = Build::ALL.into_iter().chain(Build::MIGRATING).find(|build| build.name() == name)?;
+            Some(MissedBuild { build, offers_replay })
+        })
     }
 
     pub(super) fn spawn(&mut self, node: NodeId, request: impl AsyncFnOnce(Rc<Process>) + 'static) {
@@ -302,6 +322,7 @@ impl<'a> Operator<'a> {
             self.send_tip();
         }
         self.keep_watching();
+        self.look_for_migration();
         if self.chance.happens(300_000) {
             let node = self.any_node();
             self.spawn(node, async move |process| drop(read_and_check(node, &process).await));
@@ -362,7 +383,9 @@ impl<'a> Operator<'a> {
 
 async fn read_and_check(node: NodeId, process: &Process) -> Option<Ledger> {
     let known_sales = observe(|seen| seen.known_sales);
+    let was_migrated = observe(|seen| seen.has_shown_cents);
     let ledger = process.client.ledger().await?;
+    observe(|seen| seen.check_money(node, &ledger, was_migrated));
     observe(|seen| seen.on_ledger(node, &ledger, known_sales));
     Some(ledger)
 }

@@ -20,6 +20,7 @@ use super::features::Features;
 use super::flaws::{read_notes, writes_note};
 use super::handler_runs::{CloneMark, Run, Work};
 use super::ledger::{Ledger, Order, Sale, Ticket, has_receipt};
+use super::migrations::to_cents;
 use crate::raft_sim::mistakes::workers;
 
 const TIMER_DELAY: Duration = Duration::from_millis(200);
@@ -37,12 +38,17 @@ pub(super) enum Build {
     Moved,
     /// Another executable of the first build. Only founders run it.
     Recompiled,
+    /// It stores cents, where the builds before it store euros. Its migration may have a flaw.
+    Cents,
+    /// It differs from that build in its fee, and its migration is right.
+    LaterCents,
 }
 
 impl Build {
     pub(super) const ALL: [Self; 5] = [Self::Mixed, Self::First, Self::Second, Self::Third, Self::Moved];
-    /// The builds that can take charge.
+    /// The builds without a schema that can take charge.
     pub(super) const RELEASES: [Self; 3] = [Self::First, Self::Second, Self::Third];
+    pub(super) const MIGRATING: [Self; 2] = [Self::Cents, Self::LaterCents];
 
     /// Returns the name that a status gives it.
     pub(super) fn name(self) -> String {
@@ -53,12 +59,18 @@ impl Build {
         !matches!(self, Self::Mixed | Self::First | Self::Recompiled)
     }
 
+    pub(super) const fn stores_cents(self) -> bool {
+        matches!(self, Self::Cents | Self::LaterCents)
+    }
+
     pub(super) const fn fee(self) -> u64 {
         match self {
             Self::Mixed | Self::First | Self::Recompiled => 10,
             Self::Second => 20,
             Self::Third => 30,
             Self::Moved => 40,
+            Self::Cents => 50,
+            Self::LaterCents => 60,
         }
     }
 }
@@ -98,11 +110,18 @@ fn record(run: Run, position: usize, mark: &CloneMark, ctx: &mut ApplyContext<'_
 
 /// Defines one build. Its builder turns supervision on, which is the same as the default of `#[replicated]`.
 macro_rules! build {
-    ($module:ident, $build:ident, options: [$($option:ident)?], sales: $sales:ident $(, $coupon:ident)?) => {
+    ($module:ident, $build:ident, options: [$($option:ident)?], sales: $sales:ident $(, $coupon:ident)? $(; $migrate:ident)?) => {
         mod $module {
             use super::super::*;
 
             const FEE: u64 = Build::$build.fee();
+            const UNITS_PER_EURO: u64 = if Build::$build.stores_cents() { 100 } else { 1 };
+
+            $(fn $migrate(mut shop: Shop) -> Shop {
+                shop.takings = to_cents(shop.takings, Build::$build, shop.sales.len());
+                shop.books.sum *= 100;
+                shop
+            })?
 
             #[derive(Clone, Serialize, Deserialize)]
             struct Bought {
@@ -110,11 +129,12 @@ macro_rules! build {
                 $(#[serde(default)] $coupon: bool,)?
             }
 
-            #[replicated(supervised = false $(, $option)?)]
+            #[replicated(supervised = false $(, $option)? $(, schema = 1, migrate(0 = $migrate))?)]
             #[derive(Default)]
             struct Shop {
                 #[serde(default)]
                 $sales: StateMap<usize, Sale>,
+                takings: u64,
                 fired: Vec<Sale>,
                 thanked: Vec<u64>,
                 #[serde(deserialize_with = "read_notes::<FEE, _>")]
@@ -135,6 +155,7 @@ macro_rules! build {
                     let run = Run { work: Work::Call, id, fee: FEE };
                     let sale = record(run, self.$sales.len(), &self.mark, ctx);
                     self.$sales.insert(sale.position, sale);
+                    self.takings += FEE * UNITS_PER_EURO;
                     $(self.$coupon.extend($coupon.then_some(id));)?
                     self.later.set(shop::Expire { id }, TIMER_DELAY, ctx);
                     if writes_note(FEE, id) {
@@ -172,6 +193,9 @@ macro_rules! build {
                         booked: self.books.booked.clone(),
                         tips: self.books.tips.clone(),
                         paid_out: self.books.paid_out.clone(),
+                        takings_cents: self.takings * 100 / UNITS_PER_EURO,
+                        booked_cents: self.books.sum * 100 / UNITS_PER_EURO,
+                        is_migrated: Build::$build.stores_cents(),
                     }
                 }
 
@@ -188,6 +212,7 @@ macro_rules! build {
             #[derive(Default)]
             struct Books {
                 booked: Vec<Sale>,
+                sum: u64,
                 tips: Vec<u64>,
                 paid_out: Vec<u64>,
                 payouts: Timers<books::PayOut>,
@@ -200,6 +225,7 @@ macro_rules! build {
                 /// A panic here has to undo the changes of both actors.
                 fn enter(&mut self, sale: Sale) {
                     self.booked.push(sale);
+                    self.sum += sale.fee * UNITS_PER_EURO;
                     Run { work: Work::Call, id: sale.id, fee: FEE }.panic_at_bug(&self.mark);
                 }
 
@@ -280,6 +306,7 @@ macro_rules! builds {
                     Build::Second => second::start(builder, build).await,
                     Build::Third => third::start(builder, build).await,
                     Build::Moved => moved::start(builder, build).await,
+                    Build::Cents | Build::LaterCents => super::migrating::start(builder, build).await,
                 }
             }
         }
@@ -288,6 +315,21 @@ macro_rules! builds {
 
 builds!(undated, options: []);
 builds!(dated, options: [date_and_random]);
+
+mod migrating {
+    use super::{Build, HostBuilder, Process, StartError};
+
+    build!(cents, Cents, options: [date_and_random], sales: sales, coupon; migrate_to_cents);
+    build!(later_cents, LaterCents, options: [date_and_random], sales: sales, coupon; migrate_to_cents);
+
+    pub(super) async fn start(builder: HostBuilder, build: Build) -> Result<Process, StartError> {
+        if build == Build::Cents {
+            cents::start(builder, build).await
+        } else {
+            later_cents::start(builder, build).await
+        }
+    }
+}
 
 pub(super) async fn start(mut builder: HostBuilder, build: Build) -> Result<Process, StartError> {
     builder = builder.executable(build as u64);
