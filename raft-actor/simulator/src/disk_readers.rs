@@ -72,6 +72,10 @@ impl DurableData for GroupDiskReader {
         self.snapshots.is_sound()
     }
 
+    fn unverified_snapshot_end(&self) -> LogIndex {
+        self.snapshots.unverified_end()
+    }
+
     fn base(&self) -> LogPosition {
         self.group().base()
     }

@@ -39,6 +39,10 @@ pub trait DurableData {
     fn snapshot(&self) -> LogPosition;
     /// Returns whether the file of the newest snapshot is intact.
     fn snapshot_is_sound(&self) -> bool;
+    /// Returns the last entry of the newest snapshot that is kept although it has failed its check, or zero.
+    fn unverified_snapshot_end(&self) -> LogIndex {
+        LogIndex::ZERO
+    }
     /// Returns the last entry that was removed from the log, which is called the base.
     fn base(&self) -> LogPosition;
     /// Returns term and index of the last log entry. If the log is empty, returns those of the base, the last compacted

@@ -316,6 +316,10 @@ situations! {
     release_adoption_waited,
     /// A build could not load the state, and the operator has shipped another one instead.
     release_was_given_up,
+    /// All nodes were killed after a quiet time, and started with another build.
+    release_followed_quiet_kill,
+    /// A call has ended with an unknown outcome, because its node was stopping.
+    release_stop_left_call_open,
     /// A build with a migration has taken charge.
     release_migrated,
     /// A migration that panics or is not deterministic has run on most voters, and the old build went on.

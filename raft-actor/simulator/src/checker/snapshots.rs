@@ -267,7 +267,11 @@ impl ClusterRecords {
             chunk.term
         );
         let stored = snapshot_position(disks, from);
-        let is_durable = self.commits.contains(position) && position.index <= stored.index;
+        // An unverified snapshot counts only here, and only for a member that asks for a state. So it is still a violation if such a file
+        // cuts a log, becomes a member's newest snapshot, or goes to a follower that lacks its entries.
+        let is_unverified =
+            || is_for_repair && disks.disk(from).is_some_and(|disk| position.index <= disk.unverified_snapshot_end());
+        let is_durable = self.commits.contains(position) && (position.index <= stored.index || is_unverified());
         ensure!(
             "snapshot_is_durable",
             from,

@@ -126,6 +126,18 @@ impl SnapshotReader {
         Ok(true)
     }
 
+    /// Returns the last entry of the newest unverified snapshot that is durable now, or zero.
+    pub(crate) fn unverified_end(&self) -> LogIndex {
+        let mut names = Vec::new();
+        for path in self.disk.files().iter().filter(|path| path.parent() == Some(&self.directory)) {
+            let Some(name) = parse_name(path, ".unverified") else { continue };
+            if self.disk.with_durable(path, |bytes| bytes.len() as u64) == Some(name.size_bytes) {
+                names.push(name);
+            }
+        }
+        names.iter().map(|name| name.position.index).max().unwrap_or(LogIndex::ZERO)
+    }
+
     fn is_complete_snapshot(&self, path: &Path) -> bool {
         path.parent() == Some(&self.directory) && parse_snapshot_name(path).is_some()
     }
@@ -140,7 +152,11 @@ impl SnapshotReader {
 
 /// Parses the name of a complete snapshot. Returns `None` for other files.
 fn parse_snapshot_name(path: &Path) -> Option<SnapshotName> {
-    let stem = path.file_name()?.to_str()?.strip_suffix(".snapshot")?;
+    parse_name(path, ".snapshot")
+}
+
+fn parse_name(path: &Path, ending: &str) -> Option<SnapshotName> {
+    let stem = path.file_name()?.to_str()?.strip_suffix(ending)?;
     let parts: Vec<&str> = stem.split('-').collect();
     let [index, term, size, checksum] = parts[..] else { return None };
     Some(SnapshotName {

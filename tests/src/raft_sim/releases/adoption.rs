@@ -1,8 +1,11 @@
 //! An operator who puts the first build in charge, and believes a cluster that is ready and gives no warning.
 
-use raft_actor::consensus::NodeId;
+use std::time::Duration;
+
+use raft_actor::consensus::{NodeId, Role};
 use raft_simulator::Violation;
 
+use super::checks::observe;
 use super::features::Beginning;
 use super::operator::{Launch, Operator, Signal};
 use super::shops::Build;
@@ -19,6 +22,7 @@ impl Operator<'_> {
             self.wait_for_sale("cluster_serves")?;
         }
         if let Some(node) = absent {
+            self.wait_for_founding()?;
             self.world.crash(node);
         }
         let running = Vec::from_iter(self.machines.ids().into_iter().filter(|node| Some(*node) != absent));
@@ -34,7 +38,20 @@ impl Operator<'_> {
         if self.heed_warnings(&running)? {
             self.wait_for("cluster_adopts_one_build", Self::has_reached_target)?;
         }
+        observe(|seen| seen.first_order_with_note = Some(self.orders.len() as u64));
         self.wait_for_sale("cluster_serves")
+    }
+
+    /// A new cluster needs all its founders for its first election.
+    fn wait_for_founding(&mut self) -> Result<(), Violation> {
+        for _ in 0..100_000 {
+            let mut processes = self.machines.ids().into_iter().filter_map(|node| self.process(node));
+            if processes.any(|process| process.admin.status().role == Role::Leader) {
+                return Ok(());
+            }
+            self.world.run_for(Duration::from_micros(100))?;
+        }
+        Err(self.violation("cluster_serves"))
     }
 
     /// Gives all founders one executable if they say that they are not ready.

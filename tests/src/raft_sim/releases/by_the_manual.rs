@@ -22,12 +22,15 @@ impl Operator<'_> {
         for _ in 0..2 {
             let old = self.target;
             self.target = self.other_build();
+            // An interval for snapshots turns the quiet ones off, and a timer that panics is never quiet.
+            let has_quiet_snapshots = !has_snapshots && !self.features.has_bug(old);
             let has_snapshots = has_snapshots && !self.features.is_unreadable(old);
             // A single node has to stop gracefully, and two cannot spare one.
             let can_spare_one = self.machines.ids().len() >= 3;
             match self.chance.between(0..=6) {
                 0 | 1 if can_spare_one => self.roll_out(Signal::Kill)?,
                 2 => self.stop_all_under_load()?,
+                3 | 6 if has_quiet_snapshots && self.chance.happens(500_000) => self.kill_all_when_quiet()?,
                 3 => {
                     self.restart_all(Signal::Kill);
                     self.follow_advice()?;
@@ -99,6 +102,15 @@ impl Operator<'_> {
         self.restart_all(Signal::Term);
         self.world.situations_mut().release_stopped_all += 1;
         self.wait_for_target("full_stop_needs_no_operator")
+    }
+
+    fn kill_all_when_quiet(&mut self) -> Result<(), Violation> {
+        self.takes_orders = false;
+        (0..80).try_for_each(|_| self.pause())?;
+        self.restart_all(Signal::Kill);
+        self.takes_orders = true;
+        self.world.situations_mut().release_followed_quiet_kill += 1;
+        self.wait_for_target("quiet_cluster_needs_no_operator")
     }
 
     /// The first node with the `unfit` build names the cause, and stays unready while the old build serves. Then it gets that build again.

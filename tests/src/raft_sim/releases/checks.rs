@@ -45,6 +45,10 @@ pub(super) struct Seen {
     pub(super) receipts: BTreeSet<u64>,
     /// Whether the state may have a value that one build cannot read.
     pub(super) has_notes: bool,
+    /// Notes begin after the adoption, because only a snapshot keeps the next build from replaying the commands before it.
+    pub(super) first_order_with_note: Option<u64>,
+    /// The number of calls whose outcome is unknown, because their node was stopping.
+    pub(super) calls_left_open: u64,
     /// Whether a read has shown a migrated state.
     pub(super) has_shown_cents: bool,
     /// How often a migration has given another result than before.
@@ -114,9 +118,11 @@ impl Seen {
     ///
     /// If a slow leader's answer is overdue, the node sends the call again. A node that is stopping cannot do that, so it has to
     /// report that the outcome is unknown. That error stays a violation on a node that the operator has not restarted during the call.
-    fn has_node_stopped(&self, callee: Callee, error: &WriteError) -> bool {
+    fn has_node_stopped(&mut self, callee: Callee, error: &WriteError) -> bool {
         if matches!(error, WriteError::Unknown { .. }) {
-            self.callee(callee.node) != callee
+            let has_restarted = self.callee(callee.node) != callee;
+            self.calls_left_open += u64::from(has_restarted);
+            has_restarted
         } else {
             matches!(error, WriteError::ShuttingDown { .. } | WriteError::NodeStopped { .. })
         }

@@ -11,7 +11,8 @@ use super::shops::Build;
 /// Returns whether the build with this fee adds a note to this order.
 pub(super) fn writes_note(fee: u64, id: u64) -> bool {
     observe(|seen| {
-        let writes = seen.features.unreadable_fee == Some(fee) && id % 13 == 5;
+        let is_after_adoption = seen.first_order_with_note.is_some_and(|first| id >= first);
+        let writes = seen.features.unreadable_fee == Some(fee) && is_after_adoption && id % 13 == 5;
         seen.has_notes |= writes;
         writes
     })
