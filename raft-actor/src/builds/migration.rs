@@ -32,7 +32,7 @@ impl MigrationFailure {
     pub(crate) fn of_differing_results(place: &str) -> Self {
         let why = format!(
             "the migration has given different results {place}. It must not depend on a clock, a random number, a setting or the \
-             order of a HashMap. Deploy a corrected build, or go back"
+             order of a HashMap. Deploy a corrected build, or go back. If you correct a setting instead, restart all new nodes"
         );
         Self { why, is_lasting: true }
     }

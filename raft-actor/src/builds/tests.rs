@@ -3,6 +3,7 @@
 mod adoptions;
 mod charges;
 mod formats;
+mod migrations;
 mod plans;
 mod quiet;
 mod standbys;

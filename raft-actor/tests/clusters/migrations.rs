@@ -1,5 +1,6 @@
 //! A build with a higher schema migrates the state. `raft-examples/tests/processes/releases` has the tests with kills.
 
+mod old_types;
 mod wallets;
 
 use std::io::{self, Read};

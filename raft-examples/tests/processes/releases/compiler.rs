@@ -22,7 +22,7 @@ static COMPILED: Mutex<BTreeSet<Release>> = Mutex::new(BTreeSet::new());
 pub(super) fn executable(release: Release) -> Program {
     let place = place();
     let mut compiled = COMPILED.lock().unwrap_or_else(PoisonError::into_inner);
-    for next in Release::ALL.into_iter().filter(|next| *next <= release) {
+    for next in release.history() {
         if !compiled.contains(&next) {
             compile(&next.source(), &place);
             fs::rename(place.join("till"), path_of(next)).expect("the compiler has written it");

@@ -3,6 +3,9 @@
 /// The id of the reminder whose timer aborts the process, until that is corrected.
 pub(super) const FATAL_REMINDER: u64 = 666;
 
+/// The environment variable that chooses a fault of the release with cents.
+pub(super) const FAULT: &str = "TILL_FAULT";
+
 /// A text of the source, and its replacement. No edit adds a line, so that the compiler can reuse most of its work.
 type Edit = (&'static str, &'static str);
 
@@ -18,6 +21,9 @@ pub(super) enum Release {
     CorrectedPanic,
     HigherFee,
     MovedField,
+    /// This one is an edit of the first release.
+    Euros,
+    Cents,
 }
 
 impl Release {
@@ -33,9 +39,14 @@ impl Release {
         Self::MovedField,
     ];
 
+    /// Returns the releases whose edits make this one, including itself.
+    pub(super) fn history(self) -> impl Iterator<Item = Self> {
+        let series: &[Self] = if self < Self::Euros { &Self::ALL } else { &[Self::Euros, Self::Cents] };
+        series.iter().copied().filter(move |release| *release <= self)
+    }
+
     pub(super) fn source(self) -> String {
-        let is_included = |release: &Self| *release <= self;
-        let edits = Self::ALL.into_iter().filter(is_included).flat_map(Self::edits);
+        let edits = self.history().flat_map(Self::edits);
         edits.fold(include_str!("program.rs").to_owned(), |source, (old, new)| {
             assert!(source.contains(old), "{self:?} edits {old:?}, which the source lacks");
             source.replace(old, new)
@@ -77,6 +88,8 @@ impl Release {
                     "#[derive(Clone, Default, serde::Serialize, serde::Deserialize)] struct Account { balance: u64 } const PRICE",
                 ),
             ],
+            Self::Euros => EUROS,
+            Self::Cents => CENTS,
         }
     }
 }
@@ -93,4 +106,45 @@ const NEW_TIMER: &[Edit] = &[
          // HANDLERS",
     ),
     ("// ACTIONS", r#""remind" => json!(once.remind(number).await?), "rung" => json!(raft.rung().await?), // ACTIONS"#),
+];
+
+const EUROS: &[Edit] = &[
+    ("const PRICE", "const EURO: u64 = 1; const PRICE"),
+    ("// FIELDS", "accounts: std::collections::BTreeMap<String, u64>, // FIELDS"),
+    (
+        "// HANDLERS",
+        r#"fn open_accounts(&mut self, count: u64) { self.accounts.extend((0..count).map(|n| (format!("{n:0100}"), n * EURO))) }
+           fn deposit(&mut self, euros: u64) { *self.accounts.values_mut().nth(euros as usize % 5).unwrap() += euros * EURO }
+           // HANDLERS"#,
+    ),
+    (
+        "// ACTIONS",
+        r#""open-accounts" => json!(once.open_accounts(number).await?), "deposit" => json!(once.deposit(number).await?), // ACTIONS"#,
+    ),
+];
+
+const CENTS: &[Edit] = &[
+    ("EURO: u64 = 1;", "EURO: u64 = 100;"),
+    ("#[replicated]", "#[replicated(schema = 1, migrate(0 = to_cents))]"),
+    ("// FIELDS", r#"#[serde(default, deserialize_with = "read_slowly")] is_migrated: bool, // FIELDS"#),
+    ("// HANDLERS", "fn cents(&self) -> Vec<u64> { self.accounts.values().copied().collect() } // HANDLERS"),
+    ("// ACTIONS", r#""cents" => json!(raft.cents().await?), // ACTIONS"#),
+    (
+        "fn main() -> std::process::ExitCode {",
+        r#"fn has_fault(name: &str) -> bool { std::env::var("TILL_FAULT").is_ok_and(|fault| fault == name) }
+           fn to_cents(mut till: Till) -> Till {
+               assert!(!has_fault("panics"), "not today");
+               till.accounts.values_mut().for_each(|balance| *balance *= 100);
+               if has_fault("adds-process-id") { till.balance += u64::from(std::process::id()) }
+               Till { is_migrated: true, ..till }
+           }
+           /// With the fault, no snapshot of a migrated state is ever read back, so none is stored.
+           fn read_slowly<'a, D: serde::Deserializer<'a>>(stored: D) -> Result<bool, D::Error> {
+               let is_migrated = serde::Deserialize::deserialize(stored)?;
+               while is_migrated && has_fault("stores-nothing") { std::thread::park() }
+               Ok(is_migrated)
+           }
+           fn main() -> std::process::ExitCode {
+               std::panic::set_hook(Box::new(|_| std::process::exit(3)));"#,
+    ),
 ];

@@ -5,6 +5,7 @@ mod edits;
 mod founders;
 mod kubernetes;
 mod load;
+mod migrations;
 #[expect(dead_code, reason = "the module is here to be checked and formatted; the tests compile its text")]
 mod program;
 mod site;
