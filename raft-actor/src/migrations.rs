@@ -25,6 +25,20 @@
 pub use crate::collections::convert::ConvertItems;
 pub use crate::state_machine::schema::Schema;
 
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __schema {
+    ($number:expr $(, migrate($($from:literal = $function:expr),* $(,)?))? $(,)?) => {
+        const {
+            $crate::migrations::support::declare_schema($number, &[$($(($from, |__stored| {
+                #[allow(unused_imports)]
+                use $crate::migrations::support::{ReadsOnly as _, ReadsAndWrites as _};
+                (&&$crate::migrations::support::Function($function)).run_on(__stored)
+            })),*)?])
+        }
+    };
+}
+
 /// Declares the [`Schema`] of a state that implements `StateMachine` by hand. Each function leads from one stored schema to the present
 /// type.
 ///
@@ -51,21 +65,7 @@ pub use crate::state_machine::schema::Schema;
 /// assert_eq!(Cents::HOOKS.schema.number(), 1);
 /// ```
 #[doc(inline)]
-pub use crate::__schema as schema;
-
-#[doc(hidden)]
-#[macro_export]
-macro_rules! __schema {
-    ($number:expr $(, migrate($($from:literal = $function:expr),* $(,)?))? $(,)?) => {
-        const {
-            $crate::migrations::support::declare_schema($number, &[$($(($from, |__stored| {
-                #[allow(unused_imports)]
-                use $crate::migrations::support::{ReadsOnly as _, ReadsAndWrites as _};
-                (&&$crate::migrations::support::Function($function)).run_on(__stored)
-            })),*)?])
-        }
-    };
-}
+pub use __schema as schema;
 
 /// What [`schema!`] expands to.
 #[doc(hidden)]
@@ -96,12 +96,18 @@ pub mod support {
         }
     }
 
-    pub trait ReadsOnly<S> {
-        fn run_on(&self, stored: OldState<'_>) -> Result<S, String>;
+    /// The bound is on the method, so that the compiler's error names a missing `Deserialize`.
+    pub trait ReadsOnly<Old, S> {
+        fn run_on(&self, stored: OldState<'_>) -> Result<S, String>
+        where
+            Old: DeserializeOwned + Send;
     }
 
-    impl<Old: DeserializeOwned + Send, S> ReadsOnly<S> for Function<Old, S> {
-        fn run_on(&self, stored: OldState<'_>) -> Result<S, String> {
+    impl<Old, S> ReadsOnly<Old, S> for Function<Old, S> {
+        fn run_on(&self, stored: OldState<'_>) -> Result<S, String>
+        where
+            Old: DeserializeOwned + Send,
+        {
             stored.read(None).map(self.0)
         }
     }
