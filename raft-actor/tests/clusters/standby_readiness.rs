@@ -40,7 +40,8 @@ async fn start(network: &LocalNetwork, data: &Path, node: u64, executable: u64) 
 }
 
 async fn wait_until_in_charge(raft: &RaftHandle<Counter>) {
-    let is_in_charge = || raft.status().builds.as_ref().is_some_and(|its| its.in_charge.as_ref() == Some(&its.own));
+    let is_in_charge =
+        || raft.status().builds.as_ref().is_some_and(|its| !its.is_standby && its.in_charge.as_ref() == Some(&its.own));
     raft_test_support::wait::wait_until(is_in_charge).await;
 }
 
