@@ -192,11 +192,11 @@ impl<'a> Group<'a> {
         of_release.filter_map(|(member, report)| Some((member.id, report, report.standby()?)))
     }
 
-    /// Returns whether these standbys would need a replay once their loss is accepted, so that one message has to name both. None of them
+    /// Returns whether these standbys would need a replay once their lost or changed values are accepted, so that one message has to name both. None of them
     /// accepts that replay, so [`plan_replay`](Self::plan_replay) appends no switch for them.
     fn needs_loss_and_replay(&self, standbys: &[StandbyVoter<'_>], last: LogIndex) -> bool {
         let lacks_both =
-            |standby: &StandbyReport| standby.dropped.is_some() && standby.reached < last && !standby.accepts_replay;
+            |standby: &StandbyReport| standby.awaits_acceptance && standby.reached < last && !standby.accepts_replay;
         standbys.len() >= self.majority() && standbys.iter().all(|(.., standby)| lacks_both(standby))
     }
 

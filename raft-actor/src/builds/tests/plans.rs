@@ -282,14 +282,22 @@ fn replay_is_named_with_the_losses_of_all_standbys_but_not_ordered_for_them() {
         let trial = Trial::Failed("it would drop".to_owned());
         let dropped = Some("`fees`".to_owned());
         let accept_value = Some(value.to_owned());
-        standby_with(
-            NEW,
-            StandbyReport { trial, dropped, accept_value, accepts_replay, reached: at(reached), ..passed() },
-        )
+        let refused = StandbyReport { trial, dropped, accept_value, awaits_acceptance: true, ..passed() };
+        standby_with(NEW, StandbyReport { accepts_replay, reached: at(reached), ..refused })
     };
     assert_waits(plan(&[lossy("x86", 5, false), lossy("arm", 5, false)]), "accept_replay set to 0000000a,x86,arm;");
     assert_waits(plan(&[lossy("x86", 9, false), lossy("x86", 9, false)]), "has failed its trial");
     assert_waits(plan(&[lossy("x86", 5, true), lossy("x86", 5, true)]), "has failed its trial");
+}
+
+#[test]
+fn replay_is_named_at_once_if_the_state_may_have_other_values() {
+    let changed = || {
+        let trial = Trial::Failed("it may load other values".to_owned());
+        let refused = StandbyReport { trial, accept_value: Some("x86".to_owned()), ..passed() };
+        standby_with(NEW, StandbyReport { awaits_acceptance: true, reached: at(5), ..refused })
+    };
+    assert_waits(plan(&[changed(), changed()]), "accept_replay set to 0000000a,x86;");
 }
 
 #[test]
