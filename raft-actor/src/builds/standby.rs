@@ -148,7 +148,8 @@ fn advise_on_changed_keys(outboxes: &BTreeSet<String>) -> String {
     format!(
         "it gives an outbox the new name {}, which is a part of the keys of its jobs. A provider may have seen a waiting job, and would take \
          its next attempt for a new one. Deploy a build in which the outbox and its actor have their old fields. Or let the build in \
-         charge run until these jobs have finished or you have dropped them, and pause the outbox if new ones keep coming. See \
+         charge run until these jobs have finished or you have dropped them, and pause the outbox if new ones keep coming. A paused \
+         outbox repeats no failed job. See \
          docs/operate/DEPLOYING.md#renaming-an-outbox",
         list_names(outboxes)
     )
