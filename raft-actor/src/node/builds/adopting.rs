@@ -1,6 +1,7 @@
 //! Follows the time before the [first switch](crate::builds::Founders): it holds the first command of a new group whose founders
 //! differ, and warns if no build takes charge.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use raft_actor_core::Time;
@@ -36,6 +37,8 @@ pub(super) struct Adoption {
     pub(super) is_founding: bool,
     /// Why the group must not take its first command.
     pub(super) not_ready: Option<String>,
+    /// The same for callers, once it is certain that the founders differ. `None` without a leader, because a missing majority comes first.
+    pub(super) refusal: Option<Arc<str>>,
     pub(super) warning: Option<String>,
 }
 
@@ -61,7 +64,7 @@ impl Adopting {
         }
         let is_overdue = self.is_overdue(cx);
         let is_founding = is_unused && own.duty == Duty::Serves;
-        let mut adoption = Adoption { is_pending: true, is_founding, not_ready: None, warning: None };
+        let mut adoption = Adoption { is_pending: true, is_founding, ..Adoption::default() };
         let mut refusal = None;
         if is_founding {
             self.founders.learn(group, |member| executables.of(member));
@@ -74,6 +77,9 @@ impl Adopting {
         if is_overdue {
             if refusal.is_some() {
                 adoption.not_ready.clone_from(&refusal);
+            }
+            if cx.raft.leader().is_some() {
+                adoption.refusal = refusal.as_deref().map(Arc::from);
             }
             let warning = refusal.unwrap_or_else(|| describe_missing_charge(group, waits_for));
             self.log(cx, &warning);

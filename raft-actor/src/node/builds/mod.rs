@@ -290,8 +290,13 @@ impl Builds {
         let not_ready = why_not_ready(&group, &own, waits_for.as_deref(), self.was_ready);
         let remedy = remedy_for_standby(&group, &own, leader);
         let is_led_in_vain = (own.leader.is_some() || leader.is_some()) && !group.is_served();
+        let unserved: Option<Arc<str>> = if is_led_in_vain {
+            waits_for.as_deref().or(not_ready.as_deref()).map(Arc::from)
+        } else {
+            adoption.refusal
+        };
         let condition = BuildCondition {
-            unserved: if is_led_in_vain { waits_for.as_deref().or(not_ready.as_deref()).map(Arc::from) } else { None },
+            unserved,
             is_founding: adoption.is_founding,
             holds_commands: holds_commands || cx.service().is_standby() || setup.only_hands_over,
             is_on: setup.charge.release.is_some(),

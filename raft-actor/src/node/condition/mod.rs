@@ -122,6 +122,6 @@ pub(super) struct BuildCondition {
     pub(super) is_founding: bool,
     /// The members that are known to be standbys.
     pub(super) standbys: BTreeSet<NodeId>,
-    /// Why no voter serves, although a member leads.
+    /// Why no voter serves, or why a new group takes no command, although a member leads.
     pub(super) unserved: Option<Arc<str>>,
 }
