@@ -21,6 +21,13 @@ pub(crate) struct BuildId {
     pub(crate) architecture: String,
     /// The name that it shares with the executables of the same source for other architectures.
     pub(crate) release: Option<String>,
+    /// The [schema](crate::migrations) of its state. A leader with 0.1.5 leaves it out of a switch.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(crate) schema: u32,
+}
+
+fn is_zero(schema: &u32) -> bool {
+    *schema == 0
 }
 
 /// Returns the name by which operators know an executable.
@@ -73,6 +80,10 @@ impl Release {
 
     pub(crate) fn contains(&self, executable: u64) -> bool {
         self.0.iter().any(|build| build.executable == executable)
+    }
+
+    pub(crate) fn schema(&self) -> u32 {
+        self.0.iter().map(|build| build.schema).max().unwrap_or(0)
     }
 
     /// Returns the name of its first executable.

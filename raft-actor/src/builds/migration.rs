@@ -124,3 +124,12 @@ pub(super) fn describe_wait(results: &[MigrationReport], last: LogIndex, name: &
          see docs/operate/DEPLOYING.md#after-a-crash-of-all-nodes"
     )
 }
+
+/// Returns what a switch waits for if no voter serves, and the standbys would run the commands of build `name` without its migration.
+pub(super) fn describe_earlier_schema(name: &str) -> String {
+    format!(
+        "no member with the build in charge, {name}, serves. It has migrated the state, and the other build has an earlier schema, so that \
+         one never runs its commands, even with the option accept_replay. Start build {name} again, or restore a backup from before the \
+         migration; see docs/operate/DEPLOYING.md#rollback"
+    )
+}

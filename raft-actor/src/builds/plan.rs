@@ -192,8 +192,8 @@ impl<'a> Group<'a> {
         of_release.filter_map(|(member, report)| Some((member.id, report, report.standby()?)))
     }
 
-    /// Returns whether these standbys would need a replay once their lost or changed values are accepted, so that one message has to name both. None of them
-    /// accepts that replay, so [`plan_replay`](Self::plan_replay) appends no switch for them.
+    /// Returns whether these standbys would need a replay once their lost or changed values are accepted, so that one message has to name
+    /// both. None of them accepts that replay, so [`plan_replay`](Self::plan_replay) appends no switch for them.
     fn needs_loss_and_replay(&self, standbys: &[StandbyVoter<'_>], last: LogIndex) -> bool {
         let lacks_both =
             |standby: &StandbyReport| standby.awaits_acceptance && standby.reached < last && !standby.accepts_replay;
@@ -275,8 +275,13 @@ impl<'a> Group<'a> {
         if !migrations.is_empty() {
             return Plan::Wait(migration::describe_wait(&migrations, last, &name));
         }
+        // The build in charge has crashed before it has stored the state that it has migrated.
+        if target.schema() < current.schema() {
+            return Plan::Wait(migration::describe_earlier_schema(&name));
+        }
         // The operator has accepted the replay of one build, and not that of the build which an earlier replay has put in charge.
-        match fit.iter().find(|(_, report, standby)| standby.accepts_replay && report.charge == *self.charge) {
+        match fit.iter().find(|(_, report, standby)| standby.accepts_replay && report.charge.since == self.charge.since)
+        {
             Some((id, ..)) => Plan::Append(Switch { replayed_by: Some(*id), ..Switch::to(target) }),
             None => Plan::AskForOption(advise_on_replay(
                 self,

@@ -22,11 +22,11 @@ fn at(index: u64) -> LogIndex {
 }
 
 fn build(executable: u64) -> BuildId {
-    BuildId { executable, architecture: "x86".to_owned(), release: None }
+    BuildId { executable, architecture: "x86".to_owned(), ..BuildId::default() }
 }
 
 fn named(executable: u64, architecture: &str, release: &str) -> BuildId {
-    BuildId { executable, architecture: architecture.to_owned(), release: Some(release.to_owned()) }
+    BuildId { executable, architecture: architecture.to_owned(), release: Some(release.to_owned()), schema: 0 }
 }
 
 fn release(executable: u64) -> Release {

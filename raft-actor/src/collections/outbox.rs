@@ -232,7 +232,7 @@ impl<M: Clone> Outbox<M> {
             oldest_failing,
             dropped,
             is_paused,
-            has_attempts: failing > 0 || !self.delayed.is_empty(),
+            last_id_if_attempted: (failing > 0 || !self.delayed.is_empty()).then_some(self.last_id),
         });
     }
 

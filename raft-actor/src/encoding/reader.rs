@@ -180,6 +180,7 @@ impl<'de, const OF_USER: bool> Deserializer<'de> for &mut Reader<'de, OF_USER> {
             return visitor.visit_borrowed_str(text);
         }
         let field = self.visit(wanted, visitor)?;
+        self.0.end_name();
         unwritten::note_field(&|hasher| discriminant(&field).hash(hasher));
         Ok(field)
     }

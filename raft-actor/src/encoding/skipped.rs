@@ -161,7 +161,7 @@ pub(crate) fn hash_of_scalars(encoded: &[u8]) -> u64 {
 }
 
 /// Returns the values that are neither lists nor maps, each with and without its head.
-pub(super) fn scalars(mut bytes: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
+pub(crate) fn scalars(mut bytes: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
     std::iter::from_fn(move || {
         loop {
             let whole = bytes;

@@ -46,15 +46,25 @@ pub(crate) fn write_state(state: &mut dyn Encodable, out: &mut dyn Write) -> io:
 /// # Errors
 /// If `input` cannot be read, or does not contain a `T`.
 pub(crate) fn read_state<T: DeserializeOwned + Send>(input: &mut dyn Read) -> io::Result<T> {
+    read_whole(input, false)
+}
+
+/// `names_field`: whether an error has to name the field.
+fn read_whole<T: DeserializeOwned + Send>(input: &mut dyn Read, names_field: bool) -> io::Result<T> {
     let mut first = read_chunk(input)?;
     if skipped::is_surveying() {
         input.read_to_end(&mut first)?;
     }
     if first.len() < PIECE_BYTES || skipped::is_surveying() {
-        return super::decode(&first).map_err(io::Error::other);
+        let decoded = super::decode(&first);
+        // Only a stream knows in which field it fails.
+        let lacks_field = matches!(&decoded, Err(error) if !error.to_string().contains("field `"));
+        if !lacks_field || !names_field {
+            return decoded.map_err(io::Error::other);
+        }
     }
     let mut decoded = None;
-    decode_on_large_stack(first, input, &mut |input| decoded = Some(decode_stream(input)));
+    decode_on_large_stack(first, input, &mut |input| decoded = Some(decode_stream(input, names_field)));
     decoded.expect("the state was decoded, or could not be").map_err(io::Error::other)
 }
 
@@ -118,9 +128,10 @@ impl Read for ChunkReader {
     }
 }
 
-fn decode_stream<T: DeserializeOwned>(input: &mut dyn Read) -> Result<T, decode::Error> {
+fn decode_stream<T: DeserializeOwned>(input: &mut dyn Read, names_field: bool) -> Result<T, decode::Error> {
     let mut loans = Loans::default();
-    T::deserialize(&mut Reader::<true>(open_stream(input)?.with_loans(&mut loans)))
+    let mut reader = Reader::<true>(open_stream(input)?.with_loans(&mut loans));
+    T::deserialize(&mut reader).map_err(|error| if names_field { reader.0.name_field_in(error) } else { error })
 }
 
 fn open_stream(input: &mut dyn Read) -> Result<Tokens<'_>, decode::Error> {
@@ -141,7 +152,7 @@ fn open_stream(input: &mut dyn Read) -> Result<Tokens<'_>, decode::Error> {
 /// The errors of [`read_state`], and an error if the state that was read differs from the one that was written.
 pub(crate) fn check<T: Serialize + DeserializeOwned + Send + 'static>(input: &mut dyn Read) -> io::Result<()> {
     check_with(input, |input| {
-        let state = read_state::<T>(input)?;
+        let state = read_whole::<T>(input, true)?;
         super::unwritten::search(&state);
         Ok(Box::new(state))
     })
@@ -220,5 +231,31 @@ impl Read for FingerprintReader<'_> {
         }
         self.fingerprint.write_all(&buffer[..count])?;
         Ok(count)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde::Deserialize;
+
+    use super::*;
+
+    #[test]
+    fn failed_check_names_the_field_that_has_the_wrong_type() {
+        #[derive(Clone, Serialize, Deserialize)]
+        struct Order {
+            id: u64,
+            #[serde(serialize_with = "as_text")]
+            total: u64,
+        }
+        fn as_text<S: serde::Serializer>(total: &u64, serializer: S) -> Result<S::Ok, S::Error> {
+            serializer.collect_str(total)
+        }
+        for count in [1, PIECE_BYTES] {
+            let saved = crate::encoding::encode_to_vec(&vec![Order { id: 1, total: 2 }; count]).unwrap();
+            let error = check::<Vec<Order>>(&mut saved.as_slice()).unwrap_err();
+            assert!(error.to_string().ends_with("in or after the field `total`"), "{error}");
+            assert!(is_undecodable(&error));
+        }
     }
 }

@@ -140,6 +140,8 @@ pub(super) struct Tokens<'de> {
     deep_somes_left: u16,
     /// The input from the last name of a field on. With a stream it is empty, and the name is in the buffer.
     name: Option<&'de [u8]>,
+    /// The last name of a field that was read from a stream.
+    streamed_name: Vec<u8>,
 }
 
 impl<'de> Tokens<'de> {
@@ -158,6 +160,7 @@ impl<'de> Tokens<'de> {
             is_too_deep: false,
             deep_somes_left: u16::MAX,
             name: None,
+            streamed_name: Vec::new(),
         }
     }
 
@@ -173,6 +176,19 @@ impl<'de> Tokens<'de> {
 
     pub(super) fn begin_name(&mut self) {
         self.name = Some(self.bytes);
+    }
+
+    pub(super) fn end_name(&mut self) {
+        self.streamed_name.clone_from(&self.buffer);
+    }
+
+    /// Adds the last name that a stream has read to an error, unless that names a field.
+    pub(super) fn name_field_in(&self, error: Error) -> Error {
+        let text = error.to_string();
+        if self.streamed_name.is_empty() || text.contains("field `") || matches!(error, Error::InvalidDataRead(_)) {
+            return error;
+        }
+        Error::Syntax(format!("{text}, in or after the field `{:.128}`", String::from_utf8_lossy(&self.streamed_name)))
     }
 
     /// Notes that the type skips the value of the last field.

@@ -81,6 +81,7 @@ pub(super) trait UnstartedMachine: Send {
 pub(super) struct MachineTraits {
     pub(super) type_name: &'static str,
     pub(super) version: u32,
+    pub(super) schema: u32,
     pub(super) has_digest: bool,
     pub(super) is_strict: bool,
     pub(super) is_in_memory: bool,
@@ -172,6 +173,7 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
         MachineTraits {
             type_name: std::any::type_name::<S>(),
             version: self.0.version(),
+            schema: self.0.schema().number,
             has_digest: own.is_some() || (is_in_memory && S::loader_of_new_state().is_some()),
             is_strict: matches!(own, Some(digest) if digest.makes_strict()),
             is_in_memory,

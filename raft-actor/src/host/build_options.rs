@@ -152,6 +152,8 @@ impl BuildOptions {
 
 /// What the start of a member has found on its disk.
 pub(super) struct FoundBuild {
+    /// The schema of this build's state.
+    pub(super) schema: u32,
     pub(super) charge: Charge,
     /// `None` unless another build is in charge of the loaded state.
     pub(super) standby: Option<StandbyProgress>,
@@ -169,9 +171,10 @@ fn has_chosen_snapshot_interval(config: &MemberConfig) -> bool {
 pub(super) fn build_setup(config: &MemberConfig, executable: u64, losses: &LossRules, found: FoundBuild) -> BuildSetup {
     let options = &config.builds;
     let architecture = format!("{}-{}", std::env::consts::ARCH, std::env::consts::OS);
+    let release = options.release_name.as_deref().map(str::to_owned);
     let stops_before_failure = options.only_hands_over && found.standby.is_none();
     BuildSetup {
-        own: BuildId { executable, architecture, release: options.release_name.as_deref().map(str::to_owned) },
+        own: BuildId { executable, architecture, release, schema: found.schema },
         is_wanted: options.is_wanted(),
         holds_switch: options.holds_switch,
         limits_version: config.commands_version_max != u32::MAX,

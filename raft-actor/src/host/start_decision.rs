@@ -144,7 +144,8 @@ pub(super) fn judge_start(facts: StartFacts<'_>) -> StartDecision {
     let found = FoundState { applied, record, loss, is_standby, is_in_charge, switched_at: charge.since, is_emptied };
     let guard = GuardStart::judge(&rules, &found);
 
-    let found = FoundBuild { charge, standby: standby_progress(foreign, &guard, applied), failed_at };
+    let found =
+        FoundBuild { schema: traits.schema, charge, standby: standby_progress(foreign, &guard, applied), failed_at };
     let losses = traits.loss_rules(executable, rules.is_strict, config.accepts_replay_of.clone());
     let executable = executable.unwrap_or_default();
     let builds = build_setup(config, executable, &losses, found);

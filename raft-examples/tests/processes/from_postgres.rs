@@ -31,9 +31,9 @@ fn export_is_summed_with_sql_and_becomes_csv() {
     }
     let customer = |email: &str, plan: &str, cents| Customer { email: email.into(), plan: plan.into(), cents };
     let customers = BTreeMap::from([
-        (7_u64, customer("ada@example.org", "pro", u64::MAX)),
+        (7_u64, customer("ada@example.org", "pro", 1 << 53)),
         (8, customer("\"bob, jr\"@example.org", "pro", 5)),
-        (9, customer("eve@example.org", "free", 0)),
+        (u64::MAX, customer("", "NaN", 0)),
     ]);
     let mut state = Vec::new();
     BTreeMap::save(BTreeMap::from([("customers".to_owned(), customers)]), &mut state).expect("it can be saved");
@@ -42,10 +42,12 @@ fn export_is_summed_with_sql_and_becomes_csv() {
 
     let blocks = PAGE.split("```").filter_map(|block| block.strip_prefix("sh\n"));
     let script = format!("set -e\n{}cat customers.csv", String::from_iter(blocks).replace("raftctl ", "$0 "));
-    let expected = "plan,cents\nfree,0\npro,18446744073709551620\n\
-        id,email,plan,cents\n\
-        7,ada@example.org,pro,18446744073709551615\n\
-        8,\"\"\"bob, jr\"\"@example.org\",pro,5\n\
-        9,eve@example.org,free,0\n";
+    let expected = r#"plan,cents
+NaN,0
+pro,9007199254740997
+7,"ada@example.org","pro",9007199254740992
+8,"""bob, jr""@example.org","pro",5
+"18446744073709551615","","NaN",0
+"#;
     assert_eq!(run_in_shell(place.path(), &script), expected);
 }

@@ -1,8 +1,8 @@
 //! Writes the values of a state as JSON, in the forms that `docs/reference/RAFTCTL.md` lists.
 //!
-//! **Different values have different forms.** JSON lacks some values, and each of them gets a form that no other value has:
+//! **Different values of one type have different forms.** JSON lacks some values, and each of them gets a form of its own:
 //!
-//! - A number that readers would round or refuse becomes a text. So a text with the same characters becomes `{"$text":..}`.
+//! - A number that readers would round or refuse becomes a text. A text stays as it is, so that no user's input changes a column's type.
 //! - A key that is no text becomes `$` and its JSON. So a text that begins with `$` gets a second one when it is a key.
 //! - The other values become objects whose key is `$` and a word. That word is no JSON, so no map has this key.
 //!
@@ -18,8 +18,6 @@ use super::text::{SHORT_BYTES, is_plain_ascii, push_escaped, push_hex};
 const FLUSH_BYTES: usize = 256 << 10;
 /// The largest integer up to which a reader with 64-bit floats, such as `jq`, keeps all integers.
 pub(super) const EXACT_MAX: u64 = 1 << 53;
-/// Maximum length of an integer of 64 bits, in digits and with its sign.
-const INTEGER_BYTES_MAX: usize = 20;
 /// The type of the extension for a nil within `Some`. Its data is the number of `Some`, as a `u16`.
 const SOME_AROUND_NIL: i8 = 0x53;
 
@@ -198,20 +196,9 @@ impl<'a> JsonWriter<'a> {
 
     #[inline(always)]
     fn write_text(&mut self, input: &mut Input<'_>, length: usize) -> Result<()> {
-        if length <= INTEGER_BYTES_MAX && is_form_of_number(input.peek(length, length)?) {
-            return self.write_text_like_number(input, length);
-        }
         self.buffer.push(b'"');
         self.write_characters(input, length)?;
         self.buffer.push(b'"');
-        Ok(())
-    }
-
-    #[cold]
-    fn write_text_like_number(&mut self, input: &mut Input<'_>, length: usize) -> Result<()> {
-        self.push(r#"{"$text":""#);
-        self.write_long_characters(input, length)?;
-        self.push(r#""}"#);
         Ok(())
     }
 
@@ -302,22 +289,4 @@ impl<'a> JsonWriter<'a> {
         }
         Ok(())
     }
-}
-
-/// Returns whether a large integer or a float that is not finite is written as this text.
-#[inline]
-fn is_form_of_number(text: &[u8]) -> bool {
-    /// The number of digits of [`EXACT_MAX`].
-    const DIGITS_MIN: usize = 16;
-    match text {
-        b"NaN" | b"inf" | b"-inf" => true,
-        [b'1'..=b'9', ..] | [b'-', b'1'..=b'9', ..] if text.len() >= DIGITS_MIN => is_large_integer(text),
-        _ => false,
-    }
-}
-
-fn is_large_integer(text: &[u8]) -> bool {
-    let Ok(text) = str::from_utf8(text) else { return false };
-    let size = text.parse::<u64>().or_else(|_| text.parse().map(i64::unsigned_abs));
-    size.is_ok_and(|size| size > EXACT_MAX)
 }

@@ -61,7 +61,7 @@ enum AnyKey {
 
 /// Returns a map whose values are the positions of their keys.
 fn map_of_any_keys() -> BTreeMap<AnyKey, usize> {
-    let texts = ["7", "$7", "$hex", "", "a.b/c[0]", "ü\"\n", "NaN", "true", "9007199254740993"];
+    let texts = ["7", "$7", "$hex", "", "a.b/c[0]", "ü\"\n", "NaN", "true", "9007199254740995"];
     let others = [
         AnyKey::Flag(true),
         AnyKey::Pair("a".into(), 7),
@@ -110,10 +110,7 @@ fn values_that_json_lacks_have_their_documented_forms() {
             saved((f64::NAN, f32::INFINITY, f64::NEG_INFINITY, 0.1_f32, 1.0)),
             r#"["NaN","inf","-inf",0.10000000149011612,1.0]"#,
         ),
-        (
-            saved(texts),
-            r#"[{"$text":"NaN"},{"$text":"-inf"},{"$text":"18446744073709551615"},{"$text":"-9007199254740993"}]"#,
-        ),
+        (saved(texts), r#"["NaN","-inf","18446744073709551615","-9007199254740993"]"#),
         (saved(100_u128), r#"{"$hex":"00000000000000000000000000000064","$i128":100}"#),
         (
             saved(i128::MIN),

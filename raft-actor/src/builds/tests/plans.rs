@@ -301,6 +301,14 @@ fn replay_is_named_at_once_if_the_state_may_have_other_values() {
 }
 
 #[test]
+fn earlier_schema_replays_no_command_of_a_build_that_has_migrated() {
+    let migrated = Switch::to(Release::of(&BuildId { schema: 1, ..build(OLD) }, [])).charge_at(at(2));
+    let with_schema = |schema| Report { build: BuildId { schema, ..build(NEW) }, ..accepting_replay(5) };
+    assert_waits(plan_in(&group(&migrated, &[with_schema(0)])), "never runs its commands");
+    assert!(matches!(plan_in(&group(&migrated, &[with_schema(1)])), Plan::Append(_)));
+}
+
+#[test]
 fn plan_asks_for_an_option_only_if_one_helps() {
     let after = |trial| plan(&[serving(OLD), with_trial(trial, 5)]);
     assert!(matches!(after(Trial::TooSlow("slow".to_owned())), Plan::AskForOption(_)));

@@ -31,7 +31,7 @@ fn record(case: &mut Case) -> &mut FoundRecord {
 }
 
 fn charge_of(executable: u64) -> Charge {
-    let build = BuildId { executable, architecture: String::new(), release: None };
+    let build = BuildId { executable, ..BuildId::default() };
     Charge { release: Some(Release::of(&build, [])), since: at(5) }
 }
 
@@ -69,6 +69,7 @@ fn judge(changes: &[Change]) -> StartDecision {
         traits: MachineTraits {
             type_name: "Counter",
             version: 3,
+            schema: 0,
             has_digest: true,
             is_strict: false,
             is_in_memory: true,

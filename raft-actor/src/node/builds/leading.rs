@@ -26,7 +26,7 @@ pub(super) struct Leading {
     phase: Phase,
     /// No pause begins before this time.
     pause_not_before: Time,
-    /// Number of pauses that have reached their limit.
+    /// Number of pauses of this rollout that have reached their limit.
     overruns: u32,
     /// The new build has until this time to take over from this leader.
     takeover_until: Time,
@@ -95,7 +95,9 @@ impl Leading {
                 || group.members.iter().all(|member| member.report.is_some());
             let plan = group.plan(own, cx.raft.log().last().index, has_heard_all);
             asks_for_option = matches!(plan, Plan::AskForOption(_));
+            let is_pause = matches!(plan, Plan::Pause(_));
             waits_for = self.follow(cx, plan, revision);
+            asks_for_option |= is_pause && self.keeps_overrunning(cx.now);
         }
         let mut report =
             LeaderReport { term: cx.raft.term(), paused_at: None, may_stop: Vec::new(), waits_for, asks_for_option };
@@ -124,6 +126,7 @@ impl Leading {
         let may_append = proposals::may_propose_own(cx) && !cx.raft.log().configuration().is_joint();
         match plan {
             Plan::Nothing => {
+                self.overruns = 0;
                 self.end_pause(cx, "the members with the new build have left");
                 None
             }
@@ -153,8 +156,7 @@ impl Leading {
             self.overruns = self.overruns.saturating_add(1);
             self.end_pause(cx, "the state has not moved in time");
         }
-        // After one overrun, the standbys measure how long the state takes. This is for a cause that they do not see.
-        if cx.now < self.pause_not_before && self.overruns > 1 {
+        if self.keeps_overrunning(cx.now) {
             return format!(
                 "the switch is abandoned again and again, because the state does not move within {time_max:?}. Start the new build with a \
                  higher value of the option switch_pause_max, and give your calls such a timeout"
@@ -167,6 +169,11 @@ impl Leading {
             self.phase = Phase::Paused { since: cx.now, until: cx.now.after(time_max) };
         }
         "writes are paused while the state moves to the new build".to_owned()
+    }
+
+    /// After one overrun, the standbys measure how long the state takes. Further ones have a cause that they do not see.
+    fn keeps_overrunning(&self, now: Time) -> bool {
+        now < self.pause_not_before && self.overruns > 1
     }
 
     fn end_pause(&mut self, cx: &PartContext<'_>, why: &str) {

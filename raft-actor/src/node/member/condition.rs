@@ -100,7 +100,7 @@ impl Member {
                 tracing::info!(node = %cx.node(), group = %cx.group(), "this node has taken the state of the repair");
             }
             match fetched {
-                Fetched::Verified(meta) => cx.input(Input::SnapshotTaken(meta)),
+                Fetched::Verified(meta) => cx.input(Input::SnapshotTaken(*meta)),
                 // The core would cut the log.
                 Fetched::Unverified => self.parts.builds().on_unverified_loaded(),
             }

@@ -55,7 +55,7 @@ pub(super) struct Offer {
 
 /// A fetched snapshot that the state machine loads.
 pub(super) enum Fetched {
-    Verified(SnapshotMeta),
+    Verified(Box<SnapshotMeta>),
     Unverified,
 }
 
@@ -186,7 +186,7 @@ impl SnapshotFetch {
         let is_busy = self.loading.is_some() || cx.raft.is_taking_snapshot() || cx.raft.installing().is_some();
         let awaits_unverified = matches!(self.awaited, Some(AwaitedSnapshot { is_unverified: true, .. }));
         let fetched = match snapshot.flaw() {
-            None => Fetched::Verified(snapshot.meta().clone()),
+            None => Fetched::Verified(Box::new(snapshot.meta().clone())),
             Some(flaw) if awaits_unverified && !flaw.release.contains(self.executable) => Fetched::Unverified,
             Some(_) => return,
         };

@@ -42,9 +42,9 @@ pub struct OutboxReport {
     pub dropped: u64,
     /// Whether an operator has paused it.
     pub is_paused: bool,
-    /// Whether a worker has got one of its messages.
+    /// The id of its last message, if a worker has got one of those that wait.
     #[serde(skip)]
-    pub(crate) has_attempts: bool,
+    pub(crate) last_id_if_attempted: Option<u64>,
 }
 
 impl Backlog {
@@ -73,8 +73,9 @@ impl Backlog {
         self.key_fill_percent = self.key_fill_percent.max(100 * lasting_bytes / limits.bytes_max.max(1));
     }
 
-    pub(crate) fn outboxes_with_attempts(&self) -> Vec<&'static str> {
-        self.outboxes.iter().filter(|outbox| outbox.has_attempts).map(|outbox| outbox.name).collect()
+    /// Returns the name and the last id of each.
+    pub(crate) fn outboxes_with_attempts(&self) -> Vec<(&'static str, u64)> {
+        self.outboxes.iter().filter_map(|outbox| Some((outbox.name, outbox.last_id_if_attempted?))).collect()
     }
 
     pub(crate) fn is_empty(&self) -> bool {

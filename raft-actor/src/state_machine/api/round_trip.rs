@@ -67,6 +67,7 @@ fn lines_missing_from(other: &str, text: &str) -> String {
 }
 
 #[cfg(test)]
+#[expect(clippy::disallowed_types, reason = "the order of a HashMap must not show as a difference")]
 mod tests {
     use std::collections::HashMap;
     use std::panic::catch_unwind;

@@ -24,6 +24,7 @@ use litemap::LiteMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::contained_panics::contain_panic;
+use crate::encoding::skipped::scalars;
 use crate::encoding::walk::{Place, Visitor, walk};
 use crate::encoding::{decode_record, encode_to_bytes, encode_to_vec};
 
@@ -104,6 +105,12 @@ impl AppliedVariants {
         };
         let is_variant = decoder.unknown(&text("")).is_some() && decoder.unknown(&probe).is_none();
         is_variant && !self.probes.contains_key(&probe[..])
+    }
+
+    /// Returns the names of the applied variants that this build does not know.
+    pub(crate) fn unknown_names(&self, decoder: &ProbeDecoder) -> Vec<Bytes> {
+        let unknown = self.probes.keys().filter(|probe| decoder.unknown(probe).is_some());
+        unknown.filter_map(|probe| Some(probe.slice_ref(scalars(probe).last()?.1))).collect()
     }
 
     /// Returns the highest version of a build that has applied a new variant.

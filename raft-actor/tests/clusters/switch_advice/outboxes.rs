@@ -40,6 +40,26 @@ macro_rules! release {
 release!(moved, #[actor] #[serde(flatten)] billing: Billing);
 release!(nested, #[actor] billing: Billing);
 release!(renamed, #[actor] #[serde(rename = "billing")] payments: Billing);
+release!(shifted, #[serde(rename = "charges")] earlier: Outbox<u64>, #[serde(rename = "next")] charges: Outbox<String>);
+release!(retired, #[serde(rename = "charges")] earlier: Outbox<u64>, next: Outbox<String>);
+
+#[replicated]
+#[derive(Default)]
+struct TwoOutboxes {
+    charges: Outbox<u64>,
+    next: Outbox<String>,
+}
+
+#[handlers]
+impl TwoOutboxes {
+    fn charge(&mut self, ctx: &mut ApplyContext<'_>) {
+        self.charges.push(500, ctx).expect("there is room");
+    }
+
+    fn charge_next(&mut self, ctx: &mut ApplyContext<'_>) {
+        self.next.push("500".to_owned(), ctx).expect("there is room");
+    }
+}
 
 /// The same state as that of `Billing`, with further collections.
 #[replicated]
@@ -120,6 +140,25 @@ async fn renamed_actor_stalls_after_a_stop_and_both_ways_on_keep_the_key() {
     assert_eq!(repeated, key);
     in_charge.ask_until(AskOutbox::<u64>::default(), |status| status.pending == 0).await.expect("the job ends");
     wait_until_in_charge(&site.run::<renamed::Shop>(1, NEW).await).await;
+}
+
+#[actix_rt::test]
+async fn outbox_that_takes_the_name_of_an_earlier_one_stalls_too() {
+    let (mut site, old) = Site::found::<TwoOutboxes>(1).await;
+    old.charge().await.expect("it serves");
+    old.charge_next().await.expect("it serves");
+    let finishing = old.deliver_to(DeliveryOptions::default(), |_: Delivery<u64>| async { Ok::<_, Retry>(()) });
+    let _worker = actix_rt::spawn(async move { drop(finishing.await) });
+    old.ask_until(AskOutbox::<u64>::default(), |status| status.pending == 0).await.expect("the job ends");
+    let (attempted, mut attempts) = mpsc::unbounded_channel();
+    let failing = old.deliver_to(DeliveryOptions::default(), move |_: Delivery<String>| {
+        let _ = attempted.send(());
+        async { Err::<(), _>(Retry) }
+    });
+    let _failing_worker = actix_rt::spawn(async move { drop(failing.await) });
+    attempts.recv().await.expect("the worker runs");
+    assert_stalls(&site.run::<shifted::Shop>(1, NEW).await, "`charges`").await;
+    wait_until_in_charge(&site.run::<retired::Shop>(1, 3).await).await;
 }
 
 #[actix_rt::test]

@@ -28,7 +28,7 @@ pub(crate) fn judge_foreign_load(state: &dyn AnyState, snapshot: &SnapshotFile, 
     match renamed_outboxes(state, snapshot) {
         Ok(renamed) if renamed.is_empty() => outcome,
         Ok(renamed) => LoadOutcome::ChangesKeys(renamed),
-        Err(error) => LoadOutcome::Failed(error),
+        Err(error) => LoadOutcome::Failed(error.to_string()),
     }
 }
 

@@ -7,7 +7,7 @@ use crate::builds::{BuildId, Flaw, Release};
 const FIXTURE: &[u8] = include_bytes!("unverified.bin");
 
 fn flaw() -> Flaw {
-    let build = BuildId { executable: 7, architecture: "x86".to_owned(), release: None };
+    let build = BuildId { executable: 7, architecture: "x86".to_owned(), ..BuildId::default() };
     Flaw { release: Release::of(&build, []), has_other_values: true, error: "it differs".to_owned() }
 }
 
