@@ -1,4 +1,4 @@
-//! A node within an application that has its own `main` and `HttpServer`.
+//! A node within an application that has its own `main` and `App`.
 
 use std::fmt::{self, Debug};
 use std::io::{self, Write};
@@ -26,8 +26,10 @@ use tokio::task::JoinHandle;
 use crate::application::Application;
 use crate::config::ConfigError;
 use crate::connection_limit::ConnectionLimiter;
+use crate::embedded_ports::{BACKLOG, PortOptions};
 use crate::failure::Failure;
 use crate::http::port_data::PortData;
+use crate::http_server::{IdleConnections, ServerSetup, http_server};
 use crate::node_context::RunningNode;
 use crate::node_options::NodeOptions;
 use crate::options::Command;
@@ -40,16 +42,14 @@ use crate::{commands, http_socket, https, node};
 
 /// How long the application may take from `embed` to `run` without a warning.
 const RUNS_WITHIN: Duration = Duration::from_secs(5);
-/// Maximum number of connections that wait to be accepted. `HttpServer::backlog` does not apply to a port that is open already.
-const BACKLOG: i32 = 2048;
 
 impl<S: 'static> Server<S> {
-    /// Starts one node for an application that has its own `main` and `HttpServer`. The routes for operators and the page lie
+    /// Starts one node for an application that has its own `main` and `App`. The routes for operators and the page lie
     /// below `scope`, so `"/admin"` gives `raftctl --node http://HOST:PORT/admin`.
     /// [EMBEDDING](raft_actor::manual::guide::embedding) has a whole program. One node runs [all actors](raft_actor::nested) of an application.
     ///
     /// The node takes over SIGTERM, Ctrl-C and SIGHUP, and logs as [`run`](Self::run) does. So set a subscriber of your own before this
-    /// call. The process exits with code 0 after `--check`, or if it is asked to stop before [`EmbeddedNode::run`].
+    /// call. The process exits with code 0 after `--check`, or if it is asked to stop before [`EmbeddedNode::serve`].
     ///
     /// The node takes snapshots by itself.
     ///
@@ -88,7 +88,7 @@ fn plain_scope(scope: &str) -> String {
 }
 
 /// A node that [`Server::embed`] has started. `S` is its state machine, or its `Entities`. Clones are cheap.
-#[must_use = "call run"]
+#[must_use = "call serve"]
 pub struct EmbeddedNode<S> {
     shared: Arc<Shared>,
     state: PhantomData<fn() -> S>,
@@ -149,23 +149,57 @@ impl<S> EmbeddedNode<S> {
         self.shared.data.app()
     }
 
-    /// Asks [`run`](Self::run) to stop the node and the server, as SIGTERM does.
+    /// Asks [`serve`](Self::serve) or [`run`](Self::run) to stop the node and the server, as SIGTERM does.
     pub fn stop(&self) {
         self.shared.stop.notify_one();
     }
 
-    /// Runs `server` at the address of `--http`, with HTTPS if the options ask for it, and runs the [tasks](Server::task). For that
-    /// address, the node replaces the server's `on_connect`. Addresses that you have bound yourself stay as they are.
+    /// Serves the application at the address of `--http`, and runs the [tasks](Server::task). `factory` gets this node, and returns its
+    /// [`app`](Self::app) with your routes, as in `node.serve(|node| node.app().service(book))`. It runs once for each thread
+    /// (`--host-threads`), so create the data that all requests share outside of it.
+    ///
+    /// The server is that of [`Server::main`], with its [limits on connections](crate::http) and on [large answers](crate::http::answers).
+    /// It speaks HTTP/1.1, and HTTPS if the options ask for it.
+    ///
+    /// With `--app HOST:PORT`, it also serves your routes and the health checks at that address, with the same tokens and HTTPS. All other
+    /// routes for operators answer 404 there. `--http` keeps all routes, and gets one thread of its own.
     ///
     /// At SIGTERM, Ctrl-C, [`stop`](Self::stop) or [`RaftHandle::shutdown`], the node hands over its leadership and stops.
     /// Open requests then have the rest of `--stop-timeout`.
     ///
     /// # Errors
-    /// If the server does not use [`app`](Self::app), the node stops by itself, or a task or the server fails.
+    /// If `factory` does not use [`app`](Self::app), the port of `--app` is taken, the node stops by itself, or a task or the server fails.
     /// The other parts are then stopped in the same order.
     ///
     /// # Panics
-    /// If it is called a second time for this node.
+    /// If this node has been served or run before.
+    pub async fn serve<F, T, B>(&self, factory: F) -> Result<(), EmbeddedError>
+    where
+        S: 'static,
+        F: Fn(&Self) -> App<T> + Send + Clone + 'static,
+        T: ServiceFactory<ServiceRequest, Config = (), Response = ServiceResponse<B>> + 'static,
+        T: ServiceFactory<ServiceRequest, Error = actix_web::Error, InitError = ()>,
+        B: MessageBody + 'static,
+    {
+        let node = self.clone();
+        let app = move || factory(&node);
+        let serving = self.shared.serve(&mut |setup| http_server(setup, app.clone()));
+        serving.await
+    }
+
+    /// Like [`serve`](Self::serve), with an `HttpServer` of your own, for example for HTTP/2. For the address of `--http`, the node replaces
+    /// the server's `on_connect`. Addresses that you have bound yourself stay as they are. Such a server has these limits:
+    ///
+    /// - An idle connection ends after the server's `keep_alive`, which is five seconds by default. `--http-idle-timeout` has no effect.
+    /// - A client that has stopped reading keeps its connection, and large answers have no budget.
+    /// - A client whose machine has vanished is noticed after 30 s. But while bytes wait for it, that takes as long as the operating system does.
+    /// - There is no `--app`, and `--host-threads` does not set its workers.
+    ///
+    /// # Errors
+    /// Those of `serve`, and an error if `--app` is given.
+    ///
+    /// # Panics
+    /// If this node has been served or run before.
     pub async fn run<F, I, A, B>(&self, server: HttpServer<F, I, A, B>) -> Result<(), EmbeddedError>
     where
         F: Fn() -> I + Send + Clone + 'static,
@@ -176,9 +210,10 @@ impl<S> EmbeddedNode<S> {
         A::Response: Into<Response<B>>,
         B: MessageBody + 'static,
     {
-        let waiting = self.shared.waiting.lock().unwrap_or_else(PoisonError::into_inner).take();
-        let Waiting { port, until_run, serving } = waiting.expect("an embedded node runs one HttpServer, once");
-        drop(until_run);
+        let (port, serving) = self.shared.end_wait();
+        if let Err(message) = self.shared.ports.check_for_foreign_server() {
+            return self.shared.refuse_options(serving, message).await;
+        }
         let limiter = ConnectionLimiter::default();
         let server = server.disable_signals().on_connect(move |connection, data| {
             if let Some(socket) = https::socket(connection, data) {
@@ -191,13 +226,14 @@ impl<S> EmbeddedNode<S> {
             #[cfg(feature = "tls")]
             Some(config) => server.listen_rustls_0_23(port.listener, config),
         };
-        self.shared.run(serving, server.map_err(Failure::from)?.run()).await
+        self.shared.run(serving, Ok(vec![server.map_err(Failure::from)?.run()]), None).await
     }
 }
 
 /// An embedded node without the application's types.
 struct Shared {
     data: PortData,
+    ports: PortOptions,
     data_dir: PathBuf,
     /// Its handle refuses all requests while the node is stopped on its page.
     first_start: StartedNode,
@@ -226,7 +262,7 @@ impl Waiting {
             if tokio::time::timeout(RUNS_WITHIN, &mut runs).await.is_err() {
                 tracing::warn!(
                     %embedded_at,
-                    "this program has not called EmbeddedNode::run yet, so it serves no HTTP, not even for raftctl init. If it \
+                    "this program has not called EmbeddedNode::run or serve yet, so it serves no HTTP, not even for raftctl init. If it \
                      waits for the cluster, move that work into Server::task. If this is a second node for a second actor, remove its \
                      embed, and put that actor into a field of the first, with #[actor]; see docs/guide/SEVERAL_ACTORS.md"
                 );
@@ -270,7 +306,10 @@ impl Shared {
         log_target: &'static str,
         place: &'static Location<'static>,
     ) -> BoxFuture<'static, Result<Arc<Self>, EmbeddedError>> {
-        assert!(application.program.port.is_none(), "an embedded node has no --app; open that port in your main");
+        assert!(
+            application.program.port.is_none(),
+            "an embedded node has no Server::serve; open that port in your main"
+        );
         application.embedded_at = Some(scope);
         Box::pin(async move {
             let config = options.read(&application)?;
@@ -283,7 +322,8 @@ impl Shared {
                 let _ = writeln!(io::stdout(), "{}", config.overview());
                 log.exit();
             }
-            let more = config.more_options(&application).map_err(Failure::from)?;
+            let mut more = config.more_options(&application).map_err(Failure::from)?;
+            let ports = PortOptions::take(&config, &mut more, options.wrong_variable(application.program.name));
             let out = Output::stdout();
             let Command::Node(mut options) = config.command else { unreachable!("`read` names this command") };
             for peer in &mut options.http_peers {
@@ -303,7 +343,7 @@ impl Shared {
             let first_start = data.slots.own.started().expect("no request could stop it yet");
             let waiting = Mutex::new(Some(Waiting::start(serving, port, log.0.clone(), place)));
             let (has_app, stop, relay) = Default::default();
-            Ok(Arc::new(Self { data, data_dir, first_start, waiting, has_app, stop, relay, out, log }))
+            Ok(Arc::new(Self { data, ports, data_dir, first_start, waiting, has_app, stop, relay, out, log }))
         })
     }
 
@@ -319,24 +359,67 @@ impl Shared {
         }
     }
 
+    fn end_wait(&self) -> (HttpPort, JoinHandle<Serving>) {
+        let waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let Waiting { port, until_run, serving } = waiting.expect("an embedded node runs one HttpServer, once");
+        drop(until_run);
+        (port, serving)
+    }
+
+    /// `start` returns the server for one port.
+    fn serve(
+        &self,
+        start: &mut dyn FnMut(ServerSetup) -> io::Result<actix_server::Server>,
+    ) -> BoxFuture<'_, Result<(), EmbeddedError>> {
+        let (port, serving) = self.end_wait();
+        if let Some(message) = self.ports.wrong_variable() {
+            return self.refuse_options(serving, message.to_owned());
+        }
+        let idle = self.ports.idle_connections();
+        let setups = self.ports.setups(port, &idle);
+        let servers = setups.and_then(|setups| Ok(setups.into_iter().map(start).collect::<io::Result<_>>()?));
+        self.run(serving, servers, Some(idle))
+    }
+
+    /// Stops the node, and returns an error about the options.
+    fn refuse_options(
+        &self,
+        serving: JoinHandle<Serving>,
+        message: String,
+    ) -> BoxFuture<'_, Result<(), EmbeddedError>> {
+        let stopped = self.run(serving, Err(io::Error::other(message.clone()).into()), None);
+        stopped.map(|_| Err(EmbeddedError { message, exit_code: 2 })).boxed()
+    }
+
+    /// Runs the node with these servers. If they could not start, it stops the node.
     fn run(
         &self,
         serving: JoinHandle<Serving>,
-        mut server: actix_server::Server,
+        servers: Result<Vec<actix_server::Server>, Failure>,
+        idle: Option<IdleConnections>,
     ) -> BoxFuture<'_, Result<(), EmbeddedError>> {
         Box::pin(async move {
             let serving = serving.await.map_err(|error| Failure::System(error.into()))?;
+            let (mut servers, mut early_end) = match servers {
+                Ok(servers) => (servers, None),
+                Err(failure) => (Vec::new(), Some(Err(failure))),
+            };
             // The first poll returns when each worker has built its `App`.
-            let (servers, end) = match (&mut server).now_or_never() {
-                None => (vec![server], self.end().boxed()),
-                Some(ended) => (Vec::new(), std::future::ready(ended.map_err(Failure::from)).boxed()),
+            servers.retain_mut(|server| {
+                let Some(ended) = server.now_or_never() else { return true };
+                early_end = Some(ended.map_err(Failure::from));
+                false
+            });
+            let end = match early_end {
+                Some(outcome) => std::future::ready(outcome).boxed(),
+                None => self.end().boxed(),
             };
             let flush = async {
                 if let Some(relay) = self.relay.get() {
                     relay.flush().await;
                 }
             };
-            let outcome = serving.run_with(servers, None, end, flush).await;
+            let outcome = serving.run_with(servers, idle, end, flush).await;
             // Another thread may hold a clone of the node until the process ends.
             self.out.lines().wait_until_written();
             self.log.0.wait_until_written();

@@ -8,7 +8,7 @@
 // `server` is the builder. It reads the `config`, and erases the application's types into an `application`. The commands `dev`
 // and `node` start nodes in a `node_slot` each, and `serve` runs their HTTP servers and `tasks` until a signal comes. All that
 // differs between `one_group` and `entities` is behind the trait in `service`. An `embedded` node is the command `node`
-// with the application's HTTP server.
+// with the application's `App`.
 mod advice;
 mod application;
 #[cfg_attr(not(feature = "tls"), path = "certificates_absent.rs")]
@@ -17,6 +17,7 @@ mod commands;
 mod connection_limit;
 mod dev;
 mod embedded;
+mod embedded_ports;
 #[cfg(feature = "entities")]
 mod entities;
 mod fault_switch;

@@ -1,7 +1,7 @@
 //! The options of the command `node`, as a part of an application's own command line.
 
 use std::collections::BTreeMap;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 
 use clap::builder::Resettable;
 use clap::parser::ValueSource;
@@ -9,7 +9,9 @@ use clap::{Arg, ArgMatches, Args, Command, CommandFactory, FromArgMatches, Id, P
 
 use crate::application::Application;
 use crate::config::{ConfigError, ValidatedConfig, variable_name};
-use crate::options::{HOST_THREADS, HTTP_IDLE_TIMEOUT, Node, command_line};
+use crate::options::{
+    APP, HOST_THREADS, HTTP_IDLE_TIMEOUT, Node, command_line, parse_idle_timeout, parse_listen_address,
+};
 use crate::program::Program;
 
 /// A hidden option, whose default lists the names that the application uses itself.
@@ -29,13 +31,29 @@ pub struct NodeOptions {
     taken: Vec<String>,
 }
 
-/// Returns the options with their names. The application sets the threads and the timeouts of its HTTP server itself.
+fn app_option() -> Arg {
+    let help =
+        "Address for the public, with the application's routes and the health checks, but no route for operators";
+    Arg::new(APP).long(APP).value_name("HOST:PORT").help(help).value_parser(parse_listen_address)
+}
+
+/// Returns why a value is wrong, if it is that of an option which only [`serve`](crate::EmbeddedNode::serve) has.
+fn error_for_serve(option: &str, value: &OsStr) -> Option<String> {
+    let value = value.to_string_lossy();
+    match option {
+        APP => parse_listen_address(&value).err().map(|error| error.to_string()),
+        HTTP_IDLE_TIMEOUT => parse_idle_timeout(&value).err(),
+        _ => None,
+    }
+}
+
+/// Returns the options with their names.
 fn offered() -> Vec<(String, Arg)> {
     let parser = command_line(Program::named(""), &|option| option, |command| command);
     let options = parser.find_subcommand("node").into_iter().flat_map(Command::get_arguments).cloned();
-    let options = options.filter_map(|option| {
-        let name = option.get_long().filter(|name| *name != HTTP_IDLE_TIMEOUT)?.to_owned();
-        let threads = "Threads for the shards of entities [default: half of the cores]";
+    let options = options.chain([app_option()]).filter_map(|option| {
+        let name = option.get_long()?.to_owned();
+        let threads = "Threads for HTTP, and as many for the shards of entities [default: half of the cores]";
         let option = if name == HOST_THREADS { option.help(threads) } else { option };
         Some((name, option))
     });
@@ -59,13 +77,31 @@ impl NodeOptions {
         }
         // All other variables with the program's name belong to the application.
         let variables = offered().into_iter().filter_map(|(name, _)| {
-            let shown = if self.taken.contains(&name) { prefixed(&name) } else { name.clone() };
-            Some((variable_name(program, &name).into(), std::env::var_os(variable_name(program, &shown))?))
+            let value = std::env::var_os(self.variable_of(program, &name))?;
+            if error_for_serve(&name, &value).is_some() {
+                None
+            } else {
+                Some((variable_name(program, &name).into(), value))
+            }
         });
         let parser =
             command_line(application.program, &|option| application.service.adapt_option(option), |command| command);
-        let parser = parser.mut_subcommand("node", |node| node.override_usage(format!("{program} [OPTIONS]")));
+        let parser =
+            parser.mut_subcommand("node", |node| node.arg(app_option()).override_usage(format!("{program} [OPTIONS]")));
         Ok(ValidatedConfig::read(&parser, args, variables.collect())?.0)
+    }
+
+    fn variable_of(&self, program: &str, option: &str) -> String {
+        variable_name(program, &if self.is_taken(option) { prefixed(option) } else { option.to_owned() })
+    }
+
+    /// Returns the error of a variable that [`read`](Self::read) has left out, because a program with its own `HttpServer` may use that
+    /// name for something else.
+    pub(crate) fn wrong_variable(&self, program: &str) -> Option<String> {
+        [APP, HTTP_IDLE_TIMEOUT].into_iter().filter(|option| !self.typed.contains_key(*option)).find_map(|option| {
+            let variable = self.variable_of(program, option);
+            Some(format!("variable {variable}: {}", error_for_serve(option, &std::env::var_os(&variable)?)?))
+        })
     }
 
     /// Returns a line for the end of an error, if some options have other names in this program than in the error.

@@ -25,7 +25,7 @@ use super::http::answers::AnswerBudget;
 use super::http::chaos;
 use super::http::host_names::HostNames;
 use super::http::port_data::PortData;
-use super::http_server::{IdleConnections, StalledReaders, http_server};
+use super::http_server::{IdleConnections, ServerSetup, StalledReaders, http_server};
 use super::https;
 use super::node_slot::NodeSlot;
 use super::program::PortServer;
@@ -96,6 +96,11 @@ pub(super) fn check_start(
     Ok(())
 }
 
+/// Returns whether only its address keeps foreign pages from a port. Tokens and certificates, its credentials, do that by themselves.
+pub(super) fn is_open(listener: &TcpListener, has_credentials: bool) -> std::io::Result<bool> {
+    Ok(!has_credentials && listener.local_addr()?.ip().to_canonical().is_loopback())
+}
+
 /// An open HTTP port of a node.
 pub(super) struct HttpPort {
     pub(super) listener: TcpListener,
@@ -153,9 +158,7 @@ impl Serving {
             let slots = chaos::NodeSlots { own: slot, all: slots.clone() };
             // Both ports get their data and their checks here, so that no protection covers only one of them.
             for (listener, application_port) in listeners {
-                // Tokens and certificates keep foreign pages out by themselves.
-                let is_open =
-                    guard.is_none() && https.is_none() && listener.local_addr()?.ip().to_canonical().is_loopback();
+                let is_open = is_open(&listener, guard.is_some() || https.is_some())?;
                 let data = PortData {
                     application: Arc::clone(application),
                     slots: slots.clone(),
@@ -182,8 +185,9 @@ impl Serving {
         let idle = IdleConnections::new(idle_timeout);
         for HttpPort { listener, https, data } in self.ports.drain(..) {
             let threads = if data.application_port.is_some() { app_threads } else { route_threads };
-            servers
-                .push(http_server(listener, https, data.stalled.clone(), idle.clone(), threads, move || data.app())?);
+            let setup =
+                ServerSetup { https, threads, ..ServerSetup::new(listener, data.stalled.clone(), idle.clone()) };
+            servers.push(http_server(setup, move || data.app())?);
         }
         self.run_with(servers, Some(idle), pending(), ready(())).await
     }

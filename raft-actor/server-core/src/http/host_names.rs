@@ -10,7 +10,7 @@ use actix_web::HttpRequest;
 use actix_web::http::Uri;
 use actix_web::http::header::HOST;
 
-use super::paths::operator_path;
+use super::paths::{PublicPort, operator_path};
 use super::request_errors::InvalidRequest;
 
 /// The host names in a node's options.
@@ -49,10 +49,11 @@ impl HostNames {
 /// Refuses a request under an unknown name, if the node checks all requests. Health checks reveal and change nothing.
 pub(super) fn check_if_open(request: &HttpRequest) -> Result<(), InvalidRequest> {
     let is_health_check = || operator_path(request).is_some_and(|path| path.starts_with("/health/"));
-    match request.app_data::<HostNames>() {
-        Some(names) if names.is_checked_for_all && !is_health_check() => check(request),
-        Some(_) | None => Ok(()),
-    }
+    let is_open = match request.conn_data::<PublicPort>() {
+        Some(port) => port.is_open,
+        None => request.app_data::<HostNames>().is_some_and(|names| names.is_checked_for_all),
+    };
+    if is_open && !is_health_check() { check(request) } else { Ok(()) }
 }
 
 /// Refuses a request under an unknown name.

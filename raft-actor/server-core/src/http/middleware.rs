@@ -9,16 +9,17 @@ use actix_web::body::MessageBody;
 use actix_web::dev::{ServiceRequest, ServiceResponse};
 use actix_web::http::{ConnectionType, StatusCode, header};
 use actix_web::middleware::Next;
-use actix_web::{Error, HttpResponse, ResponseError};
+use actix_web::{Error, HttpMessage, HttpRequest, HttpResponse, ResponseError};
 use raft_actor::web::{is_foreign_page, precondition};
 
-use super::paths::{EmbeddedAt, operator_path};
+use super::events::{WantsEvents, is_from_event_source};
+use super::paths::{EmbeddedAt, is_hidden, operator_path};
 use super::request_errors::InvalidRequest;
 use super::revocable_body::RevocableBody;
 use super::{access, answers, chaos, cors, host_names, remedies};
 use crate::application::Application;
 use crate::connection_limit;
-use crate::http_server::ConnectionInUse;
+use crate::http_server::{ConnectionInUse, is_on_own_server};
 
 /// After how many milliseconds a browser asks again for a stream that could not begin.
 const RETRY_MS: u32 = 1000;
@@ -32,8 +33,9 @@ pub(crate) async fn check_request(
 ) -> Result<ServiceResponse<impl MessageBody>, Error> {
     let connection = ConnectionInUse::of(request.request());
     let closes = connection_limit::is_over_limit(&request);
-    let refusal = connection_limit::overload_response(&request)
-        .or_else(|| check_headers(&request).err().map(|invalid| invalid.error_response()));
+    let refusal = connection_limit::overload_response(&request).or_else(|| {
+        check_port(&request).and_then(|()| check_headers(&request)).err().map(|invalid| invalid.error_response())
+    });
     let cors_headers = cors::DefaultHeaders::of(&request);
     let is_preflight = access::is_preflight(&request) && operator_path(request.request()).is_none();
     // Anybody can send `OPTIONS` to a route that needs no token, so its preflight reaches no handler that was out of reach.
@@ -70,8 +72,12 @@ pub(crate) async fn check_request(
                     Some(revoked) => answer.map_body(|head, body| RevocableBody::wrap(head, body, revoked)),
                 };
                 // An application's own server does not close stalled connections, so these would keep the budget for ever.
-                let is_embedded = answer.request().app_data::<EmbeddedAt>().is_some();
-                if is_embedded { answer } else { answers::pace(answer) }.map_into_right_body()
+                let is_paced =
+                    answer.request().app_data::<EmbeddedAt>().is_none() || is_on_own_server(answer.request());
+                if is_paced { answers::pace(answer) } else { answer }.map_into_right_body()
+            } else if answer.status() == StatusCode::SERVICE_UNAVAILABLE && awaits_events(answer.request()) {
+                let (request, response) = answer.map_into_boxed_body().into_parts();
+                ServiceResponse::new(request, retry_if_unavailable(response)).map_into_right_body()
             } else if answer.status() == StatusCode::SERVICE_UNAVAILABLE {
                 remedies::add_to(answer.map_into_boxed_body()).map_into_right_body()
             } else {
@@ -85,6 +91,20 @@ pub(crate) async fn check_request(
         answer.response_mut().head_mut().set_connection_type(ConnectionType::Close);
     }
     Ok(answer)
+}
+
+/// The port for the public has no routes for operators, whatever token a request has.
+fn check_port(request: &ServiceRequest) -> Result<(), InvalidRequest> {
+    if is_hidden(request.request()) {
+        Err(InvalidRequest::NoSuchRoute { path: request.path().to_owned() })
+    } else {
+        Ok(())
+    }
+}
+
+/// Returns whether a browser's `EventSource` has asked a route that takes an [`EventStream`](super::EventStream).
+fn awaits_events(request: &HttpRequest) -> bool {
+    request.extensions().contains::<WantsEvents>() && is_from_event_source(request)
 }
 
 /// Returns whether the node decides which pages may send this request. An application can take that over only for its own routes.

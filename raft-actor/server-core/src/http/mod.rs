@@ -5,9 +5,10 @@
 //!   five to ten seconds. The others stay open for `--http-idle-timeout`, and at most five seconds longer.
 //! - A new connection has five seconds to send its first request, and gets 408 otherwise.
 //! - A node that stops closes its idle connections, and does not wait for their timeout.
-//! - TCP's keepalive probes end the connection of a client whose machine has vanished, after 65 s. The server of an embedded node needs
-//!   30 s, but while it still has bytes to send, it waits as long as the operating system does.
+//! - TCP's keepalive probes end the connection of a client whose machine has vanished, after 65 s.
 //! - Every connection has `TCP_NODELAY`, so the events of a stream leave at once.
+//!
+//! An `HttpServer` of your own has [other limits](crate::EmbeddedNode::run).
 
 pub(crate) mod access;
 pub mod answers;
@@ -16,6 +17,7 @@ pub(crate) mod body;
 pub(crate) mod chaos;
 mod cors;
 pub(crate) mod current_node;
+mod events;
 pub(crate) mod host_names;
 mod init;
 mod log_level;
@@ -30,5 +32,6 @@ pub(crate) mod retry_headers;
 mod revocable_body;
 pub(crate) mod routes;
 
+pub use events::{EventStream, feed_response};
 pub use middleware::retry_if_unavailable;
 pub use routes::{operator_routes, wrong_method};

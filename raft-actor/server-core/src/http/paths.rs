@@ -10,6 +10,13 @@ const DECODINGS: usize = 2;
 /// Marks the server of `--app`, where all paths belong to the application.
 pub(crate) struct OnApplicationPort;
 
+/// Marks a connection to the `--app` of an embedded node. It belongs to the connection, because both ports run the same `App`.
+#[derive(Clone)]
+pub(crate) struct PublicPort {
+    /// Whether only its address keeps foreign pages out.
+    pub(crate) is_open: bool,
+}
+
 /// Marks the server of an application that embeds its node. It has the scope of the routes for operators.
 pub(crate) struct EmbeddedAt(pub(crate) String);
 
@@ -31,6 +38,12 @@ pub(crate) fn operator_path(request: &HttpRequest) -> Option<&str> {
     let scope = request.app_data::<EmbeddedAt>().map_or("", |EmbeddedAt(scope)| scope);
     let path = within_scope(scope, request.match_info().as_str())?;
     request.app_data::<OnApplicationPort>().is_none().then(|| without_last_slash(path))
+}
+
+/// Returns whether a request asks the port for the public for a route that only operators may see.
+pub(super) fn is_hidden(request: &HttpRequest) -> bool {
+    let Some(path) = operator_path(request) else { return false };
+    request.conn_data::<PublicPort>().is_some() && !["/health/live", "/health/ready"].contains(&path)
 }
 
 /// Calls `visit` with each path that the application may take this request for, without a slash at its end.

@@ -102,6 +102,7 @@ enum StopPhase {
 pub(crate) struct ConnectionState {
     is_blocked: Cell<bool>,
     resets: Cell<bool>,
+    is_closed_by_client: Cell<bool>,
     /// The number of its [`ConnectionInUse`].
     uses: Cell<usize>,
     stop: Cell<StopPhase>,
@@ -111,6 +112,11 @@ impl ConnectionState {
     /// Returns whether bytes wait for the reader. The task of the connection is woken when that ends.
     pub(crate) fn is_blocked(&self) -> bool {
         self.is_blocked.get()
+    }
+
+    /// Returns whether the client sends no more. It may still wait for an answer, but a browser does not.
+    pub(crate) fn is_closed_by_client(&self) -> bool {
+        self.is_closed_by_client.get()
     }
 
     #[cfg(test)]
@@ -152,6 +158,11 @@ impl ConnectionInUse {
         state.uses.update(|uses| uses + 1);
         Self(state)
     }
+}
+
+/// Returns whether the server of this crate has accepted the request, and not an `HttpServer` of the application.
+pub(crate) fn is_on_own_server(request: &HttpRequest) -> bool {
+    request.conn_data::<Rc<ConnectionState>>().is_some()
 }
 
 impl Deref for ConnectionInUse {
@@ -260,8 +271,10 @@ impl AsyncRead for Connection {
         if self.state.is_blocked() {
             return Poll::Pending;
         }
+        let room = buffer.remaining();
         let read = Pin::new(&mut self.stream).poll_read(context, buffer);
         if read.is_ready() {
+            self.state.is_closed_by_client.set(room > 0 && buffer.remaining() == room);
             self.idle.record_use();
             return read;
         }

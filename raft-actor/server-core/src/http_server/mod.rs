@@ -17,6 +17,7 @@ use actix_web::dev::{AppConfig, ServiceResponse};
 use actix_web::rt::net::TcpStream;
 
 use super::connection_limit::ConnectionLimiter;
+use super::http::paths::PublicPort;
 use super::{http_socket, https};
 
 mod app_config;
@@ -26,22 +27,38 @@ mod idle;
 mod tests;
 
 use connection::Connection;
-pub(crate) use connection::{ConnectionInUse, StalledReaders};
+pub(crate) use connection::{ConnectionInUse, StalledReaders, is_on_own_server};
 pub(crate) use idle::IdleConnections;
 
 /// How long a connection that is being closed may take for that.
 const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long the requests in progress may take when the server stops, in seconds.
-const SHUTDOWN_TIMEOUT_SECONDS: u64 = 2;
+/// How long the requests in progress may take when the server stops, unless the node is embedded.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Returns a server that answers with `app` on this many threads. It runs when it is polled.
+/// A port, and how its server treats the connections.
+pub(crate) struct ServerSetup {
+    pub(crate) listener: TcpListener,
+    pub(crate) https: Option<https::Config>,
+    pub(crate) stalled: StalledReaders,
+    pub(crate) idle: IdleConnections,
+    pub(crate) threads: usize,
+    /// How long the requests in progress may take when the server stops.
+    pub(crate) shutdown_timeout: Duration,
+    /// Each connection gets a clone.
+    pub(crate) public_port: Option<PublicPort>,
+}
+
+impl ServerSetup {
+    /// Returns a setup without HTTPS, on one thread.
+    pub(crate) fn new(listener: TcpListener, stalled: StalledReaders, idle: IdleConnections) -> Self {
+        Self { listener, https: None, stalled, idle, threads: 1, shutdown_timeout: SHUTDOWN_TIMEOUT, public_port: None }
+    }
+}
+
+/// Returns a server that answers with `app`. It runs when it is polled.
 #[cfg_attr(not(feature = "tls"), allow(clippy::clone_on_copy, reason = "the settings for TLS are not `Copy`"))]
 pub(super) fn http_server<App, Factory, Body>(
-    listener: TcpListener,
-    https: Option<https::Config>,
-    stalled: StalledReaders,
-    idle: IdleConnections,
-    threads: usize,
+    setup: ServerSetup,
     app: impl Fn() -> App + Clone + Send + 'static,
 ) -> io::Result<Server>
 where
@@ -51,19 +68,24 @@ where
     Factory::InitError: Debug,
     Body: MessageBody + 'static,
 {
-    let server = Server::build().workers(threads).shutdown_timeout(SHUTDOWN_TIMEOUT_SECONDS).disable_signals();
+    let ServerSetup { listener, https, stalled, idle, threads, shutdown_timeout, public_port } = setup;
+    let server = Server::build().workers(threads).shutdown_timeout(shutdown_timeout.as_secs()).disable_signals();
     let shutdown = server.graceful_shutdown_signal();
     let config = app_config::of_port(https.is_some(), listener.local_addr()?);
     let server = server.listen("http", listener, move || {
         let shutdown = shutdown.clone();
         let config = config.clone();
         let limiter = ConnectionLimiter::default();
+        let public_port = public_port.clone();
         let http = HttpService::build()
             // This turns the timer of actix-http off. Each connection has an `IdleTimer`.
             .keep_alive(KeepAlive::Os)
             .client_disconnect_timeout(DISCONNECT_TIMEOUT)
             .on_connect_ext(move |connection: &Connection, data| {
                 data.insert(connection.state());
+                if let Some(port) = &public_port {
+                    data.insert(port.clone());
+                }
                 if let Some(socket) = https::socket(connection.stream(), data) {
                     http_socket::prepare(socket);
                     limiter.check_connection(socket, data);

@@ -31,7 +31,7 @@ async fn stalled_reader_is_reset_and_its_answer_is_dropped() {
         ready(HttpResponse::Ok().streaming(stream::repeat(()).map(chunk)))
     };
     let app = move || App::new().wrap(from_fn(check_request)).default_service(web::to(endless.clone()));
-    let server = http_server(listener, None, stalled.clone(), patient(), 1, app).expect("a server");
+    let server = http_server(ServerSetup::new(listener, stalled.clone(), patient()), app).expect("a server");
     let handle = server.handle();
     actix_rt::spawn(server);
 
@@ -92,7 +92,7 @@ async fn connection_is_closed_when_idle_but_not_during_a_silent_request() {
         }
     };
     let app = move || App::new().wrap(from_fn(check_request)).default_service(web::to(echo.clone()));
-    let server = http_server(listener, None, StalledReaders::default(), IdleConnections::new(TIMEOUT), 1, app);
+    let server = http_server(ServerSetup::new(listener, StalledReaders::default(), IdleConnections::new(TIMEOUT)), app);
     let server = server.expect("a server");
     let handle = server.handle();
     actix_rt::spawn(server);
@@ -113,7 +113,7 @@ async fn handler_sees_the_address_of_its_port() {
         format!("{} {} {}", config.secure(), config.host(), config.local_addr())
     };
     let app = move || App::new().default_service(web::to(show));
-    let server = http_server(listener, None, StalledReaders::default(), patient(), 1, app).expect("a server");
+    let server = http_server(ServerSetup::new(listener, StalledReaders::default(), patient()), app).expect("a server");
     let handle = server.handle();
     actix_rt::spawn(server);
 
@@ -152,7 +152,7 @@ async fn stop_closes_each_connection_as_soon_as_it_has_no_request() {
         let routes = App::new().route("/stream", web::post().to(stream)).default_service(web::to(echo.clone()));
         routes.wrap(from_fn(check_request))
     };
-    let server = http_server(listener, None, StalledReaders::default(), patient(), 1, app).expect("a server");
+    let server = http_server(ServerSetup::new(listener, StalledReaders::default(), patient()), app).expect("a server");
     let handle = server.handle();
     actix_rt::spawn(server);
     let send = async |path: &str, body: &str| {

@@ -1,37 +1,25 @@
 //! `GET /watch`: the changes of keys, as server-sent events.
 //!
-//! The stream always tells its position in an `id:` line: first of all, while it skips the changes of other keys, and
-//! last of all. Such a line without data fires no event in a browser, but becomes its `Last-Event-ID`.
-//!
 //! The changes of a transaction share one index, and a client may be cut off between them. So only the last one has that index,
 //! as its `id` and its `index`. The others have the index before, from which the client gets the whole transaction again.
 
 use std::time::Duration;
 
 use actix_web::error::InternalError;
-use actix_web::http::{Method, header};
-use actix_web::web::Bytes;
-use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder};
-use futures_util::stream::{BoxStream, iter, unfold};
-use futures_util::{Stream, StreamExt};
-use raft_actor::client::FeedBatch;
+use actix_web::http::header::{self, HeaderName};
+use actix_web::{HttpRequest, HttpResponse};
+use futures_util::StreamExt;
+use raft_actor::StateMachine;
 use raft_actor::collections::HistoryId;
 use raft_actor::prelude::{Compacted, FeedEvent, FollowError, LogIndex, RaftClient, RaftHandle};
 use raft_actor::web::explained;
-use raft_actor::{ReadError, StateMachine};
-use raft_actor_server::http::retry_if_unavailable;
+use raft_actor_server::http::{feed_response, retry_if_unavailable};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::InvalidRequest;
-use super::answers::watch_body;
 use super::request::{check_key_length, parse_query, parse_timeout, refuse_foreign_or_conditional};
 use crate::store::{self, Answer, Change, Query, Store, Watch};
-
-/// Maximum time without data. After that, the position is sent again, which shows whether the connection still exists.
-const SILENCE_MAX: Duration = Duration::from_secs(10);
-/// Maximum number of changes that are sent together.
-const BATCH_MAX: usize = 64;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -52,16 +40,6 @@ struct ChangeData<'a> {
     /// The index of the transaction, if further changes of it follow.
     #[serde(skip_serializing_if = "Option::is_none")]
     txn: Option<LogIndex>,
-}
-
-/// What a watch sends.
-enum WatchItem {
-    /// The changes of one command.
-    Changes(LogIndex, Vec<FeedEvent<Change>>),
-    /// The client has all changes through this index.
-    Position(LogIndex),
-    /// The stream ends for this reason.
-    End(String),
 }
 
 /// `GET /watch?prefix=P&after=INDEX&history=H`. The stream ends if this node cannot continue it; the client then resumes at any node.
@@ -90,48 +68,10 @@ async fn begin(http: &HttpRequest, raft: RaftHandle<Store>) -> actix_web::Result
         Some(Ok(batch)) => batch.history,
         None => history,
     };
-    if http.method() == Method::HEAD {
-        return Ok(event_stream(history).body(actix_web::body::None::new()));
-    }
-    let open = move |after| lines(after, raft.follow_batches(after, query.clone()));
-    Ok(event_stream(history).streaming(watch_body(http, after, open)))
-}
-
-/// Returns the server-sent events of the batches that follow an index, in chunks of whole events.
-fn lines(
-    after: LogIndex,
-    batches: BoxStream<'static, Result<FeedBatch<Change>, FollowError<ReadError>>>,
-) -> impl Stream<Item = Bytes> {
-    let items = iter([WatchItem::Position(after)]).chain(batches.flat_map(|batch| iter(items_of(batch))));
-    unfold((items.ready_chunks(BATCH_MAX), after), |(mut items, mut position)| async move {
-        let next = tokio::time::timeout(SILENCE_MAX, items.next()).await;
-        let mut lines = Vec::new();
-        for item in next.unwrap_or_else(|_silence| Some(vec![WatchItem::Position(position)]))? {
-            position = write_item(&item, position, &mut lines);
-        }
-        Some((Bytes::from(lines), (items, position)))
-    })
-}
-
-fn event_stream(history: HistoryId) -> HttpResponseBuilder {
-    let mut response = HttpResponse::Ok();
-    response.content_type("text/event-stream; charset=utf-8").insert_header((header::CACHE_CONTROL, "no-cache"));
-    // Without this header, nginx would collect the events in its buffer.
-    response.insert_header(("x-accel-buffering", "no"));
-    response.insert_header(("raft-history", history.get()));
-    response
-}
-
-fn items_of(batch: Result<FeedBatch<Change>, FollowError<ReadError>>) -> Vec<WatchItem> {
-    match batch {
-        Ok(FeedBatch { events, position, .. }) => {
-            let skips = events.last().is_none_or(|last| last.index < position);
-            let commands =
-                events.chunk_by(|a, b| a.index == b.index).map(|all| WatchItem::Changes(all[0].index, all.to_vec()));
-            commands.chain(skips.then_some(WatchItem::Position(position))).collect()
-        }
-        Err(error) => vec![WatchItem::End(error.to_string())],
-    }
+    let follow = move |after| raft.follow_batches(after, query.clone());
+    let mut response = feed_response(http, after, follow, write_changes);
+    response.headers_mut().insert(HeaderName::from_static("raft-history"), history.get().into());
+    Ok(response)
 }
 
 fn last_event_id(http: &HttpRequest) -> Result<Option<u64>, InvalidRequest> {
@@ -192,34 +132,17 @@ fn compacted_response(Compacted { oldest, .. }: Compacted) -> HttpResponse {
     HttpResponse::Gone().json(json!({ "error": "compacted", "oldest": oldest, "detail": detail }))
 }
 
-/// Writes the lines of an item, and returns the client's position after them. An error becomes a comment, because every
-/// `data` line is a change. The client learns the rest when it resumes.
-fn write_item(item: &WatchItem, before: LogIndex, lines: &mut Vec<u8>) -> LogIndex {
-    let position = match item {
-        WatchItem::Changes(index, _) | WatchItem::Position(index) => *index,
-        WatchItem::End(_) => before,
-    };
-    let id = format!("id: {position}\n");
-    match item {
-        WatchItem::Changes(_, changes) => {
-            for FeedEvent { event: change, ends_command, .. } in changes {
-                let (id, index, txn, end) = match ends_command {
-                    true => (id.as_str(), position, None, "\n"),
-                    false => ("", position.prev(), Some(position), "\n\n"),
-                };
-                lines.extend(id.bytes().chain(*b"data: "));
-                serde_json::to_writer(&mut *lines, &ChangeData { index, change, txn })
-                    .expect("a list in memory takes JSON");
-                lines.extend(end.bytes());
-            }
-        }
-        WatchItem::Position(_) => lines.extend(id.bytes()),
-        WatchItem::End(why) => lines.extend((id + &comment(why)).bytes()),
+/// Writes the changes of one command.
+fn write_changes(changes: &[FeedEvent<Change>], lines: &mut Vec<u8>) {
+    for FeedEvent { index, event: change, ends_command, .. } in changes {
+        let data = if *ends_command {
+            lines.extend(format!("id: {index}\n").bytes());
+            ChangeData { index: *index, change, txn: None }
+        } else {
+            ChangeData { index: index.prev(), change, txn: Some(*index) }
+        };
+        lines.extend(b"data: ");
+        serde_json::to_writer(&mut *lines, &data).expect("a list in memory takes JSON");
+        lines.extend(b"\n\n");
     }
-    lines.push(b'\n');
-    position
-}
-
-fn comment(text: &str) -> String {
-    format!(": {}\n", text.replace(['\r', '\n'], " "))
 }

@@ -122,6 +122,10 @@ impl AnswerBudget {
         Counted::new(&self.open_watches, 1)
     }
 
+    pub(crate) fn open_watches(&self) -> u64 {
+        self.open_watches.load(Relaxed)
+    }
+
     /// Returns the bytes of all claims.
     pub fn waiting_bytes(&self) -> u64 {
         self.waiting_bytes.load(Relaxed)
@@ -129,7 +133,7 @@ impl AnswerBudget {
 
     /// Adds the claimed bytes and the number of watches.
     pub fn add_metrics(&self, metrics: &mut Metrics) {
-        metrics.gauge("raft_http_watches", "Watches that are open.", self.open_watches.load(Relaxed));
+        metrics.gauge("raft_http_watches", "Watches that are open.", self.open_watches());
         metrics.gauge(
             "raft_http_waiting_answer_bytes",
             "Bytes of large answers that wait for their readers.",

@@ -22,7 +22,7 @@ use raft_actor::LogIndex;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::timeout;
 
-use super::{AnswerBudget, Claim, PIECE_BYTES, Share};
+use crate::http::answers::{AnswerBudget, Claim, PIECE_BYTES, Share};
 
 /// What a stream of changes holds besides the lines that it has returned: a page of the feed, which has up to 1 MiB and
 /// one more value.
@@ -37,7 +37,7 @@ type PieceSender = mpsc::Sender<io::Result<Bytes>>;
 
 /// Returns the body of a watch. `open` returns the server-sent events after an index, in chunks of whole events. It is
 /// called again with the last `id:` that was sent, as a client would resume.
-pub(in crate::http) fn watch_body<Chunks, Open>(
+pub(super) fn watch_body<Chunks, Open>(
     http: &HttpRequest,
     after: LogIndex,
     open: Open,

@@ -1,4 +1,4 @@
-//! Large answers, within the server's budget. `watch_body` lets a watch give its memory back while its reader does not read.
+//! Large answers, within the server's budget.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -13,10 +13,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::InvalidRequest;
 
-mod watch_body;
-
 pub(super) use raft_actor_server::http::answers::{AnswerBudget, Claim, PIECE_BYTES, Share, UNCOUNTED_BYTES};
-pub(super) use watch_body::watch_body;
 
 /// Reads an answer, and claims its `size` unless that is small. If the budget has no room, waits for that and reads again,
 /// so that a request holds no answer while it waits.
