@@ -194,6 +194,9 @@ pub(crate) fn unix_millis(date: SystemTime) -> u64 {
     date.duration_since(SystemTime::UNIX_EPOCH).map_or(0, millis)
 }
 
+/// The end of the year 9999, in milliseconds since 1970. Each platform's `SystemTime` can hold it.
+pub(crate) const DATE_MS_MAX: u64 = 253_402_300_799_999;
+
 /// Returns the milliseconds of a deadline, rounded up, so that nothing happens before it.
 pub(crate) fn deadline_millis(deadline: Duration) -> u64 {
     millis(deadline.saturating_add(Duration::from_nanos(999_999)))

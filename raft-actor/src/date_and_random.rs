@@ -32,10 +32,13 @@
 //! # }
 //! ```
 //!
+//! [`DateTimers`] call a handler at a date.
+//!
 //! An entity takes the same option. A state machine without the attributes implements
 //! [`needs_date_and_random`](crate::StateMachine::needs_date_and_random).
 //! [STATE_MACHINES](crate::manual::guide::state_machines#dates-and-random-numbers) is the guide.
 
+pub use crate::collections::date_timers::DateTimers;
 // No other module exports the trait. A glob import would bring it into a program whose own trait has a method `now`.
 pub use crate::state_machine::date_and_random::DateAndRandom;
 pub use crate::state_machine::random::Random;

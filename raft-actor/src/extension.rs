@@ -41,6 +41,7 @@ pub use crate::state_machine::hooks::{Declaration, Hooks};
 pub use crate::state_machine::key_table::{FirstUse, KeyTable};
 pub use crate::state_machine::nesting::Nesting;
 use crate::state_machine::old_state::{OldState, name_fields};
+pub use crate::state_machine::query_context::{date_of, with_date};
 pub use crate::state_machine::rollback::Rollback;
 pub use crate::state_machine::variants::is_unknown_variant;
 

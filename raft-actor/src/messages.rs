@@ -131,6 +131,7 @@ pub trait HandlesQuery<Q: Message>: StateMachine {
 ///     commands { order: Order, cancel: Cancel }    // NAME: TYPE, with impl Update<TYPE>
 ///     queries { stock: Stock }                     // NAME: TYPE, with impl Answer<TYPE>
 ///     timers { ends, #[since(2)] reminders }       // FIELD, of type Timers<M>, with impl Update<M>
+///     date_timers { nights }                       // the same for a FIELD of type DateTimers<M>; needs `needs_date_and_random`
 ///     outboxes { mail: Mail }                      // FIELD: TYPE, for a field of type Outbox<TYPE>
 ///     feeds { sales }                              // FIELD, of type Feed<E>, whose events a maximum age or a purge removes
 ///     frees_space { cancel }                       // NAME of a command that only makes the state smaller
@@ -143,7 +144,7 @@ pub trait HandlesQuery<Q: Message>: StateMachine {
 /// never change these. You may rename the types and reorder the lists. The messages and their results need `Serialize`
 /// and `Deserialize`.
 ///
-/// Each timer that is due gets a log entry of its own, in the order of the deadlines. Its result is dropped. Among equal
+/// Each timer that is due gets a log entry of its own, in the order of the deadlines. Its result is dropped, and an `Err` is logged. Among equal
 /// deadlines, fields come in the order of their names, and the timers of a field in the order in which they were set.
 /// Timers and feeds with `#[since(N)]` act only once the group uses [version](StateMachine::version) N of its commands.
 ///
@@ -154,11 +155,25 @@ pub trait HandlesQuery<Q: Message>: StateMachine {
 /// outbox. It also says what to keep as it is while a log contains alarms of version 0.1.1, which name no field.
 #[macro_export]
 macro_rules! replicated_actor {
+    (@fire $state:ident.$field:ident, $ctx:ident) => {
+        if let ::core::option::Option::Some(__message) = $state.$field.pop_due($ctx)
+            .filter(|__due| $crate::messages::support::begin_timer($ctx, ::core::stringify!($field), __due))
+        {
+            #[allow(unused_imports)]
+            use $crate::messages::support::{IsResult as _, IsNoResult as _};
+            static __HAS_WARNED: ::core::sync::atomic::AtomicBool = ::core::sync::atomic::AtomicBool::new(false);
+            let __name = ::core::any::type_name_of_val(&__message);
+            if (&$crate::messages::support::Returned($crate::messages::Update::update($state, __message, $ctx))).is_error() {
+                $crate::messages::support::log_error_of_timer(__name, &__HAS_WARNED);
+            }
+        }
+    };
     ($state:ty {
         $(@checked($checked:ty, $declaration:expr) @since { $($versions:tt)* } @actors { $($actors:tt)* })?
         $(commands { $($command:ident: $command_type:ty),* $(,)? })?
         $(queries { $($query:ident: $query_type:ty),* $(,)? })?
         $(timers { $($(#[since($since:expr)])? $timers:ident $(: $key:ty)?),* $(,)? })?
+        $(date_timers { $($(#[since($dates_since:expr)])? $dates:ident),* $(,)? })?
         $(outboxes { $($outbox:ident: $item:ty),* $(,)? })?
         $(feeds { $($(#[since($feed_since:expr)])? $feed:ident),* $(,)? })?
         $(frees_space { $($freeing:ident),* $(,)? })?
@@ -170,6 +185,7 @@ macro_rules! replicated_actor {
             [$($($command: $command_type,)*)? $($($outbox: $crate::collections::OutboxStep<$item>,)*)?]
             [$($($query: $query_type,)*)? $($($outbox: $crate::collections::AskOutbox<$item>,)*)?]
             [$($($timers: [$($since)?],)*)?]
+            [$($($dates: [$($dates_since)?],)*)?]
             [$($($outbox: $item,)*)?]
             [$($($feed: [$($feed_since)?],)*)?]
             [$($($freeing)*)?]
@@ -183,6 +199,7 @@ macro_rules! replicated_actor {
         [$($command:ident: $command_type:ty,)*]
         [$($query:ident: $query_type:ty,)*]
         [$($timers:ident: [$($since:expr)?],)*]
+        [$($dates:ident: [$($dates_since:expr)?],)*]
         [$($outbox:ident: $item:ty,)*]
         [$($feed:ident: [$($feed_since:expr)?],)*]
         [$($freeing:ident)*]
@@ -218,6 +235,7 @@ macro_rules! replicated_actor {
             #[serde(crate = "__support::serde")]
             pub enum __TimerField {
                 $($timers,)*
+                $($dates,)*
             }
             #[derive(__support::serde::Serialize, __support::serde::Deserialize)]
             #[serde(crate = "__support::serde")]
@@ -245,16 +263,23 @@ macro_rules! replicated_actor {
 
             /// Returns the fields with timers that fire in this version of commands, in the order of the list.
             fn __listed_timers(version: u32) -> impl ::core::iter::Iterator<Item = (&'static str, __TimerField)> {
-                let listed: &[(&str, __TimerField, &[u32])] =
-                    const { &[$((::core::stringify!($timers), __TimerField::$timers, &[$($since)?])),*] };
+                let listed: &[(&str, __TimerField, &[u32])] = const {
+                    &[
+                        $((::core::stringify!($timers), __TimerField::$timers, &[$($since)?]),)*
+                        $((::core::stringify!($dates), __TimerField::$dates, &[$($dates_since)?]),)*
+                    ]
+                };
                 let fires = move |(.., since): &&(_, _, &[u32])| __support::has_begun(version, since);
                 listed.iter().filter(fires).map(|(name, field, _)| (*name, *field))
             }
 
-            fn __next_deadline(state: &$state, field: __TimerField) -> Option<::core::time::Duration> {
+            fn __next_deadline(
+                state: &$state, field: __TimerField, ctx: &$crate::QueryContext
+            ) -> Option<::core::time::Duration> {
                 $(let state: &$checked = state;)?
                 match field {
                     $(__TimerField::$timers => state.$timers.next_deadline(),)*
+                    $(__TimerField::$dates => state.$dates.due_since(ctx),)*
                 }
             }
 
@@ -266,16 +291,17 @@ macro_rules! replicated_actor {
                 $(if __support::has_begun(ctx.version(), &[$($feed_since)?]) {
                     state.$feed.forget_due(ctx);
                 })*
-                match __support::earliest_field(fields, |field| __next_deadline(state, field)) {
+                let __present = __support::present_of(ctx);
+                match __support::earliest_field(fields, |field| __next_deadline(state, field, &__present)) {
                     $(Some(__TimerField::$timers) => {
                         __support::identify_timer(
                             ctx, &|| state.$timers.next_deadline().map(|__at| (__at, state.$timers.count_due(__at)))
                         );
-                        if let Some(message) = state.$timers.pop_due(ctx).filter(|__due| {
-                            __support::begin_timer(ctx, ::core::stringify!($timers), __due)
-                        }) {
-                            let _ = $crate::messages::Update::update(state, message, ctx);
-                        }
+                        $crate::replicated_actor!(@fire state.$timers, ctx);
+                    })*
+                    $(Some(__TimerField::$dates) => {
+                        __support::identify_date_timer(ctx, &state.$dates);
+                        $crate::replicated_actor!(@fire state.$dates, ctx);
                     })*
                     _ => {}
                 }
@@ -310,6 +336,20 @@ macro_rules! replicated_actor {
                         })*
                         $(__nested::erase_history::<$field>(&mut state.$actor, ctx, through);)*
                     };
+                    __hooks.first_date = |state, ctx| {
+                        __support::earliest_date([
+                            $(if __support::has_begun(ctx.version(), &[$($dates_since)?]) {
+                                state.$dates.first_date()
+                            } else {
+                                None
+                            },)*
+                            $(__nested::first_date::<$field>(&state.$actor, ctx),)*
+                        ])
+                    };
+                    __hooks.dates_due = |state, ctx| {
+                        0 $(+ state.$dates.count_due(ctx))* $(+ __nested::dates_due::<$field>(&state.$actor, ctx))*
+                    };
+                    __hooks.nested_actors = Some(|state| ::std::vec![$(__nested::outline::<$field>(&state.$actor)),*]);
                     __hooks
                 };
 
@@ -357,7 +397,7 @@ macro_rules! replicated_actor {
 
                 fn alarm(&self, ctx: &$crate::QueryContext) -> Option<(::core::time::Duration, __Command)> {
                     let timers =
-                        __listed_timers(ctx.version()).filter_map(|(_, field)| __next_deadline(self, field)).min();
+                        __listed_timers(ctx.version()).filter_map(|(_, field)| __next_deadline(self, field, ctx)).min();
                     let deadline = __support::earliest([
                         timers,
                         $(self.$outbox.next_deadline(),)*
@@ -368,7 +408,7 @@ macro_rules! replicated_actor {
                         },)*
                     ]);
                     let alarm = deadline.map(|deadline| {
-                        let has_timers = |field| __next_deadline(self, field).is_some();
+                        let has_timers = |field| __next_deadline(self, field, ctx).is_some();
                         let fields = __support::fields_to_name(__listed_timers(ctx.version()), has_timers, ctx);
                         (deadline, fields.map_or(__Command::__Alarm, __Command::__Timers))
                     });
@@ -488,64 +528,5 @@ macro_rules! replicated_actor {
     };
 }
 
-/// What the expansion of [`replicated_actor!`](crate::replicated_actor) uses.
 #[doc(hidden)]
-pub mod support {
-    use std::time::Duration;
-
-    pub use actix::Message;
-    pub use serde;
-
-    pub use crate::state_machine::old_rules::unnamed_fields;
-    use crate::state_machine::{ApplyContext, QueryContext, old_rules};
-
-    #[derive(Message)]
-    #[rtype(result = "()")]
-    pub enum NoMessage {}
-
-    /// `next`: the deadline of the next timer, and how many timers still have it.
-    pub fn identify_timer(ctx: &mut ApplyContext<'_>, next: &dyn Fn() -> Option<(Duration, usize)>) {
-        ctx.nesting.identify_next_handler(&|| crate::encoding::encode_to_bytes(&format!("{:?}", next()?)).ok());
-    }
-
-    /// Returns whether to run the handler of this timer, which the operator may have dropped.
-    pub fn begin_timer<M>(ctx: &mut ApplyContext<'_>, field: &'static str, _: &M) -> bool {
-        ctx.nesting.begin_timer(field, std::any::type_name::<M>())
-    }
-
-    /// `since` has the number of a field's `#[since]`, or nothing.
-    #[inline]
-    pub fn has_begun(version: u32, since: &[u32]) -> bool {
-        since.iter().all(|since| version >= *since)
-    }
-
-    pub fn record_worker_step(ctx: &mut ApplyContext<'_>) {
-        ctx.nesting.has_stepped_outbox = true;
-    }
-
-    pub fn pass_on<Outbox>(pending: u64, outbox: &mut Outbox, heir: &mut Outbox) -> bool {
-        (pending > 0).then(|| std::mem::swap(outbox, heir)).is_some()
-    }
-
-    pub fn earliest<const N: usize>(deadlines: [Option<Duration>; N]) -> Option<Duration> {
-        deadlines.into_iter().flatten().min()
-    }
-
-    /// Returns the field with the earliest deadline. Among equal deadlines, that is the first in the list.
-    pub fn earliest_field<F: Copy>(fields: &[F], deadline: impl Fn(F) -> Option<Duration>) -> Option<F> {
-        let deadlines = fields.iter().filter_map(|field| Some((deadline(*field)?, *field)));
-        deadlines.min_by_key(|(deadline, _)| *deadline).map(|(_, field)| field)
-    }
-
-    /// Returns the fields that the entry of an alarm names, or `None` if the group's revision has no such entries. Fields
-    /// without timers are left out, so that a build which does not list them yet can apply the entry.
-    pub fn fields_to_name<F: Copy>(
-        listed: impl Iterator<Item = (&'static str, F)>,
-        has_timers: impl Fn(F) -> bool,
-        ctx: &QueryContext,
-    ) -> Option<Vec<F>> {
-        let mut fields: Vec<_> = listed.filter(|(_, field)| has_timers(*field)).collect();
-        fields.sort_unstable_by_key(|(name, _)| *name);
-        old_rules::alarms_name_fields(ctx).then(|| fields.into_iter().map(|(_, field)| field).collect())
-    }
-}
+pub mod support;

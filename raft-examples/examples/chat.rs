@@ -9,7 +9,7 @@
 //! and send the lines again that were not acknowledged. Their unique ids keep them from appearing twice.
 
 use actix_web::web::{Path, Query};
-use actix_web::{HttpResponse, HttpServer, get};
+use actix_web::{HttpResponse, get};
 use actix_ws::{AggregatedMessage, AggregatedMessageStream, CloseCode, CloseReason, Session, WebSocket};
 use clap::Parser;
 use futures_util::TryStreamExt;
@@ -132,9 +132,6 @@ async fn main() -> Result<(), BoxError> {
     // The rooms are public, so --tokens protects only /admin.
     let rooms = Server::new("chat", |_| Ok(Rooms::default())).roles(|_method, _path| None);
     let node = rooms.embed(NodeOptions::parse(), "/admin").await?;
-
-    let shared = node.clone();
-    let server = HttpServer::new(move || shared.app().service(join));
-    node.run(server).await?;
+    node.serve(|node| node.app().service(join)).await?;
     Ok(())
 }

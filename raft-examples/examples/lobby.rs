@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 
 use actix_web::error::{ErrorNotFound, ErrorTooManyRequests};
 use actix_web::web::{Json, Path};
-use actix_web::{HttpRequest, HttpServer, Result, get, post};
+use actix_web::{HttpRequest, Result, get, post};
 use clap::Parser;
 use raft_actor::collections::StateMap;
 use raft_actor::date_and_random::DateAndRandom;
@@ -105,9 +105,6 @@ async fn show_quota(limiter: ActorRef<lobby::ToLimiter>, player: Path<String>) -
 async fn main() -> Result<(), BoxError> {
     let lobby = Server::new("lobby", |_| Ok(Lobby::default())).one_build_at_a_time();
     let node = lobby.embed(NodeOptions::parse(), "/admin").await?;
-
-    let shared = node.clone();
-    let server = HttpServer::new(move || shared.app().service(open_table).service(show_table).service(show_quota));
-    node.run(server).await?;
+    node.serve(|node| node.app().service(open_table).service(show_table).service(show_quota)).await?;
     Ok(())
 }

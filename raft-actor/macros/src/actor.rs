@@ -29,7 +29,7 @@ pub(crate) fn expand(input: ParseStream<'_>) -> syn::Result<TokenStream> {
     separate_actor_names(&mut state.actors, &messages, &mut mistakes);
     let mut checks = Checks::new(name, Some(quote!(#name::__FIELDS_CHECKED)));
     let (types, impls): (Vec<_>, TokenStream) = messages.iter().map(|message| message.implement(&mut checks)).unzip();
-    for timers in state.collections.iter().filter(|collection| collection.kind == "Timers") {
+    for timers in state.collections.iter().filter(|collection| collection.has_timers()) {
         checks.require(&timers.item, quote!(__support::IsTimerOf<#name>));
     }
     let lists = lists(&state, &handlers, &types, &checks);
@@ -39,6 +39,7 @@ pub(crate) fn expand(input: ParseStream<'_>) -> syn::Result<TokenStream> {
         handlers.iter().filter_map(|handler| handler.since.as_ref()).map(|since| state.assert_reaches(since));
     let version = state.version.iter();
     let dates = need_for_dates(&state, &checks);
+    let undeclared = warn_of_undeclared_dates(&state, &handlers);
     let methods = quote!(#(fn version(&self) -> u32 { #version })* #dates #(#of_state_machine)*);
     let module = declare_module(name, &state.item.vis, &state.module, &messages, &state.actors);
     let (client_trait, client_impl) = client_methods(&state, &messages, &types);
@@ -47,7 +48,7 @@ pub(crate) fn expand(input: ParseStream<'_>) -> syn::Result<TokenStream> {
         raft_actor::replicated_actor!(#name { @checked(#checked, #declaration) #lists methods { #methods } });
     );
     let scope = in_own_scope(quote! {
-        #checks #impls #client_impl #declared #(#versions)* #machine
+        #checks #impls #client_impl #declared #(#versions)* #machine #undeclared
     });
     let once = single_use_macro_name(name);
     let used_up = quote!(#[allow(unused_macros)] macro_rules! #once { ($($methods:tt)*) => {}; });
@@ -74,6 +75,23 @@ fn need_for_dates(state: &State, checks: &Checks) -> Option<TokenStream> {
     let actors = state.actors.iter().map(|actor| checks.checked(&actor.ty));
     let needs = quote!([#own #(, <#actors as raft_actor::StateMachine>::needs_date_and_random())*].contains(&true));
     (own || !state.actors.is_empty()).then(|| quote!(fn needs_date_and_random() -> bool { #needs }))
+}
+
+/// Returns code that warns of the first call of `ctx.now()` or `ctx.random()`, if the actor does not declare them. It warns only where the
+/// trait `DateAndRandom` is imported, because a program's own trait may have methods with these names.
+fn warn_of_undeclared_dates(state: &State, handlers: &[Handler]) -> Option<TokenStream> {
+    // A root has the dates that one of its actors declares.
+    if state.needs_date_and_random || !state.actors.is_empty() {
+        return None;
+    }
+    let warning = syn::Ident::new("__declaration_is_missing", handlers.iter().find_map(|handler| handler.reads_date)?);
+    Some(quote! {
+        const _: fn(&raft_actor::ApplyContext<'_>) = |__ctx| {
+            #[allow(unused_imports)]
+            use raft_actor::attributes::support::WithoutDates as _;
+            __ctx.#warning();
+        };
+    })
 }
 
 /// Returns what a root has to know of this actor if it has it in a field.
@@ -125,7 +143,7 @@ fn lists(state: &State, handlers: &[Handler], types: &[Type], checks: &Checks) -
         listed.map(|(Handler { stored_name, .. }, ty)| quote!(#stored_name: #ty))
     });
     let of_kind = |kind| state.collections.iter().filter(move |collection| collection.kind == kind);
-    let [timers, feeds] = ["Timers", "Feed"].map(|kind| {
+    let [timers, date_timers, feeds] = ["Timers", "DateTimers", "Feed"].map(|kind| {
         of_kind(kind).map(|Collection { field, since, .. }| {
             let since = since.iter();
             quote!(#(#[since(#since)])* #field)
@@ -148,6 +166,7 @@ fn lists(state: &State, handlers: &[Handler], types: &[Type], checks: &Checks) -
         commands { #(#commands),* }
         queries { #(#queries),* }
         timers { #(#timers),* }
+        date_timers { #(#date_timers),* }
         outboxes { #(#outboxes),* }
         feeds { #(#feeds),* }
         frees_space { #(#freeing),* }

@@ -46,6 +46,8 @@ pub(crate) struct Handler {
     pub(crate) parameters: Vec<Parameter>,
     /// The position of the context among the arguments.
     pub(crate) context: Option<usize>,
+    /// The place of its first call of `ctx.now()` or `ctx.random()`.
+    pub(crate) reads_date: Option<Span>,
     pub(crate) result: Type,
     /// Generated code does not call such a method, because that would give further errors.
     pub(crate) has_mistake: bool,
@@ -139,6 +141,7 @@ impl Handler {
             shape: Shape::Default,
             parameters: Vec::new(),
             context: None,
+            reads_date: None,
             result: parse_quote_spanned!(at(name)=> ()),
             has_mistake: false,
         };
@@ -172,6 +175,7 @@ impl Handler {
         for argument in &mut method.sig.inputs {
             let FnArg::Typed(argument) = argument else { continue };
             if handler.read_context(argument, mistakes) {
+                handler.reads_date = find_call(&argument.pat, &method.block, "now random");
                 require_entity(argument, &mut method.block, state);
             } else {
                 let ty = own(&mut argument.ty, mistakes);
@@ -302,17 +306,9 @@ fn check_signature(method: &ImplItemFn, mistakes: &mut Mistakes) {
 /// If the body uses a method that only the context of an entity has, begins it with the [check](crate::checks) that the state is one.
 fn require_entity(PatType { pat, ty, .. }: &PatType, body: &mut syn::Block, state: &Ident) {
     let Pat::Ident(syn::PatIdent { ident: context, mutability, .. }) = &**pat else { return };
-    // The first token lets a body begin with the call.
-    let tokens = tokens_in(&quote!(; #body));
-    let is_call = |call: &&[_]| {
-        !is_one_of(&call[0], ".")
-            && is_one_of(&call[1], &context.to_string())
-            && is_one_of(&call[2], ".")
-            && is_one_of(&call[3], "key send start publish delete")
-    };
-    let Some(call) = tokens.windows(4).find(is_call) else { return };
+    let Some(call) = find_call(pat, body, "key send start publish delete") else { return };
     let mut state = state.clone();
-    state.set_span(call[3].span());
+    state.set_span(call);
     body.stmts.insert(
         0,
         parse_quote! {
@@ -321,4 +317,18 @@ fn require_entity(PatType { pat, ty, .. }: &PatType, body: &mut syn::Block, stat
             > = #context;
         },
     );
+}
+
+/// Returns the place at which the body first calls one of these methods on the parameter `context`.
+fn find_call(context: &Pat, body: &syn::Block, methods: &str) -> Option<Span> {
+    let Pat::Ident(syn::PatIdent { ident: context, .. }) = context else { return None };
+    // The first token lets a body begin with the call.
+    let tokens = tokens_in(&quote!(; #body));
+    let is_call = |call: &&[_]| {
+        !is_one_of(&call[0], ".")
+            && is_one_of(&call[1], &context.to_string())
+            && is_one_of(&call[2], ".")
+            && is_one_of(&call[3], methods)
+    };
+    tokens.windows(4).find(is_call).map(|call| call[3].span())
 }

@@ -8,7 +8,7 @@ use syn::spanned::Spanned;
 use syn::{Expr, Field, Ident, Type, parse_quote, parse_quote_spanned};
 
 use crate::checks::Checks;
-use crate::syntax::{at, has_option};
+use crate::syntax::{at, has_option, text_of};
 
 /// A field with `#[actor]`.
 pub(crate) struct NestedActor {
@@ -21,6 +21,8 @@ pub(crate) struct NestedActor {
     pub(crate) wrapper: Ident,
     /// Whether clients get a method with the name of the field. They do not if that name is taken.
     pub(crate) has_method: bool,
+    /// Whether a stored state that lacks the field's name gives the actor its type's `Default`.
+    begins_as_default: bool,
 }
 
 impl NestedActor {
@@ -38,6 +40,10 @@ impl NestedActor {
         field.ty = parse_quote_spanned! {ty.span()=>
             raft_actor::attributes::support::Checked<(), #ty, { <#ty as raft_actor::nested::support::CanBeNested>::OK }>
         };
+        let names_default =
+            field.attrs.iter().any(|it| it.path().is_ident("serde") && text_of(it).contains("default ="));
+        let has_other_source = names_default || has_option(&field.attrs, "serde", "flatten rename alias");
+        let begins_as_default = derives_serde && !has_root_default && !has_other_source;
         if derives_serde && !has_root_default && !has_option(&field.attrs, "serde", "default flatten") {
             field.attrs.push(parse_quote!(#[serde(default)]));
         }
@@ -45,7 +51,7 @@ impl NestedActor {
             field.attrs.push(parse_quote!(#[serde(serialize_with = "raft_actor::nested::support::save")]));
         }
         let wrapper = format_ident!("To{}", name.unraw().to_string().to_upper_camel_case(), span = at(&name));
-        Self { field: name, ty, checked: field.ty.clone(), since, wrapper, has_method: true }
+        Self { field: name, ty, checked: field.ty.clone(), since, wrapper, has_method: true, begins_as_default }
     }
 
     fn name(&self) -> String {
@@ -113,7 +119,7 @@ impl NestedActor {
 
     /// Returns the item for the list `@actors` of `replicated_actor!`. That macro puts the impls beside its enums.
     pub(crate) fn list(&self, root: &Ident, module: &Ident, checks: &Checks) -> TokenStream {
-        let Self { field, wrapper, .. } = self;
+        let Self { field, wrapper, begins_as_default, .. } = self;
         let wrapper = quote!(#module::#wrapper);
         let variant = self.variant();
         let name = self.name();
@@ -128,6 +134,7 @@ impl NestedActor {
                 type Actor = #actor;
                 const NAME: &'static str = #name;
                 const SINCE: u32 = #since;
+                const BEGINS_AS_DEFAULT: bool = #begins_as_default;
                 const OUTBOXES: &'static str = {
                     const __OWN: &[&str] = <#actor as __nested::Declared>::OUTBOXES;
                     const __FULL: &[u8] =

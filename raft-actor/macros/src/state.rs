@@ -15,6 +15,7 @@ use crate::syntax::{
 };
 
 const COLLECTIONS: &str = "Timers Outbox Feed";
+const TIMERS: &str = "Timers DateTimers";
 const IMPLEMENTED: &str = "Clone Serialize Deserialize";
 
 /// The state of an actor, as its struct declares it.
@@ -29,6 +30,8 @@ pub(crate) struct State {
     pub(crate) migrations: Vec<(LitInt, Expr)>,
     pub(crate) is_supervised: bool,
     pub(crate) needs_date_and_random: bool,
+    /// Only with this option are `DateTimers` a collection, because a released program may have a type of that name.
+    has_date_timers: bool,
     handwritten: Vec<Ident>,
     pub(crate) collections: Vec<Collection>,
     pub(crate) actors: Vec<NestedActor>,
@@ -38,10 +41,16 @@ pub(crate) struct State {
 
 pub(crate) struct Collection {
     pub(crate) field: Ident,
-    /// One of [`COLLECTIONS`].
+    /// One of [`COLLECTIONS`], or `DateTimers`.
     pub(crate) kind: Ident,
     pub(crate) item: Type,
     pub(crate) since: Option<Expr>,
+}
+
+impl Collection {
+    pub(crate) fn has_timers(&self) -> bool {
+        is_one_of(&self.kind, TIMERS)
+    }
 }
 
 /// Returns the macro that holds the struct. If it is missing, the compiler's error has only this name to give advice.
@@ -65,7 +74,7 @@ pub(crate) fn expand(options: TokenStream, tokens: TokenStream) -> syn::Result<T
     let mut mistakes = Mistakes::default();
     let mut checks = Checks::new(&item.ident, None);
     let mut state = State::read(options.clone(), item, &mut mistakes);
-    for Collection { item, .. } in state.collections.iter().filter(|collection| collection.kind == "Timers") {
+    for Collection { item, .. } in state.collections.iter().filter(|collection| collection.has_timers()) {
         checks.require(item, quote!(__support::TimerKey));
     }
     for actor in &state.actors {
@@ -115,6 +124,7 @@ impl State {
             migrations: Vec::new(),
             is_supervised: true,
             needs_date_and_random: false,
+            has_date_timers: false,
             handwritten: Vec::new(),
             collections: Vec::new(),
             actors: Vec::new(),
@@ -146,6 +156,10 @@ impl State {
             "module" => self.module = option.value()?.parse()?,
             "supervised" => self.is_supervised = option.value()?.parse::<LitBool>()?.value,
             "date_and_random" => self.needs_date_and_random = true,
+            "date_timers" => {
+                self.has_date_timers = true;
+                self.needs_date_and_random = true;
+            }
             "handwritten" => option.parse_nested_meta(|inner| {
                 let name = inner.path.get_ident().filter(|name| is_one_of(name, IMPLEMENTED));
                 self.handwritten.push(name.ok_or(inner.error("write `Clone`, `Serialize` or `Deserialize`"))?.clone());
@@ -153,8 +167,8 @@ impl State {
             })?,
             _ => {
                 return Err(option.error(
-                    "write `version = N`, `schema = N`, `migrate(N = FUNCTION)`, `date_and_random`, `module = NAME`, \
-                     `supervised = false` or `handwritten(TRAIT)`",
+                    "write `version = N`, `schema = N`, `migrate(N = FUNCTION)`, `date_and_random`, `date_timers`, \
+                     `module = NAME`, `supervised = false` or `handwritten(TRAIT)`",
                 ));
             }
         }
@@ -171,7 +185,9 @@ impl State {
         let is_unmanaged = !take_attributes(&mut field.attrs, "unmanaged").is_empty();
         let is_conditional = has_option(&field.attrs, "cfg", "cfg");
         let found = head_of(&field.ty).and_then(|(kind, item)| Some((kind, item?)));
-        let found = found.filter(|(kind, _)| !is_unmanaged && is_one_of(kind, COLLECTIONS));
+        let is_collection =
+            |kind: &Ident| is_one_of(kind, COLLECTIONS) || (self.has_date_timers && kind == "DateTimers");
+        let found = found.filter(|(kind, _)| !is_unmanaged && is_collection(kind));
         if let Some(since) = &since
             && found.is_none_or(|(kind, _)| kind == "Outbox")
         {
@@ -200,7 +216,7 @@ impl State {
         }
         let since = since.and_then(|since| mistakes.note(since.parse_args()));
         self.collections.push(Collection { field: name, kind: kind.clone(), item: item.clone(), since });
-        if kind != "Timers" && !is_plain(item) {
+        if !is_one_of(kind, TIMERS) && !is_plain(item) {
             // The struct itself needs this trait, so the check has to stand in the type of its field.
             let checked = syn::parse_quote_spanned! {syn::spanned::Spanned::span(item)=>
                 <raft_actor::attributes::support::Checked<
@@ -302,6 +318,11 @@ impl State {
                 const _: () = ::core::assert!(
                     !__support::Probe::<#ty>::IS_COLLECTION,
                     "an alias hides this collection. Write its type as `Timers<..>`, `Outbox<..>` or `Feed<..>`"
+                );
+                #conditions
+                const _: () = ::core::assert!(
+                    !__support::Probe::<#ty>::IS_DATE_TIMERS,
+                    "these timers would never fire. Write `#[replicated(date_timers)]`, and their type as `DateTimers<..>`"
                 );
             }
         });

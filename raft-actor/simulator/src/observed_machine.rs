@@ -204,6 +204,8 @@ impl<S: StateMachine> StateMachine for ObservedMachine<S> {
         hooks.repair_response = |response, bytes_max| (S::HOOKS.repair_response)(&mut response.value, bytes_max);
         hooks.command_decoder = |this| this.decoder.unwrap_or(decode_command);
         hooks.erase_history = |this, ctx, through| (S::HOOKS.erase_history)(&mut this.machine, ctx, through);
+        hooks.first_date = |this, ctx| (S::HOOKS.first_date)(&this.machine, ctx);
+        hooks.dates_due = |this, ctx| (S::HOOKS.dates_due)(&this.machine, ctx);
         hooks.report_backlog = |this, ctx, backlog| (S::HOOKS.report_backlog)(&this.machine, ctx, backlog);
         hooks
     };

@@ -10,6 +10,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::type_search::{Search, find_type};
+use crate::collections::date_timers::DateTimers;
 use crate::collections::{Feed, Outbox, Timers};
 use crate::state_machine::Declaration;
 
@@ -86,6 +87,7 @@ pub struct Probe<T>(PhantomData<T>);
 pub trait Otherwise {
     const IS_COLLECTION: bool = false;
     const IS_MESSAGE: bool = false;
+    const IS_DATE_TIMERS: bool = false;
 }
 
 impl<T> Otherwise for Probe<T> {}
@@ -97,6 +99,17 @@ impl<M: Message> Probe<M> {
 impl<C: Collection> Probe<C> {
     pub const IS_COLLECTION: bool = true;
 }
+
+impl<K> Probe<DateTimers<K>> {
+    pub const IS_DATE_TIMERS: bool = true;
+}
+
+/// Takes the place of the method of `DateAndRandom`, unless the user has imported that trait.
+pub trait WithoutDates {
+    fn __declaration_is_missing(&self) {}
+}
+
+impl<T> WithoutDates for &T {}
 
 pub trait Collection {}
 

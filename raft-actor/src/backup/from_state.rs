@@ -10,11 +10,23 @@ use super::file::BackupInfo;
 use super::format::{self, BackupHeader};
 use super::stream::WRITTEN_BY;
 use super::writer::BackupWriter;
+use crate::StateMachine;
 use crate::state_machine::snapshots::{format_version_for, write_snapshot};
 use crate::state_machine::{Sessions, Versions};
 
-/// Writes a backup file with this state, so that a new cluster can begin with existing data. `state` has the bytes that
-/// [`Snapshot::load`](crate::Snapshot::load) reads. The backup has no members, so [`restore`](super::restore) needs an address.
+/// Writes a backup file with this state, so that a new cluster of this name can begin with existing data. The file names the state's
+/// [schema](crate::migrations), so no migration runs twice. The backup has no members, so [`restore`](super::restore) needs an address.
+///
+/// # Errors
+/// As for [`BackupWriter::create`], or if the state cannot be saved.
+pub fn save<S: StateMachine>(path: impl AsRef<Path>, cluster: &str, state: &S) -> Result<BackupInfo, BackupError> {
+    let path = path.as_ref();
+    let mut saved = (const { S::HOOKS.schema }).prefix();
+    S::save(state.freeze(), &mut saved).map_err(io_error("write", path))?;
+    write_from_state(path, cluster, &mut saved.as_slice())
+}
+
+/// Like [`save`], for the bytes that [`Snapshot::load`](crate::Snapshot::load) reads.
 ///
 /// If the state declares a schema, begin with its [prefix](crate::migrations::Schema::prefix). Otherwise the bytes count as schema 0, and
 /// are migrated.

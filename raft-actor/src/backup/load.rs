@@ -13,14 +13,12 @@ use crate::state_machine::{Sessions, load_any_schema};
 /// test can prove that the next release loads last night's data.
 ///
 /// ```
-/// use raft_actor::backup::{load, write_from_state};
-/// # use raft_actor::{Snapshot, test_counter::Counter};
+/// use raft_actor::backup::{load, save};
+/// # use raft_actor::test_counter::Counter;
 /// # let place = tempfile::tempdir()?;
 /// # let file = place.path().join("monday.backup");
-/// # let mut saved = Vec::new();
-/// # Counter::save(Counter::default(), &mut saved)?;
-/// # write_from_state(&file, "example", &mut saved.as_slice())?;
 ///
+/// save(&file, "example", &Counter::default())?;
 /// let counter: Counter = load(&file)?;
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```

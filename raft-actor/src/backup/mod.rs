@@ -62,7 +62,7 @@ mod writer;
 pub use end_check::BackupEndCheck;
 pub use error::{BackupError, TakeBackupError};
 pub use file::{BackupFile, BackupInfo};
-pub use from_state::write_from_state;
+pub use from_state::{save, write_from_state};
 pub use load::load;
 pub use restore::{NewCluster, RestoreReport, restore, restore_on};
 pub use stream::{Backup, BackupStream};

@@ -5,7 +5,7 @@
 ///
 /// | collection | keeps |
 /// |---|---|
-/// | `Timers` | the deadlines, and the order among equal ones |
+/// | `Timers`, `DateTimers` | the deadlines, and the order among equal ones |
 /// | `Outbox` | the ids and idempotency keys, the attempts and delays, the capacity, and a pause |
 /// | `Feed` | the indexes, the limits, and the sizes by which the events count towards these |
 ///

@@ -4,6 +4,7 @@
 //! them like any other field. Each operation takes O(log n), and a clone shares all but a few small items with the original.
 
 pub(crate) mod convert;
+pub(crate) mod date_timers;
 mod feed;
 mod outbox;
 mod search;

@@ -17,7 +17,7 @@ const COUNTED_MAX: usize = 1024;
 /// A timer that is overdue by this much log time suggests that no alarm serves it.
 const OVERDUE: Duration = Duration::from_secs(5);
 
-/// Timers in [log time](ApplyContext::time), at most one for each key.
+/// Timers in [log time](ApplyContext::time), at most one for each key. [`DateTimers`](crate::date_and_random::DateTimers) fire at a date.
 ///
 /// In a [replicated actor](crate::attributes), the key is the message that the state gets when the timer is due.
 /// Another state machine returns [`next_deadline`](Self::next_deadline) from its [alarm](crate::StateMachine::alarm),
@@ -91,7 +91,7 @@ impl<K: Ord + Clone> Timers<K> {
         self.insert(key, deadline_millis(ctx.time().saturating_add(delay)), old_rules::timers_take_turns(ctx));
     }
 
-    fn insert(&mut self, key: K, deadline_ms: u64, takes_turn: bool) {
+    pub(super) fn insert(&mut self, key: K, deadline_ms: u64, takes_turn: bool) {
         self.cancel(&key);
         self.last_turn += u64::from(takes_turn);
         let due = Due { deadline_ms, turn: if takes_turn { self.last_turn } else { 0 } };
@@ -124,7 +124,11 @@ impl<K: Ord + Clone> Timers<K> {
     /// equal deadlines, the timer that was set first comes first. For timers that were set while a member ran version
     /// 0.1.1 of this library, the lowest key does.
     pub fn pop_due(&mut self, ctx: &ApplyContext<'_>) -> Option<K> {
-        self.next_deadline().filter(|deadline| *deadline <= ctx.time())?;
+        self.pop_due_at(ctx.time())
+    }
+
+    pub(super) fn pop_due_at(&mut self, time: Duration) -> Option<K> {
+        self.next_deadline().filter(|deadline| *deadline <= time)?;
         let (_, key) = self.queue.pop_first()?;
         self.deadlines.remove(&key);
         Some(key)

@@ -107,6 +107,15 @@ pub(crate) enum Carried {
     },
     /// The sender has a lower election priority, or stands back. It repeats this while the group is active.
     Precedence(Precedence),
+    /// The sender asks its leader what its clock shows.
+    AsksClock {
+        id: u64,
+    },
+    /// The answer to [`AsksClock`](Self::AsksClock), in milliseconds since 1970.
+    Clock {
+        id: u64,
+        unix_ms: u64,
+    },
 }
 
 #[derive(Serialize, Deserialize)]

@@ -74,6 +74,9 @@ impl Metrics {
         let ahead = groups.iter().map(|group| group.node.backlog.date_ahead()).max().unwrap_or_default();
         let help = "How far the date of the handlers is ahead of this node's clock, in any of its groups.";
         self.gauge("raft_date_ahead_seconds", help, ahead.as_secs());
+        let offset = groups.iter().map(|group| group.node.backlog.clock_offset_s()).max().unwrap_or_default();
+        let help = "How far this node's clock is from that of its leader, in a group whose commands get dates.";
+        self.gauge("raft_clock_offset_seconds", help, offset);
         let help = "Nodes that refuse this one or are refused by it, because they belong to another cluster.";
         self.gauge("raft_nodes_of_other_clusters", help, node.conflicts().len() as u64);
         let commit = Latency::sum_of(groups.iter().map(|group| &*group.node.latencies.commit));

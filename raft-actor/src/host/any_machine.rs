@@ -14,7 +14,7 @@ use crate::executable::Build;
 use crate::handle::{ClientQueue, HandleParts, NodeChannels, QueueLimits, RaftHandle, RequestQueue, SessionState};
 use crate::log_storage::machine_space::MachineSpace;
 use crate::revision;
-use crate::state_machine::guard::{AnyState, LossRules};
+use crate::state_machine::guard::{AnyState, LossRules, OwnActors};
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::{
     Backlog, Declaration, Digest, ForeignLoad, InitialState, LoadedMachineProgress, MachineActorSetup, Needs, OnDisk,
@@ -90,6 +90,7 @@ pub(super) struct MachineTraits {
     /// Whether the state is durable without the records of the framework.
     pub(super) forgets_records: bool,
     pub(super) declaration: Declaration,
+    pub(super) actors: Option<OwnActors>,
 }
 
 impl MachineTraits {
@@ -178,6 +179,12 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
             is_strict: matches!(own, Some(digest) if digest.makes_strict()),
             is_in_memory,
             declaration: (const { S::HOOKS.declaration })(),
+            actors: (const { S::HOOKS.nested_actors }).map(|outline| OwnActors {
+                root_name: std::any::type_name::<S>(),
+                root_version: self.0.version(),
+                schema: self.0.schema().number,
+                nested: outline(&self.0),
+            }),
             needs_dates: S::needs_date_and_random(),
             forgets_records: !is_in_memory && self.0.on_disk().is_none(),
             can_fork: is_in_memory && self.0.fork().is_some(),

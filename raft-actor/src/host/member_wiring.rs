@@ -77,6 +77,7 @@ impl UnwiredMember {
         let initial_digest = whole_hash(machine.initial_digest);
         let initial_state_entry = entry::initial_state_entry(machine.initial, self.build, initial_digest);
         let sessions = machine_setup.sessions.clone();
+        let backlog = machine_setup.backlog.clone();
         let addresses = start_machine(Box::new(|| (machine.into_actor)(machine_setup)), machines.as_ref());
         storage.do_send(LogReplyRecipients { group, failed: node.recipient(), space_notices: node.recipient() });
         let links = MemberLinks {
@@ -113,6 +114,7 @@ impl UnwiredMember {
             initial_state_entry: initial_state_entry.map(Into::into),
             preamble_note: machine.preamble_note,
             dates: config.dates,
+            backlog,
             migration_hooks: Rc::new(machine.migration_hooks),
             machine_version: machine.version,
             sessions,

@@ -140,9 +140,11 @@ impl RaftHost {
             (opened, claim, past)
         } else {
             let home = home.clone();
+            let actors = traits.actors.clone();
             let open = move || {
                 past.notes = home.apply_notes(group, opened.recovered.log.last());
                 let record = past.record.insert(RecordFile::open(&opened.snapshots, home.directory)?);
+                actors.iter().for_each(|actors| record.note_actors(actors));
                 if let Some(snapshot) = opened.snapshots.newest()
                     && let Some(unread) = opened.machine.unread()
                 {

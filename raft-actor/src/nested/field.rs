@@ -14,6 +14,9 @@ pub trait ActorField: 'static {
     /// The number in the field's `#[since]`, or 0.
     #[doc(hidden)]
     const SINCE: u32;
+    /// Whether a stored state that lacks the field gives the actor its `Default`.
+    #[doc(hidden)]
+    const BEGINS_AS_DEFAULT: bool = false;
     /// The full names of the actor's outboxes, with a space after each.
     #[doc(hidden)]
     const OUTBOXES: &'static str;

@@ -1,13 +1,14 @@
 //! What the expansion of a root uses to pass work on to the actors in its fields.
 
 use std::any::{Any, TypeId, type_name};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use serde::{Serialize, Serializer};
 
 pub use super::field::{ActorField, Answer, Command, Query, Response};
 use crate::encoding::unused;
 use crate::state_machine::backlog::Backlog;
+use crate::state_machine::hooks::NestedOutline;
 use crate::state_machine::told::ToldMessage;
 use crate::state_machine::{ApplyContext, QueryContext, StateMachine};
 
@@ -81,6 +82,19 @@ pub fn earlier_alarm<F: ActorField>(earliest: Alarm<F::Root>, actor: &F::Actor, 
 /// another command. That does no harm, because it writes the missing ones next, and one that finds nothing due does nothing.
 pub fn latest_alarm<S: StateMachine>(root: &S) -> Option<S::Command> {
     root.alarm(&QueryContext::default().with_version(u32::MAX)).map(|(_, command)| command)
+}
+
+pub fn first_date<F: ActorField>(actor: &F::Actor, ctx: &QueryContext) -> Option<SystemTime> {
+    if ctx.version() >= F::SINCE { (const { F::Actor::HOOKS.first_date })(actor, ctx) } else { None }
+}
+
+pub fn dates_due<F: ActorField>(actor: &F::Actor, ctx: &QueryContext) -> usize {
+    (const { F::Actor::HOOKS.dates_due })(actor, ctx)
+}
+
+pub fn outline<F: ActorField<Actor: Serialize + Default>>(actor: &F::Actor) -> NestedOutline {
+    let differs_from_default = F::BEGINS_AS_DEFAULT && !unused::is_equal(actor, &F::Actor::default());
+    NestedOutline { field: F::NAME, version: actor.version(), differs_from_default }
 }
 
 pub fn erase_history<F: ActorField>(actor: &mut F::Actor, ctx: &QueryContext, through: raft_actor_core::LogIndex) {
@@ -163,6 +177,7 @@ pub fn apply_told<S: StateMachine>(root: &mut S, ctx: &mut ApplyContext<'_>, fie
     let own = Receiver { actor: TypeId::of::<S>(), field: None, since: 0, wrap: typed };
     while let Some(told) = ctx.nesting.told.as_mut().and_then(|told| told.pop()) {
         let receiver = find_receiver(fields.iter().chain([&own]), &told, ctx.version(), type_name::<S>());
+        ctx.nesting.begin_told_message(&told);
         let command = (receiver.wrap)(told.into_command());
         if ctx.version() >= own_needed_version::<S>(&command) {
             root.apply(ctx, command);

@@ -227,5 +227,6 @@ parts! {
     new_members: snapshots::new_members::NewMembers,
     quiet_snapshots: snapshots::quiet::QuietSnapshots => run(apply),
     local_reads: requests::local_reads::LocalReads => run(queue),
+    clock_check: time::clock_check::ClockCheck => run(),
     shutdown: shutdown::Shutdown,
 }

@@ -129,6 +129,8 @@ pub(crate) struct MemberSetup {
     /// The state machine's note, if it wants preambles.
     pub(crate) preamble_note: Option<bytes::Bytes>,
     pub(crate) dates: DateSetup,
+    /// What the metrics show of the state and its dates.
+    pub(crate) backlog: Option<Arc<crate::state_machine::SharedBacklog>>,
     pub(crate) migration_hooks: Rc<crate::state_machine::MigrationHooks>,
     /// The version that the state machine understands, whatever limit the operator has set.
     pub(crate) machine_version: u32,

@@ -5,7 +5,9 @@
     reason = "these tests sleep in virtual time, and compare with the machine's date"
 )]
 
+mod clocks;
 mod stored;
+mod timers;
 mod upgrades;
 
 use std::collections::BTreeSet;
@@ -265,6 +267,22 @@ mod undeclared {
     impl Forgetful {
         fn draw(&mut self, ctx: &mut ApplyContext<'_>) -> Ticket {
             Ticket::draw(ctx)
+        }
+    }
+
+    /// The compiler warns if the handler itself asks.
+    #[expect(deprecated)]
+    mod direct {
+        use super::*;
+
+        #[replicated]
+        struct Hasty;
+
+        #[handlers]
+        impl Hasty {
+            fn today(&mut self, ctx: &mut ApplyContext<'_>) -> SystemTime {
+                ctx.now()
+            }
         }
     }
 

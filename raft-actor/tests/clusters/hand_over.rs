@@ -217,7 +217,8 @@ fn local_reads_do_not_go_back_when_a_standby_takes_charge() {
         assert_eq!(late.ask_local(till::Sum {}).await.expect("the leader answers"), PAYMENTS);
         assert!(
             late.status().last_applied.plus(PAYMENTS) <= rebuilt[0].status().last_applied,
-            "it was not its own answer"
+            "it was not its own answer: {:?}",
+            late.status()
         );
         for _ in 0..300 {
             assert_eq!(late.ask_local(till::Sum {}).await.expect("it has a leader"), PAYMENTS);

@@ -36,6 +36,7 @@ mod revisions;
 mod rolling_upgrades;
 mod sessions;
 mod shutdown;
+mod silent_traps;
 mod slow_log_reads;
 mod snapshot_turns;
 mod snapshots;

@@ -6,7 +6,7 @@ mod wallets;
 use std::io::{self, Read};
 use std::path::PathBuf;
 
-use raft_actor::backup::{BackupFile, BackupWriter, NewCluster, load, restore};
+use raft_actor::backup::{BackupFile, BackupWriter, NewCluster, load, restore, save};
 use raft_actor::handle::BuildStatus;
 use raft_actor::prelude::*;
 use raft_actor::transport::LocalNetwork;
@@ -275,6 +275,9 @@ async fn backup_is_loaded_with_the_types_of_the_next_release() {
     let backup = site.back_up(&old[0].admin()).await;
     assert_eq!(load::<Euros>(&backup).expect("the same type").euros(), only_ann(3));
     assert_eq!(load::<Cents>(&backup).expect("it has a migration").cents(), (only_ann(300), 300));
+    let again = site.place.path().join("again");
+    save(&again, "bank", &load::<Cents>(&backup).expect("it has a migration")).expect("the name is free");
+    assert_eq!(load::<Cents>(&again).expect("the same type").cents(), (only_ann(300), 300), "it is migrated once");
     let lacks_migration = load::<Total>(&backup).err().expect("it migrates only cents").to_string();
     assert!(lacks_migration.contains("migrate(0 = FUNCTION)"), "{lacks_migration}");
     let drops_values = load::<Renamed>(&backup).expect_err("it lacks two fields").to_string();

@@ -20,19 +20,19 @@ struct Customer {
 }
 
 #[test]
-fn export_is_summed_with_sql_and_becomes_csv() {
+fn export_is_summed_with_sql_and_becomes_text_for_copy() {
     if Command::new("duckdb").arg("--version").output().is_err() {
         // Do not use `eprintln!`, because the test runner hides its output when a test passes.
         let _ = writeln!(
             std::io::stderr(),
-            "SKIPPED export_is_summed_with_sql_and_becomes_csv: there is no duckdb on the PATH"
+            "SKIPPED export_is_summed_with_sql_and_becomes_text_for_copy: there is no duckdb on the PATH"
         );
         return;
     }
     let customer = |email: &str, plan: &str, cents| Customer { email: email.into(), plan: plan.into(), cents };
     let customers = BTreeMap::from([
         (7_u64, customer("ada@example.org", "pro", 1 << 53)),
-        (8, customer("\"bob, jr\"@example.org", "pro", 5)),
+        (8, customer("bob\t\n\\.\n", "pro", 5)),
         (u64::MAX, customer("", "NaN", 0)),
     ]);
     let mut state = Vec::new();
@@ -41,13 +41,13 @@ fn export_is_summed_with_sql_and_becomes_csv() {
     write_from_state(&place.path().join("monday.backup"), "billing", &mut state.as_slice()).expect("a file");
 
     let blocks = PAGE.split("```").filter_map(|block| block.strip_prefix("sh\n"));
-    let script = format!("set -e\n{}cat customers.csv", String::from_iter(blocks).replace("raftctl ", "$0 "));
-    let expected = r#"plan,cents
-NaN,0
-pro,9007199254740997
-7,"ada@example.org","pro",9007199254740992
-8,"""bob, jr""@example.org","pro",5
-"18446744073709551615","","NaN",0
-"#;
+    let script = format!("set -e\n{}cat customers.tsv", String::from_iter(blocks).replace("raftctl ", "$0 "));
+    let expected = [
+        "plan,cents\nNaN,0\npro,9007199254740997\n",
+        "7\tada@example.org\tpro\t9007199254740992\n",
+        "8\tbob\\t\\n\\\\.\\n\tpro\t5\n",
+        "18446744073709551615\t\tNaN\t0\n",
+    ];
+    let expected = expected.concat();
     assert_eq!(run_in_shell(place.path(), &script), expected);
 }

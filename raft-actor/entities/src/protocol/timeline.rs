@@ -3,8 +3,9 @@
 //! They differ from those of the shard's log in two ways. An entry holds many messages, and each gets an index of its own. And a
 //! restored shard has a new log, while its timers have to go on, and its fencing tokens must never fall.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
+use raft_actor::extension::{date_of, with_date};
 use raft_actor::{ApplyContext, LogIndex, LogPosition, QueryContext, Term, revision};
 use serde::{Deserialize, Serialize};
 
@@ -22,15 +23,25 @@ pub(crate) struct Progress {
     pub(crate) time: Duration,
     pub(crate) version: u32,
     pub(crate) revision: u32,
+    /// Only the choice of timers needs the date, and the next entry brings it again.
+    #[serde(skip)]
+    pub(crate) date: Option<SystemTime>,
 }
 
 impl Progress {
     pub(crate) fn of_entry(ctx: &ApplyContext<'_>) -> Self {
-        Self { index: ctx.index(), time: ctx.time(), version: ctx.version(), revision: ctx.revision() }
+        let date = ctx.nesting.date_and_seed().map(|given| given.now());
+        Self { index: ctx.index(), time: ctx.time(), version: ctx.version(), revision: ctx.revision(), date }
     }
 
     pub(crate) fn of_query(ctx: &QueryContext) -> Self {
-        Self { index: ctx.index(), time: ctx.time(), version: ctx.version(), revision: ctx.revision() }
+        Self {
+            index: ctx.index(),
+            time: ctx.time(),
+            version: ctx.version(),
+            revision: ctx.revision(),
+            date: date_of(ctx),
+        }
     }
 }
 
@@ -78,9 +89,10 @@ impl Timeline {
     }
 
     pub(crate) fn query_context(&self, entry: Progress) -> QueryContext {
-        QueryContext::for_test(self.index_after(entry.index).get(), self.time(entry.time))
+        let ctx = QueryContext::for_test(self.index_after(entry.index).get(), self.time(entry.time))
             .with_version(entry.version)
-            .with_revision(entry.revision.max(revision::TIMERS_AND_OUTBOXES))
+            .with_revision(entry.revision.max(revision::TIMERS_AND_OUTBOXES));
+        if entry.date.is_some() { with_date(ctx, entry.date) } else { ctx }
     }
 
     /// Returns the timeline of a backup that is taken before this entry: a new log would go on from there.

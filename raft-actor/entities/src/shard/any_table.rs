@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use raft_actor::collections::CollectionsWithin;
@@ -16,18 +16,31 @@ use crate::protocol::{Key, Refusal};
 /// An entity that later commands do not change.
 pub(crate) type SharedEntity = Arc<dyn AnyEntity>;
 
+/// What the schedules of a shard have to know of an entity.
+#[derive(Default)]
+pub struct EntityTimes {
+    /// The deadline of the alarm.
+    pub(super) deadline: Option<Duration>,
+    /// When the oldest outbox message was pushed.
+    pub(super) oldest_push: Option<Duration>,
+    /// The earliest date of a timer.
+    pub(super) first_date: Option<SystemTime>,
+}
+
 /// An entity of any type.
 pub trait AnyEntity: Any + Send + Sync {
     /// Answers an encoded query.
     fn answer(&self, query: &[u8], ctx: &QueryContext) -> Result<Bytes, Refusal>;
     /// Returns the deadline of the alarm.
     fn deadline(&self, ctx: &QueryContext) -> Option<Duration>;
-    /// Also returns when the oldest outbox message was pushed. Each handler needs both, so they share one dynamic call.
-    fn deadline_and_oldest_push(&self, ctx: &QueryContext) -> (Option<Duration>, Option<Duration>);
+    /// Each handler needs all these times, so they share one dynamic call.
+    fn times(&self, ctx: &QueryContext) -> EntityTimes;
     /// Returns the deadline of the alarm at this time, and its command as a message to this key.
     fn alarm_message(&self, key: &str, ctx: &QueryContext, time: Duration) -> Option<(Duration, Bytes)>;
     /// Returns how often that command is due.
     fn count_due(&self, time: Duration) -> usize;
+    /// Returns how often it is due in addition, for timers at dates.
+    fn count_due_dates(&self, ctx: &QueryContext) -> usize;
     /// Moves the outboxes with pending messages to another entity of this type, and returns whether there was one.
     fn leave_outboxes_to(&mut self, heir: &mut dyn Any) -> bool;
     /// Erases the history through this index.

@@ -59,6 +59,8 @@ pub(super) struct ShardCore {
     pub(super) schedule: Schedule,
     /// For each entity with messages in its outboxes, when the oldest one was pushed. Only reports depend on it.
     pub(super) oldest_messages: Schedule,
+    /// See [`date_timers`](super::date_timers).
+    pub(super) awaited_dates: Schedule,
     /// How often in a row the alarm of an entity has left itself due.
     pub(super) repeats: BTreeMap<EntityId, u32>,
     pub(super) exporter: Exporter,
@@ -85,6 +87,7 @@ impl ShardCore {
             types,
             schedule: Schedule::default(),
             oldest_messages: Schedule::default(),
+            awaited_dates: Schedule::default(),
             repeats: BTreeMap::new(),
             exporter,
             failing: FailingWork::default(),

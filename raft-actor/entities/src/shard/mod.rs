@@ -9,6 +9,7 @@ mod blank;
 mod calls;
 pub(crate) mod changes;
 pub(crate) mod cut;
+mod date_timers;
 mod failing;
 mod inbox;
 pub(crate) mod jobs;

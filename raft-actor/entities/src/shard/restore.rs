@@ -72,6 +72,7 @@ impl ShardCore {
                 self.schedule = Schedule::default();
                 state.whole_page = None;
                 self.oldest_messages = Schedule::default();
+                self.awaited_dates = Schedule::default();
                 let jobs = std::mem::take(&mut state.contents.outside.jobs);
                 state.contents = Contents { tables: (self.types.empty_tables)(), ..Contents::default() };
                 state.contents.outside.jobs.keep_pauses(&jobs, ctx);

@@ -155,6 +155,7 @@ impl ShardCore {
         load_first: fn(&mut dyn Read) -> io::Result<FirstFormat<Tables>>,
     ) -> io::Result<()> {
         self.oldest_messages = Schedule::default();
+        self.awaited_dates = Schedule::default();
         match read_format(input)? {
             SECOND_FORMAT => {
                 self.state = load_second(&mut BufReader::new(input), &(self.types.empty_tables)())?;

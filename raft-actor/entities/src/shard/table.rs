@@ -13,7 +13,7 @@ use raft_actor::{LogIndex, QueryContext, Snapshot, remote};
 use serde::ser::SerializeSeq;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::any_table::{AnyEntity, AnyTable, SharedEntity, answer};
+use super::any_table::{AnyEntity, AnyTable, EntityTimes, SharedEntity, answer};
 use super::keys::{Chunks, Keys};
 use super::turn::Turn;
 use super::types::{Entity, encode_message};
@@ -28,8 +28,12 @@ impl<E: Entity> AnyEntity for E {
         Some(self.alarm(ctx)?.0)
     }
 
-    fn deadline_and_oldest_push(&self, ctx: &QueryContext) -> (Option<Duration>, Option<Duration>) {
-        (self.deadline(ctx), Backlog::oldest_job_of(self, ctx).map(|age| ctx.time().saturating_sub(age)))
+    fn times(&self, ctx: &QueryContext) -> EntityTimes {
+        EntityTimes {
+            deadline: self.deadline(ctx),
+            oldest_push: Backlog::oldest_job_of(self, ctx).map(|age| ctx.time().saturating_sub(age)),
+            first_date: (const { E::HOOKS.first_date })(self, ctx),
+        }
     }
 
     fn alarm_message(&self, key: &str, ctx: &QueryContext, time: Duration) -> Option<(Duration, Bytes)> {
@@ -39,6 +43,10 @@ impl<E: Entity> AnyEntity for E {
 
     fn count_due(&self, time: Duration) -> usize {
         self.alarms_due(time)
+    }
+
+    fn count_due_dates(&self, ctx: &QueryContext) -> usize {
+        (const { E::HOOKS.dates_due })(self, ctx)
     }
 
     fn leave_outboxes_to(&mut self, heir: &mut dyn Any) -> bool {

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor::QueryContext;
-use raft_actor::extension::contain_panic;
+use raft_actor::extension::{contain_panic, with_date};
 
-use super::any_table::{AnyEntity, Place, place_of, table_number};
+use super::any_table::{AnyEntity, EntityTimes, Place, place_of, table_number};
 use super::member::ShardCore;
 use super::old_rules::OldRule;
 use super::queues::Cause;
@@ -53,8 +53,8 @@ impl ShardCore {
                 planned == deadline || (planned.max(deadline) <= ctx.time() && !self.state.follows(OldRule::NoUpkeep))
             })
         };
-        let (deadline, pushed_at) =
-            self.ask(place, |entity| Some(entity.deadline_and_oldest_push(ctx))).unwrap_or_default();
+        let EntityTimes { deadline, oldest_push: pushed_at, first_date } =
+            self.ask(place, |entity| Some(entity.times(ctx))).unwrap_or_default();
         match pushed_at {
             _ if pushed_at == self.oldest_messages.get(place).map(Slot::deadline) => {}
             Some(pushed_at) => self.oldest_messages.set(place, pushed_at, None),
@@ -70,6 +70,7 @@ impl ShardCore {
             Some(deadline) => self.schedule.set(place, deadline, None),
             None => _ = self.schedule.cancel(place),
         }
+        self.follow_date(place, first_date, ctx);
     }
 
     /// Asks all entities, because they were loaded, or because a new version may list further timers.
@@ -77,6 +78,7 @@ impl ShardCore {
         let ctx = self.state.query_context();
         self.schedule = Schedule::default();
         self.oldest_messages = Schedule::default();
+        self.awaited_dates = Schedule::default();
         for table in 0..self.state.contents.tables.len() {
             for position in 0..self.state.contents.tables[table].keys().count() {
                 self.follow_alarm(Place { table, position }, &ctx);
@@ -109,7 +111,10 @@ impl ShardCore {
         for place in due.iter().map(|slot| slot.place()) {
             match self.alarm_message(place, &ctx, time) {
                 Some((deadline, message)) if deadline <= time && message.len() <= ALARM_BYTES_MAX => {
-                    let wanted = self.ask(place, |entity| Some(entity.count_due(time))).unwrap_or(1);
+                    let count = |entity: &dyn AnyEntity| {
+                        Some(entity.count_due(time).saturating_add(entity.count_due_dates(&ctx)))
+                    };
+                    let wanted = self.ask(place, count).unwrap_or(1);
                     let copies = wanted.min(room.min(BYTES_MAX / message.len()) / due.len()).max(1);
                     bytes += copies * message.len();
                     latest = latest.max(deadline);
@@ -147,15 +152,24 @@ impl ShardCore {
     fn due_alarm(&self, name: &str, key: &str, ctx: &QueryContext) -> Option<(Place, Duration, usize)> {
         let place = place_of(&self.state.contents.tables, name, key)?;
         self.ask(place, |entity| {
-            Some((place, entity.deadline(ctx).filter(|at| *at <= ctx.time())?, entity.count_due(ctx.time())))
+            let deadline = entity.deadline(ctx).filter(|at| *at <= ctx.time())?;
+            Some((place, deadline, entity.count_due(ctx.time()).saturating_add(entity.count_due_dates(ctx))))
         })
     }
 
     /// Encodes the deadline of an entity's next timer, and how many timers still have it.
     fn identify_timer(&self, name: &str, key: &str, ctx: &QueryContext) -> Option<Bytes> {
         let place = place_of(&self.state.contents.tables, name, key)?;
-        let next = self.ask(place, |entity| entity.deadline(ctx).map(|at| (at, entity.count_due(at))))?;
-        raft_actor::remote::encode_request(format!("{next:?}")).ok()
+        let identify = |entity: &dyn AnyEntity| {
+            // The log time at which a date has come differs between two runs, so the date itself counts.
+            let next = entity.deadline(&with_date(*ctx, None)).map(|at| (at, entity.count_due(at)));
+            if entity.count_due_dates(ctx) == 0 {
+                return Some(format!("{:?}", next?));
+            }
+            let date = entity.times(ctx).first_date;
+            Some(format!("{next:?} {date:?} {}", entity.count_due_dates(&with_date(*ctx, date))))
+        };
+        raft_actor::remote::encode_request(self.ask(place, identify)?).ok()
     }
 }
 

@@ -457,6 +457,7 @@ impl<'a, 'b> Turn<'a, 'b> {
         table.swap_remove(place.position);
         self.shard.schedule.swap_remove(place, table.keys().count());
         self.shard.oldest_messages.swap_remove(place, table.keys().count());
+        self.shard.awaited_dates.swap_remove(place, table.keys().count());
     }
 }
 

@@ -183,6 +183,7 @@ impl<T: EntityTypes> StateMachine for Shard<T> {
         let mut hooks = Hooks::<Self>::DEFAULT;
         hooks.alarm_at =
             |shard, ctx, time| shard.0.alarm_to_write(ctx, time).map(|(due, command)| (due, command.into()));
+        hooks.first_date = |shard, _| shard.0.first_date();
         hooks.repair_response = Self::replace_faulty_results;
         hooks.command_decoder = |_| Self::decode_command_or_probe;
         hooks.erase_history = |shard, ctx, through| shard.0.erase_history(ctx, through);

@@ -62,6 +62,7 @@ impl ShardCore {
         let is_due_now = !OldRule::NoUpkeep.holds_at(ctx.revision())
             && (self.lacks_initial_entities(ctx.version())
                 || self.can_redeliver()
+                || self.has_date_come(ctx)
                 || self.better_key_limits(ctx).is_some()
                 || contents.outside.keyed_calls.better_verdict(self.state.key_limits.bytes_max).is_some()
                 || contents.outside.jobs.better_fills(ctx.revision(), self.job_bytes_max).next().is_some()
@@ -122,6 +123,7 @@ impl ShardCore {
             }
             self.state.contents.outside.keyed_calls.is_full = is_full;
         }
+        self.schedule_dates_that_have_come();
         entry.unwritable.iter().for_each(|(name, position)| self.postpone(name, *position));
         if entry.retries {
             self.state.contents.set_aside.release_stalled();

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::Waker;
 use std::time::{Duration, SystemTime};
 
@@ -76,10 +77,22 @@ mod before {
     entities!(pub(super) Game { cup: Cup });
 }
 
-/// The machine's clock, with a calendar in the year 1971.
-struct Behind(Clock);
+/// The machine's clock, with a calendar that a test sets. Clones share it.
+#[derive(Clone)]
+pub(crate) struct Calendar(Clock, Arc<AtomicU64>);
 
-impl TimeSource for Behind {
+impl Calendar {
+    pub(crate) fn at(since_1970: Duration) -> Self {
+        Self(Clock::start(), Arc::new(AtomicU64::new(since_1970.as_secs())))
+    }
+
+    /// Sets what the calendar has shown when it was made.
+    pub(crate) fn set(&self, since_1970: Duration) {
+        self.1.store(since_1970.as_secs(), Ordering::Relaxed);
+    }
+}
+
+impl TimeSource for Calendar {
     fn now(&self) -> Time {
         self.0.now()
     }
@@ -98,7 +111,7 @@ impl TimeSource for Behind {
     }
 
     fn calendar_since_1970(&self) -> Duration {
-        Duration::from_secs(40_000_000) + self.now().since(Time::ZERO)
+        Duration::from_secs(self.1.load(Ordering::Relaxed)) + self.now().since(Time::ZERO)
     }
 }
 
@@ -110,7 +123,8 @@ async fn start(builder: HostBuilder) -> Outcome<(EntityHost<Game>, Entities<Game
 }
 
 async fn restore_with_slow_clock(site: &Site, backup: Vec<u8>) -> Outcome<(EntityHost<Game>, Entities<Game>)> {
-    let (host, game) = start(site.host(1).clock(Clock::of(Arc::new(Behind(Clock::start()))))).await?;
+    let in_1971 = Calendar::at(Duration::from_secs(40_000_000));
+    let (host, game) = start(site.host(1).clock(Clock::of(Arc::new(in_1971)))).await?;
     host.admin().restore(stream::iter([Ok(Bytes::from(backup))]), SystemTime::now()).await?;
     Ok((host, game))
 }

@@ -6,6 +6,7 @@ mod builds;
 mod changed_fields;
 mod corrections;
 mod date_and_random;
+mod date_timers;
 mod formats;
 mod handlers;
 mod incidents;

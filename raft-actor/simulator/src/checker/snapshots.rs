@@ -267,8 +267,8 @@ impl ClusterRecords {
             chunk.term
         );
         let stored = snapshot_position(disks, from);
-        // An unverified snapshot counts only here, and only for a member that asks for a state. So it is still a violation if such a file
-        // cuts a log, becomes a member's newest snapshot, or goes to a follower that lacks its entries.
+        // An unverified snapshot counts only here, and only for a member that has committed its entries. So it is still a violation if such
+        // a file cuts a log, becomes a member's newest snapshot, or goes to a follower that has never had its entries.
         let is_unverified =
             || is_for_repair && disks.disk(from).is_some_and(|disk| position.index <= disk.unverified_snapshot_end());
         let is_durable = self.commits.contains(position) && (position.index <= stored.index || is_unverified());

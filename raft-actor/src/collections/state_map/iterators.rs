@@ -29,9 +29,18 @@ pub struct Range<'a, K, V>(pub(super) ordmap::RangedIter<'a, K, V, DefaultShared
 #[must_use = "an iterator does nothing until it is used"]
 pub struct IntoIter<K, V>(ordmap::ConsumingIter<K, V, DefaultSharedPtr>);
 
-/// Makes an iterator of a wrapper. `$part` turns an entry into its item.
+/// Makes an iterator of a wrapper. `$part` turns an entry into its item. With `sorted`, the items come in their own order.
 macro_rules! pass_on {
-    ($name:ident<$($lifetime:lifetime,)? K $(: $key:path)?, V $(: $value:path)?> => $item:ty, $part:expr) => {
+    (sorted $item:ty) => {
+        fn min(mut self) -> Option<$item> {
+            self.next()
+        }
+
+        fn max(mut self) -> Option<$item> {
+            self.next_back()
+        }
+    };
+    ($name:ident<$($lifetime:lifetime,)? K $(: $key:path)?, V $(: $value:path)?> => $item:ty, $part:expr $(, $is_sorted:ident)?) => {
         impl<$($lifetime,)? K $(: $key)?, V $(: $value)?> Iterator for $name<$($lifetime,)? K, V> {
             type Item = $item;
 
@@ -46,6 +55,8 @@ macro_rules! pass_on {
             fn last(mut self) -> Option<$item> {
                 self.next_back()
             }
+
+            $(pass_on!($is_sorted $item);)?
         }
 
         impl<$($lifetime,)? K $(: $key)?, V $(: $value)?> DoubleEndedIterator for $name<$($lifetime,)? K, V> {
@@ -74,11 +85,11 @@ macro_rules! clone_without_bounds {
     )*};
 }
 
-pass_on!(Iter<'a, K, V> => (&'a K, &'a V), identity);
-pass_on!(Keys<'a, K, V> => &'a K, |(key, _)| key);
+pass_on!(Iter<'a, K, V> => (&'a K, &'a V), identity, sorted);
+pass_on!(Keys<'a, K, V> => &'a K, |(key, _)| key, sorted);
 pass_on!(Values<'a, K, V> => &'a V, |(_, value)| value);
-pass_on!(Range<'a, K, V> => (&'a K, &'a V), identity);
-pass_on!(IntoIter<K: Clone, V: Clone> => (K, V), identity);
+pass_on!(Range<'a, K, V> => (&'a K, &'a V), identity, sorted);
+pass_on!(IntoIter<K: Clone, V: Clone> => (K, V), identity, sorted);
 clone_without_bounds!(Iter, Keys, Values, Range);
 
 impl<K, V> ExactSizeIterator for Iter<'_, K, V> {}

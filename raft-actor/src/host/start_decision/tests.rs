@@ -77,6 +77,7 @@ fn judge(changes: &[Change]) -> StartDecision {
             needs_dates: false,
             forgets_records: false,
             declaration: Default::default(),
+            actors: None,
         },
         machine: MachineFacts { version: 3, revision: revision::NEWEST, needs: Needs::default(), undoes_panics: false },
         log: LogFacts { last: LogPosition::new(Term::new(2), at(30)), ..LogFacts::default() },

@@ -247,6 +247,8 @@ impl Member {
                 cx.change(LocalChange::Precedence { from, precedence });
                 self.parts.precedences().on_report(cx.now);
             }
+            Carried::AsksClock { id } => self.parts.clock_check().answer(cx, from, id),
+            Carried::Clock { id, unix_ms } => self.parts.clock_check().on_answer(cx, from, id, unix_ms),
             Carried::HasWaiters => self.commit_notices.record_follower_waiters(cx, from),
             Carried::Speed(report) => self.parts.speeds().on_report(cx, from, report),
         }

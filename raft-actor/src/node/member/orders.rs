@@ -186,7 +186,7 @@ impl Member {
         cx.input(Input::Applied(applied.through));
         self.machine.progress.applied(applied.through);
         if self.log_time.on_applied(applied, cx.now) {
-            self.parts.machine_alarm().set_deadline(applied.alarm_ms);
+            self.parts.machine_alarm().set_deadline(applied.alarm_ms, applied.awaited_date_ms);
             self.parts.rehearsals().failing.on_alarm_moved();
         }
         if applied.ends_replay || self.versions.ends_rules_by_bytes(applied) {

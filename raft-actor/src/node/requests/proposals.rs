@@ -205,6 +205,9 @@ impl Proposals {
         commands: &mut Commands,
     ) -> u8 {
         *commands = Commands::from(vec![due.command.clone(); due.copies]);
+        if due.is_for_date {
+            self.forget_own_entries(log_time);
+        }
         log_time.forget_last_stamp();
         let own_entry = self.entry_before_commands(cx, queue, log_time);
         let has_time = add_time(cx, log_time, commands, own_entry, uncommitted(cx) + u64::from(self.dates.is_some()));

@@ -5,6 +5,9 @@
 //!
 //! **Never lost.** Nothing here has to survive. The state machine names its deadline after every batch of entries, so a
 //! new leader knows it once it has applied its no-op, which is also when it first knows the log time.
+//!
+//! The state machine also names the date of its next [timer at a date](crate::date_and_random::DateTimers). The leader compares that with
+//! its own clock, because the date in the log stands still in an idle group and during an outage.
 
 use std::time::Duration;
 
@@ -13,7 +16,7 @@ use raft_actor_core::{LogIndex, Time};
 use tokio::sync::oneshot;
 
 use super::log_time::LogTime;
-use crate::clock::millis;
+use crate::clock::{Clock, millis};
 use crate::handle::ClientQueue;
 use crate::node::MemberSetup;
 use crate::node::context::{Order, PartContext};
@@ -30,12 +33,23 @@ const RETRY_FAILED_AFTER: Duration = Duration::from_secs(5);
 const REPEATS_MAX: u32 = 100;
 /// How often the leader looks for other timers that have become due, while it delays such an alarm.
 const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(10);
+/// How often the leader reads its clock while a timer waits for a date, because the clock may be set.
+const READ_CLOCK_EVERY: Duration = Duration::from_secs(1);
+
+/// What the state machine has named last.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+struct Awaited {
+    /// In log time.
+    deadline: Option<Duration>,
+    /// In milliseconds since 1970.
+    date_ms: Option<u64>,
+}
 
 /// The state machine's alarm, as its node sees it.
 pub(in crate::node) struct MachineAlarm {
     machine: Recipient<GetDueAlarm>,
-    /// The deadline in log time that the state machine has named last.
-    deadline: Option<Duration>,
+    clock: Clock,
+    awaited: Awaited,
     phase: Phase,
     /// The earliest time for the next command.
     not_before: Time,
@@ -97,8 +111,7 @@ enum Phase {
 
 /// The state machine's answer to the question for the command of its alarm.
 pub(crate) struct AlarmAnswered {
-    /// The deadline that was due.
-    asked_for: Duration,
+    asked_for: Awaited,
     due: Option<DueAlarm>,
 }
 
@@ -108,7 +121,17 @@ impl Part for MachineAlarm {
         let not_before = Time::ZERO;
         let rings_at = Time::NEVER;
         let machine = setup.machine.actor.clone().recipient();
-        Self { machine, deadline: None, phase, not_before, rings_at, last: None, has_reported_full_disk: false }
+        let clock = setup.links.streams.clock.clone();
+        Self {
+            machine,
+            clock,
+            awaited: Awaited::default(),
+            phase,
+            not_before,
+            rings_at,
+            last: None,
+            has_reported_full_disk: false,
+        }
     }
 
     fn next_deadline(&self, _: &PartContext<'_>) -> Time {
@@ -130,9 +153,9 @@ impl Part for MachineAlarm {
 }
 
 impl MachineAlarm {
-    /// The state machine has named another deadline, in milliseconds of log time.
-    pub(in crate::node) fn set_deadline(&mut self, alarm_ms: Option<u64>) {
-        self.deadline = alarm_ms.map(Duration::from_millis);
+    /// The state machine has named another deadline in milliseconds of log time, or another date.
+    pub(in crate::node) fn set_deadline(&mut self, alarm_ms: Option<u64>, date_ms: Option<u64>) {
+        self.awaited = Awaited { deadline: alarm_ms.map(Duration::from_millis), date_ms };
         self.not_before = Time::ZERO;
     }
 
@@ -146,7 +169,7 @@ impl MachineAlarm {
         self.phase = Phase::Waiting;
         if let Some(due) = answer.due {
             self.write_if_due(cx, queue, log_time, due);
-        } else if self.deadline == Some(answer.asked_for) {
+        } else if self.awaited == answer.asked_for {
             // If a command has just cancelled the alarm, the report of that command ends the delay.
             self.not_before = cx.now.after(RETRY_AFTER);
         }
@@ -157,6 +180,10 @@ impl MachineAlarm {
         let now = cx.now;
         let deadline = Duration::from_millis(due.deadline_ms);
         if log_time.leader_time(now).is_none_or(|time| time < deadline) {
+            // A state machine whose alarm ignores the date that it has named must not keep the node busy.
+            if due.is_for_date {
+                self.not_before = now.after(RETRY_AFTER);
+            }
             return;
         }
         let before = cx.raft.log().last().index;
@@ -229,9 +256,17 @@ impl MachineAlarm {
         if self.phase != Phase::Waiting || cx.condition.stop.is_shutting_down() {
             return;
         }
-        let Some(deadline) = self.deadline else { return };
         let Some(time) = log_time.leader_time(cx.now) else { return };
-        let rings_at = cx.now.after(deadline.saturating_sub(time)).max(self.not_before);
+        let mut wait = self.awaited.deadline.map(|deadline| deadline.saturating_sub(time));
+        let mut unix_ms = None;
+        if let Some(date_ms) = self.awaited.date_ms {
+            let present_ms = self.clock.unix_ms();
+            let until_date = Duration::from_millis(date_ms.saturating_sub(present_ms)).min(READ_CLOCK_EVERY);
+            wait = Some(wait.map_or(until_date, |wait| wait.min(until_date)));
+            unix_ms = until_date.is_zero().then_some(present_ms);
+        }
+        let Some(wait) = wait else { return };
+        let rings_at = cx.now.after(wait).max(self.not_before);
         if cx.now < rings_at {
             self.rings_at = rings_at;
             return;
@@ -239,7 +274,8 @@ impl MachineAlarm {
         self.phase = Phase::Asking;
         let (answer, answered) = oneshot::channel();
         let member = cx.address().clone();
-        self.machine.do_send(GetDueAlarm { time, answer });
-        actix_rt::spawn(async move { member.do_send(AlarmAnswered { asked_for: deadline, due: answered.await.ok() }) });
+        self.machine.do_send(GetDueAlarm { time, unix_ms, answer });
+        let asked_for = self.awaited;
+        actix_rt::spawn(async move { member.do_send(AlarmAnswered { asked_for, due: answered.await.ok() }) });
     }
 }

@@ -34,6 +34,7 @@ pub(crate) struct LogTime {
     lifetime_ms: u32,
     /// The deadline of the state machine's alarm, if something waits for the log time to pass.
     alarm_ms: Option<u64>,
+    awaited_date_ms: Option<u64>,
     /// Whether this leader has to record the time at once, because a member shuts down.
     is_record_requested: bool,
     /// The index of the entry that this follower waits for before it shuts down, and until when it waits.
@@ -52,6 +53,7 @@ impl LogTime {
             readings_sent: LiteMap::new(),
             lifetime_ms: u32::try_from(lifetime.as_millis()).unwrap_or(u32::MAX),
             alarm_ms: None,
+            awaited_date_ms: None,
             is_record_requested: false,
             awaited_record: (LogIndex::ZERO, Time::ZERO),
         }
@@ -195,10 +197,13 @@ impl LogTime {
         self.readings_sent.remove(&peer);
     }
 
-    /// Follows a report of the state machine. Returns whether its alarm has another deadline now.
+    /// Follows a report of the state machine. Returns whether its alarm has another deadline or date now.
     pub(crate) fn on_applied(&mut self, applied: &Applied, now: Time) -> bool {
         self.applied(applied.through, applied.time_ms, now);
-        std::mem::replace(&mut self.alarm_ms, applied.alarm_ms) != applied.alarm_ms
+        let has_moved = self.alarm_ms != applied.alarm_ms || self.awaited_date_ms != applied.awaited_date_ms;
+        self.alarm_ms = applied.alarm_ms;
+        self.awaited_date_ms = applied.awaited_date_ms;
+        has_moved
     }
 
     /// Sends a reading to the member that has sent `message`, if that member needs one.

@@ -1,8 +1,9 @@
 //! The three uses of time in a node: the `timer` wakes it, `log_time` is the time that commands see, and a `lease` lets
 //! a leader read without asking its followers, unless a `suspension` of the computer has made it void.
-//! A busy thread sends `late_heartbeats`.
+//! A busy thread sends `late_heartbeats`. The `clock_check` finds a wrong calendar.
 
 pub(super) mod alarm;
+pub(super) mod clock_check;
 pub(super) mod late_heartbeats;
 pub(super) mod lease;
 pub(super) mod log_time;

@@ -36,6 +36,8 @@ pub(crate) struct Query {
 #[rtype(result = "()")]
 pub(crate) struct GetDueAlarm {
     pub(crate) time: Duration,
+    /// The leader's clock, if it has reached the date of a timer.
+    pub(crate) unix_ms: Option<u64>,
     /// Dropped without an answer if the state machine has no alarm, or one that cannot be written.
     pub(crate) answer: oneshot::Sender<DueAlarm>,
 }
@@ -201,10 +203,10 @@ impl Handler<Query> for StateMachineActor {
 impl Handler<GetDueAlarm> for StateMachineActor {
     type Result = ();
 
-    fn handle(&mut self, GetDueAlarm { time, answer }: GetDueAlarm, _: &mut Self::Context) {
+    fn handle(&mut self, GetDueAlarm { time, unix_ms, answer }: GetDueAlarm, _: &mut Self::Context) {
         let slot = self.owned.borrow();
         let serving = slot.as_ref().filter(|machine| machine.service_state().serves());
-        if let Some(due) = serving.and_then(|machine| machine.due_alarm(time)) {
+        if let Some(due) = serving.and_then(|machine| machine.due_alarm(time, unix_ms)) {
             // The node may have stopped. Ignore the error.
             let _ = answer.send(due);
         }

@@ -26,8 +26,7 @@ pub trait DateAndRandom: sealed::Sealed {
     /// [`time`](ApplyContext::time).
     ///
     /// After a leader whose clock was ahead, the date stands still until the clocks of the other members have caught up. Timers
-    /// count log time, so an outage makes them late by the calendar. To meet a date, set a short timer that compares the date with
-    /// `now()`, and sets itself again.
+    /// count log time, so an outage makes them late by the calendar. To meet a date, use [`DateTimers`](crate::date_and_random::DateTimers).
     ///
     /// # Panics
     /// If the program has not declared its need, or if the group still has members of a release without that declaration.
@@ -53,6 +52,13 @@ pub trait DateAndRandom: sealed::Sealed {
     /// [`for_test`](ApplyContext::for_test) is 0.
     #[must_use]
     fn with_seed(self, seed: u64) -> Self;
+
+    /// `#[handlers]` names this if a handler calls `now` or `random`, and its actor does not declare that. A unit test would not notice.
+    #[doc(hidden)]
+    #[deprecated(
+        note = "this handler uses the date or random numbers. Write #[replicated(date_and_random)] on its actor"
+    )]
+    fn __declaration_is_missing(&self) {}
 }
 
 /// The date of a command and the secret of its random numbers, which an extension [passes on](Nesting::set_date_and_seed).
@@ -85,6 +91,12 @@ impl ApplyContext<'_> {
             DateAndSeed { now: now.checked_add(self.time()).unwrap_or(now), seed: Seed([0; 32]) }
         };
         self.nesting.date_and_seed().unwrap_or_else(of_test)
+    }
+
+    /// Returns `None` where [`now`](DateAndRandom::now) would panic.
+    pub(crate) fn now_if_given(&self) -> Option<SystemTime> {
+        let is_given = self.nesting.date.is_some() || self.nesting.is_for_test;
+        is_given.then(|| self.date_and_seed_or_those_of_a_test().now)
     }
 
     #[track_caller]

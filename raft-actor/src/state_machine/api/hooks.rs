@@ -1,6 +1,6 @@
 //! What the library asks of a state machine beyond the methods for applications.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use raft_actor_core::LogIndex;
 
@@ -45,6 +45,13 @@ pub struct Hooks<S: StateMachine> {
     pub needed_version: Option<fn(&S::Command) -> u32>,
     /// The schema of the saved state, with its [migrations](crate::migrations).
     pub schema: Schema<S>,
+    /// Returns the earliest date of all [`DateTimers`](crate::date_and_random::DateTimers). When its clock reaches that, the leader asks for
+    /// the [alarm](StateMachine::alarm) with a context that has this date. It runs after each batch of commands, so it must be quick.
+    pub first_date: fn(&S, &QueryContext) -> Option<SystemTime>,
+    /// Returns how many of those timers are due. They count in addition to [`alarms_due`](StateMachine::alarms_due).
+    pub dates_due: fn(&S, &QueryContext) -> usize,
+    #[doc(hidden)]
+    pub nested_actors: Option<fn(&S) -> Vec<NestedOutline>>,
 }
 
 impl<S: StateMachine> Hooks<S> {
@@ -61,6 +68,9 @@ impl<S: StateMachine> Hooks<S> {
         declaration: Declaration::default,
         needed_version: None,
         schema: Schema::NONE,
+        first_date: |_, _| None,
+        dates_due: |_, _| 0,
+        nested_actors: None,
     };
 }
 
@@ -72,4 +82,13 @@ pub struct Declaration {
     pub is_supervised: bool,
     /// Why this type must not start, and how to correct it.
     pub mistake: Option<String>,
+}
+
+/// What a start compares of a field with `#[actor]`, in the state that the program's constructor has returned.
+#[derive(Debug, Clone, Copy)]
+pub struct NestedOutline {
+    pub(crate) field: &'static str,
+    pub(crate) version: u32,
+    /// Whether a stored state without this field would give the actor another value.
+    pub(crate) differs_from_default: bool,
 }

@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::fmt::Debug;
 use std::io;
+use std::panic::Location;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
@@ -12,7 +13,7 @@ use serde::Serialize;
 use super::apply_context::ApplyContext;
 use super::date_and_random::GivenDate;
 use super::rollback::Rollback;
-use super::told::Told;
+use super::told::{Told, ToldMessage};
 use super::variants::VariantRecorder;
 
 /// The part of an [`ApplyContext`] for a state machine that contains others.
@@ -50,6 +51,17 @@ pub(crate) trait HandlerSupervisor: Debug + Send + Sync {
     fn restart_rehearsal(&mut self);
     fn name_failed_handler(&mut self, name: String);
     fn begin_timer(&mut self, timer: FiredTimer, is_dropped: bool) -> bool;
+    fn begin_told_message(&mut self, message: BegunMessage);
+}
+
+/// A told message whose handler runs.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct BegunMessage {
+    pub(crate) index: LogIndex,
+    /// The type of the receiver.
+    pub(crate) actor: &'static str,
+    /// The user's call of `tell`.
+    pub(crate) place: &'static Location<'static>,
 }
 
 /// A timer of a plain actor whose deadline has come.
@@ -199,6 +211,13 @@ impl Nesting<'_> {
     pub fn refuse_told_messages(&self) {
         if let Some(told) = &self.told {
             told.refuse_leftover();
+        }
+    }
+
+    /// Lets the log name this message if its handler panics.
+    pub(crate) fn begin_told_message(&mut self, told: &ToldMessage) {
+        if let Some(handlers) = &mut self.handlers {
+            handlers.begin_told_message(BegunMessage { index: self.index, actor: told.actor_name, place: told.place });
         }
     }
 

@@ -1,11 +1,12 @@
 //! The index and the log time of a state, for queries and with results.
 
-use std::time::Duration;
+use std::num::NonZeroU64;
+use std::time::{Duration, SystemTime};
 
 use raft_actor_core::LogIndex;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::clock::millis;
+use crate::clock::{DATE_MS_MAX, millis, unix_millis};
 use crate::history::HistoryId;
 use crate::revision;
 
@@ -17,6 +18,18 @@ pub struct QueryContext {
     version: u32,
     revision: u32,
     pub(crate) history: HistoryId,
+    /// The date of the handlers at this time, in milliseconds since 1970, if the group has one.
+    pub(crate) date_ms: Option<NonZeroU64>,
+}
+
+/// Returns the [date of the handlers](crate::date_and_random) in a state with this context. Only an entry moves it on.
+pub fn date_of(ctx: &QueryContext) -> Option<SystemTime> {
+    Some(SystemTime::UNIX_EPOCH + ctx.date_since_1970()?)
+}
+
+/// Returns the same context with this [date](date_of), for the [timers](crate::date_and_random::DateTimers) of a state within another one.
+pub fn with_date(ctx: QueryContext, date: Option<SystemTime>) -> QueryContext {
+    QueryContext { date_ms: date.and_then(|date| NonZeroU64::new(unix_millis(date).min(DATE_MS_MAX))), ..ctx }
 }
 
 impl QueryContext {
@@ -26,7 +39,17 @@ impl QueryContext {
     }
 
     pub(crate) const fn new(index: LogIndex, time: Duration, version: u32) -> Self {
-        Self { index, time, version, revision: revision::NEWEST, history: HistoryId::new(0) }
+        Self { index, time, version, revision: revision::NEWEST, history: HistoryId::new(0), date_ms: None }
+    }
+
+    pub(crate) fn date_since_1970(&self) -> Option<Duration> {
+        Some(Duration::from_millis(self.date_ms?.get()))
+    }
+
+    /// Returns the context that the next command would leave, if the leader gave it this log time and the date of its clock.
+    pub(crate) fn at_leaders_date(self, time: Duration, unix_ms: u64) -> Self {
+        let time = self.time.max(Duration::from_millis(millis(time)));
+        Self { time, date_ms: self.date_ms.max(NonZeroU64::new(unix_ms.min(DATE_MS_MAX))), ..self }
     }
 
     /// Returns the same context with another [`version`](Self::version).

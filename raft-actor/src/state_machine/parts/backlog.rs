@@ -1,5 +1,6 @@
 //! Shows other threads what waits in a state: jobs, and idempotency keys.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -51,11 +52,12 @@ pub(crate) struct SharedBacklog {
     sessions: SharedSessions,
     key_limits: KeyLimits,
     clock: Clock,
+    clock_offset_s: AtomicU64,
 }
 
 impl SharedBacklog {
     pub(crate) fn new(sessions: SharedSessions, key_limits: KeyLimits, clock: Clock) -> Self {
-        Self { last: Mutex::default(), sessions, key_limits, clock }
+        Self { last: Mutex::default(), sessions, key_limits, clock, clock_offset_s: AtomicU64::new(0) }
     }
 
     fn publish(&self, mut backlog: Backlog, ctx: &QueryContext) {
@@ -76,6 +78,15 @@ impl SharedBacklog {
     /// Returns by how much the date of the handlers is ahead of this node's clock.
     pub(crate) fn date_ahead(&self) -> Duration {
         Duration::from_millis(self.sessions.lock().date_ahead_ms(self.clock.unix_ms()))
+    }
+
+    pub(crate) fn set_clock_offset(&self, offset: Duration) {
+        self.clock_offset_s.store(offset.as_secs(), Ordering::Relaxed);
+    }
+
+    /// Returns by how many seconds this node's clock has differed from its leader's at the last comparison.
+    pub(crate) fn clock_offset_s(&self) -> u64 {
+        self.clock_offset_s.load(Ordering::Relaxed)
     }
 
     /// The age also grows while no entry moves the log time.

@@ -47,7 +47,7 @@ pub(crate) trait TypeErasedMachine: Original + Send {
     fn check_waiters(&mut self) -> Time;
 
     /// Returns the alarm, with the number of its commands that are due at this log time.
-    fn due_alarm(&self, time: Duration) -> Option<DueAlarm>;
+    fn due_alarm(&self, time: Duration, unix_ms: Option<u64>) -> Option<DueAlarm>;
 
     /// Publishes a view of the state if there is none. Call this after queries, because their callers have found no
     /// view to read from.
@@ -130,8 +130,8 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
         self.check_some_waiters()
     }
 
-    fn due_alarm(&self, time: Duration) -> Option<DueAlarm> {
-        alarm::due_alarm(&self.state.machine, &self.state.query_context(), time)
+    fn due_alarm(&self, time: Duration, unix_ms: Option<u64>) -> Option<DueAlarm> {
+        alarm::due_alarm(&self.state.machine, &self.state.query_context(), time, unix_ms)
     }
 
     fn publish_missing_view(&mut self) {

@@ -159,6 +159,7 @@ impl<S: StateMachine> MachineRunner<S> {
             ends_replay: has_preamble_ended_replay || has_command_ended_replay || has_guard_ended_replay,
             is_unchecked: self.guard.is_unchecked(),
             alarm_ms: alarm::deadline_ms(&self.state.machine, &self.state.query_context()),
+            awaited_date_ms: alarm::awaited_date_ms(&self.state.machine, &self.state.query_context()),
         }
     }
 

@@ -44,6 +44,8 @@ pub(crate) struct Applied {
     pub(crate) is_unchecked: bool,
     /// The deadline of the state machine's alarm after that entry, in milliseconds of log time.
     pub(crate) alarm_ms: Option<u64>,
+    /// The date that its next timer waits for, in milliseconds since 1970.
+    pub(crate) awaited_date_ms: Option<u64>,
 }
 
 /// Tells the node that the state machine has stopped applying entries.

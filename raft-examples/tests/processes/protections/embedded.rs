@@ -1,4 +1,4 @@
-//! Applications with their own options and `HttpServer`.
+//! Applications with their own options and `App`.
 
 use actix_web::middleware::NormalizePath;
 use actix_web::{HttpServer, web};
@@ -13,6 +13,8 @@ use super::services::send;
 use super::{Site, TLS};
 
 const TEST: &str = "protections::embedded::tokens_protect_both_kinds_of_routes";
+/// The options for an `HttpServer` of the application, and for the server of the library.
+const SERVERS: [&str; 2] = ["", "--config serve"];
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Tally(u8);
@@ -48,8 +50,7 @@ async fn add_to_entity(all: Entities<Tallies>) -> actix_web::Result<String> {
 async fn run(options: Options) -> Result<(), EmbeddedError> {
     if options.config.as_deref() == Some("entities") {
         let node = Server::entities::<Tallies>("tally", EntityOptions::new(2)).embed(options.node, "ops/db/").await?;
-        let shared = node.clone();
-        return node.run(HttpServer::new(move || shared.app().route("/add", web::to(add_to_entity))).workers(2)).await;
+        return node.serve(|node| node.app().route("/add", web::to(add_to_entity))).await;
     }
     let node = Server::new("tally", |_| Ok(Tally::default())).embed(options.node, "/ops/db").await?;
     let shared = node.clone();
@@ -62,6 +63,9 @@ async fn run(options: Options) -> Result<(), EmbeddedError> {
         let app = shared.app().wrap(NormalizePath::trim()).route("/add", web::to(add.clone()));
         app.default_service(web::to(async || "own"))
     };
+    if options.config.as_deref() == Some("serve") {
+        return node.serve(move |_| app()).await;
+    }
     node.run(HttpServer::new(app).workers(2)).await
 }
 
@@ -76,10 +80,14 @@ fn tokens_protect_both_kinds_of_routes() {
     if let Some(args) = service_args() {
         return run(Options::parse_from(args)).expect("it runs until SIGTERM");
     }
+    SERVERS.into_iter().for_each(check_tokens);
+}
+
+fn check_tokens(server: &str) {
     let site = Site::new();
     let socket = ("Upgrade", "websocket");
     site.succeed("$CTL token read bob --tokens tokens > bob && echo 'tokens = \"tokens\"' > node.toml");
-    let _application = application(&site, "--raft-config node.toml").serving();
+    let _application = application(&site, &format!("{server} --raft-config node.toml")).serving();
     let bob = format!("Bearer {}", site.succeed("cat bob").trim());
     let bob = ("Authorization", bob.as_str());
     for (path, headers, expected) in [
@@ -105,9 +113,13 @@ fn tokens_protect_both_kinds_of_routes() {
 
 #[test]
 fn https_knows_the_certificates_of_clients() {
+    SERVERS.into_iter().for_each(check_certificates);
+}
+
+fn check_certificates(server: &str) {
     let site = Site::with_certificates();
     site.succeed("echo 'administer raft:test/client/ada ada' > tokens");
-    let _application = application(&site, &format!("{TLS} --https --tokens tokens --join")).serving();
+    let _application = application(&site, &format!("{server} {TLS} --https --tokens tokens --join")).serving();
     let ctl = "$CTL --node https://$NODE/ops/db --ca certs/ca.pem";
     site.fail(&format!("{ctl} init"), 1, "token");
     site.succeed(&format!("{ctl} --cert certs/client-ada.pem --key certs/client-ada.key init"));
@@ -115,8 +127,12 @@ fn https_knows_the_certificates_of_clients() {
 
 #[test]
 fn program_gets_the_founder_and_ends_with_its_node() {
+    SERVERS.into_iter().for_each(check_end);
+}
+
+fn check_end(server: &str) {
     let site = Site::new();
-    let mut application = application(&site, "--join").serving();
+    let mut application = application(&site, &format!("{server} --join")).serving();
     site.succeed("$CTL --node $NODE/ops/db init");
     assert_eq!(send(&site.client(), "POST", "/add", "", &[]), "200 200");
     assert_eq!(send(&site.client(), "POST", "/add", "", &[]), "503 node_stopped");

@@ -6,7 +6,7 @@ use actix_web::body::{BoxBody, MessageBody};
 use actix_web::dev::{ServiceRequest, ServiceResponse};
 use actix_web::error::{ErrorTooManyRequests, ErrorUnauthorized};
 use actix_web::middleware::{Condition, Next, from_fn};
-use actix_web::{HttpServer, Result, web};
+use actix_web::{Result, web};
 use clap::Parser;
 use raft_actor::collections::StateMap;
 use raft_actor::prelude::*;
@@ -77,9 +77,7 @@ async fn run(Options { login, own_origins, node }: Options) -> Result<(), Embedd
     let server = Server::new("hello", |_| Ok(Limiter::default()));
     let server = if own_origins { server.without_origin_check() } else { server };
     let node = server.embed(node, "/admin").await?;
-    let shared = node.clone();
-    let app = move || shared.app().configure(routes).wrap(Condition::new(login, from_fn(require_login)));
-    node.run(HttpServer::new(app).workers(1)).await
+    node.serve(move |node| node.app().configure(routes).wrap(Condition::new(login, from_fn(require_login)))).await
 }
 
 fn start(site: &Site, more: &str) -> Process {

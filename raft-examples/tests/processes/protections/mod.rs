@@ -2,12 +2,14 @@
 
 mod advice;
 mod backups;
+mod both_servers;
 mod embedded;
 mod embedded_mains;
 mod embedded_middleware;
 mod front_ends;
 mod options;
 mod own_origins;
+mod public_port;
 mod reloads;
 mod requests;
 mod services;

@@ -1,9 +1,9 @@
-//! The user's program. Each sale draws a ticket, and some set a timer that draws another one.
+//! The user's program. Each sale draws a ticket, and some set a timer that draws another one, or a reminder at a date.
 
 use std::time::{Duration, SystemTime};
 
 use actix::Message;
-use raft_actor::date_and_random::DateAndRandom;
+use raft_actor::date_and_random::{DateAndRandom, DateTimers};
 use raft_actor::prelude::*;
 use serde::{Deserialize, Serialize};
 
@@ -18,6 +18,31 @@ pub(super) struct Ticket {
 pub(super) struct Lottery<const HAS_DATES: bool> {
     tickets: Vec<Ticket>,
     timers: Timers<Bonus>,
+    dates: DateTimers<Reminder>,
+    /// The date of each reminder that was ever set.
+    promised: Vec<SystemTime>,
+    /// The number of each reminder that has fired, and the date that its handler has got.
+    fired: Vec<(usize, SystemTime)>,
+}
+
+/// Sets a reminder at this date, and returns its number.
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "usize")]
+pub(super) struct Remind(pub(super) SystemTime);
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Message, Serialize, Deserialize)]
+#[rtype(result = "()")]
+struct Reminder(usize);
+
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "Reminders")]
+pub(super) struct AllReminders;
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Reminders {
+    pub(super) promised: Vec<SystemTime>,
+    pub(super) fired: Vec<(usize, SystemTime)>,
+    pub(super) waiting: Vec<(usize, SystemTime)>,
 }
 
 /// With `has_blanks`, some numbers make the handler panic. So a rehearsal that draws other numbers than the members halts them.
@@ -50,6 +75,7 @@ impl<const HAS_DATES: bool> Update<Sell> for Lottery<HAS_DATES> {
         match ctx.random().below(8) {
             0 if has_blanks => panic!("a blank"),
             1 | 2 => self.timers.set(Bonus(ticket.number), Duration::from_millis(ctx.random().below(500)), ctx),
+            3 | 4 => _ = self.update(Remind(ticket.date + Duration::from_millis(ctx.random().below(3_000))), ctx),
             _ => {}
         }
         Some(ticket)
@@ -62,6 +88,28 @@ impl<const HAS_DATES: bool> Update<Bonus> for Lottery<HAS_DATES> {
     }
 }
 
+impl<const HAS_DATES: bool> Update<Remind> for Lottery<HAS_DATES> {
+    fn update(&mut self, Remind(date): Remind, _: &mut ApplyContext<'_>) -> usize {
+        let number = self.promised.len();
+        self.promised.push(date);
+        self.dates.set(Reminder(number), date);
+        number
+    }
+}
+
+impl Update<Reminder> for Lottery<true> {
+    fn update(&mut self, Reminder(number): Reminder, ctx: &mut ApplyContext<'_>) {
+        self.fired.push((number, ctx.now()));
+    }
+}
+
+impl Answer<AllReminders> for Lottery<true> {
+    fn answer(&self, _: AllReminders, _: &QueryContext) -> Reminders {
+        let waiting = self.dates.iter().map(|(Reminder(number), date)| (*number, date)).collect();
+        Reminders { promised: self.promised.clone(), fired: self.fired.clone(), waiting }
+    }
+}
+
 impl<const HAS_DATES: bool> Answer<Last> for Lottery<HAS_DATES> {
     fn answer(&self, Last(count): Last, _: &QueryContext) -> Vec<Ticket> {
         self.tickets.iter().rev().take(count).copied().collect()
@@ -70,9 +118,10 @@ impl<const HAS_DATES: bool> Answer<Last> for Lottery<HAS_DATES> {
 
 replicated_actor!(Lottery<false> { commands { sell: Sell } queries { last: Last } timers { timers } });
 replicated_actor!(Lottery<true> {
-    commands { sell: Sell }
-    queries { last: Last }
+    commands { sell: Sell, remind: Remind }
+    queries { last: Last, reminders: AllReminders }
     timers { timers }
+    date_timers { dates }
     methods {
         fn needs_date_and_random() -> bool {
             true

@@ -2,6 +2,8 @@
 //!
 //! In half of the runs, the program first gains dates in a release with one build at a time.
 
+mod date_timers;
+
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::{Rc, Weak};
@@ -68,7 +70,10 @@ pub(super) fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>>
         script.disturb_calendars(run.lasting)?;
         let tickets = script.check_tickets()?;
         script.require("date_never_goes_back", tickets.is_sorted_by_key(|ticket| ticket.date), &tickets)?;
+        script.check_reminders()?;
         script.set_date_back()?;
+        script.check_reminders()?;
+        script.await_reminder_in_idle_group()?;
         script.restore_twice()
     })
 }
@@ -132,7 +137,7 @@ impl<'a> Script<'a> {
     fn ask<T: 'static>(
         &mut self,
         node: NodeId,
-        request: fn(Rc<Handle>) -> LocalBoxFuture<'static, Option<T>>,
+        request: impl Fn(Rc<Handle>) -> LocalBoxFuture<'static, Option<T>>,
     ) -> Result<T, Violation> {
         let answer = Rc::new(RefCell::new(None));
         for tick in 0..PATIENCE {
@@ -258,6 +263,7 @@ impl<'a> Script<'a> {
             let since_backup = &tickets[kept.saturating_sub(1)..];
             self.require("date_never_goes_back", since_backup.is_sorted_by_key(|ticket| ticket.date), &since_backup)?;
             drawn.extend(tickets.iter().map(|ticket| ticket.number));
+            self.check_reminders()?;
         }
         Ok(())
     }

@@ -24,6 +24,7 @@ pub(super) struct ModelDisk {
     base: LogPosition,
     pub(super) entries: Vec<Entry>,
     pub(super) snapshot_has_rotted: bool,
+    pub(super) unverified_end: LogIndex,
 }
 
 impl ModelDisk {
@@ -70,6 +71,9 @@ impl DurableData for ModelDisk {
     }
     fn snapshot_is_sound(&self) -> bool {
         !self.snapshot_has_rotted
+    }
+    fn unverified_snapshot_end(&self) -> LogIndex {
+        self.unverified_end
     }
     fn base(&self) -> LogPosition {
         self.base

@@ -98,6 +98,34 @@ fn non_durable_snapshot_is_caught() {
     assert_violation(world.step(1, Input::SnapshotTaken(meta)), "snapshot_is_durable");
 }
 
+#[test]
+fn unverified_snapshot_may_be_sent_only_if_it_is_durable_and_the_receiver_has_committed_it() {
+    for (is_durable, receiver, is_allowed) in [(true, 2, true), (false, 2, false), (true, 3, false)] {
+        let mut world = ModelCluster::led_by_1();
+        world.checker.expect_standbys();
+        world.cut = vec![node(3)];
+        world.write(1, &["a command"]);
+        world.tick(1);
+        let position = world.disk(1).last();
+        if is_durable {
+            world.disk(1).unverified_end = position.index;
+        }
+        let id = SnapshotId { position, size_bytes: 100, checksum: 7 };
+        let term = world.raft(1).term();
+        let chunk = SnapshotChunk { term, round: Round::new(7), id, offset: 0, bytes: vec![0].into() };
+        let sent =
+            Envelope { from: node(1), to: node(receiver), group: GroupId::new(1), body: Body::SnapshotChunk(chunk) };
+        let verdict = world.checker.check_sent_message(&sent, &world.disks);
+        if is_allowed {
+            verdict.unwrap();
+            let meta = world.snapshot_meta(1, position.index);
+            assert_violation(world.step(1, Input::SnapshotTaken(meta)), "snapshot_is_durable");
+        } else {
+            assert_violation(verdict, "snapshot_is_durable");
+        }
+    }
+}
+
 /// The sender checks its snapshot only before the first part. The receiver detects damage that occurs later.
 #[test]
 fn sending_corrupt_snapshot_is_caught() {

@@ -23,6 +23,7 @@
 
 // Decisions: pure functions, and the values that they need.
 mod loss_decision;
+mod nested_actors;
 mod origin;
 mod recorded;
 mod replay_decision;
@@ -70,6 +71,7 @@ pub(crate) use link::GuardLink;
 pub(crate) use lost_fields::{LossRules, LossWatch};
 pub(crate) use machine::{Guarded, WriteState};
 pub(crate) use messages::{GuardNotice, GuardOrder, Verdict};
+pub(crate) use nested_actors::OwnActors;
 #[cfg(feature = "explore")]
 pub use origin::explored::{ExploredOrigin, ExploredReplay, ExploredStanding};
 pub(crate) use recent_digests::{RecentDigests, TracedCommand};

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use raft_actor_core::{DirectoryId, GroupId, LogIndex, LogPosition, Term};
 use serde::{Deserialize, Serialize};
 
+use super::nested_actors::{ActorVersions, OwnActors};
 use super::origin::Origin;
 use super::recent_digests::RecentDigests;
 use super::record_writer::{RecordWriter, WriterOwner};
@@ -61,6 +62,9 @@ struct StateRecord {
     /// The index of the switch to that executable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     in_charge_since: Option<LogIndex>,
+    /// The actors of the last build that has stored this record.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    actors: Option<ActorVersions>,
 }
 
 /// What a record says of the entries whose results come from earlier builds.
@@ -496,6 +500,12 @@ impl RecordFile {
             files.remove_stop_state();
         }
         Ok(Self { found, file: WriterOwner::new(files, warn_of_failed_store) })
+    }
+
+    /// Warns of the edits of nested actors that have no effect.
+    pub(crate) fn note_actors(&mut self, own: &OwnActors) {
+        let Some(earlier) = self.found.actors.replace(own.versions()) else { return };
+        own.warnings(&earlier).iter().for_each(|warning| tracing::warn!("{warning}"));
     }
 
     /// Returns what the judgement of the start needs.

@@ -80,6 +80,8 @@ impl CachedSessions {
     pub(crate) fn query_context(&self, applied: LogIndex) -> QueryContext {
         let mut ctx = QueryContext::new(applied, Duration::from_millis(self.time_ms), self.versions.commands);
         ctx.history = self.history;
+        ctx.date_ms =
+            self.calendar.as_ref().and_then(|calendar| std::num::NonZeroU64::new(calendar.date_ms(self.time_ms)));
         ctx.with_revision(self.versions.revision)
     }
 

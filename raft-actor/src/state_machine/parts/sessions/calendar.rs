@@ -9,12 +9,10 @@ use std::time::{Duration, SystemTime};
 use serde::{Deserialize, Serialize};
 
 use super::Sessions;
+use crate::clock::DATE_MS_MAX;
 use crate::state_machine::api::date_and_random::DateAndSeed;
 use crate::state_machine::api::random::Seed;
 use crate::state_machine::formats::entry::DateEntry;
-
-/// The end of the year 9999, in milliseconds since 1970. Each platform's `SystemTime` can hold it.
-const DATE_MS_MAX: u64 = 253_402_300_799_999;
 
 /// What a group keeps of its date entries. Dates are in milliseconds since 1970.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -8,7 +8,7 @@ use raft_actor_core::LogIndex;
 
 use super::silence::{self, CaughtPanic};
 use super::watch::HandlerWatch;
-use crate::state_machine::api::nesting::{FiredTimer, HandlerSupervisor};
+use crate::state_machine::api::nesting::{BegunMessage, FiredTimer, HandlerSupervisor};
 
 /// An entry, and the number of a handler within it.
 pub(super) type HandlerId = (LogIndex, u16);
@@ -71,6 +71,8 @@ pub(super) struct FailedWork {
     pub(super) handler: Option<u16>,
     /// The last timer of that entry that has fired.
     pub(super) timer: Option<FiredTimer>,
+    /// The last told message of that entry whose handler has begun.
+    pub(super) told: Option<BegunMessage>,
     pub(super) panic: CaughtPanic,
 }
 
@@ -90,6 +92,7 @@ pub(crate) struct Handlers {
     pub(super) needs_restart: bool,
     /// The last timer of a plain actor that has fired.
     timer: Option<FiredTimer>,
+    told: Option<BegunMessage>,
     /// Set while new commands are rehearsed, if their handlers need names.
     pub(super) watch: Option<HandlerWatch>,
     /// The type of the state machine, while there is a watch.
@@ -101,6 +104,7 @@ pub(crate) struct Handlers {
 impl Handlers {
     fn begin_command(&mut self, index: LogIndex, command: &[u8], actor: &'static str) -> bool {
         self.actor = actor;
+        self.told = None;
         let Some(watch) = &mut self.watch else { return true };
         watch.next_work = None;
         self.begin_whole(index, &name_of_command(Some(command), actor))
@@ -116,7 +120,8 @@ impl Handlers {
     }
 
     fn failed_work(&self, index: LogIndex, handler: Option<u16>, panic: CaughtPanic) -> FailedWork {
-        FailedWork { index, handler, timer: self.timer.filter(|timer| timer.index == index), panic }
+        let told = self.told.filter(|told| told.index == index);
+        FailedWork { index, handler, timer: self.timer.filter(|timer| timer.index == index), told, panic }
     }
 
     /// Returns the work that was running when the fork panicked at this entry.
@@ -183,6 +188,10 @@ impl HandlerSupervisor for Handlers {
         if let Some(id) = self.last {
             self.names.push((id, name));
         }
+    }
+
+    fn begin_told_message(&mut self, message: BegunMessage) {
+        self.told = Some(message);
     }
 
     fn begin_timer(&mut self, timer: FiredTimer, is_dropped: bool) -> bool {

@@ -62,7 +62,7 @@ pub(super) enum Marking {
 impl Rehearsed {
     /// Marks the work that has panicked. `actor`: the type of the state machine.
     pub(super) fn mark(&mut self, request: &Rehearse, actor: &str, work: FailedWork) -> Marking {
-        let FailedWork { index, handler, timer, panic: (text, place) } = work;
+        let FailedWork { index, handler, timer, told, panic: (text, place) } = work;
         let offset = index.get().checked_sub(request.first.index.get()).and_then(|at| usize::try_from(at).ok());
         let Some((at, framed)) = offset.and_then(|at| Some((at, self.commands.each().nth(at)?))) else {
             return Marking::Impossible;
@@ -91,7 +91,11 @@ impl Rehearsed {
             Some(timer) => name_of_timer(timer, actor),
             None => name_of_command(DecodedEntry::decode(unmarked).command().map(|command| command.bytes), actor),
         };
-        self.panics.push(HandlerPanic { index, name: name.clone(), text, place });
+        let culprit = match told {
+            Some(told) => format!("the message to {} that was told at {}, within {name}", told.actor, told.place),
+            None => name.clone(),
+        };
+        self.panics.push(HandlerPanic { index, name: culprit, text, place });
         let mut rest = self.commands.split_off(at);
         // A marked handler does not run. So if it was the last to begin, the code after it has panicked.
         let handler = handler.filter(|number| !failed.contains(number));
