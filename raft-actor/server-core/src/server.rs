@@ -31,6 +31,10 @@ type AdjustHost<O> = dyn Fn(HostBuilder, &O) -> HostBuilder + Send + Sync;
 
 /// A program with the commands `dev`, `node` and `log` that runs the state machine `S`, or entities (`Server::entities`). `O` are the
 /// application's own options. The [crate's page](crate) has an example.
+///
+/// # Speed
+/// A write allocates memory in several threads, so a faster allocator saves processor time. The examples make
+/// [mimalloc](https://docs.rs/mimalloc) their `#[global_allocator]`, as the [tutorial](raft_actor::manual::tutorial) does.
 #[must_use = "call main or run"]
 pub struct Server<S, O = ()> {
     program: Program,

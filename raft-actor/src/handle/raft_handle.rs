@@ -176,6 +176,13 @@ impl<S: StateMachine> RaftHandle<S> {
     /// Lease reads can delay an election. A restarted member does not know when it last heard from a leader, so it waits one
     /// minimum election timeout before it votes.
     ///
+    /// | situation | lease reads are |
+    /// |---|---|
+    /// | a process is paused (SIGSTOP, a debugger, swapping) | safe, because the monotonic clock keeps running |
+    /// | the machine is suspended | safe on Linux, where the node detects the suspension with a second clock. They are unsafe on other systems |
+    /// | a virtual machine is paused, migrated, or restored from a snapshot of its memory | unsafe if the hypervisor stops all the machine's clocks for longer than the bound allows |
+    /// | a member runs a build that does not know lease reads | unsafe, so upgrade all members first |
+    ///
     /// To switch lease reads on or off in a running cluster, request a membership change with the same members:
     ///
     /// ```

@@ -42,6 +42,11 @@
 //! # Special cases
 //! - Only the options of the root count. So a nested actor has no higher `version`, no `supervised = false`, no method with
 //!   `#[state_machine]`, and no field with `#[actor]`. An entity has no field with `#[actor]` either.
+//! - `ctx.version()` is the root's version, also in a nested actor. To change a nested actor's rule, give both a version that the root has
+//!   not had yet, and test for that.
+//! - A cluster that runs already gives a new actor its `Default`, and not the value from the root's constructor.
+//! - A node warns of these two mistakes at the first start of the new build. It compares with the build that it has run before, so a node
+//!   with an empty data directory cannot warn.
 //! - The root must be a `#[replicated]` struct with named fields. A tuple struct or a handwritten `StateMachine` can have no field
 //!   with `#[actor]`.
 //! - Without `#[actor]`, a field is plain data. The node does not start if such a field hides timers, an outbox or a feed.
