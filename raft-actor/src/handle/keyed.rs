@@ -48,7 +48,8 @@ impl<S: StateMachine> RaftHandle<S> {
     /// ```
     ///
     /// # When two commands count as the same
-    /// A repeat must have the same command as the first call.
+    /// A repeat must have the same command as the first call, so a route cannot put a new random value into it. The module
+    /// `raft_actor_server::http` shows a sign-up that hands out a secret, and can be retried.
     ///
     /// - A group keeps only a hash of the command. It ignores the order in a `HashMap`, and in other collections except arrays,
     ///   `Vec` and `VecDeque`. It also ignores a field of a standard type that is `None`, zero, `false` or empty, so a later build

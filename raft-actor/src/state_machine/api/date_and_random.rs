@@ -35,6 +35,7 @@ pub trait DateAndRandom: sealed::Sealed {
     /// Returns the random numbers of this command. Each call continues where the last one has ended.
     ///
     /// Clients cannot predict them, but a reader of the log or of a backup can compute them. So draw no long-lived key.
+    /// The module `raft_actor_server::http` shows how a route hands out such a key.
     ///
     /// A restored cluster draws new numbers. For a UUID, write
     /// `uuid::Builder::from_random_bytes(ctx.random().bytes()).into_uuid()`.
