@@ -533,6 +533,15 @@ tests:
       - expr: count(ALERTS{alertname="Rollout unfinished",alertstate="firing"}) or vector(0)
         eval_time: 20m
         exp_samples: [{labels: '{}', value: 0}]
+  - name: a clock that is wrong, and one that is corrected at once
+    interval: 15s
+    input_series:
+      - {series: 'raft_clock_offset_seconds{cluster="c",node="1"}', values: 3600x40}
+      - {series: 'raft_clock_offset_seconds{cluster="c",node="2"}', values: 3600x4 0x36}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="Clock differs",alertstate="firing"}) or vector(0)
+        eval_time: 6m
+        exp_samples: [{labels: '{}', value: 1}]
   - name: a single serving voter beside a canary, with an election
     interval: 15s
     input_series:

@@ -1,11 +1,12 @@
 #!/bin/sh
 # Writes copies of the deployment files that fit your own program. docs/deploy/README.md says how to use them.
 #
-#   adapt.sh NAME DIRECTORY [PREFIX]
+#   adapt.sh NAME DIRECTORY [PREFIX [--app]]
 #
 #   NAME         the name of the executable, which must also be the name in Server::new
 #   DIRECTORY    where the copies go; it must not exist yet
 #   PREFIX       what the program passes to Server::embed, such as /admin; leave it out for Server::main
+#   --app        gives the public the port 9101 of the pods, which has no route for operators; the program must call EmbeddedNode::serve
 set -eu
 
 refuse() {
@@ -13,7 +14,8 @@ refuse() {
   exit 2
 }
 
-[ $# = 2 ] || [ $# = 3 ] || refuse "usage: adapt.sh NAME DIRECTORY [PREFIX], as in: adapt.sh shop deploy /admin"
+[ $# = 2 ] || { [ $# = 3 ] && [ "$3" != --app ]; } || { [ $# = 4 ] && [ "$4" = --app ]; } ||
+  refuse "usage: adapt.sh NAME DIRECTORY [PREFIX [--app]], as in: adapt.sh shop deploy /admin --app"
 name=$1
 directory=$2
 export LC_ALL=C
@@ -50,13 +52,20 @@ END
 
 # The lines that are marked with EMBEDDED.
 embedded='/# EMBEDDED:/d'
-if [ $# = 3 ]; then
+if [ $# -ge 3 ]; then
   embedded="$embedded
     s|raft-kv node --|raft-kv --|
     s|path: /health/|path: $prefix/health/|
     s|\"raft-kv-http:8101\"|\"raft-kv-http:8101$prefix\"|
     s|^own_node=.*|&$prefix|"
 fi
+if [ $# = 4 ]; then
+  embedded="$embedded
+    s|--http \"[\$]any:8101\"|& --app \"\$any:9101\"|
+    s|^#APP ||"
+fi
+embedded="$embedded
+  /^#APP /d"
 
 mkdir -p "$directory"
 for source in "$(dirname "$0")"/*; do

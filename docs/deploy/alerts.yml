@@ -126,6 +126,13 @@ groups:
         annotations:
           summary: "The date of the handlers in {{ $labels.cluster }} is {{ $value }} s ahead of the clock of node {{ $labels.node }}."
           what_to_do: docs/reference/METRICS.md#date-ahead
+      - alert: Clock differs
+        expr: raft_clock_offset_seconds > 5
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The clock of node {{ $labels.node }} of {{ $labels.cluster }} differs from that of its leader by {{ $value }} s."
+          what_to_do: docs/reference/METRICS.md#clock-differs
       - alert: Another cluster
         expr: raft_nodes_of_other_clusters > 0
         for: 5m

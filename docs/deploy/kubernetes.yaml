@@ -24,6 +24,17 @@ spec:
   selector: {app: raft-kv}
   ports:
     - {name: http, port: 8101}
+#APP ---
+#APP # For the public: the application's routes and the health checks. Give your Ingress this service, and not the one above.
+#APP apiVersion: v1
+#APP kind: Service
+#APP metadata:
+#APP   name: raft-kv-app
+#APP   labels: {app: raft-kv}
+#APP spec:
+#APP   selector: {app: raft-kv}
+#APP   ports:
+#APP     - {name: app, port: 9101}
 ---
 # Every pod that reaches the Raft port could join the cluster. Remote clients need the label raft-kv-client.
 apiVersion: networking.k8s.io/v1
@@ -35,6 +46,7 @@ spec:
     matchLabels: {app: raft-kv}
   ingress:
     - ports: [{port: 8101}]
+#APP     - ports: [{port: 9101}]
     - ports: [{port: 7101}]
       from:
         - podSelector:
@@ -114,6 +126,7 @@ spec:
           ports:
             - {name: raft, containerPort: 7101}
             - {name: http, containerPort: 8101}
+#APP             - {name: app, containerPort: 9101}
           volumeMounts:
             - {name: data, mountPath: /data}
           # A node answers only when it has loaded its state. That may take an hour.

@@ -19,9 +19,14 @@ fn run(command: &mut Command) -> Output {
     spawn(command.stdout(Stdio::piped()).stderr(Stdio::piped())).wait_with_output().expect("a child of ours")
 }
 
+/// `prefix`: the further arguments.
 pub(crate) fn run_adapt(name: &str, directory: &Path, prefix: Option<&str>) -> Output {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/deploy/adapt.sh");
-    run(Command::new("sh").arg(script).arg(name).arg(directory).args(prefix))
+    run(Command::new("sh")
+        .arg(script)
+        .arg(name)
+        .arg(directory)
+        .args(prefix.into_iter().flat_map(str::split_whitespace)))
 }
 
 /// Returns the adapted files by their names.
@@ -59,6 +64,7 @@ fn pod_command(manifest: &str, cluster: &ProcessCluster, at: usize) -> String {
         .replace("${HOSTNAME}.lobby:7101", &cluster.ports.raft(at))
         .replace("$any:7101", &cluster.ports.raft(at))
         .replace("$any:8101", &cluster.ports.http(at))
+        .replace("$any:9101", &cluster.ports.app(at))
         .replace("/data/node", &format!("data-{}", at + 1))
         .replace("exec lobby ", &format!("HOSTNAME=lobby-{at}; exec '{}' ", example_path("lobby").display()))
 }
@@ -105,7 +111,7 @@ fn run_upgrade_round(script: &str, cluster: &ProcessCluster) -> String {
 
 #[test]
 fn embedded_pods_are_probed_upgraded_backed_up_and_restored() {
-    let files = adapt("lobby", Some("/admin"));
+    let files = adapt("lobby", Some("/admin --app"));
     let manifest = &files["kubernetes.yaml"];
     let mut cluster = ProcessCluster::new(Program::plain("/bin/sh"), kv::ELECTION_TIMEOUT_MS);
     for at in 0..3 {
@@ -114,7 +120,10 @@ fn embedded_pods_are_probed_upgraded_backed_up_and_restored() {
     }
     let mut cluster = crate::chat::start_and_init(cluster);
     (0..3).for_each(|at| await_probes(manifest, &cluster.ports.client(at)));
-    let table = cluster.ports.client(0).served("POST", "/tables", "ada", &[("Idempotency-Key", "first")]).json();
+    let public = Client::new(&format!("http://{}", cluster.ports.app(0)));
+    assert!(manifest.contains("\n  name: lobby-app\n") && !manifest.contains("#APP"), "{manifest}");
+    assert_eq!(public.send("GET", "/admin/raft/status", b"").expect("an answer").status, 404);
+    let table = public.served("POST", "/tables", "ada", &[("Idempotency-Key", "first")]).json();
     let table = format!("/tables/{}", table.as_str().expect("an id"));
 
     eventually("the script replaces a pod", || {

@@ -41,7 +41,7 @@ fn right_clocks_never_differ_also_when_idle_or_replaying_old_dates() {
             site.network.isolate(3);
             members[0].sell(1).await.unwrap();
             sleep(SETTLING * 10).await;
-            site.network.heal_all();
+            site.network.rejoin(3);
             sleep(SETTLING * 3).await;
             assert!(members.iter().all(|member| gauge(&member.admin(), OFFSET) == 0));
             stop(members).await;

@@ -105,6 +105,30 @@ fn tutorial_and_checklist_lead_to_a_release_with_tls_tokens_and_backups() {
     follow_pages("auction", &TUTORIAL_AND_CHECKLIST).unwrap_or_else(|logs| panic!("{logs}"));
 }
 
+/// `WRITE_TUTORIAL=1` writes the files again.
+#[test]
+fn each_page_of_the_tutorial_links_to_the_code_that_it_has_built() {
+    let mut script = Script::default();
+    for page in &TUTORIAL_AND_CHECKLIST[..6] {
+        script.add_page(page);
+        let (_, link) = page.rsplit_once("](code/").expect("the page has the link");
+        let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/tutorial/code").join(&link[..1]);
+        if env::var_os("WRITE_TUTORIAL").is_some() {
+            fs::create_dir_all(&directory).expect("the repository is writable");
+            script.sources().for_each(|(name, text)| fs::write(directory.join(name), text).expect("there is space"));
+        }
+        for (name, text) in script.sources() {
+            let linked = fs::read_to_string(directory.join(name)).unwrap_or_default();
+            assert!(
+                linked == text,
+                "{name} in {} is outdated; run this test with WRITE_TUTORIAL=1",
+                directory.display()
+            );
+        }
+        assert_eq!(fs::read_dir(&directory).expect("it exists").count(), script.sources().count());
+    }
+}
+
 #[test]
 fn command_that_fails_only_at_first_fails_its_page() {
     let manifest = "```toml\n# Cargo.toml\n[dependencies]\n```";

@@ -21,6 +21,11 @@ cargo() {
       ;;
     run)
       compile "target/debug/$PROGRAM"
+      # Without options, the program ends by itself.
+      if [ "$2" != -- ]; then
+        "target/debug/$PROGRAM"
+        return
+      fi
       : > run.log
       "target/debug/$PROGRAM" "${@:3}" >> run.log 2>&1 &
       running=$!

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 /// Follows a command on a page, and is followed by the command's output.
 const PRINTS: &str = "# prints ";
-/// Follows `cargo run` on a page, and is followed by a text in quotes.
+/// Follows a command on a page, and is followed by a text in quotes that the program of `cargo run` prints.
 const WAIT_FOR_LINE: &str = "# wait for the line with ";
 
 #[derive(Default)]
@@ -29,6 +29,11 @@ impl Script {
                 _ => panic!("this block does not begin with the name of its file:\n{block}"),
             }
         }
+    }
+
+    /// Returns the name and the present text of each file in `src`.
+    pub(super) fn sources(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.files.iter().filter_map(|(name, text)| Some((name.strip_prefix("src/")?, text.as_str())))
     }
 
     /// Returns the crates that `Cargo.toml` names.
