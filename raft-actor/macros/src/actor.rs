@@ -48,11 +48,11 @@ pub(crate) fn expand(input: ParseStream<'_>) -> syn::Result<TokenStream> {
         raft_actor::replicated_actor!(#name { @checked(#checked, #declaration) #lists methods { #methods } });
     );
     let scope = in_own_scope(quote! {
-        #checks #impls #client_impl #declared #(#versions)* #machine #undeclared
+        #checks #impls #client_impl #declared #(#versions)* #machine
     });
     let once = single_use_macro_name(name);
     let used_up = quote!(#[allow(unused_macros)] macro_rules! #once { ($($methods:tt)*) => {}; });
-    Ok(quote!(#mistakes #module #client_trait #scope #used_up))
+    Ok(quote!(#mistakes #module #client_trait #scope #undeclared #used_up))
 }
 
 /// Reports each field with `#[actor]` whose method or wrapper has a name that is taken, and leaves that name to its owner.

@@ -10,7 +10,7 @@ use super::file::BackupInfo;
 use super::format::{self, BackupHeader};
 use super::stream::WRITTEN_BY;
 use super::writer::BackupWriter;
-use crate::StateMachine;
+use crate::state_machine::StateMachine;
 use crate::state_machine::snapshots::{format_version_for, write_snapshot};
 use crate::state_machine::{Sessions, Versions};
 

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::error::{BackupError, io_error};
 use super::file::BackupFile;
-use crate::StateMachine;
+use crate::state_machine::StateMachine;
 use crate::state_machine::guard::survey_snapshot;
 use crate::state_machine::old_state::name_fields;
 use crate::state_machine::{Sessions, load_any_schema};

@@ -58,8 +58,7 @@ fn read_whole<T: DeserializeOwned + Send>(input: &mut dyn Read, names_field: boo
     if first.len() < PIECE_BYTES || skipped::is_surveying() {
         let decoded = super::decode(&first);
         // Only a stream knows in which field it fails.
-        let lacks_field = matches!(&decoded, Err(error) if !error.to_string().contains("field `"));
-        if !lacks_field || !names_field {
+        if decoded.is_ok() || !names_field {
             return decoded.map_err(io::Error::other);
         }
     }

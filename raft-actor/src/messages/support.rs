@@ -9,6 +9,7 @@ pub use serde;
 use crate::collections::date_timers::DateTimers;
 pub use crate::state_machine::old_rules::unnamed_fields;
 use crate::state_machine::query_context::with_date;
+use crate::state_machine::supervision::is_rehearsing;
 use crate::state_machine::{ApplyContext, QueryContext, old_rules};
 
 #[derive(Message)]
@@ -52,7 +53,8 @@ impl<R> IsNoResult for &Returned<R> {}
 
 /// Warns once for each field, because an error may be the usual result. The error's value may be secret, so it stays out of the log.
 pub fn log_error_of_timer(message: &str, has_warned: &AtomicBool) {
-    if has_warned.swap(true, Ordering::Relaxed) {
+    // A rehearsal logs nothing, so it must not use up the warning.
+    if is_rehearsing() || has_warned.swap(true, Ordering::Relaxed) {
         tracing::debug!("the handler of the timer {message} has returned an error");
     } else {
         tracing::warn!(

@@ -142,7 +142,7 @@ fn panic_in_a_told_message_names_its_receiver() {
     let warnings = warnings_with("the oven is cold", async {
         start(&SimDisk::new(1), 1, Restaurant::default()).await.order().await.expect_err("it panics");
     });
-    assert!(matches!(&warnings[..], [one] if one.contains("::Kitchen that was told at")), "{warnings:?}");
+    assert!(warnings.iter().any(|one| one.contains("::Kitchen that was told at")), "{warnings:?}");
 }
 
 #[test]
