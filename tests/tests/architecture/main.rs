@@ -167,6 +167,8 @@ fn no_static_variables_exist() {
     found.retain(|place| !THREAD_LOCAL_FILES.iter().any(|file| place.starts_with(file)));
     // A constant block of bytes is no state.
     found.retain(|place| !place.contains("static ZEROS: [u8;"));
+    // This flag only lowers the level of a repeated warning.
+    found.retain(|place| !place.contains("static __HAS_WARNED:"));
     // A program chooses its allocator with a static.
     found.retain(|place| {
         !((place.contains("/src/bin/") || place.contains("/main.rs")) && place.contains("static ALLOCATOR:"))

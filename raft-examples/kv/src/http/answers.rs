@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::InvalidRequest;
 
-pub(super) use raft_actor_server::http::answers::{AnswerBudget, Claim, PIECE_BYTES, Share, UNCOUNTED_BYTES};
+pub(super) use raft_actor_server::http::answers::{AnswerBudget, Claim, Share, UNCOUNTED_BYTES};
 
 /// Reads an answer, and claims its `size` unless that is small. If the budget has no room, waits for that and reads again,
 /// so that a request holds no answer while it waits.

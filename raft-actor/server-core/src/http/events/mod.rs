@@ -3,6 +3,7 @@
 use std::fmt::Display;
 use std::future::{Ready, poll_fn, ready};
 use std::io;
+use std::sync::Arc;
 use std::task::Poll;
 
 use actix::Message;
@@ -113,7 +114,7 @@ impl EventStream {
     pub async fn follow<S, C, Q, E>(
         self,
         client: &C,
-        query: impl Fn(LogIndex) -> Q + Clone + Send + 'static,
+        query: impl Fn(LogIndex) -> Q + Send + Sync + 'static,
     ) -> HttpResponse
     where
         S: HandlesQuery<Q>,
@@ -121,6 +122,8 @@ impl EventStream {
         Q: Message<Result = FeedPage<E>> + 'static,
         E: Serialize + Send + 'static,
     {
+        let query = Arc::new(query);
+        let query = move |after| query(after);
         let start = match self.start {
             Some(start) => start,
             None => match client.ask_stamped(query(END_OF_ALL_LOGS)).await {
