@@ -300,7 +300,7 @@ macro_rules! replicated_actor {
                         $crate::replicated_actor!(@fire state.$timers, ctx);
                     })*
                     $(Some(__TimerField::$dates) => {
-                        __support::identify_date_timer(ctx, &state.$dates);
+                        $crate::attributes::support::identify_date_timer(ctx, &state.$dates);
                         $crate::replicated_actor!(@fire state.$dates, ctx);
                     })*
                     _ => {}

@@ -12,7 +12,8 @@ use serde::de::DeserializeOwned;
 use super::type_search::{Search, find_type};
 use crate::collections::date_timers::DateTimers;
 use crate::collections::{Feed, Outbox, Timers};
-use crate::state_machine::Declaration;
+use crate::messages::support::identify_timer;
+use crate::state_machine::{ApplyContext, Declaration};
 
 /// Is `T`, unless the constant has failed to compile. `Owner` is any type of the user, without which impls for two such types would conflict.
 pub type Checked<Owner, T, const OK: usize> = <Owner as Passes<T, OK>>::Type;
@@ -149,4 +150,8 @@ pub fn join_declarations(root: Declaration, actors: &[fn() -> Declaration]) -> D
         mistake: joined.mistake.or(mistake),
         ..joined
     })
+}
+
+pub fn identify_date_timer<K: Ord + Clone>(ctx: &mut ApplyContext<'_>, timers: &DateTimers<K>) {
+    identify_timer(ctx, &|| timers.identify_first());
 }

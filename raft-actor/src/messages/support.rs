@@ -6,7 +6,6 @@ use std::time::{Duration, SystemTime};
 pub use actix::Message;
 pub use serde;
 
-use crate::collections::date_timers::DateTimers;
 pub use crate::state_machine::old_rules::unnamed_fields;
 use crate::state_machine::query_context::with_date;
 use crate::state_machine::supervision::is_rehearsing;
@@ -19,10 +18,6 @@ pub enum NoMessage {}
 /// `next`: the deadline of the next timer, and how many timers still have it.
 pub fn identify_timer(ctx: &mut ApplyContext<'_>, next: &dyn Fn() -> Option<(Duration, usize)>) {
     ctx.nesting.identify_next_handler(&|| crate::encoding::encode_to_bytes(&format!("{:?}", next()?)).ok());
-}
-
-pub fn identify_date_timer<K: Ord + Clone>(ctx: &mut ApplyContext<'_>, timers: &DateTimers<K>) {
-    identify_timer(ctx, &|| timers.identify_first());
 }
 
 /// Returns the log time and the date of a command, by which the timers of all fields get their order.

@@ -74,7 +74,7 @@ fn examples_and_manual_need_only_the_prelude() {
             "    let billing: Billing = raft_actor::backup::load(",
             "use raft_actor::prelude::*;",
             "use raft_actor::collections::StateMap;",
-            "use raft_actor::date_and_random::DateAndRandom;",
+            "use raft_actor::date_and_random::",
             "use raft_actor::messages::{HandlesCommand, HandlesQuery};",
             "use raft_actor::migrations::",
             "use raft_actor::nested::",

@@ -10,7 +10,8 @@ const GUARD: &str = "raft-actor/src/state_machine/parts/guard";
 const MODULE: &str = "crate::state_machine::parts::guard";
 
 const DECISIONS: &str = "loss_decision origin recorded replay_decision replay_refusal rules start_decision";
-const TOOLS: &str = "any_state development job_keys machine messages recent_digests setup survey unstable_digest";
+const TOOLS: &str =
+    "any_state development job_keys machine messages nested_actors recent_digests setup survey unstable_digest";
 const RECORD: &str = "record record_writer";
 const PARTS: &str = "checks comparison inherited_log lost_fields repair skipped_fields";
 const STORED_STATES: &str = "at_stop first_state";

@@ -12,7 +12,6 @@ use actix_web::middleware::Next;
 use actix_web::{Error, HttpMessage, HttpRequest, HttpResponse, ResponseError};
 use raft_actor::web::{is_foreign_page, precondition};
 
-use super::events::{WantsEvents, is_from_event_source};
 use super::paths::{EmbeddedAt, is_hidden, operator_path};
 use super::request_errors::InvalidRequest;
 use super::revocable_body::RevocableBody;
@@ -100,6 +99,14 @@ fn check_port(request: &ServiceRequest) -> Result<(), InvalidRequest> {
     } else {
         Ok(())
     }
+}
+
+/// Marks a request whose route has taken an [`EventStream`](super::EventStream).
+pub(super) struct WantsEvents;
+
+pub(super) fn is_from_event_source(http: &HttpRequest) -> bool {
+    let accepts = |types: &header::HeaderValue| types.to_str().is_ok_and(|types| types.contains("text/event-stream"));
+    http.headers().get_all(header::ACCEPT).any(accepts)
 }
 
 /// Returns whether a browser's `EventSource` has asked a route that takes an [`EventStream`](super::EventStream).

@@ -19,7 +19,7 @@ use raft_actor::prelude::{Compacted, FeedEvent, FeedPage, FollowError, LogIndex,
 use serde::Serialize;
 use serde_json::json;
 
-use super::middleware::retry_if_unavailable;
+use super::middleware::{WantsEvents, is_from_event_source, retry_if_unavailable};
 use super::request_errors::InvalidRequest;
 use crate::http_server::ConnectionInUse;
 
@@ -81,9 +81,6 @@ pub struct EventStream {
     /// `None` if the stream begins with the next event.
     start: Option<EventId>,
 }
-
-/// Marks a request whose route has taken an [`EventStream`].
-pub(super) struct WantsEvents;
 
 impl FromRequest for EventStream {
     type Error = actix_web::Error;
@@ -197,11 +194,6 @@ fn response_head() -> HttpResponseBuilder {
     // Without this header, nginx would collect the events in its buffer.
     response.insert_header(("x-accel-buffering", "no"));
     response
-}
-
-pub(super) fn is_from_event_source(http: &HttpRequest) -> bool {
-    let accepts = |types: &header::HeaderValue| types.to_str().is_ok_and(|types| types.contains("text/event-stream"));
-    http.headers().get_all(header::ACCEPT).any(accepts)
 }
 
 /// Each command is encoded only when the stream gets to it.
