@@ -58,7 +58,7 @@ fn each_port_checks_host_names_by_its_own_address() {
     let port = site.cluster.ports.app(0).rsplit_once(':').map(|(_, port)| port.to_owned()).expect("it has a port");
     let _node = board(&site, "serve", &format!("--app 0.0.0.0:{port}")).serving();
     let public_name = [("Host", "shop.example")];
-    assert_eq!(send(&site.client(), "GET", "/slow", "", &public_name), "403 unknown_host");
+    assert_eq!(send(&site.client(), "GET", "/slow", "", &public_name), "403 foreign_page");
     assert_eq!(
         send(&Client::new(&format!("http://127.0.0.1:{port}")), "GET", "/slow", "", &public_name),
         "200 at last"
@@ -84,8 +84,9 @@ fn port_that_cannot_be_served_stops_the_node_with_its_reason() {
 /// Such a program may have used these variables since an earlier release.
 #[test]
 fn program_with_its_own_server_keeps_its_variables() {
-    let site = Site::new();
-    for app in ["shop".to_owned(), site.cluster.ports.app(0)] {
+    for is_address in [false, true] {
+        let site = Site::new();
+        let app = if is_address { site.cluster.ports.app(0) } else { "shop".to_owned() };
         let mut node = board(&site, "run", "");
         node.variables.extend([("BOARD_APP".into(), app.into()), ("BOARD_HTTP_IDLE_TIMEOUT".into(), "none".into())]);
         let mut node = node.serving();

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft_actor::collections::Timers;
 use raft_actor::{ApplyContext, remote};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, de};
 
 use crate::protocol::batch::Assembly;
 use crate::protocol::{Key, Layout, Stage, Timeline, encode};
@@ -25,6 +25,7 @@ pub(in crate::shard) struct FirstFormat<T> {
     stage: Stage,
     contents: FirstContents<T>,
     /// By the name of the entity's type, and its key.
+    #[serde(deserialize_with = "read_deadlines")]
     deadlines: Timers<(Key, Key)>,
     cut: u64,
     copy: Option<FirstCopy<T>>,
@@ -47,6 +48,15 @@ struct FirstCopy<T> {
     contents: FirstContents<T>,
     version: u32,
     expires: Duration,
+}
+
+/// Each application compiles this function, so it reads only the stored list, and leaves the tree of timers to [`timers_of`].
+fn read_deadlines<'de, D: Deserializer<'de>>(stored: D) -> Result<Timers<(Key, Key)>, D::Error> {
+    timers_of(Vec::deserialize(stored)?).map_err(de::Error::custom)
+}
+
+fn timers_of(list: Vec<((Key, Key), u64)>) -> io::Result<Timers<(Key, Key)>> {
+    remote::decode_answer(&encode(list)).map_err(io::Error::other)
 }
 
 impl<T> FirstFormat<T> {
