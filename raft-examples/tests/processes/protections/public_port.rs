@@ -88,7 +88,7 @@ fn program_with_its_own_server_keeps_its_variables() {
         let site = Site::new();
         let app = if is_address { site.cluster.ports.app(0) } else { "shop".to_owned() };
         let mut node = board(&site, "run", "");
-        node.variables.extend([("BOARD_APP".into(), app.into()), ("BOARD_HTTP_IDLE_TIMEOUT".into(), "none".into())]);
+        node.variables.extend([("BOARD_APP".into(), app), ("BOARD_HTTP_IDLE_TIMEOUT".into(), "none".into())]);
         let mut node = node.serving();
         assert_eq!(send(&site.client(), "GET", "/slow", "", &[]), "200 at last");
         std::net::TcpListener::bind(site.cluster.ports.app(0)).expect("the node leaves the port to the program");
