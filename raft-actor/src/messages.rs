@@ -292,7 +292,12 @@ macro_rules! replicated_actor {
                     state.$feed.forget_due(ctx);
                 })*
                 let __present = __support::present_of(ctx);
-                match __support::earliest_field(fields, |field| __next_deadline(state, field, &__present)) {
+                $($crate::attributes::support::set_no_timer_before(&mut state.$dates, Some(&__present));)*
+                let __date = |field| match field {
+                    $(__TimerField::$timers => None,)*
+                    $(__TimerField::$dates => state.$dates.first_date(),)*
+                };
+                match __support::earliest_field(fields, |field| __next_deadline(state, field, &__present), __date) {
                     $(Some(__TimerField::$timers) => {
                         __support::identify_timer(
                             ctx, &|| state.$timers.next_deadline().map(|__at| (__at, state.$timers.count_due(__at)))
@@ -305,6 +310,7 @@ macro_rules! replicated_actor {
                     })*
                     _ => {}
                 }
+                $($crate::attributes::support::set_no_timer_before(&mut state.$dates, None);)*
                 __Response::__Alarm
             }
 

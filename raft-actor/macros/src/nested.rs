@@ -21,29 +21,47 @@ pub(crate) struct NestedActor {
     pub(crate) wrapper: Ident,
     /// Whether clients get a method with the name of the field. They do not if that name is taken.
     pub(crate) has_method: bool,
-    /// Whether a stored state that lacks the field's name gives the actor its type's `Default`.
-    begins_as_default: bool,
+    if_missing: MissingField,
+}
+
+/// What the actor gets from a stored state that lacks the field's name.
+#[derive(Clone, Copy)]
+enum MissingField {
+    OwnDefault,
+    RootsDefault,
+    Unknown,
+}
+
+impl MissingField {
+    /// Reads the attributes of a struct or a field.
+    fn of(attributes: &[syn::Attribute], plain_default: Self) -> Option<Self> {
+        let names_function =
+            attributes.iter().any(|it| it.path().is_ident("serde") && text_of(it).contains("default ="));
+        has_option(attributes, "serde", "default").then_some(if names_function { Self::Unknown } else { plain_default })
+    }
 }
 
 impl NestedActor {
     /// Leaves the field as the compiler should see it. `derives_serde`: whether the struct may have attributes of serde.
-    /// `has_root_default`: whether serde takes missing fields from the struct's own `Default`.
     pub(crate) fn read(
         name: Ident,
         field: &mut Field,
         since: Option<Expr>,
         derives_serde: bool,
-        has_root_default: bool,
+        root_attributes: &[syn::Attribute],
     ) -> Self {
         let ty = field.ty.clone();
         // The derives of the struct need the actor's traits, so the check has to stand in the type of its field.
         field.ty = parse_quote_spanned! {ty.span()=>
             raft_actor::attributes::support::Checked<(), #ty, { <#ty as raft_actor::nested::support::CanBeNested>::OK }>
         };
-        let names_default =
-            field.attrs.iter().any(|it| it.path().is_ident("serde") && text_of(it).contains("default ="));
-        let has_other_source = names_default || has_option(&field.attrs, "serde", "flatten rename alias");
-        let begins_as_default = derives_serde && !has_root_default && !has_other_source;
+        let of_root = MissingField::of(root_attributes, MissingField::RootsDefault);
+        let has_root_default = of_root.is_some();
+        let if_missing = if !derives_serde || has_option(&field.attrs, "serde", "flatten rename alias") {
+            MissingField::Unknown
+        } else {
+            MissingField::of(&field.attrs, MissingField::OwnDefault).or(of_root).unwrap_or(MissingField::OwnDefault)
+        };
         if derives_serde && !has_root_default && !has_option(&field.attrs, "serde", "default flatten") {
             field.attrs.push(parse_quote!(#[serde(default)]));
         }
@@ -51,7 +69,7 @@ impl NestedActor {
             field.attrs.push(parse_quote!(#[serde(serialize_with = "raft_actor::nested::support::save")]));
         }
         let wrapper = format_ident!("To{}", name.unraw().to_string().to_upper_camel_case(), span = at(&name));
-        Self { field: name, ty, checked: field.ty.clone(), since, wrapper, has_method: true, begins_as_default }
+        Self { field: name, ty, checked: field.ty.clone(), since, wrapper, has_method: true, if_missing }
     }
 
     fn name(&self) -> String {
@@ -119,7 +137,14 @@ impl NestedActor {
 
     /// Returns the item for the list `@actors` of `replicated_actor!`. That macro puts the impls beside its enums.
     pub(crate) fn list(&self, root: &Ident, module: &Ident, checks: &Checks) -> TokenStream {
-        let Self { field, wrapper, begins_as_default, .. } = self;
+        let Self { field, wrapper, .. } = self;
+        let if_missing = match self.if_missing {
+            MissingField::OwnDefault => quote!(Some(::core::default::Default::default())),
+            MissingField::RootsDefault => {
+                quote!(Some(::core::mem::take(&mut <#root as ::core::default::Default>::default().#field)))
+            }
+            MissingField::Unknown => quote!(None),
+        };
         let wrapper = quote!(#module::#wrapper);
         let variant = self.variant();
         let name = self.name();
@@ -134,7 +159,7 @@ impl NestedActor {
                 type Actor = #actor;
                 const NAME: &'static str = #name;
                 const SINCE: u32 = #since;
-                const BEGINS_AS_DEFAULT: bool = #begins_as_default;
+                const IF_MISSING: fn() -> Option<#actor> = || #if_missing;
                 const OUTBOXES: &'static str = {
                     const __OWN: &[&str] = <#actor as __nested::Declared>::OUTBOXES;
                     const __FULL: &[u8] =

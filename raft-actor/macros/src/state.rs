@@ -246,8 +246,7 @@ impl State {
         let since = since.and_then(|since| mistakes.note(since.parse_args()));
         let is_derived = |wanted: &str| !self.handwritten.iter().any(|own| own == wanted);
         let derives_serde = is_derived("Serialize") || is_derived("Deserialize");
-        let has_root_default = has_option(&self.item.attrs, "serde", "default");
-        self.actors.push(NestedActor::read(name, field, since, derives_serde, has_root_default));
+        self.actors.push(NestedActor::read(name, field, since, derives_serde, &self.item.attrs));
     }
 
     /// Returns the attributes and the impls for the traits that the user has not provided.

@@ -13,7 +13,8 @@ use super::type_search::{Search, find_type};
 use crate::collections::date_timers::DateTimers;
 use crate::collections::{Feed, Outbox, Timers};
 use crate::messages::support::identify_timer;
-use crate::state_machine::{ApplyContext, Declaration};
+use crate::state_machine::query_context::date_of;
+use crate::state_machine::{ApplyContext, Declaration, QueryContext};
 
 /// Is `T`, unless the constant has failed to compile. `Owner` is any type of the user, without which impls for two such types would conflict.
 pub type Checked<Owner, T, const OK: usize> = <Owner as Passes<T, OK>>::Type;
@@ -154,4 +155,9 @@ pub fn join_declarations(root: Declaration, actors: &[fn() -> Declaration]) -> D
 
 pub fn identify_date_timer<K: Ord + Clone>(ctx: &mut ApplyContext<'_>, timers: &DateTimers<K>) {
     identify_timer(ctx, &|| timers.identify_first());
+}
+
+/// `ctx` is that of the timer whose handler runs next, or `None` after that handler.
+pub fn set_no_timer_before<K: Ord + Clone>(timers: &mut DateTimers<K>, ctx: Option<&QueryContext>) {
+    timers.set_no_timer_before(ctx.and_then(date_of));
 }

@@ -86,10 +86,15 @@ pub fn earliest_date<const N: usize>(dates: [Option<SystemTime>; N]) -> Option<S
     dates.into_iter().flatten().min()
 }
 
-/// Returns the field with the earliest deadline. Among equal deadlines, that is the first in the list.
-pub fn earliest_field<F: Copy>(fields: &[F], deadline: impl Fn(F) -> Option<Duration>) -> Option<F> {
+/// Returns the field with the earliest deadline. All dates before the beginning of log time have the same deadline, so the date decides
+/// next. Among equals, it is the first in the list.
+pub fn earliest_field<F: Copy>(
+    fields: &[F],
+    deadline: impl Fn(F) -> Option<Duration>,
+    date: impl Fn(F) -> Option<SystemTime>,
+) -> Option<F> {
     let deadlines = fields.iter().filter_map(|field| Some((deadline(*field)?, *field)));
-    deadlines.min_by_key(|(deadline, _)| *deadline).map(|(_, field)| field)
+    deadlines.min_by_key(|(deadline, field)| (*deadline, date(*field))).map(|(_, field)| field)
 }
 
 /// Returns the fields that the entry of an alarm names, or `None` if the group's revision has no such entries. Fields

@@ -14,9 +14,9 @@ pub trait ActorField: 'static {
     /// The number in the field's `#[since]`, or 0.
     #[doc(hidden)]
     const SINCE: u32;
-    /// Whether a stored state that lacks the field gives the actor its `Default`.
+    /// Returns the value that a stored state without the field gives the actor, if that is known.
     #[doc(hidden)]
-    const BEGINS_AS_DEFAULT: bool = false;
+    const IF_MISSING: fn() -> Option<Self::Actor> = || None;
     /// The full names of the actor's outboxes, with a space after each.
     #[doc(hidden)]
     const OUTBOXES: &'static str;

@@ -92,8 +92,8 @@ pub fn dates_due<F: ActorField>(actor: &F::Actor, ctx: &QueryContext) -> usize {
     (const { F::Actor::HOOKS.dates_due })(actor, ctx)
 }
 
-pub fn outline<F: ActorField<Actor: Serialize + Default>>(actor: &F::Actor) -> NestedOutline {
-    let differs_from_default = F::BEGINS_AS_DEFAULT && !unused::is_equal(actor, &F::Actor::default());
+pub fn outline<F: ActorField<Actor: Serialize>>(actor: &F::Actor) -> NestedOutline {
+    let differs_from_default = F::IF_MISSING().is_some_and(|default| !unused::is_equal(actor, &default));
     NestedOutline { field: F::NAME, version: actor.version(), differs_from_default }
 }
 

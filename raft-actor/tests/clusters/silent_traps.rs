@@ -14,7 +14,7 @@ use raft_test_support::warnings::Warnings;
 use crate::support::{LONG_TIMEOUT, in_virtual_time, local_peers};
 
 macro_rules! release {
-    ($name:ident, $root:literal, $till:literal, $($fields:tt)*) => {
+    ($(#[$serde:meta])? $name:ident, $root:literal, $till:literal, $($fields:tt)*) => {
         mod $name {
             use super::*;
 
@@ -29,6 +29,7 @@ macro_rules! release {
 
             #[replicated(version = $root)]
             #[derive(Default)]
+            $(#[$serde])?
             pub(super) struct Shop {
                 pub(super) sales: u64,
                 $($fields)*
@@ -46,6 +47,7 @@ macro_rules! release {
 
 release!(plain, 0, 0,);
 release!(with_till, 1, 0, #[actor] pub(super) till: Till);
+release!(#[serde(default)] with_defaults, 1, 0, #[actor] pub(super) till: Till);
 release!(only_till_rises, 1, 1, #[actor] pub(super) till: Till);
 release!(both_rise, 2, 2, #[actor] pub(super) till: Till);
 
@@ -101,6 +103,16 @@ fn new_actor_whose_constructor_differs_from_its_default_gets_one_warning() {
         });
         assert_eq!(warnings.len(), expected, "{is_added} {limit}: {warnings:?}");
     }
+}
+
+#[test]
+fn new_actor_gets_the_warning_also_if_the_root_has_a_default_of_serde() {
+    let warnings = warnings_with("gives it its Default", async {
+        let disk = SimDisk::new(1);
+        run!(disk, 1, plain, plain::Shop::default());
+        run!(disk, 2, with_defaults, with_defaults::Shop { sales: 0, till: with_defaults::Till { limit: 10 } });
+    });
+    assert_eq!(warnings.len(), 1, "{warnings:?}");
 }
 
 #[replicated]

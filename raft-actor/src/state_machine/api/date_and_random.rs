@@ -57,7 +57,7 @@ pub trait DateAndRandom: sealed::Sealed {
     /// `#[handlers]` names this if a handler calls `now` or `random`, and its actor does not declare that. A unit test would not notice.
     #[doc(hidden)]
     #[deprecated(
-        note = "this handler uses the date or random numbers. Write #[replicated(date_and_random)] on its actor"
+        note = "this handler uses the date or random numbers. Write #[replicated(date_and_random)] on its actor, also if that is nested"
     )]
     fn __declaration_is_missing(&self) {}
 }

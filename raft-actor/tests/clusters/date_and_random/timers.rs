@@ -142,3 +142,63 @@ fn many_timers_and_short_periods_are_not_slowed_down() {
     });
     assert!(warnings.0.lock().unwrap().iter().all(|warning| !warning.contains("due again")));
 }
+
+#[replicated(date_timers)]
+#[derive(Default)]
+struct Market {
+    closings: DateTimers<market::Log>,
+    openings: DateTimers<market::Log>,
+    repeats: DateTimers<market::Repeat>,
+    leases: Timers<market::Log>,
+    log: Vec<String>,
+}
+
+#[handlers]
+impl Market {
+    fn plan(&mut self, opens: SystemTime, closes: SystemTime) {
+        self.openings.set(market::Log { line: "open".into() }, opens);
+        self.closings.set(market::Log { line: "close".into() }, closes);
+    }
+
+    fn lend(&mut self, ctx: &mut ApplyContext<'_>) {
+        self.leases.set(market::Log { line: "return".into() }, Duration::from_secs(1), ctx);
+    }
+
+    fn repeat(&mut self, date: SystemTime) {
+        self.repeats.set(market::Repeat { date }, date);
+    }
+
+    fn log(&mut self, line: String) {
+        self.log.push(line);
+    }
+
+    fn lines(&self) -> Vec<String> {
+        self.log.clone()
+    }
+}
+
+#[test]
+fn fields_fire_in_the_order_of_dates_that_are_older_than_the_group() {
+    in_virtual_time(async {
+        let site = Site::new();
+        let present = site.calendars[0].date();
+        let members = site.start::<Market>(|host| host).await;
+        members[0].plan(present - DAY * 2, present - DAY).await.unwrap();
+        sleep(SETTLING).await;
+        assert_eq!(members[0].lines().await.unwrap(), ["open", "close"]);
+    });
+}
+
+#[test]
+fn timer_that_sets_itself_to_a_past_date_lets_the_others_fire() {
+    in_virtual_time(async {
+        let site = Site::new();
+        let members = site.start::<Market>(|host| host).await;
+        members[0].repeat(site.calendars[0].date() - DAY).await.unwrap();
+        let present = site.calendars[0].date();
+        members[0].lend().await.unwrap();
+        members[0].plan(present + Duration::from_secs(2), present + Duration::from_secs(3)).await.unwrap();
+        sleep(Duration::from_secs(4)).await;
+        assert_eq!(members[0].lines().await.unwrap(), ["return", "open", "close"]);
+    });
+}
