@@ -46,7 +46,8 @@
 //!   not had yet, and test for that.
 //! - A cluster that runs already gives a new actor its `Default`, and not the value from the root's constructor.
 //! - A node warns of these two mistakes at the first start of the new build. It compares with the build that it has run before, so a node
-//!   with an empty data directory cannot warn.
+//!   with an empty data directory, or one that has run 0.1.5 until then, cannot warn. Nor can it know the first value of a field with
+//!   serde's `rename`, `alias`, `flatten` or a function for its `default`.
 //! - The root must be a `#[replicated]` struct with named fields. A tuple struct or a handwritten `StateMachine` can have no field
 //!   with `#[actor]`.
 //! - Without `#[actor]`, a field is plain data. The node does not start if such a field hides timers, an outbox or a feed.
