@@ -13,9 +13,13 @@ pub trait Observer: Send + Sync + 'static {
     fn before(&self, group: GroupId, raft: &Raft, input: &Input);
 
     /// Called in place of [`before`](Self::before) if the input of a step is a change at the node itself, for example of
-    /// its disk space. By default, `before` sees such a step as an [`Input::Applied`] that tells nothing new.
-    fn before_local(&self, group: GroupId, raft: &Raft, _change: &LocalChange) {
-        self.before(group, raft, &Input::Applied(raft.applied()));
+    /// its disk space. By default, `before` sees such a step as an [`Input::Applied`] that tells nothing new, and a follower's read as an
+    /// [`Input::Read`].
+    fn before_local(&self, group: GroupId, raft: &Raft, change: &LocalChange) {
+        match *change {
+            LocalChange::FollowerRead { id, .. } => self.before(group, raft, &Input::Read { id }),
+            _ => self.before(group, raft, &Input::Applied(raft.applied())),
+        }
     }
 
     /// Called in place of [`before`](Self::before) if the input of a step is the introduction of another member. The default

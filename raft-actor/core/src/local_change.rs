@@ -1,6 +1,8 @@
 //! Changes at a member's own node, and in what that node knows of others.
 
-use crate::{ChangeOrigin, DirectoryId, DiskSpace, FollowerNotice, NodeId, Precedence, SuccessorRank, Term, Time};
+use crate::{
+    ChangeOrigin, DirectoryId, DiskSpace, FollowerNotice, NodeId, Precedence, ReadId, SuccessorRank, Term, Time,
+};
 
 /// A change at a member's own node; the argument of [`Raft::step_local`](crate::Raft::step_local).
 ///
@@ -104,4 +106,14 @@ pub enum LocalChange {
     /// should send this a few times a second while entries wait for their commit, each time after the
     /// [progress](Self::EntriesProgress) that it knows of. Without this input, no leader gives way.
     CheckReplication,
+    /// A follower asks for a read index. It is answered like [`Input::Read`](crate::Input::Read), but without heartbeats if the follower
+    /// and this leader are a quorum. The node must have reported the disk that has sent the request as [met](crate::Input::Met).
+    FollowerRead {
+        /// The id of this request. The answer carries the same id.
+        id: ReadId,
+        /// The follower.
+        from: NodeId,
+        /// The term that the follower's core had after all reads of this request had begun.
+        term: Term,
+    },
 }

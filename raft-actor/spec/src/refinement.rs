@@ -83,6 +83,11 @@ impl Refinement {
         Ok(())
     }
 
+    /// Follows the arrival of a read that has begun at another node. `read` describes the time of its beginning.
+    pub fn observe_forwarded_read(&mut self, node: u64, id: u64, read: Read) {
+        self.reads.insert((node, id), read);
+    }
+
     fn add_server(&mut self, me: ServerId, server: &Server, commit: Index) -> Result<(), BrokenRule> {
         let founding = self.cluster.terms.entry(0).or_default();
         if founding.log == Log::default() {

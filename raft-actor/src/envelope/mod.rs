@@ -94,6 +94,8 @@ pub struct Forward {
     /// The term in which the receiver leads, as far as the sender knows. If the receiver has restarted since then, it
     /// may already have accepted this same `Forward` and forgotten it, so it refuses the requests. `None` if a
     /// repetition does no harm, and in requests from clients, because nothing arrives twice on a client's connection.
+    ///
+    /// In a request for the read index, it must be the sender's own term after the reads began, because it helps to confirm them.
     pub term: Option<Term>,
     /// The encoded commands or queries, the wanted membership, or the node that should become leader.
     pub requests: Vec<Bytes>,

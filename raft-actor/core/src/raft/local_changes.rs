@@ -2,7 +2,7 @@
 
 use super::Raft;
 use crate::role::{RoleState, Transition};
-use crate::{ChangeOrigin, DirectoryId, DiskSpace, Effects, LocalChange, NodeId, Time};
+use crate::{ChangeOrigin, DirectoryId, DiskSpace, Effect, Effects, LocalChange, NodeId, Time};
 
 impl Raft {
     /// Processes a change at this member's own node. It is a [`step`](Self::step) like any other: it appends its effects,
@@ -23,6 +23,15 @@ impl Raft {
         if let (LocalChange::CheckReplication, RoleState::Leader(leader)) = (change, &mut self.role) {
             let transition = leader.check_replication(&mut self.common).into();
             self.change_role(transition, effects);
+        }
+        if let LocalChange::FollowerRead { id, from, term } = change {
+            self.role.wake(&mut self.common);
+            match &mut self.role {
+                RoleState::Leader(leader) => leader.read_for_follower(&self.common, id, (from, term), effects),
+                RoleState::Follower(_) | RoleState::Candidate(_) => {
+                    effects.push(Effect::ReadRefused { id, leader: self.leader() });
+                }
+            }
         }
         self.end_step(Ok(()), effects, first_effect);
     }
@@ -62,7 +71,7 @@ impl Raft {
             LocalChange::SnapshotSize(bytes) => common.compaction.snapshot_bytes = bytes,
             LocalChange::FarBehind(is_far_behind) => common.is_far_behind = is_far_behind,
             // These can have effects, so `step_local` handles them.
-            LocalChange::FollowerNotice { .. } | LocalChange::CheckReplication => {}
+            LocalChange::FollowerNotice { .. } | LocalChange::CheckReplication | LocalChange::FollowerRead { .. } => {}
             LocalChange::Precedence { from, precedence } => {
                 let members = common.log().configuration().members();
                 common.precedences.record(from, precedence, common.now, |id| members.contains(&id));

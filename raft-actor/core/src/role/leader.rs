@@ -16,6 +16,7 @@ use crate::{
 
 mod blocked_entries;
 mod disk_space;
+mod follower_reads;
 mod follower_repair;
 mod leadership_transfer;
 mod lease;

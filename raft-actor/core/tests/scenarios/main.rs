@@ -8,6 +8,7 @@ mod autopilot;
 mod commit;
 mod durability;
 mod elections;
+mod follower_reads;
 mod founding;
 mod full_disks;
 mod idle_repair;

@@ -1,6 +1,6 @@
 //! Changes at a member's own node that many tests make.
 
-use raft_actor_core::{DiskSpace, LocalChange, Message, NodeId};
+use raft_actor_core::{DiskSpace, LocalChange, Message, NodeId, ReadId};
 
 use super::cluster::Cluster;
 
@@ -13,6 +13,12 @@ impl Cluster {
             self.trace.push(format!("n{from}@{term} -> n{leader} {notice:?}"));
             self.change_locally(leader.get(), LocalChange::FollowerNotice { from, term, notice });
         }
+    }
+
+    /// Begins a read at a follower. Returns its id, and the request for the leader.
+    pub fn begin_read_at(&mut self, n: u64) -> (ReadId, LocalChange) {
+        let id = self.new_read_id();
+        (id, LocalChange::FollowerRead { id, from: NodeId::new(n), term: self.term(n) })
     }
 
     /// Makes the state machine of a member fail on a committed command, as if its build did not understand it.

@@ -16,6 +16,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use dashmap::DashMap;
+use raft_actor_core::LogIndex;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
 pub(crate) use bounds::{Creation, IdentityBounds, ProcessSetup};
@@ -65,6 +66,7 @@ struct Choices {
     awaited_terms: Range<u64>,
     /// The log of the process, if it leads.
     leads_with: Option<Vec<Label>>,
+    is_following: bool,
 }
 
 /// The steps that one thread has used, so that it needs no locks for them.
@@ -92,6 +94,10 @@ impl World {
         let mut labels = labels.iter().enumerate();
         let agree = labels.all(|(at, label)| self.committed[label.group()][at].get_or_insert(*label) == label);
         require(agree, "state_machine_safety", "only one entry is committed at an index")
+    }
+
+    fn commit_index(&self) -> LogIndex {
+        LogIndex::new(1 + self.committed[0].iter().flatten().count() as u64)
     }
 
     fn lacks_committed_entry(&self, log: &[Label]) -> bool {
@@ -132,6 +138,7 @@ impl Identities {
             term: process.raft().term().get(),
             awaited_terms: self.bounds.awaited_terms(&process),
             leads_with: process.leads_with(),
+            is_following: process.raft().leader().is_some_and(|leader| leader != process.raft().id()),
         }
     }
 
@@ -253,7 +260,11 @@ impl Model for Identities {
             let world = self.while_running(*before, me);
             // Only a leader that lacks a committed entry is asked to read, so any answer is stale.
             let is_outdated = choices.leads_with.as_ref().is_some_and(|log| world.lacks_committed_entry(log));
-            let read = is_outdated.then_some((Event::Read, Cost::Spends(Budget::Reads)));
+            let read = match self.bounds.reads_at_followers {
+                true => choices.is_following.then_some(Event::FollowerRead(world.commit_index())),
+                false => is_outdated.then_some(Event::Read),
+            };
+            let read = read.map(|read| (read, Cost::Spends(Budget::Reads)));
             for (event, cost) in choices.events.iter().chain(&read) {
                 self.afford(world, *cost).map_or(Ok(()), |world| self.branch(cache, world, (me, *event), next))?;
             }
@@ -275,6 +286,11 @@ impl Model for Identities {
         if let Some(packet) = before.delayed {
             for to in self.bounds.places_of(self.packets.get(packet).to) {
                 self.branch(cache, World { delayed: None, ..*before }, (to, Event::Receive(packet)), next)?;
+                if self.packets.get(packet).is_read() {
+                    // A copy of it stays on its way.
+                    self.afford(*before, Cost::Spends(Budget::Delays))
+                        .map_or(Ok(()), |world| self.branch(cache, world, (to, Event::Receive(packet)), next))?;
+                }
             }
         }
         next.retain(|(_, after)| after != before);

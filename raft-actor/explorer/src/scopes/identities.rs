@@ -41,7 +41,18 @@ const REPLACED: IdentityBounds = IdentityBounds {
     budgets: &[(Campaigns, 2), (Reads, 1)],
     changes: &[],
     restartable: THIRD,
+    reads_at_followers: false,
 };
+
+/// Node 1 leads, and is replaced by node 2 at any moment.
+const FOLLOWER_READS: IdentityBounds = IdentityBounds {
+    processes: &[member(1), member(2), member(3)],
+    later_candidates: NodeSet::of(&[2]),
+    reads_at_followers: true,
+    ..REPLACED
+};
+
+const FIVE: Creation = Members(NodeSet::of(&[1, 2, 3, 4, 5]));
 
 /// The new disk of node 3 writes the first entry again.
 const CREATED_AGAIN: IdentityBounds = IdentityBounds {
@@ -69,12 +80,42 @@ const REUSED: IdentityBounds = IdentityBounds {
 };
 
 const READS: &str = "an outdated leader is asked to read";
+const CONFIRMS: &str = "a follower's request confirms its read";
+const CONFIRMS_NOT: &str = "a follower's request does not confirm its read";
 const NEW_DISK_LEADS: &str = "a new disk leads";
 const IGNORES: &str = "entries of another group are ignored";
 const VOTES: &str = "a host of the earlier group votes in the later one";
 const MOVES: &str = "a host of the earlier group follows the later one";
 
 pub(super) const SCOPES: &[Scope] = &[
+    Scope {
+        name: "follower_read",
+        about: "A follower's request for a read index is delayed and repeated, while another leader is elected",
+        size: ScopeSize::Medium,
+        witnesses: &[CONFIRMS, CONFIRMS_NOT, COMMITS],
+        subject: Subject::Identities(IdentityBounds {
+            budgets: &[(Campaigns, 2), (Reads, 1), (Delays, 2)],
+            ..FOLLOWER_READS
+        }),
+    },
+    Scope {
+        name: "follower_read_new_disk",
+        about: "A follower asks for a read index with a disk that has replaced another",
+        size: ScopeSize::Medium,
+        witnesses: &[CONFIRMS, CONFIRMS_NOT, COMMITS],
+        subject: Subject::Identities(IdentityBounds { processes: REPLACED.processes, ..FOLLOWER_READS }),
+    },
+    Scope {
+        name: "follower_read_of_five",
+        about: "A follower of five voters asks for a read index",
+        size: ScopeSize::Medium,
+        witnesses: &[CONFIRMS_NOT, COMMITS],
+        subject: Subject::Identities(IdentityBounds {
+            processes: &[process(1, FIVE), process(2, FIVE), process(3, FIVE), process(4, FIVE), process(5, FIVE)],
+            appends: 4,
+            ..FOLLOWER_READS
+        }),
+    },
     Scope {
         name: "disk_met_late",
         about: "A first member is replaced before the others have met its disk, with a restart",

@@ -143,6 +143,7 @@ impl ClusterRecords {
             | InputSummary::Proposal { .. }
             | InputSummary::Read(_)
             | InputSummary::ReadByLease(_)
+            | InputSummary::FollowerRead { .. }
             | InputSummary::Transfer(_)
             | InputSummary::Persisted(_)
             | InputSummary::Applied(_)

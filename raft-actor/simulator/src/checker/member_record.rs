@@ -180,6 +180,11 @@ pub(super) enum InputSummary {
     },
     Read(ReadId),
     ReadByLease(ReadId),
+    /// A read that began at a follower, when this index was committed.
+    FollowerRead {
+        id: ReadId,
+        committed: LogIndex,
+    },
     Transfer(ProposalId),
     Persisted(WriteSeq),
     Applied(LogIndex),

@@ -14,7 +14,7 @@
 //! | which entries are committed, by which leader, and whether a majority has them | `committed_entries` |
 //! | State Machine Safety | `state_machine_safety` |
 //! | commands of sessions are applied once | `sessions` |
-//! | reads by lease | `leases` |
+//! | reads by lease, and those of followers | `leases`, `follower_reads` |
 //! | which members may lead, be quiescent and vote, considering their disks, quorums and promises | `leadership` |
 //! | what a server may send | `outgoing_messages` |
 //! | what a disk must keep, what a server starts with, and the complete check | `durable_state` |
@@ -32,6 +32,7 @@ mod disk_interface;
 mod durable_state;
 mod elections;
 mod flow_control;
+mod follower_reads;
 mod leadership;
 mod leadership_transfer;
 mod leases;
@@ -80,6 +81,8 @@ pub struct Checker {
     members: BTreeMap<NodeId, MemberRecord>,
     known: ClusterRecords,
     specification: specification::SpecificationCheck,
+    /// The latest request for a read index, by its sender and its receiver.
+    read_requests: BTreeMap<(NodeId, NodeId), follower_reads::ReadRequest>,
 }
 
 /// The checker's records about the cluster as a whole, as opposed to those about single servers.
@@ -298,8 +301,12 @@ impl Checker {
             Body::Raft(message) => {
                 self.known.check_outgoing_message(&self.members, envelope.from, envelope.to, message, disks)
             }
-            // Nothing to check: servers forward these requests, and the log shows their effects.
-            Body::Forward(_) | Body::ForwardReply(_) => Ok(()),
+            Body::Forward(forward) => {
+                self.record_forward(envelope.from, envelope.to, forward);
+                Ok(())
+            }
+            // Nothing to check: the log shows the effects of forwarded requests.
+            Body::ForwardReply(_) => Ok(()),
             Body::SnapshotChunk(chunk) => self.known.check_snapshot_chunk(envelope.from, envelope.to, chunk, disks),
             // Nothing to check: this message reports the progress of a snapshot, which is checked when it is installed.
             Body::SnapshotReply(_) => Ok(()),

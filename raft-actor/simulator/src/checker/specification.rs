@@ -5,8 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use raft_actor::consensus::{Effect, Input, NodeId, Raft};
+use raft_actor::consensus::{Effect, Input, NodeId, Raft, ReadId, Term};
 use raft_actor_spec::refinement::{Observation, Refinement, StepTranslator};
+use raft_actor_spec::rules::Read;
 
 use super::violation::{Verdict, Violation};
 
@@ -27,6 +28,17 @@ impl SpecificationCheck {
     pub(super) fn before(&mut self, node: NodeId, input: &Input) {
         self.observed.clear();
         self.translators.get_mut(&node).into_iter().for_each(|translator| translator.before(input, &mut self.observed));
+    }
+
+    /// Describes a read that begins now, and goes to the leader of `term`.
+    pub(super) fn read(&self, term: Term) -> Read {
+        self.refinement.cluster.read(term.get())
+    }
+
+    /// Takes the place of what [`before`](Self::before) has noted.
+    pub(super) fn before_forwarded_read(&mut self, node: NodeId, id: ReadId, read: Read) {
+        self.observed.clear();
+        self.refinement.observe_forwarded_read(node.get(), id.0, read);
     }
 
     pub(super) fn after(&mut self, node: NodeId, raft: &Raft, effects: &[Effect]) -> Verdict {

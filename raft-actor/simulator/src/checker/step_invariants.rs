@@ -164,6 +164,10 @@ impl ClusterRecords {
                 run.reads.insert(read, self.commits.last().index);
                 Ok(())
             }
+            InputSummary::FollowerRead { id: read, committed } => {
+                run.reads.insert(read, committed);
+                Ok(())
+            }
             InputSummary::Transfer(transfer) => {
                 run.handing_over.insert(transfer);
                 Ok(())

@@ -337,6 +337,7 @@ impl Forwarding {
             transfer.asked = Some(leader);
         }
         let id = cx.next_id();
+        // The reads of this request have begun, and no later one joins it. So this term can confirm them at the leader.
         let term = cx.raft.term();
         let sent_at = cx.now;
         // Round up, so that the deadline passes at this node before it passes at the leader. This node can then give

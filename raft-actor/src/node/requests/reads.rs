@@ -1,7 +1,7 @@
 //! Linearizable reads (§8, dissertation 6.4): the core confirms a read index, and the state machine answers once it
 //! has applied the log through that index. The callers wait in [`pending`](super::pending) meanwhile.
 
-use raft_actor_core::{Input, NodeId, ReadId};
+use raft_actor_core::{Input, LocalChange, NodeId, ReadId};
 
 use super::incoming;
 use super::leader_request::LeaderRequest;
@@ -42,11 +42,12 @@ impl ReadIndexRequests {
         if let Some(held) = &mut self.held {
             return held.push((id, by_lease));
         }
-        let may_use_lease = match cx.raft.log().configuration().lease_reads {
-            Some(reads) if by_lease => self.lease.is_allowed(cx.now, reads.lease()),
-            Some(_) | None => false,
-        };
-        cx.input(if may_use_lease { Input::ReadByLease { id } } else { Input::Read { id } });
+        let input = if by_lease && self.may_use_lease(cx) { Input::ReadByLease { id } } else { Input::Read { id } };
+        cx.input(input);
+    }
+
+    fn may_use_lease(&mut self, cx: &PartContext<'_>) -> bool {
+        cx.raft.log().configuration().lease_reads.is_some_and(|reads| self.lease.is_allowed(cx.now, reads.lease()))
     }
 
     /// Asks the core for the read index of the reads that have [waited](crate::node::versions) for a new leader's migrations.
@@ -69,7 +70,13 @@ impl ReadIndexRequests {
         let Some(waiting) = queue.accept_read_index_request(forward, cx.now, outlet) else { return };
         let id = ReadId(cx.next_id());
         pending.add_read_index_request(id, waiting);
-        self.request_read_index(cx, id, forward.kind == ForwardKind::LeaseReadIndex);
+        let by_lease = forward.kind == ForwardKind::LeaseReadIndex && self.may_use_lease(cx);
+        match forward.term {
+            Some(term) if !by_lease && !self.is_holding() => {
+                cx.change(LocalChange::FollowerRead { id, from: origin, term })
+            }
+            Some(_) | None => self.request_read_index(cx, id, by_lease),
+        }
     }
 }
 

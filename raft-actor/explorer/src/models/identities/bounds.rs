@@ -31,6 +31,8 @@ pub(crate) struct IdentityBounds {
     pub(crate) changes: &'static [NodeSet],
     /// The nodes that may crash, or destroy the group and rejoin it.
     pub(crate) restartable: NodeSet,
+    /// Whether reads begin at followers. Otherwise they begin at outdated leaders.
+    pub(crate) reads_at_followers: bool,
 }
 
 /// How a process starts on its empty disk.

@@ -50,6 +50,8 @@ pub(crate) enum Event {
     Rejoin,
     Propose,
     Read,
+    /// A read begins at a follower, while this index is committed.
+    FollowerRead(LogIndex),
     Change(NodeSet),
 }
 
@@ -64,6 +66,14 @@ pub(super) struct Packet {
     /// The sender's group, and the label of the entry in the message. Only the checks see these.
     is_of_earlier_group: Option<bool>,
     label: Option<Label>,
+    /// A request for a read index: the sender's term, and the index that was committed when the read began.
+    read: Option<(Term, LogIndex)>,
+}
+
+impl Packet {
+    pub(super) fn is_read(&self) -> bool {
+        self.read.is_some()
+    }
 }
 
 #[derive(Clone)]
@@ -87,6 +97,7 @@ struct EventContext<'a> {
     packet: Option<&'a Packet>,
     story: Option<&'a mut Story>,
     replies: Vec<(NodeId, Message)>,
+    has_answered_read: bool,
 }
 
 fn carries_entries(message: &Message) -> bool {
@@ -130,7 +141,8 @@ impl Process {
             unanswered: Vec::new(),
             disk_changes: 0,
         };
-        let mut context = EventContext { bounds, packet: None, story: None, replies: Vec::new() };
+        let mut context =
+            EventContext { bounds, packet: None, story: None, replies: Vec::new(), has_answered_read: false };
         process.report_disk(&mut context).expect("a core starts on an empty disk");
         process
     }
@@ -195,6 +207,7 @@ impl Process {
             introduction: self.raft.introduction(to),
             is_of_earlier_group: self.is_of_earlier_group(),
             label,
+            read: None,
         }
     }
 
@@ -208,9 +221,18 @@ impl Process {
         mut story: Option<&mut Story>,
     ) -> Result<Vec<Packet>, Violation> {
         story.iter_mut().for_each(|story| story.lines.push(self.describe(event, packet, bounds)));
+        if let Event::FollowerRead(committed) = event {
+            let read = Some((self.raft.term(), committed));
+            return Ok(self
+                .raft
+                .leader()
+                .map(|leader| Packet { read, ..self.packet(leader, None) })
+                .into_iter()
+                .collect());
+        }
         let groups = self.is_of_earlier_group().zip(packet.and_then(|packet| packet.is_of_earlier_group));
         let is_foreign = groups.is_some_and(|(ours, theirs)| ours != theirs);
-        let mut context = EventContext { bounds, packet, story, replies: Vec::new() };
+        let mut context = EventContext { bounds, packet, story, replies: Vec::new(), has_answered_read: false };
         // A PreVote promises nothing, so the search does not tell apart which of them a member has seen.
         let is_pre_vote = matches!(packet, Some(Packet { message: Some(Message::PreVote(_)), .. }));
         let was_damaged = self.raft.damage().is_some();
@@ -221,11 +243,14 @@ impl Process {
         let has_committed = self.raft.log().term_at(self.raft.commit()) == Some(self.raft.term());
         let has_committed = has_committed && self.raft.role() == Role::Leader;
         let has_entries = packet.and_then(|packet| packet.message.as_ref()).is_some_and(carries_entries);
+        let has_read = packet.is_some_and(Packet::is_read);
         let has_moved = bounds.processes[self.me].is_of_earlier_group && self.is_of_earlier_group() == Some(false);
         let notable = [
             (has_committed && self.raft.term().get() == FOUNDING_TERM + bounds.terms, "the last term commits"),
             (has_committed && bounds.earlier_disks(self.me) > 0, "a new disk leads"),
             (event == Event::Read, "an outdated leader is asked to read"),
+            (context.has_answered_read && has_read, "a follower's request confirms its read"),
+            (!context.has_answered_read && has_read, "a follower's request does not confirm its read"),
             (is_foreign && has_entries, "entries of another group are ignored"),
             (has_moved, "a host of the earlier group follows the later one"),
             (has_moved && was_damaged && self.raft.damage().is_none(), "a host of the earlier group rejoins"),
@@ -262,7 +287,9 @@ impl Process {
                 return self.report_disk(context);
             }
             Event::Propose => Input::Propose { id: ProposalId(0), commands: vec![Bytes::from_static(b"x")].into() },
-            Event::Read => Input::Read { id: ReadId(0) },
+            // The id of a read is the lowest index that may answer it.
+            Event::Read => Input::Read { id: ReadId(u64::MAX) },
+            Event::FollowerRead(_) => unreachable!("it is no step of the follower's core"),
             Event::Change(voters) => {
                 let membership = DesiredMembership::of_voters(voters.nodes());
                 let membership = voters.nodes().fold(membership, |membership, id| membership.address(id, "a"));
@@ -281,6 +308,11 @@ impl Process {
             self.now = self.now.after(TIMEOUT);
         }
         self.step(Input::Met { peer: from, directory }, context)?;
+        if let Some((term, committed)) = packet.read {
+            self.tell_arrival(|| format!("a request for a read index in term {term}"), context);
+            let read = LocalChange::FollowerRead { id: ReadId(committed.get()), from, term };
+            return self.run_step(|raft, now, effects| raft.step_local(now, read, effects), context);
+        }
         let is_needed =
             |message| self.raft.objection_to_message(from, message) == Some(SenderObjection::NeedsIntroduction);
         if let Some(theirs) = packet.introduction.as_ref().filter(|_| packet.message.as_ref().is_none_or(is_needed)) {
@@ -331,12 +363,10 @@ impl Process {
                 }
                 Effect::Send { to, message } => self.send(to, message, context),
                 Effect::Replicate(order) => self.send(order.peer, self.disk.append_entries(&order), context),
-                Effect::ReadReady { .. } => {
-                    return Err((
-                        "reads_see_what_was_committed",
-                        "a leader that lacks a committed entry answers no read",
-                    )
-                        .into());
+                Effect::ReadReady { id, index } => {
+                    let rule = "a read sees all entries that were committed when it began";
+                    require(index.get() >= id.0, "reads_see_what_was_committed", rule)?;
+                    context.has_answered_read = true;
                 }
                 Effect::Halt { violation } => return Err(Violation { invariant: "halted", what: violation }),
                 _ => {}
@@ -392,7 +422,7 @@ impl Process {
             Event::Crash => format!("restart {name}"),
             Event::Rejoin => format!("# {name} destroys the group, and rejoins it."),
             Event::Propose => format!("propose {name} x"),
-            Event::Read => format!("read {name}"),
+            Event::Read | Event::FollowerRead(_) => format!("read {name}"),
             Event::Change(voters) => {
                 format!("change {name} {}", voters.nodes().map(|id| format!("n{id}")).collect::<Vec<_>>().join(","))
             }
