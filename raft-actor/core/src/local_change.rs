@@ -102,7 +102,7 @@ pub enum LocalChange {
         /// When that was the case.
         at: Time,
     },
-    /// Lets a leader give way if its entries have reached no majority for three election timeouts, and the other voters answer. The node
+    /// Lets a leader give way if its entries have reached no majority for three election timeouts, and a majority without them answers. The node
     /// should send this a few times a second while entries wait for their commit, each time after the
     /// [progress](Self::EntriesProgress) that it knows of. Without this input, no leader gives way.
     CheckReplication,

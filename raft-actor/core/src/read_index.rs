@@ -10,11 +10,19 @@
 //! confirmation would double the latency, so the next heartbeat also leaves when a read has waited for a moment.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use crate::{LogIndex, ReadId, Round};
 
-/// A read waits for its heartbeat at most this part of the usual time between heartbeats.
-pub(crate) const READ_WAITS_PER_HEARTBEAT: u32 = 20;
+/// A read may wait for its heartbeat for this part of the usual time between heartbeats.
+const READ_WAITS_PER_HEARTBEAT: u32 = 20;
+/// About this many heartbeats for reads are in flight at most. More would fill a narrow link, and delay the replies until the leader steps down.
+const ROUNDS_PER_ROUND_TRIP: u32 = 10;
+
+/// Returns how long a read waits for a heartbeat while an earlier one has no replies.
+pub(crate) fn wait_for_round(heartbeat: Duration, round_trip: Duration) -> Duration {
+    (heartbeat / READ_WAITS_PER_HEARTBEAT).max(round_trip / ROUNDS_PER_ROUND_TRIP)
+}
 
 /// The reads that wait for confirmation by a quorum.
 #[derive(Debug, Clone, Hash, Default)]

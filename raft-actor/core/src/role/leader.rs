@@ -6,7 +6,7 @@ use super::{Handle, Transition, answer_pre_vote, answer_request_vote};
 use crate::check_quorum::AppendRoundTracker;
 use crate::common_state::CommonState;
 use crate::progress::{AppendBatch, Progress, RejectionAction};
-use crate::read_index::{READ_WAITS_PER_HEARTBEAT, ReadIndex};
+use crate::read_index::{ReadIndex, wait_for_round};
 use crate::{
     AppendEntries, AppendEntriesReply, AppendOutcome, Commands, Effect, Effects, Entries, Entry, IgnoreReason,
     InstallSnapshot, LogIndex, LogPosition, Message, NodeId, PreVote, PreVoteReply, ProposalId, ProposalOutcome,
@@ -338,7 +338,8 @@ impl Leader {
             self.send_heartbeats(common, effects);
             self.reads.mark_heartbeat_as_for_reads();
         } else if self.reads.lacks_round() {
-            let waits_until = common.now.after(common.settings.heartbeat() / READ_WAITS_PER_HEARTBEAT);
+            let round_trip = common.now.since(self.quorum_contact(common));
+            let waits_until = common.now.after(wait_for_round(common.settings.heartbeat(), round_trip));
             self.heartbeat_at = self.heartbeat_at.min(waits_until);
         }
     }

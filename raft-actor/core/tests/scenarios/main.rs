@@ -5,6 +5,7 @@ mod support;
 
 mod absent_voters;
 mod autopilot;
+mod bad_links;
 mod commit;
 mod durability;
 mod elections;

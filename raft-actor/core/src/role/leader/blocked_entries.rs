@@ -39,7 +39,7 @@ impl Leader {
         }
     }
 
-    /// Gives way if entries have reached no majority for long, and the other voters are a majority by themselves.
+    /// Gives way if entries have reached no majority for long, and the voters without them are a majority by themselves.
     pub(crate) fn check_replication(&mut self, common: &mut CommonState) -> NextRole {
         let commit = common.commit();
         self.stalled.take_if(|stalled| stalled.commit != commit);
@@ -75,8 +75,14 @@ impl Leader {
                 && !common.identities.may_get_entries(id, common.log().configuration()))
     }
 
+    /// A voter that holds the blocked entries would elect only another holder. That leader could not commit its no-op behind them, so it
+    /// would not even serve reads, as this one does.
     fn have_others_a_majority(&self, common: &CommonState) -> bool {
-        let can_vote = |peer: &Progress| self.is_responsive(common, peer) && peer.repair_target().is_none();
+        let held_by = |id| self.progress(id).map_or(common.log().last().index, Progress::acked_index);
+        let unblocked = common.quorum.quorum_value(held_by).unwrap_or(LogIndex::ZERO).max(common.commit());
+        let can_vote = |peer: &Progress| {
+            self.is_responsive(common, peer) && peer.repair_target().is_none() && peer.acked_index() <= unblocked
+        };
         common.quorum.quorum_value(|id| self.progress(id).is_some_and(can_vote)) == Some(true)
     }
 }
