@@ -292,12 +292,14 @@ macro_rules! replicated_actor {
                     state.$feed.forget_due(ctx);
                 })*
                 let __present = __support::present_of(ctx);
-                $($crate::attributes::support::set_no_timer_before(&mut state.$dates, Some(&__present));)*
                 let __date = |field| match field {
                     $(__TimerField::$timers => None,)*
                     $(__TimerField::$dates => state.$dates.first_date(),)*
                 };
-                match __support::earliest_field(fields, |field| __next_deadline(state, field, &__present), __date) {
+                let __first = __support::earliest_field(fields, |field| __next_deadline(state, field, &__present), __date);
+                let __fired_date = __first.and_then(__date);
+                $($crate::attributes::support::set_firing(&mut state.$dates, __fired_date, &__present);)*
+                match __first {
                     $(Some(__TimerField::$timers) => {
                         __support::identify_timer(
                             ctx, &|| state.$timers.next_deadline().map(|__at| (__at, state.$timers.count_due(__at)))
@@ -310,7 +312,7 @@ macro_rules! replicated_actor {
                     })*
                     _ => {}
                 }
-                $($crate::attributes::support::set_no_timer_before(&mut state.$dates, None);)*
+                $($crate::attributes::support::set_firing(&mut state.$dates, None, &__present);)*
                 __Response::__Alarm
             }
 

@@ -35,8 +35,9 @@ enum MissingField {
 impl MissingField {
     /// Reads the attributes of a struct or a field.
     fn of(attributes: &[syn::Attribute], plain_default: Self) -> Option<Self> {
-        let names_function =
-            attributes.iter().any(|it| it.path().is_ident("serde") && text_of(it).contains("default ="));
+        let names_function = attributes
+            .iter()
+            .any(|it| it.path().is_ident("serde") && text_of(it).replace(' ', "").contains("default="));
         has_option(attributes, "serde", "default").then_some(if names_function { Self::Unknown } else { plain_default })
     }
 }
@@ -48,6 +49,7 @@ impl NestedActor {
         field: &mut Field,
         since: Option<Expr>,
         derives_serde: bool,
+        derives_deserialize: bool,
         root_attributes: &[syn::Attribute],
     ) -> Self {
         let ty = field.ty.clone();
@@ -57,7 +59,8 @@ impl NestedActor {
         };
         let of_root = MissingField::of(root_attributes, MissingField::RootsDefault);
         let has_root_default = of_root.is_some();
-        let if_missing = if !derives_serde || has_option(&field.attrs, "serde", "flatten rename alias") {
+        let is_read_by_field = derives_deserialize && !has_option(root_attributes, "serde", "from try_from");
+        let if_missing = if !is_read_by_field || has_option(&field.attrs, "serde", "flatten rename alias") {
             MissingField::Unknown
         } else {
             MissingField::of(&field.attrs, MissingField::OwnDefault).or(of_root).unwrap_or(MissingField::OwnDefault)

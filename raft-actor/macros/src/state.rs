@@ -245,8 +245,9 @@ impl State {
         }
         let since = since.and_then(|since| mistakes.note(since.parse_args()));
         let is_derived = |wanted: &str| !self.handwritten.iter().any(|own| own == wanted);
-        let derives_serde = is_derived("Serialize") || is_derived("Deserialize");
-        self.actors.push(NestedActor::read(name, field, since, derives_serde, &self.item.attrs));
+        let derives_deserialize = is_derived("Deserialize");
+        let derives_serde = is_derived("Serialize") || derives_deserialize;
+        self.actors.push(NestedActor::read(name, field, since, derives_serde, derives_deserialize, &self.item.attrs));
     }
 
     /// Returns the attributes and the impls for the traits that the user has not provided.

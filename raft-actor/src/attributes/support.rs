@@ -2,6 +2,7 @@
 
 use std::any::type_name;
 use std::marker::PhantomData;
+use std::time::SystemTime;
 
 pub use actix::Message;
 pub use raft_actor_macros::expand_actor;
@@ -10,7 +11,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::type_search::{Search, find_type};
-use crate::collections::date_timers::DateTimers;
+use crate::collections::date_timers::{DateTimers, Firing};
 use crate::collections::{Feed, Outbox, Timers};
 use crate::messages::support::identify_timer;
 use crate::state_machine::query_context::date_of;
@@ -157,7 +158,7 @@ pub fn identify_date_timer<K: Ord + Clone>(ctx: &mut ApplyContext<'_>, timers: &
     identify_timer(ctx, &|| timers.identify_first());
 }
 
-/// `ctx` is that of the timer whose handler runs next, or `None` after that handler.
-pub fn set_no_timer_before<K: Ord + Clone>(timers: &mut DateTimers<K>, ctx: Option<&QueryContext>) {
-    timers.set_no_timer_before(ctx.and_then(date_of));
+/// `date` is that of the timer whose handler runs next, or `None` after that handler.
+pub fn set_firing<K: Ord + Clone>(timers: &mut DateTimers<K>, date: Option<SystemTime>, ctx: &QueryContext) {
+    timers.set_firing(date.zip(date_of(ctx)).map(|(date, present)| Firing { date, present }));
 }

@@ -51,7 +51,8 @@ use crate::state_machine::{ApplyContext, QueryContext};
 /// - It fires when the leader's clock reaches the date, also in an idle group. If the clock is set, the leader notices that within a second.
 ///   After an outage, the first leader fires all that has become due, for each actor in the order of the dates. The exceptions of [`Timers`] apply too.
 /// - A client's command can come before a timer that is overdue. To refuse it after a deadline, compare `ctx.now()` with [`date`](Self::date).
-/// - A date in the past fires at once. If the handler of a timer sets one, it counts as the present, so that other timers get their turn.
+/// - A date in the past fires at once. If a timer's handler sets that timer's date again, or an earlier one, it counts as the present, so that
+///   other timers get their turn.
 /// - A date after the year 9999 never fires.
 /// - A leader whose clock is ahead fires timers early by the true calendar. [RECOVERY](crate::manual::operate::recovery#a-wrong-date) says how
 ///   to mend that.
@@ -66,9 +67,15 @@ pub struct DateTimers<K> {
     /// Its deadlines count from 1970. The name keeps a build from taking the log times of [`Timers`] for dates.
     #[serde(default, skip_serializing_if = "Timers::is_empty")]
     dates: Timers<K>,
-    /// While the handler of a timer runs, its date in milliseconds. Otherwise 0.
     #[serde(skip)]
-    present_ms: u64,
+    firing: Option<Firing>,
+}
+
+/// The timer whose handler runs. If it set its own date again, it would always be the first, and no other timer would fire.
+#[derive(Clone, Copy)]
+pub(crate) struct Firing {
+    pub(crate) date: SystemTime,
+    pub(crate) present: SystemTime,
 }
 
 fn since_1970(date: SystemTime) -> Duration {
@@ -83,8 +90,8 @@ fn to_date(since_1970: Duration) -> SystemTime {
 impl<K: Ord + Clone> DateTimers<K> {
     /// Sets the timer of a key to this date, rounded up to a millisecond. An earlier timer of the key is replaced.
     pub fn set(&mut self, key: K, date: SystemTime) {
-        let date_ms = deadline_millis(since_1970(date)).max(self.present_ms);
-        self.dates.insert(key, date_ms.min(DATE_MS_MAX + 1), true);
+        let date = self.firing.filter(|firing| date <= firing.date).map_or(date, |firing| firing.present);
+        self.dates.insert(key, deadline_millis(since_1970(date)).min(DATE_MS_MAX + 1), true);
     }
 
     /// Removes the timer of a key. Returns whether there was one.
@@ -139,9 +146,8 @@ impl<K: Ord + Clone> DateTimers<K> {
         self.dates.pop_due_at(since_1970(ctx.now_if_given()?))
     }
 
-    /// Lets earlier dates count as `present`. A timer that sets itself to a past date would otherwise always be the first, and no other would fire.
-    pub(crate) fn set_no_timer_before(&mut self, present: Option<SystemTime>) {
-        self.present_ms = present.map_or(0, |present| deadline_millis(since_1970(present)));
+    pub(crate) fn set_firing(&mut self, firing: Option<Firing>) {
+        self.firing = firing;
     }
 
     /// Returns the earliest date, and how many timers have it.
@@ -154,13 +160,13 @@ impl<Old: Ord + Clone, New: Ord + Clone> ConvertItems<Old, New> for DateTimers<O
     type Converted = DateTimers<New>;
 
     fn convert_items(self, convert: impl FnMut(Old) -> New) -> DateTimers<New> {
-        DateTimers { dates: self.dates.convert_items(convert), present_ms: 0 }
+        DateTimers { dates: self.dates.convert_items(convert), firing: None }
     }
 }
 
 impl<K> Default for DateTimers<K> {
     fn default() -> Self {
-        Self { dates: Timers::default(), present_ms: 0 }
+        Self { dates: Timers::default(), firing: None }
     }
 }
 

@@ -175,3 +175,29 @@ fn first_error_of_a_timer_is_logged_without_its_value() {
     };
     assert_eq!([count_for(&["valid"]), count_for(&["secret 1", "secret 2"])], [0, 1]);
 }
+
+/// Its function for missing fields is named without spaces, and it has no `Default`.
+#[rustfmt::skip]
+#[replicated]
+#[serde(default="Canteen::new")]
+struct Canteen {
+    #[actor]
+    kitchen: Kitchen,
+}
+
+#[handlers]
+impl Canteen {}
+
+impl Canteen {
+    fn new() -> Self {
+        Self { kitchen: Kitchen }
+    }
+}
+
+#[test]
+fn root_without_a_default_starts_without_a_warning() {
+    let warnings = warnings_with("Default", async {
+        start(&SimDisk::new(1), 1, Canteen::new()).await.shutdown().await;
+    });
+    assert_eq!(warnings, [""; 0]);
+}

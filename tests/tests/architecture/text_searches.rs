@@ -9,7 +9,7 @@ const SEARCHES: &str = "contains starts_with ends_with find rfind matches replac
 const MESSAGES: [&str; 7] = ["error", "message", "reason", "detail", "advice", "why", "to_string()"];
 
 /// The searches that have no value to look at, as the end of a path and the beginning of the argument.
-const ALLOWED: [(&str, &str); 14] = [
+const ALLOWED: [(&str, &str); 13] = [
     // This model checks the advice itself, so it reads the text as an operator does. It panics at words that it does not know.
     ("explorer/src/models/surviving_state/operator.rs", ""),
     // A released decoder of commands returns only text. The words come from serde itself.
@@ -17,8 +17,6 @@ const ALLOWED: [(&str, &str); 14] = [
     // These only avoid a repetition, whatever the words are.
     ("encoding/tokens.rs", "\"field `\""),
     ("sqlite/src/readers.rs", "&reason"),
-    // This is the user's code, and no message.
-    ("macros/src/nested.rs", "\"default =\""),
     // clap puts this before each message, and names options only in its text.
     ("server-core/src/embedded.rs", "\"error: \""),
     ("config/value_origins.rs", "&format!(\"--{name}\")"),

@@ -2,7 +2,7 @@
 mod auction;
 
 use auction::{Auction, AuctionMethods, Bid};
-use raft_actor::LocalCluster;
+use raft_actor::prelude::*;
 
 #[actix_web::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {

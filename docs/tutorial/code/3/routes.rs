@@ -26,7 +26,9 @@ async fn watch(raft: RaftHandle<Auction>, events: EventStream, item: Path<String
 
 #[get("/items/{item}/live")]
 async fn live() -> Html {
-    Html::new(r#"<pre></pre><script>new EventSource("bids").onmessage = (message) => {
+    Html::new(r#"<pre></pre><script>const bids = new EventSource("bids");
+    bids.onerror = () => bids.readyState == bids.CLOSED && document.body.append("Please reload this page.");
+    bids.onmessage = (message) => {
         const [item, bid] = JSON.parse(message.data);
         document.querySelector("pre").append(`${bid.bidder} bids ${bid.amount} for the ${item}\n`);
     };</script>"#)

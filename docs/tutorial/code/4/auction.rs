@@ -29,6 +29,8 @@ pub struct Auction {
     #[serde(default)]
     endings: DateTimers<auction::Close>,
     #[serde(default)]
+    retries: Timers<auction::Bill>,
+    #[serde(default)]
     invoices: Outbox<String>,
     #[serde(default)]
     bids: Feed<(String, Bid)>,
@@ -39,7 +41,9 @@ pub struct Auction {
 #[handlers]
 impl Auction {
     pub fn bid(&mut self, item: String, bid: Bid, ctx: &mut ApplyContext<'_>) -> Outcome {
-        if self.sold.contains_key(&item) {
+        // After an outage, a late bid can come before the timer.
+        let is_over = self.endings.date(&auction::Close { item: item.clone() }).is_some_and(|end| end <= ctx.now());
+        if is_over || self.sold.contains_key(&item) {
             return Outcome::Sold;
         }
         if self.best.get(&item).is_some_and(|best| bid.amount <= best.amount) {
@@ -60,15 +64,16 @@ impl Auction {
     }
 
     pub fn close(&mut self, item: String, ctx: &mut ApplyContext<'_>) {
-        if self.sold.contains_key(&item) {
-            return;
+        if self.sold.insert(item.clone(), ()).is_none() {
+            self.bill(item, ctx);
         }
+    }
+
+    fn bill(&mut self, item: String, ctx: &mut ApplyContext<'_>) {
         let Some(best) = self.best.get(&item) else { return };
         let invoice = format!("{} has bought the {item} for {}", best.bidder, best.amount);
-        if self.invoices.push(invoice, ctx).is_ok() {
-            self.sold.insert(item, ());
-        } else {
-            self.close_at(item, ctx.now() + Duration::from_secs(1)); // the outbox is full, so try again later
+        if self.invoices.push(invoice, ctx).is_err() {
+            self.retries.set(auction::Bill { item }, Duration::from_secs(1), ctx); // the outbox is full
         }
     }
 

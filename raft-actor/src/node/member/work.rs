@@ -75,7 +75,7 @@ impl Member {
     }
 
     /// Like [`step`](Self::step), for a change at this node.
-    #[cold]
+    #[inline(never)]
     fn step_local(&mut self, change: LocalChange, turn: &mut Turn) {
         let links = &self.links;
         let group = self.links.streams.group;

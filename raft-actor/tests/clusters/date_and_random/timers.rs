@@ -149,6 +149,7 @@ struct Market {
     closings: DateTimers<market::Log>,
     openings: DateTimers<market::Log>,
     repeats: DateTimers<market::Repeat>,
+    days: DateTimers<market::OpenDaily>,
     leases: Timers<market::Log>,
     log: Vec<String>,
 }
@@ -166,6 +167,11 @@ impl Market {
 
     fn repeat(&mut self, date: SystemTime) {
         self.repeats.set(market::Repeat { date }, date);
+    }
+
+    fn open_daily(&mut self, date: SystemTime) {
+        self.log.push("day".into());
+        self.days.set(market::OpenDaily { date: date + DAY }, date + DAY);
     }
 
     fn log(&mut self, line: String) {
@@ -200,5 +206,21 @@ fn timer_that_sets_itself_to_a_past_date_lets_the_others_fire() {
         members[0].plan(present + Duration::from_secs(2), present + Duration::from_secs(3)).await.unwrap();
         sleep(Duration::from_secs(4)).await;
         assert_eq!(members[0].lines().await.unwrap(), ["return", "open", "close"]);
+    });
+}
+
+#[test]
+fn timer_that_catches_up_after_an_outage_keeps_the_order_of_dates() {
+    in_virtual_time(async {
+        let site = Site::new();
+        let present = site.calendars[0].date();
+        let members = site.start::<Market>(|host| host).await;
+        members[0].open_daily(present).await.unwrap();
+        members[0].plan(present + DAY * 5 / 2, present + DAY * 9).await.unwrap();
+        stop(members).await;
+        site.calendars.iter().for_each(|calendar| calendar.set_ahead(DAY * 7 / 2));
+        let members = site.start::<Market>(|host| host).await;
+        sleep(SETTLING).await;
+        assert_eq!(members[0].lines().await.unwrap(), ["day", "day", "day", "open", "day"]);
     });
 }

@@ -75,13 +75,14 @@ impl Leader {
                 && !common.identities.may_get_entries(id, common.log().configuration()))
     }
 
-    /// A voter that holds the blocked entries would elect only another holder. That leader could not commit its no-op behind them, so it
-    /// would not even serve reads, as this one does.
+    /// A voter that holds the blocked entries would elect only another holder. If that one's paths are bad too, it cannot commit its
+    /// no-op, and serves no read. So holders count only while this leader serves none either.
     fn have_others_a_majority(&self, common: &CommonState) -> bool {
         let held_by = |id| self.progress(id).map_or(common.log().last().index, Progress::acked_index);
         let unblocked = common.quorum.quorum_value(held_by).unwrap_or(LogIndex::ZERO).max(common.commit());
         let can_vote = |peer: &Progress| {
-            self.is_responsive(common, peer) && peer.repair_target().is_none() && peer.acked_index() <= unblocked
+            let is_no_worse = peer.acked_index() <= unblocked || common.commit() < self.noop;
+            self.is_responsive(common, peer) && peer.repair_target().is_none() && is_no_worse
         };
         common.quorum.quorum_value(|id| self.progress(id).is_some_and(can_vote)) == Some(true)
     }
