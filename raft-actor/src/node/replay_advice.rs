@@ -23,6 +23,8 @@ const QUICK_QUESTIONS: u32 = 250;
 
 pub(crate) struct ReplayAdvice {
     refused: Option<Box<RefusedReplay>>,
+    /// The earlier build, if the replay has lost its values. Every write that this member has answered is then one of that build.
+    lost_values_of: Option<Executable>,
     way_on: WayOn,
     ask_at: Time,
     quick_questions_left: u32,
@@ -64,13 +66,18 @@ impl ReplayAdvice {
         self.ask_at = Time::ZERO;
     }
 
+    pub(super) fn on_refused_loss(&mut self, earlier: Executable) {
+        self.lost_values_of = Some(earlier);
+    }
+
     /// Tells a member that has refused its replay whether this one serves. `is_replaying`: whether that is still open.
     pub(super) fn answer(&self, cx: &PartContext<'_>, asker: NodeId, is_replaying: bool) {
         if !is_replaying && let Some(own) = &self.own {
             let serves = !cx.service().has_fault();
             let needs = match &self.refused {
                 Some(refused) if self.is_needed(cx) => Some(refused.earlier),
-                Some(_) | None => None,
+                Some(_) | None if serves => None,
+                Some(_) | None => self.lost_values_of,
             };
             cx.send(asker, Carried::Standing { serves, standing: own.standing(), needs });
         }
@@ -128,6 +135,7 @@ impl Part for ReplayAdvice {
     fn from_setup(setup: &MemberSetup) -> Self {
         Self {
             refused: None,
+            lost_values_of: None,
             way_on: WayOn::EarlierBuild,
             ask_at: Time::ZERO,
             quick_questions_left: 0,

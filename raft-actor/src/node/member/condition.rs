@@ -38,6 +38,7 @@ impl Member {
                 self.parts.snapshots().on_stop_state_adopted(context!(self, turn), *meta);
             }
             GuardNotice::RefusedReplay(refused) => self.parts.replay_advice().begin(refused),
+            GuardNotice::RefusedLoss { earlier } => self.parts.replay_advice().on_refused_loss(earlier),
             GuardNotice::NeedsSnapshot(index) => {
                 let cx = context!(self, turn);
                 self.parts.snapshot_fetch().fetch_from_any(cx, index);

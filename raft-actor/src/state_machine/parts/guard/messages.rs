@@ -6,6 +6,7 @@ use raft_actor_core::{LogIndex, LogPosition, NodeId, SnapshotMeta};
 use super::replay_refusal::RefusedReplay;
 use crate::callers::UndecodableEntry;
 use crate::envelope::Standing;
+use crate::executable::Executable;
 
 /// What the guard tells the node.
 pub(crate) enum GuardNotice {
@@ -21,6 +22,8 @@ pub(crate) enum GuardNotice {
     AdoptedStopState(Box<SnapshotMeta>),
     /// It is about to halt, because another build has applied the log differently.
     RefusedReplay(Box<RefusedReplay>),
+    /// It is about to halt at the end of its replay, because it has lost values that the `earlier` build has stored.
+    RefusedLoss { earlier: Executable },
     /// It is about to halt at this entry, and continues from any member's snapshot that covers it.
     NeedsSnapshot(LogIndex),
     /// It is about to stop at the entry of a repair from this member.

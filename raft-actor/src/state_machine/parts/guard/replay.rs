@@ -297,7 +297,11 @@ impl ReplayStep<'_> {
             // The digest may have been given up. Leave the record to the next run.
             return Err(self.describe_refusal(machine, replay, None, None).with_advice(WayOn::EarlierBuild));
         }
-        self.losses.examine_replay(self.record, machine, &last, replayed.as_ref(), self.skipped.all())?;
+        let loss = self.losses.examine_replay(self.record, machine, &last, replayed.as_ref(), self.skipped.all());
+        if loss.is_err() && self.record.follows_other_build() {
+            self.setup.notify(GuardNotice::RefusedLoss { earlier: self.record.build().executable() });
+        }
+        loss?;
         let mut findings = Findings {
             comparison,
             has_digest: replayed.is_some(),
