@@ -132,7 +132,7 @@ impl Cluster {
         let builder = builder
             .queue_limits(options.queue_limits())
             .lease_reads((options.read_kind == ReadKind::Lease).then_some(LEASE_DRIFT_PERCENT))
-            .snapshot_every(options.snapshot_every.unwrap_or(0));
+            .snapshot_every(options.entries_between_snapshots());
         let raft =
             builder.start(WriteCounter::default()).await.map_err(|source| BenchError::Start { node: id, source })?;
         self.nodes.insert(id, raft);

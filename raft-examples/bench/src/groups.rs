@@ -137,7 +137,7 @@ impl<S: StateMachine + Snapshot + Default> PlainGroups<S> {
             for host in &self.hosts {
                 let group_options = GroupOptions::default()
                     .queue_limits(options.queue_limits())
-                    .snapshot_every(options.snapshot_every.unwrap_or(0));
+                    .snapshot_every(options.entries_between_snapshots());
                 members.push(host.create_group(group, S::default(), group_options).await?);
             }
             self.groups.push(members);

@@ -36,6 +36,8 @@ mod log_throughput;
 pub mod maps;
 pub mod options;
 mod plot;
+#[cfg(feature = "postgres")]
+pub mod postgres;
 mod process_cluster;
 mod processes;
 mod report;

@@ -185,6 +185,7 @@ Examples:
   raft-bench services                                    # an actor behind the server, beside raft-kv; see raft-bench services --help
   raft-bench maps                                        # a supervised state as its map grows; see raft-bench maps --help
   raft-bench state                                       # snapshots and backups of a large state; see raft-bench state --help
+  raft-bench postgres                                    # an actor beside PostgreSQL; see raft-bench postgres --help
   raft-bench switch                                      # the pause of a release; see raft-bench switch --help
   raft-bench storage --batch 256 --data-dir .            # the log alone, on the disk of this directory
   raft-bench --clients 256 --rate 70%                    # latencies at 70 % of the peak, none of them hidden
@@ -325,6 +326,12 @@ pub(super) struct Timing {
 }
 
 impl RaftBench {
+    /// Returns the setting for nodes in this process. Without snapshots, that is a number that no run reaches, because a node with 0 would
+    /// warn of its long log.
+    pub(super) fn entries_between_snapshots(&self) -> u64 {
+        self.snapshot_every.filter(|entries| *entries > 0).unwrap_or(1 << 48)
+    }
+
     /// Returns how nodes and clients share threads.
     pub(super) fn threads(&self) -> ThreadLayout {
         self.threads.unwrap_or(match self.peer {

@@ -34,6 +34,12 @@ async fn run_command() -> Result<(), Box<dyn std::error::Error>> {
         Some("entities") => entities::run(EntitiesBench::parse_from(rest())).await,
         Some("http") => bare_http::run(HttpBench::parse_from(rest())).await,
         Some("maps") => maps::run(MapsBench::parse_from(rest())).await,
+        #[cfg(feature = "postgres")]
+        Some("postgres") => raft_actor_bench::postgres::run(Parser::parse_from(rest())).await,
+        #[cfg(not(feature = "postgres"))]
+        Some("postgres") => Err(
+            "this build cannot compare with PostgreSQL; build one: cargo build --release -p raft-examples --features postgres".into(),
+        ),
         Some("services") => services::run(ServicesBench::parse_from(rest())).await,
         #[cfg(feature = "sqlite")]
         Some("sqlite") => raft_actor_bench::sqlite::run(Parser::parse_from(rest())).await,
@@ -53,6 +59,10 @@ async fn run_command() -> Result<(), Box<dyn std::error::Error>> {
 fn main() -> ExitCode {
     if switch::is_node() {
         return switch::run_node();
+    }
+    #[cfg(feature = "postgres")]
+    if let Some(exit_code) = raft_actor_bench::postgres::run_if_server() {
+        return exit_code;
     }
     if maps::is_node() {
         return maps::run_node();

@@ -1,5 +1,6 @@
 //! `raft-bench` runs, and reports what it has measured.
 
+use std::io::Write;
 use std::process::{Command, Stdio};
 
 use serde_json::Value;
@@ -52,6 +53,21 @@ fn services_benchmark_compares_an_actor_with_raft_kv_also_at_a_distance() {
     assert!(rows[1]["share_of_raft_kv"]["median"].is_f64(), "{rows:?}");
     let rows = rows_of("services --clients 2 --seconds 1 --repeat 1 --round-trip-ms 20");
     assert!(rows.len() == 2 && rows[1]["ops_per_s_limit"] == 100.0, "{rows:?}");
+}
+
+#[test]
+fn postgres_benchmark_compares_with_real_servers() {
+    if Command::new("initdb").arg("--version").output().is_err() {
+        // Do not use `eprintln!`, because the test runner hides its output when a test passes.
+        let skipped = "SKIPPED postgres_benchmark_compares_with_real_servers: there is no initdb on the PATH";
+        let _ = writeln!(std::io::stderr(), "{skipped}");
+        return;
+    }
+    let rows =
+        rows_of("postgres --loads hot-row,mix --clients 2 --commit-delay 300 --seats 100 --seconds 1 --repeat 1");
+    let systems = ["actor", "postgres", "postgres without a standby"];
+    assert_eq!(Vec::from_iter(rows.iter().map(|row| &row["system"])), systems.repeat(2));
+    assert!(rows[4]["actor_ratio"]["median"].is_f64() && rows[4]["setting"] == "commit_delay = 300", "{rows:?}");
 }
 
 #[test]

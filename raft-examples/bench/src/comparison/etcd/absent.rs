@@ -9,6 +9,6 @@ pub(crate) fn require_available(_: &RaftBench) -> Result<(), BenchError> {
     Err(BenchError::PeerNotBuilt { peer: ComparedSystem::Etcd.name() })
 }
 
-pub(crate) async fn measure(_: &RaftBench, _: usize, _: usize) -> Result<Row, BenchError> {
+pub(crate) async fn measure_at(_: &RaftBench, _: usize, _: usize, _: &[usize]) -> Result<Row, BenchError> {
     Err(BenchError::PeerNotBuilt { peer: ComparedSystem::Etcd.name() })
 }

@@ -1,16 +1,20 @@
 //! Runs the members of an etcd cluster, each as a process.
 
+use std::cell::Cell;
 use std::process::{Command, Stdio};
+use std::rc::Rc;
 
 use serde_json::Value;
 
 use super::super::super::cluster::SLOW_TIMING;
 use super::super::super::disk_latency::DiskLatencies;
 use super::super::super::load;
-use super::super::super::options::{ComparedSystem, RaftBench, ThreadLayout};
+use super::super::super::options::{ComparedSystem, RaftBench, ReadKind, ThreadLayout};
 use super::super::super::processes::{ANSWER_TIMEOUT, Addresses, Processes, poll};
 use super::super::super::resource_usage::MemoryUsage;
 use super::super::super::result_row::{MeasuredSystem, Row};
+use super::super::super::target_system::Target;
+use super::super::super::write_counter::Payload;
 use super::BenchError;
 use super::grpc::GrpcClient;
 
@@ -28,13 +32,28 @@ pub(crate) fn require_available(options: &RaftBench) -> Result<(), BenchError> {
     }
 }
 
-/// Measures the throughput once, on a new cluster of etcd.
-pub(crate) async fn measure(options: &RaftBench, clients: usize, connections: usize) -> Result<Row, BenchError> {
+/// Measures the throughput once, on a new cluster of etcd. The clients are spread over the members at these positions, of which 0 is the
+/// leader's.
+pub(crate) async fn measure_at(
+    options: &RaftBench,
+    clients: usize,
+    connections: usize,
+    positions: &[usize],
+) -> Result<Row, BenchError> {
     let memory = MemoryUsage::watch();
     let mut members = start(options)?;
     let leader = await_leader_address(&mut members).await?;
-    let client = GrpcClient::connect(&leader, connections).await?;
-    let result = load::run(&[client], options, clients, &members.resource_meter()).await?;
+    let mut addresses = Vec::from_iter(members.running().map(|(_, http)| http.to_owned()));
+    addresses.sort_by_key(|address| *address != leader);
+    let mut nodes = Vec::new();
+    for at in positions {
+        nodes.push(GrpcClient::connect(&addresses[*at], connections).await?);
+    }
+    if options.reads() > 0 {
+        // The first write creates the key that all reads ask for.
+        nodes[0].write(Payload(vec![b'a'; options.payload()].into())).await.map_err(etcd_error)?;
+    }
+    let result = load::run(&[InTurn::new(nodes)], options, clients, &members.resource_meter()).await?;
     let memory = memory.read_peak();
     if await_leader_address(&mut members).await? != leader {
         eprintln!("raft-bench: leadership changed during this run of etcd; it measured the election, too");
@@ -46,6 +65,37 @@ pub(crate) async fn measure(options: &RaftBench, clients: usize, connections: us
     let system =
         MeasuredSystem { name, threads: ThreadLayout::Processes, workers: None, through: Some("grpc"), connections };
     Ok(Row::new(options, system, clients, &result, memory, Some(disk)))
+}
+
+/// Sends each request to the next of these members, as a load balancer does.
+#[derive(Clone)]
+struct InTurn {
+    members: Rc<[GrpcClient]>,
+    requests: Rc<Cell<usize>>,
+}
+
+impl InTurn {
+    fn new(members: Vec<GrpcClient>) -> Self {
+        Self { members: members.into(), requests: Rc::default() }
+    }
+
+    fn next(&self) -> &GrpcClient {
+        &self.members[self.requests.replace(self.requests.get() + 1) % self.members.len()]
+    }
+}
+
+impl Target for InTurn {
+    async fn write(&self, data: Payload) -> Result<(), String> {
+        self.next().write(data).await
+    }
+
+    async fn write_many(&self, data: Payload, writes: usize) -> Result<(), String> {
+        self.next().write_many(data, writes).await
+    }
+
+    async fn read(&self, kind: ReadKind) -> Result<(), String> {
+        self.next().read(kind).await
+    }
 }
 
 /// Starts a new cluster with the same election timeout and heartbeat as raft-actor.

@@ -18,7 +18,7 @@ mod grpc;
 #[cfg(feature = "etcd")]
 mod message;
 
-pub(crate) use cluster::{measure as measure_once, require_available};
+pub(crate) use cluster::{measure_at, require_available};
 
 /// Each load runs with these numbers of HTTP/2 connections, which all clients share. One connection needs the fewest
 /// packets. Several connections spread the work over the threads of an etcd member.
@@ -27,6 +27,11 @@ const CONNECTIONS: [usize; 3] = [1, 4, 16];
 /// Returns the numbers of connections to try. More connections than clients would be useless.
 pub(crate) fn connections_for(clients: usize) -> Vec<usize> {
     CONNECTIONS.into_iter().filter(|connections| *connections <= clients).collect()
+}
+
+/// Measures the throughput once, at the leader of a new cluster.
+pub(crate) async fn measure_once(options: &RaftBench, clients: usize, connections: usize) -> Result<Row, BenchError> {
+    measure_at(options, clients, connections, &[0]).await
 }
 
 /// Measures both systems in alternating runs. Prints a row for each way to reach this system's nodes, a row for etcd,
