@@ -95,10 +95,12 @@ impl AnyCommand {
         let outcome = match self {
             Self::Public(Command::Status) => groups::status(&node()?, out),
             Self::Public(Command::Members) => groups::members(&node()?, out),
-            Self::Public(Command::Add { peer, learner }) => match node()? {
-                host if shards::exist(&host)? => shards::add_host(&host, out, peer, *learner, force),
-                node => membership::add_member(&node, out, peer, *learner, force),
-            },
+            Self::Public(Command::Add { peer, learner }) => {
+                let node = node()?;
+                let add = if shards::exist(&node)? { shards::add_host } else { membership::add_member };
+                membership::check_address(&node, peer)?;
+                add(&node, out, peer, *learner, force)
+            }
             Self::Public(Command::Remove { id }) => match node()? {
                 host if shards::exist(&host)? => shards::remove_host(&host, out, *id, force),
                 node => membership::remove_member(&node, out, *id, force),

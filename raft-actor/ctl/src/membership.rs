@@ -1,11 +1,15 @@
 //! Changes the members and the leader of a group.
 
+use std::io::{self, Write};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use raft_actor::extension::ErrorCode;
-use raft_actor::web::bodies::{MembershipAnswer, MembershipRequest, TransferAnswer, TransferRequest};
+use raft_actor::web::bodies::{
+    AddressAnswer, AddressRequest, MembershipAnswer, MembershipRequest, TransferAnswer, TransferRequest,
+};
 use raft_actor_server::options::Peer;
+use serde_json::json;
 
 use super::errors::{Failure, incomplete};
 use super::members;
@@ -19,6 +23,8 @@ use super::tables::{format_cell, format_ids};
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long to wait until the leader has heard from a member. A node needs less to notice that a member hangs.
 const CONTACT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long the leader waits for an answer at the address of a new member.
+const ADDRESS_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The status before a change of the members, and the answer to it.
 pub(super) type Change = (Received<Status>, Received<MembershipAnswer>);
@@ -89,6 +95,31 @@ pub(super) fn add_member(
         )
     };
     out.print(sentence, [answer.json()])
+}
+
+/// Fails if the leader finds something else than the node at its address. The cluster would not notice that while the node connects by
+/// itself, and would lose that member at a later restart. Only warns if the leader finds nothing, because the node may start later.
+pub(super) fn check_address(node: &NodeClient, peer: &Peer) -> Result<(), Failure> {
+    let Peer { id, address } = peer;
+    let leader = leader_or(node)?;
+    let timeout_ms = ADDRESS_TIMEOUT.min(node.time_left() / 4).as_millis().max(1);
+    let request = json!(AddressRequest::new((*id).into(), address.clone())).to_string();
+    let answer = leader.post_text::<AddressAnswer>(&format!("/raft/check-address?timeout_ms={timeout_ms}"), &request);
+    let reason = match answer {
+        Ok(answer) if answer.confirmed => return Ok(()),
+        Ok(answer) => answer.detail.clone().unwrap_or_default(),
+        Err(failure) if failure.code() == Some(ErrorCode::BadMembership) => return Err(failure),
+        Err(failure) if failure.code() == Some(ErrorCode::NoSuchRoute) => "the leader runs an older release".to_owned(),
+        Err(Failure::NoNode { status: 404, .. }) => "the leader runs an older release".to_owned(),
+        // The change itself reports a missing right, or a node that is gone.
+        Err(Failure::Refused { detail, .. }) => detail,
+        Err(failure) => failure.to_string(),
+    };
+    let warning =
+        format!("could not confirm that node {id} listens at {address} ({reason}). Going on with that address");
+    // The command does not depend on its error output.
+    let _ = writeln!(io::stderr(), "raftctl: warning: {warning}");
+    Ok(())
 }
 
 /// Returns a client for the leader of the node's group, or for that node if the leader cannot be reached from here.

@@ -9,8 +9,8 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use raft_actor::NodeId;
 use raft_actor::envelope::Envelope;
 use raft_actor::transport::{
-    AddressRule, ClientRequest, FlowControlCredit, Hello, Inbound, MembershipClaims, MetricSource, Outbound, Refusal,
-    Transport,
+    AddressOwner, AddressRule, ClientRequest, FlowControlCredit, Hello, Inbound, LargePackets, MembershipClaims,
+    MetricSource, Outbound, Probe, Refusal, Transport,
 };
 use raft_transport::Tcp;
 use tokio::sync::Notify;
@@ -153,6 +153,14 @@ impl Outbound for SwitchedOutbound {
 
     fn forget(&self, peer: NodeId) {
         self.outbound.forget(peer);
+    }
+
+    fn identify(&self, address: &str) -> Probe<AddressOwner> {
+        self.outbound.identify(address)
+    }
+
+    fn probe_large_packets(&self, peer: NodeId, patience: std::time::Duration) -> Probe<LargePackets> {
+        self.outbound.probe_large_packets(peer, patience)
     }
 }
 

@@ -71,8 +71,6 @@ pub(crate) struct Engine {
     /// How much longer messages take between servers that are far apart, in microseconds.
     pub(super) distances: BTreeMap<Link, u64>,
     pub(super) limited_links: BTreeMap<Link, LimitedLink>,
-    /// The size of the largest frame that passes each link.
-    pub(super) frame_limits: BTreeMap<Link, u64>,
     /// The links whose connections are stuck, with the run of the sender.
     pub(super) stuck_links: BTreeMap<Link, (super::stuck_connections::Stuck, u64)>,
     pub(super) held: HeldMessages,
@@ -206,7 +204,6 @@ impl Engine {
             noise: NetworkFaultRates::default(),
             distances: BTreeMap::new(),
             limited_links: BTreeMap::new(),
-            frame_limits: BTreeMap::new(),
             stuck_links: BTreeMap::new(),
             held: HeldMessages::default(),
             tally: FaultTally::default(),

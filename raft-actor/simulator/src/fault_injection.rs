@@ -504,7 +504,7 @@ impl Engine {
         self.network.heal_all();
         self.sent_amid_faults = self.sent;
         self.limited_links.clear();
-        self.frame_limits.clear();
+        self.network.remove_frame_limits();
         self.noises = ActiveFaults::default();
         self.apply_network_faults();
         self.drop_held();

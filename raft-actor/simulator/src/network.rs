@@ -8,7 +8,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use raft_actor::NodeId;
 use raft_actor::envelope::Envelope;
-use raft_actor::transport::{DirectoryId, Hello, Inbound, LinkMonitor, Outbound, Refusal, Transport};
+use raft_actor::transport::{
+    DirectoryId, Hello, Inbound, LargePackets, LinkMonitor, Outbound, Probe, Refusal, Transport,
+};
 
 use super::invariant_checks::ClusterChecks;
 
@@ -44,6 +46,8 @@ struct NetworkState {
     newest: BTreeMap<Link, u64>,
     /// Links on which nothing arrives, with the number of faults that cut each.
     cuts: BTreeMap<Link, u32>,
+    /// The size of the largest frame that passes, for each link with a wrong MTU.
+    frame_limits: BTreeMap<Link, u64>,
     outgoing: Vec<OutgoingPacket>,
 }
 
@@ -123,6 +127,22 @@ impl Network {
                 wire.cuts.remove(&link);
             }
         }
+    }
+
+    pub(super) fn limit_frames(&self, link: Link, bytes_max: Option<u64>) {
+        let limits = &mut self.lock_state().frame_limits;
+        match bytes_max {
+            Some(bytes_max) => limits.insert(link, bytes_max),
+            None => limits.remove(&link),
+        };
+    }
+
+    pub(super) fn frame_limit(&self, link: Link) -> Option<u64> {
+        self.lock_state().frame_limits.get(&link).copied()
+    }
+
+    pub(super) fn remove_frame_limits(&self) {
+        self.lock_state().frame_limits.clear();
     }
 
     pub(super) fn heal_all(&self) {
@@ -322,6 +342,19 @@ impl Outbound for SimOutbound {
         wire.forgotten.insert((self.node, peer));
         wire.addressed.remove(&(self.node, peer));
         wire.waiting.remove(&(self.node, peer));
+    }
+
+    fn probe_large_packets(&self, peer: NodeId, _: std::time::Duration) -> Probe<LargePackets> {
+        let network = &self.network;
+        let is_cut = network.is_cut((self.node, peer)) || network.is_cut((peer, self.node));
+        let found = if is_cut || network.listening_host(peer).is_none() {
+            LargePackets::Unknown
+        } else if network.frame_limit((self.node, peer)).is_some() {
+            LargePackets::Dropped
+        } else {
+            LargePackets::Pass
+        };
+        Box::pin(std::future::ready(found))
     }
 }
 

@@ -19,11 +19,7 @@ pub(super) enum Stuck {
 
 impl Engine {
     pub(crate) fn limit_frames(&mut self, from: impl Into<NodeId>, to: impl Into<NodeId>, bytes_max: Option<u64>) {
-        let link = (from.into(), to.into());
-        match bytes_max {
-            Some(bytes_max) => self.frame_limits.insert(link, bytes_max),
-            None => self.frame_limits.remove(&link),
-        };
+        self.network.limit_frames((from.into(), to.into()), bytes_max);
     }
 
     pub(crate) fn kill_connections_in_silence(&mut self, one: impl Into<NodeId>, other: impl Into<NodeId>) {
@@ -36,7 +32,7 @@ impl Engine {
     pub(super) fn gets_stuck(&mut self, envelope: &Envelope, is_urgent: bool) -> bool {
         let link = (envelope.from, envelope.to);
         let needed = if is_urgent { Stuck::Everything } else { Stuck::Data };
-        if self.frame_limits.get(&link).is_some_and(|bytes_max| frame_bytes(envelope) > *bytes_max) {
+        if self.network.frame_limit(link).is_some_and(|bytes_max| frame_bytes(envelope) > bytes_max) {
             self.mark_stuck(link, needed);
         }
         self.stuck_links.get(&link).is_some_and(|(stuck, _)| *stuck >= needed)

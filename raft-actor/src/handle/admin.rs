@@ -28,7 +28,7 @@ use crate::latency::{GroupLatencies, Latencies};
 use crate::log_storage::{LogCounters, LogCounts};
 use crate::member_recipient::MemberRecipient;
 use crate::state_machine::waiters::WaiterLimit;
-use crate::transport::{AddressRule, MetricSource};
+use crate::transport::{AddressOwner, AddressRule, MetricSource};
 
 /// Lets the handles shut down their host. When the last handle is dropped, the host stops at once, without a clean
 /// shutdown.
@@ -39,6 +39,10 @@ pub(crate) trait HostShutdownHandle: Send + Sync + 'static {
 
     /// Runs a task on the thread of the node. Once the host is stopping, the task is dropped instead.
     fn run(&self, task: Box<dyn FnOnce() + Send>);
+
+    /// Asks the transport what listens at an address.
+    #[cfg_attr(not(feature = "actix-web"), allow(dead_code, reason = "only a route asks"))]
+    fn identify(&self, address: String) -> oneshot::Receiver<AddressOwner>;
 
     /// Begins a [purge](RaftAdmin::purge).
     fn purge(&self, timeout: Duration, caller: super::PurgeCaller);

@@ -9,7 +9,7 @@ use std::time::Duration;
 use actix::prelude::*;
 use futures_util::future::{Either, select};
 use raft_actor_core::{GroupId, NodeId};
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 
 use super::connect::UnstartedTransport;
 use super::group_table::GroupTable;
@@ -27,7 +27,7 @@ use crate::log_storage::{CloseLog, ForgetLogReplyRecipients, LogCounters, LogRea
 use crate::node::{GroupStopped, MemberAddress, MembersChanged, StopMember, Timer};
 use crate::observer::Observer;
 use crate::state_machine::snapshots::SnapshotStore;
-use crate::transport::{AddressRule, MetricSource, Outbound};
+use crate::transport::{AddressOwner, AddressRule, MetricSource, Outbound, Probe};
 
 /// Maximum number of times that a stopping host yields to the other tasks on its thread, while it waits until the nodes
 /// and streams have dropped their references to the transport. Only an unresponsive disk needs more.
@@ -333,6 +333,28 @@ pub(super) struct HostLifetimeGuard {
     pub(super) stopped: watch::Receiver<Option<StopReason>>,
 }
 
+/// Runs a probe of the host's transport, until it ends or its receiver is dropped. A host that is stopping drops the sender.
+pub(super) fn run_probe<T: Send + 'static>(
+    host: &Addr<HostActor>,
+    begin: impl FnOnce(&dyn Outbound) -> Probe<T> + Send + 'static,
+) -> oneshot::Receiver<T> {
+    let (mut answer, answered) = oneshot::channel();
+    host.do_send(RunOnHost(Box::new(move |actor, _| {
+        let Some(outbound) = &actor.outbound else { return };
+        let probe = begin(&**outbound);
+        actix_rt::spawn(async move {
+            let found = tokio::select! {
+                biased;
+                found = probe => found,
+                () = answer.closed() => return,
+            };
+            // The caller may have given up.
+            let _ = answer.send(found);
+        });
+    })));
+    answered
+}
+
 impl HostShutdownHandle for HostLifetimeGuard {
     fn shutdown(&self) -> Pin<Box<dyn Future<Output = ()> + Send>> {
         self.host.do_send(Shutdown { reason: StopReason::ShutDown });
@@ -350,6 +372,10 @@ impl HostShutdownHandle for HostLifetimeGuard {
 
     fn run(&self, task: Box<dyn FnOnce() + Send>) {
         self.host.do_send(RunOnHost(Box::new(|_, _| task())));
+    }
+
+    fn identify(&self, address: String) -> oneshot::Receiver<AddressOwner> {
+        run_probe(&self.host, move |outbound| outbound.identify(&address))
     }
 }
 

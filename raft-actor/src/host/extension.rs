@@ -1,11 +1,12 @@
 //! Lets a layer on top of a host's groups be a client of any group in the cluster, over the connections between the hosts.
 
 use std::sync::{Arc, PoisonError};
+use std::time::Duration;
 
 use actix::Addr;
 use raft_actor_core::{DirectoryId, GroupId, NodeId, Settings};
 
-use super::actor::{HostActor, RunOnHost};
+use super::actor::{HostActor, RunOnHost, run_probe};
 use super::inbound::HostInbound;
 use super::outbound::Relay;
 use super::{GroupError, GroupOptions, HostBuilder, RaftHost};
@@ -14,7 +15,7 @@ use crate::clock::Clock;
 use crate::envelope::{Body, Carried, CarrierReaders, Envelope, Forward, ForwardError, ForwardReply, released_forms};
 use crate::handle::{DirectRequest, RaftAdmin};
 use crate::state_machine::{KeyLimits, Versions};
-use crate::transport::{ClientRequest, FlowControlCredit, Inbound, Outbound};
+use crate::transport::{ClientRequest, FlowControlCredit, Inbound, LargePackets, Outbound};
 
 /// Receives what happens to the requests of a [`HostExtension`]. Any thread may call it, and it must not block.
 pub trait ExtensionListener: Send + Sync + 'static {
@@ -104,6 +105,24 @@ impl HostExtension {
         } else {
             self.relay.send(envelope(&self.inbound.carrier_readers, from, to, group, Carried::ClientRequest(forward)));
         }
+    }
+
+    /// Like [`send`](Self::send), for a small notice to another host. It passes the messages that wait for that host.
+    pub fn send_urgent(&self, to: NodeId, group: GroupId, forward: Forward) {
+        let from = self.inbound.gate.hello().node;
+        self.relay.send_urgent(envelope(
+            &self.inbound.carrier_readers,
+            from,
+            to,
+            group,
+            Carried::ClientRequest(forward),
+        ));
+    }
+
+    /// Finds out [whether large packets reach a host](Outbound::probe_large_packets).
+    pub async fn probe_large_packets(&self, peer: NodeId, patience: Duration) -> LargePackets {
+        let probe = run_probe(&self.host, move |outbound| outbound.probe_large_packets(peer, patience));
+        probe.await.unwrap_or(LargePackets::Unknown)
     }
 
     fn serve(&self, request: ClientRequest, credit: FlowControlCredit) {

@@ -486,6 +486,10 @@ impl HostShutdownHandle for GroupLifetimeGuard {
     fn run(&self, task: Box<dyn FnOnce() + Send>) {
         self.host.run(task);
     }
+
+    fn identify(&self, address: String) -> tokio::sync::oneshot::Receiver<crate::transport::AddressOwner> {
+        self.host.identify(address)
+    }
 }
 
 impl Drop for GroupLifetimeGuard {

@@ -9,6 +9,7 @@ pub(crate) mod client_notice;
 mod founding;
 mod link_monitor;
 mod local;
+mod probes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -28,6 +29,7 @@ use crate::remedy::Remedy;
 pub(crate) use founding::{Founding, FoundingWithPeers};
 pub use link_monitor::LinkMonitor;
 pub use local::{LocalNetwork, LocalTransport};
+pub use probes::{AddressOwner, LargePackets, Probe};
 pub use raft_actor_core::DirectoryId;
 
 /// Carries messages between hosts.
@@ -127,6 +129,20 @@ pub trait Outbound {
 
     /// Forgets a host: closes its connections and lets it introduce itself again.
     fn forget(&self, peer: NodeId);
+
+    /// Finds out what listens at an address, so that `raftctl add` can refuse a wrong one. The default finds out nothing. A transport
+    /// that wraps another one has to pass this call on.
+    fn identify(&self, address: &str) -> Probe<AddressOwner> {
+        let _ = address;
+        Box::pin(async { AddressOwner::Unknown("this transport cannot check addresses".to_owned()) })
+    }
+
+    /// Finds out whether large packets reach a host, and delays no message meanwhile. They count as dropped only after `patience`.
+    /// The default finds out nothing. A transport that wraps another one has to pass this call on.
+    fn probe_large_packets(&self, peer: NodeId, patience: Duration) -> Probe<LargePackets> {
+        let _ = (peer, patience);
+        Box::pin(async { LargePackets::Unknown })
+    }
 }
 
 /// The host, as a transport sees it. Any thread may call these methods; none of them blocks for long.

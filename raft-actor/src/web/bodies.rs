@@ -72,6 +72,37 @@ impl MembershipAnswer {
     }
 }
 
+/// The request of `POST /raft/check-address`.
+#[derive(Debug, Deserialize)]
+#[cfg_attr(feature = "operator-client", derive(Serialize))]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct AddressRequest {
+    /// The node that should answer.
+    pub id: NodeId,
+    /// Its Raft address.
+    pub address: String,
+}
+
+impl AddressRequest {
+    /// Asks whether this node listens at this address.
+    pub fn new(id: NodeId, address: String) -> Self {
+        Self { id, address }
+    }
+}
+
+/// The answer of `POST /raft/check-address`, unless the address is wrong.
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "operator-client", derive(Deserialize))]
+#[non_exhaustive]
+pub struct AddressAnswer {
+    /// Whether the node has answered there.
+    pub confirmed: bool,
+    /// Why it has not.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub detail: Option<String>,
+}
+
 /// The answer of `GET /raft/can-stop`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "operator-client", derive(Deserialize))]

@@ -10,6 +10,7 @@
 //! | `GET /raft/metrics` | the same as numbers, in the text format of Prometheus |
 //! | `GET /raft/events` | everything that happens in this node, as server-sent events with one JSON object each; with `?per_second=N`, about N of them a second at most |
 //! | `POST /raft/membership` `{"voters":[1,2,4],"learners":[5],"peers":{"4":"127.0.0.1:7104"}}` | 200 `{"index":N,"term":N,"voters":[..],"learners":[..]}` once the cluster has these members |
+//! | `POST /raft/check-address` `{"id":4,"address":"127.0.0.1:7104"}` | 200 `{"confirmed":bool}`; 400 if another node or an HTTP port answers there |
 //! | `GET /raft/can-stop?id=2` | 200 `{"id":2,"can_stop":true}` if the cluster keeps a majority while that node is stopped; otherwise 409 |
 //! | `POST /raft/transfer` `{"to":2}` | 200 `{"leader_id":2,"term":N}` once that node is the leader; `{}` selects any other voter |
 //! | `POST /raft/snapshot` | 200 `{"index":N}` once this node has a durable snapshot of everything that it had applied |
@@ -37,6 +38,7 @@ use serde::de::DeserializeOwned;
 
 use crate::StateMachine;
 
+mod address;
 mod backup;
 mod bad_request;
 pub mod bodies;

@@ -10,8 +10,8 @@ use actix_web::{HttpRequest, HttpResponse, ResponseError, Result};
 use futures_util::future::LocalBoxFuture;
 
 use super::{
-    BadRequest, Target, allow_cross_origin, backup, events, groups, health, membership, purge, repair, snapshot,
-    status, transfer,
+    BadRequest, Target, address, allow_cross_origin, backup, events, groups, health, membership, purge, repair,
+    snapshot, status, transfer,
 };
 
 /// The response of a route.
@@ -104,6 +104,8 @@ pub enum AdminRoute {
     Repair,
     /// `POST /raft/drop-timer`
     DropTimer,
+    /// `POST /raft/check-address`
+    CheckAddress,
 }
 
 impl AdminRoute {
@@ -124,6 +126,7 @@ impl AdminRoute {
         Self::Purge,
         Self::Repair,
         Self::DropTimer,
+        Self::CheckAddress,
     ];
 
     /// Returns the path, without a slash at its end.
@@ -144,6 +147,7 @@ impl AdminRoute {
             Self::Purge => "/raft/purge",
             Self::Repair => "/raft/repair",
             Self::DropTimer => "/raft/drop-timer",
+            Self::CheckAddress => "/raft/check-address",
         }
     }
 
@@ -160,7 +164,8 @@ impl AdminRoute {
             | Self::Transfer
             | Self::Purge
             | Self::Repair
-            | Self::DropTimer => Methods::Post,
+            | Self::DropTimer
+            | Self::CheckAddress => Methods::Post,
         }
     }
 
@@ -187,6 +192,7 @@ impl AdminRoute {
                 Self::Purge => purge::purge(http, target).await,
                 Self::Repair => repair::repair(http, target, body).await,
                 Self::DropTimer => groups::drop_timer(http, target).await,
+                Self::CheckAddress => address::check_address(http, target, body).await,
             }
         })
     }

@@ -66,6 +66,31 @@ fn roles(members: &[Value]) -> Vec<(u64, &str)> {
 }
 
 #[test]
+fn add_refuses_an_address_at_which_something_else_answers() {
+    let mut cluster = kv::start(3);
+    let leader = cluster.await_leader();
+    let follower = cluster.clients[(leader + 1) % 3].clone();
+    let addresses = cluster.start_joining_nodes(2);
+    eventually("both wait", || {
+        (expect_success_on(&follower, &["members"]).matches("waits to be added").count() == 2).then_some(())
+    });
+    let mut other = kv::start(1);
+    other.await_leader();
+    let http = cluster.clients[3].base().trim_start_matches("http://").to_owned();
+    for (address, found) in [(&http, "an HTTP port"), (&addresses[1], "node 5"), (&other.ports.raft(0), "node 1")] {
+        let refusal = expect_failure_on(&follower, &["add", &format!("4={address}")]);
+        assert!(refusal.contains(&format!("finds {found}")) && refusal.contains("--listen"), "{refusal}");
+    }
+    assert_eq!(json_output(&follower, &["status"])[0]["addresses"]["4"], Value::Null);
+
+    cluster.terminate(4);
+    let silent = run(&["--node", follower.base(), "add", "--learner", &format!("5={}", addresses[1])]);
+    let warning = String::from_utf8_lossy(&silent.stderr);
+    assert!(silent.status.success() && warning.contains("could not confirm that node 5 listens"), "{silent:?}");
+    assert!(expect_success_on(&follower, &["add", &format!("4={}", addresses[0])]).contains("voters 1, 2, 3, 4"));
+}
+
+#[test]
 fn raftctl_changes_members_and_leader() {
     let mut cluster = kv::start(3);
     cluster.await_leader();

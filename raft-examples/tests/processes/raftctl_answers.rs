@@ -30,6 +30,8 @@ const RECORDINGS: [&str; 14] = [
     "d442502c-bank",
     "d442502c-orders",
 ];
+/// The end of the warning of `add`.
+const OLDER_LEADER: &str = "(the leader runs an older release). Going on with that address\n";
 const FOREIGN: [&str; 3] = [r#"{"status":"ok"}"#, "{}", "[]"];
 
 /// A command, with its exit code, its output in both forms, and what the node has answered.
@@ -66,6 +68,10 @@ impl Step {
     fn playback(&self) -> impl FnMut(&str) -> Exchange + Send {
         let mut left = self.exchanges.clone();
         move |request| match Vec::from_iter((0..left.len()).filter(|at| left[*at].request == request))[..] {
+            // No recorded release has that route.
+            [] if request.starts_with("POST /raft/check-address") => {
+                Exchange { status: 404, ..ok(json!({ "error": "no_such_route", "detail": "there is no such route" })) }
+            }
             [] => panic!("{}: no answer to {request} was recorded", self.command),
             [last] => left[last].clone(),
             [first, ..] => left.remove(first),
@@ -129,7 +135,9 @@ fn answers_of_each_release_are_understood() {
     for recording in RECORDINGS {
         for step in steps(recording) {
             let (code, output, errors) = run(dir.path(), &step.command, step.playback());
-            assert_eq!((code, &(output + &errors)), (step.code, &step.text), "{recording}: {}", step.command);
+            let (warning, errors) = errors.split_once(OLDER_LEADER).unwrap_or(("", &errors));
+            assert_eq!(warning.starts_with("raftctl: warning"), step.command.starts_with("add "), "{}", step.command);
+            assert_eq!((code, &(output + errors)), (step.code, &step.text), "{recording}: {}", step.command);
             let (code, output, _) = run(dir.path(), &format!("{} --json", step.command), step.playback());
             assert_eq!((code, &output), (step.code, &step.json), "{recording}: {} --json", step.command);
         }

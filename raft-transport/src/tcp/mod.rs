@@ -24,6 +24,7 @@
 //! | `send_queue` | messages that wait to be written |
 //! | `moved_peers` | noticing that a peer has moved for good |
 //! | `seed_discovery` | finding the members of a cluster through one of them |
+//! | `probes` | what listens at an address, and whether large packets reach a peer |
 //! | `socket` | options of the operating system's sockets |
 //!
 //! Everything runs in tasks on the thread on which the transport was started. Only the counters are shared with other
@@ -42,7 +43,9 @@ use std::time::Duration;
 
 use raft_actor::NodeId;
 use raft_actor::envelope::Envelope;
-use raft_actor::transport::{AddressRule, Hello, Inbound, LinkMonitor, MetricSource, Outbound, Transport};
+use raft_actor::transport::{
+    AddressOwner, AddressRule, Hello, Inbound, LargePackets, LinkMonitor, MetricSource, Outbound, Probe, Transport,
+};
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, Semaphore};
 use tokio::task::AbortHandle;
@@ -64,6 +67,7 @@ mod options;
 mod outgoing;
 mod peer_addresses;
 pub(crate) mod peer_link;
+mod probes;
 mod receipts;
 pub(crate) mod receive;
 pub(crate) mod seed_discovery;
@@ -380,6 +384,17 @@ impl Outbound for TcpOutbound {
         self.shared.incoming.borrow_mut().forget(peer);
         drop(forgotten);
         self.shared.addresses_changed.notify_waiters();
+    }
+
+    fn identify(&self, address: &str) -> Probe<AddressOwner> {
+        let shared = Rc::clone(&self.shared);
+        let address = address.to_owned();
+        Box::pin(async move { probes::identify(&shared, &address).await })
+    }
+
+    fn probe_large_packets(&self, peer: NodeId, patience: Duration) -> Probe<LargePackets> {
+        let shared = Rc::clone(&self.shared);
+        Box::pin(async move { probes::probe_large_packets(&shared, peer, patience).await })
     }
 }
 

@@ -51,6 +51,10 @@ impl OutgoingConnections {
             .collect()
     }
 
+    pub(super) fn best_address(&self, peer: NodeId) -> Option<String> {
+        self.peers.get(&peer)?.peer_addresses.borrow().best_address()
+    }
+
     pub(super) fn is_connected(&self, peer: NodeId) -> bool {
         self.peers.get(&peer).and_then(Peer::is_connected) == Some(true)
     }

@@ -123,7 +123,7 @@ impl From<HandshakeError> for ConnectError {
 
 impl ConnectError {
     /// Returns whether the peer's machine answers that nothing listens there.
-    fn is_connection_refused(&self) -> bool {
+    pub(super) fn is_connection_refused(&self) -> bool {
         matches!(self, Self::Dial(DialError::Io(error)) if error.kind() == io::ErrorKind::ConnectionRefused)
     }
 }

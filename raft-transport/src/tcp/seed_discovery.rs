@@ -92,8 +92,15 @@ fn record_member_addresses(shared: &Rc<TransportState>, seed: Option<&str>, welc
 
 /// Asks the member at this address. If a name has several IP addresses, returns the reply of the first one that answers.
 pub(super) async fn query_seed(shared: &TransportState, seed: &str) -> Result<ClientWelcome, ConnectFailures> {
+    Ok(connect_as_client(shared, seed).await?.1)
+}
+
+pub(super) async fn connect_as_client(
+    shared: &TransportState,
+    address: &str,
+) -> Result<(Stream, ClientWelcome), ConnectFailures> {
     let mut failures = ConnectFailures::default();
-    let mut dial = shared.dialer.dial([seed.to_owned()], shared.options.connect_timeout);
+    let mut dial = shared.dialer.dial([address.to_owned()], shared.options.connect_timeout);
     while let Some((place, opened)) = dial.next().await {
         let greet = async |stream| greet_member(stream, &shared.hello.cluster, shared.options.handshake_timeout).await;
         match shared.connect_tls(opened, format_args!("a member"), shared.options.stall_timeout, greet).await {
@@ -101,7 +108,7 @@ pub(super) async fn query_seed(shared: &TransportState, seed: &str) -> Result<Cl
             Ok((_, ClientWelcome { hello, .. })) if hello.node == shared.hello.node => {
                 failures.0.push((place, HandshakeError::WrongNode { found: hello.node }.into()));
             }
-            Ok((_, welcome)) => return Ok(welcome),
+            Ok(connection) => return Ok(connection),
             Err(error) => failures.0.push((place, error)),
         }
     }

@@ -114,6 +114,10 @@ impl TlsProblem {
         match *self {}
     }
 
+    pub(crate) fn is_other_protocol(&self) -> bool {
+        match *self {}
+    }
+
     pub(crate) fn is_closed_by_peer(&self) -> bool {
         match *self {}
     }

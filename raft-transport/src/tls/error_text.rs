@@ -6,6 +6,7 @@ use tokio_rustls::rustls::{AlertDescription, CertificateError, Error, InvalidMes
 pub(super) const KEY_TYPES: &str =
     "ECDSA P-256 or P-384 with SHA-256 or SHA-384, Ed25519, or RSA with 2048 to 4096 bits";
 
+pub(super) const NO_TLS: &str = "the other side does not speak TLS";
 const MALFORMED: &str = "the certificate is malformed";
 
 /// Returns the cause of an error of the TLS library, as a part of a sentence.
@@ -13,7 +14,7 @@ pub fn describe_error(error: &Error) -> String {
     match error {
         Error::InvalidCertificate(error) => return describe_certificate_error(error),
         Error::NoCertificatesPresented => "the other side has shown no certificate",
-        Error::InvalidMessage(InvalidMessage::InvalidContentType) => "the other side does not speak TLS",
+        Error::InvalidMessage(InvalidMessage::InvalidContentType) => NO_TLS,
         Error::AlertReceived(AlertDescription::UnknownCA | AlertDescription::DecryptError) => {
             "the other side does not know the CA of this side's certificate"
         }

@@ -5,7 +5,7 @@ use std::io;
 use raft_actor::transport::Refusal;
 use tokio_rustls::rustls::{AlertDescription, CertificateError, Error};
 
-use super::error_text::describe_error;
+use super::error_text::{NO_TLS, describe_error};
 use crate::tcp::TcpCounterKind;
 
 /// Why TLS prevented a connection. The text says what to do.
@@ -136,6 +136,11 @@ impl TlsProblem {
                 TcpCounterKind::TlsFailed
             }
         }
+    }
+
+    /// Returns whether the other side has answered, but not in TLS. No node does that.
+    pub(crate) fn is_other_protocol(&self) -> bool {
+        matches!(self, Self::Failed { reason } if reason == NO_TLS)
     }
 
     /// Returns whether the other side only closed the connection, as nodes without TLS do.

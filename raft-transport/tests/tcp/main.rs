@@ -5,6 +5,7 @@
 mod address_changes;
 mod client_connections;
 mod handshake;
+mod large_packets;
 mod malformed_frames;
 mod message_exchange;
 mod slow_peers;

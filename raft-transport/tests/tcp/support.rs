@@ -12,7 +12,8 @@ use raft_actor::consensus::{GroupId, Message, PreVoteReply, Term};
 use raft_actor::envelope::codec::frame::{Frame, FrameWriter};
 use raft_actor::envelope::{Body, Envelope, Forward, ForwardKind, ForwardReply, codec};
 use raft_actor::transport::{
-    ClientRequest, ClusterIncarnationId, DirectoryId, FlowControlCredit, Hello, Inbound, Refusal, Transport,
+    ClientRequest, ClusterIncarnationId, DirectoryId, FlowControlCredit, Hello, Inbound, LargePackets, Refusal,
+    Transport,
 };
 use raft_test_clusters::Patience;
 use raft_transport::{Tcp, TcpCounterKind, TcpCounters, TcpOptions};
@@ -117,7 +118,7 @@ impl Inbound for RecordingHost {
 
     /// Answers a client with as many bytes as it requests.
     fn asked(&self, request: ClientRequest, credit: FlowControlCredit) {
-        let wanted = |bytes: &bytes::Bytes| std::str::from_utf8(bytes).unwrap().parse().unwrap();
+        let wanted = |bytes: &bytes::Bytes| std::str::from_utf8(bytes).unwrap().parse().unwrap_or(0);
         let outcomes = request.forward.requests.iter().map(|bytes| Ok(vec![0; wanted(bytes)].into())).collect();
         (request.replies)(ForwardReply { id: request.forward.id, first: 0, outcomes });
         drop(credit);
@@ -133,6 +134,7 @@ enum Command {
     Send(Box<Envelope>),
     SetAddress(NodeId, String),
     Forget(NodeId),
+    Probe(NodeId, Duration, Sender<LargePackets>),
     /// Confirms that all earlier commands were carried out.
     Barrier(Sender<()>),
     /// Drops the transport and confirms that. The thread continues.
@@ -178,6 +180,9 @@ impl Node {
                         (Command::Send(envelope), Some(outbound)) => drop(outbound.send(*envelope)),
                         (Command::SetAddress(peer, address), Some(outbound)) => outbound.set_address(peer, &address),
                         (Command::Forget(peer), Some(outbound)) => outbound.forget(peer),
+                        (Command::Probe(peer, patience, found), Some(outbound)) => {
+                            found.send(outbound.probe_large_packets(peer, patience).await).unwrap();
+                        }
                         (Command::Barrier(done), _) => done.send(()).unwrap(),
                         (Command::Stop(done), _) => {
                             outbound = None;
@@ -193,6 +198,12 @@ impl Node {
 
     fn command(&self, command: Command) {
         assert!(self.commands.send(command).is_ok(), "the node's thread is gone");
+    }
+
+    pub(crate) fn probe_large_packets(&self, peer: NodeId, patience: Duration) -> LargePackets {
+        let (found, result) = channel();
+        self.command(Command::Probe(peer, patience, found));
+        result.recv().unwrap()
     }
 
     pub(crate) fn send(&self, envelope: Envelope) {

@@ -38,7 +38,7 @@ use crate::shard::any_table::AnyTable;
 use crate::shard::typed::Shard;
 use crate::shard::types::EntityTypes;
 use any_shard::{StartShard, salvage_shard, start_shard};
-use health::{own, readiness};
+use health::{large_packets, own, readiness};
 use members::{LocalMembers, OwnedTask};
 use replica::{ReplicaExporter, SalvageShard};
 
@@ -117,7 +117,7 @@ async fn start_tasks(
         let mut members = LocalMembers::new(host.clone(), router, parts.start_shard);
         let mut dispatcher = OwnedTask::spawn(async move { (parts.dispatch)(&dispatches).await });
         let _others = [
-            OwnedTask::spawn(async move { exchange.run(&sends.host, to_send).await }),
+            OwnedTask::spawn(async move { exchange.run(&sends, to_send).await }),
             // Both watch the directory's status. As two tasks, they would wake in a random order, and a seed would not repeat.
             OwnedTask::spawn(async move { join(follows.directory.follow(), planning::run(&follows)).await.0 }),
             OwnedTask::spawn(async move {
@@ -125,7 +125,7 @@ async fn start_tasks(
                 save_directory(&saves).await;
             }),
             OwnedTask::spawn(async move { requests::serve(&serves, exporter, received).await }),
-            OwnedTask::spawn(async move { probes::watch_all(&probes).await }),
+            OwnedTask::spawn(async move { join(probes::watch_all(&probes), large_packets::watch(&probes)).await.0 }),
             OwnedTask::spawn(async move {
                 join(own::watch(&watched, &watches), readiness::keep_judging(&watched, &watches)).await.0
             }),

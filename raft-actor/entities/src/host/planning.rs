@@ -10,6 +10,7 @@ use raft_actor::host::HostExtension;
 use raft_actor::{DesiredMembership, NodeId, Role, Status, Term};
 
 use super::absences::Absences;
+use super::health::large_packets;
 use super::health::survey::Findings;
 use crate::directory::plan::{Health, HostStatus, Planner};
 use crate::directory::room::Room;
@@ -81,7 +82,8 @@ async fn lead(router: &Router, term: Term, hand_overs: &mut HandOvers) {
         let status = raft.status();
         let now = router.now();
         absences.update(&status, &directory, now.since(std::mem::replace(&mut checked_at, now)), unit);
-        let hosts = absences.hosts(&status, unit, options.rebuild_after);
+        let mut hosts = absences.hosts(&status, unit, options.rebuild_after);
+        avoid_hosts(&mut hosts, &large_packets::affected_hosts(router));
         if status.role == Role::Leader {
             absences.share(router, &status);
             replace_dead_learner(router, &status, &hosts).await;
@@ -119,6 +121,22 @@ async fn lead(router: &Router, term: Term, hand_overs: &mut HandOvers) {
         }
         router.sleep(unit / 50).await;
         router.within(unit / 4, router.directory.changed_since(&directory)).await;
+    }
+}
+
+/// Keeps further shards and all leaderships away from these hosts, unless no other host is alive. They stay members, because they still
+/// store entries.
+fn avoid_hosts(hosts: &mut BTreeMap<NodeId, HostStatus>, avoided: &Hosts) {
+    if avoided.is_empty() || hosts.iter().all(|(id, host)| avoided.contains(id) || host.health != Health::Alive) {
+        return;
+    }
+    for (id, host) in hosts {
+        if avoided.contains(id) {
+            host.health = host.health.max(Health::Silent);
+            host.priority = 0;
+        } else {
+            host.priority = host.priority.saturating_add(1);
+        }
     }
 }
 

@@ -12,7 +12,7 @@ use raft_actor::remote::ClientNotice;
 use raft_actor::transport::ClientRequest;
 use tokio::sync::mpsc;
 
-use super::health::own;
+use super::health::{large_packets, own};
 use super::replica::ReplicaExporter;
 use crate::protocol::{HostRequest, decode, encode};
 use crate::routing::calls::TIMEOUT_MAX;
@@ -72,6 +72,10 @@ async fn answer(router: &Router, exporter: &ReplicaExporter, request: Bytes, tim
         HostRequest::Report(request) => Ok(encode(Box::pin(own::report(&exporter.host, router, request)).await)),
         HostRequest::Absences(absences) => {
             router.health.lock().absences = Some((absences, router.now()));
+            Ok(Bytes::new())
+        }
+        HostRequest::LargePacketsDropped { host, are_dropped } => {
+            large_packets::record_notice(router, host, are_dropped);
             Ok(Bytes::new())
         }
         HostRequest::LogTime(group) => {

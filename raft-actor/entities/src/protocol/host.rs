@@ -149,6 +149,11 @@ pub(crate) enum HostRequest {
     Salvage(ReplicaRequest),
     /// Returns the present log time of a group, or `None` if the host runs no member of it.
     LogTime(GroupId),
+    /// Whether the large packets of this host reach no other host, while its small ones do.
+    LargePacketsDropped {
+        host: NodeId,
+        are_dropped: bool,
+    },
 }
 
 #[derive(Clone, Copy, Serialize, Deserialize)]

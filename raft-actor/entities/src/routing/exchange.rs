@@ -1,22 +1,29 @@
 //! Sends requests to the hosts that their senders choose, and returns the replies. Requests for one member travel together.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::pin::pin;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use raft_actor::clock::Clock;
 use raft_actor::envelope::{Forward, ForwardError, ForwardKind, ForwardReply};
 use raft_actor::host::{ExtensionListener, HostExtension};
 use raft_actor::remote::ClientNotice;
 use raft_actor::transport::ClientRequest;
 use raft_actor::{GroupId, NodeId};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 
+use super::Router;
+use super::backlog::{Backlog, bytes_on_link};
 use super::links::Links;
 use crate::protocol::batch::batch_length;
+use crate::protocol::{HostRequest, encode};
 
 /// Maximum number of requests that are taken at once, before other work gets the host's thread.
 const TURN_REQUESTS_MAX: usize = 1_024;
+/// Maximum size of a request to a host itself that does not wait for a full link.
+const SMALL_HOST_REQUEST_BYTES: usize = 256;
 
 /// Why a host has not served a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,10 +47,23 @@ pub(crate) struct Attempt {
     pub(crate) outcome: oneshot::Sender<Outcome>,
 }
 
+impl Attempt {
+    /// Returns whether the request waits while its link is full. Pings and the like do not, because they examine that link. Nor does a
+    /// notice, which has no receiver for its outcome, and would look like a request that was given up.
+    fn needs_window(&self, own: NodeId) -> bool {
+        let is_small_for_host = self.group == HostExtension::HOST && self.request.len() <= SMALL_HOST_REQUEST_BYTES;
+        self.host != own && !is_small_for_host && !self.outcome.is_closed()
+    }
+}
+
 pub(crate) struct Exchange {
     /// The messages that wait for replies, by their host and id.
     sent: Mutex<BTreeMap<(NodeId, u64), SentMessage>>,
     links: Arc<Links>,
+    /// Notified when a reply has made room on a link for which requests wait.
+    has_room: Notify,
+    /// Set when the exchange begins to run.
+    clock: OnceLock<Clock>,
     /// Takes the [requests to this host](super::host_requests).
     received: mpsc::Sender<ClientRequest>,
 }
@@ -61,36 +81,35 @@ impl SentMessage {
 
 impl Exchange {
     pub(crate) fn new(links: Arc<Links>, received: mpsc::Sender<ClientRequest>) -> Self {
-        Self { sent: Mutex::default(), links, received }
+        Self { sent: Mutex::default(), links, has_room: Notify::new(), clock: OnceLock::new(), received }
     }
 
     fn sent(&self) -> MutexGuard<'_, BTreeMap<(NodeId, u64), SentMessage>> {
         self.sent.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) async fn run(&self, host: &HostExtension, mut queue: mpsc::Receiver<Attempt>) {
+    pub(crate) async fn run(&self, router: &Router, mut queue: mpsc::Receiver<Attempt>) {
+        self.clock.get_or_init(|| router.host.clock().clone());
         // Ids begin at a random number, so that no late reply to an earlier run fits. The highest ones are those of notices.
-        let mut id = xxhash_rust::xxh3::xxh3_64(&host.seed().to_le_bytes()) >> 5;
-        let mut attempts = Vec::new();
+        let mut id = xxhash_rust::xxh3::xxh3_64(&router.host.seed().to_le_bytes()) >> 5;
+        let mut came = Vec::new();
+        let mut leaving = Vec::new();
         let mut purge_at = 0;
-        let destination = |attempt: &Attempt| (attempt.host, attempt.group, attempt.kind as u8);
-        while queue.recv_many(&mut attempts, TURN_REQUESTS_MAX).await > 0 {
-            attempts.sort_by_key(destination);
-            let mut rest = attempts.drain(..);
-            while let Some(first) = rest.as_slice().first() {
-                let alike = rest.as_slice().iter().take_while(|other| destination(other) == destination(first));
-                let timeout = alike.clone().map(|attempt| attempt.timeout).max().unwrap_or_default();
-                let to = first.host;
-                let group = first.group;
-                let kind = first.kind;
-                let length = batch_length(alike.map(|attempt| attempt.request.len()));
-                let (requests, outcomes) =
-                    rest.by_ref().take(length).map(|attempt| (attempt.request, Some(attempt.outcome))).unzip();
-                id += 1;
-                self.sent().insert((to, id), SentMessage { outcomes, notice: None });
-                let timeout_ms = u32::try_from(timeout.as_millis() + 1).unwrap_or(u32::MAX);
-                host.send(to, group, Forward { id, timeout_ms, kind, term: None, requests });
+        let mut sweep = pin!(router.sleep(Duration::ZERO));
+        let mut has_waiting = false;
+        loop {
+            tokio::select! {
+                biased;
+                () = &mut sweep, if has_waiting => {
+                    self.links.backlogs().values_mut().for_each(Backlog::sweep);
+                    sweep.set(router.sleep(router.election_timeout() / 4));
+                }
+                count = queue.recv_many(&mut came, TURN_REQUESTS_MAX) => if count == 0 { return },
+                () = self.has_room.notified(), if has_waiting => {}
             }
+            self.choose_leaving(router, &mut came, &mut leaving);
+            self.send(router, &mut leaving, &mut id);
+            has_waiting = self.ping_full_links(router, &mut id);
             let mut sent = self.sent();
             if sent.len() > purge_at {
                 sent.retain(|_, message| message.is_awaited());
@@ -98,10 +117,82 @@ impl Exchange {
             }
         }
     }
+
+    /// Moves the requests that may leave now to `leaving`, and the others to the [backlogs](super::backlog) of their links.
+    fn choose_leaving(&self, router: &Router, came: &mut Vec<Attempt>, leaving: &mut Vec<Attempt>) {
+        let now = router.now();
+        let mut backlogs = self.links.backlogs();
+        for attempt in came.drain(..) {
+            if attempt.needs_window(router.node) {
+                let new = || Backlog::new(router.election_timeout());
+                backlogs.entry(attempt.host).or_insert_with(new).push(attempt, now);
+            } else {
+                leaving.push(attempt);
+            }
+        }
+        backlogs.values_mut().filter(|backlog| backlog.has_waiting()).for_each(|backlog| backlog.release(now, leaving));
+    }
+
+    /// `id`: that of the last message.
+    fn send(&self, router: &Router, leaving: &mut Vec<Attempt>, id: &mut u64) {
+        let now = router.now();
+        let destination = |attempt: &Attempt| (attempt.host, attempt.group, attempt.kind as u8);
+        leaving.sort_by_key(destination);
+        let mut rest = leaving.drain(..);
+        while let Some(first) = rest.as_slice().first() {
+            let alike = rest.as_slice().iter().take_while(|other| destination(other) == destination(first));
+            let timeout = alike.clone().map(|attempt| attempt.timeout).max().unwrap_or_default();
+            let to = first.host;
+            let group = first.group;
+            let kind = first.kind;
+            let length = batch_length(alike.map(|attempt| attempt.request.len()));
+            let counted = rest.as_slice()[..length].iter().filter(|attempt| attempt.needs_window(router.node));
+            let bytes = counted.map(bytes_on_link).sum();
+            let (requests, outcomes) =
+                rest.by_ref().take(length).map(|attempt| (attempt.request, Some(attempt.outcome))).unzip();
+            *id += 1;
+            self.sent().insert((to, *id), SentMessage { outcomes, notice: None });
+            if let Some(backlog) = self.links.backlogs().get_mut(&to) {
+                backlog.record_sent(*id, bytes, now);
+            }
+            let timeout_ms = u32::try_from(timeout.as_millis() + 1).unwrap_or(u32::MAX);
+            router.host.send(to, group, Forward { id: *id, timeout_ms, kind, term: None, requests });
+        }
+    }
+
+    /// Returns whether any request waits for its link.
+    fn ping_full_links(&self, router: &Router, id: &mut u64) -> bool {
+        let now = router.now();
+        let mut backlogs = self.links.backlogs();
+        let mut pings = Vec::new();
+        for (host, backlog) in backlogs.iter_mut().filter(|(_, backlog)| backlog.needs_ping(now)) {
+            *id += 1;
+            backlog.record_ping(*id, now);
+            pings.push((*host, to_host(*id, HostRequest::Ping)));
+        }
+        let has_waiting = backlogs.values().any(Backlog::has_waiting);
+        // A loss is reported during the call, and needs the lock.
+        drop(backlogs);
+        pings.into_iter().for_each(|(host, ping)| router.host.send(host, HostExtension::HOST, ping));
+        has_waiting
+    }
+}
+
+/// Returns the message for a request that the other host answers at once, and whose outcome no task waits for.
+pub(crate) fn to_host(id: u64, request: HostRequest) -> Forward {
+    Forward { id, timeout_ms: 1, kind: ForwardKind::ReadLocal, term: None, requests: vec![encode(request)] }
 }
 
 impl ExtensionListener for Exchange {
     fn on_reply(&self, from: NodeId, reply: ForwardReply) {
+        if let Some(backlog) = self.links.backlogs().get_mut(&from)
+            && let Some(clock) = self.clock.get()
+        {
+            backlog.record_reply(reply.id, clock.now());
+            if backlog.has_waiting() {
+                self.has_room.notify_one();
+            }
+        }
         let mut sent = self.sent();
         if let Some(notice @ (ClientNotice::DiskFull(id) | ClientNotice::CannotApply(id))) =
             ClientNotice::from_reply(&reply)
@@ -124,6 +215,8 @@ impl ExtensionListener for Exchange {
     }
 
     fn on_loss(&self, host: NodeId) {
+        self.links.backlogs().remove(&host);
+        self.links.has_trouble.notify_one();
         self.sent().extract_if((host, 0)..=(host, u64::MAX), |_, _| true).for_each(drop);
     }
 

@@ -8,7 +8,10 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use raft_actor::NodeId;
+use raft_actor::consensus::Time;
 use tokio::sync::Notify;
+
+use super::backlog::Backlog;
 
 /// How this host reaches another one.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -30,16 +33,29 @@ pub(super) struct Link {
     pub(super) probes: u64,
 }
 
-/// The links that are in doubt, or do not work.
+/// The links that are in doubt or do not work, and the requests that wait for each link.
 #[derive(Default)]
 pub(crate) struct Links {
     by_host: Mutex<BTreeMap<NodeId, Link>>,
     pub(super) has_changed: Notify,
+    /// Notified when a link is doubted, or has lost messages.
+    pub(crate) has_trouble: Notify,
+    backlogs: Mutex<BTreeMap<NodeId, Backlog>>,
 }
 
 impl Links {
     pub(super) fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Link>> {
         self.by_host.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn backlogs(&self) -> MutexGuard<'_, BTreeMap<NodeId, Backlog>> {
+        self.backlogs.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns whether the requests to a host are late because the link that they take is full.
+    pub(super) fn is_full_and_moves(&self, host: NodeId, now: Time) -> bool {
+        let next = if let Way::Through(relay) = self.way(host) { relay } else { host };
+        self.backlogs().get(&next).is_some_and(|backlog| backlog.is_full_and_moves(now))
     }
 
     pub(crate) fn way(&self, host: NodeId) -> Way {
@@ -63,6 +79,7 @@ impl Links {
     /// Has the link to a host probed soon.
     pub(crate) fn doubt(&self, host: NodeId) {
         if !std::mem::replace(&mut self.lock().entry(host).or_default().is_doubted, true) {
+            self.has_trouble.notify_one();
             self.has_changed.notify_waiters();
         }
     }

@@ -5,6 +5,7 @@
 //! The [engine](raft_actor::client::engine) decides what follows each attempt.
 
 mod ages;
+mod backlog;
 pub(crate) mod calls;
 mod departures;
 pub(crate) mod exchange;
@@ -310,7 +311,6 @@ impl Router {
         }
         // From here on, an outcome may belong to a copy or a probe, and leaves the first attempt in doubt.
         request.attempts.begin(self.now());
-        self.links.doubt(host);
         let repeated = Box::pin(self.repeat(host, request));
         let replaced = Box::pin(self.wait_for_other_leader(host, request));
         tokio::select! {
@@ -327,6 +327,7 @@ impl Router {
         self.sleep(patience).await;
         loop {
             patience *= 2;
+            self.wait_while_link_is_full(host).await;
             let again = self.attempt(host, request.group, request.kind, request.bytes.clone(), request.deadline);
             if let Some(outcome) = self.within(patience, again).await {
                 return outcome.unwrap_or(LOST);
@@ -339,6 +340,10 @@ impl Router {
         let interval = self.election_timeout() / 4;
         let mut turn = 0;
         loop {
+            self.wait_while_link_is_full(silent).await;
+            if turn == 0 {
+                self.links.doubt(silent);
+            }
             let asked = other_host(&self.directory.latest(), request.shard, silent, turn);
             let next = self.now().after(interval);
             let probe =
@@ -353,6 +358,13 @@ impl Router {
             }
             self.host.clock().sleep_until(next).await;
             turn += 1;
+        }
+    }
+
+    /// Probes and repeats would only take the place of calls on a [full link](backlog).
+    async fn wait_while_link_is_full(&self, host: NodeId) {
+        while self.links.is_full_and_moves(host, self.now()) {
+            self.sleep(self.election_timeout() / 4).await;
         }
     }
 

@@ -33,6 +33,10 @@ pub(crate) struct Observations {
     pub(crate) is_disk_of_interest: bool,
     /// The hosts that have asked for a report, with the revision of their directory, and when.
     pub(crate) askers: BTreeMap<NodeId, (u64, Time)>,
+    /// When each host has last said that its large packets are dropped.
+    pub(crate) large_packets_dropped_at: BTreeMap<NodeId, Time>,
+    /// Whether that is true of this host, and not of all others.
+    pub(crate) is_behind_wrong_mtu: bool,
     /// The last verdict on this host's readiness.
     pub(crate) verdict: Option<Result<(), NotReady>>,
     /// What the directory's leader has last said of absent hosts, and when.

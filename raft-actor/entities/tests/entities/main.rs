@@ -2,6 +2,7 @@
 #![allow(clippy::disallowed_methods, reason = "these hosts run in real time")]
 
 mod backups;
+mod bad_links;
 mod builds;
 mod changed_fields;
 mod corrections;

@@ -37,6 +37,10 @@ impl HostShutdownHandle for FakeHost {
 
     fn purge(&self, _: Duration, _: crate::handle::PurgeCaller) {}
 
+    fn identify(&self, _: String) -> tokio::sync::oneshot::Receiver<crate::transport::AddressOwner> {
+        tokio::sync::oneshot::channel().1
+    }
+
     fn run(&self, task: Box<dyn FnOnce() + Send>) {
         task();
     }

@@ -17,6 +17,7 @@ use raft_actor::handle::CannotApplyCause;
 use raft_actor::{NodeId, RaftHost, Status};
 
 use super::judge::explain;
+use super::large_packets;
 use super::own::members_of;
 use super::survey::{Findings, PATIENCE};
 use super::view::{ClusterView, HostProblem};
@@ -41,6 +42,9 @@ pub(crate) async fn keep_judging(host: &RaftHost, router: &Router) {
 pub(crate) async fn evaluate(host: &RaftHost, router: &Router) -> Result<(), NotReady> {
     let status = router.directory.raft.status();
     let mut verdict = check_membership(&status);
+    if verdict.is_ok() && router.health.lock().is_behind_wrong_mtu {
+        verdict = not_ready(ErrorCode::CutOff, large_packets::ADVICE);
+    }
     if verdict.is_ok() && has_symptom(host, router, &status) {
         let findings = Findings::of_cluster(router, router.election_timeout() * PATIENCE, false).await;
         let view = findings.judge(router);
