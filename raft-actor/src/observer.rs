@@ -17,7 +17,9 @@ pub trait Observer: Send + Sync + 'static {
     /// [`Input::Read`].
     fn before_local(&self, group: GroupId, raft: &Raft, change: &LocalChange) {
         match *change {
-            LocalChange::FollowerRead { id, .. } => self.before(group, raft, &Input::Read { id }),
+            LocalChange::FollowerRead { id, .. } | LocalChange::ClientRead { id } => {
+                self.before(group, raft, &Input::Read { id })
+            }
             _ => self.before(group, raft, &Input::Applied(raft.applied())),
         }
     }

@@ -116,4 +116,9 @@ pub enum LocalChange {
         /// The term that the follower's core had after all reads of this request had begun.
         term: Term,
     },
+    /// Like [`Input::Read`](crate::Input::Read), but the leader first asks only one near follower, if the two are a quorum.
+    ClientRead {
+        /// The id of this request. The answer carries the same id.
+        id: ReadId,
+    },
 }

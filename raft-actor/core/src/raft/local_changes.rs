@@ -24,10 +24,16 @@ impl Raft {
             let transition = leader.check_replication(&mut self.common).into();
             self.change_role(transition, effects);
         }
-        if let LocalChange::FollowerRead { id, from, term } = change {
+        if let LocalChange::FollowerRead { id, .. } | LocalChange::ClientRead { id } = change {
             self.role.wake(&mut self.common);
             match &mut self.role {
-                RoleState::Leader(leader) => leader.read_for_follower(&self.common, id, (from, term), effects),
+                RoleState::Leader(leader) => {
+                    if let LocalChange::FollowerRead { from, term, .. } = change {
+                        leader.read_for_follower(&self.common, id, (from, term), effects);
+                    } else {
+                        leader.read_for_client(&self.common, id);
+                    }
+                }
                 RoleState::Follower(_) | RoleState::Candidate(_) => {
                     effects.push(Effect::ReadRefused { id, leader: self.leader() });
                 }
@@ -71,7 +77,10 @@ impl Raft {
             LocalChange::SnapshotSize(bytes) => common.compaction.snapshot_bytes = bytes,
             LocalChange::FarBehind(is_far_behind) => common.is_far_behind = is_far_behind,
             // These can have effects, so `step_local` handles them.
-            LocalChange::FollowerNotice { .. } | LocalChange::CheckReplication | LocalChange::FollowerRead { .. } => {}
+            LocalChange::FollowerNotice { .. }
+            | LocalChange::CheckReplication
+            | LocalChange::FollowerRead { .. }
+            | LocalChange::ClientRead { .. } => {}
             LocalChange::Precedence { from, precedence } => {
                 let members = common.log().configuration().members();
                 common.precedences.record(from, precedence, common.now, |id| members.contains(&id));

@@ -16,6 +16,7 @@ use crate::{
 
 mod blocked_entries;
 mod disk_space;
+mod first_follower;
 mod follower_reads;
 mod follower_repair;
 mod leadership_transfer;
@@ -48,6 +49,7 @@ pub(crate) struct Leader {
     /// When to check next whether a quorum is still in contact.
     quorum_check_at: Time,
     reads: ReadIndex,
+    first_follower: first_follower::FirstFollower,
     /// Voters that refused to take over: their state machines cannot apply the log, or their disks are nearly full.
     unwilling: BTreeSet<NodeId>,
     /// How well the voters would lead, as far as the node has said so.
@@ -84,8 +86,8 @@ crate::state_key::key_fields!(Leader {
         counted_durable,
         has_match_moved
     ],
-    // Quiescence is switched off, no storage is stuck, and no input checks the replication.
-    left_out: [quiescence, woken_at, overtaken, stalled]
+    // Quiescence is switched off, no storage is stuck, no input checks the replication, and each read asks all followers.
+    left_out: [quiescence, woken_at, overtaken, stalled, first_follower]
 });
 
 /// Another member of the cluster.
@@ -136,6 +138,7 @@ impl Leader {
             heartbeat_at: common.now.after(common.settings.heartbeat()),
             quorum_check_at: common.now.after(common.settings.election_timeout_min()),
             reads: ReadIndex::default(),
+            first_follower: first_follower::FirstFollower::default(),
             unwilling: BTreeSet::new(),
             ranks: BTreeMap::new(),
             overtaken: None,
@@ -173,7 +176,8 @@ impl Leader {
 
     /// Returns when the leader must next send a heartbeat, check its quorum, or check whether its storage is stuck.
     pub(crate) fn deadline(&self, common: &CommonState) -> Time {
-        self.heartbeat_at.min(self.quorum_check_at).min(self.storage_deadline(common))
+        let sends_at = self.heartbeat_at.min(self.first_follower.ask_all_at);
+        sends_at.min(self.quorum_check_at).min(self.storage_deadline(common))
     }
 
     pub(crate) fn on_deadline(&mut self, common: &mut CommonState, effects: &mut Effects) -> NextRole {
@@ -191,7 +195,7 @@ impl Leader {
         if common.now >= self.heartbeat_at {
             self.heartbeat_at = self.next_heartbeat_at(common);
         }
-        if common.now >= self.heartbeat_at {
+        if common.now >= self.heartbeat_at.min(self.first_follower.ask_all_at) {
             self.send_heartbeats(common, effects);
             self.send_timeout_now(common, effects);
             self.become_quiescent_if_all_are(common);
@@ -259,8 +263,14 @@ impl Leader {
         effects.push(Effect::Proposed { id, outcome: ProposalOutcome::Appended { first } });
     }
 
-    /// Adds a read, which is answered at the end of this step or a later one.
+    /// Adds a read that asks all followers.
     pub(crate) fn read(&mut self, common: &CommonState, id: ReadId) {
+        self.first_follower.must_ask_all = true;
+        self.read_for_client(common, id);
+    }
+
+    /// Adds a read, which is answered at the end of this step or a later one. It may ask [one follower first](first_follower).
+    pub(crate) fn read_for_client(&mut self, common: &CommonState, id: ReadId) {
         // All entries that earlier leaders committed lie before this leader's no-op.
         let index = common.commit().max(self.noop);
         self.reads.add_read(id, index, self.rounds.last());
@@ -332,10 +342,15 @@ impl Leader {
         if common.commit() >= self.noop {
             while let Some((id, index)) = self.reads.take_confirmed(confirmed) {
                 effects.push(Effect::ReadReady { id, index });
+                self.choose_first_follower(common, confirmed);
             }
         }
-        if self.reads.wants_round(confirmed) {
-            self.send_heartbeats(common, effects);
+        if self.reads.is_empty() {
+            self.first_follower.ask_all_at = Time::NEVER;
+        } else if self.reads.wants_round(confirmed) {
+            if !self.ask_first_follower(common, effects) {
+                self.send_heartbeats(common, effects);
+            }
             self.reads.mark_heartbeat_as_for_reads();
         } else if self.reads.lacks_round() {
             let round_trip = common.now.since(self.quorum_contact(common));
@@ -387,16 +402,24 @@ impl Leader {
     fn send_heartbeats(&mut self, common: &mut CommonState, effects: &mut Effects) {
         self.heartbeat_at = common.now.after(common.settings.heartbeat());
         self.reads.on_round_started(self.rounds.last().next());
+        self.first_follower.must_ask_all = false;
+        self.first_follower.ask_all_at = Time::NEVER;
         let rest = self.requests_quiescence(common);
-        for ReplicatedPeer { id, progress } in &mut self.peers {
-            // The heartbeat refers to an entry that the peer is known to hold. So it never fails the log check, even if
-            // it overtakes entries that are in flight.
-            let matched = progress.acked_index();
-            let prev = common.log().term_at(matched).map_or(LogPosition::ZERO, |term| LogPosition::new(term, matched));
-            let about = HeartbeatFields { rest, repair: progress.repair_target() };
-            send_empty(&mut self.rounds, common, *id, (prev, matched), about, effects);
+        for at in 0..self.peers.len() {
+            self.send_heartbeat(common, at, rest, effects);
         }
         self.send_removal_notices(common, effects);
+    }
+
+    /// Sends a heartbeat to the peer at this position.
+    fn send_heartbeat(&mut self, common: &mut CommonState, at: usize, rest: bool, effects: &mut Effects) {
+        let ReplicatedPeer { id, progress } = &self.peers[at];
+        // The heartbeat refers to an entry that the peer is known to hold. So it never fails the log check, even if
+        // it overtakes entries that are in flight.
+        let matched = progress.acked_index();
+        let prev = common.log().term_at(matched).map_or(LogPosition::ZERO, |term| LogPosition::new(term, matched));
+        let about = HeartbeatFields { rest, repair: progress.repair_target() };
+        send_empty(&mut self.rounds, common, *id, (prev, matched), about, effects);
     }
 
     /// Asks a peer whether the entries in flight have arrived, if it answers other messages but has not acknowledged

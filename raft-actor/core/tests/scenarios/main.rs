@@ -9,6 +9,7 @@ mod bad_links;
 mod commit;
 mod durability;
 mod elections;
+mod first_follower;
 mod follower_reads;
 mod founding;
 mod full_disks;

@@ -54,6 +54,9 @@ impl Observer for StepObserver {
     }
 
     fn before_local(&self, group: GroupId, raft: &Raft, change: &LocalChange) {
+        if let LocalChange::ClientRead { id } = *change {
+            return self.before(group, raft, &Input::Read { id });
+        }
         let LocalChange::FollowerRead { id, from, term } = *change else {
             return self.before(group, raft, &Input::Applied(raft.applied()));
         };

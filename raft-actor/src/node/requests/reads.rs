@@ -42,8 +42,11 @@ impl ReadIndexRequests {
         if let Some(held) = &mut self.held {
             return held.push((id, by_lease));
         }
-        let input = if by_lease && self.may_use_lease(cx) { Input::ReadByLease { id } } else { Input::Read { id } };
-        cx.input(input);
+        if by_lease && self.may_use_lease(cx) {
+            cx.input(Input::ReadByLease { id });
+        } else {
+            cx.change(LocalChange::ClientRead { id });
+        }
     }
 
     fn may_use_lease(&mut self, cx: &PartContext<'_>) -> bool {
