@@ -4,9 +4,10 @@
 
 use std::cell::Cell;
 use std::future::poll_fn;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::{self, AssertUnwindSafe, PanicHookInfo, catch_unwind};
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
 use std::task::Poll;
 use std::thread;
 
@@ -56,4 +57,17 @@ pub fn is_panic_for_hook() -> bool {
 
 pub(crate) fn pass_all_to_hook() {
     HOOK_WANTS_ALL.store(true, Ordering::Relaxed);
+}
+
+/// Puts a filter before the present panic hook, which then gets only the panics for which `passes_on` returns `true`.
+pub(crate) fn filter_hook(passes_on: fn(&PanicHookInfo<'_>) -> bool) {
+    // If two threads took the hook at once, one of them would get the default hook, and the program's would be lost.
+    static REPLACING: Mutex<()> = Mutex::new(());
+    let _replacing = REPLACING.lock().unwrap_or_else(PoisonError::into_inner);
+    let earlier = panic::take_hook();
+    panic::set_hook(Box::new(move |info| {
+        if passes_on(info) {
+            earlier(info);
+        }
+    }));
 }

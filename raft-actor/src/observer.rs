@@ -1,6 +1,6 @@
 //! Observers of the consensus core.
 
-use raft_actor_core::{Effect, GroupId, Input, Introduction, LocalChange, NodeId, Raft};
+use raft_actor_core::{Effect, GroupId, Input, Introduction, LocalChange, NodeId, Raft, ReadId, Term};
 
 use crate::envelope::Envelope;
 
@@ -13,16 +13,15 @@ pub trait Observer: Send + Sync + 'static {
     fn before(&self, group: GroupId, raft: &Raft, input: &Input);
 
     /// Called in place of [`before`](Self::before) if the input of a step is a change at the node itself, for example of
-    /// its disk space. By default, `before` sees such a step as an [`Input::Applied`] that tells nothing new, and a follower's read as an
-    /// [`Input::Read`].
+    /// its disk space. By default, `before` sees such a step as an [`Input::Applied`] that tells nothing new.
     fn before_local(&self, group: GroupId, raft: &Raft, change: &LocalChange) {
-        match *change {
-            LocalChange::FollowerRead { id, .. } | LocalChange::ClientRead { id } => {
-                self.before(group, raft, &Input::Read { id })
-            }
-            _ => self.before(group, raft, &Input::Applied(raft.applied())),
-        }
+        let _ = change;
+        self.before(group, raft, &Input::Applied(raft.applied()));
     }
+
+    /// Called after [`before`](Self::before) has seen the [`Input::Read`] with this `id`, if a follower has asked for that read. `term` was
+    /// that follower's term.
+    fn before_follower_read(&self, _group: GroupId, _raft: &Raft, _id: ReadId, _from: NodeId, _term: Term) {}
 
     /// Called in place of [`before`](Self::before) if the input of a step is the introduction of another member. The default
     /// is that of [`before_local`](Self::before_local).
@@ -36,4 +35,16 @@ pub trait Observer: Send + Sync + 'static {
     /// Called for each message at the moment when the node sends it. The transport may get it later, if the node runs on
     /// one of [several threads](crate::Placement::group_threads).
     fn on_send(&self, _envelope: &Envelope) {}
+}
+
+/// Shows an observer the step for a local change. To an observer, every kind of read is an [`Input::Read`].
+pub(crate) fn before_local_change(observer: &dyn Observer, group: GroupId, raft: &Raft, change: &LocalChange) {
+    match *change {
+        LocalChange::ClientRead { id } => observer.before(group, raft, &Input::Read { id }),
+        LocalChange::FollowerRead { id, from, term } => {
+            observer.before(group, raft, &Input::Read { id });
+            observer.before_follower_read(group, raft, id, from, term);
+        }
+        _ => observer.before_local(group, raft, change),
+    }
 }

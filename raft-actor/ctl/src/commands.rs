@@ -98,7 +98,7 @@ impl AnyCommand {
             Self::Public(Command::Add { peer, learner }) => {
                 let node = node()?;
                 let add = if shards::exist(&node)? { shards::add_host } else { membership::add_member };
-                membership::check_address(&node, peer)?;
+                membership::check_address(&node, peer, force)?;
                 add(&node, out, peer, *learner, force)
             }
             Self::Public(Command::Remove { id }) => match node()? {

@@ -110,7 +110,7 @@ pub(super) fn add_request(status: &Status, peer: &Peer, as_learner: bool) -> Res
 }
 
 /// Returns another member that has the same address.
-fn member_at_address(status: &Status, peer: &Peer) -> Option<u64> {
+pub(super) fn member_at_address(status: &Status, peer: &Peer) -> Option<u64> {
     let place: NodeAddress = peer.address.parse().ok()?;
     let (voters, learners) = target_membership(status);
     let is_there = |id: &u64| status.addresses.get(id).is_some_and(|address| address.parse().as_ref() == Ok(&place));

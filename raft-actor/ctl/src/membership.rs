@@ -99,8 +99,11 @@ pub(super) fn add_member(
 
 /// Fails if the leader finds something else than the node at its address. The cluster would not notice that while the node connects by
 /// itself, and would lose that member at a later restart. Only warns if the leader finds nothing, because the node may start later.
-pub(super) fn check_address(node: &NodeClient, peer: &Peer) -> Result<(), Failure> {
+pub(super) fn check_address(node: &NodeClient, peer: &Peer, is_forced: bool) -> Result<(), Failure> {
     let Peer { id, address } = peer;
+    if let Some(other) = members::member_at_address(&*node.status()?, peer) {
+        return Err(Failure::AddressInUse { id: *id, other, address: address.clone() });
+    }
     let leader = leader_or(node)?;
     let timeout_ms = ADDRESS_TIMEOUT.min(node.time_left() / 4).as_millis().max(1);
     let request = json!(AddressRequest::new((*id).into(), address.clone())).to_string();
@@ -108,7 +111,7 @@ pub(super) fn check_address(node: &NodeClient, peer: &Peer) -> Result<(), Failur
     let reason = match answer {
         Ok(answer) if answer.confirmed => return Ok(()),
         Ok(answer) => answer.detail.clone().unwrap_or_default(),
-        Err(failure) if failure.code() == Some(ErrorCode::BadMembership) => return Err(failure),
+        Err(failure) if failure.code() == Some(ErrorCode::BadMembership) && !is_forced => return Err(failure),
         Err(failure) if failure.code() == Some(ErrorCode::NoSuchRoute) => "the leader runs an older release".to_owned(),
         Err(Failure::NoNode { status: 404, .. }) => "the leader runs an older release".to_owned(),
         // The change itself reports a missing right, or a node that is gone.

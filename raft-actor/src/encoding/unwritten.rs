@@ -9,6 +9,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hasher};
+use std::sync::Once;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -16,7 +17,7 @@ use serde::de::DeserializeOwned;
 use super::skipped::Unread;
 use super::walk::{Place, Visitor, walk_state};
 use super::{SHALLOW, decode_on_this_stack};
-use crate::contained_panics::contain_panic;
+use crate::contained_panics::{contain_panic, filter_hook};
 
 /// Maximum number of values of one struct at which a probe may fail, before the struct is given up.
 const ATTEMPTS_MAX: u8 = 8;
@@ -53,10 +54,13 @@ pub(super) fn search<T: Serialize + DeserializeOwned>(state: &T) {
 
 fn search_with(walk: &dyn Fn(&mut dyn Visitor), decode: fn(&[u8])) {
     // A handwritten decoder may panic at a probe, which must not end the process.
-    if cfg!(panic = "abort") {
+    if cfg!(panic = "abort") || std::thread::panicking() {
         return;
     }
     let Some(search) = SEARCH.take() else { return };
+    // Nor may such a panic reach the program's hook, because it is no fault of the program.
+    static HOOK_FILTER: Once = Once::new();
+    HOOK_FILTER.call_once(|| filter_hook(|_| PROBE.get().is_none()));
     let mut finder = Finder { search, decode, type_name: "", open: Vec::new() };
     walk(&mut finder);
     SEARCH.set(Some(finder.search));

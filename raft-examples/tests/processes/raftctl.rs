@@ -87,6 +87,9 @@ fn add_refuses_an_address_at_which_something_else_answers() {
     let silent = run(&["--node", follower.base(), "add", "--learner", &format!("5={}", addresses[1])]);
     let warning = String::from_utf8_lossy(&silent.stderr);
     assert!(silent.status.success() && warning.contains("could not confirm that node 5 listens"), "{silent:?}");
+    let forced = run(&["--node", follower.base(), "add", "--learner", "--force", &format!("6={http}")]);
+    let warning = String::from_utf8_lossy(&forced.stderr);
+    assert!(forced.status.success() && warning.contains("finds an HTTP port"), "{forced:?}");
     assert!(expect_success_on(&follower, &["add", &format!("4={}", addresses[0])]).contains("voters 1, 2, 3, 4"));
 }
 

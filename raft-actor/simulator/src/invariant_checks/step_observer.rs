@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use raft_actor::clock::TimeSource as _;
 use raft_actor::consensus::notation::TracedMemberState;
-use raft_actor::consensus::{Effect, GroupId, Input, LocalChange, NodeId, Raft, Role};
+use raft_actor::consensus::{Effect, GroupId, Input, NodeId, Raft, ReadId, Role, Term};
 use raft_actor::envelope::Envelope;
 use raft_actor::observer::Observer;
 
@@ -53,14 +53,7 @@ impl Observer for StepObserver {
         state.before = Some(TracedMemberState::from(raft));
     }
 
-    fn before_local(&self, group: GroupId, raft: &Raft, change: &LocalChange) {
-        if let LocalChange::ClientRead { id } = *change {
-            return self.before(group, raft, &Input::Read { id });
-        }
-        let LocalChange::FollowerRead { id, from, term } = *change else {
-            return self.before(group, raft, &Input::Applied(raft.applied()));
-        };
-        self.before(group, raft, &Input::Read { id });
+    fn before_follower_read(&self, group: GroupId, raft: &Raft, id: ReadId, from: NodeId, term: Term) {
         if term == raft.term() {
             self.checks.lock_state().group_checks(group).checker.before_follower_read(self.node, id, from, term);
         }

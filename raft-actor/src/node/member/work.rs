@@ -13,6 +13,7 @@ use crate::handle::StopReason;
 use crate::node::Turn;
 use crate::node::context::{CoreInput, Order};
 use crate::node::membership::peer_addresses::ConfigurationMark;
+use crate::observer::before_local_change;
 use crate::remedy::Remedy;
 use crate::state_machine::guard::GuardOrder;
 
@@ -80,7 +81,7 @@ impl Member {
         let links = &self.links;
         let group = self.links.streams.group;
         self.log_time.count_time_if_quiescent(&self.raft, turn.now);
-        links.observer.iter().for_each(|observer| observer.before_local(group, &self.raft, &change));
+        links.observer.iter().for_each(|observer| before_local_change(&**observer, group, &self.raft, &change));
         let before = links.handles.events.before(&self.raft, None);
         self.raft.step_local(turn.now, change, &mut turn.effects);
         self.after_step(before, turn);

@@ -8,12 +8,13 @@
 
 use std::backtrace::Backtrace;
 use std::cell::RefCell;
-use std::panic::{self, PanicHookInfo};
+use std::panic::PanicHookInfo;
 use std::sync::{Arc, Once};
 
 use tokio::sync::watch;
 
 use super::silence::{is_rehearsing, note_place};
+use crate::contained_panics::filter_hook;
 use crate::state_machine::api::panics::{catch_panic, panic_message};
 use crate::state_machine::parts::background::HostBudget;
 use crate::tasks::spawn_detached;
@@ -129,13 +130,8 @@ impl Recording {
 }
 
 fn install_hook() {
-    let earlier = panic::take_hook();
-    panic::set_hook(Box::new(move |info| {
-        // A panic that cannot unwind ends the process, so nothing could log it later.
-        if cfg!(panic = "abort") || belongs_to_program(info) {
-            earlier(info);
-        }
-    }));
+    // A panic that cannot unwind ends the process, so nothing could log it later.
+    filter_hook(|info| cfg!(panic = "abort") || belongs_to_program(info));
 }
 
 /// Records a panic of a supervised state machine. Returns whether the program's hook gets the panic.
