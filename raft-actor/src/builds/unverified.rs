@@ -130,6 +130,10 @@ impl Group<'_> {
         progress: &StandbyProgress,
         verified: LogIndex,
     ) -> Option<(NodeId, LogIndex)> {
+        // The last switch may name this standby for a replay, and the node can hear of it before its state machine has read it.
+        if progress.scanned < self.charge.since {
+            return None;
+        }
         let (giver, end) = self.newest_unverified(id)?;
         // A member that has given up its charge would otherwise go back to the state with which it has taken it.
         let is_of_the_past = end < progress.reached.min(self.charge.since);

@@ -16,7 +16,8 @@ fn asking(loads_unverified: bool) -> Report {
 }
 
 fn progress(reached: u64) -> StandbyProgress {
-    StandbyProgress::new(LoadOutcome::Loaded { dropped: Default::default() }, at(reached), false)
+    let loaded = StandbyProgress::new(LoadOutcome::Loaded { dropped: Default::default() }, at(reached), false);
+    StandbyProgress { scanned: at(100), ..loaded }
 }
 
 fn choice(charge: &Charge, reports: &[Report], reached: u64) -> Option<(u64, u64)> {
@@ -68,4 +69,15 @@ fn unverified_snapshot_has_its_documented_bytes() {
         \xb0has_other_values\xc2\xa5error\xa1e";
     assert_eq!(encode_to_vec(&unverified(OLD, 9)).unwrap(), bytes);
     assert_eq!(decode_record::<Unverified>(bytes).unwrap(), unverified(OLD, 9));
+}
+
+#[test]
+fn standby_takes_none_before_it_has_read_the_last_switch() {
+    let charge = Charge { since: at(12), ..charge(NEW) };
+    let reports = [asking(true), giver()];
+    let choose = |scanned| {
+        let progress = StandbyProgress { scanned: at(scanned), ..progress(5) };
+        group(&charge, &reports).choose_unverified(NodeId::new(1), &progress, at(5)).map(|(_, end)| end.get())
+    };
+    assert_eq!([choose(11), choose(12)], [None, Some(9)]);
 }
