@@ -14,12 +14,13 @@ use crate::log_storage::LogError;
 use crate::log_storage::disk::DiskFile;
 use crate::log_storage::error::{io_error, is_out_of_space_error};
 
-/// How far zeros are written ahead of small batches. A sync into blocks that were written before takes much less time
+/// How far zeros are written ahead of small batches, at least. A sync into blocks that were written before takes much less time
 /// than a sync that makes the file grow. The next sync also waits for the zeros, so more of them would be a longer pause.
 const ZERO_AHEAD_BYTES: u64 = 256 << 10;
-/// Minimum size of a large batch, in bytes. A large batch makes the file grow, because writing zeros first would double
-/// the work.
-const SMALL_BATCH_BYTES: usize = 64 << 10;
+/// The zeros also suffice for this many further batches of the same size.
+const ZERO_AHEAD_BATCHES: u64 = 8;
+/// Minimum size of a large batch, in bytes. A large batch makes the file grow, because writing its bytes twice would take longer.
+const SMALL_BATCH_BYTES: usize = 128 << 10;
 
 /// A buffer of zeros. Files are filled with zeros in pieces of at most this size.
 pub(super) static ZEROS: [u8; 256 << 10] = [0; 256 << 10];
@@ -155,7 +156,7 @@ impl ActiveSegment {
         if self.end > self.length {
             self.length = self.end;
             if batch.len() < SMALL_BATCH_BYTES && self.shortage == MissingResource::None {
-                self.extend(ZERO_AHEAD_BYTES, limit_bytes)?;
+                self.extend(ZERO_AHEAD_BYTES.max(ZERO_AHEAD_BATCHES * batch.len() as u64), limit_bytes)?;
             }
         }
         Ok(None)

@@ -127,3 +127,16 @@ fn wal_keeps_storage_contract_with_tiny_segments() {
     let directory = temp_dir();
     contract::check(|place| open(&directory.path().join(place.to_string())));
 }
+
+#[test]
+fn file_grows_only_once_in_several_batches() {
+    let directory = temp_dir();
+    let mut wal = Wal::open(directory.path(), WalOptions::default()).expect("the log opens");
+    let mut lengths = std::collections::BTreeSet::new();
+    // Each batch has about 90 KiB.
+    for batch in 0..18 {
+        write_and_sync(&mut wal, &[append(1, commands(1, batch * 1_000 + 1..=(batch + 1) * 1_000))]);
+        lengths.insert(fs::metadata(&segments(directory.path())[0]).expect("the segment is there").len());
+    }
+    assert!(lengths.len() <= 3, "{lengths:?}");
+}

@@ -27,10 +27,12 @@ const CHANGES_MAX: usize = 65_536;
 
 /// A new file has this many zeros, because a sync of blocks that were written before is faster than growing the file.
 const INITIAL_ZERO_BYTES: usize = 4 << 20;
-/// How many zeros follow a small batch that has made the file grow.
+/// How many zeros follow a small batch that has made the file grow, at least.
 const ZERO_AHEAD_BYTES: usize = 256 << 10;
-/// Minimum size of a large batch. Writing zeros ahead of such batches would double the work.
-const LARGE_BATCH_BYTES: usize = 64 << 10;
+/// The zeros also suffice for this many further batches of the same size.
+const ZERO_AHEAD_BATCHES: usize = 8;
+/// Minimum size of a large batch. Writing zeros ahead of such batches would take longer than growing the file.
+const LARGE_BATCH_BYTES: usize = 128 << 10;
 /// How long a batch waits for more entries, if it has less than half as many as the batch before it.
 const GROUP_COMMIT_DELAY: Duration = Duration::from_micros(100);
 /// If that wait takes this long, another thread has kept the processor. Then no batch waits for [`NO_WAITING`].
@@ -56,7 +58,7 @@ pub(super) struct LogFile(mpsc::Sender<Order>);
 impl LogFile {
     pub(super) fn create(directory: &Path, id: u64) -> io::Result<Self> {
         let mut file = File::create_new(directory.join(id.to_string()))?;
-        (0..INITIAL_ZERO_BYTES / ZERO_AHEAD_BYTES).try_for_each(|_| file.write_all(&ZEROS))?;
+        write_zeros(&mut file, INITIAL_ZERO_BYTES)?;
         file.rewind()?;
         file.sync_all()?;
         File::open(directory)?.sync_all()?;
@@ -138,13 +140,19 @@ impl Writer {
             Some(left) => left,
             None if self.buffer.len() >= LARGE_BATCH_BYTES => 0,
             None => {
-                self.file.write_all(&ZEROS)?;
-                self.file.seek(SeekFrom::Current(-(ZERO_AHEAD_BYTES as i64)))?;
-                ZERO_AHEAD_BYTES
+                let zeros = ZERO_AHEAD_BYTES.max(ZERO_AHEAD_BATCHES * self.buffer.len());
+                let end = self.file.stream_position()?;
+                write_zeros(&mut self.file, zeros)?;
+                self.file.seek(SeekFrom::Start(end))?;
+                zeros
             }
         };
         self.file.sync_data()
     }
+}
+
+fn write_zeros(file: &mut File, bytes: usize) -> io::Result<()> {
+    (0..bytes).step_by(ZEROS.len()).try_for_each(|done| file.write_all(&ZEROS[..ZEROS.len().min(bytes - done)]))
 }
 
 fn count_entries(batch: &[Order]) -> usize {
