@@ -405,9 +405,11 @@ impl Leader {
         self.first_follower.must_ask_all = false;
         self.first_follower.ask_all_at = Time::NEVER;
         let rest = self.requests_quiescence(common);
+        let first = self.rounds.last().next();
         for at in 0..self.peers.len() {
             self.send_heartbeat(common, at, rest, effects);
         }
+        self.first_follower.on_heartbeats_sent(first..=self.rounds.last(), common.now);
         self.send_removal_notices(common, effects);
     }
 

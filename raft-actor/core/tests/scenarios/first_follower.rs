@@ -63,3 +63,14 @@ fn follower_that_no_read_asks_keeps_its_heartbeats() {
     }
     assert_eq!([1, 2, 3].map(|n| cluster.term(n)), [term(1); 3]);
 }
+
+#[test]
+fn near_follower_stays_chosen_at_any_time() {
+    let mut cluster = after_one_read(3);
+    for _ in 0..100 {
+        cluster.run(1);
+        read_for_client(&mut cluster);
+        assert_eq!(cluster.deliver_round(), 1);
+        cluster.settle();
+    }
+}

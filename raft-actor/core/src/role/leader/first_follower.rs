@@ -4,6 +4,7 @@
 //! messages that were sent after it, so no choice here can make a read stale. If the reply is late, the leader asks all followers, and
 //! prefers the one that answers first from then on. The regular heartbeats go to all followers as before.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use super::Leader;
@@ -22,6 +23,8 @@ const LATE_AFTER_MIN: Duration = Duration::from_millis(1);
 pub(super) struct FirstFollower {
     /// The follower that has confirmed the last reads, and its round trip.
     chosen: Option<(NodeId, Duration)>,
+    /// The first and the last heartbeat that were last sent at once, and when. A follower's last contact is too coarse for a round trip.
+    sent: Option<(RangeInclusive<Round>, Time)>,
     /// Whether a read waits that has to ask all followers.
     pub(super) must_ask_all: bool,
     /// When to ask all followers, because the chosen one has not answered.
@@ -30,15 +33,23 @@ pub(super) struct FirstFollower {
 
 impl Default for FirstFollower {
     fn default() -> Self {
-        Self { chosen: None, must_ask_all: false, ask_all_at: Time::NEVER }
+        Self { chosen: None, sent: None, must_ask_all: false, ask_all_at: Time::NEVER }
+    }
+}
+
+impl FirstFollower {
+    pub(super) fn on_heartbeats_sent(&mut self, rounds: RangeInclusive<Round>, now: Time) {
+        self.sent = Some((rounds, now));
     }
 }
 
 impl Leader {
     /// Notes which follower has just confirmed reads with its reply to the message `confirmed`.
     pub(super) fn choose_first_follower(&mut self, common: &CommonState, confirmed: Round) {
+        // Only a reply to the last heartbeats shows a round trip. After any other one, the next read asks all followers.
+        let sent = self.first_follower.sent.as_ref().filter(|(rounds, _)| rounds.contains(&confirmed));
         let confirming = self.peers().find(|(_, progress)| progress.acked_round() == confirmed);
-        let chosen = confirming.map(|(id, progress)| (id, common.now.since(progress.last_contact())));
+        let chosen = confirming.zip(sent).map(|((id, _), (_, sent_at))| (id, common.now.since(*sent_at)));
         self.first_follower.chosen = chosen.filter(|(_, round_trip)| *round_trip <= ROUND_TRIP_MAX);
     }
 
@@ -53,6 +64,7 @@ impl Leader {
         }
         self.reads.on_round_started(self.rounds.last().next());
         self.send_heartbeat(common, at, false, effects);
+        self.first_follower.on_heartbeats_sent(self.rounds.last()..=self.rounds.last(), common.now);
         self.first_follower.ask_all_at = common.now.after(LATE_AFTER_MIN.max(round_trip * LATE_AFTER_ROUND_TRIPS));
         true
     }
