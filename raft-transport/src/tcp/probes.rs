@@ -57,6 +57,8 @@ fn owner_behind(error: &ConnectError) -> Option<AddressOwner> {
 /// or a busy peer delays them more. The large one counts as dropped only if they have all been answered before it.
 pub(super) async fn probe_large_packets(shared: &TransportState, peer: NodeId, patience: Duration) -> LargePackets {
     let Some(address) = shared.outgoing.borrow().best_address(peer) else { return LargePackets::Unknown };
+    // The operating system closes a connection that has stalled for this timeout, and the probe would then have no result.
+    let patience = patience.min(shared.options.stall_timeout / 2);
     let large = pin!(exchange_requests(shared, peer, &address, LARGE_BYTES, 1));
     let small = async {
         // Most large requests are answered at once, and then no second connection is needed.

@@ -228,12 +228,14 @@ impl<E: Entity> EntityRef<E> {
         Ok(match &self.entities.shared.calls {
             Calls::Host(router, calls) => {
                 let (caller, result) = oneshot::channel();
+                let now = router.now();
                 let call = Call {
                     key,
                     message,
                     once: once.map(Box::new),
                     needs_entity: self.needs_entity,
-                    deadline: router.now().after(timeout),
+                    deadline: now.after(timeout),
+                    late_at: now.after(timeout / 3),
                     caller: Some(caller),
                 };
                 calls.try_send(call).map_err(|refused| match refused {

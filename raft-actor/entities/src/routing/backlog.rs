@@ -3,6 +3,8 @@
 //! The transport sends its queue in order, and knows no deadlines. If that queue took longer than a timeout, every request would arrive
 //! too late, and a full link would serve no call. So only a window of bytes is on its way, and the other requests wait here. A link
 //! keeps the order of its messages, so any reply shows that all earlier messages have arrived. A link that reorders them only gets more.
+//!
+//! The way back can be full too, so a request also counts with the usual size of an answer.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -12,13 +14,9 @@ use raft_actor::consensus::Time;
 use super::exchange::Attempt;
 
 /// The window of a link that has carried little lately.
-const WINDOW_BYTES_MIN: usize = 32 << 10;
+pub(super) const WINDOW_BYTES_MIN: usize = 32 << 10;
 /// What a request costs on the link besides its own bytes.
 const OVERHEAD_BYTES: usize = 64;
-
-pub(super) fn bytes_on_link(attempt: &Attempt) -> usize {
-    attempt.request.len() + OVERHEAD_BYTES
-}
 
 struct SentMessage {
     id: u64,
@@ -39,6 +37,8 @@ pub(super) struct Backlog {
     arrived: VecDeque<(Time, usize)>,
     arrived_bytes: usize,
     last_arrival: Option<Time>,
+    /// The average size of the recent answers.
+    answer_bytes: usize,
     /// The requests that wait, with the time at which each came.
     waiting: VecDeque<(Time, Attempt)>,
     /// The requests that have waited for a third of their time. The others go first, because they can still succeed.
@@ -57,6 +57,7 @@ impl Backlog {
             arrived: VecDeque::new(),
             arrived_bytes: 0,
             last_arrival: None,
+            answer_bytes: 0,
             waiting: VecDeque::new(),
             late: Vec::new(),
             ping: None,
@@ -71,17 +72,26 @@ impl Backlog {
         !self.waiting.is_empty() || !self.late.is_empty()
     }
 
-    /// Moves the requests that fit into the window to `leaving`. The window is twice what has arrived in a quarter of an election timeout.
-    /// So it grows until the link is full, and a request then takes about half an election timeout.
-    pub(super) fn release(&mut self, now: Time, leaving: &mut Vec<Attempt>) {
+    pub(super) fn bytes_on_link(&self, attempt: &Attempt) -> usize {
+        attempt.request.len() + OVERHEAD_BYTES + self.answer_bytes
+    }
+
+    /// The window is twice what has arrived in a quarter of an election timeout. So it grows until the link is full, and a request then
+    /// takes about half an election timeout.
+    pub(super) fn window_bytes(&mut self, now: Time) -> usize {
         self.forget_old_arrivals(now);
-        let mut free_bytes = WINDOW_BYTES_MIN.max(2 * self.arrived_bytes).saturating_sub(self.sent_bytes);
+        WINDOW_BYTES_MIN.max(2 * self.arrived_bytes)
+    }
+
+    /// Moves the requests that fit into the window to `leaving`.
+    pub(super) fn release(&mut self, now: Time, leaving: &mut Vec<Attempt>) {
+        let mut free_bytes = self.window_bytes(now).saturating_sub(self.sent_bytes);
         while free_bytes > 0
             && let Some((came_at, mut attempt)) = self.next_to_leave(now)
         {
             if !attempt.outcome.is_closed() {
                 attempt.timeout = attempt.timeout.saturating_sub(now.since(came_at));
-                free_bytes = free_bytes.saturating_sub(bytes_on_link(&attempt));
+                free_bytes = free_bytes.saturating_sub(self.bytes_on_link(&attempt));
                 leaving.push(attempt);
             }
         }
@@ -120,6 +130,11 @@ impl Backlog {
     pub(super) fn record_ping(&mut self, id: u64, now: Time) {
         self.last_id = id;
         self.ping = Some((id, now));
+    }
+
+    /// Records the size of the answer to a request that has used the window.
+    pub(super) fn record_answer(&mut self, bytes: usize) {
+        self.answer_bytes = (3 * self.answer_bytes + bytes) / 4;
     }
 
     /// Records a reply. Notices, and replies to an earlier run of this host, have ids that this run has not used.

@@ -21,6 +21,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::unconstrained;
 
+use super::backlog::WINDOW_BYTES_MIN;
 use super::pace::BatchPace;
 use super::{NOT_YET_PAUSE, Router};
 use crate::protocol::batch::{BYTES_MAX, MESSAGES_MAX, batch_length, join};
@@ -53,6 +54,8 @@ pub(crate) struct Call<R> {
     pub(crate) once: Option<Box<Key>>,
     pub(crate) needs_entity: bool,
     pub(crate) deadline: Time,
+    /// From this time on, the call lets later ones go first on a full link, because they can still succeed.
+    pub(crate) late_at: Time,
     /// `None` once the caller has its result.
     pub(crate) caller: Option<oneshot::Sender<Result<R, EntityError>>>,
 }
@@ -88,11 +91,38 @@ struct WaitingCalls<R> {
     /// How many of the first calls are sent one by one, because their batch was refused for one of them.
     singles: usize,
     batch_length_max: usize,
+    /// The average size of a result in the last batch.
+    result_bytes: usize,
+}
+
+/// What the link to a shard's leader takes.
+#[derive(Clone, Copy)]
+struct LinkRoom {
+    /// Maximum size of a batch of several calls, with their results. A larger one could outlast its calls on a narrow link.
+    batch_bytes: usize,
+    is_full: bool,
+}
+
+impl LinkRoom {
+    const UNLIMITED: Self = Self { batch_bytes: usize::MAX, is_full: false };
+    /// Every link takes a batch of this size.
+    const BYTES_MIN: usize = WINDOW_BYTES_MIN / 2;
+
+    fn to(router: &Router, shard: u32, now: Time) -> Self {
+        let leader = router.likely_leader(shard);
+        if leader == router.node {
+            return Self::UNLIMITED;
+        }
+        match router.links.backlogs().get_mut(&leader) {
+            Some(link) => Self { batch_bytes: link.window_bytes(now) / 2, is_full: link.is_full_and_moves(now) },
+            None => Self { batch_bytes: Self::BYTES_MIN, is_full: false },
+        }
+    }
 }
 
 impl<R> WaitingCalls<R> {
     fn new() -> Self {
-        Self { calls: VecDeque::new(), bytes: 0, singles: 0, batch_length_max: FIRST_BATCH_LENGTH }
+        Self { calls: VecDeque::new(), bytes: 0, singles: 0, batch_length_max: FIRST_BATCH_LENGTH, result_bytes: 0 }
     }
 
     fn push(&mut self, mut call: Call<R>, router: &Router) {
@@ -115,15 +145,27 @@ impl<R> WaitingCalls<R> {
         self.calls.len() > in_flight * CALLS_PER_BATCH_IN_FLIGHT || self.bytes >= BYTES_MAX
     }
 
-    fn take_batch(&mut self) -> Vec<Call<R>> {
-        let first = self.calls.iter().take(if self.singles > 0 { 1 } else { self.batch_length_max });
-        let length = batch_length(first.map(|call| call.message.len()));
+    fn fits_any_link(&self) -> bool {
+        self.bytes + self.calls.len() * self.result_bytes <= LinkRoom::BYTES_MIN
+    }
+
+    fn take_batch(&mut self, room: LinkRoom, now: Time) -> Vec<Call<R>> {
+        let skips_late = room.is_full && self.singles == 0;
+        let start = if skips_late { self.calls.iter().position(|call| now < call.late_at).unwrap_or(0) } else { 0 };
+        let first = self.calls.range(start..).take(if self.singles > 0 { 1 } else { self.batch_length_max });
+        let mut bytes = 0;
+        let fitting = first.map(|call| call.message.len()).take_while(|message_bytes| {
+            bytes += message_bytes + self.result_bytes;
+            bytes <= room.batch_bytes
+        });
+        let length = batch_length(fitting).max(1);
         self.singles = self.singles.saturating_sub(1);
-        self.calls.drain(..length).inspect(|call| self.bytes -= call.bytes()).collect()
+        self.calls.drain(start..start + length).inspect(|call| self.bytes -= call.bytes()).collect()
     }
 
     /// Adapts the next batches to the size of the results of these calls. They grow only as fast as results confirm that.
     fn record_results(&mut self, calls: usize, bytes: usize) {
+        self.result_bytes = bytes / calls.max(1);
         let fitting = calls * RESULTS_BYTES / bytes.max(1);
         self.batch_length_max = self.batch_length_max.max(2 * calls).min(fitting).clamp(1, MESSAGES_MAX);
     }
@@ -334,7 +376,8 @@ impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
             pace.record_departure(now);
             *in_flight += 1;
             self.batch_count += 1;
-            let calls = waiting.take_batch();
+            let room = if waiting.fits_any_link() { LinkRoom::UNLIMITED } else { LinkRoom::to(router, shard, now) };
+            let calls = waiting.take_batch(room, now);
             let number = self.batch_count;
             let session =
                 idle_sessions.pop().filter(|idle| !idle.is_stale(now)).unwrap_or_else(|| router.new_session());

@@ -15,7 +15,7 @@ use raft_actor::{GroupId, NodeId};
 use tokio::sync::{Notify, mpsc, oneshot};
 
 use super::Router;
-use super::backlog::{Backlog, bytes_on_link};
+use super::backlog::Backlog;
 use super::links::Links;
 use crate::protocol::batch::batch_length;
 use crate::protocol::{HostRequest, encode};
@@ -71,6 +71,7 @@ pub(crate) struct Exchange {
 struct SentMessage {
     outcomes: Vec<Option<oneshot::Sender<Outcome>>>,
     notice: Option<ClientNotice>,
+    uses_window: bool,
 }
 
 impl SentMessage {
@@ -146,15 +147,16 @@ impl Exchange {
             let group = first.group;
             let kind = first.kind;
             let length = batch_length(alike.map(|attempt| attempt.request.len()));
-            let counted = rest.as_slice()[..length].iter().filter(|attempt| attempt.needs_window(router.node));
-            let bytes = counted.map(bytes_on_link).sum();
-            let (requests, outcomes) =
-                rest.by_ref().take(length).map(|attempt| (attempt.request, Some(attempt.outcome))).unzip();
             *id += 1;
-            self.sent().insert((to, *id), SentMessage { outcomes, notice: None });
+            let mut bytes = 0;
             if let Some(backlog) = self.links.backlogs().get_mut(&to) {
+                let counted = rest.as_slice()[..length].iter().filter(|attempt| attempt.needs_window(router.node));
+                bytes = counted.map(|attempt| backlog.bytes_on_link(attempt)).sum();
                 backlog.record_sent(*id, bytes, now);
             }
+            let (requests, outcomes) =
+                rest.by_ref().take(length).map(|attempt| (attempt.request, Some(attempt.outcome))).unzip();
+            self.sent().insert((to, *id), SentMessage { outcomes, notice: None, uses_window: bytes > 0 });
             let timeout_ms = u32::try_from(timeout.as_millis() + 1).unwrap_or(u32::MAX);
             router.host.send(to, group, Forward { id: *id, timeout_ms, kind, term: None, requests });
         }
@@ -185,9 +187,13 @@ pub(crate) fn to_host(id: u64, request: HostRequest) -> Forward {
 
 impl ExtensionListener for Exchange {
     fn on_reply(&self, from: NodeId, reply: ForwardReply) {
+        let uses_window = self.sent().get(&(from, reply.id)).is_some_and(|message| message.uses_window);
         if let Some(backlog) = self.links.backlogs().get_mut(&from)
             && let Some(clock) = self.clock.get()
         {
+            if uses_window {
+                reply.outcomes.iter().flatten().for_each(|answer| backlog.record_answer(answer.len()));
+            }
             backlog.record_reply(reply.id, clock.now());
             if backlog.has_waiting() {
                 self.has_room.notify_one();

@@ -26,8 +26,10 @@ const MTU: usize = 1_400;
 #[derive(Default)]
 struct Path {
     drops_large: AtomicBool,
+    has_no_probe_results: AtomicBool,
     /// Zero for no limit.
     bytes_per_second: AtomicUsize,
+    queued_bytes: AtomicUsize,
     carried_bytes: AtomicUsize,
     failed_probes: AtomicUsize,
 }
@@ -53,28 +55,35 @@ impl Transport for PathTransport {
     }
 }
 
+fn frame_bytes(envelope: &Envelope) -> usize {
+    let mut frame = Vec::new();
+    codec::encode(envelope, u32::MAX, &mut frame).expect("it fits");
+    frame.len()
+}
+
 async fn carry(mut queued: mpsc::UnboundedReceiver<Envelope>, inner: Rc<dyn Outbound>, path: Arc<Path>) {
     let mut owed = Duration::ZERO;
     while let Some(envelope) = queued.recv().await {
-        let mut frame = Vec::new();
-        codec::encode(&envelope, u32::MAX, &mut frame).expect("it fits");
-        if frame.len() > MTU && path.drops_large.load(SeqCst) {
+        let bytes = frame_bytes(&envelope);
+        path.queued_bytes.fetch_sub(bytes, SeqCst);
+        if bytes > MTU && path.drops_large.load(SeqCst) {
             continue;
         }
         if let rate @ 1.. = path.bytes_per_second.load(SeqCst) {
-            owed += Duration::from_secs_f64(frame.len() as f64 / rate as f64);
+            owed += Duration::from_secs_f64(bytes as f64 / rate as f64);
         }
         // A timer cannot wait for as little as a small message takes.
         if owed >= Duration::from_millis(10) {
             tokio::time::sleep(std::mem::take(&mut owed)).await;
         }
-        path.carried_bytes.fetch_add(frame.len(), SeqCst);
+        path.carried_bytes.fetch_add(bytes, SeqCst);
         inner.send(envelope);
     }
 }
 
 impl Outbound for PathOutbound {
     fn send(&self, envelope: Envelope) -> bool {
+        self.path.queued_bytes.fetch_add(frame_bytes(&envelope), SeqCst);
         self.queue.send(envelope).is_ok()
     }
 
@@ -93,7 +102,9 @@ impl Outbound for PathOutbound {
     fn probe_large_packets(&self, _: NodeId, _: Duration) -> Probe<LargePackets> {
         let are_dropped = self.path.drops_large.load(SeqCst);
         self.path.failed_probes.fetch_add(are_dropped.into(), SeqCst);
-        Box::pin(async move { if are_dropped { LargePackets::Dropped } else { LargePackets::Pass } })
+        let failure =
+            if self.path.has_no_probe_results.load(SeqCst) { LargePackets::Unknown } else { LargePackets::Dropped };
+        Box::pin(async move { if are_dropped { failure } else { LargePackets::Pass } })
     }
 }
 
@@ -105,7 +116,7 @@ struct Hosts {
 }
 
 impl Hosts {
-    async fn start(third_priority: u8) -> Outcome<Self> {
+    async fn start() -> Outcome<Self> {
         let network = LocalNetwork::default();
         let data = tempfile::tempdir()?;
         let paths: [Arc<Path>; 3] = Default::default();
@@ -116,7 +127,6 @@ impl Hosts {
                 .data_dir(data.path().join(id.to_string()))
                 .log_segment_bytes(1 << 20)
                 .transport(PathTransport(network.transport(id), Arc::clone(path)))
-                .election_priority(if id == 3 { third_priority } else { 1 })
                 .settings(Settings { election_timeout_ms_min: 600, heartbeat_ms: 100, ..Settings::default() })
                 .peers((1..=3_u64).map(|peer| (peer, format!("local:{peer}"))));
             all.push(EntityHost::start(builder, EntityOptions::new(SHARDS)).await?);
@@ -150,30 +160,42 @@ impl Hosts {
     }
 }
 
-/// The clients offer five times as much as the link carries within their timeout.
-#[actix_rt::test]
-async fn most_bytes_on_a_full_link_are_those_of_calls_that_succeed() -> Outcome {
-    const CALL_BYTES: usize = 1_000;
+/// Lets clients at host 3 call one shard of host 1, first over a good link, and then over a narrow one from the host `narrow`. The clients
+/// offer many times as much as that link carries within their timeout. `call` returns the bytes that a success has needed on that link.
+async fn assert_full_link_is_useful(
+    narrow: usize,
+    clients: usize,
+    call: impl AsyncFn(&Entities<Office>, &str) -> Option<usize>,
+) -> Outcome {
     const BYTES_PER_SECOND: usize = 100_000;
-    let hosts = Hosts::start(0).await?;
-    wait_until(|| hosts.planned_leaders(3) == 0).await;
-    let path = &hosts.paths[2];
-    path.bytes_per_second.store(BYTES_PER_SECOND, SeqCst);
+    let hosts = Hosts::start().await?;
+    let shards = hosts.all[0].admin().shards();
+    let shard = shards.iter().position(|shard| shard.planned_leader == 1.into()).expect("each host leads some");
+    let key = key_in(shard as u32, SHARDS);
+    let path = &hosts.paths[narrow - 1];
     let office = hosts.all[2].entities().with_timeout(Duration::from_secs(3));
-    let successes = Cell::new(0);
-    let clients = join_all((0..1_500).map(async |client| {
-        let archive = office.entity::<Archive>(format!("client {client}"));
+    let useful = Cell::new(0);
+    let clients = join_all((0..clients).map(async |_| {
         loop {
-            let outcome = archive.call(Paper(vec![0; CALL_BYTES].into())).await;
-            successes.set(successes.get() + usize::from(outcome.is_ok()));
+            let bytes = call(&office, &key).await;
+            useful.set(useful.get() + bytes.unwrap_or(0));
         }
     }));
+    let carry = async |seconds| {
+        let before = path.carried_bytes.load(SeqCst);
+        wait_until(|| path.carried_bytes.load(SeqCst) > before + seconds * BYTES_PER_SECOND).await;
+        path.carried_bytes.load(SeqCst) - before
+    };
     let measure = async {
-        wait_until(|| path.carried_bytes.load(SeqCst) > 5 * BYTES_PER_SECOND).await;
-        let carried_before = path.carried_bytes.load(SeqCst);
-        successes.set(0);
-        wait_until(|| path.carried_bytes.load(SeqCst) > carried_before + 8 * BYTES_PER_SECOND).await;
-        (successes.get() * CALL_BYTES, path.carried_bytes.load(SeqCst) - carried_before)
+        carry(5).await;
+        path.bytes_per_second.store(BYTES_PER_SECOND, SeqCst);
+        // The requests that have left for the good link arrive too late.
+        carry(2).await;
+        wait_until(|| path.queued_bytes.load(SeqCst) < BYTES_PER_SECOND).await;
+        carry(3).await;
+        useful.set(0);
+        let carried = carry(8).await;
+        (useful.get(), carried)
     };
     let (useful, carried) = tokio::select! {
         measured = measure => measured,
@@ -186,8 +208,24 @@ async fn most_bytes_on_a_full_link_are_those_of_calls_that_succeed() -> Outcome 
 }
 
 #[actix_rt::test]
+async fn most_bytes_on_a_full_link_are_those_of_calls_that_succeed() -> Outcome {
+    assert_full_link_is_useful(3, 1_500, async |office, key| {
+        office.entity::<Archive>(key).call(Paper(vec![0; 1_000].into())).await.ok().map(|_| 1_000)
+    })
+    .await
+}
+
+#[actix_rt::test]
+async fn most_bytes_on_a_full_way_back_are_those_of_results_that_arrive_in_time() -> Outcome {
+    assert_full_link_is_useful(1, 400, async |office, key| {
+        office.entity::<Desk>(key).call(Print(3_000)).await.ok().map(|result| result.len())
+    })
+    .await
+}
+
+#[actix_rt::test]
 async fn host_behind_a_wrong_mtu_is_unready_and_leads_nothing_until_a_probe_passes() -> Outcome {
-    let hosts = Hosts::start(1).await?;
+    let hosts = Hosts::start().await?;
     assert_eq!(hosts.planned_leaders(3), 2);
     hosts.paths[2].drops_large.store(true, SeqCst);
     hosts.call_with_large_messages(3).await;
@@ -198,7 +236,13 @@ async fn host_behind_a_wrong_mtu_is_unready_and_leads_nothing_until_a_probe_pass
     wait_until(|| hosts.planned_leaders(3) == 0).await;
     hosts.wait_until_ready(1).await;
 
-    hosts.paths[2].drops_large.store(false, SeqCst);
+    let path = &hosts.paths[2];
+    path.has_no_probe_results.store(true, SeqCst);
+    let probes_before = path.failed_probes.load(SeqCst);
+    wait_until(|| path.failed_probes.load(SeqCst) > probes_before + 4).await;
+    hosts.all[2].admin().check_ready().await.expect_err("no probe has passed");
+
+    path.drops_large.store(false, SeqCst);
     hosts.wait_until_ready(3).await;
     wait_until(|| hosts.planned_leaders(3) == 2).await;
     hosts.shutdown().await;
@@ -207,7 +251,7 @@ async fn host_behind_a_wrong_mtu_is_unready_and_leads_nothing_until_a_probe_pass
 
 #[actix_rt::test]
 async fn hosts_that_are_all_behind_a_wrong_mtu_stay_ready() -> Outcome {
-    let hosts = Hosts::start(1).await?;
+    let hosts = Hosts::start().await?;
     hosts.paths.iter().for_each(|path| path.drops_large.store(true, SeqCst));
     hosts.call_with_large_messages(3).await;
     // A round has two probes.

@@ -21,16 +21,18 @@ const PATIENCE: u32 = 2;
 const NOTICE_COUNTS_FOR: u32 = 30;
 
 pub(crate) async fn watch(router: &Router) {
-    let mut has_failed_before = false;
+    let mut unreached = Hosts::new();
     let mut turn = 0;
     loop {
+        let has_failed_before = !unreached.is_empty();
         if !has_failed_before {
             router.links.has_trouble.notified().await;
         }
         let mut others = Vec::from_iter(router.directory.raft.status().addresses.keys().copied());
         others.retain(|host| *host != router.node);
         turn += 1;
-        let unreached = probe(router, &others, turn).await;
+        unreached = probe(router, &others, turn).await.unwrap_or(unreached);
+        unreached.retain(|host| others.contains(host));
         let has_failed = !unreached.is_empty();
         if has_failed || has_failed_before {
             record_notice(router, router.node, has_failed);
@@ -47,7 +49,6 @@ pub(crate) async fn watch(router: &Router) {
         } else if was_worse_off && !has_failed {
             tracing::info!(node = %router.node, "the large packets of this host arrive again");
         }
-        has_failed_before = has_failed;
         router.sleep(router.election_timeout() * if has_failed { PATIENCE } else { 1 }).await;
     }
 }
@@ -55,8 +56,8 @@ pub(crate) async fn watch(router: &Router) {
 pub(super) const ADVICE: &str =
     "its large packets reach no other host, although small ones do. Check the MTU of its network path";
 
-/// Returns the hosts that only small packets reach. Returns none if a large packet reaches any host.
-async fn probe(router: &Router, others: &[NodeId], turn: usize) -> Hosts {
+/// Returns the hosts that only small packets reach. The set is empty if a large packet reaches any host. `None` if no probe has a result.
+async fn probe(router: &Router, others: &[NodeId], turn: usize) -> Option<Hosts> {
     let unit = router.election_timeout();
     let probe = async |(at, host): (usize, &NodeId)| {
         // One host usually gives the answer, so the others are not asked at once.
@@ -69,13 +70,13 @@ async fn probe(router: &Router, others: &[NodeId], turn: usize) -> Hosts {
     let mut unreached = Hosts::new();
     while let Some((host, found)) = probes.next().await {
         if found == LargePackets::Pass {
-            return Hosts::new();
+            return Some(Hosts::new());
         }
         if found == LargePackets::Dropped {
             unreached.insert(host);
         }
     }
-    unreached
+    if unreached.is_empty() { None } else { Some(unreached) }
 }
 
 /// Records what a host has found out about its own packets.
