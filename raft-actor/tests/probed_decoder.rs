@@ -54,6 +54,9 @@ async fn panic_at_a_probe_reaches_no_hook() {
     let raft = host.start(Till::default()).await.unwrap().with_timeout(Duration::from_secs(60));
 
     raft.add(5).await.unwrap();
+    // The start has searched the type for collections, which fails the decoder too.
+    HOOK_CALLS.store(0, Ordering::Relaxed);
+    FAILED_DECODINGS.store(0, Ordering::Relaxed);
     raft.snapshot().await.unwrap();
     assert_ne!(FAILED_DECODINGS.load(Ordering::Relaxed), 0, "the snapshot was probed");
     assert_eq!(HOOK_CALLS.load(Ordering::Relaxed), 0);

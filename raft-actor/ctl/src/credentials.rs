@@ -80,15 +80,18 @@ impl Credentials {
     }
 }
 
-/// Returns TLS settings with the algorithms that the nodes use. They trust the public CAs.
+/// Returns TLS settings with the algorithms that the program has installed, or else those of the nodes. They trust the public CAs.
 #[cfg(feature = "tls")]
 fn tls_builder() -> ureq::tls::TlsConfigBuilder {
+    use raft_transport::tls::rustls::crypto;
+
     #[allow(
         deprecated,
         reason = "only for its lack of post-quantum algorithms; the alternative takes minutes to build"
     )]
-    let algorithms = raft_transport::tls::rustls::crypto::ring::default_provider();
-    ureq::tls::TlsConfig::builder().unversioned_rustls_crypto_provider(algorithms.into())
+    let algorithms =
+        crypto::CryptoProvider::get_default().cloned().unwrap_or_else(|| crypto::ring::default_provider().into());
+    ureq::tls::TlsConfig::builder().unversioned_rustls_crypto_provider(algorithms)
 }
 
 #[cfg(feature = "tls")]

@@ -18,11 +18,11 @@ pub(super) async fn check_address(
 ) -> actix_web::Result<HttpResponse> {
     let admin = target.first_group()?;
     let timeout = request_timeout(&http, TIMEOUT_MS_DEFAULT)?;
-    let bad = |detail: String| BadRequest::Membership { detail };
+    let bad = |detail: String| BadRequest::Address { detail };
     let AddressRequest { id, address } = read_json(body, BODY_BYTES_MAX, timeout, bad).await?;
     let address = address.trim();
     if let Some(Err(wrong)) = admin.node.address_rule.map(|rule| rule(address)) {
-        return Err(bad(format!("the address of node {id} cannot be used: {wrong}; nothing was changed")).into());
+        return Err(bad(format!("the address of node {id} cannot be used: {wrong}")).into());
     }
     let owner = match tokio::time::timeout(timeout, admin.node.host.identify(address.to_owned())).await {
         Ok(Ok(owner)) => owner,
@@ -42,6 +42,5 @@ pub(super) async fn check_address(
     };
     let asked = admin.status().node_id;
     let advice = format!("Give the address at which node {id} listens for other nodes: its --listen, not its --http");
-    Err(bad(format!("at {address}, node {asked} finds {found}, and not node {id}. Nothing was changed. {advice}"))
-        .into())
+    Err(bad(format!("at {address}, node {asked} finds {found}, and not node {id}. {advice}")).into())
 }

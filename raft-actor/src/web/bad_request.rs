@@ -22,6 +22,9 @@ pub(super) enum BadRequest {
     /// The body is not a valid membership.
     #[error("{detail}; expected {{\"voters\":[1,2,4],\"learners\":[5],\"peers\":{{\"4\":\"127.0.0.1:7104\"}}}}")]
     Membership { detail: String },
+    /// The request names no usable address of a node, or another server has that address.
+    #[error("{detail}")]
+    Address { detail: String },
     /// The body did not arrive within the request's timeout.
     #[error("the body did not arrive within {timeout_ms} ms; nothing was changed")]
     BodyTooSlow { timeout_ms: u128 },
@@ -69,7 +72,7 @@ impl BadRequest {
         match self {
             Self::Parameter { .. } => ErrorCode::BadParameter,
             Self::Transfer { .. } => ErrorCode::BadJson,
-            Self::Membership { .. } => ErrorCode::BadMembership,
+            Self::Membership { .. } | Self::Address { .. } => ErrorCode::BadMembership,
             Self::BodyTooSlow { .. } => ErrorCode::BodyTooSlow,
             Self::ForeignPage => ErrorCode::ForeignPage,
             Self::Precondition { .. } => ErrorCode::BadPrecondition,
@@ -83,9 +86,11 @@ impl BadRequest {
 impl ResponseError for BadRequest {
     fn status_code(&self) -> StatusCode {
         match self {
-            Self::Parameter { .. } | Self::Transfer { .. } | Self::Membership { .. } | Self::Precondition { .. } => {
-                StatusCode::BAD_REQUEST
-            }
+            Self::Parameter { .. }
+            | Self::Transfer { .. }
+            | Self::Membership { .. }
+            | Self::Address { .. }
+            | Self::Precondition { .. } => StatusCode::BAD_REQUEST,
             Self::GroupMissing { .. } => StatusCode::BAD_REQUEST,
             Self::NoSuchGroup => StatusCode::NOT_FOUND,
             Self::ForeignPage => StatusCode::FORBIDDEN,

@@ -13,6 +13,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, ValueEnum};
 use serde_json::json;
+use tokio::signal::unix::{SignalKind, signal};
 
 use crate::comparison::etcd;
 use crate::options::RaftBench;
@@ -113,6 +114,18 @@ pub fn run_if_server() -> Option<ExitCode> {
 /// # Errors
 /// If a program is missing or does not start, if a request fails, or if a cluster does not keep its leader.
 pub async fn run(bench: PostgresBench) -> Result<(), Box<dyn Error>> {
+    // A signal drops the measurement, which stops the servers and removes their gigabytes of data.
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
+    tokio::select! {
+        biased;
+        _ = interrupt.recv() => Err("the measurement was interrupted".into()),
+        _ = terminate.recv() => Err("the measurement was terminated".into()),
+        outcome = measure_all(bench) => outcome,
+    }
+}
+
+async fn measure_all(bench: PostgresBench) -> Outcome<()> {
     let work =
         format!("raft-bench --threads processes --store wal --transport tcp --payload 12 --seconds {}", bench.seconds);
     let mut options = RaftBench::try_parse_from(work.split(' '))?;
