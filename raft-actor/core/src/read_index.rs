@@ -19,11 +19,6 @@ const READ_WAITS_PER_HEARTBEAT: u32 = 20;
 /// About this many heartbeats for reads are in flight at most. More would fill a narrow link, and delay the replies until the leader steps down.
 const ROUNDS_PER_ROUND_TRIP: u32 = 10;
 
-/// Returns how long a read waits for a heartbeat while an earlier one has no replies.
-pub(crate) fn wait_for_round(heartbeat: Duration, round_trip: Duration) -> Duration {
-    (heartbeat / READ_WAITS_PER_HEARTBEAT).max(round_trip / ROUNDS_PER_ROUND_TRIP)
-}
-
 /// The reads that wait for confirmation by a quorum.
 #[derive(Debug, Clone, Hash, Default)]
 pub(crate) struct ReadIndex {
@@ -45,6 +40,14 @@ struct PendingRead {
 }
 
 impl ReadIndex {
+    /// Returns how long a read waits for a heartbeat while an earlier one has no replies.
+    pub(crate) fn wait_for_round(&self, heartbeat: Duration, round_trip: Duration) -> Duration {
+        let usual = heartbeat / READ_WAITS_PER_HEARTBEAT;
+        // Each heartbeat in flight has a waiting read, so a few reads cannot fill the link.
+        let are_few = self.waiting.len() <= ROUNDS_PER_ROUND_TRIP as usize;
+        if are_few { usual } else { usual.max(round_trip / ROUNDS_PER_ROUND_TRIP) }
+    }
+
     /// Adds a read. `index` is the commit index (or the index of the leader's no-op, if that is not committed yet), and
     /// `last_round` the number of the last message sent.
     pub(crate) fn add_read(&mut self, id: ReadId, index: LogIndex, last_round: Round) {

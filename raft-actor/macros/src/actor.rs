@@ -40,7 +40,7 @@ pub(crate) fn expand(input: ParseStream<'_>) -> syn::Result<TokenStream> {
     let version = state.version.iter();
     let dates = need_for_dates(&state, &checks);
     let declares_by_hand = of_state_machine.iter().any(|method| method.sig.ident == "needs_date_and_random");
-    let undeclared = warn_of_undeclared_dates(&state, &handlers).filter(|_| !declares_by_hand);
+    let undeclared = if declares_by_hand { None } else { warn_of_undeclared_dates(&state, &handlers) };
     let methods = quote!(#(fn version(&self) -> u32 { #version })* #dates #(#of_state_machine)*);
     let module = declare_module(name, &state.item.vis, &state.module, &messages, &state.actors);
     let (client_trait, client_impl) = client_methods(&state, &messages, &types);

@@ -55,16 +55,19 @@ fn read_whole<T: DeserializeOwned + Send>(input: &mut dyn Read, names_field: boo
     if skipped::is_surveying() {
         input.read_to_end(&mut first)?;
     }
+    let mut failure = None;
     if first.len() < PIECE_BYTES || skipped::is_surveying() {
-        let decoded = super::decode(&first);
-        // Only a stream knows in which field it fails.
-        if decoded.is_ok() || !names_field {
-            return decoded.map_err(io::Error::other);
+        match super::decode(&first) {
+            // Only a stream knows in which field it fails.
+            Err(error) if names_field => failure = Some(error),
+            decoded => return decoded.map_err(io::Error::other),
         }
     }
     let mut decoded = None;
     decode_on_large_stack(first, input, &mut |input| decoded = Some(decode_stream(input, names_field)));
-    decoded.expect("the state was decoded, or could not be").map_err(io::Error::other)
+    let state = decoded.expect("the state was decoded, or could not be").map_err(io::Error::other)?;
+    // A start makes only the first attempt, so a success on another thread does not count.
+    failure.map_or(Ok(state), |error| Err(io::Error::other(error)))
 }
 
 /// Calls `decode` with the whole input, of which `first` has been read. The nesting depth is not known before the whole
@@ -238,6 +241,18 @@ mod tests {
     use serde::Deserialize;
 
     use super::*;
+
+    #[test]
+    fn check_fails_although_only_its_first_attempt_does() {
+        thread_local!(static FAILS: std::cell::Cell<bool> = const { std::cell::Cell::new(false) });
+        #[derive(Serialize, Deserialize)]
+        struct Moody(#[serde(deserialize_with = "read")] u8);
+        fn read<'de, D: serde::Deserializer<'de>>(from: D) -> Result<u8, D::Error> {
+            if FAILS.get() { Err(serde::de::Error::custom("not on this thread")) } else { u8::deserialize(from) }
+        }
+        FAILS.set(true);
+        assert!(is_undecodable(&check::<Moody>(&mut [7].as_slice()).unwrap_err()));
+    }
 
     #[test]
     fn failed_check_names_the_field_that_has_the_wrong_type() {

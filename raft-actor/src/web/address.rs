@@ -41,6 +41,6 @@ pub(super) async fn check_address(
         AddressOwner::OtherProtocol => "an HTTP port or another kind of server".to_owned(),
     };
     let asked = admin.status().node_id;
-    let advice = format!("Give the address at which node {id} listens for other nodes: its --listen, not its --http");
+    let advice = format!("Give the address at which node {id} listens for other nodes, and not that for HTTP");
     Err(bad(format!("at {address}, node {asked} finds {found}, and not node {id}. {advice}")).into())
 }

@@ -27,7 +27,10 @@ pub(crate) fn start(node: &Client, args: &[&str]) -> Child {
 #[track_caller]
 pub(crate) fn run_expecting_success(args: &[&str]) -> String {
     let output = run(args);
-    assert!(output.status.success() && output.stderr.is_empty(), "{args:?}: {output:?}");
+    // A node that was just started may not listen yet when `add` looks for it.
+    let errors = String::from_utf8_lossy(&output.stderr);
+    let is_quiet = errors.lines().all(|line| line.starts_with("raftctl: warning: could not confirm that node"));
+    assert!(output.status.success() && is_quiet, "{args:?}: {output:?}");
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
@@ -79,7 +82,10 @@ fn add_refuses_an_address_at_which_something_else_answers() {
     let http = cluster.clients[3].base().trim_start_matches("http://").to_owned();
     for (address, found) in [(&http, "an HTTP port"), (&addresses[1], "node 5"), (&other.ports.raft(0), "node 1")] {
         let refusal = expect_failure_on(&follower, &["add", &format!("4={address}")]);
-        assert!(refusal.contains(&format!("finds {found}")) && refusal.contains("--listen"), "{refusal}");
+        assert!(
+            refusal.contains(&format!("finds {found}")) && refusal.contains("listens for other nodes"),
+            "{refusal}"
+        );
     }
     assert_eq!(json_output(&follower, &["status"])[0]["addresses"]["4"], Value::Null);
 
@@ -90,7 +96,9 @@ fn add_refuses_an_address_at_which_something_else_answers() {
     let forced = run(&["--node", follower.base(), "add", "--learner", "--force", &format!("6={http}")]);
     let warning = String::from_utf8_lossy(&forced.stderr);
     assert!(forced.status.success() && warning.contains("finds an HTTP port"), "{forced:?}");
-    assert!(expect_success_on(&follower, &["add", &format!("4={}", addresses[0])]).contains("voters 1, 2, 3, 4"));
+    let right = run(&["--node", follower.base(), "add", &format!("4={}", addresses[0])]);
+    assert!(String::from_utf8_lossy(&right.stdout).contains("voters 1, 2, 3, 4"), "{right:?}");
+    assert!(right.stderr.is_empty(), "{right:?}");
 }
 
 #[test]

@@ -62,11 +62,13 @@ impl<'a> Deployment<'a> {
 
     /// Returns how long an operation takes for a client at this place, in milliseconds.
     ///
-    /// It makes no difference whether the client asks the leader itself, or a member at its own place that forwards the
-    /// request.
+    /// The client asks a member at its own place, or else the leader.
     pub fn latency_ms(&self, operation: Operation, client: usize) -> f64 {
         let to_leader = self.trips.between(client, self.leader);
+        let is_at_follower = client != self.leader && self.members.contains(&client);
         match operation {
+            // That follower and the leader are a majority.
+            Operation::Read if is_at_follower && self.members.len() <= 3 => to_leader,
             Operation::Write | Operation::Read => to_leader + self.majority_ms(),
             Operation::LeaseRead => to_leader,
             Operation::StaleRead => {

@@ -50,7 +50,7 @@ fn write_latency_is_client_trip_plus_quorum_trip() {
     let members = vec![0, 1, 2];
     let deployment = Deployment { trips: &trips, members: members.clone(), leader: 0 };
     assert_eq!(deployment.majority_ms(), 11.0, "to b and back; both directions were measured");
-    assert_eq!(Operation::ALL.map(|operation| deployment.latency_ms(operation, 2)), [51.0, 51.0, 40.0, 0.0]);
+    assert_eq!(Operation::ALL.map(|operation| deployment.latency_ms(operation, 2)), [51.0, 40.0, 40.0, 0.0]);
     assert_eq!(Operation::ALL.map(|operation| deployment.latency_ms(operation, 3)), [211.0, 211.0, 200.0, 200.0]);
     let four = Deployment { members: vec![0, 1, 2, 3], ..deployment.clone() };
     assert_eq!(four.majority_ms(), 40.0, "a majority of four is three");

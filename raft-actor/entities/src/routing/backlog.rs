@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use raft_actor::consensus::Time;
 
-use super::exchange::Attempt;
+use super::attempt::Attempt;
 
 /// The window of a link that has carried little lately.
 pub(super) const WINDOW_BYTES_MIN: usize = 32 << 10;

@@ -5,16 +5,16 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use bytes::Bytes;
+use raft_actor::NodeId;
 use raft_actor::clock::Clock;
 use raft_actor::envelope::{Forward, ForwardError, ForwardKind, ForwardReply};
 use raft_actor::host::{ExtensionListener, HostExtension};
 use raft_actor::remote::ClientNotice;
 use raft_actor::transport::ClientRequest;
-use raft_actor::{GroupId, NodeId};
 use tokio::sync::{Notify, mpsc, oneshot};
 
 use super::Router;
+pub(crate) use super::attempt::{Attempt, AttemptError, Outcome};
 use super::backlog::Backlog;
 use super::links::Links;
 use crate::protocol::batch::batch_length;
@@ -24,28 +24,6 @@ use crate::protocol::{HostRequest, encode};
 const TURN_REQUESTS_MAX: usize = 1_024;
 /// Maximum size of a request to a host itself that does not wait for a full link.
 const SMALL_HOST_REQUEST_BYTES: usize = 256;
-
-/// Why a host has not served a request.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum AttemptError {
-    Member(ForwardError),
-    DiskFull,
-    /// Its member cannot apply the log, and knows no leader.
-    CannotApply,
-}
-
-pub(crate) type Outcome = Result<Bytes, AttemptError>;
-
-/// One request to one host.
-pub(crate) struct Attempt {
-    pub(crate) host: NodeId,
-    pub(crate) group: GroupId,
-    pub(crate) kind: ForwardKind,
-    pub(crate) request: Bytes,
-    pub(crate) timeout: Duration,
-    /// Dropped if the connection is lost.
-    pub(crate) outcome: oneshot::Sender<Outcome>,
-}
 
 impl Attempt {
     /// Returns whether the request waits while its link is full. Pings and the like do not, because they examine that link. Nor does a

@@ -5,6 +5,7 @@
 //! The [engine](raft_actor::client::engine) decides what follows each attempt.
 
 mod ages;
+mod attempt;
 mod backlog;
 pub(crate) mod calls;
 mod departures;

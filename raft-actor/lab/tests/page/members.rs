@@ -14,7 +14,8 @@ fn table_shows_the_builds_and_a_held_switch() {
         "const members = {1: 'aa', 2: 'aa', 3: 'bb'}, waits_for = 'node 3 holds the switch to build bb'; \
          for (const id of [1, 2, 3]) nodes[id].status.builds = \
            {own: members[id], in_charge: 'aa', is_standby: id === 3, members, waits_for, is_held: true}; \
-         await passUntil(() => health().endsWith('switch held') && rows().every((row) => row.includes('build')), 200);",
+         await passUntil(() => health().endsWith('switch held') && rows().some((row) => row.includes('standby')) \
+           && rows().every((row) => row.includes('build')), 200);",
     );
     let line = "good: Leader S1, term 2 · majority: 3 of 3 voters · no lag · build aa in charge · switch held";
     assert_eq!(tab.get::<String>("health()"), line);

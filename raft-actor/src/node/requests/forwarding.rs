@@ -19,12 +19,11 @@
 //! A removed node hears of no new leader, so it parks nothing. It refuses at once what it cannot forward.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_actor_core::{Commands, Configuration, Input, NodeId, Term, Time};
+use raft_actor_core::{Configuration, Input, NodeId, Term, Time};
 
 use super::duplicates::RecentForwards;
 use super::leader_request::LeaderRequest;
@@ -40,12 +39,13 @@ use crate::node::membership::leadership::Transfer;
 use crate::node::membership::removal;
 use crate::node::parts::{Part, RoleChange};
 use crate::node::snapshots::disk_space;
-use crate::state_machine::entry;
 
 mod queries;
+mod sessions;
 mod sizes;
 mod unserved;
 
+use sessions::session_command_ranges;
 use sizes::count_fitting_in_forward;
 
 /// How long a request waits before it is tried again after the leader has sent it back. Doubles with each attempt that
@@ -583,18 +583,6 @@ impl Forwarding {
 /// Returns the only outcome in the answer to a read index request, a membership change or a transfer.
 fn only_outcome(mut outcomes: Vec<Result<Bytes, ForwardError>>) -> Result<Bytes, ForwardError> {
     outcomes.pop().unwrap_or(Err(ForwardError::Unknown))
-}
-
-/// Returns the positions of the commands that belong to sessions, as ranges within the request.
-fn session_command_ranges(commands: &Commands) -> Vec<Range<usize>> {
-    let mut runs: Vec<Range<usize>> = Vec::new();
-    for (place, _) in commands.iter().enumerate().filter(|(_, framed)| entry::needs_time_stamp(framed)) {
-        match runs.last_mut() {
-            Some(run) if run.end == place => run.end += 1,
-            Some(_) | None => runs.push(place..place + 1),
-        }
-    }
-    runs
 }
 
 #[cfg(test)]

@@ -78,7 +78,9 @@ impl Database {
         let quorum = if has_standbys { QUORUM } else { "" };
         write!(OpenOptions::new().append(true).open(file)?, "{SETTINGS}{quorum}")?;
         self.start_next_server()?;
-        poll(|| self.sql("SELECT 1").ok()).await.ok_or_else(|| self.failure("does not start"))?;
+        if poll(|| self.sql("SELECT 1").ok()).await.is_none() {
+            self.sql("SELECT 1").map_err(|error| self.failure(&format!("does not answer ({error})")))?;
+        }
         Ok(())
     }
 

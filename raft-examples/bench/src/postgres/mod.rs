@@ -68,7 +68,9 @@ pub struct PostgresBench {
 
 impl PostgresBench {
     fn programs(&self) -> Outcome<PathBuf> {
-        let in_path = || env::split_paths(&env::var_os("PATH")?).find(|directory| directory.join("initdb").is_file());
+        // A directory in PATH may have links to only some of the programs.
+        let real_initdb = |directory: PathBuf| directory.join("initdb").canonicalize().ok();
+        let in_path = || Some(env::split_paths(&env::var_os("PATH")?).find_map(real_initdb)?.parent()?.to_owned());
         let advice =
             "there is no initdb in PATH. Install PostgreSQL, and give the directory of initdb with --programs DIR";
         Ok(std::path::absolute(self.programs.clone().or_else(in_path).ok_or(advice)?)?)

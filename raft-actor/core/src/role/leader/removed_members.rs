@@ -20,7 +20,8 @@
 //! know whether its predecessor has done so. If the removal was known to be committed when the new leader was elected,
 //! notifying was the predecessor's task.
 
-use super::{HeartbeatFields, Leader, ReplicatedPeer, send_empty};
+use super::heartbeats::{HeartbeatFields, send_empty};
+use super::{Leader, ReplicatedPeer};
 use crate::common_state::CommonState;
 use crate::progress::Progress;
 use crate::{Effect, Effects, LogIndex, LogPosition, NodeId, Round, Time};

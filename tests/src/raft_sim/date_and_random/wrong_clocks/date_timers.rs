@@ -1,6 +1,6 @@
 //! Checks the timers at dates: amid wrong calendars, in an idle group, and after a stop of all servers.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use raft_actor::RaftClient;
 use raft_simulator::Violation;
@@ -18,7 +18,10 @@ impl Script<'_> {
         let all = self.ask(node, |raft| Box::pin(async move { raft.ask(AllReminders).await.ok() }))?;
         let Reminders { promised, fired, waiting } = &all;
         self.require("date_timer_is_never_early", fired.iter().all(|(number, at)| *at >= promised[*number]), &all)?;
-        self.require("date_timer_never_moves", waiting.iter().all(|(number, date)| *date == promised[*number]), &all)?;
+        // A timer rounds its date up to a millisecond.
+        let is_at = |date: SystemTime, wanted| date.duration_since(wanted).is_ok_and(|late| late.as_millis() == 0);
+        let is_unmoved = waiting.iter().all(|(number, date)| is_at(*date, promised[*number]));
+        self.require("date_timer_never_moves", is_unmoved, &all)?;
         let mut numbers = Vec::from_iter(fired.iter().chain(waiting).map(|(number, _)| *number));
         numbers.sort_unstable();
         self.require("date_timer_fires_once", numbers.into_iter().eq(0..promised.len()), &all)?;
