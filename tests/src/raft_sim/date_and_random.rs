@@ -12,7 +12,7 @@ use raft_actor::messages::{HandlesCommand, HandlesQuery};
 use raft_simulator::{Failure, Report, Request, SimCluster, SimRng};
 
 use super::RunConfig;
-use lottery::{Last, Lottery, Sell};
+use lottery::{Forget, Last, Lottery, Sell};
 
 /// Runs the clusters of this seed. If `traced`, every event goes to standard output.
 ///
@@ -23,9 +23,10 @@ pub fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
     let cluster =
         run.configure(SimCluster::<Lottery<true>>::of(run.nodes)).clients(2).snapshot_message_bytes_max(4_000);
     if traced { cluster.traced() } else { cluster }.run(run.seed, |_: usize, chance: &mut SimRng| {
-        match chance.happens(700_000) {
-            true => Request::Write(Lottery::<true>::wrap_command(Sell { has_blanks: false })),
-            false => Request::Read(Lottery::<true>::wrap_query(Last(3))),
+        match chance.between(0..=99) {
+            0..=3 => Request::Write(Lottery::<true>::wrap_command(Forget)),
+            4..=69 => Request::Write(Lottery::<true>::wrap_command(Sell { has_blanks: false })),
+            _ => Request::Read(Lottery::<true>::wrap_query(Last(3))),
         }
     })?;
     wrong_clocks::run(&run, traced)

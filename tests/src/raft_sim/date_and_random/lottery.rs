@@ -56,6 +56,11 @@ pub(super) struct Sell {
 #[rtype(result = "()")]
 struct Bonus(u64);
 
+/// Forgets the past tickets and reminders. A state that only grew would not fit on a small disk.
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "()")]
+pub(super) struct Forget;
+
 /// Returns this many tickets, beginning with the last.
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "Vec<Ticket>")]
@@ -97,6 +102,14 @@ impl<const HAS_DATES: bool> Update<Remind> for Lottery<HAS_DATES> {
     }
 }
 
+impl Update<Forget> for Lottery<true> {
+    fn update(&mut self, _: Forget, _: &mut ApplyContext<'_>) {
+        self.tickets.clear();
+        self.promised.clear();
+        self.fired.clear();
+    }
+}
+
 impl Update<Reminder> for Lottery<true> {
     fn update(&mut self, Reminder(number): Reminder, ctx: &mut ApplyContext<'_>) {
         self.fired.push((number, ctx.now()));
@@ -118,7 +131,7 @@ impl<const HAS_DATES: bool> Answer<Last> for Lottery<HAS_DATES> {
 
 replicated_actor!(Lottery<false> { commands { sell: Sell } queries { last: Last } timers { timers } });
 replicated_actor!(Lottery<true> {
-    commands { sell: Sell, remind: Remind }
+    commands { sell: Sell, remind: Remind, forget: Forget }
     queries { last: Last, reminders: AllReminders }
     timers { timers }
     date_timers { dates }
