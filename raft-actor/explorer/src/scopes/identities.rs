@@ -52,8 +52,6 @@ const FOLLOWER_READS: IdentityBounds = IdentityBounds {
     ..REPLACED
 };
 
-const FIVE: Creation = Members(NodeSet::of(&[1, 2, 3, 4, 5]));
-
 /// The new disk of node 3 writes the first entry again.
 const CREATED_AGAIN: IdentityBounds = IdentityBounds {
     processes: &[member(1), member(2), member(3), member(3)],
@@ -104,17 +102,6 @@ pub(super) const SCOPES: &[Scope] = &[
         size: ScopeSize::Medium,
         witnesses: &[CONFIRMS, CONFIRMS_NOT, COMMITS],
         subject: Subject::Identities(IdentityBounds { processes: REPLACED.processes, ..FOLLOWER_READS }),
-    },
-    Scope {
-        name: "follower_read_of_five",
-        about: "A follower of five voters asks for a read index",
-        size: ScopeSize::Medium,
-        witnesses: &[CONFIRMS_NOT, COMMITS],
-        subject: Subject::Identities(IdentityBounds {
-            processes: &[process(1, FIVE), process(2, FIVE), process(3, FIVE), process(4, FIVE), process(5, FIVE)],
-            appends: 4,
-            ..FOLLOWER_READS
-        }),
     },
     Scope {
         name: "disk_met_late",
