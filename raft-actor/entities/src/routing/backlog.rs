@@ -147,8 +147,13 @@ impl Backlog {
         if count == 0 {
             return;
         }
-        let bytes: usize = self.sent.drain(..count).map(|message| message.bytes).sum();
+        let took = now.since(self.sent[0].at.max(self.last_arrival.unwrap_or(Time::ZERO)));
+        let mut bytes: usize = self.sent.drain(..count).map(|message| message.bytes).sum();
         self.sent_bytes -= bytes;
+        // Only a part of a slow message has arrived lately. If all of it counted, a large one would keep the window large.
+        if took > self.unit / 4 {
+            bytes = (bytes as f64 * (self.unit / 4).div_duration_f64(took)) as usize;
+        }
         self.forget_old_arrivals(now);
         self.arrived.push_back((now, bytes));
         self.arrived_bytes += bytes;

@@ -27,7 +27,7 @@ const MTU: usize = 1_400;
 struct Path {
     drops_large: AtomicBool,
     has_no_probe_results: AtomicBool,
-    /// Zero for no limit.
+    /// Limits only the messages from and to host 3. Zero for no limit.
     bytes_per_second: AtomicUsize,
     queued_bytes: AtomicUsize,
     carried_bytes: AtomicUsize,
@@ -83,6 +83,10 @@ async fn carry(mut queued: mpsc::UnboundedReceiver<Envelope>, inner: Rc<dyn Outb
 
 impl Outbound for PathOutbound {
     fn send(&self, envelope: Envelope) -> bool {
+        let is_narrow = self.path.bytes_per_second.load(SeqCst) > 0;
+        if is_narrow && ![envelope.from, envelope.to].contains(&3.into()) {
+            return self.inner.send(envelope);
+        }
         self.path.queued_bytes.fetch_add(frame_bytes(&envelope), SeqCst);
         self.queue.send(envelope).is_ok()
     }
