@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use std::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
-use raft_actor::envelope::{Envelope, codec};
+use raft_actor::envelope::{Body, Envelope, codec};
 use raft_actor::transport::{Hello, Inbound, LargePackets, LocalNetwork, LocalTransport, Outbound, Probe, Transport};
 use raft_actor::{RaftHost, Settings};
 use raft_actor_entities::EntityHost;
@@ -27,9 +27,8 @@ const MTU: usize = 1_400;
 struct Path {
     drops_large: AtomicBool,
     has_no_probe_results: AtomicBool,
-    /// Limits only the messages from and to host 3. Zero for no limit.
+    /// Does not limit replication, which would take an unknown share. Zero for no limit.
     bytes_per_second: AtomicUsize,
-    queued_bytes: AtomicUsize,
     carried_bytes: AtomicUsize,
     failed_probes: AtomicUsize,
 }
@@ -65,7 +64,6 @@ async fn carry(mut queued: mpsc::UnboundedReceiver<Envelope>, inner: Rc<dyn Outb
     let mut owed = Duration::ZERO;
     while let Some(envelope) = queued.recv().await {
         let bytes = frame_bytes(&envelope);
-        path.queued_bytes.fetch_sub(bytes, SeqCst);
         if bytes > MTU && path.drops_large.load(SeqCst) {
             continue;
         }
@@ -84,10 +82,9 @@ async fn carry(mut queued: mpsc::UnboundedReceiver<Envelope>, inner: Rc<dyn Outb
 impl Outbound for PathOutbound {
     fn send(&self, envelope: Envelope) -> bool {
         let is_narrow = self.path.bytes_per_second.load(SeqCst) > 0;
-        if is_narrow && ![envelope.from, envelope.to].contains(&3.into()) {
+        if is_narrow && matches!(envelope.body, Body::Raft(_)) {
             return self.inner.send(envelope);
         }
-        self.path.queued_bytes.fetch_add(frame_bytes(&envelope), SeqCst);
         self.queue.send(envelope).is_ok()
     }
 
@@ -164,8 +161,8 @@ impl Hosts {
     }
 }
 
-/// Lets clients at host 3 call one shard of host 1, first over a good link, and then over a narrow one from the host `narrow`. The clients
-/// offer many times as much as that link carries within their timeout. `call` returns the bytes that a success has needed on that link.
+/// Lets clients at host 3 call one shard of host 1, while the path from the host `narrow` carries little. The clients
+/// offer five times as much as that link carries within their timeout. `call` returns the bytes that a success has needed on that link.
 async fn assert_full_link_is_useful(
     narrow: usize,
     clients: usize,
@@ -177,7 +174,8 @@ async fn assert_full_link_is_useful(
     let shard = shards.iter().position(|shard| shard.planned_leader == 1.into()).expect("each host leads some");
     let key = key_in(shard as u32, SHARDS);
     let path = &hosts.paths[narrow - 1];
-    let office = hosts.all[2].entities().with_timeout(Duration::from_secs(3));
+    path.bytes_per_second.store(BYTES_PER_SECOND, SeqCst);
+    let office = hosts.all[2].entities().with_timeout(Duration::from_secs(5));
     let useful = Cell::new(0);
     let clients = join_all((0..clients).map(async |_| {
         loop {
@@ -191,14 +189,9 @@ async fn assert_full_link_is_useful(
         path.carried_bytes.load(SeqCst) - before
     };
     let measure = async {
-        carry(5).await;
-        path.bytes_per_second.store(BYTES_PER_SECOND, SeqCst);
-        // The requests that have left for the good link arrive too late.
-        carry(2).await;
-        wait_until(|| path.queued_bytes.load(SeqCst) < BYTES_PER_SECOND).await;
-        carry(3).await;
+        carry(6).await;
         useful.set(0);
-        let carried = carry(8).await;
+        let carried = carry(7).await;
         (useful.get(), carried)
     };
     let (useful, carried) = tokio::select! {
@@ -213,7 +206,7 @@ async fn assert_full_link_is_useful(
 
 #[actix_rt::test]
 async fn most_bytes_on_a_full_link_are_those_of_calls_that_succeed() -> Outcome {
-    assert_full_link_is_useful(3, 1_500, async |office, key| {
+    assert_full_link_is_useful(3, 2_500, async |office, key| {
         office.entity::<Archive>(key).call(Paper(vec![0; 1_000].into())).await.ok().map(|_| 1_000)
     })
     .await
@@ -221,7 +214,7 @@ async fn most_bytes_on_a_full_link_are_those_of_calls_that_succeed() -> Outcome 
 
 #[actix_rt::test]
 async fn most_bytes_on_a_full_way_back_are_those_of_results_that_arrive_in_time() -> Outcome {
-    assert_full_link_is_useful(1, 400, async |office, key| {
+    assert_full_link_is_useful(1, 800, async |office, key| {
         office.entity::<Desk>(key).call(Print(3_000)).await.ok().map(|result| result.len())
     })
     .await
