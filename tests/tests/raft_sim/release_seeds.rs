@@ -47,6 +47,12 @@ fn call_on_a_stopping_node_may_end_with_an_unknown_outcome() {
     [94_000_325, 94_001_028].into_iter().for_each(run_for_twelve_seconds);
 }
 
+/// In the first two runs, the disk fails while a snapshot is read back. In the third, a build that cannot read its state loses its snapshot.
+#[test]
+fn faults_of_the_disk_stall_no_release() {
+    [107_000_315, 107_000_810, 107_000_725].into_iter().for_each(run_for_twelve_seconds);
+}
+
 /// In this run, a build without coupons replays an order with one, and a client repeats that order afterwards.
 #[test]
 fn retry_gets_the_answer_of_an_accepted_replay() {

@@ -6,7 +6,7 @@ use serde::{Deserialize, Deserializer};
 
 use super::checks::observe;
 use super::operator::{Launch, Operator};
-use super::shops::Build;
+use super::shops::{Build, Process};
 
 /// Returns whether the build with this fee adds a note to this order.
 pub(super) fn writes_note(fee: u64, id: u64) -> bool {
@@ -50,7 +50,12 @@ impl Operator<'_> {
 
     /// Gives all nodes another build if the target cannot take charge. A trial that fails for no such reason is left to stall the run.
     pub(super) fn correct_target(&mut self) {
-        let is_stalled = self.machines.ids().into_iter().any(|node| self.has_failed_trial(node));
+        let nodes = self.machines.ids();
+        let fails_snapshots = |process: &Process| process.admin.status().snapshot_failure.is_some();
+        // A build that cannot read its own state cannot replace a damaged snapshot, which a new member needs.
+        let keeps_member_out = nodes.iter().any(|node| self.machines.is_joining(*node))
+            && nodes.iter().any(|node| self.process(*node).is_some_and(|process| fails_snapshots(&process)));
+        let is_stalled = keeps_member_out || nodes.iter().any(|node| self.has_failed_trial(*node));
         if self.can_load(self.target) || !(is_stalled || self.is_migrated) {
             return;
         }

@@ -19,7 +19,7 @@ use super::memory_disk::MemoryDisk;
 use super::partial::{IncomingSnapshots, PartialSnapshot, ReceivedSnapshot, receive};
 use super::preload::{self, LoadState};
 use super::space_margin::{FileWithFreeSpaceMargin, MARGIN_BYTES_MAX};
-use super::unverified::UnverifiedFile;
+use super::unverified::{UnverifiedFile, WatchedReader};
 use crate::builds::Release;
 use crate::encoding::unwritten::{self, UnwrittenField};
 use crate::log_storage::disk::{Disk, DiskFile, GradualSync};
@@ -384,9 +384,14 @@ impl SnapshotStore {
         let (id, mut sync) = writer.end().map_err(io_error("write to", path))?;
         sync.end(file.as_ref()).map_err(io_error("sync", path))?;
         let written = SnapshotFile::new(id, meta.clone(), path.clone(), shared.group, file);
-        if let Err(error) = self.read_back(&written, check) {
+        let mut has_read_failed = false;
+        let check = |inner: &mut dyn Read| check(&mut WatchedReader { inner, has_failed: &mut has_read_failed });
+        if let Err(error) = self.read_back(&written, Box::new(check)) {
             shared.check_open()?;
-            self.keep_unverified(&written, &error);
+            // An error of the disk shows no flaw of the state.
+            if !has_read_failed {
+                self.keep_unverified(&written, &error);
+            }
             return Err(error);
         }
         let file = written.into_file().expect("nobody else knows it yet");

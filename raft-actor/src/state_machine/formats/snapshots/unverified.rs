@@ -32,6 +32,18 @@ impl UnverifiedFile {
     }
 }
 
+/// Notes whether the disk has failed during the check of a snapshot.
+pub(super) struct WatchedReader<'a> {
+    pub(super) inner: &'a mut dyn io::Read,
+    pub(super) has_failed: &'a mut bool,
+}
+
+impl io::Read for WatchedReader<'_> {
+    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
+        self.inner.read(bytes).inspect_err(|_| *self.has_failed = true)
+    }
+}
+
 impl SnapshotStore {
     /// Returns the same store. A snapshot that is written through it and fails its check is kept as an unverified one of this build.
     pub(crate) fn keeping_unverified(&self, in_charge: Option<Release>) -> Self {
