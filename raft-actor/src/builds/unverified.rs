@@ -111,16 +111,19 @@ impl Group<'_> {
         standby.loads_unverified && (self.is_served() || !standby.accepts_replay)
     }
 
-    /// Returns the giver and the end of the newest unverified snapshot that the standby `id` takes. It prefers its own copy.
+    /// Returns the giver and the end of the newest unverified snapshot that the standby `id` takes. It prefers its own copy, and then
+    /// that of the build in charge. If it changed the giver because another standby has got the file, its transfer would take seconds longer.
     fn newest_unverified(&self, id: NodeId) -> Option<(NodeId, LogIndex)> {
         let report = self.report_of(id)?;
         if !self.takes_unverified(report.standby()?) {
             return None;
         }
         let executable = report.build.executable;
-        let offers =
-            self.members.iter().filter_map(|giver| Some((giver.id, giver.report?.unverified_for(executable)?)));
-        offers.max_by_key(|(giver, end)| (*end, *giver == id))
+        let offers = self.members.iter().filter_map(|giver| {
+            let report = giver.report?;
+            Some((report.unverified_for(executable)?, giver.id == id, report.standby().is_none(), giver.id))
+        });
+        offers.max().map(|(end, .., giver)| (giver, end))
     }
 
     /// Returns the giver and the end of the unverified snapshot that the standby `id` loads next. Its verified one ends at `verified`.

@@ -53,6 +53,12 @@ fn faults_of_the_disk_stall_no_release() {
     [107_000_315, 107_000_810, 107_000_725].into_iter().for_each(run_for_twelve_seconds);
 }
 
+/// In this run, two standbys fetch an unverified snapshot at once.
+#[test]
+fn faster_standby_does_not_delay_the_trial_of_another() {
+    run_for_twelve_seconds(107_001_589);
+}
+
 /// In this run, a build without coupons replays an order with one, and a client repeats that order afterwards.
 #[test]
 fn retry_gets_the_answer_of_an_accepted_replay() {

@@ -81,3 +81,9 @@ fn standby_takes_none_before_it_has_read_the_last_switch() {
     };
     assert_eq!([choose(11), choose(12)], [None, Some(9)]);
 }
+
+#[test]
+fn standby_keeps_its_giver_when_another_standby_has_got_the_file() {
+    let faster = Report { unverified: vec![unverified(OLD, 9)], ..asking(true) };
+    assert_eq!(choice(&charge(OLD), &[asking(true), giver(), faster], 5), Some((2, 9)));
+}
