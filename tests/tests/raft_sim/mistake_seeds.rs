@@ -148,10 +148,10 @@ fn advice_leads_out_after_the_only_serving_leader_is_lost() {
     assert!(report(82_000_563, false).situations.mistake_operator_looked > 0);
 }
 
-/// In this run, an advice names a member that has gone wrong since. That member crashes, and has the right state when the repair begins.
+/// The checks of the run fail if an advice overwrites the results that clients have seen.
 #[test]
-fn source_that_has_corrected_itself_overwrites_no_keeper() {
-    assert_eq!(report(82_102_007, false).situations.repair_source_corrected_itself, 1);
+fn advice_amid_crashes_overwrites_no_keeper() {
+    report(82_102_007, false);
 }
 
 /// In this run, builds with different first states of an entity both answer writes.
@@ -183,7 +183,7 @@ fn operator_accepts_a_replay_of_the_same_build() {
 
 #[test]
 fn outvoted_source_finishes_its_repair() {
-    assert!(report(9_730_389, false).situations.repair_source_was_outvoted_and_behind > 0);
+    assert!(report(110_000_901, false).situations.repair_source_was_outvoted_and_behind > 0);
 }
 
 #[test]

@@ -32,7 +32,7 @@ fn no_release_changes_a_result() {
 /// In this run, the new build panics in a replay that the operator has accepted, and a corrected build takes over.
 #[test]
 fn corrected_build_follows_an_accepted_replay_that_panics() {
-    assert_eq!(report(86).situations.release_replay_panicked, 1);
+    assert_eq!(report(112).situations.release_replay_panicked, 1);
 }
 
 /// Runs a seed as `raft-sim` does by default.
