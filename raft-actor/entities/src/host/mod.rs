@@ -117,7 +117,7 @@ async fn start_tasks(
         let mut members = LocalMembers::new(host.clone(), router, parts.start_shard);
         let mut dispatcher = OwnedTask::spawn(async move { (parts.dispatch)(&dispatches).await });
         let _others = [
-            OwnedTask::spawn(async move { exchange.run(&sends, to_send).await }),
+            OwnedTask::spawn(async move { exchange.run(sends.node, &sends.host, to_send).await }),
             // Both watch the directory's status. As two tasks, they would wake in a random order, and a seed would not repeat.
             OwnedTask::spawn(async move { join(follows.directory.follow(), planning::run(&follows)).await.0 }),
             OwnedTask::spawn(async move {

@@ -13,7 +13,6 @@ use raft_actor::remote::ClientNotice;
 use raft_actor::transport::ClientRequest;
 use tokio::sync::{Notify, mpsc, oneshot};
 
-use super::Router;
 pub(crate) use super::attempt::{Attempt, AttemptError, Outcome};
 use super::backlog::Backlog;
 use super::links::Links;
@@ -67,28 +66,28 @@ impl Exchange {
         self.sent.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) async fn run(&self, router: &Router, mut queue: mpsc::Receiver<Attempt>) {
-        self.clock.get_or_init(|| router.host.clock().clone());
+    pub(crate) async fn run(&self, node: NodeId, own: &HostExtension, mut queue: mpsc::Receiver<Attempt>) {
+        self.clock.get_or_init(|| own.clock().clone());
         // Ids begin at a random number, so that no late reply to an earlier run fits. The highest ones are those of notices.
-        let mut id = xxhash_rust::xxh3::xxh3_64(&router.host.seed().to_le_bytes()) >> 5;
+        let mut id = xxhash_rust::xxh3::xxh3_64(&own.seed().to_le_bytes()) >> 5;
         let mut came = Vec::new();
         let mut leaving = Vec::new();
         let mut purge_at = 0;
-        let mut sweep = pin!(router.sleep(Duration::ZERO));
+        let mut sweep = pin!(own.clock().sleep(Duration::ZERO));
         let mut has_waiting = false;
         loop {
             tokio::select! {
                 biased;
                 () = &mut sweep, if has_waiting => {
                     self.links.backlogs().values_mut().for_each(Backlog::sweep);
-                    sweep.set(router.sleep(router.election_timeout() / 4));
+                    sweep.set(own.clock().sleep(own.settings().election_timeout_min() / 4));
                 }
                 count = queue.recv_many(&mut came, TURN_REQUESTS_MAX) => if count == 0 { return },
                 () = self.has_room.notified(), if has_waiting => {}
             }
-            self.choose_leaving(router, &mut came, &mut leaving);
-            self.send(router, &mut leaving, &mut id);
-            has_waiting = self.ping_full_links(router, &mut id);
+            self.choose_leaving(node, own, &mut came, &mut leaving);
+            self.send(node, own, &mut leaving, &mut id);
+            has_waiting = self.ping_full_links(own, &mut id);
             let mut sent = self.sent();
             if sent.len() > purge_at {
                 sent.retain(|_, message| message.is_awaited());
@@ -98,12 +97,12 @@ impl Exchange {
     }
 
     /// Moves the requests that may leave now to `leaving`, and the others to the [backlogs](super::backlog) of their links.
-    fn choose_leaving(&self, router: &Router, came: &mut Vec<Attempt>, leaving: &mut Vec<Attempt>) {
-        let now = router.now();
+    fn choose_leaving(&self, node: NodeId, own: &HostExtension, came: &mut Vec<Attempt>, leaving: &mut Vec<Attempt>) {
+        let now = own.clock().now();
         let mut backlogs = self.links.backlogs();
         for attempt in came.drain(..) {
-            if attempt.needs_window(router.node) {
-                let new = || Backlog::new(router.election_timeout());
+            if attempt.needs_window(node) {
+                let new = || Backlog::new(own.settings().election_timeout_min());
                 backlogs.entry(attempt.host).or_insert_with(new).push(attempt, now);
             } else {
                 leaving.push(attempt);
@@ -113,8 +112,8 @@ impl Exchange {
     }
 
     /// `id`: that of the last message.
-    fn send(&self, router: &Router, leaving: &mut Vec<Attempt>, id: &mut u64) {
-        let now = router.now();
+    fn send(&self, node: NodeId, own: &HostExtension, leaving: &mut Vec<Attempt>, id: &mut u64) {
+        let now = own.clock().now();
         let destination = |attempt: &Attempt| (attempt.host, attempt.group, attempt.kind as u8);
         leaving.sort_by_key(destination);
         let mut rest = leaving.drain(..);
@@ -128,7 +127,7 @@ impl Exchange {
             *id += 1;
             let mut bytes = 0;
             if let Some(backlog) = self.links.backlogs().get_mut(&to) {
-                let counted = rest.as_slice()[..length].iter().filter(|attempt| attempt.needs_window(router.node));
+                let counted = rest.as_slice()[..length].iter().filter(|attempt| attempt.needs_window(node));
                 bytes = counted.map(|attempt| backlog.bytes_on_link(attempt)).sum();
                 backlog.record_sent(*id, bytes, now);
             }
@@ -136,13 +135,13 @@ impl Exchange {
                 rest.by_ref().take(length).map(|attempt| (attempt.request, Some(attempt.outcome))).unzip();
             self.sent().insert((to, *id), SentMessage { outcomes, notice: None, uses_window: bytes > 0 });
             let timeout_ms = u32::try_from(timeout.as_millis() + 1).unwrap_or(u32::MAX);
-            router.host.send(to, group, Forward { id: *id, timeout_ms, kind, term: None, requests });
+            own.send(to, group, Forward { id: *id, timeout_ms, kind, term: None, requests });
         }
     }
 
     /// Returns whether any request waits for its link.
-    fn ping_full_links(&self, router: &Router, id: &mut u64) -> bool {
-        let now = router.now();
+    fn ping_full_links(&self, own: &HostExtension, id: &mut u64) -> bool {
+        let now = own.clock().now();
         let mut backlogs = self.links.backlogs();
         let mut pings = Vec::new();
         for (host, backlog) in backlogs.iter_mut().filter(|(_, backlog)| backlog.needs_ping(now)) {
@@ -153,7 +152,7 @@ impl Exchange {
         let has_waiting = backlogs.values().any(Backlog::has_waiting);
         // A loss is reported during the call, and needs the lock.
         drop(backlogs);
-        pings.into_iter().for_each(|(host, ping)| router.host.send(host, HostExtension::HOST, ping));
+        pings.into_iter().for_each(|(host, ping)| own.send(host, HostExtension::HOST, ping));
         has_waiting
     }
 }
