@@ -44,7 +44,7 @@ impl ReadIndex {
     pub(crate) fn wait_for_round(&self, heartbeat: Duration, round_trip: Duration) -> Duration {
         let usual = heartbeat / READ_WAITS_PER_HEARTBEAT;
         // Each heartbeat in flight has a waiting read, so a few reads cannot fill the link.
-        let are_few = self.waiting.len() <= ROUNDS_PER_ROUND_TRIP as usize;
+        let are_few = u32::try_from(self.waiting.len()).is_ok_and(|reads| reads <= ROUNDS_PER_ROUND_TRIP);
         if are_few { usual } else { usual.max(round_trip / ROUNDS_PER_ROUND_TRIP) }
     }
 
