@@ -53,6 +53,12 @@ fn faults_of_the_disk_stall_no_release() {
     [107_000_315, 107_000_810, 107_000_725].into_iter().for_each(run_for_twelve_seconds);
 }
 
+/// In this run, the only member of a build that cannot read its state is stopped during a snapshot, and applies commands after that one.
+#[test]
+fn failure_of_an_earlier_snapshot_does_not_end_a_stop() {
+    run_for_twelve_seconds(107_100_139);
+}
+
 /// In this run, two standbys fetch an unverified snapshot at once.
 #[test]
 fn faster_standby_does_not_delay_the_trial_of_another() {

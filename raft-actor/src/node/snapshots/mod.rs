@@ -56,6 +56,8 @@ pub(crate) struct Snapshots {
     expansion: u32,
     /// Whether the state machine is taking a snapshot.
     is_taking: bool,
+    /// That snapshot covers at least this entry.
+    taking_through: LogIndex,
     /// Whether that snapshot waits until the replay of the log is proven right, because it would replace the log.
     awaits_proof: bool,
     /// How many times as long as [`LONG_LOG`] the log may be without a further warning.
@@ -118,6 +120,7 @@ impl Part for Snapshots {
         Self {
             expansion: setup.snapshot_expansion,
             is_taking: false,
+            taking_through: LogIndex::ZERO,
             awaits_proof: false,
             long_log_factor: 1,
             is_copying: false,
@@ -171,6 +174,7 @@ impl Snapshots {
     /// that it has been given.
     pub(super) fn take(&mut self, cx: &mut PartContext<'_>, apply: &ApplyProgress) {
         self.is_taking = true;
+        self.taking_through = end_of_state(cx, apply);
         self.awaits_proof = apply.awaited_proof().is_some();
         if !self.awaits_proof {
             self.turns.take_in_turn(cx, &self.store);
@@ -206,10 +210,8 @@ impl Snapshots {
         timeout: Duration,
         answer: oneshot::Sender<Result<LogIndex, TakeSnapshotError>>,
     ) {
-        // The state machine may have applied entries and answered their callers before the core learns of it. The
-        // snapshot must contain what these callers know. So it has to cover all entries that the state machine has been
-        // given.
-        let through = if cx.service().applies_entries() { apply.sent() } else { cx.raft.applied() };
+        // The snapshot must contain what the callers of commands know.
+        let through = end_of_state(cx, apply);
         self.callers.push(SnapshotCaller { through, deadline: cx.now.after(timeout), answer });
     }
 
@@ -288,7 +290,8 @@ impl Snapshots {
         }
     }
 
-    /// Answers the callers when a snapshot was taken or has failed. Those whose entries it does not cover get the next one.
+    /// Answers the callers when a snapshot was taken or has failed. Those whose entries it does not cover get the next one, also after a
+    /// failure, because the next build may load a snapshot that this one cannot read back.
     pub(super) fn answer_callers(
         &mut self,
         cx: &mut PartContext<'_>,
@@ -301,7 +304,8 @@ impl Snapshots {
             // Publish the status before answering, so that the caller finds the snapshot in it.
             status.publish(cx);
         }
-        let is_answered = |caller: &mut SnapshotCaller| !matches!(outcome, Ok(through) if *through < caller.through);
+        let covered = *outcome.as_ref().unwrap_or(&self.taking_through);
+        let is_answered = |caller: &mut SnapshotCaller| caller.through <= covered;
         self.callers.extract_if(.., is_answered).for_each(|caller| caller.answer(outcome.clone()));
     }
 
@@ -440,6 +444,12 @@ impl Snapshots {
         // Only a leader needs the alarm, and it learns of that with its no-op.
         Applied { through: position.index, time_ms, version, ..Applied::default() }
     }
+}
+
+/// Returns the last entry that the state machine has been given. It may have applied that entry, and answered its caller, before the
+/// core learns of it.
+fn end_of_state(cx: &PartContext<'_>, apply: &ApplyProgress) -> LogIndex {
+    if cx.service().applies_entries() { apply.sent() } else { cx.raft.applied() }
 }
 
 /// Deletes a received snapshot, on another thread because deleting a large file takes long.
