@@ -158,6 +158,12 @@ fn calls_to_an_address_keep_their_order() {
     raft_sim::run_ordered_calls(&run, false).unwrap_or_else(|failure| panic!("{failure}"));
 }
 
+/// In this run, a member installs the snapshot of a group that has run no command, but has an entry with the time.
+#[test]
+fn snapshot_without_a_command_passes() {
+    assert_seeds_pass(109_000_628..109_000_629, &["--virtual-seconds", "5", "--actors"]);
+}
+
 #[test]
 fn seeds_with_replicated_actors_pass() {
     let Some(summary) = assert_seeds_pass(5..12, &["--virtual-seconds", "20", "--actors"]) else { return };

@@ -239,6 +239,9 @@ impl ClusterRecords {
         // If the log already continues after the end of the snapshot, the snapshot does not replace it.
         self.situations.appends_overtook_snapshot += u64::from(run.log.last().index > position.index);
         if self.watches_machines {
+            // The state machine that has taken the snapshot has reached its end. If the group has run no command, this load may be the
+            // first that the checker hears of its state machines, and it has yet to work out which entries of sessions are no commands.
+            self.sessions.advance_to(position.index, &mut self.situations.seen);
             self.check_no_command_skipped(id, run.machine_applied, position.index)?;
         }
         run.machine_applied = run.machine_applied.max(position.index);

@@ -115,6 +115,8 @@ pub(super) struct ModelCluster {
     pub(super) held: Vec<NodeId>,
     /// Servers whose messages are lost.
     pub(super) cut: Vec<NodeId>,
+    /// Whether the state machines apply no command.
+    pub(super) skips_commands: bool,
     pub(super) steps: u64,
     founding: Entry,
     next_id: u64,
@@ -173,6 +175,7 @@ impl ModelCluster {
             settings,
             held: Vec::new(),
             cut: Vec::new(),
+            skips_commands: false,
             steps: 0,
             founding: Entry { position: at(1, 1), payload },
             next_id: 1,
@@ -368,7 +371,9 @@ impl ModelCluster {
         }
         let entries: Vec<Entry> = server.written.range(applied, through).cloned().collect();
         for Entry { position, payload } in entries {
-            if let Payload::Command(command) = payload {
+            if let Payload::Command(command) = payload
+                && !self.skips_commands
+            {
                 self.checker.applied(node(n), position, payload_hash(&command), position.index.get())?;
             }
         }

@@ -8,6 +8,7 @@ use super::model_cluster::ModelCluster;
 use crate::checker::Verdict;
 
 pub(super) const MAY_OPEN: u8 = 1;
+pub(super) const KEEP_ALIVE: u8 = 2;
 const LIFETIME_MS: u32 = 100;
 
 /// Returns a command of a client with the header that the leader adds.

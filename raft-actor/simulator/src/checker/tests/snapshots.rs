@@ -8,6 +8,7 @@ use raft_actor::envelope::{Body, Envelope, SnapshotChunk};
 use raft_actor::state_machine::SnapshotId;
 
 use super::model_cluster::ModelCluster;
+use super::sessions::{KEEP_ALIVE, MAY_OPEN, session_command};
 use super::{assert_violation, at, node};
 use crate::checker::{DurableData, Verdict};
 
@@ -88,6 +89,30 @@ fn server_behind_purge_catches_up_by_snapshot() {
     }
     world.elect(2);
     world.checker.recheck(&world.disks).unwrap();
+}
+
+/// Returns the verdict on the install of a snapshot that holds no command, although it ends after an entry of a session with these flags.
+/// The checker hears of no state machine before that.
+fn install_empty_state_after(flags: u8) -> Verdict {
+    let mut world = ModelCluster::led_by_1();
+    world.cut = vec![node(3)];
+    world.skips_commands = true;
+    world.commit_command(session_command("till-7", 5, flags, 1, 0))?;
+    let meta = world.snapshot_meta(1, world.raft(1).applied());
+    let position = meta.position;
+    let message =
+        Message::InstallSnapshot(InstallSnapshot { term: position.term, round: Round::new(1), snapshot: meta.clone() });
+    world.step(3, Input::Received { from: node(1), message })?;
+    world.disk(3).snapshot = Some(meta);
+    world.check_disk(3)?;
+    world.checker.loaded(node(3), LogIndex::ZERO)?;
+    world.step(3, Input::SnapshotInstalled(position))
+}
+
+#[test]
+fn first_loaded_state_may_lack_a_keep_alive_but_no_command() {
+    install_empty_state_after(MAY_OPEN | KEEP_ALIVE).unwrap();
+    assert_violation(install_empty_state_after(MAY_OPEN), "applied_in_order");
 }
 
 #[test]
