@@ -106,6 +106,12 @@ fn two_disputed_members_confirm_each_other() {
     report(9_820_617, false);
 }
 
+/// In this run, a crash and a rollback lose results on all members. A new member with the other build then computes them again.
+#[test]
+fn replay_of_an_unguarded_new_member_makes_no_keeper() {
+    report(110_000_224, false);
+}
+
 /// In this run, a member that has missed a dispute takes a snapshot from one side.
 #[test]
 fn copy_leaves_a_dispute_to_the_operator() {

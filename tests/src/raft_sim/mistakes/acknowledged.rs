@@ -16,10 +16,22 @@ use raft_actor::consensus::NodeId;
 use raft_actor::handle::CannotApplyCause;
 use raft_simulator::Violation;
 
-use super::observer::{FLAW_CENTS, Observer, observe};
+use super::observer::{FLAW_CENTS, Observer, Server, observe};
 use super::operator::Operator;
 use super::require;
 use super::tills::Booking;
+
+impl Server {
+    /// Returns whether this server has these results only because it has joined later, without a snapshot, and has replayed their payments.
+    ///
+    /// It has answered none of these payments, and has got their results from no member. If the members that had them have lost them, and
+    /// agree on others, no check can tell this server from one that has gone wrong. `docs/reference/LIMITS.md` names that gap of a program
+    /// that is not strict and takes no snapshots. So an advice may overwrite such a server, but no other keeper.
+    pub(super) fn has_only_replayed(&self, bookings: &BTreeSet<Booking>) -> bool {
+        let is_computed = |told: &Booking| self.computed.get(&told.id).is_some_and(|its| its.contains(&told.cents));
+        bookings.is_subset(&self.told_before_replay) && bookings.iter().all(is_computed)
+    }
+}
 
 impl Observer {
     /// Returns the last state of a server that callers could see.
@@ -85,5 +97,27 @@ impl Operator<'_> {
         require(!is_wronged, "keeper_is_not_outvoted", || {
             format!("only n{node} has what clients of till {till} were told, and {others:?} outvote it")
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn booking(id: u64) -> Booking {
+        serde_json::from_value(serde_json::json!({ "index": id, "id": id, "cents": 5, "check_number": 0 })).unwrap()
+    }
+
+    #[test]
+    fn server_stays_a_keeper_of_a_result_that_is_later_than_its_disk_or_copied() {
+        let mut server = Server::default();
+        server.computed.extend([1, 3].map(|id| (id, BTreeSet::from([5]))));
+        let has_only_replayed =
+            |server: &Server, ids: &[u64]| server.has_only_replayed(&ids.iter().copied().map(booking).collect());
+        assert!(!has_only_replayed(&server, &[1]), "it is a founder, or its program is guarded");
+        server.told_before_replay.extend([1, 2].map(booking));
+        assert!(has_only_replayed(&server, &[1]));
+        assert!(!has_only_replayed(&server, &[1, 2]), "the second result comes from a snapshot");
+        assert!(!has_only_replayed(&server, &[1, 3]), "it was a member when the third was answered");
     }
 }

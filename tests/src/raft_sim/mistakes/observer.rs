@@ -71,10 +71,12 @@ pub(super) struct Server {
     pub(super) has_flaw: bool,
     pub(super) process: Process,
     /// All results that this server has ever computed.
-    computed: BTreeMap<u64, BTreeSet<u64>>,
+    pub(super) computed: BTreeMap<u64, BTreeSet<u64>>,
     covered: BTreeSet<u64>,
     /// The payments that were acknowledged before this server got its empty disk, and that it has never applied rightly.
     inherited: BTreeSet<u64>,
+    /// The results that clients were told before this server got its empty disk, if it then has to replay the log by its own rules.
+    pub(super) told_before_replay: BTreeSet<Booking>,
     /// The last state of each till that was no mere replay, and the build that had it.
     pub(super) shown: BTreeMap<u64, (u64, Vec<Booking>)>,
     /// The state of each till that a majority has outvoted.
@@ -197,7 +199,8 @@ impl Observer {
         let inherited = BTreeSet::from_iter(guarded_tills.flat_map(|till| self.acknowledged(till)));
         let meets_other_build = self.servers.values().flat_map(|its| its.shown.values()).any(|(its, _)| *its != build);
         self.counts.mistake_joined_with_other_build += u64::from(meets_other_build);
-        self.servers.insert(node, Server { installed: build, inherited, ..Server::default() });
+        let told_before_replay = if is_guarded { BTreeSet::new() } else { self.told.clone() };
+        self.servers.insert(node, Server { installed: build, inherited, told_before_replay, ..Server::default() });
     }
 
     /// This member has stopped cleanly, on a healthy disk.
