@@ -4,12 +4,14 @@
 //! too late, and a full link would serve no call. So only a window of bytes is on its way, and the other requests wait here. A link
 //! keeps the order of its messages, so any reply shows that all earlier messages have arrived. A link that reorders them only gets more.
 //!
-//! The way back can be full too, so a request also counts with the usual size of an answer.
+//! The way back can be full too, so a request also reserves the usual size of an answer. A later reply says nothing about that answer,
+//! which may not be computed yet.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use raft_actor::consensus::Time;
+use raft_actor::envelope::ForwardKind;
 
 use super::attempt::Attempt;
 
@@ -17,6 +19,10 @@ use super::attempt::Attempt;
 pub(super) const WINDOW_BYTES_MIN: usize = 32 << 10;
 /// What a request costs on the link besides its own bytes.
 const OVERHEAD_BYTES: usize = 64;
+/// The size that is assumed for an answer until some have arrived.
+const FIRST_ANSWER_BYTES: usize = 512;
+/// How long a link that has not become slow keeps its largest window. So bursts need not find it again and again.
+const PEAK_TIME: Duration = Duration::from_secs(10);
 
 struct SentMessage {
     id: u64,
@@ -31,12 +37,17 @@ pub(super) struct Backlog {
     /// The messages that are not known to have arrived, oldest first, and the sum of their bytes.
     sent: VecDeque<SentMessage>,
     sent_bytes: usize,
+    /// The messages whose answers have a reservation, oldest first, and the sum of those reservations.
+    reserved: VecDeque<SentMessage>,
+    reserved_bytes: usize,
     /// The id of the last message, even if it was too small to count.
     last_id: u64,
     /// When how many bytes were confirmed in the last quarter of an election timeout, and their sum.
     arrived: VecDeque<(Time, usize)>,
     arrived_bytes: usize,
     last_arrival: Option<Time>,
+    /// The largest recent value of `arrived_bytes`, and its time.
+    peak: (usize, Time),
     /// The average size of the recent answers.
     answer_bytes: usize,
     /// The requests that wait, with the time at which each came.
@@ -53,11 +64,14 @@ impl Backlog {
             unit,
             sent: VecDeque::new(),
             sent_bytes: 0,
+            reserved: VecDeque::new(),
+            reserved_bytes: 0,
             last_id: 0,
             arrived: VecDeque::new(),
             arrived_bytes: 0,
             last_arrival: None,
-            answer_bytes: 0,
+            peak: (0, Time::ZERO),
+            answer_bytes: FIRST_ANSWER_BYTES,
             waiting: VecDeque::new(),
             late: Vec::new(),
             ping: None,
@@ -72,26 +86,36 @@ impl Backlog {
         !self.waiting.is_empty() || !self.late.is_empty()
     }
 
-    pub(super) fn bytes_on_link(&self, attempt: &Attempt) -> usize {
-        attempt.request.len() + OVERHEAD_BYTES + self.answer_bytes
+    /// A member may hold a local read for long, so that reserves nothing.
+    fn reservation(&self, attempt: &Attempt) -> usize {
+        if attempt.kind == ForwardKind::ReadLocal { 0 } else { self.answer_bytes }
     }
 
     /// The window is twice what has arrived in a quarter of an election timeout. So it grows until the link is full, and a request then
     /// takes about half an election timeout.
     pub(super) fn window_bytes(&mut self, now: Time) -> usize {
+        self.update_peak(now);
+        WINDOW_BYTES_MIN.max(2 * self.peak.0)
+    }
+
+    fn update_peak(&mut self, now: Time) {
         self.forget_old_arrivals(now);
-        WINDOW_BYTES_MIN.max(2 * self.arrived_bytes)
+        let (bytes, at) = self.peak;
+        let is_slow = self.sent.front().is_some_and(|oldest| now.since(oldest.at) >= self.unit / 4);
+        if is_slow || self.arrived_bytes >= bytes || now.since(at) > PEAK_TIME {
+            self.peak = (self.arrived_bytes, now);
+        }
     }
 
     /// Moves the requests that fit into the window to `leaving`.
     pub(super) fn release(&mut self, now: Time, leaving: &mut Vec<Attempt>) {
-        let mut free_bytes = self.window_bytes(now).saturating_sub(self.sent_bytes);
+        let mut free_bytes = self.window_bytes(now).saturating_sub(self.sent_bytes + self.reserved_bytes);
         while free_bytes > 0
             && let Some((came_at, mut attempt)) = self.next_to_leave(now)
         {
             if !attempt.outcome.is_closed() {
                 attempt.timeout = attempt.timeout.saturating_sub(now.since(came_at));
-                free_bytes = free_bytes.saturating_sub(self.bytes_on_link(&attempt));
+                free_bytes = free_bytes.saturating_sub(request_bytes(&attempt) + self.reservation(&attempt));
                 leaving.push(attempt);
             }
         }
@@ -113,18 +137,28 @@ impl Backlog {
         self.late.retain(|(_, attempt)| !attempt.outcome.is_closed());
     }
 
-    /// Records a message, of which `bytes` count for the window. Ids rise.
-    pub(super) fn record_sent(&mut self, id: u64, bytes: usize, now: Time) {
+    /// Records a message, with those of its requests that count for the window. Ids rise.
+    pub(super) fn record_sent<'a>(&mut self, id: u64, counted: impl Iterator<Item = &'a Attempt> + Clone, now: Time) {
         self.last_id = id;
-        if bytes > 0 {
+        if let bytes @ 1.. = counted.clone().map(request_bytes).sum() {
             self.sent.push_back(SentMessage { id, bytes, at: now });
             self.sent_bytes += bytes;
+        }
+        if let bytes @ 1.. = counted.map(|attempt| self.reservation(attempt)).sum() {
+            self.reserved.push_back(SentMessage { id, bytes, at: now });
+            self.reserved_bytes += bytes;
         }
     }
 
     /// Returns whether to ping the host. Its members may be slow to answer, and the reply to a ping shows at once that the window is free.
     pub(super) fn needs_ping(&self, now: Time) -> bool {
-        self.has_waiting() && self.ping.is_none_or(|(_, at)| now.since(at) >= self.unit / 2)
+        let would_free = !self.sent.is_empty() || self.has_overdue_answer(now);
+        self.has_waiting() && would_free && self.ping.is_none_or(|(_, at)| now.since(at) >= self.unit / 2)
+    }
+
+    /// Returns whether a healthy member would have computed the oldest reserved answer by this time.
+    fn has_overdue_answer(&self, time: Time) -> bool {
+        self.reserved.front().is_some_and(|oldest| time.since(oldest.at) >= self.unit / 4)
     }
 
     pub(super) fn record_ping(&mut self, id: u64, now: Time) {
@@ -137,27 +171,42 @@ impl Backlog {
         self.answer_bytes = (3 * self.answer_bytes + bytes) / 4;
     }
 
-    /// Records a reply. Notices, and replies to an earlier run of this host, have ids that this run has not used.
-    pub(super) fn record_reply(&mut self, id: u64, now: Time) {
+    /// Records a reply with answers of this size. Notices, and replies to an earlier run of this host, have ids that this run has not used.
+    pub(super) fn record_reply(&mut self, id: u64, answer_bytes: usize, now: Time) {
         if id > self.last_id {
             return;
         }
-        self.ping.take_if(|(ping, _)| *ping <= id);
-        let count = self.sent.iter().take_while(|message| message.id <= id).count();
-        if count == 0 {
-            return;
+        let ping = self.ping.take_if(|(ping, _)| *ping <= id);
+        let own = self.end_reservation(id);
+        // The reply would have come after an overdue answer. So that waits for a slow member, which must not keep other shards waiting.
+        if let Some(asked_at) = own.or(ping.map(|(_, at)| at)) {
+            while self.has_overdue_answer(asked_at) {
+                self.reserved_bytes -= self.reserved.pop_front().map_or(0, |message| message.bytes);
+            }
         }
-        let took = now.since(self.sent[0].at.max(self.last_arrival.unwrap_or(Time::ZERO)));
-        let mut bytes: usize = self.sent.drain(..count).map(|message| message.bytes).sum();
-        self.sent_bytes -= bytes;
+        let count = self.sent.iter().take_while(|message| message.id <= id).count();
+        let Some(sent_at) = (if count > 0 { Some(self.sent[0].at) } else { own }) else { return };
+        self.update_peak(now);
+        let took = now.since(sent_at.max(self.last_arrival.unwrap_or(Time::ZERO)));
+        let confirmed: usize = self.sent.drain(..count).map(|message| message.bytes).sum();
+        self.sent_bytes -= confirmed;
+        let mut bytes = confirmed + answer_bytes;
         // Only a part of a slow message has arrived lately. If all of it counted, a large one would keep the window large.
         if took > self.unit / 4 {
             bytes = (bytes as f64 * (self.unit / 4).div_duration_f64(took)) as usize;
         }
-        self.forget_old_arrivals(now);
         self.arrived.push_back((now, bytes));
         self.arrived_bytes += bytes;
         self.last_arrival = Some(now);
+        self.update_peak(now);
+    }
+
+    /// Returns when the message was sent, if it had a reservation.
+    fn end_reservation(&mut self, id: u64) -> Option<Time> {
+        let position = self.reserved.binary_search_by_key(&id, |message| message.id).ok()?;
+        let message = self.reserved.remove(position)?;
+        self.reserved_bytes -= message.bytes;
+        Some(message.at)
     }
 
     fn forget_old_arrivals(&mut self, now: Time) {
@@ -175,5 +224,95 @@ impl Backlog {
         let oldest = waiting.chain(self.sent.front().map(|message| message.at)).min();
         oldest.is_some_and(|at| now.since(at) >= self.unit / 4)
             && self.last_arrival.is_some_and(|at| now.since(at) < self.unit)
+    }
+}
+
+fn request_bytes(attempt: &Attempt) -> usize {
+    attempt.request.len() + OVERHEAD_BYTES
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::sync::oneshot;
+
+    use super::*;
+    use crate::routing::attempt::Outcome;
+
+    /// A link with an election timeout of one second. Each request travels in a message of its own.
+    struct Link {
+        backlog: Backlog,
+        callers: Vec<oneshot::Receiver<Outcome>>,
+    }
+
+    impl Link {
+        fn with_answers_of(answer_bytes: usize) -> Self {
+            Self { backlog: Backlog { answer_bytes, ..Backlog::new(Duration::from_secs(1)) }, callers: Vec::new() }
+        }
+
+        fn add_requests(&mut self, count: usize, kind: ForwardKind, ms: u64) {
+            for _ in 0..count {
+                let (outcome, caller) = oneshot::channel();
+                self.callers.push(caller);
+                let timeout = Duration::from_secs(60);
+                let attempt = Attempt { host: 2.into(), group: 1.into(), kind, request: "a".into(), timeout, outcome };
+                self.backlog.push(attempt, Time::from_millis(ms));
+            }
+        }
+
+        /// Returns how many requests leave.
+        fn send(&mut self, ms: u64) -> usize {
+            let mut leaving = Vec::new();
+            self.backlog.release(Time::from_millis(ms), &mut leaving);
+            for attempt in &leaving {
+                self.backlog.record_sent(self.backlog.last_id + 1, [attempt].into_iter(), Time::from_millis(ms));
+            }
+            leaving.len()
+        }
+
+        fn ping(&mut self, ms: u64) {
+            assert!(self.backlog.needs_ping(Time::from_millis(ms)));
+            let id = self.backlog.last_id + 1;
+            self.backlog.record_ping(id, Time::from_millis(ms));
+            self.backlog.record_reply(id, 0, Time::from_millis(ms));
+        }
+    }
+
+    #[test]
+    fn answer_keeps_its_room_until_it_arrives_or_is_overdue() {
+        let mut link = Link::with_answers_of(WINDOW_BYTES_MIN / 2);
+        link.add_requests(10, ForwardKind::Read, 0);
+        assert_eq!(link.send(0), 2);
+        link.ping(1);
+        assert_eq!(link.send(1), 0);
+        assert!(!link.backlog.needs_ping(Time::from_millis(2)));
+        link.backlog.record_reply(2, 100, Time::from_millis(10));
+        assert_eq!(link.send(10), 1);
+        link.ping(260);
+        assert_eq!(link.send(260), 2);
+    }
+
+    #[test]
+    fn held_reads_reserve_nothing() {
+        let mut link = Link::with_answers_of(WINDOW_BYTES_MIN);
+        link.add_requests(100, ForwardKind::ReadLocal, 0);
+        assert_eq!(link.send(0), 100);
+    }
+
+    #[test]
+    fn link_keeps_its_window_between_bursts_until_it_turns_slow() {
+        let after_burst = || {
+            let mut link = Link::with_answers_of(100);
+            link.add_requests(1, ForwardKind::Read, 0);
+            link.send(0);
+            link.backlog.record_reply(1, 1 << 20, Time::from_millis(1));
+            link
+        };
+        let window_at = |link: &mut Link, ms| link.backlog.window_bytes(Time::from_millis(ms));
+        assert!(window_at(&mut after_burst(), 5_000) >= 2 << 20);
+        assert_eq!(window_at(&mut after_burst(), 11_000), WINDOW_BYTES_MIN);
+        let mut slow = after_burst();
+        slow.add_requests(1, ForwardKind::Read, 1_000);
+        slow.send(1_000);
+        assert_eq!(window_at(&mut slow, 1_250), WINDOW_BYTES_MIN);
     }
 }

@@ -113,7 +113,8 @@ impl LinkRoom {
         if leader == router.node {
             return Self::UNLIMITED;
         }
-        match router.links.backlogs().get_mut(&leader) {
+        let next = router.links.next_hop(leader);
+        match router.links.backlogs().get_mut(&next) {
             Some(link) => Self { batch_bytes: link.window_bytes(now) / 2, is_full: link.is_full_and_moves(now) },
             None => Self { batch_bytes: Self::BYTES_MIN, is_full: false },
         }

@@ -125,15 +125,14 @@ impl Exchange {
             let kind = first.kind;
             let length = batch_length(alike.map(|attempt| attempt.request.len()));
             *id += 1;
-            let mut bytes = 0;
+            let counted = rest.as_slice()[..length].iter().filter(|attempt| attempt.needs_window(node));
+            let uses_window = counted.clone().next().is_some();
             if let Some(backlog) = self.links.backlogs().get_mut(&to) {
-                let counted = rest.as_slice()[..length].iter().filter(|attempt| attempt.needs_window(node));
-                bytes = counted.map(|attempt| backlog.bytes_on_link(attempt)).sum();
-                backlog.record_sent(*id, bytes, now);
+                backlog.record_sent(*id, counted, now);
             }
             let (requests, outcomes) =
                 rest.by_ref().take(length).map(|attempt| (attempt.request, Some(attempt.outcome))).unzip();
-            self.sent().insert((to, *id), SentMessage { outcomes, notice: None, uses_window: bytes > 0 });
+            self.sent().insert((to, *id), SentMessage { outcomes, notice: None, uses_window });
             let timeout_ms = u32::try_from(timeout.as_millis() + 1).unwrap_or(u32::MAX);
             own.send(to, group, Forward { id: *id, timeout_ms, kind, term: None, requests });
         }
@@ -168,10 +167,11 @@ impl ExtensionListener for Exchange {
         if let Some(backlog) = self.links.backlogs().get_mut(&from)
             && let Some(clock) = self.clock.get()
         {
+            let answers = reply.outcomes.iter().flatten().map(|answer| answer.len());
             if uses_window {
-                reply.outcomes.iter().flatten().for_each(|answer| backlog.record_answer(answer.len()));
+                answers.clone().for_each(|bytes| backlog.record_answer(bytes));
             }
-            backlog.record_reply(reply.id, clock.now());
+            backlog.record_reply(reply.id, answers.sum(), clock.now());
             if backlog.has_waiting() {
                 self.has_room.notify_one();
             }

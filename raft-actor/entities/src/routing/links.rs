@@ -54,8 +54,13 @@ impl Links {
 
     /// Returns whether the requests to a host are late because the link that they take is full.
     pub(super) fn is_full_and_moves(&self, host: NodeId, now: Time) -> bool {
-        let next = if let Way::Through(relay) = self.way(host) { relay } else { host };
+        let next = self.next_hop(host);
         self.backlogs().get(&next).is_some_and(|backlog| backlog.is_full_and_moves(now))
+    }
+
+    /// Returns the host at the other end of the link that the requests to `host` take.
+    pub(super) fn next_hop(&self, host: NodeId) -> NodeId {
+        if let Way::Through(relay) = self.way(host) { relay } else { host }
     }
 
     pub(crate) fn way(&self, host: NodeId) -> Way {

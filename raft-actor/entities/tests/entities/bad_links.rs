@@ -213,14 +213,13 @@ async fn most_bytes_on_a_full_link_are_those_of_calls_that_succeed() -> Outcome 
     Ok(())
 }
 
-/// The reply to a ping overtakes results that are not computed yet, so the window is less exact for the way back.
 #[actix_rt::test]
-async fn calls_keep_succeeding_if_their_results_fill_the_way_back() -> Outcome {
+async fn most_bytes_on_a_full_way_back_are_results_that_arrive_in_time() -> Outcome {
     let share = useful_share_of_full_link(1, 800, async |office, key| {
         office.entity::<Desk>(key).call(Print(3_000)).await.ok().map(|result| result.len())
     })
     .await?;
-    assert!(share >= 0.1, "{share}");
+    assert!(share >= 0.5, "{share}");
     Ok(())
 }
 
