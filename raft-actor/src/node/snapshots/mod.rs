@@ -280,12 +280,15 @@ impl Snapshots {
         }
     }
 
-    /// Answers the callers if the core has ordered no snapshot for them, because no entry was applied since the last one.
+    /// Answers the callers if no snapshot was begun for them. Either no entry was applied since the last one, or the member has become a
+    /// standby while they waited.
     pub(super) fn answer_covered_callers(&mut self, cx: &PartContext<'_>) {
         if !self.is_taking {
             let through = cx.raft.snapshot().map_or(LogIndex::ZERO, |snapshot| snapshot.position.index);
             for caller in self.callers.extract_if(.., |caller| caller.through <= self.requested_through) {
-                caller.answer(Ok(through));
+                let error = SnapshotError::Over { reason: "this member has stopped taking snapshots of its own" };
+                let is_covered = caller.through <= through;
+                caller.answer(if is_covered { Ok(through) } else { Err(TakeSnapshotError::Failed(Arc::new(error))) });
             }
         }
     }
@@ -348,6 +351,10 @@ impl Snapshots {
         }
         for caller in self.callers.extract_if(.., |caller| caller.deadline <= cx.now) {
             caller.answer(Err(TakeSnapshotError::TimedOut {}));
+        }
+        if !cx.service().applies_entries() {
+            // The state machine has halted before some entries that it was given.
+            self.callers.iter_mut().for_each(|caller| caller.through = caller.through.min(cx.raft.applied()));
         }
         self.turns.is_urgent &= !self.callers.is_empty();
         self.request_for_callers(cx);
