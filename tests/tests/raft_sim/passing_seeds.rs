@@ -158,6 +158,12 @@ fn calls_to_an_address_keep_their_order() {
     raft_sim::run_ordered_calls(&run, false).unwrap_or_else(|failure| panic!("{failure}"));
 }
 
+/// In this run, a leader answers a read by its lease, and appends a configuration in the same step.
+#[test]
+fn lease_read_before_a_configuration_passes() {
+    assert_seeds_pass(111_000_047..111_000_048, &["--replace"]);
+}
+
 /// In this run, a member installs the snapshot of a group that has run no command, but has an entry with the time.
 #[test]
 fn snapshot_without_a_command_passes() {

@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use raft_actor::consensus::{Effect, LeaseReadSettings, LogPosition, NodeId, Time};
+use raft_actor::consensus::{Effect, LeaseReadSettings, LogIndex, LogPosition, NodeId, Time};
 
 use super::ClusterRecords;
 use super::disk_interface::{Disks, holds};
 use super::leadership::helps_to_elect;
-use super::member_record::{CoreState, InputSummary, ProcessRunRecord, Step};
+use super::member_record::{InputSummary, ProcessRunRecord, Step};
 use super::violation::{Verdict, ensure};
 
 /// When each member last promised to help no other leader to be elected. It renews this promise whenever it hears from
@@ -26,8 +26,9 @@ fn promise_duration(lease_reads: LeaseReadSettings) -> Duration {
 }
 
 impl ClusterRecords {
-    fn lease_reads(&self, run: &ProcessRunRecord) -> Option<(LogPosition, LeaseReadSettings)> {
-        let configured_at = run.log.configurations().last().copied()?;
+    /// Returns the last configuration up to the entry `through`, if that allows lease reads.
+    fn lease_reads(&self, run: &ProcessRunRecord, through: LogIndex) -> Option<(LogPosition, LeaseReadSettings)> {
+        let configured_at = run.log.configurations().iter().copied().rfind(|at| at.index <= through)?;
         Some((configured_at, self.written.configuration(Some(configured_at)).lease_reads?))
     }
 
@@ -50,7 +51,9 @@ impl ClusterRecords {
         if !helps_to_elect(cause, before, after, effects) || is_wanted || self.told.contains(before.term, id) {
             return Ok(());
         }
-        let (Some((_, lease_reads)), Some(given_at)) = (self.lease_reads(run), self.promises.get(&id)) else {
+        let (Some((_, lease_reads)), Some(given_at)) =
+            (self.lease_reads(run, run.log.last().index), self.promises.get(&id))
+        else {
             return Ok(());
         };
         let since = self.now.since(*given_at);
@@ -70,11 +73,11 @@ impl ClusterRecords {
     /// the promises of a majority that knows about leases, and the leader must not have told a member to campaign.
     pub(super) fn check_served_by_lease(
         &mut self,
-        id: NodeId,
+        step: Step<'_>,
         run: &ProcessRunRecord,
-        after: &CoreState,
         disks: &dyn Disks,
     ) -> Verdict {
+        let Step { id, before, after } = step;
         let latest = self.elections.latest_leader();
         let is_latest = latest.is_some_and(|(term, _)| term <= after.term);
         ensure!(
@@ -92,7 +95,9 @@ impl ClusterRecords {
             "n{id}@{} answers a read by its lease, but has told another member to campaign",
             after.term
         );
-        let lease = self.lease_reads(run);
+        // The leader answers first. At the end of any step, it may then append the next configuration of a change. No other member has that
+        // yet, so it cannot have helped to elect another leader.
+        let lease = self.lease_reads(run, before.last.index);
         ensure!("leases_rest_upon_words", id, lease.is_some(), "n{id} answers by a lease, but lease reads are off");
         let Some((configured_at, lease_reads)) = lease else { return Ok(()) };
         let keeps = |voter: NodeId| {

@@ -119,7 +119,7 @@ impl ClusterRecords {
                 );
                 // The read was answered in the step in which it arrived, so no other member was contacted.
                 if run.cause == InputSummary::ReadByLease(*read) {
-                    self.check_served_by_lease(id, run, after, disks)?;
+                    self.check_served_by_lease(step, run, disks)?;
                 }
                 Ok(())
             }

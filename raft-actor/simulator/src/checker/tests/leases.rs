@@ -71,6 +71,15 @@ fn lease_relying_on_followers_without_log_is_caught() {
     assert_violation(world.fake_lease_read(), "leases_rest_upon_words");
 }
 
+#[test]
+fn lease_relying_on_followers_without_the_latest_configuration_is_caught() {
+    let mut world = cluster_with_lease();
+    world.cut.push(node(1));
+    world.fake_lease_read().unwrap();
+    world.change_members(1, &[1, 2, 3], &[4]).unwrap();
+    assert_violation(world.fake_lease_read(), "leases_rest_upon_words");
+}
+
 /// A wiped server cannot vote, so it helps no other leader and its promise still holds.
 #[test]
 fn lease_may_rely_on_server_wiped_since() {
