@@ -102,22 +102,57 @@ impl Operator<'_> {
 
 #[cfg(test)]
 mod tests {
+    use super::super::observer::NEW_BUILD;
+    use super::super::{Mistake, Plan};
     use super::*;
+
+    const FOUNDER: NodeId = NodeId::new(1);
+    const NEW: NodeId = NodeId::new(2);
 
     fn booking(id: u64) -> Booking {
         serde_json::from_value(serde_json::json!({ "index": id, "id": id, "cents": 5, "check_number": 0 })).unwrap()
     }
 
+    /// The payments 1 and 2 are answered before the new member joins, and 3 afterwards. Both members compute 1 and 3.
+    fn let_member_join(is_strict: bool) {
+        let plan = Plan {
+            mistake: Mistake::Rule,
+            is_strict,
+            has_entities: false,
+            tills: 1,
+            keeps_log: false,
+            check_state_every: None,
+            follows_advice: true,
+            has_workers: false,
+            snapshot_entries: 0,
+            accepts_loss: false,
+        };
+        Observer::install(plan, &[FOUNDER], std::rc::Rc::new(FOUNDER.into()));
+        observe(|seen| {
+            seen.told.extend([1, 2].map(booking));
+            seen.on_empty_disk(NEW, NEW_BUILD);
+            seen.told.insert(booking(3));
+            for server in seen.servers.values_mut() {
+                server.computed.extend([1, 3].map(|id| (id, BTreeSet::from([5]))));
+            }
+        });
+    }
+
+    fn has_only_replayed(node: NodeId, ids: &[u64]) -> bool {
+        observe(|seen| seen.server(node).has_only_replayed(&ids.iter().copied().map(booking).collect()))
+    }
+
     #[test]
-    fn server_stays_a_keeper_of_a_result_that_is_later_than_its_disk_or_copied() {
-        let mut server = Server::default();
-        server.computed.extend([1, 3].map(|id| (id, BTreeSet::from([5]))));
-        let has_only_replayed =
-            |server: &Server, ids: &[u64]| server.has_only_replayed(&ids.iter().copied().map(booking).collect());
-        assert!(!has_only_replayed(&server, &[1]), "it is a founder, or its program is guarded");
-        server.told_before_replay.extend([1, 2].map(booking));
-        assert!(has_only_replayed(&server, &[1]));
-        assert!(!has_only_replayed(&server, &[1, 2]), "the second result comes from a snapshot");
-        assert!(!has_only_replayed(&server, &[1, 3]), "it was a member when the third was answered");
+    fn advice_may_overwrite_only_an_unguarded_new_member_that_has_replayed_the_results() {
+        let_member_join(false);
+        assert!(has_only_replayed(NEW, &[1]));
+        assert!(!has_only_replayed(FOUNDER, &[1]));
+        assert!(!has_only_replayed(NEW, &[1, 2]), "the second result comes from a snapshot");
+        assert!(!has_only_replayed(NEW, &[1, 3]), "it was a member when the third was answered");
+        observe(|seen| seen.on_agreement(&[1, 2, 3].map(booking)));
+        assert!(!has_only_replayed(NEW, &[1]), "all members have agreed");
+
+        let_member_join(true);
+        assert!(!has_only_replayed(NEW, &[1]), "the program is guarded");
     }
 }

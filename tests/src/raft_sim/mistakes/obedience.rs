@@ -113,7 +113,9 @@ impl Operator<'_> {
     fn repair_as_advised(&mut self, till: u64, source: NodeId, is_forced: bool) -> Result<(), Violation> {
         let mut keepers = self.keepers(till);
         let wrong_before = observe(|seen| seen.contradicted_by(source, till));
-        keepers.retain(|keeper| !observe(|seen| seen.server(*keeper).has_only_replayed(&wrong_before)));
+        if 2 * self.contradicting(till).len() > self.machines.ids().len() {
+            keepers.retain(|keeper| !observe(|seen| seen.server(*keeper).has_only_replayed(&wrong_before)));
+        }
         let repair = self.repair(till, source, is_forced, TIMEOUT);
         let has_begun = matches!(self.work_until_answered(repair)?.flatten(), Some(Ok(())));
         observe(|seen| seen.counts.mistake_repaired_as_advised += u64::from(has_begun));

@@ -76,6 +76,7 @@ pub(super) struct Server {
     /// The payments that were acknowledged before this server got its empty disk, and that it has never applied rightly.
     inherited: BTreeSet<u64>,
     /// The results that clients were told before this server got its empty disk, if it then has to replay the log by its own rules.
+    /// An agreement of all members clears them.
     pub(super) told_before_replay: BTreeSet<Booking>,
     /// The last state of each till that was no mere replay, and the build that had it.
     pub(super) shown: BTreeMap<u64, (u64, Vec<Booking>)>,
@@ -220,6 +221,7 @@ impl Observer {
         for server in self.servers.values_mut() {
             server.covered.extend(bookings.iter().map(|booking| booking.id));
             server.outvoted.clear();
+            server.told_before_replay.clear();
         }
         self.agreed.extend(bookings.iter().map(|booking| booking.id));
         self.told.retain(|told| bookings.contains(told));

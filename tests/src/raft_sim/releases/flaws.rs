@@ -51,8 +51,10 @@ impl Operator<'_> {
     /// Gives all nodes another build if the target cannot take charge. A trial that fails for no such reason is left to stall the run.
     pub(super) fn correct_target(&mut self) {
         let nodes = self.machines.ids();
-        let fails_snapshots = |process: &Process| process.admin.status().snapshot_failure.is_some();
-        // A build that cannot read its own state cannot replace a damaged snapshot, which a new member needs.
+        let fails_snapshots = |process: &Process| {
+            self.features.is_unreadable(process.build) && process.admin.status().snapshot_failure.is_some()
+        };
+        // A build that cannot read its own state has no snapshot for a new member; see `docs/reference/LIMITS.md`.
         let keeps_member_out = nodes.iter().any(|node| self.machines.is_joining(*node))
             && nodes.iter().any(|node| self.process(*node).is_some_and(|process| fails_snapshots(&process)));
         let is_stalled = keeps_member_out || nodes.iter().any(|node| self.has_failed_trial(*node));

@@ -11,6 +11,11 @@ use super::{DRIFT_MAX, Script};
 /// Maximum number of questions after which a reminder has fired, once a group serves and all calendars have passed its date.
 const QUESTIONS_MAX: u32 = 40;
 
+/// Returns whether a timer has the `wanted` date, which it rounds up to a millisecond.
+fn is_at(date: SystemTime, wanted: SystemTime) -> bool {
+    date.duration_since(wanted).is_ok_and(|late| late < Duration::from_millis(1))
+}
+
 impl Script<'_> {
     /// Checks that each reminder has fired once and not early, or still waits for its date.
     pub(super) fn check_reminders(&mut self) -> Result<Reminders, Violation> {
@@ -18,8 +23,6 @@ impl Script<'_> {
         let all = self.ask(node, |raft| Box::pin(async move { raft.ask(AllReminders).await.ok() }))?;
         let Reminders { promised, fired, waiting } = &all;
         self.require("date_timer_is_never_early", fired.iter().all(|(number, at)| *at >= promised[*number]), &all)?;
-        // A timer rounds its date up to a millisecond.
-        let is_at = |date: SystemTime, wanted| date.duration_since(wanted).is_ok_and(|late| late.as_millis() == 0);
         let is_unmoved = waiting.iter().all(|(number, date)| is_at(*date, promised[*number]));
         self.require("date_timer_never_moves", is_unmoved, &all)?;
         let mut numbers = Vec::from_iter(fired.iter().chain(waiting).map(|(number, _)| *number));
@@ -61,5 +64,18 @@ impl Script<'_> {
         self.sells = true;
         self.require("date_timer_fires_in_an_idle_group", !waits(&all, first), &all)?;
         self.require("date_timer_is_never_early", waits(&all, second), &all)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timer_that_is_early_or_a_millisecond_late_has_moved() {
+        let at = |micros| SystemTime::UNIX_EPOCH + Duration::from_micros(micros);
+        assert!(is_at(at(6_000), at(5_001)));
+        assert!(!is_at(at(5_000), at(5_001)));
+        assert!(!is_at(at(6_000), at(5_000)));
     }
 }
