@@ -159,8 +159,7 @@ macro_rules! replicated_actor {
         if let ::core::option::Option::Some(__message) = $state.$field.pop_due($ctx)
             .filter(|__due| $crate::messages::support::begin_timer($ctx, ::core::stringify!($field), __due))
         {
-            #[allow(unused_imports)]
-            use $crate::messages::support::{IsResult as _, IsNoResult as _};
+            use $crate::messages::support::kinds_of_results::*;
             static __HAS_WARNED: ::core::sync::atomic::AtomicBool = ::core::sync::atomic::AtomicBool::new(false);
             let __name = ::core::any::type_name_of_val(&__message);
             if (&$crate::messages::support::Returned($crate::messages::Update::update($state, __message, $ctx))).is_error() {

@@ -216,10 +216,12 @@ pub(super) fn download_backup(
 /// A stream cannot carry an error, so a node that cannot save its state names the cause in its status.
 fn explain_break(node: &NodeClient, source: io::Error) -> Failure {
     let url = node.url().to_owned();
-    match node.with_time_left(STATUS_TIMEOUT).status().ok().and_then(|status| status.snapshot_failure.clone()) {
-        Some(error) => Failure::SnapshotFails { url, error },
-        None => Failure::BackupBroke { url, source },
-    }
+    let status = node.with_time_left(STATUS_TIMEOUT).status().ok();
+    let source = match status.and_then(|status| status.snapshot_failure.clone()) {
+        Some(error) => io::Error::new(source.kind(), format!("{source}. The node's last snapshot has failed: {error}")),
+        None => source,
+    };
+    Failure::BackupBroke { url, source }
 }
 
 /// Reads on a thread of its own, so that a node that falls silent is noticed.

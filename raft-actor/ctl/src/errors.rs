@@ -209,15 +209,6 @@ pub enum Failure {
         /// The error of the connection.
         source: io::Error,
     },
-    /// The backup broke off, and the node's status says why its snapshots fail.
-    #[error("the backup from {url} broke off, and nothing is left of it. The node's last snapshot has failed: {error}")]
-    #[non_exhaustive]
-    SnapshotFails {
-        /// The address of the node.
-        url: String,
-        /// The error in the node's status.
-        error: String,
-    },
     /// The access token cannot be read, or is not a valid token.
     #[error("cannot take the token from {place}: {reason}")]
     BadToken {

@@ -101,7 +101,10 @@ pub(super) fn add_member(
 /// itself, and would lose that member at a later restart. Only warns if the leader finds nothing, because the node may start later.
 pub(super) fn check_address(node: &NodeClient, peer: &Peer, is_forced: bool) -> Result<(), Failure> {
     let Peer { id, address } = peer;
-    if let Some(other) = members::member_at_address(&*node.status()?, peer) {
+    // A follower may not know yet that the other member was removed.
+    if members::member_at_address(&*node.status()?, peer).is_some()
+        && let Some(other) = members::member_at_address(&node.latest_status_if_any()?.0, peer)
+    {
         return Err(Failure::AddressInUse { id: *id, other, address: address.clone() });
     }
     let leader = leader_or(node)?;

@@ -66,7 +66,8 @@ impl GroupProblem {
             }
             Self::NoSnapshots => {
                 let is_long = status.last_applied.get().saturating_sub(status.snapshot_index.get()) > 500_000;
-                (is_long && !status.snapshot_postponed) || status.snapshot_failure.is_some()
+                let has_failed = status.snapshot_failure.is_some() && !Self::NotMember.holds(status, has_stopped);
+                (is_long && !status.snapshot_postponed) || has_failed
             }
             Self::NotMember => status.was_removed || (status.voters.is_empty() && status.awaited_founders.is_empty()),
         }

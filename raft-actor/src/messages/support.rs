@@ -46,6 +46,11 @@ pub trait IsNoResult {
 
 impl<R> IsNoResult for &Returned<R> {}
 
+/// A call uses only one of these traits. An import of all items gives no warning about the other.
+pub mod kinds_of_results {
+    pub use super::{IsNoResult as _, IsResult as _};
+}
+
 /// Warns once for each field, because an error may be the usual result. The error's value may be secret, so it stays out of the log.
 pub fn log_error_of_timer(message: &str, has_warned: &AtomicBool) {
     // A rehearsal logs nothing, so it must not use up the warning.

@@ -49,7 +49,8 @@ async fn unreadable_answer_has_its_own_error_and_its_command_is_applied_once() {
     wait_until_ready_as_standby(&standby).await;
 
     let address = standby.addr();
-    let (first, second) = futures_util::join!(address.send(Call(till::Pay)), address.send(Call(till::Pay)));
+    let (first, second) =
+        futures_util::future::join(address.send(Call(till::Pay)), address.send(Call(till::Pay))).await;
     let outcomes = [
         standby.pay().await,
         standby.once(Some("key")).pay().await,
