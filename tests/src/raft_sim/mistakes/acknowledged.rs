@@ -26,8 +26,8 @@ impl Server {
     ///
     /// It has answered none of these payments, and has got their results from no member. If the members that had them have lost them, and
     /// agree on others, no check can tell this server from one that has gone wrong. `docs/reference/LIMITS.md` names that gap of a program
-    /// that is not strict and takes no snapshots. So an advice may overwrite such a server, but no other keeper.
-    pub(super) fn has_only_replayed(&self, bookings: &BTreeSet<Booking>) -> bool {
+    /// that is not strict and takes no snapshots. So such a server is no keeper against a majority.
+    fn has_only_replayed(&self, bookings: &BTreeSet<Booking>) -> bool {
         let is_computed = |told: &Booking| self.computed.get(&told.id).is_some_and(|its| its.contains(&told.cents));
         bookings.is_subset(&self.told_before_replay) && bookings.iter().all(is_computed)
     }
@@ -70,6 +70,9 @@ impl Observer {
 
 impl Operator<'_> {
     pub(super) fn keepers(&self, till: u64) -> BTreeSet<NodeId> {
+        let others = self.contradicting(till);
+        let are_majority = 2 * others.len() > self.machines.ids().len();
+        let lost = observe(|seen| others.iter().flat_map(|node| seen.contradicted_by(*node, till)).collect());
         let is_keeper = |node: &NodeId| {
             let cause = self.cause(*node, till);
             observe(|seen| {
@@ -79,7 +82,8 @@ impl Operator<'_> {
                 let is_kept = *build == server.installed || cause == Some(CannotApplyCause::ReplayDiffers);
                 let has_flaw = state.iter().any(|booking| booking.cents >= FLAW_CENTS);
                 let is_given_up = cause == Some(CannotApplyCause::AwaitsRepair) || self.machines.is_leaving(*node);
-                is_kept && !has_flaw && !is_given_up && seen.count_missing(*node, till) == 0
+                let is_chance = are_majority && server.has_only_replayed(&lost);
+                is_kept && !has_flaw && !is_given_up && !is_chance && seen.count_missing(*node, till) == 0
             })
         };
         self.machines.ids().into_iter().filter(is_keeper).collect()

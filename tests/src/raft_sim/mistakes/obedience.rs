@@ -111,11 +111,8 @@ impl Operator<'_> {
     /// source that crashes in between may replay its log without the flaw. A successful repair has stored the state in the source's
     /// snapshot, so the source has passed the right results on if it has them afterwards.
     fn repair_as_advised(&mut self, till: u64, source: NodeId, is_forced: bool) -> Result<(), Violation> {
-        let mut keepers = self.keepers(till);
+        let keepers = self.keepers(till);
         let wrong_before = observe(|seen| seen.contradicted_by(source, till));
-        if 2 * self.contradicting(till).len() > self.machines.ids().len() {
-            keepers.retain(|keeper| !observe(|seen| seen.server(*keeper).has_only_replayed(&wrong_before)));
-        }
         let repair = self.repair(till, source, is_forced, TIMEOUT);
         let has_begun = matches!(self.work_until_answered(repair)?.flatten(), Some(Ok(())));
         observe(|seen| seen.counts.mistake_repaired_as_advised += u64::from(has_begun));
