@@ -5,13 +5,15 @@
 //! keeps the order of its messages, so any reply shows that all earlier messages have arrived. A link that reorders them only gets more.
 //!
 //! The way back can be full too, so a request also reserves the usual size of an answer. A later reply says nothing about that answer,
-//! which may not be computed yet.
+//! which may not be computed yet. But a group that is slow to answer reserves nothing, so that it does not keep the others waiting.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
+use raft_actor::GroupId;
 use raft_actor::consensus::Time;
 use raft_actor::envelope::ForwardKind;
+use raft_actor::host::HostExtension;
 
 use super::attempt::Attempt;
 
@@ -26,6 +28,7 @@ const PEAK_TIME: Duration = Duration::from_secs(10);
 
 struct SentMessage {
     id: u64,
+    group: GroupId,
     bytes: usize,
     at: Time,
 }
@@ -40,6 +43,8 @@ pub(super) struct Backlog {
     /// The messages whose answers have a reservation, oldest first, and the sum of those reservations.
     reserved: VecDeque<SentMessage>,
     reserved_bytes: usize,
+    /// The groups that have had an overdue answer, and none in time since.
+    slow_groups: BTreeSet<GroupId>,
     /// The id of the last message, even if it was too small to count.
     last_id: u64,
     /// When how many bytes were confirmed in the last quarter of an election timeout, and their sum.
@@ -66,6 +71,7 @@ impl Backlog {
             sent_bytes: 0,
             reserved: VecDeque::new(),
             reserved_bytes: 0,
+            slow_groups: BTreeSet::new(),
             last_id: 0,
             arrived: VecDeque::new(),
             arrived_bytes: 0,
@@ -86,9 +92,8 @@ impl Backlog {
         !self.waiting.is_empty() || !self.late.is_empty()
     }
 
-    /// A member may hold a local read for long, so that reserves nothing.
     fn reservation(&self, attempt: &Attempt) -> usize {
-        if attempt.kind == ForwardKind::ReadLocal { 0 } else { self.answer_bytes }
+        if may_be_held(attempt) || self.slow_groups.contains(&attempt.group) { 0 } else { self.answer_bytes }
     }
 
     /// The window is twice what has arrived in a quarter of an election timeout. So it grows until the link is full, and a request then
@@ -101,7 +106,8 @@ impl Backlog {
     fn update_peak(&mut self, now: Time) {
         self.forget_old_arrivals(now);
         let (bytes, at) = self.peak;
-        let is_slow = self.sent.front().is_some_and(|oldest| now.since(oldest.at) >= self.unit / 4);
+        let is_unconfirmed = self.sent.front().is_some_and(|oldest| now.since(oldest.at) >= self.unit / 4);
+        let is_slow = is_unconfirmed && self.has_overdue_answer(now);
         if is_slow || self.arrived_bytes >= bytes || now.since(at) > PEAK_TIME {
             self.peak = (self.arrived_bytes, now);
         }
@@ -140,12 +146,14 @@ impl Backlog {
     /// Records a message, with those of its requests that count for the window. Ids rise.
     pub(super) fn record_sent<'a>(&mut self, id: u64, counted: impl Iterator<Item = &'a Attempt> + Clone, now: Time) {
         self.last_id = id;
-        if let bytes @ 1.. = counted.clone().map(request_bytes).sum() {
-            self.sent.push_back(SentMessage { id, bytes, at: now });
-            self.sent_bytes += bytes;
-        }
-        if let bytes @ 1.. = counted.map(|attempt| self.reservation(attempt)).sum() {
-            self.reserved.push_back(SentMessage { id, bytes, at: now });
+        let Some(first) = counted.clone().next() else { return };
+        let group = first.group;
+        let bytes = counted.clone().map(request_bytes).sum();
+        self.sent.push_back(SentMessage { id, group, bytes, at: now });
+        self.sent_bytes += bytes;
+        if !may_be_held(first) {
+            let bytes = counted.count() * self.reservation(first);
+            self.reserved.push_back(SentMessage { id, group, bytes, at: now });
             self.reserved_bytes += bytes;
         }
     }
@@ -178,10 +186,13 @@ impl Backlog {
         }
         let ping = self.ping.take_if(|(ping, _)| *ping <= id);
         let own = self.end_reservation(id);
-        // The reply would have come after an overdue answer. So that waits for a slow member, which must not keep other shards waiting.
+        // The reply would have come after an overdue answer. So that waits for a slow member, and not for the link.
         if let Some(asked_at) = own.or(ping.map(|(_, at)| at)) {
-            while self.has_overdue_answer(asked_at) {
-                self.reserved_bytes -= self.reserved.pop_front().map_or(0, |message| message.bytes);
+            while self.has_overdue_answer(asked_at)
+                && let Some(message) = self.reserved.pop_front()
+            {
+                self.reserved_bytes -= message.bytes;
+                self.slow_groups.insert(message.group);
             }
         }
         let count = self.sent.iter().take_while(|message| message.id <= id).count();
@@ -206,6 +217,7 @@ impl Backlog {
         let position = self.reserved.binary_search_by_key(&id, |message| message.id).ok()?;
         let message = self.reserved.remove(position)?;
         self.reserved_bytes -= message.bytes;
+        self.slow_groups.remove(&message.group);
         Some(message.at)
     }
 
@@ -225,6 +237,11 @@ impl Backlog {
         oldest.is_some_and(|at| now.since(at) >= self.unit / 4)
             && self.last_arrival.is_some_and(|at| now.since(at) < self.unit)
     }
+}
+
+/// A member holds a waiting read until its answer changes. Requests that a host relays have the same kind.
+fn may_be_held(attempt: &Attempt) -> bool {
+    attempt.kind == ForwardKind::ReadLocal && attempt.group != HostExtension::HOST
 }
 
 fn request_bytes(attempt: &Attempt) -> usize {
@@ -278,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn answer_keeps_its_room_until_it_arrives_or_is_overdue() {
+    fn answer_keeps_its_room_until_it_arrives_or_its_group_is_slow() {
         let mut link = Link::with_answers_of(WINDOW_BYTES_MIN / 2);
         link.add_requests(10, ForwardKind::Read, 0);
         assert_eq!(link.send(0), 2);
@@ -288,7 +305,10 @@ mod tests {
         link.backlog.record_reply(2, 100, Time::from_millis(10));
         assert_eq!(link.send(10), 1);
         link.ping(260);
-        assert_eq!(link.send(260), 2);
+        assert_eq!(link.send(260), 7, "the group is slow");
+        link.backlog.record_reply(link.backlog.last_id, 100, Time::from_millis(261));
+        link.add_requests(10, ForwardKind::Read, 261);
+        assert_eq!(link.send(261), 2, "it has answered in time");
     }
 
     #[test]
