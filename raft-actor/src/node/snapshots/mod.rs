@@ -307,7 +307,12 @@ impl Snapshots {
             // Publish the status before answering, so that the caller finds the snapshot in it.
             status.publish(cx);
         }
-        let covered = *outcome.as_ref().unwrap_or(&self.taking_through);
+        let covered = match outcome {
+            Ok(through) => *through,
+            // The next one would fail too, and a backup needs its time for a copy in memory.
+            Err(TakeSnapshotError::Failed(error)) if error.is_out_of_space() => LogIndex::new(u64::MAX),
+            Err(_) => self.taking_through,
+        };
         let is_answered = |caller: &mut SnapshotCaller| caller.through <= covered;
         self.callers.extract_if(.., is_answered).for_each(|caller| caller.answer(outcome.clone()));
     }
