@@ -60,6 +60,14 @@ impl Observer {
         !self.contradicted_by(node, till).is_empty()
     }
 
+    /// Returns the acknowledged bookings for which most members have other results, if all that contradict clients agree with each other.
+    fn lost_by_majority(&self, members: &[NodeId], till: u64) -> Option<BTreeSet<Booking>> {
+        let wrong = Vec::from_iter(members.iter().copied().filter(|node| self.contradicts(*node, till)));
+        let furthest = *wrong.iter().max_by_key(|node| self.state_of(**node, till).len())?;
+        let agree = wrong.iter().all(|node| self.state_of(furthest, till).starts_with(self.state_of(*node, till)));
+        (agree && 2 * wrong.len() > members.len()).then(|| self.contradicted_by(furthest, till))
+    }
+
     /// Returns the acknowledged bookings for which a server has other results.
     pub(super) fn contradicted_by(&self, node: NodeId, till: u64) -> BTreeSet<Booking> {
         let state = self.state_of(node, till);
@@ -70,9 +78,7 @@ impl Observer {
 
 impl Operator<'_> {
     pub(super) fn keepers(&self, till: u64) -> BTreeSet<NodeId> {
-        let others = self.contradicting(till);
-        let are_majority = 2 * others.len() > self.machines.ids().len();
-        let lost = observe(|seen| others.iter().flat_map(|node| seen.contradicted_by(*node, till)).collect());
+        let lost = observe(|seen| seen.lost_by_majority(&self.machines.ids(), till));
         let is_keeper = |node: &NodeId| {
             let cause = self.cause(*node, till);
             observe(|seen| {
@@ -82,7 +88,7 @@ impl Operator<'_> {
                 let is_kept = *build == server.installed || cause == Some(CannotApplyCause::ReplayDiffers);
                 let has_flaw = state.iter().any(|booking| booking.cents >= FLAW_CENTS);
                 let is_given_up = cause == Some(CannotApplyCause::AwaitsRepair) || self.machines.is_leaving(*node);
-                let is_chance = are_majority && server.has_only_replayed(&lost);
+                let is_chance = lost.as_ref().is_some_and(|lost| server.has_only_replayed(lost));
                 is_kept && !has_flaw && !is_given_up && !is_chance && seen.count_missing(*node, till) == 0
             })
         };
@@ -144,6 +150,25 @@ mod tests {
 
     fn has_only_replayed(node: NodeId, ids: &[u64]) -> bool {
         observe(|seen| seen.server(node).has_only_replayed(&ids.iter().copied().map(booking).collect()))
+    }
+
+    #[test]
+    fn only_a_majority_that_agrees_has_lost_results() {
+        let members = [1, 2, 3].map(NodeId::new);
+        let lost_if_members_have = |all_cents: [u64; 3]| {
+            let_member_join(false);
+            observe(|seen| {
+                for (node, cents) in members.into_iter().zip(all_cents) {
+                    let mut result = booking(1);
+                    result.cents = cents;
+                    seen.server(node).shown.insert(0, (NEW_BUILD, vec![result]));
+                }
+                seen.lost_by_majority(&members, 0)
+            })
+        };
+        assert_eq!(lost_if_members_have([6, 5, 6]), Some(BTreeSet::from([booking(1)])));
+        assert_eq!(lost_if_members_have([6, 5, 5]), None);
+        assert_eq!(lost_if_members_have([6, 5, 7]), None);
     }
 
     #[test]
