@@ -95,9 +95,8 @@ impl Operator<'_> {
             let Some(warning) = self.builds(asked).and_then(|builds| builds.unprotected) else { continue };
             for node in self.machines.ids() {
                 let is_obstacle = !self.world.is_up(node) || self.launch(node).build != self.target;
-                let is_named =
-                    [format!("Node {node} "), format!("node {node} (now")].iter().any(|name| warning.contains(name));
-                if is_obstacle && is_named {
+                // The operator wants the target. So it also replaces another executable that the warning advises to copy.
+                if is_obstacle && warning.to_lowercase().contains(&format!("node {node} ")) {
                     self.world.situations_mut().release_adoption_waited += 1;
                     self.restart(node, Launch::of(self.target), Signal::Term);
                     ticks = 0;
