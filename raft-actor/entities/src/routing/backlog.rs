@@ -97,7 +97,7 @@ impl Backlog {
     }
 
     /// The window is twice what has arrived in a quarter of an election timeout. So it grows until the link is full, and a request then
-    /// takes about half an election timeout.
+    /// takes about half an election timeout. A link that is not slow keeps its largest window for [`PEAK_TIME`].
     pub(super) fn window_bytes(&mut self, now: Time) -> usize {
         self.update_peak(now);
         WINDOW_BYTES_MIN.max(2 * self.peak.0)
