@@ -75,7 +75,8 @@ pub(super) struct AddedOptions {
 #[derive(Debug, Default, Args)]
 pub(super) struct ChangeOptions {
     /// Change the members even if the voters that answer are no majority afterwards. The cluster then stands still until enough
-    /// voters are back. With add: only warn of a wrong address. With entities: remove a host even if too few remain
+    /// voters are back. With add: only warn of a wrong address, unless a member has it. With entities: remove a host even if too
+    /// few remain
     #[arg(long)]
     force: bool,
 }
