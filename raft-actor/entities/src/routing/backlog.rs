@@ -23,13 +23,19 @@ pub(super) const WINDOW_BYTES_MIN: usize = 32 << 10;
 const OVERHEAD_BYTES: usize = 64;
 /// The size that is assumed for an answer until some have arrived.
 const FIRST_ANSWER_BYTES: usize = 512;
-/// How long a link that has not become slow keeps its largest window. So bursts need not find it again and again.
-const PEAK_TIME: Duration = Duration::from_secs(10);
 
 struct SentMessage {
     id: u64,
-    group: GroupId,
     bytes: usize,
+    at: Time,
+}
+
+/// The room for the answers to one message that have yet to arrive.
+struct Reservation {
+    id: u64,
+    group: GroupId,
+    answers: usize,
+    bytes_per_answer: usize,
     at: Time,
 }
 
@@ -40,8 +46,8 @@ pub(super) struct Backlog {
     /// The messages that are not known to have arrived, oldest first, and the sum of their bytes.
     sent: VecDeque<SentMessage>,
     sent_bytes: usize,
-    /// The messages whose answers have a reservation, oldest first, and the sum of those reservations.
-    reserved: VecDeque<SentMessage>,
+    /// The reservations, oldest first, and the sum of their bytes.
+    reserved: VecDeque<Reservation>,
     reserved_bytes: usize,
     /// The groups that have had an overdue answer, and none in time since.
     slow_groups: BTreeSet<GroupId>,
@@ -51,8 +57,6 @@ pub(super) struct Backlog {
     arrived: VecDeque<(Time, usize)>,
     arrived_bytes: usize,
     last_arrival: Option<Time>,
-    /// The largest recent value of `arrived_bytes`, and its time.
-    peak: (usize, Time),
     /// The average size of the recent answers.
     answer_bytes: usize,
     /// The requests that wait, with the time at which each came.
@@ -76,7 +80,6 @@ impl Backlog {
             arrived: VecDeque::new(),
             arrived_bytes: 0,
             last_arrival: None,
-            peak: (0, Time::ZERO),
             answer_bytes: FIRST_ANSWER_BYTES,
             waiting: VecDeque::new(),
             late: Vec::new(),
@@ -97,20 +100,10 @@ impl Backlog {
     }
 
     /// The window is twice what has arrived in a quarter of an election timeout. So it grows until the link is full, and a request then
-    /// takes about half an election timeout. A link that is not slow keeps its largest window for [`PEAK_TIME`].
+    /// takes about half an election timeout. Like TCP, it begins small again after a pause, because the link may have turned narrow.
     pub(super) fn window_bytes(&mut self, now: Time) -> usize {
-        self.update_peak(now);
-        WINDOW_BYTES_MIN.max(2 * self.peak.0)
-    }
-
-    fn update_peak(&mut self, now: Time) {
         self.forget_old_arrivals(now);
-        let (bytes, at) = self.peak;
-        let is_unconfirmed = self.sent.front().is_some_and(|oldest| now.since(oldest.at) >= self.unit / 4);
-        let is_slow = is_unconfirmed && self.has_overdue_answer(now);
-        if is_slow || self.arrived_bytes >= bytes || now.since(at) > PEAK_TIME {
-            self.peak = (self.arrived_bytes, now);
-        }
+        WINDOW_BYTES_MIN.max(2 * self.arrived_bytes)
     }
 
     /// Moves the requests that fit into the window to `leaving`.
@@ -147,14 +140,14 @@ impl Backlog {
     pub(super) fn record_sent<'a>(&mut self, id: u64, counted: impl Iterator<Item = &'a Attempt> + Clone, now: Time) {
         self.last_id = id;
         let Some(first) = counted.clone().next() else { return };
-        let group = first.group;
         let bytes = counted.clone().map(request_bytes).sum();
-        self.sent.push_back(SentMessage { id, group, bytes, at: now });
+        self.sent.push_back(SentMessage { id, bytes, at: now });
         self.sent_bytes += bytes;
         if !may_be_held(first) {
-            let bytes = counted.count() * self.reservation(first);
-            self.reserved.push_back(SentMessage { id, group, bytes, at: now });
-            self.reserved_bytes += bytes;
+            let answers = counted.count();
+            let bytes_per_answer = self.reservation(first);
+            self.reserved.push_back(Reservation { id, group: first.group, answers, bytes_per_answer, at: now });
+            self.reserved_bytes += answers * bytes_per_answer;
         }
     }
 
@@ -179,46 +172,60 @@ impl Backlog {
         self.answer_bytes = (3 * self.answer_bytes + bytes) / 4;
     }
 
-    /// Records a reply with answers of this size. Notices, and replies to an earlier run of this host, have ids that this run has not used.
-    pub(super) fn record_reply(&mut self, id: u64, answer_bytes: usize, now: Time) {
+    /// Records a reply with this many answers, which have `answer_bytes` in all. A message may get several replies. Notices, and replies to
+    /// an earlier run of this host, have ids that this run has not used.
+    pub(super) fn record_reply(&mut self, id: u64, answers: usize, answer_bytes: usize, now: Time) {
         if id > self.last_id {
             return;
         }
-        let ping = self.ping.take_if(|(ping, _)| *ping <= id);
-        let own = self.end_reservation(id);
-        // The reply would have come after an overdue answer. So that waits for a slow member, and not for the link.
-        if let Some(asked_at) = own.or(ping.map(|(_, at)| at)) {
-            while self.has_overdue_answer(asked_at)
-                && let Some(message) = self.reserved.pop_front()
-            {
-                self.reserved_bytes -= message.bytes;
-                self.slow_groups.insert(message.group);
-            }
+        let pinged_at = self.ping.take_if(|(ping, _)| *ping <= id).map(|(_, at)| at);
+        let reserved_at = self.release_reservation(id, answers);
+        if let Some(asked_at) = reserved_at.or(pinged_at) {
+            self.find_slow_groups(asked_at);
         }
         let count = self.sent.iter().take_while(|message| message.id <= id).count();
-        let Some(sent_at) = (if count > 0 { Some(self.sent[0].at) } else { own }) else { return };
-        self.update_peak(now);
-        let took = now.since(sent_at.max(self.last_arrival.unwrap_or(Time::ZERO)));
+        let Some(sent_at) = (if count > 0 { Some(self.sent[0].at) } else { reserved_at }) else { return };
         let confirmed: usize = self.sent.drain(..count).map(|message| message.bytes).sum();
         self.sent_bytes -= confirmed;
-        let mut bytes = confirmed + answer_bytes;
+        self.record_arrival(confirmed + answer_bytes, sent_at, now);
+    }
+
+    /// Frees the room of these answers. Returns when their message was sent, if it had a reservation.
+    fn release_reservation(&mut self, id: u64, answers: usize) -> Option<Time> {
+        let position = self.reserved.binary_search_by_key(&id, |reservation| reservation.id).ok()?;
+        let reservation = &mut self.reserved[position];
+        let answers = answers.min(reservation.answers);
+        reservation.answers -= answers;
+        self.reserved_bytes -= answers * reservation.bytes_per_answer;
+        self.slow_groups.remove(&reservation.group);
+        let sent_at = reservation.at;
+        if reservation.answers == 0 {
+            self.reserved.remove(position);
+        }
+        Some(sent_at)
+    }
+
+    /// A message of this time has got its reply, which would have come after any overdue answer. So such an answer waits for a slow member,
+    /// and not for the link.
+    fn find_slow_groups(&mut self, asked_at: Time) {
+        while self.has_overdue_answer(asked_at)
+            && let Some(reservation) = self.reserved.pop_front()
+        {
+            self.reserved_bytes -= reservation.answers * reservation.bytes_per_answer;
+            self.slow_groups.insert(reservation.group);
+        }
+    }
+
+    fn record_arrival(&mut self, mut bytes: usize, sent_at: Time, now: Time) {
+        let took = now.since(sent_at.max(self.last_arrival.unwrap_or(Time::ZERO)));
         // Only a part of a slow message has arrived lately. If all of it counted, a large one would keep the window large.
         if took > self.unit / 4 {
             bytes = (bytes as f64 * (self.unit / 4).div_duration_f64(took)) as usize;
         }
+        self.forget_old_arrivals(now);
         self.arrived.push_back((now, bytes));
         self.arrived_bytes += bytes;
         self.last_arrival = Some(now);
-        self.update_peak(now);
-    }
-
-    /// Returns when the message was sent, if it had a reservation.
-    fn end_reservation(&mut self, id: u64) -> Option<Time> {
-        let position = self.reserved.binary_search_by_key(&id, |message| message.id).ok()?;
-        let message = self.reserved.remove(position)?;
-        self.reserved_bytes -= message.bytes;
-        self.slow_groups.remove(&message.group);
-        Some(message.at)
     }
 
     fn forget_old_arrivals(&mut self, now: Time) {
@@ -290,7 +297,7 @@ mod tests {
             assert!(self.backlog.needs_ping(Time::from_millis(ms)));
             let id = self.backlog.last_id + 1;
             self.backlog.record_ping(id, Time::from_millis(ms));
-            self.backlog.record_reply(id, 0, Time::from_millis(ms));
+            self.backlog.record_reply(id, 1, 0, Time::from_millis(ms));
         }
     }
 
@@ -302,11 +309,11 @@ mod tests {
         link.ping(1);
         assert_eq!(link.send(1), 0);
         assert!(!link.backlog.needs_ping(Time::from_millis(2)));
-        link.backlog.record_reply(2, 100, Time::from_millis(10));
+        link.backlog.record_reply(2, 1, 100, Time::from_millis(10));
         assert_eq!(link.send(10), 1);
         link.ping(260);
         assert_eq!(link.send(260), 7, "the group is slow");
-        link.backlog.record_reply(link.backlog.last_id, 100, Time::from_millis(261));
+        link.backlog.record_reply(link.backlog.last_id, 1, 100, Time::from_millis(261));
         link.add_requests(10, ForwardKind::Read, 261);
         assert_eq!(link.send(261), 2, "it has answered in time");
     }
@@ -319,20 +326,27 @@ mod tests {
     }
 
     #[test]
-    fn link_keeps_its_window_between_bursts_until_it_turns_slow() {
-        let after_burst = || {
-            let mut link = Link::with_answers_of(100);
-            link.add_requests(1, ForwardKind::Read, 0);
-            link.send(0);
-            link.backlog.record_reply(1, 1 << 20, Time::from_millis(1));
-            link
-        };
-        let window_at = |link: &mut Link, ms| link.backlog.window_bytes(Time::from_millis(ms));
-        assert!(window_at(&mut after_burst(), 5_000) >= 2 << 20);
-        assert_eq!(window_at(&mut after_burst(), 11_000), WINDOW_BYTES_MIN);
-        let mut slow = after_burst();
-        slow.add_requests(1, ForwardKind::Read, 1_000);
-        slow.send(1_000);
-        assert_eq!(window_at(&mut slow, 1_250), WINDOW_BYTES_MIN);
+    fn window_begins_small_again_after_a_pause() {
+        let mut link = Link::with_answers_of(WINDOW_BYTES_MIN / 2);
+        link.add_requests(1, ForwardKind::Read, 0);
+        link.send(0);
+        link.backlog.record_reply(1, 1, 1 << 20, Time::from_millis(1));
+        assert!(link.backlog.window_bytes(Time::from_millis(250)) >= 2 << 20);
+        link.add_requests(100, ForwardKind::Read, 2_000);
+        assert_eq!(link.send(2_000), 2);
+    }
+
+    #[test]
+    fn each_reply_to_a_message_frees_and_counts_its_own_answers() {
+        let mut link = Link::with_answers_of(WINDOW_BYTES_MIN / 4);
+        link.add_requests(10, ForwardKind::Read, 0);
+        let mut message = Vec::new();
+        link.backlog.release(Time::ZERO, &mut message);
+        assert_eq!(message.len(), 4);
+        link.backlog.record_sent(1, message.iter(), Time::ZERO);
+        link.backlog.record_reply(1, 1, WINDOW_BYTES_MIN / 4, Time::from_millis(900));
+        assert_eq!(link.send(900), 1);
+        link.backlog.record_reply(1, 1, WINDOW_BYTES_MIN / 4, Time::from_millis(1_800));
+        assert!(link.backlog.is_full_and_moves(Time::from_millis(2_500)));
     }
 }

@@ -171,7 +171,7 @@ impl ExtensionListener for Exchange {
             if uses_window {
                 answers.clone().for_each(|bytes| backlog.record_answer(bytes));
             }
-            backlog.record_reply(reply.id, answers.sum(), clock.now());
+            backlog.record_reply(reply.id, reply.outcomes.len(), answers.sum(), clock.now());
             if backlog.has_waiting() {
                 self.has_room.notify_one();
             }
