@@ -254,10 +254,9 @@ fn new_disk_that_founds_again_waits_for_an_added_voter() {
         first_disk.read(()).await.expect("hosts 3 and 4 are a majority");
         assert_eq!(added.write(2).await.expect("both run"), 7);
         // Host 2 must not meet the first disk, which still sends while it shuts down.
-        hosts.all[2].shutdown().await;
+        hosts.replace_disk(3).await;
         hosts.network.rejoin(2);
         hosts.network.isolate(4);
-        hosts.replace_disk(3).await;
         let again = hosts.create(3, 7, members(1..=3)).await;
         assert!(second.read(()).await.is_err());
         assert_eq!(again.admin().waiting_for(), [1, 4].map(NodeId::new));
