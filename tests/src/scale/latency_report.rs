@@ -159,7 +159,7 @@ impl LatencyTable<'_> {
         let end = self.clients.iter().map(to_leader).fold(0.0, f64::max);
         let majority = deployment.majority_ms();
         Curve {
-            label: format!("writes and reads, members in {}", self.member_names().join(", ")),
+            label: format!("writes, members in {}", self.member_names().join(", ")),
             line: vec![(0.0, majority), (end, end + majority)],
             dots: self.simulated_points(Operation::Write),
         }
