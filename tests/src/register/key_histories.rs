@@ -17,7 +17,7 @@ pub(super) const FOR_EVER: Key = 0;
 const EPOCH_US: u64 = 4_000_000;
 /// Number of keys in use at a time, in addition to the one that is used for the whole run.
 const KEYS_AT_A_TIME: u64 = 3;
-/// How long after the last use of a key all requests for it have ended, in microseconds.
+/// How long after the last use of a key its history is checked, in microseconds.
 const GRACE_US: u64 = EPOCH_US;
 
 /// Returns one of the keys that are in use at this time.
@@ -59,6 +59,9 @@ impl CheckCounts {
 #[derive(Debug)]
 pub struct KeyHistories {
     keys: BTreeMap<Key, History>,
+    /// The histories that were checked. A client that has slept may still repeat an old request, and only the whole history of its key
+    /// shows which answer is right.
+    checked: BTreeMap<Key, History>,
     /// The requests in progress whose outcomes will be added to a history, by their numbers.
     under_way: BTreeMap<u64, (Key, Action, OperationId)>,
     stale: BTreeMap<u64, Key>,
@@ -67,7 +70,13 @@ pub struct KeyHistories {
 
 impl KeyHistories {
     pub(super) fn new(counts: Arc<CheckCounts>) -> Self {
-        Self { keys: BTreeMap::new(), under_way: BTreeMap::new(), stale: BTreeMap::new(), counts }
+        Self {
+            keys: BTreeMap::new(),
+            checked: BTreeMap::new(),
+            under_way: BTreeMap::new(),
+            stale: BTreeMap::new(),
+            counts,
+        }
     }
 
     /// Returns whether new requests for this key may begin at this time.
@@ -77,7 +86,8 @@ impl KeyHistories {
 
     /// Records a request that belongs to a history.
     pub(super) fn record_call(&mut self, request: u64, client: usize, key: Key, action: Action, at_us: u64) {
-        let id = self.keys.entry(key).or_default().called(client as u64, key, action, at_us);
+        let history = self.keys.entry(key).or_insert_with(|| self.checked.remove(&key).unwrap_or_default());
+        let id = history.called(client as u64, key, action, at_us);
         self.under_way.insert(request, (key, action, id));
     }
 
@@ -107,6 +117,7 @@ impl KeyHistories {
             }
             let history = self.keys.remove(&key).expect("it was just found");
             self.check_key(&history)?;
+            self.checked.insert(key, history);
         }
         Ok(())
     }
@@ -128,5 +139,31 @@ impl KeyHistories {
             }
             Err(refused) => Err(refused.to_string()),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use raft_simulator::history::Answer;
+
+    use super::*;
+
+    /// Writes 5 to a key, and reads it long after its history was checked.
+    fn check_late_read(found: Option<u64>) -> Result<(), String> {
+        let key = key_in_use_at(0, 0);
+        let late_us = key_end_us(key) + GRACE_US;
+        let mut histories = KeyHistories::new(Arc::default());
+        histories.record_call(1, 0, key, Action::Put(5), 10);
+        histories.record_outcome(1, 20, Outcome::Done(Answer::Changed { index: Some(3), previous: None }));
+        assert_eq!((histories.check_finished_keys(late_us), histories.counts.keys()), (Ok(()), 1));
+        histories.record_call(2, 0, key, Action::Get, late_us + 10);
+        histories.record_outcome(2, late_us + 20, Outcome::Done(Answer::Found(found)));
+        histories.check_finished_keys(late_us + 20)
+    }
+
+    #[test]
+    fn late_request_is_checked_with_the_whole_history_of_its_key() {
+        assert_eq!(check_late_read(Some(5)), Ok(()));
+        assert!(check_late_read(None).is_err_and(|error| error.contains("is not linearizable")));
     }
 }
