@@ -44,7 +44,7 @@ impl CheckCounts {
         self.operations.load(Ordering::Relaxed)
     }
 
-    /// Returns the number of histories that were checked, one for each key.
+    /// Returns the number of histories that were checked: one for each key, and one more after a late request.
     pub fn keys(&self) -> u64 {
         self.keys.load(Ordering::Relaxed)
     }
@@ -59,8 +59,8 @@ impl CheckCounts {
 #[derive(Debug)]
 pub struct KeyHistories {
     keys: BTreeMap<Key, History>,
-    /// The histories that were checked. A client that has slept may still repeat an old request, and only the whole history of its key
-    /// shows which answer is right.
+    /// The histories that were checked. After a sleep, a client may ask for an old key, and repeat that request. Only the whole history of
+    /// the key shows which answer is right.
     checked: BTreeMap<Key, History>,
     /// The requests in progress whose outcomes will be added to a history, by their numbers.
     under_way: BTreeMap<u64, (Key, Action, OperationId)>,
