@@ -71,7 +71,8 @@ impl HostSetup {
         let transport = Transport::Tcp;
         let threads = Some(ThreadLayout::Separate);
         let options = RaftBench { store, transport, threads, data_dir, ..RaftBench::parse_from(["raft-bench"]) };
-        Self::new(&options, Settings::default(), 1)
+        let snapshot_entries = options.entries_between_snapshots();
+        Self::new(&options, Settings { snapshot_entries, ..Settings::default() }, 1)
     }
 
     /// Returns the address and the builder of a further host, which waits until it is added.
