@@ -22,6 +22,10 @@ use super::violation::{Verdict, ensure};
 const IN_A_SESSION: u8 = 1;
 /// The first byte of an entry that contains a version of commands, and no command.
 const VERSION: u8 = 2;
+/// The first byte of a preamble. Its revision stands where that of a version does.
+const PREAMBLE: u8 = 3;
+/// From this revision on, no command shortens a session: a delayed copy of the first one relies on the lifetime that it was granted.
+const KEEPS_LIFETIMES: u32 = 5;
 /// The first byte of an entry that contains a date and a seed, and no command.
 const DATE: u8 = 9;
 /// Flag: the command may open its session.
@@ -83,6 +87,9 @@ pub(super) struct ExpectedSessions {
     versions: BTreeSet<LogPosition>,
     /// Entries in some log that contain a date.
     dates: BTreeSet<LogPosition>,
+    /// Entries in some log that name [`KEEPS_LIFETIMES`] or a later revision, and the index of the first committed one.
+    late_revisions: BTreeSet<LogPosition>,
+    keeps_lifetimes_after: Option<LogIndex>,
     /// Committed entries that contain a version of commands, and that no state machine has reached yet.
     committed_versions: BTreeSet<LogIndex>,
     /// The last index that is known to be committed.
@@ -131,6 +138,12 @@ impl SessionHeader {
     }
 }
 
+/// Returns the revision that an entry names, if any.
+fn revision_of(command: &[u8]) -> Option<u32> {
+    let [VERSION | PREAMBLE, _, _, _, _, rest @ ..] = command else { return None };
+    rest.first_chunk().copied().map(u32::from_le_bytes)
+}
+
 impl SessionModel {
     /// Forgets the answers that the client has confirmed. Returns their size.
     fn forget_through(&mut self, sequence: u64) -> u64 {
@@ -150,6 +163,9 @@ impl ExpectedSessions {
         } else if command.first() == Some(&DATE) {
             self.dates.insert(entry.position);
         }
+        if revision_of(command) >= Some(KEEPS_LIFETIMES) {
+            self.late_revisions.insert(entry.position);
+        }
         if command.first() != Some(&IN_A_SESSION) || self.every.contains_key(&(index, term)) {
             return;
         }
@@ -168,6 +184,9 @@ impl ExpectedSessions {
             self.through = index;
             if self.versions.contains(&commit.position) {
                 self.committed_versions.insert(index);
+            }
+            if self.late_revisions.contains(&commit.position) {
+                self.keeps_lifetimes_after.get_or_insert(index);
             }
             let numbered = self.written.remove(&(index, term));
             // Other leaders may have written other entries up to this index. Those will never be committed.
@@ -193,9 +212,21 @@ impl ExpectedSessions {
         let (written, committed): (Vec<_>, Vec<_>) = every.iter().partition(is_later);
         let versions = std::mem::take(&mut self.versions).into_iter().filter(|at| kept.contains(at)).collect();
         let dates = self.dates.intersection(kept).copied().collect();
+        let late_revisions: BTreeSet<_> = self.late_revisions.intersection(kept).copied().collect();
+        let keeps_lifetimes_after = late_revisions.iter().map(|at| at.index).filter(|index| *index <= through).min();
         let committed = committed.into_iter().map(|((index, _), numbered)| (*index, numbered.clone())).collect();
         let written = written.into_iter().map(|(at, numbered)| (*at, numbered.clone())).collect();
-        *self = Self { through, committed, written, every, versions, dates, ..Self::default() };
+        *self = Self {
+            through,
+            committed,
+            written,
+            every,
+            versions,
+            dates,
+            late_revisions,
+            keeps_lifetimes_after,
+            ..Self::default()
+        };
         // The sizes of the answers to the replayed commands are not known any more. They matter only for the limit on
         // the total size of all answers.
         self.advance_to(through, situations);
@@ -210,7 +241,7 @@ impl ExpectedSessions {
         while let Some(next) = self.committed.first_entry().filter(|next| *next.key() <= through) {
             let (index, numbered) = next.remove_entry();
             self.unanswered = None;
-            let due = self.expected_outcome(&numbered);
+            let due = self.expected_outcome(index, &numbered);
             situations.answered_from_memory += u64::from(due == ExpectedOutcome::Remembered);
             if due == ExpectedOutcome::Forgotten {
                 // The entry with the first state has the form of a keep-alive, but no client sends it.
@@ -223,7 +254,7 @@ impl ExpectedSessions {
         }
     }
 
-    fn expected_outcome(&mut self, numbered: &SessionHeader) -> ExpectedOutcome {
+    fn expected_outcome(&mut self, index: LogIndex, numbered: &SessionHeader) -> ExpectedOutcome {
         let SessionHeader { time_ms, lifetime_ms, flags, sequence, acknowledged, ref client } = *numbered;
         self.time_ms = self.time_ms.max(time_ms);
         while self.ends.first().is_some_and(|(ends_ms, _)| *ends_ms < self.time_ms) {
@@ -239,7 +270,9 @@ impl ExpectedSessions {
         }
         let Some(known) = self.clients.get_mut(client) else { return ExpectedOutcome::Forgotten };
         self.ends.remove(&(known.ends_ms, client.clone()));
-        known.ends_ms = self.time_ms + u64::from(lifetime_ms);
+        let ends_ms = self.time_ms + u64::from(lifetime_ms);
+        let keeps_lifetime = self.keeps_lifetimes_after.is_some_and(|after| after < index);
+        known.ends_ms = if keeps_lifetime { ends_ms.max(known.ends_ms) } else { ends_ms };
         self.ends.insert((known.ends_ms, client.clone()));
         // Before revision 5, an address must not send a command that can come early.
         let is_early = client.starts_with(ORDERED)

@@ -61,6 +61,22 @@ fn expired_session_is_not_renewed() {
 }
 
 #[test]
+fn session_keeps_a_longer_lifetime_from_revision_5_on() {
+    let third_command = |revision: u8, time_ms| {
+        let mut cluster = ModelCluster::led_by_1();
+        cluster.commit_command(vec![2, 0, 0, 0, 0, revision, 0, 0, 0].into()).unwrap();
+        let mut first = session_command("till-7", 5, MAY_OPEN, 1, 0).to_vec();
+        first[9..13].copy_from_slice(&(10 * LIFETIME_MS).to_le_bytes());
+        cluster.commit_command(first.into()).unwrap();
+        cluster.commit_command(session_command("till-7", 6, 0, 2, 0)).unwrap();
+        cluster.commit_command(session_command("till-7", time_ms, 0, 3, 0))
+    };
+    third_command(5, 1_005).unwrap();
+    assert_violation(third_command(5, 1_006), "forgotten_is_not_applied");
+    assert_violation(third_command(4, 107), "forgotten_is_not_applied");
+}
+
+#[test]
 fn false_session_expiry_is_caught() {
     let mut cluster = ModelCluster::led_by_1();
     cluster.commit_command(session_command("till-7", 5, MAY_OPEN, 1, 0)).unwrap();
