@@ -90,7 +90,7 @@ pub(crate) struct Executable(u64);
 
 impl Executable {
     /// The executable of a host that names none, because it runs 0.1.4 or an earlier release.
-    const UNNAMED: Self = Self(u64::MAX);
+    pub(crate) const UNNAMED: Self = Self(u64::MAX);
 
     pub(crate) const fn new(hash: u64) -> Self {
         Self(hash)
@@ -120,8 +120,12 @@ impl PeerExecutables {
 
     /// Returns the executable of a host, if it is known to differ from this one's. A transport without credentials shows no difference.
     pub(crate) fn other_than_own(&self, host: NodeId) -> Option<Executable> {
-        let own = self.own?;
-        self.others.get(&host).filter(|executable| *executable != own)
+        self.unless_own(self.others.get(&host)?)
+    }
+
+    /// Returns this executable, if it is known to differ from this host's.
+    pub(crate) fn unless_own(&self, executable: Executable) -> Option<Executable> {
+        (executable != self.own?).then_some(executable)
     }
 
     /// Returns whether a host has connected without naming its executable, as version 0.1.4 and earlier ones do.

@@ -3,12 +3,15 @@
 //! A message with a random delay arrives at a random time, and a campaign takes only a few milliseconds of a minute. So
 //! this network delivers a late reply exactly when a candidate could mistake it for a reply to its current campaign.
 
+use std::sync::Arc;
+
 use raft_actor::NodeId;
-use raft_actor::consensus::{DirectoryId, Message, Term};
+use raft_actor::consensus::{Message, Term};
 use raft_actor::envelope::{Body, Envelope};
 
 use super::event_loop::{Engine, Event};
 use super::message_delivery::DeliveryFault;
+use super::network::SendingProcess;
 
 /// Maximum number of messages held back at a time. Further ones arrive as usual.
 const HELD_MAX: usize = 32;
@@ -22,7 +25,7 @@ pub(super) struct HeldMessages {
 struct HeldMessage {
     envelope: Box<Envelope>,
     number: u64,
-    disk: DirectoryId,
+    sender: Arc<SendingProcess>,
     until: HeldMessageTrigger,
 }
 
@@ -59,7 +62,7 @@ impl Engine {
         &mut self,
         envelope: Box<Envelope>,
         number: u64,
-        disk: DirectoryId,
+        sender: &Arc<SendingProcess>,
     ) -> Option<Box<Envelope>> {
         let until = match &envelope.body {
             Body::Raft(message @ (Message::RequestVoteReply(_) | Message::TimeoutNow(_))) => {
@@ -71,18 +74,18 @@ impl Engine {
         if !self.chance.happens(self.noise.holding) || self.held.messages.len() == HELD_MAX {
             return Some(envelope);
         }
-        self.held.messages.push(HeldMessage { envelope, number, disk, until });
+        self.held.messages.push(HeldMessage { envelope, number, sender: Arc::clone(sender), until });
         None
     }
 
     /// Delivers the held-back messages that waited for their receiver to send a message like `sent`.
     pub(super) fn release_held(&mut self, sent: &Envelope) {
         let Body::Raft(message) = &sent.body else { return };
-        for HeldMessage { envelope, number, disk, until: _ } in self.held.take(sent.from, message) {
+        for HeldMessage { envelope, number, sender, until: _ } in self.held.take(sent.from, message) {
             let (delay, _) = self.link_delay((envelope.from, envelope.to), false);
             self.schedule_in(
                 delay,
-                Event::Deliver { envelope, number, disk, why: DeliveryFault { is_late: true, is_again: false } },
+                Event::Deliver { envelope, number, sender, why: DeliveryFault { is_late: true, is_again: false } },
             );
         }
     }

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_actor::consensus::{DirectoryId, NodeId};
+use raft_actor::consensus::NodeId;
 use raft_actor::envelope::Envelope;
 use raft_actor::log_storage::sim_disk::SimDisk;
 use raft_actor::transport::{Hello, Refusal};
@@ -33,7 +33,7 @@ use super::lost_majority::RecoveredCluster;
 use super::membership_changes::PendingChanges;
 use super::message_delivery::DeliveryFault;
 use super::message_interception::ActiveInterceptRule;
-use super::network::{Link, Network, OutgoingPacket};
+use super::network::{Link, Network, OutgoingPacket, SendingProcess};
 use super::programs::Program;
 use super::script_requests::ScriptClient;
 use super::seeded_rng::SimRng;
@@ -158,8 +158,8 @@ pub(super) struct Node {
 
 /// An event that can be scheduled.
 pub(super) enum Event {
-    /// A message arrives. `disk` is the one with which its node has sent it.
-    Deliver { envelope: Box<Envelope>, number: u64, disk: DirectoryId, why: DeliveryFault },
+    /// A message arrives. Its node may have started another process than `sender` since.
+    Deliver { envelope: Box<Envelope>, number: u64, sender: Arc<SendingProcess>, why: DeliveryFault },
     /// A node introduces itself to a peer. `run` says which start of the node this is.
     Hello { link: Link, run: u64 },
     /// The peer's answer to the introduction arrives.
@@ -356,7 +356,7 @@ impl Engine {
 
     fn handle_event(&mut self, event: Event) {
         match event {
-            Event::Deliver { envelope, number, disk, why } => self.deliver(*envelope, number, disk, why),
+            Event::Deliver { envelope, number, sender, why } => self.deliver(*envelope, number, &sender, why),
             Event::Hello { link, run } => self.deliver_hello(link, run),
             Event::BytesArrive(link) => self.report_arrival(link),
             Event::GivesUpConnection(link) => self.give_up_connection(link),

@@ -1,13 +1,13 @@
 //! Carries messages from one server to another, and loses, delays or repeats them as the faults in force demand.
 
-use raft_actor::consensus::DirectoryId;
+use std::sync::Arc;
+
 use raft_actor::envelope::{Body, Envelope};
-use raft_actor::transport::FlowControlCredit;
 
 use super::delayed_election_messages::is_about_an_election;
 use super::event_loop::{Engine, Event};
 use super::faults::FaultKind;
-use super::network::OutgoingPacket;
+use super::network::{OutgoingPacket, SendingProcess};
 
 /// What the network has done to a message that arrives: delayed or repeated it.
 #[derive(Debug, Clone, Copy, Default)]
@@ -54,7 +54,7 @@ impl Engine {
         let queued = self.occupy_link(&envelope, is_urgent);
         let number = self.sent;
         let link = (envelope.from, envelope.to);
-        let disk = self.network.last_disk(link.0);
+        let sender = self.network.last_process(link.0);
         if self.chance.happens(self.noise.loss) {
             self.tally.count(FaultKind::Loss);
             self.checks.on_drop(&envelope);
@@ -63,14 +63,17 @@ impl Engine {
         if self.chance.happens(self.noise.repetition) {
             let (delay, is_late) = self.link_delay(link, is_about_an_election(&envelope));
             let why = DeliveryFault { is_late, is_again: true };
-            self.schedule_in(queued + delay, Event::Deliver { envelope: envelope.clone(), number, disk, why });
+            self.schedule_in(
+                queued + delay,
+                Event::Deliver { envelope: envelope.clone(), number, sender: Arc::clone(&sender), why },
+            );
         }
         self.release_held(&envelope);
-        let Some(envelope) = self.maybe_hold_message(envelope, number, disk) else { return };
+        let Some(envelope) = self.maybe_hold_message(envelope, number, &sender) else { return };
         let (delay, is_late) = self.link_delay(link, is_about_an_election(&envelope));
         self.schedule_in(
             queued + delay,
-            Event::Deliver { envelope, number, disk, why: DeliveryFault { is_late, is_again: false } },
+            Event::Deliver { envelope, number, sender, why: DeliveryFault { is_late, is_again: false } },
         );
     }
 
@@ -84,7 +87,7 @@ impl Engine {
         (self.chance.between(self.noise.delay_us.clone()), false)
     }
 
-    pub(super) fn deliver(&mut self, envelope: Envelope, number: u64, disk: DirectoryId, why: DeliveryFault) {
+    pub(super) fn deliver(&mut self, envelope: Envelope, number: u64, sender: &SendingProcess, why: DeliveryFault) {
         let link = (envelope.from, envelope.to);
         let Some(station) = self.network.listening_host(link.1) else { return };
         self.checks.on_arrival(&envelope);
@@ -94,6 +97,6 @@ impl Engine {
         if self.network.arrives_out_of_order(number, link) {
             self.tally.count(FaultKind::Reordering);
         }
-        station.inbound.deliver(envelope, FlowControlCredit::none().sent_from(disk));
+        station.inbound.deliver(envelope, sender.credit());
     }
 }

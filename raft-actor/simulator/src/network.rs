@@ -9,7 +9,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use raft_actor::NodeId;
 use raft_actor::envelope::Envelope;
 use raft_actor::transport::{
-    DirectoryId, Hello, Inbound, LargePackets, LinkMonitor, Outbound, Probe, Refusal, Transport,
+    DirectoryId, FlowControlCredit, Hello, Inbound, LargePackets, LinkMonitor, MembershipClaims, Outbound, Probe,
+    Refusal, Transport,
 };
 
 use super::invariant_checks::ClusterChecks;
@@ -27,8 +28,8 @@ pub(super) struct Network {
 #[derive(Default)]
 struct NetworkState {
     hosts: BTreeMap<NodeId, ListeningHost>,
-    /// The data directory with which each node has last started.
-    disks: BTreeMap<NodeId, DirectoryId>,
+    /// The process that each node has last started.
+    processes: BTreeMap<NodeId, Arc<SendingProcess>>,
     /// Links on which the receiver has accepted the sender, and the sender knows it.
     connected: BTreeSet<Link>,
     /// Links on which the sender tries to connect, or was refused. A refused link stays in this set until one of its
@@ -59,6 +60,18 @@ pub(super) struct ListeningHost {
     pub(super) monitor: Option<LinkMonitor>,
     /// The number of the node's current run, which counts its starts.
     pub(super) run: u64,
+}
+
+/// What a connection tells its receiver of the sender. A message may outlive that process.
+pub(super) struct SendingProcess {
+    disk: DirectoryId,
+    credentials: MembershipClaims,
+}
+
+impl SendingProcess {
+    pub(super) fn credit(&self) -> FlowControlCredit {
+        FlowControlCredit::none().sent_from(self.disk).sent_with(&self.credentials)
+    }
 }
 
 /// What a node sends on the simulated network: a message or a handshake.
@@ -93,9 +106,9 @@ impl Network {
         self.lock_state().hosts.get(&node).cloned()
     }
 
-    /// Returns the data directory with which a node has last started.
-    pub(super) fn last_disk(&self, node: NodeId) -> DirectoryId {
-        self.lock_state().disks[&node]
+    /// Returns the process that a node has last started.
+    pub(super) fn last_process(&self, node: NodeId) -> Arc<SendingProcess> {
+        Arc::clone(&self.lock_state().processes[&node])
     }
 
     /// Returns the hosts whose addresses a node has.
@@ -262,7 +275,8 @@ pub(super) struct SimTransport {
 impl Transport for SimTransport {
     fn start(self: Box<Self>, hello: Hello, inbound: Arc<dyn Inbound>) -> io::Result<Rc<dyn Outbound>> {
         let Self { network, node, run, piece_bytes_max: _, monitor } = *self;
-        network.lock_state().disks.insert(node, hello.directory);
+        let process = SendingProcess { disk: hello.directory, credentials: inbound.credentials() };
+        network.lock_state().processes.insert(node, Arc::new(process));
         network.lock_state().hosts.insert(node, ListeningHost { hello, inbound: Arc::clone(&inbound), monitor, run });
         Ok(Rc::new(SimOutbound { network, node, run, inbound }))
     }

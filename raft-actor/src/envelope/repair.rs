@@ -67,4 +67,7 @@ pub(crate) struct MemberForRepair {
     pub(crate) is_outvoted: bool,
     /// Why the member applies nothing, if it does not.
     pub(crate) halt: Option<String>,
+    /// The followers that cannot catch up, because this member leads with a diverged state, and has their entries only in its snapshot.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) stranded: Vec<NodeId>,
 }

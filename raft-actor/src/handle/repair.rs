@@ -10,6 +10,7 @@ use tokio::sync::oneshot;
 
 use super::{DirectRequest, NotCompared, RaftAdmin, StateCheck, StateCheckError, StopReason};
 use crate::envelope::repair::{MemberForRepair, RepairStep, StepOutcome};
+use crate::node::explain_stranded;
 
 /// How long a member may take for an answer that needs no work.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(3);
@@ -137,7 +138,12 @@ impl Repair {
                 described.insert(member, description);
             }
         }
-        let has_leader = described.values().any(|member| member.has_leader);
+        if let Some((leader, _)) = described.iter().find(|(_, member)| member.stranded.contains(&source)) {
+            return Err(RepairError::Refused { reason: explain_stranded(source, *leader) });
+        }
+        // A diverged leader that finds no successor proposes nothing. It counts as no leader, so that the source serves and takes over.
+        let is_leader_stuck = described.values().any(|member| !member.stranded.is_empty());
+        let has_leader = !is_leader_stuck && described.values().any(|member| member.has_leader);
         let can_check = has_leader && described.get(&status.node_id).is_some_and(|own| own.halt.is_none());
         let check = if can_check { Some(self.admin.check_state().await) } else { None };
         may_begin(source, self.is_forced, &members, &described, check)?;

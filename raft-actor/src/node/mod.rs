@@ -81,6 +81,7 @@ pub(crate) use messages::{
     PeerMoved, RemoteClientRequest, StartMember, StopMember, VotingPermission,
 };
 #[cfg(feature = "explore")]
+pub(crate) use repairs::explain_stranded;
 pub use replay_advice::advises_repair_from_leader;
 pub(crate) use setup::{DateSetup, HandleChannels, MachineAddresses, MemberLinks, MemberSetup, MemberStart};
 pub(crate) use time::timer::Timer;

@@ -15,6 +15,7 @@ use super::{
     MemberSetup, MembersChanged, builds, membership, repairs, replay_advice, requests, shutdown, snapshot_fetch,
     snapshots, speed, state_checks, time,
 };
+use crate::executable::Executable;
 use crate::handle::{ClientQueue, StopReason};
 use crate::transport::Outbound;
 
@@ -50,6 +51,8 @@ pub(super) struct RoleChange {
     pub(super) role: Role,
     pub(super) term: Term,
     pub(super) leader: Option<NodeId>,
+    /// The executable of another member that leads, if its messages have named it.
+    pub(super) leader_executable: Option<Executable>,
     /// The index of this member's no-op, if it was elected.
     pub(super) noop: Option<LogIndex>,
     pub(super) now: Time,

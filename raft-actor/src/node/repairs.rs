@@ -11,7 +11,7 @@ use super::MemberSetup;
 use super::apply::ApplyProgress;
 use super::condition::WayPastRepair;
 use super::context::{Order, PartContext};
-use super::parts::Part;
+use super::parts::{Part, RoleChange};
 use super::requests::proposals::{self, OwnEntry};
 use super::snapshot_fetch::FetchProgress;
 use crate::envelope::repair::{MemberForRepair, RepairMessage, RepairStep, StepOutcome};
@@ -21,9 +21,12 @@ use crate::state_machine::StateMachineActor;
 use crate::state_machine::guard::GuardOrder;
 
 mod old_state;
+mod stranded;
 
 use old_state::OldState;
 pub(super) use old_state::OldStateKept;
+use stranded::StrandedFollowers;
+pub(crate) use stranded::explain_stranded;
 
 /// Time between two requests for a step.
 const ASK_EVERY: Duration = Duration::from_millis(100);
@@ -33,6 +36,7 @@ const CALLS_MAX: usize = 256;
 pub(crate) struct Repairs {
     calls: Vec<Call>,
     old_state: OldState,
+    stranded: StrandedFollowers,
     proposal: Option<Proposal>,
     /// The last entry that this member has proposed.
     last_entry: LogPosition,
@@ -107,7 +111,13 @@ impl Repairs {
             awaits_repair: service.fault_of(CannotApplyCause::AwaitsRepair).is_some(),
             is_outvoted: service.has_diverged(),
             halt: service.describe_halt(),
+            stranded: self.stranded.list(cx),
         }
+    }
+
+    /// This member leads, and a follower needs its snapshot.
+    pub(super) fn on_snapshot_ordered(&mut self, cx: &PartContext<'_>, follower: NodeId) {
+        self.stranded.on_snapshot_ordered(cx, follower);
     }
 
     /// Lets the state machine serve again with its own state, because the operator has chosen that one.
@@ -234,6 +244,7 @@ impl Part for Repairs {
         Self {
             calls: Vec::new(),
             old_state: OldState::new(setup),
+            stranded: StrandedFollowers::default(),
             proposal: None,
             last_entry: LogPosition::default(),
             is_held_back: setup.start.revision_max < revision::REPAIRS,
@@ -247,6 +258,10 @@ impl Part for Repairs {
 
     fn watches(&self, _: &PartContext<'_>) -> bool {
         matches!(self.proposal, Some(Proposal { position: Some(_), .. }))
+    }
+
+    fn on_role_change(&mut self, _: &RoleChange) {
+        self.stranded = StrandedFollowers::default();
     }
 
     fn on_stop(&mut self, _: &StopReason) {

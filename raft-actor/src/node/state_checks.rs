@@ -404,7 +404,11 @@ impl Part for StateChecks {
         let has_other_builds = if change.role == Role::Leader {
             own.note_election(change.term)
         } else {
-            own.note_leader(change.term, self.executables.other_than_own(leader))
+            let executable = match change.leader_executable {
+                Some(named) => self.executables.unless_own(named),
+                None => self.executables.other_than_own(leader),
+            };
+            own.note_leader(change.term, executable)
         };
         if has_other_builds {
             self.guard.do_send(GuardOrder::MetLeader);

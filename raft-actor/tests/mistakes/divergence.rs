@@ -213,6 +213,53 @@ async fn no_advice_gives_up_a_majority_that_is_partly_absent() {
     assert!(refused.contains("most voters have another state"), "{refused}");
 }
 
+/// Node 1 has diverged, and leads. It has the last payment only in its snapshot. Node 2 lacks that payment, and node 3 is down.
+async fn with_stranded_follower(data: &Data) -> Cluster {
+    let mut cluster = diverged(data.builder().strict(), [1, 0, 0]).await;
+    refusal(cluster.node(1), CannotApplyCause::Diverged).await;
+    cluster.stop(2).await;
+    assert_eq!(cluster.node(3).with_timeout(PATIENCE).apply_once(5).await.expect("served"), 1_005);
+    let paid_at = cluster.node(3).status().last_log_index;
+    let is_compacted = async || {
+        drop(cluster.node(1).with_timeout(PATIENCE).snapshot().await);
+        (cluster.node(1).status().first_log_index > paid_at).then_some(())
+    };
+    eventually_async("node 1 compacts its log", is_compacted).await;
+    cluster.stop(3).await;
+    cluster.restart(2).await.expect("starts");
+
+    let admin = cluster.node(2).admin().with_timeout(Duration::from_secs(3));
+    let is_explained = async || match admin.repair(2, RepairOptions::default()).await {
+        Err(RepairError::Refused { reason, .. }) if reason.contains("lacks committed entries") => Some(reason),
+        Ok(_) | Err(_) => None,
+    };
+    let reason = eventually_async("the repair says why it cannot begin", is_explained).await;
+    assert!(reason.starts_with("node 2 lacks") && reason.contains("That leader, node 1, has diverged"), "{reason}");
+    cluster
+}
+
+#[actix_rt::test]
+async fn stranded_follower_catches_up_when_a_right_member_returns() {
+    let data = Data::new();
+    let mut cluster = with_stranded_follower(&data).await;
+    cluster.restart(3).await.expect("starts");
+    let has_payment = async || cluster.node(2).read(()).await.ok().map(|(sum, _)| sum);
+    assert_eq!(eventually_async("node 2 serves", has_payment).await, 1_005);
+    repair(&cluster, 2, 2, true).await.expect("repaired");
+    assert_eq!(only_sums(&cluster).await, [1_005; 3]);
+}
+
+#[actix_rt::test]
+async fn diverged_leader_passes_its_snapshot_on_only_in_a_forced_repair() {
+    let data = Data::new();
+    let cluster = with_stranded_follower(&data).await;
+    assert!(matches!(repair(&cluster, 2, 1, false).await, Err(RepairError::NeedsForce { .. })));
+    assert_eq!(cluster.node(2).read_local(()).await.expect("served").0, 1_000);
+    let incomplete = repair(&cluster, 2, 1, true).await.expect_err("node 3 lacks the state").to_string();
+    assert!(incomplete.contains("has not ended: node 3 does not answer."), "{incomplete}");
+    assert_eq!(only_sums(&cluster).await, [1_015; 2]);
+}
+
 #[actix_rt::test]
 async fn learner_is_refused_as_the_source() {
     let data = Data::new();

@@ -8,7 +8,7 @@ use futures_util::StreamExt;
 use raft_actor::NodeId;
 use raft_actor::envelope::Envelope;
 use raft_actor::envelope::codec::{self, DecodeError};
-use raft_actor::transport::{DirectoryId, FlowControlCredit};
+use raft_actor::transport::{DirectoryId, FlowControlCredit, MembershipClaims};
 use tokio::sync::Semaphore;
 use tokio_util::codec::FramedRead;
 
@@ -69,6 +69,7 @@ pub(super) async fn run(
     stream: ConfirmingReader<'_>,
     (peer, lane): (NodeId, ConnectionKind),
     directory: DirectoryId,
+    credentials: &MembershipClaims,
     credit: Arc<Semaphore>,
 ) -> CloseReason {
     let frames = FrameDecoder::new(shared.options.frame_bytes_max);
@@ -92,7 +93,9 @@ pub(super) async fn run(
                 let cost = flow_control_bytes(shared, frame.len(), &envelope);
                 let permit = Arc::clone(&credit).acquire_many_owned(cost).await.expect("a credit is never closed");
                 shared.counters.increment(TcpCounterKind::MessagesIn);
-                shared.inbound.deliver(envelope, FlowControlCredit::new(permit).sent_from(directory));
+                shared
+                    .inbound
+                    .deliver(envelope, FlowControlCredit::new(permit).sent_from(directory).sent_with(credentials));
             }
             Err(error) => {
                 if let Some(reason) = check_frame(shared, error) {

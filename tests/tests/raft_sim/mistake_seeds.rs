@@ -197,6 +197,17 @@ fn marks_after_a_snapshot_name_their_build() {
     assert!(report(9_730_145, false).situations.build_changed_back_after_snapshot > 0);
 }
 
+/// In this run, a heartbeat of the old build waits for an introduction while its sender restarts with the new build.
+#[test]
+fn late_heartbeat_counts_for_the_build_that_has_sent_it() {
+    report(93_618_396_716_797, true);
+}
+
+#[test]
+fn advice_leads_out_if_only_a_diverged_snapshot_has_committed_entries() {
+    assert!(report(93_618_396_720_779, false).situations.repair_source_was_stranded > 0);
+}
+
 #[test]
 fn same_seed_repeats_the_mistakes() {
     [false, true].into_iter().for_each(|entities| assert_eq!(report(1, entities), report(1, entities)));

@@ -164,6 +164,18 @@ fn lease_read_before_a_configuration_passes() {
     assert_seeds_pass(111_000_047..111_000_048, &["--replace"]);
 }
 
+/// In this run, a request arrives so late that only the whole history of its key explains its result.
+#[test]
+fn late_request_passes() {
+    assert_seeds_pass(93_618_396_717_245..93_618_396_717_246, &["--replace"]);
+}
+
+/// In this run, a session keeps the lifetime that it was granted.
+#[test]
+fn session_with_a_granted_lifetime_passes() {
+    assert_seeds_pass(93_618_396_717_094..93_618_396_717_095, &["--faults", "all,lost"]);
+}
+
 /// In this run, a member installs the snapshot of a group that has run no command, but has an entry with the time.
 #[test]
 fn snapshot_without_a_command_passes() {

@@ -78,7 +78,8 @@ impl Member {
             }
             Effect::ReadRefused { id, leader: _ } => reads::retry_refused_reads(cx, &mut self.pending, id),
             Effect::RoleChanged { role, term, leader, noop } => {
-                self.on_role_change(&RoleChange { role, term, leader, noop, now: turn.now }, turn);
+                let leader_executable = leader.and_then(|leader| self.leader_executable.of(term, leader));
+                self.on_role_change(&RoleChange { role, term, leader, leader_executable, noop, now: turn.now }, turn);
             }
             Effect::Halt { violation } => cx.stop(StopReason::Broken { violation: violation.into() }),
         }
@@ -98,6 +99,8 @@ impl Member {
         } else {
             self.links.streams.cannot_send_to(peer);
         }
+        let cx = context!(self, turn);
+        self.parts.repairs().on_snapshot_ordered(cx, peer);
     }
 
     /// Returns whether `peer`, which has no commands yet, may get this leader's snapshot or log as they are.

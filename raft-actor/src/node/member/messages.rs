@@ -145,7 +145,13 @@ impl Member {
             };
         }
         match message {
-            PeerMessage::Raft(message) => self.receive_raft_message(from, message.into(), turn),
+            PeerMessage::Raft(message) => {
+                let message = message.into();
+                if let (RaftMessage::AppendEntries(append), Some(executable)) = (&message, credit.sender_executable) {
+                    self.leader_executable.record(append.term, from, executable);
+                }
+                self.receive_raft_message(from, message, turn)
+            }
             PeerMessage::Forward(forward) => self.serve_forward(from, forward, turn),
             PeerMessage::ForwardReply(reply) => self.parts.forwarding().on_reply(cx, from, reply),
             PeerMessage::SnapshotChunk(chunk) if is_fetched => {

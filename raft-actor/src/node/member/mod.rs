@@ -56,6 +56,7 @@ macro_rules! context {
 mod condition;
 mod duty;
 mod effects;
+mod leader_executable;
 mod messages;
 mod orders;
 mod prefetch;
@@ -65,6 +66,7 @@ mod repairs;
 mod senders;
 mod work;
 
+use leader_executable::LeaderExecutable;
 pub(super) use prefetch::prefetch_members;
 
 /// A member of a Raft group. It holds what a write needs itself, and everything else behind the one pointer in `parts`.
@@ -81,6 +83,7 @@ pub(super) struct Member {
     space_usage: Arc<GroupSpaceUsage>,
     /// The highest index that the present leader is known to have. A wrong value only interrupts waiting reads.
     leader_has: LogIndex,
+    leader_executable: LeaderExecutable,
     proposals: Proposals,
     pending: PendingRequests,
     versions: CommandVersions,
@@ -116,6 +119,7 @@ impl Member {
             reads: ReadIndexRequests::new(&setup.links.streams.clock),
             space_usage: Arc::default(),
             leader_has: LogIndex::ZERO,
+            leader_executable: LeaderExecutable::default(),
             machine: MachineFeed::new(&setup),
             proposals: Proposals::new(&setup),
             pending: PendingRequests::new(),

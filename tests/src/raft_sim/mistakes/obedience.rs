@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use raft_actor::consensus::NodeId;
-use raft_actor::handle::{RepairError, StateCheck};
+use raft_actor::handle::{CannotApplyCause, RepairError, StateCheck};
 use raft_simulator::Violation;
 
 use super::advice::{self, Instruction, Whom};
@@ -113,8 +113,7 @@ impl Operator<'_> {
     fn repair_as_advised(&mut self, till: u64, source: NodeId, is_forced: bool) -> Result<(), Violation> {
         let keepers = self.keepers(till);
         let wrong_before = observe(|seen| seen.contradicted_by(source, till));
-        let repair = self.repair(till, source, is_forced, TIMEOUT);
-        let has_begun = matches!(self.work_until_answered(repair)?.flatten(), Some(Ok(())));
+        let has_begun = matches!(self.try_repair(till, source, is_forced)?, Some(Ok(())));
         observe(|seen| seen.counts.mistake_repaired_as_advised += u64::from(has_begun));
         if !has_begun || keepers.is_empty() || wrong_before.is_empty() {
             return Ok(());
@@ -137,12 +136,43 @@ impl Operator<'_> {
             return Ok(());
         };
         observe(|seen| seen.counts.mistake_operator_looked += 1);
-        let repair = self.repair(till, source, is_forced, TIMEOUT);
-        if let Some(Err(RepairError::NeedsForce { .. })) = self.work_until_answered(repair)?.flatten() {
-            let repair = self.repair(till, source, true, TIMEOUT);
-            self.work_until_answered(repair)?;
+        if let Some(Err(RepairError::NeedsForce { .. })) = self.try_repair(till, source, is_forced)? {
+            self.try_repair(till, source, true)?;
         }
         Ok(())
+    }
+
+    /// Repairs from `source`, and returns the outcome. If the refusal says that only a diverged leader has the entries that the source
+    /// lacks, the manual offers two ways. This operator cannot recover a cluster, so it takes that leader's state.
+    fn try_repair(
+        &mut self,
+        till: u64,
+        source: NodeId,
+        is_forced: bool,
+    ) -> Result<Option<Result<(), RepairError>>, Violation> {
+        let repair = self.repair(till, source, is_forced, TIMEOUT);
+        let outcome = self.work_until_answered(repair)?.flatten();
+        if let Some(Err(RepairError::Refused { reason, .. })) = &outcome
+            && let Some(leader) = advice::leader_that_withholds(reason)
+            && self.is_calm
+            && self.are_entries_only_in_diverged_states(till, leader)
+        {
+            self.given_up.insert(till);
+            observe(|seen| seen.counts.repair_source_was_stranded += 1);
+            let repair = self.repair(till, leader, true, TIMEOUT);
+            self.work_until_answered(repair)?;
+        }
+        Ok(outcome)
+    }
+
+    /// Checks the refusal against the logs. It holds if `leader` has diverged, and each other member has diverged too, or its log ends before
+    /// the leader's begins. Then no right state can pass the committed entries in between, so no repair could keep it. In any other
+    /// case the operator gives nothing up, and the run fails unless the advice leads to the keeper's state.
+    fn are_entries_only_in_diverged_states(&self, till: u64, leader: NodeId) -> bool {
+        let has_diverged = |node| self.cause(node, till) == Some(CannotApplyCause::Diverged);
+        let Some(first) = self.status(leader, till).map(|status| status.first_log_index) else { return false };
+        let is_behind = |node| self.status(node, till).is_some_and(|status| status.last_log_index.next() < first);
+        has_diverged(leader) && self.machines.ids().into_iter().all(|node| has_diverged(node) || is_behind(node))
     }
 
     /// The deploy stops that build cleanly, once it serves.

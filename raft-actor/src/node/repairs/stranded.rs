@@ -1,0 +1,52 @@
+//! Notices followers that a diverged leader cannot bring up to date.
+//!
+//! Such a leader passes on its log, but not its snapshot. It leads only until a voter that serves has caught up. If none can, because the
+//! missing entries are left only in that snapshot, the group serves nothing until the operator acts.
+
+use litemap::LiteMap;
+use raft_actor_core::{NodeId, Time};
+
+use crate::node::context::PartContext;
+
+/// Any voter that can take over does so within this many election timeouts.
+const ELECTION_TIMEOUTS_MAX: u32 = 4;
+
+/// The followers from which this member has withheld its snapshot, in its present leadership.
+#[derive(Default)]
+pub(super) struct StrandedFollowers(LiteMap<NodeId, Wait>);
+
+enum Wait {
+    Since(Time),
+    TooLong,
+}
+
+impl StrandedFollowers {
+    /// The core orders the snapshot again with each heartbeat that the follower answers.
+    pub(super) fn on_snapshot_ordered(&mut self, cx: &PartContext<'_>, follower: NodeId) {
+        if !cx.service().has_diverged() {
+            return self.0.clear();
+        }
+        let wait = self.0.entry(follower).or_insert(Wait::Since(cx.now));
+        let Wait::Since(since) = *wait else { return };
+        if cx.now.since(since) >= ELECTION_TIMEOUTS_MAX * cx.raft.settings().election_timeout_min() {
+            *wait = Wait::TooLong;
+            tracing::error!(node = %cx.node(), group = %cx.group(), "{}", explain_stranded(follower, cx.node()));
+        }
+    }
+
+    pub(super) fn list(&self, cx: &PartContext<'_>) -> Vec<NodeId> {
+        if !cx.service().has_diverged() {
+            return Vec::new();
+        }
+        self.0.iter().filter(|(_, wait)| matches!(wait, Wait::TooLong)).map(|(follower, _)| *follower).collect()
+    }
+}
+
+/// Tells the operator why `follower` does not catch up, and what to do.
+pub(crate) fn explain_stranded(follower: NodeId, leader: NodeId) -> String {
+    format!(
+        "node {follower} lacks committed entries that the leader has only in its snapshot. That leader, node {leader}, has diverged, so it \
+         does not pass its snapshot on. Start the members that are down. If no voter with the right state has these entries, you have to give up \
+         either them or that state; see docs/operate/RECOVERY.md#entries-that-only-a-diverged-member-has"
+    )
+}
