@@ -259,7 +259,7 @@ fn may_begin(
         Some(Ok(check)) => check,
         Some(Err(error)) => return needs_force(format!("it is unknown which state has a majority ({error})")),
         None => return needs_force(
-            "it is unknown which state has a majority, because this node cannot apply the log or there is no leader"
+            "it is unknown which state has a majority, because this node cannot apply the log or there is no leader that serves"
                 .to_owned(),
         ),
     };

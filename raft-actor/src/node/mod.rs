@@ -80,8 +80,8 @@ pub(crate) use messages::{
     ForwardNotSent, GroupStopped, HostSilent, MembersChanged, PeerExited, PeerIntroduced, PeerMessageReceived,
     PeerMoved, RemoteClientRequest, StartMember, StopMember, VotingPermission,
 };
-#[cfg(feature = "explore")]
 pub(crate) use repairs::explain_stranded;
+#[cfg(feature = "explore")]
 pub use replay_advice::advises_repair_from_leader;
 pub(crate) use setup::{DateSetup, HandleChannels, MachineAddresses, MemberLinks, MemberSetup, MemberStart};
 pub(crate) use time::timer::Timer;

@@ -275,7 +275,8 @@ impl FlowControlCredit {
         self
     }
 
-    /// Names the credentials of the connection on which the message has arrived. They show which executable has sent it.
+    /// Names the credentials that the message's connection has presented to [`Inbound::admit_with`]. They show which executable has sent
+    /// the message. Do not call this if your transport carries no credentials.
     ///
     /// Without this, the message counts for the executable with which its node was last admitted. That is wrong for a late message of a
     /// node that has restarted with another one.

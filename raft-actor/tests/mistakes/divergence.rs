@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use raft_actor::handle::{CannotApplyCause, RepairError, RepairOptions, Repaired};
-use raft_actor::{DesiredMembership, LocalCluster, LocalClusterBuilder, NodeId, RaftClient, ReadError};
+use raft_actor::transport::LocalNetwork;
+use raft_actor::{DesiredMembership, LocalCluster, LocalClusterBuilder, NodeId, RaftClient, RaftHost, ReadError};
 use raft_test_support::wait::eventually_async;
 
 use crate::support::{Data, PATIENCE, Till, pay_ten, refusal, sums};
@@ -258,6 +259,17 @@ async fn diverged_leader_passes_its_snapshot_on_only_in_a_forced_repair() {
     let incomplete = repair(&cluster, 2, 1, true).await.expect_err("node 3 lacks the state").to_string();
     assert!(incomplete.contains("has not ended: node 3 does not answer."), "{incomplete}");
     assert_eq!(only_sums(&cluster).await, [1_015; 2]);
+}
+
+#[actix_rt::test]
+async fn recovery_of_a_stranded_follower_keeps_its_state() {
+    let data = Data::new();
+    with_stranded_follower(&data).await.shutdown().await;
+    raft_actor::recovery::recover(data.of_node(2)).expect("recovers");
+    let transport = LocalNetwork::default().transport(2);
+    let host = RaftHost::builder().node(2).cluster("local").data_dir(data.of_node(2)).transport(transport).strict();
+    let raft = host.start(Till::<0>::default()).await.expect("starts").with_timeout(PATIENCE);
+    assert_eq!(raft.apply_once(1).await.expect("served"), 1_001, "only the missing payment is lost");
 }
 
 #[actix_rt::test]

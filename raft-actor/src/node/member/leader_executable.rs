@@ -8,14 +8,16 @@ use raft_actor_core::{NodeId, Term};
 
 use crate::executable::Executable;
 
-/// The sender of the last entries or heartbeat whose executable the transport has named.
+/// The leader of the highest term whose executable the transport has named.
 #[derive(Default)]
 pub(super) struct LeaderExecutable(Option<(Term, NodeId, Executable)>);
 
 impl LeaderExecutable {
     /// A message of the leader of this term has arrived.
     pub(super) fn record(&mut self, term: Term, leader: NodeId, executable: Executable) {
-        self.0 = Some((term, leader, executable));
+        if self.0.is_none_or(|(known_term, ..)| known_term <= term) {
+            self.0 = Some((term, leader, executable));
+        }
     }
 
     pub(super) fn of(&self, term: Term, leader: NodeId) -> Option<Executable> {
@@ -34,6 +36,7 @@ mod tests {
         let mut known = LeaderExecutable::default();
         assert_eq!(known.of(Term::new(2), one), None);
         known.record(Term::new(2), one, Executable::new(7));
+        known.record(Term::new(1), two, Executable::new(8));
         assert_eq!(known.of(Term::new(2), one), Some(Executable::new(7)));
         assert_eq!(known.of(Term::new(3), one), None, "the node may have restarted before it was elected again");
         assert_eq!(known.of(Term::new(2), two), None);

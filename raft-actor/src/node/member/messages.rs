@@ -6,6 +6,7 @@ use raft_actor_core::{Input, InstallSnapshot, LocalChange, Message as RaftMessag
 
 use super::Member;
 use crate::envelope::{Carried, CompactMessage, Forward, ForwardKind, PeerAnswer, PeerMessage, PeerQuestion};
+use crate::executable::Executable;
 use crate::handle::{ChangeMembership, DirectRequest, StopReason, TakeSnapshotError, TransferLeadership};
 use crate::log_storage::DiskSpaceNotice;
 use crate::node::context::Order;
@@ -140,17 +141,15 @@ impl Member {
         };
         if let Some(objection) = objection {
             return match objection {
-                SenderObjection::NeedsIntroduction => self.parts.introductions().hold(cx, from, message),
+                SenderObjection::NeedsIntroduction => {
+                    self.parts.introductions().hold(cx, from, credit.sender_executable, message)
+                }
                 _ => self.parts.introductions().ask(cx, from),
             };
         }
         match message {
             PeerMessage::Raft(message) => {
-                let message = message.into();
-                if let (RaftMessage::AppendEntries(append), Some(executable)) = (&message, credit.sender_executable) {
-                    self.leader_executable.record(append.term, from, executable);
-                }
-                self.receive_raft_message(from, message, turn)
+                self.receive_raft_message(from, credit.sender_executable, message.into(), turn)
             }
             PeerMessage::Forward(forward) => self.serve_forward(from, forward, turn),
             PeerMessage::ForwardReply(reply) => self.parts.forwarding().on_reply(cx, from, reply),
@@ -260,7 +259,13 @@ impl Member {
         }
     }
 
-    fn receive_raft_message(&mut self, from: NodeId, message: RaftMessage, turn: &mut Turn) {
+    fn receive_raft_message(
+        &mut self,
+        from: NodeId,
+        executable: Option<Executable>,
+        message: RaftMessage,
+        turn: &mut Turn,
+    ) {
         let cx = context!(self, turn);
         match cx.raft.objection_to_message(from, &message) {
             None => {}
@@ -268,6 +273,7 @@ impl Member {
                 return self.parts.introductions().hold(
                     cx,
                     from,
+                    executable,
                     PeerMessage::Raft(CompactMessage::Other(Box::new(message))),
                 );
             }
@@ -279,6 +285,9 @@ impl Member {
                 // The core drops and counts the message. No part may act on it.
                 return cx.input(Input::Received { from, message });
             }
+        }
+        if let (RaftMessage::AppendEntries(append), Some(executable)) = (&message, executable) {
+            self.leader_executable.record(append.term, from, executable);
         }
         if cx.raft.log().last().index.get() <= 1
             && let RaftMessage::AppendEntries(append) = &message

@@ -1,14 +1,14 @@
 //! Notices followers that a diverged leader cannot bring up to date.
 //!
 //! Such a leader passes on its log, but not its snapshot. It leads only until a voter that serves has caught up. If none can, because the
-//! missing entries are left only in that snapshot, the group serves nothing until the operator acts.
+//! missing entries are left only in that snapshot, the group takes no writes until the operator acts.
 
 use litemap::LiteMap;
 use raft_actor_core::{NodeId, Time};
 
 use crate::node::context::PartContext;
 
-/// Any voter that can take over does so within this many election timeouts.
+/// How many election timeouts the other voters get to take over, before a follower counts as stranded.
 const ELECTION_TIMEOUTS_MAX: u32 = 4;
 
 /// The followers from which this member has withheld its snapshot, in its present leadership.
@@ -21,7 +21,7 @@ enum Wait {
 }
 
 impl StrandedFollowers {
-    /// The core orders the snapshot again with each heartbeat that the follower answers.
+    /// Records that `follower` waits, and logs that once. The core orders the snapshot again with each heartbeat that the follower answers.
     pub(super) fn on_snapshot_ordered(&mut self, cx: &PartContext<'_>, follower: NodeId) {
         if !cx.service().has_diverged() {
             return self.0.clear();
@@ -46,7 +46,7 @@ impl StrandedFollowers {
 pub(crate) fn explain_stranded(follower: NodeId, leader: NodeId) -> String {
     format!(
         "node {follower} lacks committed entries that the leader has only in its snapshot. That leader, node {leader}, has diverged, so it \
-         does not pass its snapshot on. Start the members that are down. If no voter with the right state has these entries, you have to give up \
-         either them or that state; see docs/operate/RECOVERY.md#entries-that-only-a-diverged-member-has"
+         does not pass its snapshot on. Start the members that are down. If that does not help, see \
+         docs/operate/RECOVERY.md#entries-that-only-a-diverged-member-has"
     )
 }

@@ -143,7 +143,7 @@ impl Operator<'_> {
     }
 
     /// Repairs from `source`, and returns the outcome. If the refusal says that only a diverged leader has the entries that the source
-    /// lacks, the manual offers two ways. This operator cannot recover a cluster, so it takes that leader's state.
+    /// lacks, the manual offers two ways. This operator cannot recover a cluster, so it takes a diverged state.
     fn try_repair(
         &mut self,
         till: u64,
@@ -155,24 +155,33 @@ impl Operator<'_> {
         if let Some(Err(RepairError::Refused { reason, .. })) = &outcome
             && let Some(leader) = advice::leader_that_withholds(reason)
             && self.is_calm
-            && self.are_entries_only_in_diverged_states(till, leader)
         {
-            self.given_up.insert(till);
-            observe(|seen| seen.counts.repair_source_was_stranded += 1);
-            let repair = self.repair(till, leader, true, TIMEOUT);
-            self.work_until_answered(repair)?;
+            self.repair_from_complete_state(till, source, leader)?;
         }
         Ok(outcome)
     }
 
-    /// Checks the refusal against the logs. It holds if `leader` has diverged, and each other member has diverged too, or its log ends before
-    /// the leader's begins. Then no right state can pass the committed entries in between, so no repair could keep it. In any other
-    /// case the operator gives nothing up, and the run fails unless the advice leads to the keeper's state.
-    fn are_entries_only_in_diverged_states(&self, till: u64, leader: NodeId) -> bool {
+    /// Checks the refusal against the logs first. It holds if the log of `source` ends before that of the diverged `leader` begins, and each
+    /// other member has diverged or lags like that too. No member that serves can then get the missing entries, so no repair can keep its
+    /// state. The operator gives the acknowledged results up only if each keeper lags like that. In all other cases, the run still fails unless
+    /// it ends with a keeper's results.
+    fn repair_from_complete_state(&mut self, till: u64, source: NodeId, leader: NodeId) -> Result<(), Violation> {
         let has_diverged = |node| self.cause(node, till) == Some(CannotApplyCause::Diverged);
-        let Some(first) = self.status(leader, till).map(|status| status.first_log_index) else { return false };
-        let is_behind = |node| self.status(node, till).is_some_and(|status| status.last_log_index.next() < first);
-        has_diverged(leader) && self.machines.ids().into_iter().all(|node| has_diverged(node) || is_behind(node))
+        let Some(first) = self.status(leader, till).map(|status| status.first_log_index) else { return Ok(()) };
+        let lags = |node| self.status(node, till).is_some_and(|status| status.last_log_index.next() < first);
+        let has_no_helper = self.machines.ids().into_iter().all(|node| has_diverged(node) || lags(node));
+        if !(has_diverged(leader) && lags(source) && has_no_helper) {
+            return Ok(());
+        }
+        let complete_keeper = self.keepers(till).into_iter().find(|node| !lags(*node));
+        observe(|seen| seen.counts.repair_source_was_stranded += 1);
+        let repair = self.repair(till, complete_keeper.unwrap_or(leader), true, TIMEOUT);
+        let outcome = self.work_until_answered(repair)?.flatten();
+        let is_refused = matches!(outcome, Some(Err(RepairError::Refused { .. } | RepairError::NeedsForce { .. })));
+        if complete_keeper.is_none() && !is_refused {
+            self.given_up.insert(till);
+        }
+        Ok(())
     }
 
     /// The deploy stops that build cleanly, once it serves.
