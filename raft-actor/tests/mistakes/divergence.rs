@@ -216,7 +216,8 @@ async fn no_advice_gives_up_a_majority_that_is_partly_absent() {
 
 /// Node 1 has diverged, and leads. It has the last payment only in its snapshot. Node 2 lacks that payment, and node 3 is down.
 async fn with_stranded_follower(data: &Data) -> Cluster {
-    let mut cluster = diverged(data.builder().strict(), [1, 0, 0]).await;
+    let no_tail = raft_actor::Settings { log_tail_entries: 0, log_tail_bytes_max: 0, ..Default::default() };
+    let mut cluster = diverged(data.builder().strict().settings(no_tail), [1, 0, 0]).await;
     refusal(cluster.node(1), CannotApplyCause::Diverged).await;
     cluster.stop(2).await;
     assert_eq!(cluster.node(3).with_timeout(PATIENCE).apply_once(5).await.expect("served"), 1_005);
