@@ -256,7 +256,7 @@ async fn diverged_leader_passes_its_snapshot_on_only_in_a_forced_repair() {
     let data = Data::new();
     let cluster = with_stranded_follower(&data).await;
     assert!(matches!(repair(&cluster, 2, 1, false).await, Err(RepairError::NeedsForce { .. })));
-    assert_eq!(cluster.node(2).read_local(()).await.expect("served").0, 1_000);
+    assert!(cluster.node(2).status().last_log_index < cluster.node(1).status().snapshot_index);
     let incomplete = repair(&cluster, 2, 1, true).await.expect_err("node 3 lacks the state").to_string();
     assert!(incomplete.contains("has not ended: node 3 does not answer."), "{incomplete}");
     assert_eq!(only_sums(&cluster).await, [1_015; 2]);
@@ -269,7 +269,7 @@ async fn recovery_of_a_stranded_follower_keeps_its_state() {
     raft_actor::recovery::recover(data.of_node(2)).expect("recovers");
     let transport = LocalNetwork::default().transport(2);
     let host = RaftHost::builder().node(2).cluster("local").data_dir(data.of_node(2)).transport(transport).strict();
-    let raft = host.start(Till::<0>::default()).await.expect("starts").with_timeout(PATIENCE);
+    let raft = host.join().start(Till::<0>::default()).await.expect("starts").with_timeout(PATIENCE);
     assert_eq!(raft.apply_once(1).await.expect("served"), 1_001, "only the missing payment is lost");
 }
 
