@@ -90,7 +90,7 @@ pub(crate) struct Executable(u64);
 
 impl Executable {
     /// The executable of a host that names none, because it runs 0.1.4 or an earlier release.
-    pub(crate) const UNNAMED: Self = Self(u64::MAX);
+    const UNNAMED: Self = Self(u64::MAX);
 
     pub(crate) const fn new(hash: u64) -> Self {
         Self(hash)

@@ -276,13 +276,14 @@ impl FlowControlCredit {
     }
 
     /// Names the credentials that the message's connection has presented to [`Inbound::admit_with`]. They show which executable has sent
-    /// the message. Do not call this if your transport carries no credentials.
+    /// the message.
     ///
     /// Without this, the message counts for the executable with which its node was last admitted. That is wrong for a late message of a
     /// node that has restarted with another one.
     #[must_use]
     pub fn sent_with(mut self, credentials: &MembershipClaims) -> Self {
-        self.sender_executable = Some(credentials.executable.unwrap_or(Executable::UNNAMED));
+        // Empty credentials show nothing, because a wrapper of `Inbound` with only the required methods presents them too.
+        self.sender_executable = credentials.executable;
         self
     }
 }

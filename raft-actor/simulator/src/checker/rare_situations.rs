@@ -358,8 +358,6 @@ situations! {
     mixed_builds_left_the_choice,
     /// The source of an advised repair was wrong, but had replayed its log to the right state before the repair took it.
     repair_source_corrected_itself,
-    /// The source of a repair lacked committed entries that were left only in the snapshot of a diverged leader.
-    repair_source_was_stranded,
 }
 
 /// The counts of rare situations, and the state that the checker needs to detect them.

@@ -29,6 +29,17 @@ impl LeaderExecutable {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::transport::{FlowControlCredit, MembershipClaims};
+
+    #[test]
+    fn empty_credentials_name_no_executable() {
+        let named = |executable| {
+            let credentials = MembershipClaims { executable, ..MembershipClaims::default() };
+            FlowControlCredit::none().sent_with(&credentials).sender_executable
+        };
+        assert_eq!(named(None), None);
+        assert_eq!(named(Some(Executable::new(7))), Some(Executable::new(7)));
+    }
 
     #[test]
     fn executable_counts_only_for_its_term_and_its_leader() {

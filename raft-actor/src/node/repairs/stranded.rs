@@ -46,7 +46,7 @@ impl StrandedFollowers {
 pub(crate) fn explain_stranded(follower: NodeId, leader: NodeId) -> String {
     format!(
         "node {follower} lacks committed entries that the leader has only in its snapshot. That leader, node {leader}, has diverged, so it \
-         does not pass its snapshot on. Start the members that are down. If that does not help, see \
-         docs/operate/RECOVERY.md#entries-that-only-a-diverged-member-has"
+         does not pass its snapshot on. Start the members that are down, and let a voter with these entries serve again. If there is none, \
+         see docs/operate/RECOVERY.md#entries-that-only-a-diverged-member-has"
     )
 }

@@ -115,11 +115,6 @@ pub(super) fn source_of_repair(text: &str) -> Option<NodeId> {
     node_after(text, "the state of node ")
 }
 
-/// Returns the diverged leader whose snapshot, as a refused repair says, has entries that the source lacks.
-pub(super) fn leader_that_withholds(refusal: &str) -> Option<NodeId> {
-    node_after(refusal, "only in its snapshot. That leader, node ")
-}
-
 fn word_after<'a>(text: &'a str, phrase: &str) -> Option<&'a str> {
     let (_, rest) = text.split_once(phrase)?;
     let word = rest.split(|letter: char| !letter.is_ascii_alphanumeric() && !matches!(letter, '-' | ',')).next()?;

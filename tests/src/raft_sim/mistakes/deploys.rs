@@ -130,8 +130,7 @@ impl Operator<'_> {
     }
 
     /// Ends the faults, gives all servers one build by clean stops, and follows each advice until the members agree. No client writes
-    /// meanwhile, and no disk is lost. So if a till has a keeper, all members must end with its results, unless no member can give that
-    /// keeper the committed entries that it lacks.
+    /// meanwhile, and no disk is lost. So if a till has a keeper, all members must end with its results.
     pub(super) fn settle(&mut self) -> Result<(), Violation> {
         self.clients_write = false;
         self.end_faults()?;
@@ -141,7 +140,6 @@ impl Operator<'_> {
         let advice_parts = *self.chance.pick(&[0, 500_000, 1_000_000]);
         let mut promised = BTreeSet::new();
         let mut disputed = BTreeSet::new();
-        self.given_up.clear();
         for _ in 0..LOOKS_MAX {
             self.wait_until_calm()?;
             self.work_for(8)?;
@@ -159,8 +157,6 @@ impl Operator<'_> {
                 disputed.extend(promised.iter().copied().filter(|till| !self.contradicting(*till).is_empty()));
             }
             if is_deployed && self.machines.are_settled() && self.do_members_agree()? {
-                promised.retain(|till| !self.given_up.contains(till));
-                disputed.retain(|till| !self.given_up.contains(till));
                 observe(|seen| seen.counts.mistake_advice_kept_results += disputed.len() as u64);
                 return promised.into_iter().try_for_each(|till| self.check_results_are_kept(till));
             }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use raft_actor::consensus::NodeId;
-use raft_actor::handle::{CannotApplyCause, RepairError, StateCheck};
+use raft_actor::handle::{RepairError, StateCheck};
 use raft_simulator::Violation;
 
 use super::advice::{self, Instruction, Whom};
@@ -113,7 +113,8 @@ impl Operator<'_> {
     fn repair_as_advised(&mut self, till: u64, source: NodeId, is_forced: bool) -> Result<(), Violation> {
         let keepers = self.keepers(till);
         let wrong_before = observe(|seen| seen.contradicted_by(source, till));
-        let has_begun = matches!(self.try_repair(till, source, is_forced)?, Some(Ok(())));
+        let repair = self.repair(till, source, is_forced, TIMEOUT);
+        let has_begun = matches!(self.work_until_answered(repair)?.flatten(), Some(Ok(())));
         observe(|seen| seen.counts.mistake_repaired_as_advised += u64::from(has_begun));
         if !has_begun || keepers.is_empty() || wrong_before.is_empty() {
             return Ok(());
@@ -136,50 +137,10 @@ impl Operator<'_> {
             return Ok(());
         };
         observe(|seen| seen.counts.mistake_operator_looked += 1);
-        if let Some(Err(RepairError::NeedsForce { .. })) = self.try_repair(till, source, is_forced)? {
-            self.try_repair(till, source, true)?;
-        }
-        Ok(())
-    }
-
-    /// Repairs from `source`, and returns the outcome. If the refusal says that only a diverged leader has the entries that the source
-    /// lacks, the manual offers two ways. This operator cannot recover a cluster, so it takes a diverged state.
-    fn try_repair(
-        &mut self,
-        till: u64,
-        source: NodeId,
-        is_forced: bool,
-    ) -> Result<Option<Result<(), RepairError>>, Violation> {
         let repair = self.repair(till, source, is_forced, TIMEOUT);
-        let outcome = self.work_until_answered(repair)?.flatten();
-        if let Some(Err(RepairError::Refused { reason, .. })) = &outcome
-            && let Some(leader) = advice::leader_that_withholds(reason)
-            && self.is_calm
-        {
-            self.repair_from_complete_state(till, source, leader)?;
-        }
-        Ok(outcome)
-    }
-
-    /// Checks the refusal against the logs first. It holds if the log of `source` ends before that of the diverged `leader` begins, and each
-    /// other member has diverged or lags like that too. No member that serves can then get the missing entries, so no repair can keep its
-    /// state. The operator gives the acknowledged results up only if each keeper lags like that. In all other cases, the run still fails unless
-    /// it ends with a keeper's results.
-    fn repair_from_complete_state(&mut self, till: u64, source: NodeId, leader: NodeId) -> Result<(), Violation> {
-        let has_diverged = |node| self.cause(node, till) == Some(CannotApplyCause::Diverged);
-        let Some(first) = self.status(leader, till).map(|status| status.first_log_index) else { return Ok(()) };
-        let lags = |node| self.status(node, till).is_some_and(|status| status.last_log_index.next() < first);
-        let has_no_helper = self.machines.ids().into_iter().all(|node| has_diverged(node) || lags(node));
-        if !(has_diverged(leader) && lags(source) && has_no_helper) {
-            return Ok(());
-        }
-        let complete_keeper = self.keepers(till).into_iter().find(|node| !lags(*node));
-        observe(|seen| seen.counts.repair_source_was_stranded += 1);
-        let repair = self.repair(till, complete_keeper.unwrap_or(leader), true, TIMEOUT);
-        let outcome = self.work_until_answered(repair)?.flatten();
-        let is_refused = matches!(outcome, Some(Err(RepairError::Refused { .. } | RepairError::NeedsForce { .. })));
-        if complete_keeper.is_none() && !is_refused {
-            self.given_up.insert(till);
+        if let Some(Err(RepairError::NeedsForce { .. })) = self.work_until_answered(repair)?.flatten() {
+            let repair = self.repair(till, source, true, TIMEOUT);
+            self.work_until_answered(repair)?;
         }
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! What clients and the operator do amid the faults. The seed chooses each step.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -38,8 +38,6 @@ pub(super) struct Operator<'a> {
     pub(super) clients_write: bool,
     /// Whether the faults of this round have ended.
     pub(super) is_calm: bool,
-    /// The tills whose right state the operator has given up in this round, because it lacks committed entries.
-    pub(super) given_up: BTreeSet<u64>,
     /// For the description of a failure.
     pub(super) last_advice: String,
 }
@@ -97,7 +95,6 @@ impl<'a> Operator<'a> {
             has_correction: false,
             clients_write: false,
             is_calm: false,
-            given_up: BTreeSet::new(),
             last_advice: String::new(),
         }
     }
