@@ -59,6 +59,11 @@ impl TwoOutboxes {
     fn charge_next(&mut self, ctx: &mut ApplyContext<'_>) {
         self.next.push("500".to_owned(), ctx).expect("there is room");
     }
+
+    fn charge_both(&mut self, ctx: &mut ApplyContext<'_>) {
+        self.charge(ctx);
+        self.charge_next(ctx);
+    }
 }
 
 /// The same state as that of `Billing`, with further collections.
@@ -142,21 +147,35 @@ async fn renamed_actor_stalls_after_a_stop_and_both_ways_on_keep_the_key() {
     wait_until_in_charge(&site.run::<renamed::Shop>(1, NEW).await).await;
 }
 
+/// Lets the job of `charges` succeed, and that of `next` fail.
+async fn attempt_both(raft: &RaftHandle<TwoOutboxes>) {
+    let finishing = raft.deliver_to(DeliveryOptions::default(), |_: Delivery<u64>| async { Ok::<_, Retry>(()) });
+    actix_rt::spawn(async move { drop(finishing.await) });
+    raft.ask_until(AskOutbox::<u64>::default(), |status| status.pending == 0).await.expect("the job ends");
+    let (attempted, mut attempts) = mpsc::unbounded_channel();
+    let failing = raft.deliver_to(DeliveryOptions::default(), move |_: Delivery<String>| {
+        let _ = attempted.send(());
+        async { Err::<(), _>(Retry) }
+    });
+    actix_rt::spawn(async move { drop(failing.await) });
+    attempts.recv().await.expect("the worker runs");
+}
+
 #[actix_rt::test]
 async fn outbox_that_takes_the_name_of_an_earlier_one_stalls_too() {
     let (mut site, old) = Site::found::<TwoOutboxes>(1).await;
     old.charge().await.expect("it serves");
     old.charge_next().await.expect("it serves");
-    let finishing = old.deliver_to(DeliveryOptions::default(), |_: Delivery<u64>| async { Ok::<_, Retry>(()) });
-    let _worker = actix_rt::spawn(async move { drop(finishing.await) });
-    old.ask_until(AskOutbox::<u64>::default(), |status| status.pending == 0).await.expect("the job ends");
-    let (attempted, mut attempts) = mpsc::unbounded_channel();
-    let failing = old.deliver_to(DeliveryOptions::default(), move |_: Delivery<String>| {
-        let _ = attempted.send(());
-        async { Err::<(), _>(Retry) }
-    });
-    let _failing_worker = actix_rt::spawn(async move { drop(failing.await) });
-    attempts.recv().await.expect("the worker runs");
+    attempt_both(&old).await;
+    assert_stalls(&site.run::<shifted::Shop>(1, NEW).await, "`charges`").await;
+    wait_until_in_charge(&site.run::<retired::Shop>(1, 3).await).await;
+}
+
+#[actix_rt::test]
+async fn outboxes_whose_jobs_have_one_id_are_told_apart() {
+    let (mut site, old) = Site::found::<TwoOutboxes>(1).await;
+    old.charge_both().await.expect("it serves");
+    attempt_both(&old).await;
     assert_stalls(&site.run::<shifted::Shop>(1, NEW).await, "`charges`").await;
     wait_until_in_charge(&site.run::<retired::Shop>(1, 3).await).await;
 }

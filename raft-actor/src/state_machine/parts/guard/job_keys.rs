@@ -39,19 +39,26 @@ pub(super) fn renamed_outboxes(state: &dyn AnyState, snapshot: &SnapshotFile) ->
     Ok(outboxes.into_iter().filter(|(name, id)| is_renamed(name, *id)).map(|(name, _)| name.to_owned()).collect())
 }
 
-/// Returns the last id of each outbox that a saved state has under one of these names.
+/// Returns the last id of each outbox with jobs that a saved state has under one of these names. An empty outbox does not count, because
+/// another one has the same last id if one command has pushed to both.
 fn last_ids_of(names: &[Bytes], saved: &[u8]) -> BTreeSet<u64> {
     let values = if let [NOT_PLAIN, _, values @ ..] = saved { values } else { saved };
     let mut ids = BTreeSet::new();
-    let mut recent: [&[u8]; 6] = Default::default();
+    let mut recent: [&[u8]; 8] = Default::default();
+    let mut last_id = None;
     for (value, content) in scalars(values) {
-        if let [name, b"capacity", _, b"pushed", _, b"last_id"] = recent
+        if recent[7] == b"last_id" {
+            last_id = decode_record::<u64>(value).ok();
+        }
+        // Without jobs, the name of the next field follows at once.
+        if let [name, b"capacity", _, b"pushed", _, b"last_id", _, b"messages"] = recent
+            && content != b"ready"
             && names.iter().any(|known| known == name)
         {
-            ids.extend(decode_record::<u64>(value));
+            ids.extend(last_id);
         }
         recent.rotate_left(1);
-        recent[5] = content;
+        recent[7] = content;
     }
     ids
 }
