@@ -31,3 +31,9 @@ fn entities_keep_their_guarantees_amid_faults() {
 fn same_seed_repeats_the_entities() {
     (0..scaled(1)).for_each(|seed| assert_eq!(report(seed), report(seed)));
 }
+
+/// In this run, a host keeps running after its removal, and its copy of the directory has already forgotten it.
+#[test]
+fn removed_host_does_not_return_to_the_view() {
+    run_entities(&RunConfig::of_entities(4_116_821_891_388), false).unwrap_or_else(|failure| panic!("{failure}"));
+}

@@ -169,6 +169,9 @@ impl LocalMembers {
     pub(super) async fn follow_directory(&mut self) {
         let router = Arc::clone(&self.router);
         let mut record = None;
+        // A removed host gets no further entries, so it never sees its registration. If it repeated that, it would return each time that
+        // the leader has forgotten it.
+        let mut registered_at = 0;
         loop {
             let retry_at = router.now().after(router.election_timeout() / 10);
             self.restart_failed().await;
@@ -184,10 +187,11 @@ impl LocalMembers {
             if directory.hosts.get(&router.node) == Some(record) {
                 self.create_missing(&directory).await;
                 self.destroy_unneeded(&directory).await;
-            } else if let Err(error) =
-                router.directory.raft.write(DirectoryCommand::Register(router.node, record.clone())).await
-            {
-                tracing::debug!(%error, "this host cannot offer itself for shards yet");
+            } else if directory.revision >= registered_at {
+                match router.directory.raft.write(DirectoryCommand::Register(router.node, record.clone())).await {
+                    Ok(revision) => registered_at = revision,
+                    Err(error) => tracing::debug!(%error, "this host cannot offer itself for shards yet"),
+                }
             }
             router.within(router.election_timeout(), router.directory.changed_since(&directory)).await;
         }
