@@ -192,10 +192,31 @@ impl Observer {
         self.counts.mistake_rolled_back += u64::from(is_rollback);
     }
 
+    /// Returns whether a new member gets a snapshot in place of results that it would compute in another way. The library takes no
+    /// snapshot of a program that is not strict and has switched them off, because its `save` may be a stub.
+    pub(super) fn guards_new_members(&self) -> bool {
+        self.plan.is_strict || self.plan.snapshot_entries > 0
+    }
+
+    /// A server holds no member of this till, for example because its shard has moved away.
+    ///
+    /// If the shard returns, the server gets a new member, which has neither the log nor the record of the earlier one. So it is in the same
+    /// position as one with an empty disk, and `docs/reference/LIMITS.md` names that gap of a program without the guard. In any other program,
+    /// the results stay covered.
+    pub(super) fn on_member_gone(&mut self, node: NodeId, till: u64) {
+        if self.guards_new_members() {
+            return;
+        }
+        let tills = self.plan.tills;
+        let told = Vec::from_iter(self.told.iter().copied().filter(|told| told.id % tills == till));
+        let server = self.server(node);
+        server.covered.retain(|id| id % tills != till);
+        server.told_before_replay.extend(told);
+    }
+
     /// A server is about to join with an empty disk.
     pub(super) fn on_empty_disk(&mut self, node: NodeId, build: u64) {
-        // The library takes no snapshot of a program that is not strict and has switched them off, because its `save` may be a stub.
-        let is_guarded = self.plan.is_strict || self.plan.snapshot_entries > 0;
+        let is_guarded = self.guards_new_members();
         let guarded_tills = (0..self.plan.tills).filter(|_| is_guarded);
         let inherited = BTreeSet::from_iter(guarded_tills.flat_map(|till| self.acknowledged(till)));
         let meets_other_build = self.servers.values().flat_map(|its| its.shown.values()).any(|(its, _)| *its != build);
