@@ -209,6 +209,12 @@ fn advice_leads_out_if_only_a_diverged_snapshot_has_committed_entries() {
     report(93_618_396_720_779, false);
 }
 
+/// In this run, a shard leaves a host and returns, in a program that is not strict and takes no snapshots.
+#[test]
+fn shard_that_returns_to_a_host_has_a_new_member() {
+    report(4_116_821_892_390, true);
+}
+
 #[test]
 fn same_seed_repeats_the_mistakes() {
     [false, true].into_iter().for_each(|entities| assert_eq!(report(1, entities), report(1, entities)));

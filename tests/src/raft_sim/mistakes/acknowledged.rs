@@ -153,6 +153,25 @@ mod tests {
     }
 
     #[test]
+    fn only_an_unguarded_member_that_was_deleted_may_replay_to_another_result() {
+        let violation = |is_strict, deleted| {
+            let_member_join(is_strict);
+            observe(|seen| {
+                let mut changed = booking(1);
+                changed.cents = 6;
+                seen.on_agreement(&[booking(1)]);
+                seen.on_member_gone(deleted, 0);
+                seen.on_applied(&[changed], true);
+                seen.check_result(&changed);
+                seen.violation.take().map(|violation| violation.invariant)
+            })
+        };
+        assert_eq!(violation(false, FOUNDER), None);
+        assert_eq!(violation(false, NEW), Some("results_never_change"), "the founder has kept its member");
+        assert_eq!(violation(true, FOUNDER), Some("results_never_change"));
+    }
+
+    #[test]
     fn only_a_majority_that_agrees_has_lost_results() {
         let members = [1, 2, 3].map(NodeId::new);
         let lost_if_members_have = |all_cents: [u64; 3]| {

@@ -209,9 +209,15 @@ impl Observer {
         }
         let tills = self.plan.tills;
         let told = Vec::from_iter(self.told.iter().copied().filter(|told| told.id % tills == till));
-        let server = self.server(node);
-        server.covered.retain(|id| id % tills != till);
-        server.told_before_replay.extend(told);
+        let Server { process, computed, covered, told_before_replay, shown, .. } = self.server(node);
+        told_before_replay.extend(told);
+        covered.retain(|id| id % tills != till);
+        computed.retain(|id, _| id % tills != till);
+        shown.remove(&till);
+        process.applied.retain(|id| id % tills != till);
+        process.past_replay.remove(&till);
+        process.serving.remove(&till);
+        process.states.remove(&till);
     }
 
     /// A server is about to join with an empty disk.

@@ -154,6 +154,7 @@ impl<'a> Operator<'a> {
         self.world.run_until(duration, |_| observe(|seen| seen.violation.is_some()))?;
         observe(|seen| seen.violation.take()).map_or(Ok(()), Err)?;
         self.count_situations();
+        self.watch_moved_shards();
         for (node, shop) in self.machines.ids().into_iter().filter_map(|node| Some((node, shop(node)?))) {
             for admin in shop.host.admins() {
                 let till = (0..self.plan.tills)
@@ -165,6 +166,21 @@ impl<'a> Operator<'a> {
             }
         }
         Ok(())
+    }
+
+    /// Tells the observer of each server whose disk holds no member of a shard.
+    fn watch_moved_shards(&self) {
+        if !self.plan.has_entities || observe(|seen| seen.guards_new_members()) {
+            return;
+        }
+        let nodes = self.machines.ids();
+        for till in 0..self.plan.tills {
+            let Some(member) = nodes.iter().find_map(|node| shop(*node)?.member(till)) else { continue };
+            let stored = self.world.observe_group(member.group()).stored;
+            for node in nodes.iter().filter(|node| !stored.contains(node)) {
+                observe(|seen| seen.on_member_gone(*node, till));
+            }
+        }
     }
 
     /// Notes the state of a member that would answer with it. A read would not do, because only the leader of a shard answers those.
