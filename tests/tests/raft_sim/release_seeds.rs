@@ -70,3 +70,9 @@ fn faster_standby_does_not_delay_the_trial_of_another() {
 fn retry_gets_the_answer_of_an_accepted_replay() {
     run_for_twelve_seconds(94_001_389);
 }
+
+/// In this run, a standby has begun to fetch an unverified snapshot when the leader offers an earlier one that is verified.
+#[test]
+fn unverified_snapshot_does_not_keep_the_awaited_one_out() {
+    run_for_twelve_seconds(4_116_821_891_534);
+}

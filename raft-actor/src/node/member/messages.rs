@@ -129,7 +129,7 @@ impl Member {
         let is_fetched = if let PeerMessage::SnapshotChunk(chunk) = &message
             && !cx.service().applies_entries()
         {
-            self.parts.snapshot_fetch().wants(&self.machine.progress, chunk.id.position)
+            self.parts.snapshot_fetch().wants(&self.machine.progress, chunk.id)
         } else {
             false
         };

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use actix::Addr;
 use litemap::LiteMap;
-use raft_actor_core::{LogIndex, LogPosition, NodeId, SnapshotMeta, Time};
+use raft_actor_core::{LogIndex, NodeId, SnapshotMeta, Time};
 
 use super::apply::ApplyProgress;
 use super::context::PartContext;
@@ -28,7 +28,7 @@ use crate::envelope::repair::RepairMessage;
 use crate::handle::StopReason;
 use crate::member_recipient::{Deliver, MemberRecipient};
 use crate::replication::{OutgoingTransfer, SnapshotReceived, SnapshotReceiverHandle, StreamContext};
-use crate::state_machine::snapshots::ReceivedSnapshot;
+use crate::state_machine::snapshots::{ReceivedSnapshot, SnapshotId};
 use crate::state_machine::{RestoreSnapshot, StateMachineActor};
 use crate::transport::FlowControlCredit;
 
@@ -88,13 +88,25 @@ struct AwaitedSnapshot {
     ask_at: Time,
     attempts: usize,
     reception: Option<SnapshotReceiverHandle>,
+    /// An unverified snapshot that has arrived in place of the awaited one, because this member had asked for it earlier. If its chunks
+    /// got replies, its sender would repeat it for ever, and keep the awaited one out.
+    refused: Option<SnapshotId>,
     /// The members that have asked for the state after the same entry.
     also_waiting: Vec<NodeId>,
 }
 
 impl AwaitedSnapshot {
     fn new(index: LogIndex, giver: Option<NodeId>, now: Time) -> Self {
-        Self { index, giver, is_unverified: false, ask_at: now, attempts: 0, reception: None, also_waiting: Vec::new() }
+        Self {
+            index,
+            giver,
+            is_unverified: false,
+            ask_at: now,
+            attempts: 0,
+            reception: None,
+            refused: None,
+            also_waiting: Vec::new(),
+        }
     }
 
     fn member_to_ask(&self, cx: &PartContext<'_>) -> NodeId {
@@ -159,10 +171,10 @@ impl SnapshotFetch {
         }
     }
 
-    /// Returns whether a snapshot that ends with this entry ends the wait.
-    pub(super) fn wants(&self, apply: &ApplyProgress, end: LogPosition) -> bool {
+    /// Returns whether this snapshot may end the wait.
+    pub(super) fn wants(&self, apply: &ApplyProgress, id: SnapshotId) -> bool {
         let Some(awaited) = &self.awaited else { return false };
-        (awaited.index..=apply.allowed()).contains(&end.index)
+        (awaited.index..=apply.allowed()).contains(&id.position.index) && awaited.refused != Some(id)
     }
 
     pub(super) fn receive_chunk(
@@ -188,9 +200,15 @@ impl SnapshotFetch {
         let fetched = match snapshot.flaw() {
             None => Fetched::Verified(Box::new(snapshot.meta().clone())),
             Some(flaw) if awaits_unverified && !flaw.release.contains(self.executable) => Fetched::Unverified,
-            Some(_) => return,
+            Some(_) => {
+                if let Some(awaited) = &mut self.awaited {
+                    awaited.refused = Some(snapshot.id());
+                    awaited.ask_at = cx.now.after(ASK_EVERY);
+                }
+                return;
+            }
         };
-        if !is_busy && self.wants(apply, end) && cx.raft.log().contains(end) {
+        if !is_busy && self.wants(apply, snapshot.id()) && cx.raft.log().contains(end) {
             self.loading = Some(fetched);
             apply.pause_for_snapshot();
             self.machine.do_send(RestoreSnapshot { snapshot });
