@@ -71,3 +71,12 @@ pub(crate) struct MemberForRepair {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) stranded: Vec<NodeId>,
 }
+
+/// Tells the operator why `follower` does not catch up, and what to do.
+pub(crate) fn explain_stranded(follower: NodeId, leader: NodeId) -> String {
+    format!(
+        "node {follower} lacks committed entries that the leader has only in its snapshot. That leader, node {leader}, has diverged, so it \
+         does not pass its snapshot on. Start the members that are down, and let a voter with these entries serve again. If there is none, \
+         see docs/operate/RECOVERY.md#entries-that-only-a-diverged-member-has"
+    )
+}

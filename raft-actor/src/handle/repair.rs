@@ -9,8 +9,7 @@ use serde::Serialize;
 use tokio::sync::oneshot;
 
 use super::{DirectRequest, NotCompared, RaftAdmin, StateCheck, StateCheckError, StopReason};
-use crate::envelope::repair::{MemberForRepair, RepairStep, StepOutcome};
-use crate::node::explain_stranded;
+use crate::envelope::repair::{MemberForRepair, RepairStep, StepOutcome, explain_stranded};
 
 /// How long a member may take for an answer that needs no work.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(3);

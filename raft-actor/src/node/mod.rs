@@ -80,7 +80,6 @@ pub(crate) use messages::{
     ForwardNotSent, GroupStopped, HostSilent, MembersChanged, PeerExited, PeerIntroduced, PeerMessageReceived,
     PeerMoved, RemoteClientRequest, StartMember, StopMember, VotingPermission,
 };
-pub(crate) use repairs::explain_stranded;
 #[cfg(feature = "explore")]
 pub use replay_advice::advises_repair_from_leader;
 pub(crate) use setup::{DateSetup, HandleChannels, MachineAddresses, MemberLinks, MemberSetup, MemberStart};

@@ -26,7 +26,6 @@ mod stranded;
 use old_state::OldState;
 pub(super) use old_state::OldStateKept;
 use stranded::StrandedFollowers;
-pub(crate) use stranded::explain_stranded;
 
 /// Time between two requests for a step.
 const ASK_EVERY: Duration = Duration::from_millis(100);

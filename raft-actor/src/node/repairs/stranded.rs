@@ -6,6 +6,7 @@
 use litemap::LiteMap;
 use raft_actor_core::{NodeId, Time};
 
+use crate::envelope::repair::explain_stranded;
 use crate::node::context::PartContext;
 
 /// How many election timeouts the other voters get to take over, before a follower counts as stranded.
@@ -40,13 +41,4 @@ impl StrandedFollowers {
         }
         self.0.iter().filter(|(_, wait)| matches!(wait, Wait::TooLong)).map(|(follower, _)| *follower).collect()
     }
-}
-
-/// Tells the operator why `follower` does not catch up, and what to do.
-pub(crate) fn explain_stranded(follower: NodeId, leader: NodeId) -> String {
-    format!(
-        "node {follower} lacks committed entries that the leader has only in its snapshot. That leader, node {leader}, has diverged, so it \
-         does not pass its snapshot on. Start the members that are down, and let a voter with these entries serve again. If there is none, \
-         see docs/operate/RECOVERY.md#entries-that-only-a-diverged-member-has"
-    )
 }
