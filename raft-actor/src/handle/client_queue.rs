@@ -166,8 +166,14 @@ impl ClientQueue {
     }
 
     /// Accepts requests that another node forwarded, as if they came from callers at this node. The outcomes go to
-    /// `outlet`. Requests that are refused get their outcome at once.
-    pub(crate) fn accept_forward(&self, forward: Forward, now: Time, outlet: ReplySink) -> ClientBatch {
+    /// `outlet`. Requests that are refused get their outcome at once, which is `if_unreadable` for those that this build cannot read.
+    pub(crate) fn accept_forward(
+        &self,
+        forward: Forward,
+        now: Time,
+        outlet: ReplySink,
+        if_unreadable: &Failure,
+    ) -> ClientBatch {
         if forward.requests.is_empty() {
             return ClientBatch::default();
         }
@@ -183,7 +189,7 @@ impl ClientQueue {
             kind @ (ForwardKind::Read | ForwardKind::LeaseRead | ForwardKind::ReadLocal) => {
                 let unreadable = self.unreadable_queries(&forward.requests);
                 let waiting = WaitingCallers::remote(forward.id, deadline, forward.requests, outlet);
-                waiting.fail_each(&unreadable, &Failure::BadRequest);
+                waiting.fail_each(&unreadable, if_unreadable);
                 let place = match kind {
                     ForwardKind::LeaseRead => &mut batch.lease_reads,
                     ForwardKind::ReadLocal => &mut batch.local_reads,
@@ -204,7 +210,8 @@ impl ClientQueue {
                 let waiting = WaitingCallers::remote_with_sizes(forward.id, deadline, nothing, sizes, outlet);
                 match permit {
                     Ok(permit) => {
-                        batch.writes = self.refuse_undecodable(forward.requests, waiting.with_capacity_held(permit))
+                        let waiting = waiting.with_capacity_held(permit);
+                        batch.writes = self.refuse_undecodable(forward.requests, waiting, if_unreadable)
                     }
                     Err(failure) => waiting.fail(failure),
                 }
@@ -258,7 +265,12 @@ impl ClientQueue {
     /// Refuses commands that cannot be decoded, because a committed one would stop the state machine of every member.
     /// Also refuses a command of a session that acknowledges its own or a later sequence number. Otherwise, the cluster
     /// would remember any number of answers for such a session.
-    fn refuse_undecodable(&self, requests: Vec<Bytes>, mut waiting: WaitingCallers) -> Option<WriteBatch> {
+    fn refuse_undecodable(
+        &self,
+        requests: Vec<Bytes>,
+        mut waiting: WaitingCallers,
+        failure: &Failure,
+    ) -> Option<WriteBatch> {
         let mut accepted = ClientBatch::default();
         let small = requests.iter().map(Bytes::len).filter(|bytes| *bytes <= CommandPacker::COPIED_BYTES_MAX);
         let mut commands = CommandPacker::with_capacity(requests.len(), small.sum());
@@ -276,7 +288,7 @@ impl ClientQueue {
                 continue;
             }
             accept(&mut commands, &mut waiting);
-            waiting.split_to(1).fail(Failure::BadRequest);
+            waiting.split_to(1).fail(failure.clone());
         }
         accept(&mut commands, &mut waiting);
         accepted.writes

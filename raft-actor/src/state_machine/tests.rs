@@ -18,6 +18,7 @@ use tokio::sync::watch;
 
 use super::snapshots::SnapshotStore;
 use super::*;
+use crate::callers::Failure;
 use crate::clock::{Clock, SimulatedWork, TimeSource};
 use crate::encoding::{decode, encode_to_bytes};
 use crate::envelope::{Forward, ForwardKind};
@@ -462,11 +463,12 @@ async fn forwarded_requests_get_encoded_responses() {
     let forward = |kind, requests| Forward { id: 1, timeout_ms: 1000, kind, term: None, requests };
     let write = forward(ForwardKind::Write, vec![command("a")]);
     let now = Time::ZERO;
-    let mut batch = bench.clients.accept_forward(write, now, outlet.clone()).writes.expect("a write");
+    let mut batch =
+        bench.clients.accept_forward(write, now, outlet.clone(), &Failure::BadRequest).writes.expect("a write");
     let answers = vec![(LogIndex::new(1), batch.waiting.answers())];
     bench.machine.do_send(Apply { entries: commands(1, batch.commands), answers: answers.into() });
     let read = forward(ForwardKind::Read, vec![encode_to_bytes(&0_usize).expect("encodes")]);
-    let mut reads = bench.clients.accept_forward(read, now, outlet).reads.expect("a read");
+    let mut reads = bench.clients.accept_forward(read, now, outlet, &Failure::BadRequest).reads.expect("a read");
     bench.machine.do_send(Query { answers: vec![reads.answers()] });
     bench.take_messages().await;
     let mut outcomes = receiver.try_iter().map(|reply| reply.outcomes[0].clone().expect("answered"));

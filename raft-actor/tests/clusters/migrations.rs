@@ -5,14 +5,17 @@ mod wallets;
 
 use std::io::{self, Read};
 use std::path::PathBuf;
+use std::pin::pin;
+use std::time::Duration;
 
 use raft_actor::backup::{BackupFile, BackupWriter, NewCluster, load, restore, save};
 use raft_actor::handle::BuildStatus;
 use raft_actor::prelude::*;
 use raft_actor::transport::LocalNetwork;
-use raft_actor::{DesiredMembership, HostBuilder, RaftAdmin};
+use raft_actor::{DesiredMembership, HostBuilder, RaftAdmin, WriteError};
 use raft_test_support::wait::{eventually_async, wait_until};
 use tempfile::TempDir;
+use tokio::time::timeout;
 
 use crate::support::{LONG_TIMEOUT, host_on_disk, local_peers};
 use wallets::cents::WalletsMethods as _;
@@ -161,6 +164,42 @@ async fn migration_that_fails_only_at_the_switch_leaves_the_old_build_in_charge(
     old[0].close("panic".to_owned()).await.expect("the old build goes on");
     old[0].admin().snapshot().await.expect("it has a state");
     assert_eq!(await_cents(&third).await, (only_ann(300), 400));
+}
+
+#[actix_rt::test]
+#[expect(clippy::await_holding_lock, reason = "the lock blocks only the threads of the state machines")]
+async fn call_of_a_new_handler_fails_before_the_switch_and_waits_during_it() {
+    let site = Site::new(3);
+    let old = site.found().await;
+    let holder = start::<Euros>(site.host::<Euros>(4).hold_switch()).await;
+    let voters = DesiredMembership::of_voters([1, 2, 3]);
+    let with_holder = voters.clone().learners([4]).address(4, "local:4");
+    old[0].admin().change_membership(with_holder).await.expect("all members run");
+    old[2].shutdown().await;
+    let third = site.start::<Cents>(3).await;
+    await_ready(&third.admin()).await;
+    old[1].shutdown().await;
+    let second = site.start::<Cents>(2).await;
+    await_refusal(&second.admin(), "waits for the switch").await;
+
+    let lock = wallets::SLOW_MIGRATION.write();
+    deposit(&old[0], "slow", 0).await;
+    let early = third.deposit_cents("ann".to_owned(), 1).await;
+    assert!(matches!(early, Err(WriteError::UnknownToLeader { .. })), "{early:?}");
+
+    old[0].admin().change_membership(voters).await.expect("all members run");
+    holder.shutdown().await;
+    wait_until(|| builds(&old[0].admin()).waits_for.is_some_and(|it| it.contains("writes are paused"))).await;
+    let mut write = pin!(async { third.deposit_cents("ann".to_owned(), 5).await });
+    let mut read = pin!(async { second.cents().await });
+    let moment = Duration::from_millis(200);
+    assert!(timeout(moment, &mut write).await.is_err(), "the write waits");
+    assert!(timeout(moment, &mut read).await.is_err(), "the read waits");
+
+    drop(lock);
+    write.await.expect("the new build takes it");
+    read.await.expect("the new build answers it");
+    assert_eq!(third.cents().await.expect("the new build leads").1, 305);
 }
 
 #[actix_rt::test]

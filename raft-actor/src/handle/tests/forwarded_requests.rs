@@ -156,8 +156,10 @@ fn leader_decodes_or_refuses_forwarded_query() {
     let (_queue, node) = words();
     let (outlet, replies) = reply_sink();
     let requests = vec![encoded(5_u64), Bytes::from_static(b"\xc1"), encoded(6_u64)];
-    let mut waiting =
-        node.accept_forward(forward(ForwardKind::Read, requests), Time::ZERO, outlet).reads.expect("reads");
+    let mut waiting = node
+        .accept_forward(forward(ForwardKind::Read, requests), Time::ZERO, outlet, &Failure::BadRequest)
+        .reads
+        .expect("reads");
     let mut answers = waiting.answers();
     assert_eq!(answers.input::<WordReads>(), Some(5));
     answers.answer::<WordReads>(Some("five".to_owned()));
@@ -178,7 +180,7 @@ fn leader_refuses_forwarded_non_commands() {
     let (outlet, replies) = reply_sink();
     let nonsense = Bytes::from_static(b"\xc1");
     let requests = vec![nonsense.clone(), plain(&"a"), plain(&"b"), nonsense, plain(&"c")];
-    let batch = node.accept_forward(forward(ForwardKind::Write, requests), Time::ZERO, outlet);
+    let batch = node.accept_forward(forward(ForwardKind::Write, requests), Time::ZERO, outlet, &Failure::BadRequest);
     let writes = batch.writes.expect("three of them");
     assert!(writes.commands.each().eq([plain(&"a"), plain(&"b"), plain(&"c")]));
     answer(writes.waiting, 1);
@@ -212,7 +214,12 @@ fn client_acking_unsent_command_is_refused() {
         framed.extend_from_slice(&encoded("a"));
         Bytes::from(framed)
     };
-    let batch = node.accept_forward(forward(ForwardKind::Write, vec![framed(100), framed(101)]), Time::ZERO, outlet);
+    let batch = node.accept_forward(
+        forward(ForwardKind::Write, vec![framed(100), framed(101)]),
+        Time::ZERO,
+        outlet,
+        &Failure::BadRequest,
+    );
     let writes = batch.writes.expect("one of them");
     assert!(writes.commands.each().eq([framed(101)]));
     assert_eq!(replies.lock().expect("no panic")[0].outcomes, [Err(ForwardError::BadRequest)]);
@@ -223,10 +230,10 @@ fn forwarded_requests_use_queue_capacity() {
     let (queue, node) = limited_queue(2, 1 << 20);
     let (outlet, replies) = reply_sink();
     let too_many = forward(ForwardKind::Write, vec![plain(&"a"); 3]);
-    assert!(node.accept_forward(too_many, Time::ZERO, outlet.clone()).is_empty());
+    assert!(node.accept_forward(too_many, Time::ZERO, outlet.clone(), &Failure::BadRequest).is_empty());
     assert_eq!(replies.lock().expect("no panic")[0].outcomes, vec![Err(ForwardError::Overloaded); 3]);
     let fits = forward(ForwardKind::Write, vec![plain(&"a"); 2]);
-    let batch = node.accept_forward(fits, Time::ZERO, outlet);
+    let batch = node.accept_forward(fits, Time::ZERO, outlet, &Failure::BadRequest);
     assert!(matches!(expect_write_error(queue.write_word("full")), WriteError::Overloaded {}));
     drop(batch);
     assert!(poll_once(&mut queue.write_word("room again")).is_none());
@@ -238,7 +245,7 @@ fn closed_queue_takes_no_forwarded_requests() {
     node.close(Failure::ShuttingDown);
     let (outlet, replies) = reply_sink();
     let one = forward(ForwardKind::Read, vec![encoded(1_u64)]);
-    assert!(node.accept_forward(one, Time::ZERO, outlet).is_empty());
+    assert!(node.accept_forward(one, Time::ZERO, outlet, &Failure::BadRequest).is_empty());
     assert_eq!(replies.lock().expect("no panic")[0].outcomes, [Err(ForwardError::ShuttingDown)]);
 }
 

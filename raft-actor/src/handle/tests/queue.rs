@@ -176,7 +176,7 @@ fn oversized_command_is_refused_even_if_forwarded() {
     let (outlet, replies) = reply_sink();
     let requests = vec![plain(&word)];
     let forward = Forward { id: 1, timeout_ms: 1000, kind: ForwardKind::Write, term: None, requests };
-    assert!(node.accept_forward(forward, Time::ZERO, outlet).writes.is_none());
+    assert!(node.accept_forward(forward, Time::ZERO, outlet, &Failure::BadRequest).writes.is_none());
     assert_eq!(replies.lock().expect("no panic")[0].outcomes, [Err(ForwardError::BadRequest)]);
 }
 

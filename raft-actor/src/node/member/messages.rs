@@ -362,8 +362,7 @@ impl Member {
                 self.reads.reply_read_index(cx, &self.links.handles.queue, &mut self.pending, origin, &forward);
             }
             ForwardKind::Write | ForwardKind::Read | ForwardKind::LeaseRead | ForwardKind::ReadLocal => {
-                let batch =
-                    self.links.handles.queue.accept_forward(forward, cx.now, incoming::reply_sender(cx, origin));
+                let batch = incoming::accept_from_node(cx, &self.links.handles.queue, &self.proposals, origin, forward);
                 self.accept_batch(batch, turn);
             }
         }
@@ -371,7 +370,7 @@ impl Member {
 
     fn serve_remote_client(&mut self, request: ClientRequest, turn: &mut Turn) {
         let cx = context!(self, turn);
-        match incoming::accept_or_refuse(cx, &self.links.handles.queue, request) {
+        match incoming::accept_or_refuse(cx, &self.links.handles.queue, &self.proposals, request) {
             Some(AcceptedClientRequest::Batch(batch)) => self.accept_batch(batch, turn),
             Some(AcceptedClientRequest::Waiters(request)) => {
                 self.parts.waiting_reads().add_remote(cx, &self.links.handles.queue, request);

@@ -6,7 +6,8 @@ use bytes::Bytes;
 use raft_actor_core::NodeId;
 
 use super::duplicates::RecentForwards;
-use crate::callers::{ReplySink, UNSENDABLE_ANSWER, observation};
+use super::proposals::Proposals;
+use crate::callers::{Failure, ReplySink, UNSENDABLE_ANSWER, observation};
 use crate::envelope::{Forward, ForwardError, ForwardKind, ForwardReply, PeerMessage};
 use crate::handle::{ClientBatch, ClientQueue};
 use crate::node::context::PartContext;
@@ -93,6 +94,7 @@ pub(in crate::node) enum AcceptedClientRequest {
 pub(in crate::node) fn accept_or_refuse(
     cx: &mut PartContext<'_>,
     queue: &ClientQueue,
+    proposals: &Proposals,
     mut request: ClientRequest,
 ) -> Option<AcceptedClientRequest> {
     if cx.condition.builds.is_on
@@ -119,13 +121,41 @@ pub(in crate::node) fn accept_or_refuse(
             ForwardError::NotLeader { leader: cx.raft.leader() }
         }
         ClientNeed::Leader | ClientNeed::LocalState => {
-            let batch = queue.accept_forward(request.forward, cx.now, request.replies);
+            let if_unreadable = match (may_be_left_behind(cx, proposals), cx.service().serves()) {
+                (false, _) => Failure::BadRequest,
+                // The client repeats the request here, and keeps the connection for its other reads.
+                (true, true) => Failure::Overloaded,
+                (true, false) => Failure::NoLeader { leader: None },
+            };
+            let batch = queue.accept_forward(request.forward, cx.now, request.replies, &if_unreadable);
             return Some(AcceptedClientRequest::Batch(batch));
         }
         ClientNeed::NotForClients => ForwardError::BadRequest,
     };
     request.refuse(error);
     None
+}
+
+/// Accepts the commands or queries that another node has forwarded.
+pub(in crate::node) fn accept_from_node(
+    cx: &PartContext<'_>,
+    queue: &ClientQueue,
+    proposals: &Proposals,
+    origin: NodeId,
+    forward: Forward,
+) -> ClientBatch {
+    let if_unreadable =
+        if may_be_left_behind(cx, proposals) { Failure::NoLeader { leader: None } } else { Failure::BadRequest };
+    queue.accept_forward(forward, cx.now, reply_sender(cx, origin), &if_unreadable)
+}
+
+/// Returns whether this member leads, and another build may be in charge without its knowledge.
+///
+/// A leader learns of a switch from its state machine, so a sender may have seen the next build serve by then. Such a leader lets the sender
+/// repeat a request that it cannot read. This build never appends that request, so the order of one leader's commands stays.
+fn may_be_left_behind(cx: &PartContext<'_>, proposals: &Proposals) -> bool {
+    let builds = &cx.condition.builds;
+    builds.is_on && cx.is_leader() && (builds.holds_commands || proposals.has_unapplied_noop())
 }
 
 /// Answers all forwarded requests with an error.

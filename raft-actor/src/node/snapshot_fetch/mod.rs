@@ -12,6 +12,7 @@
 //!
 //! `giving` has the side of the member that is asked. `common_halt` ends a wait that no member can answer.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -88,9 +89,9 @@ struct AwaitedSnapshot {
     ask_at: Time,
     attempts: usize,
     reception: Option<SnapshotReceiverHandle>,
-    /// An unverified snapshot that has arrived in place of the awaited one, because this member had asked for it earlier. If its chunks
-    /// got replies, its sender would repeat it for ever, and keep the awaited one out.
-    refused: Option<SnapshotId>,
+    /// The unverified snapshots that have arrived in place of the awaited one, because this member had asked for them earlier. If their
+    /// chunks got replies, their senders would repeat them for ever, and keep the awaited one out.
+    refused: BTreeSet<SnapshotId>,
     /// The members that have asked for the state after the same entry.
     also_waiting: Vec<NodeId>,
 }
@@ -104,7 +105,7 @@ impl AwaitedSnapshot {
             ask_at: now,
             attempts: 0,
             reception: None,
-            refused: None,
+            refused: BTreeSet::new(),
             also_waiting: Vec::new(),
         }
     }
@@ -174,7 +175,7 @@ impl SnapshotFetch {
     /// Returns whether this snapshot may end the wait.
     pub(super) fn wants(&self, apply: &ApplyProgress, id: SnapshotId) -> bool {
         let Some(awaited) = &self.awaited else { return false };
-        (awaited.index..=apply.allowed()).contains(&id.position.index) && awaited.refused != Some(id)
+        (awaited.index..=apply.allowed()).contains(&id.position.index) && !awaited.refused.contains(&id)
     }
 
     pub(super) fn receive_chunk(
@@ -202,7 +203,9 @@ impl SnapshotFetch {
             Some(flaw) if awaits_unverified && !flaw.release.contains(self.executable) => Fetched::Unverified,
             Some(_) => {
                 if let Some(awaited) = &mut self.awaited {
-                    awaited.refused = Some(snapshot.id());
+                    awaited.refused.insert(snapshot.id());
+                    // This receiver would drop the chunks of any other snapshot.
+                    awaited.reception = None;
                     awaited.ask_at = cx.now.after(ASK_EVERY);
                 }
                 return;

@@ -1,11 +1,15 @@
 //! Three builds of one program. The names of the wallets can make the migration fail.
 
 use std::collections::BTreeMap;
+use std::sync::RwLock;
 
 use raft_actor::prelude::*;
 use serde::{Deserialize, Serialize};
 
 pub(super) type Balances = BTreeMap<String, u64>;
+
+/// The migration of a wallet with the name "slow" waits while a test holds this lock.
+pub(super) static SLOW_MIGRATION: RwLock<()> = RwLock::new(());
 
 pub(super) mod euros {
     use super::*;
@@ -93,6 +97,9 @@ pub(super) mod cents {
 
     fn to_cents(old: Old) -> Wallets {
         assert!(!old.euros.contains_key("panic"), "this wallet is cursed");
+        if old.euros.contains_key("slow") {
+            drop(SLOW_MIGRATION.read());
+        }
         let mut cents = Balances::from_iter(old.euros.into_iter().map(|(name, euros)| (name, euros * 100)));
         if cents.contains_key("hash") {
             #[expect(clippy::disallowed_types, reason = "this is the mistake")]
