@@ -132,6 +132,15 @@ impl ClientQueue {
         self.queue.lease()
     }
 
+    /// Returns whether local reads need a read index too, because they could go back in time.
+    pub(crate) fn is_state_behind_answers(&self) -> bool {
+        self.queue.is_behind_answers().load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_state_behind_answers(&self, is_behind: bool) {
+        self.queue.is_behind_answers().store(is_behind, Ordering::Release);
+    }
+
     /// Closes the queue. `failure` answers the callers in the queue and all later ones. It should say that nothing was
     /// applied, because that is true for all of them.
     pub(crate) fn close(&self, failure: Failure) {

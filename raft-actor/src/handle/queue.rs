@@ -7,6 +7,7 @@
 //! [`RequestQueue<S>`] is the callers' side, which knows the types. [`ClientQueue`] is the node's side, which does not.
 
 use std::ops::Range;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::task::Waker;
 use std::time::Duration;
@@ -431,6 +432,8 @@ pub(crate) trait TypeErasedQueue: Send + Sync {
     fn deadline(&self, timeout: Duration) -> Time;
     /// Returns the shared value through which the node publishes its leader lease to the callers' threads.
     fn lease(&self) -> &SharedLease;
+    /// Returns the flag that keeps local reads from the state and from its views.
+    fn is_behind_answers(&self) -> &AtomicBool;
     /// Reserves queue capacity for requests that another node has forwarded.
     fn admit(&self, amount: RequestCountAndBytes) -> Result<Permit, Failure>;
     /// Returns whether these bytes are a command that [frees space](StateMachine::frees_space).
@@ -473,6 +476,10 @@ impl<S: StateMachine> TypeErasedQueue for RequestQueue<S> {
 
     fn lease(&self) -> &SharedLease {
         self.views.lease()
+    }
+
+    fn is_behind_answers(&self) -> &AtomicBool {
+        &self.views.is_behind_answers
     }
 
     fn close(&self, failure: Failure) -> bool {

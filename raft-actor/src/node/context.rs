@@ -84,10 +84,6 @@ pub(super) enum Order {
     Rehearse,
     /// Answer these reads once the entries through this index are applied.
     ReadAt(LogIndex, WaitingCallers),
-    /// The leader has answered queries for this member, so its own state may be behind what its callers have seen.
-    LeaderHasAnswered,
-    /// This member's state has all that those answers have shown.
-    StateHasCaughtUp,
     /// The state machine has applied entries within a function call.
     Applied(Applied),
     /// The leader of this term will not answer whether it has begun this change.

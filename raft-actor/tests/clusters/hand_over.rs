@@ -2,6 +2,7 @@
 
 mod probed;
 mod quiet_snapshots;
+mod views;
 
 use std::sync::Arc;
 use std::task::Waker;

@@ -152,7 +152,12 @@ impl Member {
                 self.receive_raft_message(from, credit.sender_executable, message.into(), turn)
             }
             PeerMessage::Forward(forward) => self.serve_forward(from, forward, turn),
-            PeerMessage::ForwardReply(reply) => self.parts.forwarding().on_reply(cx, from, reply),
+            PeerMessage::ForwardReply(reply) => {
+                if self.parts.forwarding().awaits_answers(reply.id) {
+                    self.parts.local_reads().before_answer_of_leader(&self.links.handles.queue);
+                }
+                self.parts.forwarding().on_reply(cx, from, reply)
+            }
             PeerMessage::SnapshotChunk(chunk) if is_fetched => {
                 self.parts.snapshot_fetch().receive_chunk(cx, from, chunk, credit)
             }

@@ -44,11 +44,6 @@ impl Member {
                 self.pending.wait_for_index(index, waiting);
                 self.machine.serve_confirmed_reads(&mut self.pending);
             }
-            Order::LeaderHasAnswered => {
-                self.reads.is_state_behind_answers = true;
-                self.parts.local_reads().on_answer_of_leader();
-            }
-            Order::StateHasCaughtUp => self.reads.is_state_behind_answers = false,
             Order::Applied(applied) => self.on_applied(&applied, turn),
             Order::ChangeInDoubt(term, change) => self.parts.changes().mark_in_doubt(cx, term, change),
             Order::WatchChange(first, change) => self.parts.changes().watch(first, change),
@@ -91,7 +86,7 @@ impl Member {
         if let Some(waiting) = local_reads {
             match self.machine.progress.awaited_proof() {
                 Some(index) => self.pending.wait_for_index(index, waiting),
-                None if cx.service().passes_queries_on() || self.reads.is_state_behind_answers => {
+                None if cx.service().passes_queries_on() || self.links.handles.queue.is_state_behind_answers() => {
                     cx.order(Order::Dispatch(LeaderRequest::Read { waiting, by_lease: true }))
                 }
                 None => self.machine.query(&mut self.pending, vec![waiting]),

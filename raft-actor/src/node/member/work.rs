@@ -179,8 +179,6 @@ impl Member {
                 | Order::FetchFromAny(_)
                 | Order::EndFetch
                 | Order::TakeSnapshot(_)
-                | Order::LeaderHasAnswered
-                | Order::StateHasCaughtUp
                 | Order::SnapshotRequested => {}
             }
         }

@@ -424,7 +424,6 @@ impl Forwarding {
                 }
             }
             LeaderRequest::Read { ref mut waiting, by_lease } if forwarded.has_queries => {
-                cx.order(Order::LeaderHasAnswered);
                 self.reply_timeouts.record_reply_time(true, waited);
                 self.on_queries_reply(cx, (waiting, by_lease), first, outcomes);
                 if !waiting.is_empty() {

@@ -28,8 +28,10 @@ enum Lag {
 }
 
 impl LocalReads {
-    /// A barrier that has begun before this answer proves nothing.
-    pub(in crate::node) fn on_answer_of_leader(&mut self) {
+    /// Call this before a caller gets the answer, because its thread may read from a view at once.
+    pub(in crate::node) fn before_answer_of_leader(&mut self, queue: &ClientQueue) {
+        queue.set_state_behind_answers(true);
+        // A barrier that has begun before this answer proves nothing.
         self.lag = Lag::NeedsBarrier;
     }
 
@@ -48,7 +50,7 @@ impl LocalReads {
         }
         if let Lag::AwaitsBarrier(answered) = &mut self.lag {
             match answered.try_recv() {
-                Ok(Ok(())) => self.end(cx),
+                Ok(Ok(())) => self.end(queue),
                 Ok(Err(_)) | Err(TryRecvError::Closed) => self.lag = Lag::NeedsBarrier,
                 Err(TryRecvError::Empty) => {}
             }
@@ -65,10 +67,10 @@ impl LocalReads {
         }
     }
 
-    fn end(&mut self, cx: &mut PartContext<'_>) {
+    fn end(&mut self, queue: &ClientQueue) {
         self.lag = Lag::None;
         self.check_at = Time::NEVER;
-        cx.order(Order::StateHasCaughtUp);
+        queue.set_state_behind_answers(false);
     }
 }
 

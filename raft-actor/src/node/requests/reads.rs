@@ -18,13 +18,11 @@ pub(in crate::node) struct ReadIndexRequests {
     pub(in crate::node) lease: LeasePublisher,
     /// The reads that wait for a new leader's migrations, each with whether it may use the lease. `None` if reads need not wait.
     held: Option<Vec<(ReadId, bool)>>,
-    /// Whether [local reads](super::local_reads) need a read index too, because they could go back in time.
-    pub(in crate::node) is_state_behind_answers: bool,
 }
 
 impl ReadIndexRequests {
     pub(in crate::node) fn new(clock: &Clock) -> Self {
-        Self { lease: LeasePublisher::new(clock), held: None, is_state_behind_answers: false }
+        Self { lease: LeasePublisher::new(clock), held: None }
     }
 
     /// Lets further reads wait until they are [released](Self::release_held_reads).

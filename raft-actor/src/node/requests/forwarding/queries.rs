@@ -26,6 +26,11 @@ impl Forwarding {
         }
     }
 
+    /// Returns whether the request with this id still waits, and holds queries that the leader answers itself.
+    pub(in crate::node) fn awaits_answers(&self, id: u64) -> bool {
+        self.forwarded.get(&id).is_some_and(|forwarded| forwarded.has_queries)
+    }
+
     /// Passes the leader's answers on to the callers. Queries that it has sent back are tried again.
     pub(super) fn on_queries_reply(
         &mut self,

@@ -6,10 +6,12 @@
 //! for a while, there is no view, because each one makes the next changes of the state more expensive. The node then answers the
 //! first read, and the actor publishes views again.
 //!
-//! A stale read needs nothing else. A lease read needs a moment between its call and its answer at which (1) this leader
-//! held its lease, and (2) the view contained everything committed. [`SharedLease`] shows both: the core decides after
-//! each step until when the lease holds, and the node publishes that, with its commit index, before any message of the
-//! step leaves. A reader proceeds as follows:
+//! A stale read needs nothing else, unless the leader has answered for this member (`node/requests/local_reads.rs`).
+//!
+//! A lease read needs a moment between its call and its answer at which (1) this leader held its lease, and (2) the view
+//! contained everything committed. [`SharedLease`] shows both: the core decides after each step until when the lease
+//! holds, and the node publishes that, with its commit index, before any message of the step leaves. A reader proceeds as
+//! follows:
 //!
 //! 1. It takes the latest view.
 //! 2. It reads the end of the lease, and then the commit index. The commit index never decreases. So it covers everything
@@ -67,6 +69,8 @@ pub(crate) struct Views<S: StateMachine> {
     pub(super) is_read: AtomicBool,
     /// Whether the node accepts requests. If not, reads go to the node's queue, which refuses them with the reason.
     is_open: AtomicBool,
+    /// Whether the leader has answered queries for this member, and the member's state may still lack what they have shown.
+    pub(crate) is_behind_answers: AtomicBool,
     lease: SharedLease,
 }
 
@@ -81,9 +85,13 @@ struct PublishedView<S: StateMachine> {
 
 impl<S: StateMachine> Views<S> {
     pub(crate) fn new() -> Self {
-        let latest = ArcSwapOption::empty();
-        let lease = SharedLease::default();
-        Self { latest, is_read: AtomicBool::new(false), is_open: AtomicBool::new(true), lease }
+        Self {
+            latest: ArcSwapOption::empty(),
+            is_read: AtomicBool::new(false),
+            is_open: AtomicBool::new(true),
+            is_behind_answers: AtomicBool::new(false),
+            lease: SharedLease::default(),
+        }
     }
 
     /// Returns whether a caller has looked for a view since the last call.
@@ -102,6 +110,10 @@ impl<S: StateMachine> Views<S> {
             self.is_read.store(true, Ordering::Relaxed);
         }
         if consistency == Consistency::Linearizable || !self.is_open.load(Ordering::Acquire) {
+            return Err(query);
+        }
+        // Take the view after this, because an earlier one could be behind.
+        if consistency == Consistency::Local && self.is_behind_answers.load(Ordering::Acquire) {
             return Err(query);
         }
         let latest = self.latest.load();
