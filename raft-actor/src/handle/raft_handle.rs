@@ -214,7 +214,7 @@ impl<S: StateMachine> RaftHandle<S> {
     /// Answers a query from the present state of this node. It needs neither a majority nor a round trip. But the
     /// answer may be stale, by any amount if the node is cut off from the leader.
     ///
-    /// With [one build at a time](crate::HostBuilder::one_build_at_a_time), a standby has no state, so it asks the leader. After
+    /// With [one build at a time](crate::HostBuilder::one_build_at_a_time), a standby does not serve, so it asks the leader. After
     /// the switch, the node needs the leader until its own state has all that those answers have shown.
     ///
     /// # Errors
