@@ -118,6 +118,10 @@ struct Hosts {
 
 impl Hosts {
     async fn start() -> Outcome<Self> {
+        Self::start_with(EntityOptions::new(SHARDS)).await
+    }
+
+    async fn start_with(options: EntityOptions) -> Outcome<Self> {
         let network = LocalNetwork::default();
         let data = tempfile::tempdir()?;
         let paths: [Arc<Path>; 3] = Default::default();
@@ -130,7 +134,7 @@ impl Hosts {
                 .transport(PathTransport(network.transport(id), Arc::clone(path)))
                 .settings(Settings { election_timeout_ms_min: 600, heartbeat_ms: 100, ..Settings::default() })
                 .peers((1..=3_u64).map(|peer| (peer, format!("local:{peer}"))));
-            all.push(EntityHost::start(builder, EntityOptions::new(SHARDS)).await?);
+            all.push(EntityHost::start(builder, options.clone()).await?);
         }
         try_join_all(all.iter().map(async |host| host.admin().with_timeout(PATIENCE).wait_until_balanced().await))
             .await?;
@@ -169,7 +173,8 @@ async fn useful_share_of_full_link(
     call: impl AsyncFn(&Entities<Office>, &str) -> Option<usize>,
 ) -> Outcome<f64> {
     const BYTES_PER_SECOND: usize = 100_000;
-    let hosts = Hosts::start().await?;
+    // A shard with further members could have another leader for a while. The calls would then take a wide link.
+    let hosts = Hosts::start_with(EntityOptions::new(SHARDS).replicas(1)).await?;
     let shards = hosts.all[0].admin().shards();
     let shard = shards.iter().position(|shard| shard.planned_leader == 1.into()).expect("each host leads some");
     let key = key_in(shard as u32, SHARDS);
