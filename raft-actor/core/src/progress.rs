@@ -28,8 +28,8 @@ pub(crate) struct Progress {
     /// The highest index that is known to be durable on the peer and to match the leader's log. It decreases only if
     /// the peer has lost entries.
     matched: LogIndex,
-    /// The number of the last message sent before the peer's match index last changed. If the peer answers a later
-    /// message by refusing an entry at or below that index, it has lost that entry.
+    /// The number of the last message sent before the peer's match index last changed, or its repair ended. If the peer
+    /// answers a later message by refusing an entry at or below that index, it has lost that entry.
     matched_since: Round,
     /// Set while the peer has lost entries: the id of that loss, and the index through which the peer must hold the log
     /// to be repaired.
@@ -215,9 +215,13 @@ impl Progress {
     }
 
     /// Records that the peer durably holds the log through `durable` and reports no damage. Returns whether this
-    /// completes a repair.
-    pub(crate) fn record_repair(&mut self, durable: LogIndex) -> bool {
-        self.repair.take_if(|target| target.through <= durable).is_some()
+    /// completes a repair. The replies to messages through `last_round` may then still report the damage.
+    pub(crate) fn record_repair(&mut self, durable: LogIndex, last_round: Round) -> bool {
+        let is_repaired = self.repair.take_if(|target| target.through <= durable).is_some();
+        if is_repaired {
+            self.matched_since = last_round;
+        }
+        is_repaired
     }
 
     /// Returns whether a reply to message number `round` counts. It does not if the server has since been removed and

@@ -176,6 +176,12 @@ fn session_with_a_granted_lifetime_passes() {
     assert_seeds_pass(93_618_396_717_094..93_618_396_717_095, &["--faults", "all,lost"]);
 }
 
+/// In this run, a report of a damaged log reaches the leader after the end of its repair.
+#[test]
+fn late_report_of_a_damage_passes() {
+    assert_seeds_pass(223_997_344_788_673..223_997_344_788_674, &["--faults", "all,lost"]);
+}
+
 /// In this run, a member installs the snapshot of a group that has run no command, but has an entry with the time.
 #[test]
 fn snapshot_without_a_command_passes() {

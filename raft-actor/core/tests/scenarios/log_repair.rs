@@ -317,6 +317,24 @@ fn late_reply_starts_no_second_repair() {
     assert_eq!(leader.0.status().peers[&2.into()].matched, LogIndex::ZERO, "the later reply reports a new damage");
 }
 
+/// The member has all entries before it learns of the repair target, so the end of the repair does not move its match index.
+#[test]
+fn late_reply_starts_no_second_repair_of_a_log_that_lacked_nothing() {
+    let mut leader = LeaderOfThree::new();
+    let round = leader.heartbeat();
+    leader.receive_ack(round, 1, Some(1));
+    let during = leader.heartbeat();
+    let end = leader.heartbeat();
+    leader.receive_ack(end, 1, None);
+    leader.receive_ack(during, 1, Some(1));
+    leader.0.clear_output();
+    leader.0.deadline();
+    let later = leader.0.take_appends_to(2).pop().expect("a heartbeat is due");
+    assert_eq!(later.repair, None);
+    leader.receive_ack(later.round, 0, Some(2));
+    assert_eq!(leader.0.status().peers[&2.into()].matched, LogIndex::ZERO, "the later reply reports a new damage");
+}
+
 #[test]
 fn reply_from_before_damage_completes_no_repair() {
     let mut leader = LeaderOfThree::new();

@@ -40,7 +40,7 @@ impl Leader {
             None if is_contradicted && is_peer => DamageId::found_by_leader(last_round),
             None => {
                 let is_match = matches!(outcome, AppendOutcome::Matched { .. });
-                let is_repaired = is_match && progress.record_repair(holds);
+                let is_repaired = is_match && progress.record_repair(holds, last_round);
                 self.has_match_moved |= is_repaired;
                 return;
             }
