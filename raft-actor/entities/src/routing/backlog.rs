@@ -57,8 +57,10 @@ pub(super) struct Backlog {
     arrived: VecDeque<(Time, usize)>,
     arrived_bytes: usize,
     last_arrival: Option<Time>,
-    /// The average size of the recent answers.
-    answer_bytes: usize,
+    /// The average sizes of the recent answers to reads and to writes. They are kept apart, because the small answers to probes and
+    /// queries would leave no room for the results of a batch.
+    read_answer_bytes: usize,
+    write_answer_bytes: usize,
     /// The requests that wait, with the time at which each came.
     waiting: VecDeque<(Time, Attempt)>,
     /// The requests that have waited for a third of their time. The others go first, because they can still succeed.
@@ -80,7 +82,8 @@ impl Backlog {
             arrived: VecDeque::new(),
             arrived_bytes: 0,
             last_arrival: None,
-            answer_bytes: FIRST_ANSWER_BYTES,
+            read_answer_bytes: FIRST_ANSWER_BYTES,
+            write_answer_bytes: FIRST_ANSWER_BYTES,
             waiting: VecDeque::new(),
             late: Vec::new(),
             ping: None,
@@ -96,7 +99,13 @@ impl Backlog {
     }
 
     fn reservation(&self, attempt: &Attempt) -> usize {
-        if may_be_held(attempt) || self.slow_groups.contains(&attempt.group) { 0 } else { self.answer_bytes }
+        if may_be_held(attempt) || self.slow_groups.contains(&attempt.group) {
+            0
+        } else if attempt.kind == ForwardKind::Write {
+            self.write_answer_bytes
+        } else {
+            self.read_answer_bytes
+        }
     }
 
     /// The window is twice what has arrived in a quarter of an election timeout. So it grows until the link is full, and a request then
@@ -168,8 +177,10 @@ impl Backlog {
     }
 
     /// Records the size of the answer to a request that has used the window.
-    pub(super) fn record_answer(&mut self, bytes: usize) {
-        self.answer_bytes = (3 * self.answer_bytes + bytes) / 4;
+    pub(super) fn record_answer(&mut self, kind: ForwardKind, bytes: usize) {
+        let average =
+            if kind == ForwardKind::Write { &mut self.write_answer_bytes } else { &mut self.read_answer_bytes };
+        *average = (3 * *average + bytes) / 4;
     }
 
     /// Records a reply with this many answers, which have `answer_bytes` in all. A message may get several replies. Notices, and replies to
@@ -270,7 +281,10 @@ mod tests {
 
     impl Link {
         fn with_answers_of(answer_bytes: usize) -> Self {
-            Self { backlog: Backlog { answer_bytes, ..Backlog::new(Duration::from_secs(1)) }, callers: Vec::new() }
+            let mut backlog = Backlog::new(Duration::from_secs(1));
+            backlog.read_answer_bytes = answer_bytes;
+            backlog.write_answer_bytes = answer_bytes;
+            Self { backlog, callers: Vec::new() }
         }
 
         fn add_requests(&mut self, count: usize, kind: ForwardKind, ms: u64) {
@@ -316,6 +330,16 @@ mod tests {
         link.backlog.record_reply(link.backlog.last_id, 1, 100, Time::from_millis(261));
         link.add_requests(10, ForwardKind::Read, 261);
         assert_eq!(link.send(261), 2, "it has answered in time");
+    }
+
+    #[test]
+    fn small_answers_to_reads_leave_the_room_for_the_results_of_writes() {
+        let mut link = Link::with_answers_of(WINDOW_BYTES_MIN / 2);
+        (0..30).for_each(|_| link.backlog.record_answer(ForwardKind::Read, 200));
+        link.add_requests(16, ForwardKind::Read, 0);
+        assert_eq!(link.send(0), 16);
+        link.add_requests(16, ForwardKind::Write, 0);
+        assert_eq!(link.send(0), 2);
     }
 
     #[test]

@@ -48,7 +48,8 @@ pub(crate) struct Exchange {
 struct SentMessage {
     outcomes: Vec<Option<oneshot::Sender<Outcome>>>,
     notice: Option<ClientNotice>,
-    uses_window: bool,
+    /// The kind of its requests, if they use the window of the link.
+    kind_in_window: Option<ForwardKind>,
 }
 
 impl SentMessage {
@@ -126,13 +127,13 @@ impl Exchange {
             let length = batch_length(alike.map(|attempt| attempt.request.len()));
             *id += 1;
             let counted = rest.as_slice()[..length].iter().filter(|attempt| attempt.needs_window(node));
-            let uses_window = counted.clone().next().is_some();
+            let kind_in_window = counted.clone().next().map(|attempt| attempt.kind);
             if let Some(backlog) = self.links.backlogs().get_mut(&to) {
                 backlog.record_sent(*id, counted, now);
             }
             let (requests, outcomes) =
                 rest.by_ref().take(length).map(|attempt| (attempt.request, Some(attempt.outcome))).unzip();
-            self.sent().insert((to, *id), SentMessage { outcomes, notice: None, uses_window });
+            self.sent().insert((to, *id), SentMessage { outcomes, notice: None, kind_in_window });
             let timeout_ms = u32::try_from(timeout.as_millis() + 1).unwrap_or(u32::MAX);
             own.send(to, group, Forward { id: *id, timeout_ms, kind, term: None, requests });
         }
@@ -163,13 +164,13 @@ pub(crate) fn to_host(id: u64, request: HostRequest) -> Forward {
 
 impl ExtensionListener for Exchange {
     fn on_reply(&self, from: NodeId, reply: ForwardReply) {
-        let uses_window = self.sent().get(&(from, reply.id)).is_some_and(|message| message.uses_window);
+        let kind_in_window = self.sent().get(&(from, reply.id)).and_then(|message| message.kind_in_window);
         if let Some(backlog) = self.links.backlogs().get_mut(&from)
             && let Some(clock) = self.clock.get()
         {
             let answers = reply.outcomes.iter().flatten().map(|answer| answer.len());
-            if uses_window {
-                answers.clone().for_each(|bytes| backlog.record_answer(bytes));
+            if let Some(kind) = kind_in_window {
+                answers.clone().for_each(|bytes| backlog.record_answer(kind, bytes));
             }
             backlog.record_reply(reply.id, reply.outcomes.len(), answers.sum(), clock.now());
             if backlog.has_waiting() {
