@@ -334,7 +334,8 @@ mod tests {
 
     #[test]
     fn small_answers_to_reads_leave_the_room_for_the_results_of_writes() {
-        let mut link = Link::with_answers_of(WINDOW_BYTES_MIN / 2);
+        let mut link = Link::with_answers_of(FIRST_ANSWER_BYTES);
+        (0..30).for_each(|_| link.backlog.record_answer(ForwardKind::Write, WINDOW_BYTES_MIN / 2));
         (0..30).for_each(|_| link.backlog.record_answer(ForwardKind::Read, 200));
         link.add_requests(16, ForwardKind::Read, 0);
         assert_eq!(link.send(0), 16);
