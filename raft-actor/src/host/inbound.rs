@@ -265,8 +265,9 @@ impl HostInbound {
             if let Some(meet) = self.joining_hosts.record_waiting(from, directory, &address, group, self.clock.now()) {
                 self.send_to_host(meet);
             }
-            // Its answer may have been lost on a connection that stays open, and a host is added only while it counts as reached.
-            if self.joining_hosts.is_doubted(from) {
+            // A host is added only while it counts as reached. But its answer may have been lost on a connection that stays open, or
+            // its old process may have answered last, on the other connection.
+            if self.joining_hosts.doubt_member(from, directory, self.clock.now()) {
                 self.send_to_host(SendToHost { to: from, group: None, message: Carried::Ping });
             }
         }
@@ -339,7 +340,9 @@ impl HostInbound {
         }
         if let Err(Refusal::Wiped { .. }) = &verdict {
             self.joining_hosts.record_refused(hello, credentials, self.clock.now());
-            if self.carrier_readers.contains(hello.node) && self.joining_hosts.doubt_member(hello, self.clock.now()) {
+            if self.carrier_readers.contains(hello.node)
+                && self.joining_hosts.doubt_member(hello.node, hello.directory, self.clock.now())
+            {
                 self.send_to_host(SendToHost { to: hello.node, group: None, message: Carried::Ping });
             }
         }

@@ -166,21 +166,16 @@ impl JoiningHosts {
         }
     }
 
-    /// Returns whether to ping the process whose place a refused host wants. If that has left the pings unanswered for too long,
-    /// it no longer counts as reached.
-    pub(super) fn doubt_member(&self, refused: &Hello, now: Time) -> bool {
+    /// Returns whether to ping a node for which this disk waits, because another disk has answered last, or a ping is still open.
+    /// If that other disk has left the pings unanswered for too long, it no longer counts as reached.
+    pub(super) fn doubt_member(&self, node: NodeId, waiting: DirectoryId, now: Time) -> bool {
         let mut state = self.state();
-        if state.reached.get(&refused.node).is_some_and(|disk| *disk != refused.directory)
-            && now.since(*state.pinged.entry(refused.node).or_insert(now)) >= UNANSWERED_MAX
+        if state.reached.get(&node).is_some_and(|disk| *disk != waiting)
+            && now.since(*state.pinged.entry(node).or_insert(now)) >= UNANSWERED_MAX
         {
-            state.reached.remove(&refused.node);
+            state.reached.remove(&node);
         }
-        state.pinged.contains_key(&refused.node)
-    }
-
-    /// Returns whether a host has yet to answer a ping.
-    pub(super) fn is_doubted(&self, peer: NodeId) -> bool {
-        self.state().pinged.contains_key(&peer)
+        state.pinged.contains_key(&node)
     }
 
     /// Records that this host has connected to another one.

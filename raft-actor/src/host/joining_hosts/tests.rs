@@ -95,7 +95,7 @@ fn new_disk_is_pending_only_while_old_one_is_silent() {
     let waits_at = |at| hosts.of(GROUP, second(at)).first().map(|node| node.has_other_disk);
     let refuse_at = |at| {
         hosts.record_refused(&hello(3, 34), &joins(), second(at));
-        hosts.doubt_member(&hello(3, 34), second(at))
+        hosts.doubt_member(3.into(), DirectoryId(34), second(at))
     };
     hosts.on_members_changed(&voters(&[1, 3], None));
     hosts.record_connected(&hello(3, 3));
