@@ -454,6 +454,25 @@ mod tests {
         assert_eq!(judge_three(UNCONFIRMED, CONFIRMED, Standing::of(Trust::Copied)).1, [1]);
     }
 
+    /// All members have replayed a write by a new rule, and two were replaced. The third has been rolled back, so it alone is right.
+    #[test]
+    fn secondhand_member_and_a_copy_do_not_win_against_an_unconfirmed_member() {
+        let copied = Standing::of(Trust::Copied);
+        let (advice, stopped) = judge_three(UNCONFIRMED, SECONDHAND, copied);
+        assert_eq!(stopped, [0; 0]);
+        assert!(advice.contains("cannot know"), "{advice}");
+
+        // Nor do the two confirm each other while their builds differ, which would let them win a later check.
+        let members = [(1, 7, UNCONFIRMED), (2, 8, SECONDHAND), (1, 8, copied)];
+        let digests =
+            members.map(|(build, hash, standing)| MemberDigest::Ready { build, hash, standing, any_order: None });
+        let digests: BTreeMap<_, _> = (1..).map(NodeId::new).zip(digests).collect();
+        let configuration = Configuration::of_voters((1..=3).map(|id| (NodeId::new(id), "")));
+        let check = StateCheck::of(LogIndex::new(1), &digests, &configuration);
+        let verdict = check.verdict_on(NodeId::new(2), &digests, &configuration, true);
+        assert_eq!(verdict, Some(Verdict::Agreed(Standing::of(Trust::Disputed))));
+    }
+
     /// Returns the verdict on three voters with one state of this standing. Node 4 is a learner, and has given this digest.
     fn verdict_beside_learner(
         standing: Standing,

@@ -49,7 +49,10 @@ impl SharedState {
         let is_computed = |state: &Self| matches!(state.standing.trust, Trust::Confirmed | Trust::Secondhand);
         let computing_members = |state: &Self| state.members.len() - state.copies;
         let is_rival = rival != self && rival.shares_build_with(self);
-        let is_rival_credible = is_computed(rival) || rival.standing.trust == Trust::Disputed;
+        // A secondhand member has only guessed which build has answered the commands, and an unconfirmed one may have been rolled back
+        // to that build. So neither is more credible than the other.
+        let are_both_unproven = self.standing.trust == Trust::Secondhand && rival.standing.trust == Trust::Unconfirmed;
+        let is_rival_credible = is_computed(rival) || rival.standing.trust == Trust::Disputed || are_both_unproven;
         let is_tied = self.copies > 0 && computing_members(self) <= computing_members(rival);
         is_computed(self) && is_rival && is_rival_credible && is_tied
     }
