@@ -58,6 +58,24 @@ fn groups_heal_after_a_torn_founding_and_a_lost_pong() {
     }
 }
 
+/// The main connection leads to the new disk of a voter, but its old process has answered the last ping.
+#[test]
+fn group_heals_after_a_late_pong_of_an_old_process() {
+    assert_seeds_pass(223_997_344_792_261..223_997_344_792_262, &["--disks"]);
+}
+
+/// The majority needs a member that has accepted its replay, so it may not stop the third.
+#[test]
+fn member_that_has_accepted_a_replay_ends_no_dispute() {
+    assert_seeds_pass(223_997_344_790_277..223_997_344_790_278, &["--mistakes"]);
+}
+
+/// A shard gets two new members, and only the one that was rolled back has the results that clients were told.
+#[test]
+fn two_new_members_do_not_outvote_a_keeper_by_a_copy() {
+    assert_seeds_pass(223_997_344_788_633..223_997_344_788_634, &["--mistakes", "--entities"]);
+}
+
 #[test]
 fn only_founder_on_a_new_disk_follows_the_group_that_it_has_founded_before() {
     for seed in [8_200_292, 8_201_162] {

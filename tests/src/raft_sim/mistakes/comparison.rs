@@ -51,6 +51,7 @@ impl Operator<'_> {
             agreed.iter().for_each(|booking| seen.check_result(booking));
             seen.on_agreement(&agreed);
         });
+        self.accepted_replays.clear();
         if is_last_round {
             self.wait_for("receipts_are_delivered", |_| observe(|seen| seen.are_receipts_delivered()))?;
         }
@@ -187,6 +188,10 @@ impl Operator<'_> {
     /// With one build, the same holds only if the majority needs members that may have copied their state. A copy of a flawed state and its source
     /// are two of three, and report the same standings as a copy of the right state and its source. So neither pair may stop the third.
     ///
+    /// It also holds if the majority needs a member that has accepted a replay. That member has given up the results that it had, so it is
+    /// unconfirmed, and cannot end a dispute that began while it was halted. Clients may have been told the results of either side. FAULTS lists
+    /// this as "any other case". A majority that is complete without such members gets no excuse.
+    ///
     /// The difference must still be noticed, and a confirmed majority must still stop the minority, which the mutation
     /// `mistakes_majority_stops_no_member` tests. The tests of `Origin` show that a check does confirm a state.
     fn leaves_choice_to_operator(
@@ -196,10 +201,12 @@ impl Operator<'_> {
         majority: &[NodeId],
         minority: &[NodeId],
     ) -> Result<bool, Violation> {
-        let has_computed = |node: &&NodeId| !observe(|seen| seen.may_have_copied(**node, &states[*node]));
-        let needs_copies = 2 * majority.iter().filter(has_computed).count() <= states.len();
+        let is_witness = |node: &&NodeId| {
+            !self.accepted_replays.contains(*node) && !observe(|seen| seen.may_have_copied(**node, &states[*node]))
+        };
+        let lacks_witnesses = 2 * majority.iter().filter(is_witness).count() <= states.len();
         let has_mixed_rules = self.plan.changes_a_rule();
-        let may_be_in_doubt = has_mixed_rules || (self.plan.mistake == Mistake::Flaw && needs_copies);
+        let may_be_in_doubt = has_mixed_rules || (self.plan.mistake == Mistake::Flaw && lacks_witnesses);
         if !may_be_in_doubt {
             return Ok(false);
         }

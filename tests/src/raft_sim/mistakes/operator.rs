@@ -1,6 +1,6 @@
 //! What clients and the operator do amid the faults. The seed chooses each step.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -35,6 +35,8 @@ pub(super) struct Operator<'a> {
     pub(super) is_upgrading: bool,
     /// Whether an advice has led to a build that keeps the stored name of a field. Each later deploy has that build.
     pub(super) has_correction: bool,
+    /// The servers that were told to accept a refused replay since the members were last equal.
+    pub(super) accepted_replays: BTreeSet<NodeId>,
     pub(super) clients_write: bool,
     /// Whether the faults of this round have ended.
     pub(super) is_calm: bool,
@@ -93,6 +95,7 @@ impl<'a> Operator<'a> {
             payments: 0,
             is_upgrading: false,
             has_correction: false,
+            accepted_replays: BTreeSet::new(),
             clients_write: false,
             is_calm: false,
             last_advice: String::new(),
@@ -330,6 +333,7 @@ impl<'a> Operator<'a> {
             let Some((earlier, name)) = self.refusal_of(node) else { continue };
             let accepts = self.chance.happens(400_000) && name.is_some();
             self.world.note(node, if accepts { "accepts its replay" } else { "goes back" });
+            self.accepted_replays.extend(accepts.then_some(node));
             let build = observe(|seen| {
                 *(if accepts {
                     &mut seen.counts.mistake_replay_accepted
